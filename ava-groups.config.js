@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import plain from './ava.config.js';
-import { GROUPS, writeGroup } from './scripts/test-groups.mjs';
+import { GROUPS, writeGroup } from './scripts/checks/test-groups.mjs';
 
 /** Not the compiled ones, among which may be some whose source is gone. */
 const TESTS = path.join(import.meta.dirname, 'test');

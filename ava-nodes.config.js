@@ -1,6 +1,6 @@
-/** For `scripts/test-nodes.mjs`: the tests of what depends on the release of Node.js. */
+/** For `scripts/checks/test-nodes.mjs`: the tests of what depends on the release of Node.js. */
 import plain from './ava.config.js';
-import { writeGroup } from './scripts/test-groups.mjs';
+import { writeGroup } from './scripts/checks/test-groups.mjs';
 
 writeGroup('nodes/all', [
   'persistence/directory/choose-engine.test.js',

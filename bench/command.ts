@@ -5,7 +5,7 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { ROOT } from './cluster.js';
+import { ROOT } from './systems/cluster.js';
 
 export const RESULTS = path.join(ROOT, 'bench/results');
 

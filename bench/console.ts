@@ -10,12 +10,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Command } from 'commander';
 import { PATHS } from '../api/paths.js';
 import { runBenchmark } from './command.js';
-import { ask, ROOT, startProduct, type Cluster } from './cluster.js';
-import { loadTool, preload, runLoad } from './load.js';
-import { DIRECTORY, positive } from './options.js';
-import { processUse } from './processes.js';
-import { systemNamed } from './systems.js';
-import { randomValue } from './workloads.js';
+import { ask, ROOT, startProduct, type Cluster } from './systems/cluster.js';
+import { loadTool, preload, runLoad } from './load/load.js';
+import { DIRECTORY, positive } from './load/options.js';
+import { processUse } from './probes/processes.js';
+import { systemNamed } from './systems/systems.js';
+import { randomValue } from './load/workloads.js';
 
 export interface ConsoleOptions {
   readonly rounds: number;

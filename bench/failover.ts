@@ -8,10 +8,10 @@ import { Agent, request } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Command, Option } from 'commander';
 import { runBenchmark, commandLine, saveResults } from './command.js';
-import { startProduct, type Cluster, type ClusterNode } from './cluster.js';
-import { machine } from './machine.js';
-import { DIRECTORY, positive } from './options.js';
-import { PEERS, fill, systemNamed, type System, type SystemName } from './systems.js';
+import { startProduct, type Cluster, type ClusterNode } from './systems/cluster.js';
+import { machine } from './probes/machine.js';
+import { DIRECTORY, positive } from './load/options.js';
+import { PEERS, fill, systemNamed, type System, type SystemName } from './systems/systems.js';
 
 const NODES = 3;
 const WRITERS = 8;

@@ -7,16 +7,16 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { runBenchmark, commandLine, saveResults } from './command.js';
-import { startProduct } from './cluster.js';
-import { rateOf, spreadOf, type Spread } from './compare.js';
-import { caughtUp, disturb, DISTURBANCES, DISTURBED, type Disturbance } from './disturb.js';
-import { loadTool, preload, type Tool } from './load.js';
-import { machine } from './machine.js';
-import { DIRECTORY, positive } from './options.js';
-import { times, warnings, whole } from './report.js';
-import { measure, PAUSE_MS, warmUp, type Outcome, type Running } from './runs.js';
-import { PEERS, systemNamed, type SystemName } from './systems.js';
-import { randomValue, type Data } from './workloads.js';
+import { startProduct } from './systems/cluster.js';
+import { rateOf, spreadOf, type Spread } from './report/compare.js';
+import { caughtUp, disturb, DISTURBANCES, DISTURBED, type Disturbance } from './systems/disturb.js';
+import { loadTool, preload, type Tool } from './load/load.js';
+import { machine } from './probes/machine.js';
+import { DIRECTORY, positive } from './load/options.js';
+import { times, warnings, whole } from './report/report.js';
+import { measure, PAUSE_MS, warmUp, type Outcome, type Running } from './load/runs.js';
+import { PEERS, systemNamed, type SystemName } from './systems/systems.js';
+import { randomValue, type Data } from './load/workloads.js';
 
 /** The minimum, relative to the healthy cluster. */
 const BAR = 0.9;

@@ -8,10 +8,10 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { Command } from 'commander';
 import { z } from 'zod';
-import { ROOT, startProduct, type Cluster, type Product } from './cluster.js';
-import { etcd, quorumkvAsEtcd } from './etcd.js';
-import { DIRECTORY, positive } from './options.js';
-import { cpuTicks } from './processes.js';
+import { ROOT, startProduct, type Cluster, type Product } from './systems/cluster.js';
+import { etcd, quorumkvAsEtcd } from './systems/etcd.js';
+import { DIRECTORY, positive } from './load/options.js';
+import { cpuTicks } from './probes/processes.js';
 
 const CALLS = ['put', 'get'] as const;
 const MS_PER_TICK = 10;
@@ -46,7 +46,7 @@ function parseOptions(): Options {
 async function measure(cluster: Cluster, call: string, options: Options): Promise<string> {
   const { connections, seconds, warmUp } = options;
   const leader = await cluster.leader();
-  const load = path.join(ROOT, 'dist/bench/grpc-load.js');
+  const load = path.join(ROOT, 'dist/bench/load/grpc-load.js');
   const ticks = (): number => cluster.nodes.reduce((sum, { process: { pid = 0 } }) => sum + cpuTicks(pid), 0);
   const before = ticks();
   const args = [load, leader.http, call, String(connections), String(seconds), String(warmUp)];

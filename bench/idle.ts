@@ -6,16 +6,16 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Command, Option } from 'commander';
 import { runBenchmark, commandLine, saveResults } from './command.js';
-import { startProduct, type Cluster, type ClusterNode } from './cluster.js';
-import { watchCpu } from './cpu.js';
-import { preload } from './load.js';
-import { machine } from './machine.js';
-import { DIRECTORY, positive } from './options.js';
-import { processUse, type ProcessUse } from './processes.js';
-import { whole } from './report.js';
-import { sentBetween } from './sockets.js';
-import { PEERS, systemNamed, type SystemName } from './systems.js';
-import { randomValue } from './workloads.js';
+import { startProduct, type Cluster, type ClusterNode } from './systems/cluster.js';
+import { watchCpu } from './probes/cpu.js';
+import { preload } from './load/load.js';
+import { machine } from './probes/machine.js';
+import { DIRECTORY, positive } from './load/options.js';
+import { processUse, type ProcessUse } from './probes/processes.js';
+import { whole } from './report/report.js';
+import { sentBetween } from './probes/sockets.js';
+import { PEERS, systemNamed, type SystemName } from './systems/systems.js';
+import { randomValue } from './load/workloads.js';
 
 export interface IdleOptions {
   readonly peer?: (typeof PEERS)[number];

@@ -4,16 +4,16 @@
  */
 
 import { runBenchmark, commandLine, saveResults } from './command.js';
-import { etcdVersion } from './etcd.js';
-import { loadTool } from './load.js';
-import { machine } from './machine.js';
-import { hasNats, REPLICAS } from './nats.js';
-import { parseOptions, type Options } from './options.js';
-import { updateReadme } from './readme.js';
-import { markdown, type Results } from './report.js';
-import { runAll } from './runs.js';
-import type { PeerName } from './systems.js';
-import { hasZookeeper } from './zookeeper.js';
+import { etcdVersion } from './systems/etcd.js';
+import { loadTool } from './load/load.js';
+import { machine } from './probes/machine.js';
+import { hasNats, REPLICAS } from './systems/nats.js';
+import { parseOptions, type Options } from './load/options.js';
+import { updateReadme } from './report/readme.js';
+import { markdown, type Results } from './report/report.js';
+import { runAll } from './load/runs.js';
+import type { PeerName } from './systems/systems.js';
+import { hasZookeeper } from './systems/zookeeper.js';
 
 const IS_INSTALLED: Readonly<Record<PeerName, () => boolean>> = {
   etcd: () => etcdVersion() !== undefined,
@@ -31,7 +31,7 @@ async function bench(options: Options, args: readonly string[], signal: AbortSig
   if (peer !== undefined && !IS_INSTALLED[peer]())
     throw new Error(`${peer} is not installed; Debian's package is ${PACKAGES[peer]}`);
   const tool = loadTool(peer);
-  if (tool === 'bench/callers.ts' && options.beside !== undefined)
+  if (tool === 'bench/load/callers.ts' && options.beside !== undefined)
     throw new Error(`--beside needs HTTP, which ${peer} does not use`);
   if (peer === 'nats' && nodes < REPLICAS)
     throw new Error(`the bucket of NATS needs --nodes ${REPLICAS} or more`);

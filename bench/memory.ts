@@ -7,12 +7,12 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Command, Option } from 'commander';
-import { ROOT, startProduct, type ClusterNode } from './cluster.js';
-import { spreadOf } from './compare.js';
-import { checkSample, preload } from './load.js';
-import { positive } from './options.js';
-import { PEERS, systemNamed, type SystemName } from './systems.js';
-import { randomValue } from './workloads.js';
+import { ROOT, startProduct, type ClusterNode } from './systems/cluster.js';
+import { spreadOf } from './report/compare.js';
+import { checkSample, preload } from './load/load.js';
+import { positive } from './load/options.js';
+import { PEERS, systemNamed, type SystemName } from './systems/systems.js';
+import { randomValue } from './load/workloads.js';
 
 const NODES = 3;
 /** Time for the nodes to write and free what loading has left. */

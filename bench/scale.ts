@@ -7,13 +7,19 @@ import { readFileSync, existsSync } from 'node:fs';
 import path from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { runBenchmark, commandLine, saveResults, messageOf, RESULTS } from './command.js';
-import { loadTool, type Tool } from './load.js';
-import { machine } from './machine.js';
-import { DIRECTORY, list, positive, workloadList, type Options } from './options.js';
-import { connectionsFor, runAll } from './runs.js';
-import { scaleMarkdown, type Dimension, type Point, type Scaled, type ScaleResults } from './scale-report.js';
-import { PEERS } from './systems.js';
-import type { Workload } from './workloads.js';
+import { loadTool, type Tool } from './load/load.js';
+import { machine } from './probes/machine.js';
+import { DIRECTORY, list, positive, workloadList, type Options } from './load/options.js';
+import { connectionsFor, runAll } from './load/runs.js';
+import {
+  scaleMarkdown,
+  type Dimension,
+  type Point,
+  type Scaled,
+  type ScaleResults,
+} from './report/scale-report.js';
+import { PEERS } from './systems/systems.js';
+import type { Workload } from './load/workloads.js';
 
 /** The default points; see `--only`. */
 const POINTS: Readonly<Record<Dimension, readonly number[]>> = {

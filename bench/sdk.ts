@@ -6,7 +6,7 @@
 import path from 'node:path';
 import { Command, InvalidArgumentError } from 'commander';
 import { KVClient } from 'quorumkv-client';
-import { ROOT, startCluster } from './cluster.js';
+import { ROOT, startCluster } from './systems/cluster.js';
 
 const NODES = 3;
 const VALUE = 'x'.repeat(256);

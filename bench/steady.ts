@@ -6,17 +6,17 @@
 import path from 'node:path';
 import { Command, Option } from 'commander';
 import { runBenchmark, commandLine, saveResults } from './command.js';
-import { startProduct, type Cluster } from './cluster.js';
-import { loadTool, preload, runLoad, type Load, type Measured, type Tool } from './load.js';
-import { machine } from './machine.js';
-import { DIRECTORY, positive, workload } from './options.js';
-import { diskBytes, processUse } from './processes.js';
-import { whole } from './report.js';
-import { pidsOf, warmUp, type Running } from './runs.js';
-import { driftTable, HEAD, minuteRow, type Minute } from './steady-report.js';
-import { PEERS, systemNamed } from './systems.js';
-import { watchCpu } from './cpu.js';
-import { randomValue, TITLES, type Workload } from './workloads.js';
+import { startProduct, type Cluster } from './systems/cluster.js';
+import { loadTool, preload, runLoad, type Load, type Measured, type Tool } from './load/load.js';
+import { machine } from './probes/machine.js';
+import { DIRECTORY, positive, workload } from './load/options.js';
+import { diskBytes, processUse } from './probes/processes.js';
+import { whole } from './report/report.js';
+import { pidsOf, warmUp, type Running } from './load/runs.js';
+import { driftTable, HEAD, minuteRow, type Minute } from './report/steady-report.js';
+import { PEERS, systemNamed } from './systems/systems.js';
+import { watchCpu } from './probes/cpu.js';
+import { randomValue, TITLES, type Workload } from './load/workloads.js';
 
 export interface SteadyOptions {
   readonly system: 'quorumkv' | (typeof PEERS)[number];

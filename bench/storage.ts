@@ -10,12 +10,12 @@ import { Agent, request } from 'node:http';
 import path from 'node:path';
 import { Command } from 'commander';
 import { PATHS } from '../api/paths.js';
-import type { Cluster, ClusterNode } from './cluster.js';
-import { startCluster } from './cluster.js';
-import { preload } from './load.js';
-import { DIRECTORY, positive } from './options.js';
-import { systemNamed } from './systems.js';
-import { randomValue } from './workloads.js';
+import type { Cluster, ClusterNode } from './systems/cluster.js';
+import { startCluster } from './systems/cluster.js';
+import { preload } from './load/load.js';
+import { DIRECTORY, positive } from './load/options.js';
+import { systemNamed } from './systems/systems.js';
+import { randomValue } from './load/workloads.js';
 
 const CONNECTIONS = 16;
 const VALUE = 'v'.repeat(256);

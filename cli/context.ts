@@ -2,7 +2,7 @@
 
 import { addAbortSignal } from 'node:stream';
 import { ConflictError, KVClient, type Consistency } from 'quorumkv-client';
-import { readAuthorities, readPem } from '../configs/certificates.js';
+import { readAuthorities, readPem } from '../configs/system/certificates.js';
 import { printable, reasonOf, remedyOf, type Format } from './output.js';
 import { valueCodec, type Value } from './value.js';
 

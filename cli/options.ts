@@ -2,8 +2,8 @@
 
 import { InvalidArgumentError } from 'commander';
 import { TTL_MS_MAX } from '../api/limits.js';
-import { items } from '../configs/peers.js';
-import { readDurationMs, readSizeBytes } from '../configs/units.js';
+import { items } from '../configs/sources/peers.js';
+import { readDurationMs, readSizeBytes } from '../configs/checks/units.js';
 
 export const FILE_FORMATS = ['jsonl', 'csv', 'tsv'] as const;
 

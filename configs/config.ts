@@ -3,7 +3,7 @@
  * names of durations and sizes end with their unit: `ttl` of the file is `ttlMs`.
  */
 
-import { automaticCacheBytes } from './memory.js';
+import { automaticCacheBytes } from './system/memory.js';
 import type { FileConfig } from './schema.js';
 import { deepFreeze } from './tree.js';
 

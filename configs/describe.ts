@@ -2,10 +2,10 @@
 
 import { stringify } from 'yaml';
 import type { Config } from './config.js';
-import { withoutReferences } from './interpolate.js';
+import { withoutReferences } from './sources/interpolate.js';
 import { KNOWN_KEYS } from './schema.js';
 import type { Tree } from './tree.js';
-import { formatDurationMs, formatSizeBytes } from './units.js';
+import { formatDurationMs, formatSizeBytes } from './checks/units.js';
 
 /** Settings whose name ends with one of these words: `authToken`, `password`, `tls.key`. */
 const SECRET = /(?:^|[-_.])(?:token|password|secret|key)s?$|(?:Token|Password|Secret|Key)s?$/;

@@ -1,18 +1,18 @@
 /** Loads the configuration of a node from the file, the environment and the command line. */
 
 import type { Config } from './config.js';
-import { readDocument, type ConfigDocument } from './document.js';
-import { findNodeEnv, withEnvFile } from './env-file.js';
-import { environmentOverrides, type Override } from './environment.js';
-import { flagOverrides, type Flags } from './flags.js';
-import { withPeers } from './peers.js';
+import { readDocument, type ConfigDocument } from './sources/document.js';
+import { findNodeEnv, withEnvFile } from './sources/env-file.js';
+import { environmentOverrides, type Override } from './sources/environment.js';
+import { flagOverrides, type Flags } from './sources/flags.js';
+import { withPeers } from './sources/peers.js';
 import { ConfigError, formatPath, isWithin, pathOf, type Path, type Problem } from './problem.js';
-import { brokenRelations, type BrokenRelation } from './relations.js';
+import { brokenRelations, type BrokenRelation } from './checks/relations.js';
 import { peersOf, resolve } from './resolve.js';
 import type { FileConfig } from './schema.js';
-import { readTextFile } from './text.js';
+import { readTextFile } from './system/text.js';
 import { deepFreeze, withValueAt } from './tree.js';
-import { validate } from './validate.js';
+import { validate } from './checks/validate.js';
 
 const REMEDY = 'give --config the path of a YAML or JSON file';
 

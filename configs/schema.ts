@@ -1,7 +1,7 @@
 /** The schema of the configuration file. Values are converted to the units of `config.ts`. */
 
 import { z } from 'zod';
-import * as field from './fields.js';
+import * as field from './checks/fields.js';
 import { show } from './problem.js';
 
 const MIB = 1024 * 1024;

@@ -3,8 +3,8 @@
 import { constants } from 'node:os';
 import { CommanderError } from 'commander';
 import { ConfigError, linesOf } from '../configs/problem.js';
-import { hasLostTerminal } from '../configs/terminal.js';
-import { readDurationMs, type Range } from '../configs/units.js';
+import { hasLostTerminal } from '../configs/system/terminal.js';
+import { readDurationMs, type Range } from '../configs/checks/units.js';
 
 const EXIT = Object.freeze({ clean: 0, usage: 1, bug: 70 });
 

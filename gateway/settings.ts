@@ -2,11 +2,11 @@
 
 import { hostname } from 'node:os';
 import { formatAddress, isEveryInterface, readAddress, type Address } from '../configs/address.js';
-import { readAuthorities, readPem } from '../configs/certificates.js';
-import { findDotEnv, withEnvFile } from '../configs/env-file.js';
-import { lookUp } from '../configs/environment.js';
+import { readAuthorities, readPem } from '../configs/system/certificates.js';
+import { findDotEnv, withEnvFile } from '../configs/sources/env-file.js';
+import { lookUp } from '../configs/sources/environment.js';
 import { loadConfig } from '../configs/load.js';
-import { items } from '../configs/peers.js';
+import { items } from '../configs/sources/peers.js';
 import { ConfigError } from '../configs/problem.js';
 import { batchBodyBytesMax } from '../api/limits.js';
 import { DEFAULTS, settingsOf, type Settings } from '../client/settings.js';

@@ -4,7 +4,7 @@
  */
 
 import { applyAuth, authRow } from './auth.js';
-import { CHAIN_ROW, chainText, decodeChain, encodeChain, type ChainState } from './chain.js';
+import { CHAIN_ROW, chainText, decodeChain, encodeChain, type ChainState } from './hash-chain.js';
 import type {
   Command,
   CommandResult,
@@ -16,9 +16,9 @@ import type {
   WriteResult,
 } from './command.js';
 import { applyCompareTxn, readsFurther } from './compare-txn/apply.js';
-import { findEntry, putEntry, removeEntry } from './entries.js';
-import { REVISION_ROW, encodePosition } from './etcd-revision.js';
-import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW, keepChanges, trimHistory } from './history.js';
+import { findEntry, putEntry, removeEntry } from './keys/entries.js';
+import { REVISION_ROW, encodePosition } from './keys/etcd-revision.js';
+import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW, keepChanges, trimHistory } from './keys/history.js';
 import {
   LEASE_COUNT_ROW,
   attachFault,
@@ -27,7 +27,7 @@ import {
   keepAlive,
   leaseKeysRow,
   leaseRow,
-} from './leases.js';
+} from './keys/leases.js';
 import { invariant } from './invariant.js';
 import {
   CLOCK_ROW,
@@ -41,10 +41,10 @@ import {
   keyOfRow,
   keyRow,
 } from './rows.js';
-import { QUOTAS_ROW, applyQuota } from './quotas.js';
+import { QUOTAS_ROW, applyQuota } from './keys/quotas.js';
 import type { Row } from './rows.js';
-import { SESSION_COUNT_ROW, partOf, resultsRow, sessionRow } from './session-rows.js';
-import { applyOnce, endExpired } from './sessions.js';
+import { SESSION_COUNT_ROW, partOf, resultsRow, sessionRow } from './sessions/session-rows.js';
+import { applyOnce, endExpired } from './sessions/sessions.js';
 import { branchesOf } from './sets.js';
 import { FORMAT_ROW } from './state-format.js';
 import { applyTxn, keysGot, valuesGot } from './txn.js';

@@ -4,9 +4,9 @@
  */
 
 import type { WriteResult } from './command.js';
-import { CommandFormatError } from './cursor.js';
-import { INTEGER, KEY, joined, struct, type Field } from './fields.js';
-import { INTEGER_BYTES, readInteger, writeInteger } from './integers.js';
+import { CommandFormatError } from './codec/cursor.js';
+import { INTEGER, KEY, joined, struct, type Field } from './codec/fields.js';
+import { INTEGER_BYTES, readInteger, writeInteger } from './codec/integers.js';
 import { fromLatin1, rowsUnder, toLatin1, type Row, type Rows } from './rows.js';
 import type { WorkingSet } from './working-set.js';
 

@@ -1,10 +1,10 @@
 /** What the state machine can be asked to do, and what it answers. */
 
 import type { AuthCommand, AuthResult } from './auth.js';
-import type { Chain } from './chain.js';
+import type { Chain } from './hash-chain.js';
 import type { CompareTxnCommand, CompareTxnResult } from './compare-txn/command.js';
-import type { QuotaCommand, QuotaResult } from './quotas.js';
-import type { ValueRef } from './values.js';
+import type { QuotaCommand, QuotaResult } from './keys/quotas.js';
+import type { ValueRef } from './keys/blobs.js';
 
 /**
  * Guards an update from being applied twice (thesis §6.3): however often it arrives under the same
@@ -128,7 +128,7 @@ export type Command =
   | { readonly op: 'expire-sessions'; readonly clientIds: readonly number[] }
   | ExpireKeysCommand
   | TrimHistoryCommand
-  /** Asks every node what its chain (`chain.ts`) is here; it changes nothing. */
+  /** Asks every node what its chain (`hash-chain.ts`) is here; it changes nothing. */
   | { readonly op: 'mark' }
   | AttestCommand
   /**

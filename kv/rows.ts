@@ -5,7 +5,7 @@
  * (`history.ts`), sessions under `s` and `r` (`session-rows.ts`).
  */
 
-import { INTEGER_BYTES, integerText, readInteger, writeInteger } from './integers.js';
+import { INTEGER_BYTES, integerText, readInteger, writeInteger } from './codec/integers.js';
 
 /**
  * A row's name: its bytes, one character each (latin1), so that rows are looked up and compared

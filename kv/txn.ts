@@ -3,9 +3,9 @@
 import type { LeaseFault, TxnCommand, TxnOp, TxnOpResult, TxnResult } from './command.js';
 import type { CompareTxnOp } from './compare-txn/command.js';
 import { TXN_READ_BYTES_MAX, TXN_SESSION_READ_BYTES_MAX } from './command.js';
-import { findEntry, putEntry, removeEntry, ttlLeftMs, valueOf } from './entries.js';
-import { attachFault } from './leases.js';
-import { blobRowOf } from './records.js';
+import { findEntry, putEntry, removeEntry, ttlLeftMs, valueOf } from './keys/entries.js';
+import { attachFault } from './keys/leases.js';
+import { blobRowOf } from './keys/records.js';
 import type { Row } from './rows.js';
 import type { WorkingSet } from './working-set.js';
 

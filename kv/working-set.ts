@@ -4,14 +4,14 @@
  *
  * Counters, sessions and their results are decoded once a batch. Each entry writes those that it
  * has changed when it ends, in the order in which it first changed them: what an entry writes, and
- * in which order, must not depend on the entries that share its batch (`chain.ts`).
+ * in which order, must not depend on the entries that share its batch (`hash-chain.ts`).
  */
 
-import { SUMMED_BYTES, lengthen, type ChainState } from './chain.js';
+import { SUMMED_BYTES, lengthen, type ChainState } from './hash-chain.js';
 import { invariant } from './invariant.js';
 import type { KeyRange, Row, Rows } from './rows.js';
-import { LEASE_KEYS_PREFIX, leaseKeysRow } from './leases.js';
-import { leaseOf } from './records.js';
+import { LEASE_KEYS_PREFIX, leaseKeysRow } from './keys/leases.js';
+import { leaseOf } from './keys/records.js';
 import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, isKeyRow, rangeRows } from './rows.js';
 import {
   RESULTS_PER_ROW,
@@ -25,7 +25,7 @@ import {
   type KeptResult,
   type KeptResults,
   type Session,
-} from './session-rows.js';
+} from './sessions/session-rows.js';
 import { FORMAT_ROW, decodeFormat } from './state-format.js';
 
 /** What became of a key, for the history. */

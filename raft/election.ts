@@ -5,7 +5,7 @@
 
 import { electorate, electors, isElector, type NodeId } from '../membership/configuration.js';
 import { voteResultOfAll } from '../membership/quorum.js';
-import { committedConfiguration } from './configurations.js';
+import { committedConfiguration } from './log/configurations.js';
 import type { HardState } from './entry.js';
 import type { PreVote, PreVoteResponse, RequestVote, RequestVoteResponse, TimeoutNow } from './messages.js';
 import { replyTo } from './messages.js';

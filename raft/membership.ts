@@ -5,10 +5,10 @@ import { configurationAfter, isJoint, leaveJoint } from '../membership/change.js
 import type { Configuration, NodeId } from '../membership/configuration.js';
 import { electorate, encodeConfiguration, voters } from '../membership/configuration.js';
 import { majority } from '../membership/quorum.js';
-import { appendToLog } from './configurations.js';
+import { appendToLog } from './log/configurations.js';
 import type { Position } from './entry.js';
-import { sendHeartbeats } from './heartbeats.js';
-import { hasCaughtUp } from './progress.js';
+import { sendHeartbeats } from './replication/heartbeats.js';
+import { hasCaughtUp } from './replication/progress.js';
 import { isSilent } from './reads.js';
 import { becomeFollower, isOwnVote, type Leadership, type RaftState } from './state.js';
 import { traceConfiguration } from './trace.js';

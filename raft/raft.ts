@@ -6,17 +6,24 @@
 
 import type { Change } from '../membership/change.js';
 import { memberOf, type Configuration, type NodeId } from '../membership/configuration.js';
-import { appendToLog, committedConfiguration, compactLog, snapshotAt } from './configurations.js';
+import { appendToLog, committedConfiguration, compactLog, snapshotAt } from './log/configurations.js';
 import { electionTimeout, ownVoteDurable } from './election.js';
 import type { Entry, Index, Position, Snapshot, Term } from './entry.js';
 import type { InstallSnapshot, Message, SnapshotChunk } from './messages.js';
 import { proposeChange, type ChangeRefusal } from './membership.js';
-import { hasUnsentCommit, sendHeartbeats } from './heartbeats.js';
+import { hasUnsentCommit, sendHeartbeats } from './replication/heartbeats.js';
 import { hearsQuorum, holdsLease, pendingReads } from './reads.js';
 import type { Fetch, Ready } from './ready.js';
-import { takeReady } from './ready-maker.js';
-import { advanceCommit, askAgain, maybeHandOver, onFetched } from './replication.js';
-import { answerChunk, install, installFailed, installed, sendChunk, type ChunkAnswer } from './snapshots.js';
+import { takeReady } from './ready-builder.js';
+import { advanceCommit, askAgain, maybeHandOver, onFetched } from './replication/replication.js';
+import {
+  answerChunk,
+  install,
+  installFailed,
+  installed,
+  sendChunk,
+  type ChunkAnswer,
+} from './replication/snapshots.js';
 import type { RaftOptions, RaftSeed, RaftState } from './state.js';
 import { becomeFollower, leaderOf, newState } from './state.js';
 import { step } from './step.js';

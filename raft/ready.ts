@@ -21,7 +21,7 @@ import type { NodeId } from '../membership/configuration.js';
 import type { Entry, HardState, Index, Snapshot, Term } from './entry.js';
 import type { InstallSnapshot, InstallSnapshotResponse, Message } from './messages.js';
 import type { ConfirmedRead } from './reads.js';
-import type { SnapshotTransfer } from './snapshots.js';
+import type { SnapshotTransfer } from './replication/snapshots.js';
 
 export interface Append {
   /** A snapshot has replaced the log, to be emptied up to this position before any other write. */

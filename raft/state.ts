@@ -3,11 +3,11 @@
 import type { Configuration, NodeId } from '../membership/configuration.js';
 import { electors, isElector, memberOf } from '../membership/configuration.js';
 import { invariant } from './assert.js';
-import { appendToLog, latestOf } from './configurations.js';
+import { appendToLog, latestOf } from './log/configurations.js';
 import type { ConfigurationAt, HardState, Index, Position, Snapshot, Term } from './entry.js';
-import { RaftLog, type LogSeed } from './log.js';
+import { RaftLog, type LogSeed } from './log/log.js';
 import type { InstallSnapshot, InstallSnapshotResponse, Message } from './messages.js';
-import { Progress, type Window } from './progress.js';
+import { Progress, type Window } from './replication/progress.js';
 import { newReads, type LeaderReads } from './reads.js';
 import { traceSkipped, traceStep, type Trace } from './trace.js';
 

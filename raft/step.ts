@@ -10,8 +10,13 @@ import {
   onTimeoutNow,
 } from './election.js';
 import { NO_ROUND, replyTo, isResponse, type Message } from './messages.js';
-import { onAppendEntries, onAppendResponse, onHeartbeat, onHeartbeatResponse } from './replication.js';
-import { answerChunk, onInstallSnapshot, onInstallSnapshotResponse } from './snapshots.js';
+import {
+  onAppendEntries,
+  onAppendResponse,
+  onHeartbeat,
+  onHeartbeatResponse,
+} from './replication/replication.js';
+import { answerChunk, onInstallSnapshot, onInstallSnapshotResponse } from './replication/snapshots.js';
 import { becomeFollower, leaderOf, refuse, type RaftState } from './state.js';
 import { traceReceived } from './trace.js';
 

@@ -11,10 +11,10 @@ import { styleText } from 'node:util';
 import { Command } from 'commander';
 import { formatAddress, isEveryInterface, parseAddress } from '../configs/address.js';
 import type { Config } from '../configs/config.js';
-import { describesNode } from '../configs/env-file.js';
-import { PER_NODE_VARIABLES } from '../configs/environment.js';
+import { describesNode } from '../configs/sources/env-file.js';
+import { PER_NODE_VARIABLES } from '../configs/sources/environment.js';
 import { loadConfig } from '../configs/load.js';
-import { hasLostTerminal } from '../configs/terminal.js';
+import { hasLostTerminal } from '../configs/system/terminal.js';
 import { checkAddresses, ListenError } from '../server/startup/addresses.js';
 import { ended, isRunning, printLog, stopChild } from './processes.js';
 

@@ -9,7 +9,7 @@ import { prepare, ROOT } from './prepare.mjs';
 await prepare();
 
 // Imported only now, since they have to be compiled first.
-const { describesNode } = await import('../dist/configs/env-file.js');
+const { describesNode } = await import('../dist/configs/sources/env-file.js');
 const { ended, isRunning, printLog } = await import('../dist/scripts/processes.js');
 
 /** In a process group, since compiler and node are processes below the ones that are started. */

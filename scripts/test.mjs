@@ -106,10 +106,10 @@ async function checkAndTest() {
   const checked = (async () => {
     await check('lint', () => tool([bin('oxlint'), '--type-aware', '--deny-warnings']));
     await check('module boundaries', () => tool(npmCommand(['run', '--silent', 'modules'])));
-    await check('width of comments', () => script('scripts/check-width.mjs'));
+    await check('width of comments', () => script('scripts/checks/check-width.mjs'));
     if (!isWhole) return;
-    await check('packages', () => script('scripts/check-packages.mjs', '--quick'));
-    await check('releases of Node.js', () => script('scripts/test-nodes.mjs'));
+    await check('packages', () => script('scripts/checks/check-packages.mjs', '--quick'));
+    await check('releases of Node.js', () => script('scripts/checks/test-nodes.mjs'));
   })();
   if (built) await runTests(args);
   else console.log('\nThe tests are not run, because the build failed.');

@@ -9,14 +9,14 @@ import type { Config } from '../configs/config.js';
 import { describeConfig } from '../configs/describe.js';
 import { loadNodeConfig, type NodeInputs } from '../configs/load.js';
 import { ConfigError, linesOf } from '../configs/problem.js';
-import { electionWarning } from '../configs/relations.js';
-import { hasLostTerminal } from '../configs/terminal.js';
+import { electionWarning } from '../configs/checks/relations.js';
+import { hasLostTerminal } from '../configs/system/terminal.js';
 import { EngineUnavailableError, StorageError } from '../persistence/errors.js';
 import type { EngineSetting } from '../persistence/directory/choose-engine.js';
 import { loadEngine } from '../persistence/engine/load-engine.js';
 import { awaitIdleEngine } from '../persistence/engine/engine-properties.js';
 import type { Storage } from '../persistence/storage.js';
-import { certificateWarning, readCredentials } from './credentials.js';
+import { certificateWarning, readCredentials } from './common/credentials.js';
 import { readEncryptionKeys } from './encryption-keys.js';
 import { LogOutput } from './log-output.js';
 import { EventLog, recordLogLine } from './observability/event-log.js';
@@ -25,7 +25,7 @@ import { DepartedError } from './startup/cluster/find-cluster.js';
 import { isName } from './access/records.js';
 import { addAdmin } from './startup/data/new-admin.js';
 import { forceNewCluster } from './startup/data/force-new-cluster.js';
-import type { RunningServer } from './startup/run.js';
+import type { RunningServer } from './startup/stages/run.js';
 import { startServer } from './startup/start.js';
 
 /** The exit codes, documented in `docs/operations.md`. */

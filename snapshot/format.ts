@@ -11,7 +11,7 @@
 
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { BOUND, INTEGER, UINT8, encode, struct, type Field } from '../kv/fields.js';
+import { BOUND, INTEGER, UINT8, encode, struct, type Field } from '../kv/codec/fields.js';
 import { STATE_FORMAT } from '../kv/state-format.js';
 import { encodeApplied } from '../persistence/records.js';
 import type { Applied, StateRow } from '../persistence/state-store.js';

@@ -16,9 +16,9 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test from 'ava';
 import { PATHS } from '../api/paths.js';
-import { ROOT } from '../bench/cluster.js';
+import { ROOT } from '../bench/systems/cluster.js';
 import { loadConfig } from '../configs/load.js';
-import { freeAddresses } from '../bench/loopback.js';
+import { freeAddresses } from '../bench/systems/loopback.js';
 import { blocksOf, matches, stepsOf } from './readme-blocks.js';
 
 const UP_MS = 90_000;

@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { ROOT } from '../bench/cluster.js';
+import { ROOT } from '../bench/systems/cluster.js';
 
 test('the core is synchronous: same inputs, same outputs, in one step', (t) => {
   for (const folder of ['raft', 'membership', 'kv']) {
@@ -14,4 +14,23 @@ test('the core is synchronous: same inputs, same outputs, in one step', (t) => {
       t.notRegex(code, /\b(?:async|await)\b/, `${folder}/${name}`);
     }
   }
+});
+
+test('a folder of the source has at most a dozen files of code', (t) => {
+  const sources = readdirSync(ROOT, { withFileTypes: true }).filter(
+    (entry) => entry.isDirectory() && !/^(\.|data$|dist|node_modules$|test$)/.test(entry.name),
+  );
+  const counts = new Map<string, number>();
+  for (const { name: top } of sources) {
+    for (const file of readdirSync(path.join(ROOT, top), { recursive: true, encoding: 'utf8' })) {
+      if (!/\.(tsx?|m?js)$/.test(file) || /^(dist|node_modules)\b/.test(file)) continue;
+      const folder = path.join(top, path.dirname(file));
+      counts.set(folder, (counts.get(folder) ?? 0) + 1);
+    }
+  }
+  t.true(counts.has('raft'));
+  t.deepEqual(
+    [...counts].filter(([, count]) => count > 12),
+    [],
+  );
 });

@@ -2,7 +2,7 @@
 
 import { Argument } from 'commander';
 import type { AccessRule } from 'quorumkv-client';
-import { decodeText } from '../../configs/text.js';
+import { decodeText } from '../../configs/system/text.js';
 import type { KVCommand } from '../command.js';
 import { openStdin, type Context } from '../context.js';
 import { parseCount, parseList, parseSize } from '../options.js';

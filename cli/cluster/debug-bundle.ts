@@ -4,7 +4,7 @@ import { setMaxListeners } from 'node:events';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { DEBUG_PATHS, PATHS } from '../../api/paths.js';
-import { items } from '../../configs/peers.js';
+import { items } from '../../configs/sources/peers.js';
 import type { Context } from '../context.js';
 import { writeOutput } from '../files/output-file.js';
 import { ask, textIn } from '../http.js';

@@ -4,9 +4,17 @@
  */
 
 import { TXN_SESSION_READ_BYTES_MAX, type LeaseFault } from '../command.js';
-import { findEntry, putEntry, recordOf, removeEntry, ttlLeftMs, valueOf, valueRowOf } from '../entries.js';
-import { REVISION_ROW, readPosition, type CommandPosition } from '../etcd-revision.js';
-import { decodeHeader, decodeOrigin, leaseOf } from '../records.js';
+import {
+  findEntry,
+  putEntry,
+  recordOf,
+  removeEntry,
+  ttlLeftMs,
+  valueOf,
+  valueRowOf,
+} from '../keys/entries.js';
+import { REVISION_ROW, readPosition, type CommandPosition } from '../keys/etcd-revision.js';
+import { decodeHeader, decodeOrigin, leaseOf } from '../keys/records.js';
 import { keyOfRow, keyRow, type KeyRange, type Row } from '../rows.js';
 import { leaseFault } from '../txn.js';
 import type { WorkingSet } from '../working-set.js';

@@ -1,7 +1,7 @@
 /** A transaction with compares as bytes. */
 
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../command.js';
-import { CommandFormatError } from '../cursor.js';
+import { CommandFormatError } from '../codec/cursor.js';
 import {
   BOUND,
   INTEGER,
@@ -16,7 +16,7 @@ import {
   struct,
   variants,
   type Field,
-} from '../fields.js';
+} from '../codec/fields.js';
 import type { Compare, CompareTxnCommand, CompareTxnOp, Keys } from './command.js';
 import { NUMBERS, OPERATORS } from './command.js';
 

@@ -4,8 +4,8 @@
  */
 
 import type { SessionTag } from '../command.js';
-import type { CommandPosition } from '../etcd-revision.js';
-import type { Origin } from '../records.js';
+import type { CommandPosition } from '../keys/etcd-revision.js';
+import type { Origin } from '../keys/records.js';
 import type { KeyRange } from '../rows.js';
 
 export type Keys = { readonly key: string } | KeyRange;

@@ -1,8 +1,8 @@
 /** Evaluates the compares of a transaction, and finds the keys that it names. */
 
-import { etcdRevisionOf } from '../etcd-revision.js';
-import { recordOf, valueOf } from '../entries.js';
-import { decodeHeader, decodeOrigin } from '../records.js';
+import { etcdRevisionOf } from '../keys/etcd-revision.js';
+import { recordOf, valueOf } from '../keys/entries.js';
+import { decodeHeader, decodeOrigin } from '../keys/records.js';
 import { keyRow, type Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import type { Compare, Keys, NumberTarget, Operator } from './command.js';

@@ -5,7 +5,7 @@
  */
 
 import type { Entry, HardState, Index, Position, Term } from '../../raft/entry.js';
-import { TermRuns } from '../../raft/term-runs.js';
+import { TermRuns } from '../../raft/log/term-runs.js';
 import type { LogBatch } from '../log-store.js';
 
 export interface LogShape {

@@ -13,7 +13,7 @@ import { checkApplied, positionOf } from './range.js';
 import type { Applied, StateRestore, StateStore } from '../state-store.js';
 import { openDatabase, type Cursor, type Database } from '../engine/database.js';
 import type { Engine, Operation } from '../engine/engine.js';
-import { filedValues, type FiledValuesOptions } from './values/filed-values.js';
+import { filedValues, type FiledValuesOptions } from './blobs/blob-database.js';
 import { findGenerations, generationDirectory, partDirectory, putInPlace, removeAll } from './generations.js';
 import {
   LONG_BYTES,

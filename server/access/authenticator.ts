@@ -6,7 +6,7 @@
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import type { Config } from '../../configs/config.js';
-import { digestOf, isSame, tokenOfBearer } from '../bearer.js';
+import { digestOf, isSame, tokenOfBearer } from '../common/bearer.js';
 import { LoginTokens, isPassword, type HashedPassword } from './password.js';
 import { type Principal, principalOf } from './principal.js';
 import type { Users } from './users.js';

@@ -1,7 +1,7 @@
 /** Passwords, of which the state keeps only what scrypt makes of them, and their tokens. */
 
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
-import { isSame } from '../bearer.js';
+import { isSame } from '../common/bearer.js';
 import { ServiceError } from '../service/service.js';
 
 export interface HashedPassword {

@@ -6,10 +6,10 @@
 import type { BaseLogger } from 'pino';
 import type { AccessRule } from '../../api/types.js';
 import { AUTH_OP, AUTH_ROWS, type AuthCommand, type AuthKind, authRecordOf } from '../../kv/auth.js';
-import { STAMP_BYTES, decodeCommand } from '../../kv/codec.js';
+import { STAMP_BYTES, decodeCommand } from '../../kv/codec/commands.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import type { AppliedEntry } from '../node/apply/applier.js';
-import { StateReads } from '../service/state-reads.js';
+import { StateReads } from '../service/reads/state-reads.js';
 import { KeyRights } from './key-rights.js';
 import type { Principal } from './principal.js';
 import { type RecordOf, type RoleRecord, type UserRecord, readRecord } from './records.js';

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { bytesOfKey } from '../../api/byte-keys.js';
-import { etcdRevisionOf, indexOfRevision } from '../../kv/etcd-revision.js';
+import { etcdRevisionOf, indexOfRevision } from '../../kv/keys/etcd-revision.js';
 import { ServiceError, type NodeFacts, type WatchItem, type WatchQuery } from '../service/service.js';
 import { isWithin, keysOf, prefixOf } from './keys.js';
 import { entryOf, keyValueOf, revisionOfEvent } from './kv/entries.js';

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { Readable } from 'node:stream';
 import type { DeleteResponse, GetResponse, SetResponse, WireValue } from '../../api/types.js';
-import { indexOfRevision } from '../../kv/etcd-revision.js';
+import { indexOfRevision } from '../../kv/keys/etcd-revision.js';
 import { type StoredEntry, ServiceError } from '../service/service.js';
 import type { Exchange } from './context.js';
 import { escapeValue, joinValue } from './fast/long-values.js';

@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Readable } from 'node:stream';
 import { isTree } from '../../configs/tree.js';
-import { duplicateName, hasMoreParts, nestsDeeper } from '../json-scan.js';
+import { duplicateName, hasMoreParts, nestsDeeper } from '../common/json-scan.js';
 import { ServiceError } from '../service/service.js';
 import { ClientGone, shownName } from './errors.js';
 import type { WholeRequest } from './fast/whole-request.js';

@@ -8,10 +8,10 @@ import { PROBLEM_TYPE } from '../../api/errors.js';
 import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
 import { type Service, ServiceError } from '../service/service.js';
-import { accessOf } from './access.js';
+import { accessOf } from './guards/access.js';
 import type { HttpAppOptions } from './app.js';
 import type { Exchange } from './context.js';
-import { crossSiteCheck } from './cross-site.js';
+import { crossSiteCheck } from './guards/cross-site.js';
 import { ClientGone, answerTo, badField } from './errors.js';
 import { parseTarget } from './target.js';
 

@@ -14,7 +14,7 @@ import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
-import type { NodeTls } from '../credentials.js';
+import type { NodeTls } from '../common/credentials.js';
 import type { RpcHost } from '../rpc/connection/host.js';
 import type { Service } from '../service/service.js';
 import { FastConnection } from './fast/connection.js';

@@ -4,7 +4,7 @@ import { isJoint, type Change } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
 import { electors, hasLeft, isDeparted, isExpected, memberOf } from '../../membership/configuration.js';
 import { isSilent } from '../../raft/reads.js';
-import type { Deadline } from '../deadline.js';
+import type { Deadline } from '../common/deadline.js';
 import type { Node } from '../node/node.js';
 import type { ChangeOutcome } from '../node/options.js';
 import { TICK_MS } from '../node/raft-options.js';

@@ -4,7 +4,7 @@ import { Counter, Gauge, type Registry } from 'prom-client';
 import type { SpaceStatus } from '../../api/types.js';
 import type { EngineProperties } from '../../persistence/engine/engine-properties.js';
 import type { LogSize } from '../../persistence/log/files/log-files.js';
-import type { Progress } from '../../raft/progress.js';
+import type { Progress } from '../../raft/replication/progress.js';
 import type { RaftState, Role } from '../../raft/state.js';
 import type { SnapshotFile } from '../../snapshot/identity.js';
 import type { Node } from '../node/node.js';

@@ -8,9 +8,9 @@
  * passed since: a node that is ahead of the leader adopts the leader's time.
  */
 
-import { readStamp } from '../../kv/codec.js';
+import { readStamp } from '../../kv/codec/commands.js';
 import type { Entry } from '../../raft/entry.js';
-import type { Clock } from '../ports.js';
+import type { Clock } from '../common/ports.js';
 
 /** Saved for the next start of the node. */
 export interface LogTime {

@@ -5,14 +5,14 @@
  * iteration.
  */
 
-import type { CommandPosition } from '../../kv/etcd-revision.js';
+import type { CommandPosition } from '../../kv/keys/etcd-revision.js';
 import type { Change } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
 import type { Entry, Index, Snapshot } from '../../raft/entry.js';
 import type { Message } from '../../raft/messages.js';
 import { Raft } from '../../raft/raft.js';
 import type { Applied } from '../../persistence/state-store.js';
-import { hasWork } from '../../raft/ready-maker.js';
+import { hasWork } from '../../raft/ready-builder.js';
 import type { Append, Committed, Fetch } from '../../raft/ready.js';
 import type { RaftSeed, RaftState } from '../../raft/state.js';
 import { Applier, bytesOf, type AppliedEntry } from './apply/applier.js';
@@ -20,7 +20,7 @@ import { ApplyOrder } from './apply/apply-order.js';
 import { LogClock, lastStamp, type LogTime } from './log-clock.js';
 import { LogWriter } from './log-writer.js';
 import type { ChangeOutcome, NodeEvents, NodeOptions, NodePorts } from './options.js';
-import type { Inbox } from '../ports.js';
+import type { Inbox } from '../common/ports.js';
 import { Proposals } from './proposals/proposals.js';
 import { CATCH_UP_TICKS_MAX } from './raft-options.js';
 import type { NodeSnapshots } from '../snapshots/snapshot-host.js';

@@ -7,7 +7,7 @@ import type { ChangeRefusal } from '../../raft/membership.js';
 import type { RaftOptions, RaftSeed } from '../../raft/state.js';
 import type { AppliedEntry } from './apply/applier.js';
 import type { LogTime } from './log-clock.js';
-import type { Clock, Transport } from '../ports.js';
+import type { Clock, Transport } from '../common/ports.js';
 import type { WriteStages } from './proposals/proposals.js';
 import type { LogExtent, NodeSnapshots, SnapshotHost } from '../snapshots/snapshot-host.js';
 import type { RaftStatus } from './raft-status.js';

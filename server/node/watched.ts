@@ -1,6 +1,6 @@
 /** A value of the event loop, and callers that wait until it is as they want. */
 
-import type { Clock } from '../ports.js';
+import type { Clock } from '../common/ports.js';
 
 /** `reached` resolves with false after the timeout, when cancelled, or at the stop. */
 export interface Watch {

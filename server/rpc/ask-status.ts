@@ -3,8 +3,8 @@ import { request as httpsRequest } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { parseAddress } from '../../configs/address.js';
 import { PATHS } from '../../api/paths.js';
-import { bearer } from '../bearer.js';
-import type { Credentials } from '../credentials.js';
+import { bearer } from '../common/bearer.js';
+import type { Credentials } from '../common/credentials.js';
 
 /**
  * The status of the node at an HTTP address (`host:port`) or, at another path, of its cluster;

@@ -1,9 +1,9 @@
 /** Calls to other nodes' control planes: forwarded requests, and questions about the cluster. */
 
 import type { NodeId } from '../../membership/configuration.js';
-import { systemClock } from '../clock.js';
-import type { Credentials } from '../credentials.js';
-import { deadlineAfter, type Deadline } from '../deadline.js';
+import { systemClock } from '../common/clock.js';
+import type { Credentials } from '../common/credentials.js';
+import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import type { Channel } from './connection/channel.js';
 import type { Logger } from './connection/dispatch.js';
 import { ChannelError, RPC_CODES, RpcError, rpcToServiceError } from './connection/errors.js';

@@ -3,7 +3,7 @@
 import { isTree } from '../../configs/tree.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { ClusterOutcome, ClusterRequest } from '../members/request.js';
-import type { Clock } from '../ports.js';
+import type { Clock } from '../common/ports.js';
 import { ServiceError } from '../service/service.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../node/proposals/waiters.js';
 import type { ControlClient } from './control-client.js';

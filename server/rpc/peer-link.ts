@@ -3,10 +3,10 @@
 import type { CallType } from '../../api/observability.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { Request } from '../../raft/messages.js';
-import type { Credentials } from '../credentials.js';
+import type { Credentials } from '../common/credentials.js';
 import type { Identity } from '../members/address-book.js';
 import type { CallLog } from '../observability/call-log.js';
-import type { Inbox } from '../ports.js';
+import type { Inbox } from '../common/ports.js';
 import type { Channel } from './connection/channel.js';
 import type { Logger } from './connection/dispatch.js';
 import { ChannelError, isMisfit, isRefusal, isStranger } from './connection/errors.js';

@@ -2,8 +2,8 @@
 
 import type { NodeId } from '../../membership/configuration.js';
 import { isResponse, type Message } from '../../raft/messages.js';
-import { NO_CREDENTIALS } from '../credentials.js';
-import type { Transport } from '../ports.js';
+import { NO_CREDENTIALS } from '../common/credentials.js';
+import type { Transport } from '../common/ports.js';
 import type { Methods } from './connection/dispatch.js';
 import { InboundCalls, raftMethods } from './methods/raft-methods.js';
 import { PeerLink, type PeerLinkOptions } from './peer-link.js';

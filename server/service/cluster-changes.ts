@@ -1,6 +1,6 @@
 /** Has requests about the members carried out, by this node if it leads, else by the leader. */
 
-import { deadlineAfter } from '../deadline.js';
+import { deadlineAfter } from '../common/deadline.js';
 import type { ClusterAnswer, ClusterOutcome, ClusterRequest } from '../members/request.js';
 import { noLeader, shuttingDown } from './leadership.js';
 import { ServiceError } from './service.js';

@@ -1,7 +1,7 @@
 /** Knows the leader, and lets requests wait while there is none. */
 
 import type { NodeId } from '../../membership/configuration.js';
-import type { Deadline } from '../deadline.js';
+import type { Deadline } from '../common/deadline.js';
 import type { Node } from '../node/node.js';
 import { ServiceError } from './service.js';
 

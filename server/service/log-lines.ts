@@ -1,6 +1,6 @@
 import type { LogEntrySummary } from '../../api/types.js';
 import { keysOf } from '../../kv/apply.js';
-import { commandsOf } from '../../kv/shared.js';
+import { commandsOf } from '../../kv/codec/batch.js';
 import type { Entry } from '../../raft/entry.js';
 import { shuttingDown } from './leadership.js';
 import type { ServiceParts } from './store-service.js';

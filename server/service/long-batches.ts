@@ -3,8 +3,8 @@
  * a second, and the leader would be replaced.
  */
 
-import type { Deadline } from '../deadline.js';
-import type { Clock } from '../ports.js';
+import type { Deadline } from '../common/deadline.js';
+import type { Clock } from '../common/ports.js';
 import { ServiceError } from './service.js';
 
 /** Keys and values of a batch that counts as short. */

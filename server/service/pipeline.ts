@@ -7,8 +7,8 @@
 import { PIPELINE_READ_BYTES_MAX } from '../../api/limits.js';
 import type { Consistency } from '../../api/types.js';
 import type { Index } from '../../raft/entry.js';
-import type { Deadline } from '../deadline.js';
-import type { FreshReads } from './fresh-reads.js';
+import type { Deadline } from '../common/deadline.js';
+import type { FreshReads } from './reads/fresh-reads.js';
 import { propose, refusedBehind } from './proposer.js';
 import { WRITE_RESULTS, resultOf } from './results.js';
 import { ServiceError } from './service.js';

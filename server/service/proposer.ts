@@ -2,10 +2,10 @@
 
 import type { ErrorCode } from '../../api/errors.js';
 import { keysOf } from '../../kv/apply.js';
-import { decodeCommand, encodeCommand } from '../../kv/codec.js';
-import { CommandFormatError } from '../../kv/cursor.js';
+import { decodeCommand, encodeCommand } from '../../kv/codec/commands.js';
+import { CommandFormatError } from '../../kv/codec/cursor.js';
 import type { Command } from '../../kv/command.js';
-import type { Deadline } from '../deadline.js';
+import type { Deadline } from '../common/deadline.js';
 import { noLeader } from './leadership.js';
 import type { Node } from '../node/node.js';
 import type { Decision } from './results.js';

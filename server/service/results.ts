@@ -13,7 +13,7 @@ import {
   type TxnOp,
 } from '../../kv/command.js';
 import { COMPARE_TXN_READ_BYTES_MAX, type CompareTxnOp } from '../../kv/compare-txn/command.js';
-import { LEASES_MAX, LEASE_KEYS_MAX } from '../../kv/leases.js';
+import { LEASES_MAX, LEASE_KEYS_MAX } from '../../kv/keys/leases.js';
 import { ServiceError } from './service.js';
 
 /** The result of a command, or why there is none. */

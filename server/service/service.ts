@@ -13,7 +13,7 @@ import type {
 } from '../../api/types.js';
 import type { AuthCommand, AuthResult } from '../../kv/auth.js';
 import type { CompareTxnCommand, CompareTxnResult } from '../../kv/compare-txn/command.js';
-import type { Quota, QuotaCommand, QuotaResult } from '../../kv/quotas.js';
+import type { Quota, QuotaCommand, QuotaResult } from '../../kv/keys/quotas.js';
 import type {
   DeletePrefixCommand,
   DeletePrefixResult,
@@ -22,7 +22,7 @@ import type {
   Write,
   WriteResult,
 } from '../../kv/command.js';
-import type { SeenChange } from './history-reader.js';
+import type { SeenChange } from './reads/history-reader.js';
 import type { ClusterAnswer, ClusterRequest } from '../members/request.js';
 
 export interface StoredEntry {

@@ -12,7 +12,7 @@ import type { SnapshotFile } from '../../snapshot/identity.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
 import { ServiceError, type BackupStream } from './service.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
-import { refuseGap } from './fresh-reads.js';
+import { refuseGap } from './reads/fresh-reads.js';
 import { infoOf } from './status.js';
 
 export interface SnapshotsOnDemandParts {

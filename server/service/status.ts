@@ -15,14 +15,14 @@ import { memberOf, type Member, type NodeId } from '../../membership/configurati
 import type { Index, Term } from '../../raft/entry.js';
 import type { Role } from '../../raft/state.js';
 import type { SnapshotFile } from '../../snapshot/identity.js';
-import { deadlineAfter } from '../deadline.js';
+import { deadlineAfter } from '../common/deadline.js';
 import type { FormatOf } from '../node/maintenance/state-upgrade.js';
 import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { Members } from '../members/members.js';
-import type { Clock } from '../ports.js';
+import type { Clock } from '../common/ports.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
-import { stateGap } from './fresh-reads.js';
+import { stateGap } from './reads/fresh-reads.js';
 import type { ServiceParts } from './store-service.js';
 
 export interface StatusOptions {

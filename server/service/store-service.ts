@@ -5,32 +5,32 @@ import type { LeaderHint } from '../../api/errors.js';
 import type { Consistency } from '../../api/types.js';
 import type { Command, CommandResult, TxnCommand, TxnOp } from '../../kv/command.js';
 import type { CompareTxnCommand, CompareTxnOp } from '../../kv/compare-txn/command.js';
-import { etcdRevisionOf } from '../../kv/etcd-revision.js';
+import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import type { Index } from '../../raft/entry.js';
-import { deadlineAfter, type Deadline } from '../deadline.js';
+import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import type { Members } from '../members/members.js';
 import type { Node } from '../node/node.js';
-import type { Clock } from '../ports.js';
+import type { Clock } from '../common/ports.js';
 import type { LeaderLink } from '../rpc/leader-link.js';
 import { changeCluster } from './cluster-changes.js';
-import { FreshReads, refuseGap } from './fresh-reads.js';
-import { readHistory } from './history-reader.js';
+import { FreshReads, refuseGap } from './reads/fresh-reads.js';
+import { readHistory } from './reads/history-reader.js';
 import { shuttingDown, type Leadership } from './leadership.js';
 import { newestLines } from './log-lines.js';
 import { LongBatches } from './long-batches.js';
-import { listPast, readPast } from './past-reads.js';
+import { listPast, readPast } from './reads/past-reads.js';
 import { Pipeline } from './pipeline.js';
 import { propose, type Space } from './proposer.js';
-import type { ReadIndexes } from './read-indexes.js';
-import type { Reader } from './reader.js';
+import type { ReadIndexes } from './reads/read-indexes.js';
+import type { Reader } from './reads/reader.js';
 import { WRITE_RESULTS, formatOf, refuseLongValues, resultOf, type ResultWith } from './results.js';
 import { ServiceError, type Service } from './service.js';
 import { SnapshotsOnDemand, type SnapshotsOnDemandParts } from './snapshots-on-demand.js';
 import { type StatusReport, membersOfLeader } from './status.js';
 import { upgradePending } from './upgrade-pending.js';
-import { Watches } from './watches.js';
+import { Watches } from './reads/watches.js';
 
 /** What the service of a node is made of. */
 export interface ServiceParts {
@@ -63,7 +63,7 @@ const CROWDED_SESSION_MS = 60_000;
 /** `randomInt` takes a range of less than 2^48. */
 const LEASE_IDS_MAX = 2 ** 47;
 
-/** The methods of `Service` are own properties, which `startup/starting-service.ts` takes over. */
+/** The methods of `Service` are own properties, which `startup/startup-service.ts` takes over. */
 export class StoreService implements Service {
   readonly #parts: ServiceParts;
   readonly #freshReads: FreshReads;

@@ -8,7 +8,7 @@ import { StorageError } from '../../persistence/errors.js';
 import { EncryptedDirectory } from '../../snapshot/encryption/encrypted-directory.js';
 import { openSnapshotDirectory } from '../../snapshot/files/directory.js';
 import { ZLIB_CODEC } from '../../snapshot/files/zlib-codec.js';
-import { Throttle } from '../../snapshot/sender.js';
+import { Throttle } from '../../snapshot/transfer/sender.js';
 import { openSnapshotStore, type SnapshotStore } from '../../snapshot/store.js';
 import type { RestoreParts } from './restore.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';

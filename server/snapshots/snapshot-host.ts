@@ -9,9 +9,9 @@ import type { RaftState } from '../../raft/state.js';
 import type { Codec } from '../../snapshot/codec.js';
 import type { SnapshotError } from '../../snapshot/errors.js';
 import type { SnapshotFile } from '../../snapshot/identity.js';
-import type { SenderOptions, SendResult, Throttle } from '../../snapshot/sender.js';
+import type { SenderOptions, SendResult, Throttle } from '../../snapshot/transfer/sender.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
-import type { Clock } from '../ports.js';
+import type { Clock } from '../common/ports.js';
 
 export interface CreatorOptions {
   /** The average time between two checks whether a snapshot is due. */

@@ -5,12 +5,12 @@
 import type { Applied } from '../../persistence/state-store.js';
 import type { Index, Snapshot } from '../../raft/entry.js';
 import type { InstallSnapshot } from '../../raft/messages.js';
-import type { ChunkAnswer } from '../../raft/snapshots.js';
+import type { ChunkAnswer } from '../../raft/replication/snapshots.js';
 import { SnapshotDecoder } from '../../snapshot/decoder.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import type { SnapshotId } from '../../snapshot/identity.js';
 import { sourceOf, type SnapshotProgress } from '../../snapshot/read.js';
-import { SnapshotReceiver } from '../../snapshot/receiver.js';
+import { SnapshotReceiver } from '../../snapshot/transfer/receiver.js';
 import { restoreSnapshot } from '../../snapshot/restore.js';
 import { spaceForState } from './disk-space.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';

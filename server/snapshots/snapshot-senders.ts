@@ -5,11 +5,11 @@
 import type { NodeId } from '../../membership/configuration.js';
 import type { Term } from '../../raft/entry.js';
 import type { InstallSnapshotResponse } from '../../raft/messages.js';
-import type { SnapshotTransfer } from '../../raft/snapshots.js';
+import type { SnapshotTransfer } from '../../raft/replication/snapshots.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import type { SnapshotFile } from '../../snapshot/identity.js';
 import type { SnapshotProgress } from '../../snapshot/read.js';
-import { SnapshotSender, type SendResult } from '../../snapshot/sender.js';
+import { SnapshotSender, type SendResult } from '../../snapshot/transfer/sender.js';
 import type { SnapshotCreator } from './snapshot-creator.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 

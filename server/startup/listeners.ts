@@ -5,7 +5,7 @@ import { Server as TlsServer } from 'node:tls';
 import { formatAddress, parseAddress } from '../../configs/address.js';
 import { type Config, DEFAULTS } from '../../configs/config.js';
 import { describeConfig } from '../../configs/describe.js';
-import type { Credentials, NodeTls } from '../credentials.js';
+import type { Credentials, NodeTls } from '../common/credentials.js';
 import {
   createDebugApp,
   createHttpApp,

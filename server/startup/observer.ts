@@ -3,12 +3,12 @@
 import { readdir, stat, statfs } from 'node:fs/promises';
 import path from 'node:path';
 import { DATA_BYTES_ROW, decodeCount } from '../../kv/rows.js';
-import { certificateEndMs } from '../credentials.js';
+import { certificateEndMs } from '../common/credentials.js';
 import type { ObserveRequest } from '../metrics/http-metrics.js';
 import { ClusterObserver } from '../observability/cluster-observer.js';
 import { Vitals } from '../observability/vitals.js';
 import { askObserver } from '../rpc/methods/observe-methods.js';
-import type { Reachable } from './reachable.js';
+import type { Reachable } from './stages/listen.js';
 
 /** The routes whose latency is part of the vitals. */
 const COUNTED = new Set(['/get', '/set', '/delete', '/kv', '/kv/{key}', '/txn', '/pipeline']);

@@ -3,14 +3,14 @@
 import { statfs } from 'node:fs/promises';
 import { markState } from '../../persistence/state/state-mark.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
-import type { Reachable } from './reachable.js';
-import { systemClock } from '../clock.js';
+import type { Reachable } from './stages/listen.js';
+import { systemClock } from '../common/clock.js';
 import { askNewcomer } from './cluster/find-peers.js';
 import { Leadership } from '../service/leadership.js';
 import { Members } from '../members/members.js';
 import type { Node } from '../node/node.js';
-import { ReadIndexes } from '../service/read-indexes.js';
-import { Reader } from '../service/reader.js';
+import { ReadIndexes } from '../service/reads/read-indexes.js';
+import { Reader } from '../service/reads/reader.js';
 import { createLeaderLink } from '../rpc/leader-link.js';
 import { SpaceGuard } from '../node/maintenance/space-guard.js';
 import { spaceHandover } from '../node/maintenance/space-handover.js';

@@ -2,9 +2,14 @@
 
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
-import { electionWarning } from '../../configs/relations.js';
+import { electionWarning } from '../../configs/checks/relations.js';
 import { isTree } from '../../configs/tree.js';
-import { CurrentCredentials, FORMER_SECRET_MS, certificateWarning, readCredentials } from '../credentials.js';
+import {
+  CurrentCredentials,
+  FORMER_SECRET_MS,
+  certificateWarning,
+  readCredentials,
+} from '../common/credentials.js';
 
 export class Settings {
   readonly credentials: CurrentCredentials;

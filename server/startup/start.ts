@@ -6,9 +6,9 @@ import { claimData, rotateKey, type ClaimedData } from './data/claim-data.js';
 import { closeData, openData } from './data/open-data.js';
 import { checkAddresses } from './addresses.js';
 import type { StartOptions } from './options.js';
-import { becomeReachable } from './reachable.js';
-import { recover } from './recover.js';
-import { run, type RunningServer } from './run.js';
+import { becomeReachable } from './stages/listen.js';
+import { recover } from './stages/recover.js';
+import { run, type RunningServer } from './stages/run.js';
 import { Settings } from './settings.js';
 
 /**

@@ -8,16 +8,16 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { ROOT } from '../../bench/cluster.js';
-import { watchCpu } from '../../bench/cpu.js';
+import { ROOT } from '../../bench/systems/cluster.js';
+import { watchCpu } from '../../bench/probes/cpu.js';
 import { failoverOptions, failoverTable, measureFailovers } from '../../bench/failover.js';
 import { followerOptions, followerTable, measureFollowers } from '../../bench/follower.js';
 import { idleOptions, idleTable, watchIdle } from '../../bench/idle.js';
-import { loadTool } from '../../bench/load.js';
-import { diskBytes, processUse } from '../../bench/processes.js';
+import { loadTool } from '../../bench/load/load.js';
+import { diskBytes, processUse } from '../../bench/probes/processes.js';
 import { measureDimension, scaleOptions } from '../../bench/scale.js';
-import { scaleMarkdown } from '../../bench/scale-report.js';
-import { driftTable, minuteRow, type Minute } from '../../bench/steady-report.js';
+import { scaleMarkdown } from '../../bench/report/scale-report.js';
+import { driftTable, minuteRow, type Minute } from '../../bench/report/steady-report.js';
 import { measureSteadily, steadyOptions } from '../../bench/steady.js';
 
 const never = new AbortController().signal;

@@ -6,8 +6,8 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { ROOT } from '../../bench/cluster.js';
-import { histogramsIn, merged, since, timesOf } from '../../bench/metrics.js';
+import { ROOT } from '../../bench/systems/cluster.js';
+import { histogramsIn, merged, since, timesOf } from '../../bench/probes/metrics.js';
 import {
   blockIn,
   headlineBlock,
@@ -15,10 +15,10 @@ import {
   MARKERS,
   performanceBlock,
   withBlock,
-} from '../../bench/readme.js';
-import { markdown } from '../../bench/report.js';
-import { sentIn } from '../../bench/sockets.js';
-import { stagesTable, writeTimes } from '../../bench/stages.js';
+} from '../../bench/report/readme.js';
+import { markdown } from '../../bench/report/report.js';
+import { sentIn } from '../../bench/probes/sockets.js';
+import { stagesTable, writeTimes } from '../../bench/probes/stages.js';
 
 function histogram(
   name: string,

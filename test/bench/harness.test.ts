@@ -10,15 +10,15 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import type { ClusterNode } from '../../bench/cluster.js';
-import { compare, spreadOf } from '../../bench/compare.js';
-import { draw } from '../../bench/draw.js';
-import { loadTool, runLoad } from '../../bench/load.js';
-import { parseOptions } from '../../bench/options.js';
-import { selfTimes, sideBySide, summarize } from '../../bench/profile.js';
-import { markdown, type Results } from '../../bench/report.js';
-import { runAll, type Run } from '../../bench/runs.js';
-import { systemNamed, type SystemName } from '../../bench/systems.js';
+import type { ClusterNode } from '../../bench/systems/cluster.js';
+import { compare, spreadOf } from '../../bench/report/compare.js';
+import { draw } from '../../bench/report/draw.js';
+import { loadTool, runLoad } from '../../bench/load/load.js';
+import { parseOptions } from '../../bench/load/options.js';
+import { selfTimes, sideBySide, summarize } from '../../bench/probes/profile.js';
+import { markdown, type Results } from '../../bench/report/report.js';
+import { runAll, type Run } from '../../bench/load/runs.js';
+import { systemNamed, type SystemName } from '../../bench/systems/systems.js';
 
 const never = new AbortController().signal;
 

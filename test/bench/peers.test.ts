@@ -4,11 +4,11 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import { startProduct } from '../../bench/cluster.js';
-import { loadTool, preload, runLoad } from '../../bench/load.js';
-import { hasNats } from '../../bench/nats.js';
-import { systemNamed } from '../../bench/systems.js';
-import { hasZookeeper } from '../../bench/zookeeper.js';
+import { startProduct } from '../../bench/systems/cluster.js';
+import { loadTool, preload, runLoad } from '../../bench/load/load.js';
+import { hasNats } from '../../bench/systems/nats.js';
+import { systemNamed } from '../../bench/systems/systems.js';
+import { hasZookeeper } from '../../bench/systems/zookeeper.js';
 
 const never = new AbortController().signal;
 const peers = [

@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Config } from '../../configs/config.js';
-import { describesNode } from '../../configs/env-file.js';
+import { describesNode } from '../../configs/sources/env-file.js';
 import { loadNodeConfig } from '../../configs/load.js';
 import { ConfigError } from '../../configs/problem.js';
 import { fileWith } from './fixture.js';

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Config } from '../../configs/config.js';
-import type { Flags } from '../../configs/flags.js';
+import type { Flags } from '../../configs/sources/flags.js';
 import { loadConfig } from '../../configs/load.js';
 import { ConfigError } from '../../configs/problem.js';
 

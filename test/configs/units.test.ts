@@ -1,7 +1,12 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { inspect } from 'node:util';
-import { formatDurationMs, formatSizeBytes, readDurationMs, readSizeBytes } from '../../configs/units.js';
+import {
+  formatDurationMs,
+  formatSizeBytes,
+  readDurationMs,
+  readSizeBytes,
+} from '../../configs/checks/units.js';
 
 const ANY = { min: 0, max: Number.MAX_SAFE_INTEGER };
 const ms = (value: unknown, unit: 'ms' | 's' = 'ms') => {

@@ -4,8 +4,8 @@
  */
 
 import { tmpdir } from 'node:os';
-import { startProduct, type Product } from '../../bench/cluster.js';
-import { etcd, quorumkvAsEtcd } from '../../bench/etcd.js';
+import { startProduct, type Product } from '../../bench/systems/cluster.js';
+import { etcd, quorumkvAsEtcd } from '../../bench/systems/etcd.js';
 import { comparable, run, type Step } from './etcdctl.js';
 import { LISTS, LONG_LISTS } from './steps.js';
 

@@ -19,9 +19,9 @@ import {
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { startProduct } from '../../bench/cluster.js';
-import { etcd, quorumkvAsEtcd } from '../../bench/etcd.js';
-import { freeAddresses } from '../../bench/loopback.js';
+import { startProduct } from '../../bench/systems/cluster.js';
+import { etcd, quorumkvAsEtcd } from '../../bench/systems/etcd.js';
+import { freeAddresses } from '../../bench/systems/loopback.js';
 import { stopChild } from '../../scripts/processes.js';
 
 const USER = 'postgres';

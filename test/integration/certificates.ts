@@ -7,7 +7,7 @@ import path from 'node:path';
 import { Duplex, PassThrough } from 'node:stream';
 import { connect } from 'node:tls';
 import { generate } from 'selfsigned';
-import { OWN_HOST } from '../../bench/loopback.js';
+import { OWN_HOST } from '../../bench/systems/loopback.js';
 import type { Scope } from './shared.js';
 
 export interface Certificates {

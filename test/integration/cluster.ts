@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { parse, stringify } from 'yaml';
-import { freeAddresses } from '../../bench/loopback.js';
+import { freeAddresses } from '../../bench/systems/loopback.js';
 import { tellGuard } from './guarded.js';
 import { HttpClient } from './http.js';
 import { ServerProcess } from './server-process.js';

@@ -3,7 +3,7 @@ import type { AuthCommand } from '../../kv/auth.js';
 import type { Command, TxnOp, Update, Write } from '../../kv/command.js';
 import type { Compare, CompareTxnCommand, CompareTxnOp, Keys } from '../../kv/compare-txn/command.js';
 import { NUMBERS, OPERATORS } from '../../kv/compare-txn/command.js';
-import { INLINE_BYTES_MAX } from '../../kv/records.js';
+import { INLINE_BYTES_MAX } from '../../kv/keys/records.js';
 import { anyCharacter } from '../any-character.js';
 
 /**

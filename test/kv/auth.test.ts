@@ -3,8 +3,8 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { AUTH_RECORD_BYTES_MAX, type AuthCommand, authRecordOf, authRow } from '../../kv/auth.js';
-import { decodeCommand, encodeCommand } from '../../kv/codec.js';
-import { CommandFormatError } from '../../kv/cursor.js';
+import { decodeCommand, encodeCommand } from '../../kv/codec/commands.js';
+import { CommandFormatError } from '../../kv/codec/cursor.js';
 import { authCommands } from './arbitraries.js';
 import { Machine } from './machine.js';
 

@@ -1,7 +1,7 @@
 /** The chain is the same on every node, whatever its release, as long as the format is. */
 
 import test from 'ava';
-import { CHAIN_ROW } from '../../kv/chain.js';
+import { CHAIN_ROW } from '../../kv/hash-chain.js';
 import { Machine } from './machine.js';
 
 function chainAfter(value: Buffer, format: 1 | 2): string | undefined {

@@ -1,9 +1,9 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { decodeCommand, encodeCommand, readStamp, writeStamp } from '../../kv/codec.js';
+import { decodeCommand, encodeCommand, readStamp, writeStamp } from '../../kv/codec/commands.js';
 import type { Command } from '../../kv/command.js';
 import { KEY_BYTES_MAX, TTL_MS_MAX, TXN_OPS_MAX } from '../../kv/command.js';
-import { CommandFormatError } from '../../kv/cursor.js';
+import { CommandFormatError } from '../../kv/codec/cursor.js';
 import { allCommands, commands, keys } from './arbitraries.js';
 
 /** With bytes as text, whatever kind of array they are in. */

@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { decodeCommand, encodeCommand } from '../../kv/codec.js';
+import { decodeCommand, encodeCommand } from '../../kv/codec/commands.js';
 import type { Command } from '../../kv/command.js';
 import { TXN_SESSION_READ_BYTES_MAX } from '../../kv/command.js';
 import type {
@@ -11,8 +11,8 @@ import type {
   Keys,
 } from '../../kv/compare-txn/command.js';
 import { COMPARE_TXN_READ_BYTES_MAX } from '../../kv/compare-txn/command.js';
-import { decodeCompared, encodeCompared } from '../../kv/results.js';
-import { decodeChanges, historyRow } from '../../kv/history.js';
+import { decodeCompared, encodeCompared } from '../../kv/codec/results.js';
+import { decodeChanges, historyRow } from '../../kv/keys/history.js';
 import { compareTxns } from './arbitraries.js';
 import { Machine } from './machine.js';
 

@@ -3,7 +3,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Command } from '../../kv/command.js';
 import { TTL_MS_MAX } from '../../kv/command.js';
-import type { HeldChange } from '../../kv/history.js';
+import type { HeldChange } from '../../kv/keys/history.js';
 import {
   HISTORY_BYTES_ROW,
   HISTORY_COUNT_ROW,
@@ -11,11 +11,11 @@ import {
   revisionOfHistoryRow,
   blobsOf,
   decodeChanges,
-} from '../../kv/history.js';
-import { INLINE_BYTES_MAX, decodeHeader, blobRowOf, inlineValue } from '../../kv/records.js';
+} from '../../kv/keys/history.js';
+import { INLINE_BYTES_MAX, decodeHeader, blobRowOf, inlineValue } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
 import { HISTORY_LOST_ROW, PREVIOUS_SINCE_ROW } from '../../kv/rows.js';
-import type { ValueRef } from '../../kv/values.js';
+import type { ValueRef } from '../../kv/keys/blobs.js';
 import { Machine } from './machine.js';
 
 const LEASE = 1;

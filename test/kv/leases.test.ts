@@ -1,10 +1,10 @@
 import test from 'ava';
 import fc from 'fast-check';
 import type { Command } from '../../kv/command.js';
-import { LEASE_COUNT_ROW, LEASE_KEYS_MAX, leaseKeysRow } from '../../kv/leases.js';
-import { decodeChanges, historyRow } from '../../kv/history.js';
-import { QUOTAS_ROW, decodeQuotas } from '../../kv/quotas.js';
-import { keptRows } from '../../kv/restored.js';
+import { LEASE_COUNT_ROW, LEASE_KEYS_MAX, leaseKeysRow } from '../../kv/keys/leases.js';
+import { decodeChanges, historyRow } from '../../kv/keys/history.js';
+import { QUOTAS_ROW, decodeQuotas } from '../../kv/keys/quotas.js';
+import { keptRows } from '../../kv/restore.js';
 import { Machine } from './machine.js';
 
 const value = Buffer.from('v');

@@ -1,8 +1,8 @@
 import type { PrefixRows, CommandEntry } from '../../kv/apply.js';
 import { applyAll, rowsRead, rowsReadFurther, standsAlone } from '../../kv/apply.js';
 import type { Command, CommandResult } from '../../kv/command.js';
-import { attachedRows, keyRowOfAttached } from '../../kv/leases.js';
-import { decodeHeader, headerOf, inlineValue, blobRowOf } from '../../kv/records.js';
+import { attachedRows, keyRowOfAttached } from '../../kv/keys/leases.js';
+import { decodeHeader, headerOf, inlineValue, blobRowOf } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
 import {
   PREVIOUS_SINCE_ROW,

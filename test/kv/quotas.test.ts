@@ -2,8 +2,8 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { QUOTAS_ROW, decodeQuotas, exceedsQuota } from '../../kv/quotas.js';
-import { decodeHeader } from '../../kv/records.js';
+import { QUOTAS_ROW, decodeQuotas, exceedsQuota } from '../../kv/keys/quotas.js';
+import { decodeHeader } from '../../kv/keys/records.js';
 import { fewKeys, updates } from './arbitraries.js';
 import { Machine } from './machine.js';
 

@@ -1,6 +1,6 @@
 import { readsOf } from '../../kv/compare-txn/apply.js';
 import type { CompareTxnCommand } from '../../kv/compare-txn/command.js';
-import { headerOf } from '../../kv/records.js';
+import { headerOf } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
 import { PREVIOUS_SINCE_ROW, rangeRows } from '../../kv/rows.js';
 import type { WorkingSet } from '../../kv/working-set.js';

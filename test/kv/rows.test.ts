@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { encodePosition, readPosition } from '../../kv/etcd-revision.js';
+import { encodePosition, readPosition } from '../../kv/keys/etcd-revision.js';
 import {
   INLINE_BYTES_MAX,
   decodeHeader,
@@ -9,7 +9,7 @@ import {
   headerOf,
   inlineValue,
   blobRowOf,
-} from '../../kv/records.js';
+} from '../../kv/keys/records.js';
 import {
   HEAD_BYTES,
   KEY_COUNT_ROW,

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { REVISION_ROW, readPosition } from '../../kv/etcd-revision.js';
-import { decodeChanges, historyRow } from '../../kv/history.js';
-import { decodeHeader, decodeOrigin } from '../../kv/records.js';
+import { REVISION_ROW, readPosition } from '../../kv/keys/etcd-revision.js';
+import { decodeChanges, historyRow } from '../../kv/keys/history.js';
+import { decodeHeader, decodeOrigin } from '../../kv/keys/records.js';
 import { keyRow } from '../../kv/rows.js';
 import type { Command } from '../../kv/command.js';
 import { Machine } from './machine.js';

@@ -5,9 +5,9 @@ import fc from 'fast-check';
 import { InvariantError } from '../../raft/assert.js';
 import type { Entry, Index, Term } from '../../raft/entry.js';
 import { ENTRY_OVERHEAD_BYTES, ORIGIN, entryBytes } from '../../raft/entry.js';
-import { EntryCache } from '../../raft/entry-cache.js';
-import { RaftLog } from '../../raft/log.js';
-import { TermRuns } from '../../raft/term-runs.js';
+import { EntryCache } from '../../raft/log/entry-cache.js';
+import { RaftLog } from '../../raft/log/log.js';
+import { TermRuns } from '../../raft/log/term-runs.js';
 import { entriesOf, runsOf } from './tools.js';
 
 const sum = (entries: readonly Entry[]): number =>

@@ -4,7 +4,7 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { Progress } from '../../raft/progress.js';
+import { Progress } from '../../raft/replication/progress.js';
 import { Cluster } from './cluster.js';
 
 const WINDOW = { appendsMax: 3, bytesMax: 100 };

@@ -3,7 +3,7 @@
 import { invariant } from '../../raft/assert.js';
 import type { Entry, Index, Position, Term } from '../../raft/entry.js';
 import type { Raft } from '../../raft/raft.js';
-import { hasWork } from '../../raft/ready-maker.js';
+import { hasWork } from '../../raft/ready-builder.js';
 import type { Ready } from '../../raft/ready.js';
 import type { RaftOptions } from '../../raft/state.js';
 

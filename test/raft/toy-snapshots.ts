@@ -5,7 +5,7 @@ import { invariant } from '../../raft/assert.js';
 import type { Index, Position } from '../../raft/entry.js';
 import type { SnapshotChunk } from '../../raft/messages.js';
 import type { Ready } from '../../raft/ready.js';
-import { snapshotAt } from '../../raft/configurations.js';
+import { snapshotAt } from '../../raft/log/configurations.js';
 import type { Node, ToySnapshot } from './toy-node.js';
 
 /** Every snapshot that was ever sent, by its file. */

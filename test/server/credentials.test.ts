@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test from 'ava';
 import { ConfigError } from '../../configs/problem.js';
-import { CurrentCredentials, certificateWarning, readCredentials } from '../../server/credentials.js';
+import { CurrentCredentials, certificateWarning, readCredentials } from '../../server/common/credentials.js';
 import { certificates } from '../integration/certificates.js';
 
 const NO_TLS = { certFile: '', keyFile: '', caFile: '', clientCaFile: '' };

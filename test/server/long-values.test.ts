@@ -1,21 +1,21 @@
 /**
- * Large values, which are stored separately from their keys (`kv/records.ts`), as seen by readers,
- * watches, transactions and backups.
+ * Large values, which are stored separately from their keys (`kv/keys/records.ts`), as seen by
+ * readers, watches, transactions and backups.
  */
 
 import test from 'ava';
 import { TXN_WRITE_BYTES_MAX } from '../../kv/command.js';
-import { keptRows, rowsBehind } from '../../kv/restored.js';
-import { decodeHeader, encodeRecord, INLINE_BYTES_MAX, blobRowOf } from '../../kv/records.js';
+import { keptRows, rowsBehind } from '../../kv/restore.js';
+import { decodeHeader, encodeRecord, INLINE_BYTES_MAX, blobRowOf } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
 import { HISTORY_LOST_ROW, encodeCount, isValueRow, keyRow, valueRow } from '../../kv/rows.js';
 import type { MemoryStateDisk } from '../memory/state-store.js';
 import { memoryStateDisk, openMemoryStateStore } from '../memory/state-store.js';
 import type { StateStore } from '../../persistence/state-store.js';
-import { systemClock } from '../../server/clock.js';
-import { readHistory } from '../../server/service/history-reader.js';
-import { StateReads } from '../../server/service/state-reads.js';
-import { Reader } from '../../server/service/reader.js';
+import { systemClock } from '../../server/common/clock.js';
+import { readHistory } from '../../server/service/reads/history-reader.js';
+import { StateReads } from '../../server/service/reads/state-reads.js';
+import { Reader } from '../../server/service/reads/reader.js';
 import { Machine } from '../kv/machine.js';
 import { ServiceError } from '../../server/service/service.js';
 import { startCluster } from './cluster.js';

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { deadlineAfter } from '../../server/deadline.js';
+import { deadlineAfter } from '../../server/common/deadline.js';
 import { Members } from '../../server/members/members.js';
 import type { ClusterAnswer, ClusterRequest } from '../../server/members/request.js';
 import type { Node } from '../../server/node/node.js';

@@ -16,7 +16,7 @@ import type { MemorySnapshotDisk } from '../memory/snapshot-directory.js';
 import { openMemorySnapshotDirectory } from '../memory/snapshot-directory.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
-import { Throttle } from '../../snapshot/sender.js';
+import { Throttle } from '../../snapshot/transfer/sender.js';
 
 export interface MemorySnapshots {
   readonly store: SnapshotStore;

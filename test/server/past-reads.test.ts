@@ -2,15 +2,15 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { encodeCommand } from '../../kv/codec.js';
+import { encodeCommand } from '../../kv/codec/commands.js';
 import type { TxnOp } from '../../kv/command.js';
-import { blobsOf, historyBytesOf, historyRow } from '../../kv/history.js';
+import { blobsOf, historyBytesOf, historyRow } from '../../kv/keys/history.js';
 import { kvHandlers } from '../../server/etcd/kv/handlers.js';
 import { Call } from '../../server/etcd/protocol/call.js';
 import { decode, encode } from '../../server/etcd/protocol/codec.js';
 import type { Message, Received } from '../../server/etcd/protocol/messages.js';
 import { watchHandlers } from '../../server/etcd/watch.js';
-import { positionOfRevision } from '../../kv/etcd-revision.js';
+import { positionOfRevision } from '../../kv/keys/etcd-revision.js';
 import type { ListQuery, ListResult, Moment, StoredEntry } from '../../server/service/service.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
 import { setOf, write } from './requests.js';

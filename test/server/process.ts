@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
-import { freeAddresses } from '../../bench/loopback.js';
+import { freeAddresses } from '../../bench/systems/loopback.js';
 import { SHORT_LIVED } from '../integration/server-process.js';
 
 const MAIN = path.resolve('bin/kv-server.js');

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { warnOnce } from '../../server/repeats.js';
+import { warnOnce } from '../../server/common/repeats.js';
 import { waitFor } from '../integration/wait-for.js';
 
 interface Line {

@@ -1,6 +1,6 @@
 import type { ExecutionContext } from 'ava';
 import { ServiceError } from '../../server/service/service.js';
-import { commandsOf } from '../../kv/shared.js';
+import { commandsOf } from '../../kv/codec/batch.js';
 import type { CommandResult, SetCommand } from '../../kv/command.js';
 import type { Cluster, TestNode } from './cluster.js';
 

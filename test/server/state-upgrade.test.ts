@@ -3,10 +3,10 @@
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { encodeCommand } from '../../kv/codec.js';
-import { decodeChanges, historyRow } from '../../kv/history.js';
-import { inlineValue } from '../../kv/records.js';
-import { keptRows } from '../../kv/restored.js';
+import { encodeCommand } from '../../kv/codec/commands.js';
+import { decodeChanges, historyRow } from '../../kv/keys/history.js';
+import { inlineValue } from '../../kv/keys/records.js';
+import { keptRows } from '../../kv/restore.js';
 import { FORMAT_ROW, STATE_FORMAT } from '../../kv/state-format.js';
 import { encodeCount } from '../../kv/rows.js';
 import type { NodeId } from '../../membership/configuration.js';

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { UserAdmin } from '../../server/access/user-admin.js';
-import { digestOf } from '../../server/bearer.js';
+import { digestOf } from '../../server/common/bearer.js';
 import { startCluster } from './cluster.js';
 
 test('within a second every node refuses a revoked token, whichever node was asked', async (t) => {

@@ -6,7 +6,7 @@
 import type { NodeId } from '../../membership/configuration.js';
 import { isDeparted, memberOf } from '../../membership/configuration.js';
 import type { Node } from '../../server/node/node.js';
-import type { Clock } from '../../server/ports.js';
+import type { Clock } from '../../server/common/ports.js';
 import type { ControlClient } from '../../server/rpc/control-client.js';
 import type { Methods } from '../../server/rpc/connection/dispatch.js';
 import { ChannelError } from '../../server/rpc/connection/errors.js';
@@ -88,7 +88,7 @@ export function controlPlane(parts: ControlPlaneParts): ControlPlane {
   };
 }
 
-/** As `server/startup/reachable.ts` has it. @param node undefined until it takes part */
+/** As `server/startup/stages/listen.ts` has it. @param node undefined until it takes part */
 export function rosterOf(self: Identity, node: () => Node | undefined): Roster {
   return {
     clusterName: CLUSTER_NAME,

@@ -1,6 +1,6 @@
 /** A machine's timers, by its own clock. */
 
-import type { Clock } from '../../server/ports.js';
+import type { Clock } from '../../server/common/ports.js';
 
 const SOON_MS = 0.01;
 

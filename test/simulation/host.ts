@@ -13,7 +13,7 @@ import { isResponse } from '../../raft/messages.js';
 import type { Trace } from '../../raft/trace.js';
 import { Node } from '../../server/node/node.js';
 import type { FormatOf } from '../../server/node/maintenance/state-upgrade.js';
-import type { Clock, Transport } from '../../server/ports.js';
+import type { Clock, Transport } from '../../server/common/ports.js';
 import { TICK_MS } from '../../server/node/raft-options.js';
 import type { Roster } from '../../server/rpc/methods/identity.js';
 import type { Identity } from '../../server/members/address-book.js';

@@ -5,7 +5,7 @@ import type { Mutant } from './mutants.js';
 const ELECTION_MUTANTS: readonly Mutant[] = [
   {
     name: 'vote-without-log-check',
-    file: 'raft/log.js',
+    file: 'raft/log/log.js',
     breaks: 'a vote is only granted to a log that is at least as up to date (§5.4.1)',
     original:
       'return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.#lastIndex);',
@@ -13,7 +13,7 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'vote-by-length-alone',
-    file: 'raft/log.js',
+    file: 'raft/log/log.js',
     breaks: 'the term of the last entry is compared before the length of the log (§5.4.1)',
     original:
       'return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.#lastIndex);',
@@ -21,7 +21,7 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'second-vote-not-written',
-    file: 'raft/ready-maker.js',
+    file: 'raft/ready-builder.js',
     breaks: 'a vote is durable before it is sent, even if its term was durable already (Figure 2)',
     original: 'term !== known.term || vote !== known.vote;',
     replacement: 'term !== known.term;',
@@ -60,35 +60,35 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
 const LOG_MUTANTS: readonly Mutant[] = [
   {
     name: 'aba-guard-removed',
-    file: 'raft/log.js',
+    file: 'raft/log/log.js',
     breaks: 'a completed write only acknowledges entries that the log still holds (by term and index)',
     original: 'if (position.index <= this.#durable || !this.holds(position))',
     replacement: 'if (position.index <= this.#durable)',
   },
   {
     name: 'handed-out-not-taken-back',
-    file: 'raft/configurations.js',
+    file: 'raft/log/configurations.js',
     breaks: 'entries that replace removed ones are written, too (§5.3)',
     original: 'state.offsetInProgress = Math.min(state.offsetInProgress, state.log.lastIndex);',
     replacement: '',
   },
   {
     name: 'durable-survives-truncation',
-    file: 'raft/log.js',
+    file: 'raft/log/log.js',
     breaks: 'removed entries are no longer durable (§5.3)',
     original: 'this.#durable = Math.min(this.#durable, this.#lastIndex);',
     replacement: '',
   },
   {
     name: 'truncated-terms-stay',
-    file: 'raft/term-runs.js',
+    file: 'raft/log/term-runs.js',
     breaks: 'removing an entry removes its term as well (§5.3)',
     original: '(this.#runs.at(-1)?.index ?? 0) >= index)',
     replacement: '(this.#runs.at(-1)?.index ?? 0) > index)',
   },
   {
     name: 'applied-past-durable',
-    file: 'raft/log.js',
+    file: 'raft/log/log.js',
     breaks: 'a node only applies entries that are durable in its own log',
     original: 'return Math.min(this.#commit, this.#durable);',
     replacement: 'return this.#commit;',
@@ -98,42 +98,42 @@ const LOG_MUTANTS: readonly Mutant[] = [
 const REPLICATION_MUTANTS: readonly Mutant[] = [
   {
     name: 'previous-entry-not-checked',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: 'entries are only accepted after an entry that both logs contain (§5.3, Log Matching)',
     original: 'if (!log.holds({ index: message.prevIndex, term: message.prevTerm })) {',
     replacement: 'if (message.prevIndex > log.lastIndex) {',
   },
   {
     name: 'conflicting-entries-kept',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: "entries that conflict with the leader's are removed (§5.3)",
     original: '(entry) => !log.holds(entry)',
     replacement: '(entry) => entry.index > log.lastIndex',
   },
   {
     name: 'heartbeat-commits-beyond-match',
-    file: 'raft/heartbeats.js',
+    file: 'raft/replication/heartbeats.js',
     breaks: 'a heartbeat has no commit index above what its receiver has acknowledged (§5.3)',
     original: 'const commit = Math.min(progress.match, state.log.commit);',
     replacement: 'const commit = state.log.commit;',
   },
   {
     name: 'commit-of-an-earlier-term',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: 'only entries of the current term are committed by counting replicas (§5.4.2, Figure 8)',
     original: 'log.termAt(index) === state.term && log.commitTo(index)',
     replacement: 'index > 0 && log.commitTo(index)',
   },
   {
     name: 'own-disk-counted-early',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: "the leader's own log counts for a commit only up to its durable index (thesis §10.2.1)",
     original: 'id === state.id ? log.durable : ',
     replacement: 'id === state.id ? log.lastIndex : ',
   },
   {
     name: 'lost-append-not-asked-after',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: 'lost messages are sent again (§5.3)',
     original: 'progress.inflightAppends > 0 && !progress.answered',
     replacement: 'progress.inflightAppends < 0',

@@ -8,14 +8,14 @@ import type { Mutant } from './mutants.js';
 export const MEMBER_MUTANTS: readonly Mutant[] = [
   {
     name: 'commit-in-one-half',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: 'in a joint configuration an entry needs both majorities (§6)',
     original: 'const index = agreedByAll(electorate(state.configuration),',
     replacement: 'const index = agreedByAll(electorate(state.configuration).slice(0, 1),',
   },
   {
     name: 'commit-in-the-old-half',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: 'in a joint configuration an entry needs both majorities (§6)',
     original: 'const index = agreedByAll(electorate(state.configuration),',
     replacement: 'const index = agreedByAll(electorate(state.configuration).slice(-1),',
@@ -36,7 +36,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'learners-commit',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: "learners don't count for a majority (thesis §4.2.1)",
     original: 'const index = agreedByAll(electorate(state.configuration),',
     replacement: 'const index = agreedByAll([state.configuration.members.map(({ id }) => id)],',
@@ -74,14 +74,14 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'truncated-configuration-stays',
-    file: 'raft/configurations.js',
+    file: 'raft/log/configurations.js',
     breaks: 'a configuration is reverted when its entry is removed (§6)',
     original: 'while (latestOf(state.configurations).index >= index)\n        state.configurations.pop();',
     replacement: '',
   },
   {
     name: 'configuration-counts-when-committed',
-    file: 'raft/configurations.js',
+    file: 'raft/log/configurations.js',
     breaks: 'a configuration is effective as soon as it is in the log (§6)',
     original:
       'const { configuration } = latestOf(state.configurations);\n    if (configuration === state.configuration)',
@@ -90,14 +90,14 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'configuration-not-in-the-snapshot',
-    file: 'raft/configurations.js',
+    file: 'raft/log/configurations.js',
     breaks: 'the members are part of the snapshot (§7)',
     original: 'state.configurations.splice(0, Infinity, { index, configuration });',
     replacement: 'state.configurations.splice(1, Infinity);',
   },
   {
     name: 'configuration-of-the-snapshot-too-new',
-    file: 'raft/configurations.js',
+    file: 'raft/log/configurations.js',
     breaks: 'a snapshot has the configuration as of its own index, not of the end of the log (§7)',
     original: 'const at = latestOf(configurations.filter((known) => known.index <= index));',
     replacement: 'const at = latestOf(configurations);',

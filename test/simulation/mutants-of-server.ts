@@ -105,14 +105,14 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'read-ahead-of-applied',
-    file: 'server/service/fresh-reads.js',
+    file: 'server/service/reads/fresh-reads.js',
     breaks: 'a read waits until its index is applied here (§8)',
     original: 'if (index !== undefined && index <= node.appliedIndex)',
     replacement: 'if (index !== undefined)',
   },
   {
     name: 'read-shares-an-asked-index',
-    file: 'server/service/read-indexes.js',
+    file: 'server/service/reads/read-indexes.js',
     breaks: 'a read uses only an index that was requested after its arrival (thesis §6.4)',
     original:
       '        this.#gathering = undefined;\n' +
@@ -136,7 +136,7 @@ const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session-result-not-kept',
-    file: 'kv/sessions.js',
+    file: 'kv/sessions/sessions.js',
     breaks:
       'a write that comes again under its session gets its first result, and changes nothing (thesis §6.3)',
     original: 'set.keepResult(clientId, seq, { fingerprint, result });',
@@ -144,7 +144,7 @@ const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session-not-forgetting-for-good',
-    file: 'kv/sessions.js',
+    file: 'kv/sessions/sessions.js',
     breaks: 'a number below the lowest pending one is never applied again (thesis §6.3)',
     original: 'if (seq < lowestPending)',
     replacement: 'if (seq < tag.lowestPending)',

@@ -8,14 +8,14 @@ import type { Mutant } from './mutants.js';
 const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   {
     name: 'snapshot-behind-the-commit',
-    file: 'raft/snapshots.js',
+    file: 'raft/replication/snapshots.js',
     breaks: 'a snapshot only replaces a log that ends before it (§7)',
     original: 'return snapshot.index > log.commit && !log.holds(snapshot);',
     replacement: 'return true;',
   },
   {
     name: 'log-not-reset-after-install',
-    file: 'raft/configurations.js',
+    file: 'raft/log/configurations.js',
     breaks: 'the log starts after the snapshot that has replaced it, on disk as well (§7)',
     original: 'state.newBase = snapshot;',
     replacement: '',
@@ -29,7 +29,7 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'install-answered-before-durable',
-    file: 'raft/snapshots.js',
+    file: 'raft/replication/snapshots.js',
     breaks: 'a snapshot is acknowledged once the log durably starts after it (§7)',
     original: 'state.messagesAfterAppend.push(',
     replacement: 'state.outbox.push(',
@@ -81,7 +81,7 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'entries-from-behind-the-base',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: 'a follower that needs entries before the start of the log gets a snapshot (§7)',
     original: 'if (progress.next <= state.log.base.index) {',
     replacement: 'if (progress.next < 0) {',
@@ -91,28 +91,28 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
 const LOSS_MUTANTS: readonly Mutant[] = [
   {
     name: 'stateless-node-applies',
-    file: 'raft/ready-maker.js',
+    file: 'raft/ready-builder.js',
     breaks: 'a lost state is restored from a snapshot before entries are applied to it',
     original: 'if (log.lacksState || ',
     replacement: 'if (',
   },
   {
     name: 'stateless-node-is-not-told-of',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: 'a node whose state is lost asks its leader for a snapshot',
     original: 'needsSnapshot: state.log.lacksState ? state.log.base.index : 0,',
     replacement: 'needsSnapshot: 0,',
   },
   {
     name: 'lost-acknowledgements-count',
-    file: 'raft/progress.js',
+    file: 'raft/replication/progress.js',
     breaks: 'entries that a node has lost no longer count as acknowledged by it',
     original: 'this.match = Math.min(this.match, next - 1);',
     replacement: '',
   },
   {
     name: 'heartbeat-commits-what-is-lost',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: 'a log that has lost its end may lack entries that its leader knows as acknowledged',
     original: 'const commit = state.lostEnd === undefined ? message.commit : 0;',
     replacement: 'const { commit } = message;',
@@ -158,7 +158,7 @@ const LOSS_MUTANTS: readonly Mutant[] = [
 const KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expires-at-half-its-time',
-    file: 'kv/entries.js',
+    file: 'kv/keys/entries.js',
     breaks: 'a key never expires early',
     original: 'logTimeMs + ttlMs;',
     replacement: 'logTimeMs + ttlMs / 2;',
@@ -179,21 +179,21 @@ const KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-ahead-of-its-page',
-    file: 'server/service/history-reader.js',
+    file: 'server/service/reads/history-reader.js',
     breaks: 'a watch continues after the last change it has read, not after the newest one',
     original: 'Math.max(after, last, applied.index)',
     replacement: 'Math.max(after, last, applied.index + 1)',
   },
   {
     name: 'value-goes-with-its-key',
-    file: 'kv/values.js',
+    file: 'kv/keys/blobs.js',
     breaks: 'a large value is kept as long as the history refers to it',
     original: 'if (!isInHistory)',
     replacement: 'if (row !== undefined)',
   },
   {
     name: 'value-goes-with-its-history',
-    file: 'kv/values.js',
+    file: 'kv/keys/blobs.js',
     breaks: 'a large value is kept as long as its key refers to it',
     original: 'if (current?.revision !== revision || current.place !== place)',
     replacement: 'if (revision > 0)',
@@ -236,7 +236,7 @@ const KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-ends-though-kept-alive',
-    file: 'kv/leases.js',
+    file: 'kv/keys/leases.js',
     breaks: 'the keys of a lease stay as long as it is kept alive',
     original: 'set.delete(deadlineRow(deadlineMs, id));\n    putLease(set, id, ttlMs);',
     replacement:

@@ -26,7 +26,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'install-beyond-the-durable-log',
-    file: 'raft/snapshots.js',
+    file: 'raft/replication/snapshots.js',
     breaks: 'a restored state reflects only what the log beside it holds durably',
     original: 'if (!replacesLog && log.durable < snapshot.index)\n        return false;',
     replacement: '',
@@ -34,7 +34,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'append-during-an-install',
-    file: 'raft/replication.js',
+    file: 'raft/replication/replication.js',
     breaks: 'a log that is about to be replaced accepts no entries that were compared with it',
     original: 'if (state.installing?.replacesLog === true)\n        return;',
     replacement: '',
@@ -58,7 +58,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unverified-snapshot-kept',
-    file: 'snapshot/receiver.js',
+    file: 'snapshot/transfer/receiver.js',
     breaks: 'a received snapshot is verified before it counts',
     original: 'await readSnapshot({',
     replacement: 'void ({',
@@ -92,7 +92,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-outlives-the-voters',
-    file: 'raft/configurations.js',
+    file: 'raft/log/configurations.js',
     breaks: 'a lease granted by other voters is invalid (thesis §6.4.1)',
     original: 'current.reads.leaseUntilMs = -Infinity;',
     replacement: '',

@@ -4,8 +4,8 @@
  * a disk's state is what its log says.
  */
 
-import { STAMP_BYTES } from '../../kv/codec.js';
-import { commandsOf } from '../../kv/shared.js';
+import { STAMP_BYTES } from '../../kv/codec/commands.js';
+import { commandsOf } from '../../kv/codec/batch.js';
 import { invariant } from '../../raft/assert.js';
 import type { MemoryStateDisk } from '../memory/state-store.js';
 import type { Entry, Index, Term } from '../../raft/entry.js';
@@ -213,7 +213,7 @@ function checkUpToDate(what: () => string, { end: last }: Disk, { log, term }: R
   invariant(better, () => `${what()}: the candidate lacks entry ${last.index} of term ${last.term}`);
 }
 
-/** A release never receives a command that it does not know (`kv/codec.ts`). */
+/** A release never receives a command that it does not know (`kv/codec/commands.ts`). */
 export function checkKnown(message: Message, to: Pick<Host, 'id' | 'knownFormat'>): void {
   if (message.type !== 'appendEntries') return;
   for (const { index, type, data } of message.entries) {

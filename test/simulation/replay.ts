@@ -5,15 +5,15 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { applyAll, rowsRead, rowsReadFurther, standsAlone } from '../../kv/apply.js';
-import { encodeCommand, readStamp } from '../../kv/codec.js';
+import { encodeCommand, readStamp } from '../../kv/codec/commands.js';
 import type { Command, CommandResult, TxnCommand } from '../../kv/command.js';
-import { encodeCompared } from '../../kv/results.js';
-import { decodeChanges, historyRow } from '../../kv/history.js';
-import { attachedRows, keyRowOfAttached } from '../../kv/leases.js';
+import { encodeCompared } from '../../kv/codec/results.js';
+import { decodeChanges, historyRow } from '../../kv/keys/history.js';
+import { attachedRows, keyRowOfAttached } from '../../kv/keys/leases.js';
 import type { Row } from '../../kv/rows.js';
 import { prefixRows } from '../../kv/rows.js';
-import { partOf, resultsRow } from '../../kv/session-rows.js';
-import { commandsOf } from '../../kv/shared.js';
+import { partOf, resultsRow } from '../../kv/sessions/session-rows.js';
+import { commandsOf } from '../../kv/codec/batch.js';
 import type { Change } from '../../kv/working-set.js';
 import { WorkingSet } from '../../kv/working-set.js';
 import { invariant } from '../../raft/assert.js';

@@ -1,6 +1,6 @@
 /** The settings of the core that a run has. */
 
-import { INLINE_BYTES_MAX } from '../../kv/records.js';
+import { INLINE_BYTES_MAX } from '../../kv/keys/records.js';
 import type { RaftOptions } from '../../raft/state.js';
 import { leaseMsFor } from '../../server/node/raft-options.js';
 import type { SnapshotSettings } from '../server/memory-snapshots.js';
@@ -20,7 +20,7 @@ export interface SessionSettings {
 export const SESSIONS: SessionSettings = { ttlMs: 2000, max: 8 };
 
 export interface ValueSettings {
-  /** The share of large values, which are stored separately (`kv/records.ts`). */
+  /** The share of large values, which are stored separately (`kv/keys/records.ts`). */
   readonly longShare: number;
   /** Of the history of changes, at most. */
   readonly historyBytes: number;

@@ -3,8 +3,8 @@
 import type { SnapshotFile } from '../../snapshot/identity.js';
 import type { MemorySnapshotDisk } from '../memory/snapshot-directory.js';
 import { memorySnapshotDisk, openMemorySnapshotDirectory } from '../memory/snapshot-directory.js';
-import type { SenderOptions } from '../../snapshot/sender.js';
-import { SnapshotSender, Throttle } from '../../snapshot/sender.js';
+import type { SenderOptions } from '../../snapshot/transfer/sender.js';
+import { SnapshotSender, Throttle } from '../../snapshot/transfer/sender.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
 import { settle } from '../simulation/world.js';

@@ -13,8 +13,17 @@ import {
   memorySnapshotDisk,
   openMemorySnapshotDirectory,
 } from '../memory/snapshot-directory.js';
-import { type ReceiverAnswer, REQUESTS_WAITING_MAX, SnapshotReceiver } from '../../snapshot/receiver.js';
-import { Throttle, type SenderAnswer, type SendResult, type SnapshotSender } from '../../snapshot/sender.js';
+import {
+  type ReceiverAnswer,
+  REQUESTS_WAITING_MAX,
+  SnapshotReceiver,
+} from '../../snapshot/transfer/receiver.js';
+import {
+  Throttle,
+  type SenderAnswer,
+  type SendResult,
+  type SnapshotSender,
+} from '../../snapshot/transfer/sender.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
 import { CHUNK_BYTES, ends, openIn, opening, prepared, senderOf } from './ends.js';
 import { PLAIN, bytesOf, rowsOf, sample, storeInMemory } from './samples.js';

@@ -8,7 +8,7 @@ import { Writable } from 'node:stream';
 import { pino } from 'pino';
 import { loadConfig } from '../../configs/load.js';
 import { StorageError } from '../../persistence/errors.js';
-import type { RunningServer } from '../../server/startup/run.js';
+import type { RunningServer } from '../../server/startup/stages/run.js';
 import { startServer } from '../../server/startup/start.js';
 
 export type HostOrder = { readonly do: 'start'; readonly configFile: string } | { readonly do: 'stop' };

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import ts from 'typescript';
-import { ROOT } from '../../bench/cluster.js';
+import { ROOT } from '../../bench/systems/cluster.js';
 import { blocksOf } from '../readme-blocks.js';
 
 test('the example in docs/testing.md works', (t) => {

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { ROOT } from '../../bench/cluster.js';
+import { ROOT } from '../../bench/systems/cluster.js';
 
 /** The files that a compiled file, or its types, lead to, by paths below the root. */
 function reached(file: string, found = new Set<string>()): Set<string> {

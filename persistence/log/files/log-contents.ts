@@ -6,7 +6,7 @@
 import { decodeConfiguration, type Configuration } from '../../../membership/configuration.js';
 import type { ConfigurationAt, Index, Position, Term } from '../../../raft/entry.js';
 import { ENTRY_OVERHEAD_BYTES } from '../../../raft/entry.js';
-import { TermRuns } from '../../../raft/term-runs.js';
+import { TermRuns } from '../../../raft/log/term-runs.js';
 import type { RecoveredLog } from '../../log-store.js';
 import { damaged } from '../../records.js';
 

@@ -2,8 +2,8 @@
 
 import { bytesOfKey } from '../../../api/byte-keys.js';
 import type { WriteResult } from '../../../kv/command.js';
-import { versionOfRecord } from '../../service/entries.js';
-import { etcdRevisionOf } from '../../../kv/etcd-revision.js';
+import { versionOfRecord } from '../../service/reads/entries.js';
+import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { KeyVersion, StoredEntry, WatchItem } from '../../service/service.js';
 import { bufferOf } from '../keys.js';
 import type { Message } from '../protocol/messages.js';

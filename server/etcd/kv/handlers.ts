@@ -1,6 +1,6 @@
 /** Keys and values. */
 
-import { etcdRevisionOf } from '../../../kv/etcd-revision.js';
+import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { NodeFacts } from '../../service/service.js';
 import { bufferOf, keyOf, keysOf, prefixOf } from '../keys.js';
 import type { Handlers } from '../protocol/methods.js';

@@ -3,7 +3,7 @@
 import { bytesOfKey } from '../../../api/byte-keys.js';
 import type { JudgedService, Moment, StoredEntry } from '../../service/service.js';
 import type { Consistency } from '../../../api/types.js';
-import { positionOfRevision } from '../../../kv/etcd-revision.js';
+import { positionOfRevision } from '../../../kv/keys/etcd-revision.js';
 import type { KeyRange } from '../../../kv/rows.js';
 import { keysOf } from '../keys.js';
 import { ENUMS, type Message, type Received } from '../protocol/messages.js';

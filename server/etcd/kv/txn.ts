@@ -11,7 +11,7 @@ import type {
   TxnEntry,
 } from '../../../kv/compare-txn/command.js';
 import type { JudgedService, StoredEntry } from '../../service/service.js';
-import { etcdRevisionOf } from '../../../kv/etcd-revision.js';
+import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { bufferOf, isWithin, keyOf, keysOf } from '../keys.js';
 import { ENUMS, type Message, type Received } from '../protocol/messages.js';
 import { EtcdError, unimplemented } from '../protocol/status.js';

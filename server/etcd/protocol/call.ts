@@ -7,7 +7,7 @@ import type { Logger } from 'pino';
 import { PATHS } from '../../../api/paths.js';
 import { ServiceError, type JudgedService, type Caller, type Service } from '../../service/service.js';
 import type { Authenticator } from '../../access/authenticator.js';
-import type { Access } from '../../http/access.js';
+import type { Access } from '../../http/guards/access.js';
 import type { BodyBudget } from '../../http/body.js';
 import { ClientGone } from '../../http/errors.js';
 import type { ObserveRequest } from '../../metrics/http-metrics.js';

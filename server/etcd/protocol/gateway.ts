@@ -2,7 +2,7 @@
 
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { parseJsonObject, readBody } from '../../http/body.js';
-import type { CrossSiteCheck } from '../../http/cross-site.js';
+import type { CrossSiteCheck } from '../../http/guards/cross-site.js';
 import { ClientGone } from '../../http/errors.js';
 import { inTurn, isLong } from '../../http/turns.js';
 import { type Call, type TransportOptions, readOn } from './call.js';

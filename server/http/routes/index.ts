@@ -7,17 +7,17 @@ import { bodyBudget } from '../body.js';
 import type { RequestState } from '../context.js';
 import { openApiDocument } from '../schema/openapi.js';
 import { addConsoleRoute } from './console.js';
-import { OLD_GET, deleteRoute, getRoute, keyRoutes, setRoute } from './keys.js';
-import { leaseRoutes } from './leases.js';
-import { manyKeysRoutes, sessionRoute } from './many-keys.js';
+import { OLD_GET, deleteRoute, getRoute, keyRoutes, setRoute } from './kv/keys.js';
+import { leaseRoutes } from './kv/leases.js';
+import { manyKeysRoutes, sessionRoute } from './kv/many-keys.js';
 import { memberRoutes, membersRoute } from './members.js';
 import { observabilityRoutes } from './observability.js';
-import { pipelineRoute } from './pipeline.js';
+import { pipelineRoute } from './kv/pipeline.js';
 import type { RouteOptions } from './request.js';
 import { type Route, handlerOf, route } from './route.js';
 import { statusRoutes } from './status.js';
 import { userRoutes } from './users.js';
-import { watchRoute } from './watch.js';
+import { watchRoute } from './kv/watch.js';
 
 let document: object | undefined;
 

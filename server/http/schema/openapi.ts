@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { ERRORS, type ErrorCode } from '../../../api/errors.js';
 import { HEADERS } from '../../../api/types.js';
-import { isForEverybody, neededRights } from '../route-rights.js';
+import { isForEverybody, neededRights } from '../guards/route-rights.js';
 import type { Operation, RequestHeader } from '../routes/route.js';
 import { answers } from './answers.js';
 import { keyField, sessionField } from './fields.js';

@@ -74,7 +74,7 @@ const only = { key: keyField };
 
 /**
  * `routes/request.ts` checks that there is exactly one of `value` and `valueBase64`,
- * `routes/conditions.ts` that there is at most one condition.
+ * `routes/kv/conditions.ts` that there is at most one condition.
  */
 export const setBody = object({ ...only, ...value, ...conditions });
 export const valueBody = object(value);
@@ -148,7 +148,7 @@ export const txnBody = object({
   ops: list(txnOp, TXN_OPS_MAX).optional(),
 });
 
-/** One key, or a range. `routes/compare-txn.ts` checks that it is one of the two. */
+/** One key, or a range. `routes/kv/compare-txn.ts` checks that it is one of the two. */
 const range = each(boundaryField.optional(), 'prefix', 'start', 'end');
 const keys = { key: keyField.optional(), ...range };
 export type Keys = Partial<Record<keyof typeof keys, string | undefined>>;

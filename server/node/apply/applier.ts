@@ -5,10 +5,10 @@
 
 import { decodeConfiguration, type Configuration } from '../../../membership/configuration.js';
 import { applyAll, rowsRead, standsAlone, type CommandEntry } from '../../../kv/apply.js';
-import { readStamp } from '../../../kv/codec.js';
-import { commandsOf } from '../../../kv/shared.js';
+import { readStamp } from '../../../kv/codec/commands.js';
+import { commandsOf } from '../../../kv/codec/batch.js';
 import type { Command, CommandResult } from '../../../kv/command.js';
-import { REVISION_ROW, readPosition, type CommandPosition } from '../../../kv/etcd-revision.js';
+import { REVISION_ROW, readPosition, type CommandPosition } from '../../../kv/keys/etcd-revision.js';
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
 import {
   CLOCK_ROW,
@@ -21,7 +21,7 @@ import {
 import type { WorkingSet } from '../../../kv/working-set.js';
 import type { Applied, StateStore } from '../../../persistence/state-store.js';
 import { bytesOfEntries, entryBytes, type Entry, type Index } from '../../../raft/entry.js';
-import type { Clock } from '../../ports.js';
+import type { Clock } from '../../common/ports.js';
 import { readFor, type Reading } from './reads.js';
 
 export interface AppliedEntry {

@@ -7,7 +7,7 @@
 
 import { bytesOfEntries } from '../../../raft/entry.js';
 import type { Append, Committed } from '../../../raft/ready.js';
-import type { Clock } from '../../ports.js';
+import type { Clock } from '../../common/ports.js';
 
 /** More doesn't wait for a tick, since a follower must keep up with its leader. */
 const DEFERRED_BYTES_MAX = 64 * 1024;

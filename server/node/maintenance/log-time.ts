@@ -5,7 +5,7 @@
  * entry whose stamp contains the time. Otherwise no entry is needed until something expires.
  */
 
-import { LEASE_DEADLINE_ROWS } from '../../../kv/leases.js';
+import { LEASE_DEADLINE_ROWS } from '../../../kv/keys/leases.js';
 import { EXPIRY_ROWS, type Rows } from '../../../kv/rows.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { LogTime } from '../log-clock.js';

@@ -6,8 +6,8 @@
 
 import type { Shortage, SpaceStatus } from '../../../api/types.js';
 import type { Command } from '../../../kv/command.js';
-import { type Growth, type Quota, QUOTAS_ROW, decodeQuotas, exceedsQuota } from '../../../kv/quotas.js';
-import { decodeHeader } from '../../../kv/records.js';
+import { type Growth, type Quota, QUOTAS_ROW, decodeQuotas, exceedsQuota } from '../../../kv/keys/quotas.js';
+import { decodeHeader } from '../../../kv/keys/records.js';
 import { DATA_BYTES_ROW, HEAD_BYTES, decodeCount, keyRow } from '../../../kv/rows.js';
 import {
   RESULTS_PER_ROW,
@@ -16,7 +16,7 @@ import {
   partOf,
   resultsRow,
   sessionRow,
-} from '../../../kv/session-rows.js';
+} from '../../../kv/sessions/session-rows.js';
 import { setsOf } from '../../../kv/sets.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import { SHORT_DISK_SHARE } from '../../snapshots/disk-space.js';

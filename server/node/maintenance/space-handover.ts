@@ -3,7 +3,7 @@
 import type { NodeId } from '../../../membership/configuration.js';
 import { successors } from '../watchdog.js';
 import type { Node } from '../node.js';
-import type { Clock } from '../../ports.js';
+import type { Clock } from '../../common/ports.js';
 import type { LeaderLink } from '../../rpc/leader-link.js';
 
 /** The limit for the answers of the others. */

@@ -3,7 +3,7 @@
  * entry does.
  */
 
-import { encodeCommand } from '../../../kv/codec.js';
+import { encodeCommand } from '../../../kv/codec/commands.js';
 import { EXPIRE_KEYS_MAX, KEY_BYTES_MAX, TRIM_REVISIONS_MAX } from '../../../kv/command.js';
 import type { Check, Command } from '../../../kv/command.js';
 import {
@@ -14,12 +14,12 @@ import {
   historyRow,
   revisionOfHistoryRow,
   blobsOf,
-} from '../../../kv/history.js';
-import { dueLeaseRows, idOfDeadlineRow } from '../../../kv/leases.js';
+} from '../../../kv/keys/history.js';
+import { dueLeaseRows, idOfDeadlineRow } from '../../../kv/keys/leases.js';
 import { HISTORY_LOST_ROW, decodeCount, dueRows, keyOfExpiryRow, type Row } from '../../../kv/rows.js';
-import { SESSION_ROWS, clientIdOfRow, decodeSession } from '../../../kv/session-rows.js';
-import { hasExpired } from '../../../kv/sessions.js';
-import type { ValueRef } from '../../../kv/values.js';
+import { SESSION_ROWS, clientIdOfRow, decodeSession } from '../../../kv/sessions/session-rows.js';
+import { hasExpired } from '../../../kv/sessions/sessions.js';
+import type { ValueRef } from '../../../kv/keys/blobs.js';
 import type { Scan, StateStore } from '../../../persistence/state-store.js';
 import type { Node } from '../node.js';
 

@@ -1,12 +1,12 @@
 /**
  * Verifies that all nodes have the same state. The leader regularly proposes a mark; each voter,
- * when it has applied it, proposes the checksum of its state at that point (`kv/chain.ts`). All
- * nodes see the same attestations in the same order: one that differs from a majority stops, to be
- * restored; without a majority, all of them stop.
+ * when it has applied it, proposes the checksum of its state at that point (`kv/hash-chain.ts`).
+ * All nodes see the same attestations in the same order: one that differs from a majority stops, to
+ * be restored; without a majority, all of them stop.
  */
 
-import { encodeCommand } from '../../../kv/codec.js';
-import { CHAIN_ROW, chainText, decodeChain, type Chain } from '../../../kv/chain.js';
+import { encodeCommand } from '../../../kv/codec/commands.js';
+import { CHAIN_ROW, chainText, decodeChain, type Chain } from '../../../kv/hash-chain.js';
 import type { AttestCommand } from '../../../kv/command.js';
 import { voters, type NodeId } from '../../../membership/configuration.js';
 import { majority } from '../../../membership/quorum.js';

@@ -1,12 +1,12 @@
 /** Combines proposed commands into few entries with several writes each. */
 
-import { keyIdOf, writeStamp } from '../../../kv/codec.js';
-import { encodeShared, sharedBytesOf } from '../../../kv/shared.js';
+import { keyIdOf, writeStamp } from '../../../kv/codec/commands.js';
+import { encodeBatch, bytesInBatch } from '../../../kv/codec/batch.js';
 import type { ProposalOutcome } from './waiters.js';
 
 /** Size of a shared entry, which is applied in one turn of the event loop. */
-export const SHARED_BYTES_MAX = 128 * 1024;
-export const SHARED_WRITES_MAX = 512;
+export const BATCH_BYTES_MAX = 128 * 1024;
+export const BATCH_WRITES_MAX = 512;
 
 export interface Proposal {
   readonly command: Uint8Array;
@@ -25,7 +25,7 @@ export function entriesOf(proposals: readonly Proposal[], logTimeMs: number): Pr
     const commands = group.map(({ command }) => command);
     const [only] = commands;
     // A copy, since the same bytes may already be in the log with an earlier stamp.
-    const data = only !== undefined && commands.length === 1 ? Buffer.from(only) : encodeShared(commands);
+    const data = only !== undefined && commands.length === 1 ? Buffer.from(only) : encodeBatch(commands);
     writeStamp(data, logTimeMs);
     return { data, settles: group.map(({ settle }) => settle) };
   });
@@ -42,7 +42,7 @@ function groupsOf(proposals: readonly Proposal[]): Proposal[][] {
   let bytes = 0;
   for (const one of proposals) {
     const key = keyIdOf(one.command);
-    const isFull = group.length >= SHARED_WRITES_MAX || bytes + sharedBytesOf(one.command) > SHARED_BYTES_MAX;
+    const isFull = group.length >= BATCH_WRITES_MAX || bytes + bytesInBatch(one.command) > BATCH_BYTES_MAX;
     if (group.length === 0 || key === undefined || isFull || keys.size === 0 || keys.has(key)) {
       group = [];
       groups.push(group);
@@ -50,7 +50,7 @@ function groupsOf(proposals: readonly Proposal[]): Proposal[][] {
       bytes = 0;
     }
     group.push(one);
-    bytes += sharedBytesOf(one.command);
+    bytes += bytesInBatch(one.command);
     if (key !== undefined) keys.add(key);
   }
   return groups;

@@ -5,7 +5,7 @@
 import type { CommandResult } from '../../../kv/command.js';
 import type { Refusal } from '../../../raft/raft.js';
 import type { Index, Term } from '../../../raft/entry.js';
-import type { Clock } from '../../ports.js';
+import type { Clock } from '../../common/ports.js';
 
 export type ProposalOutcome =
   | { readonly status: 'applied'; readonly index: Index; readonly result: CommandResult }

@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { isTree } from '../../../configs/tree.js';
-import { hasMoreParts, nestsDeeper, numericIds } from '../../json-scan.js';
+import { hasMoreParts, nestsDeeper, numericIds } from '../../common/json-scan.js';
 import { errorAnswer, type Dispatch } from './dispatch.js';
 import { invalidRequest, parseError } from './errors.js';
 

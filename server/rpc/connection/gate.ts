@@ -2,9 +2,9 @@
 
 import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
-import { digestOf, digestOfBearer, isSame } from '../../bearer.js';
-import { secretsOf, type Credentials } from '../../credentials.js';
-import { warnOnce } from '../../repeats.js';
+import { digestOf, digestOfBearer, isSame } from '../../common/bearer.js';
+import { secretsOf, type Credentials } from '../../common/credentials.js';
+import { warnOnce } from '../../common/repeats.js';
 import type { Logger } from './dispatch.js';
 
 /** What a call lacks, to follow "the call has no"; undefined if it is accepted. */

@@ -4,8 +4,8 @@ import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
 import { PATHS } from '../../../api/paths.js';
 import { readAddress } from '../../../configs/address.js';
-import { bearer } from '../../bearer.js';
-import { type Credentials, secretsOf } from '../../credentials.js';
+import { bearer } from '../../common/bearer.js';
+import { type Credentials, secretsOf } from '../../common/credentials.js';
 import { Channel, type ChannelOptions } from './channel.js';
 import { ChannelError } from './errors.js';
 

@@ -5,16 +5,16 @@
 
 import { batchBodyBytesMax } from '../../../api/limits.js';
 import type { ClusterStatusResponse, MembersReport } from '../../../api/types.js';
-import { decodeCommand } from '../../../kv/codec.js';
+import { decodeCommand } from '../../../kv/codec/commands.js';
 import type { Command } from '../../../kv/command.js';
-import { CommandFormatError } from '../../../kv/cursor.js';
+import { CommandFormatError } from '../../../kv/codec/cursor.js';
 import { setsOf } from '../../../kv/sets.js';
 import type { NodeId } from '../../../membership/configuration.js';
-import { deadlineAfter, type Deadline } from '../../deadline.js';
+import { deadlineAfter, type Deadline } from '../../common/deadline.js';
 import { admit } from '../../members/join.js';
 import type { Members } from '../../members/members.js';
 import type { Node } from '../../node/node.js';
-import type { Clock } from '../../ports.js';
+import type { Clock } from '../../common/ports.js';
 import { proposeHere, type Space } from '../../service/proposer.js';
 import { ServiceError } from '../../service/service.js';
 import { takingAttached, type Methods } from '../connection/dispatch.js';

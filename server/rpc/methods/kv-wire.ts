@@ -5,7 +5,7 @@
 
 import { z } from 'zod';
 import type { MembersReport, SpaceStatus } from '../../../api/types.js';
-import { decodeCompared, encodeCompared } from '../../../kv/results.js';
+import { decodeCompared, encodeCompared } from '../../../kv/codec/results.js';
 import { dataSchema } from './entries-wire.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../../node/proposals/waiters.js';
 

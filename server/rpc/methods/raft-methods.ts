@@ -4,7 +4,7 @@
  */
 
 import type { Request, Response } from '../../../raft/messages.js';
-import type { Inbox } from '../../ports.js';
+import type { Inbox } from '../../common/ports.js';
 import { ServiceError } from '../../service/service.js';
 import type { Channel } from '../connection/channel.js';
 import type { Method, Methods, Reply, Replying } from '../connection/dispatch.js';

@@ -8,7 +8,7 @@ import { isDepartedRefusal } from '../../rpc/connection/errors.js';
 import { CLUSTER_METHODS, readJoinAnswer } from '../../rpc/methods/membership-wire.js';
 import { addressesOf } from '../options.js';
 import type { JoinAnswer } from '../../members/join.js';
-import type { Reachable } from '../reachable.js';
+import type { Reachable } from '../stages/listen.js';
 import { discover } from './discovery.js';
 
 /** What a search for other nodes needs. */

@@ -10,7 +10,7 @@ import { askStatus } from '../../rpc/ask-status.js';
 import { retry, type Search } from './find-cluster.js';
 import { isDepartedRefusal } from '../../rpc/connection/errors.js';
 import { HELLO_METHOD, helloParams } from '../../rpc/methods/hello.js';
-import type { Reachable } from '../reachable.js';
+import type { Reachable } from '../stages/listen.js';
 
 const ATTEMPT_TIMEOUT_MS = 1000;
 

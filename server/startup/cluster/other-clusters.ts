@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { PATHS } from '../../../api/paths.js';
 import type { NodeId } from '../../../membership/configuration.js';
-import type { Credentials } from '../../credentials.js';
+import type { Credentials } from '../../common/credentials.js';
 import { askStatus } from '../../rpc/ask-status.js';
 import type { Introduction } from '../../members/address-book.js';
 

@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { z } from 'zod';
 import type { LeaderHint } from '../../../api/errors.js';
-import type { Credentials } from '../../credentials.js';
+import type { Credentials } from '../../common/credentials.js';
 import type { Node } from '../../node/node.js';
 import { askStatus } from '../../rpc/ask-status.js';
 import type { StoreService } from '../../service/store-service.js';

@@ -11,9 +11,9 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { z } from 'zod';
 import { nameSchema } from '../../access/records.js';
-import { digestOf } from '../../bearer.js';
+import { digestOf } from '../../common/bearer.js';
 import { makeDirectory, replaceFile } from '../../../persistence/files.js';
-import type { Reachable } from '../reachable.js';
+import type { Reachable } from '../stages/listen.js';
 import type { Services } from '../services.js';
 
 const FILE = 'new-admin.json';

@@ -5,7 +5,7 @@
 
 import path from 'node:path';
 import { open, rm, type FileHandle } from 'node:fs/promises';
-import { keptRows, rowsBehind } from '../../../kv/restored.js';
+import { keptRows, rowsBehind } from '../../../kv/restore.js';
 import type { Configuration } from '../../../membership/configuration.js';
 import type { KeyRing } from '../../../persistence/encryption/key-ring.js';
 import { StorageError } from '../../../persistence/errors.js';

@@ -4,11 +4,11 @@
  * and sessions, which would break clients that use them for fencing.
  */
 
-import { CHAIN_ROW } from '../../../kv/chain.js';
-import { commandsOf } from '../../../kv/shared.js';
+import { CHAIN_ROW } from '../../../kv/hash-chain.js';
+import { commandsOf } from '../../../kv/codec/batch.js';
 import type { Command } from '../../../kv/command.js';
 import { KEY_COUNT_ROW, decodeCount } from '../../../kv/rows.js';
-import { SESSION_COUNT_ROW } from '../../../kv/session-rows.js';
+import { SESSION_COUNT_ROW } from '../../../kv/sessions/session-rows.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { Storage } from '../../../persistence/storage.js';
 import type { Entry } from '../../../raft/entry.js';

@@ -1,4 +1,6 @@
-/** Apart from the other stores, since `scripts/test-nodes.mjs` runs it under every Node.js. */
+/**
+ * Apart from the other stores, since `scripts/checks/test-nodes.mjs` runs it under every Node.js.
+ */
 
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';

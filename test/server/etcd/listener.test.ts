@@ -13,7 +13,7 @@ import { loadConfig } from '../../../configs/load.js';
 import { createEtcdListener } from '../../../server/etcd/listener.js';
 import { decode, encode, toJson } from '../../../server/etcd/protocol/codec.js';
 import type { MessageName } from '../../../server/etcd/protocol/messages.js';
-import type { NodeTls } from '../../../server/credentials.js';
+import type { NodeTls } from '../../../server/common/credentials.js';
 import { certificates } from '../../integration/certificates.js';
 import { Authenticator } from '../../../server/access/authenticator.js';
 import { UserAdmin } from '../../../server/access/user-admin.js';

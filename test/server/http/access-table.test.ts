@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import test, { type ExecutionContext } from 'ava';
 import { PATHS } from '../../../api/paths.js';
 import { clientRoutes } from '../../../server/http/routes/index.js';
-import { systemClock } from '../../../server/clock.js';
+import { systemClock } from '../../../server/common/clock.js';
 import { controlMethods } from '../../../server/rpc/methods/control-methods.js';
 import { observeMethods } from '../../../server/rpc/methods/observe-methods.js';
 import { rosterOf, startNode as startPeer } from '../rpc/fixtures.js';

@@ -4,7 +4,7 @@ import test from 'ava';
 import { pino } from 'pino';
 import { createHash } from 'node:crypto';
 import { Authenticator } from '../../../server/access/authenticator.js';
-import { RateLimit, accessOf } from '../../../server/http/access.js';
+import { RateLimit, accessOf } from '../../../server/http/guards/access.js';
 import { CONFIG, type Node, assertProblem, exchange, problemOf, startNode } from './harness.js';
 import { memoryService } from './memory-service.js';
 

@@ -12,7 +12,7 @@ import { ERRORS, type ErrorCode } from '../../../api/errors.js';
 import { OPERATIONS, clientRoutes } from '../../../server/http/routes/index.js';
 import type { Operation } from '../../../server/http/routes/route.js';
 import { encodeRecord } from '../../../server/access/records.js';
-import { neededRights } from '../../../server/http/route-rights.js';
+import { neededRights } from '../../../server/http/guards/route-rights.js';
 import { openApiDocument, refusals } from '../../../server/http/schema/openapi.js';
 import { ServiceError } from '../../../server/service/service.js';
 import { CONFIG, METRICS, type Node, rawConnection, startNode, userAdmin } from './harness.js';

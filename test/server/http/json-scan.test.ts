@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { duplicateName, hasMoreParts, nestsDeeper } from '../../../server/json-scan.js';
+import { duplicateName, hasMoreParts, nestsDeeper } from '../../../server/common/json-scan.js';
 
 /** Slow and plain: parses the text by recursion, keeping every name of every object. */
 function referenceDuplicate(text: string): string | undefined {

@@ -5,7 +5,7 @@ import { pino } from 'pino';
 import type { LeaderHint } from '../../../api/errors.js';
 import type { Consistency, HealthResponse, LogEntrySummary, StatusResponse } from '../../../api/types.js';
 import type { AuthCommand, AuthResult } from '../../../kv/auth.js';
-import { encodeCommand } from '../../../kv/codec.js';
+import { encodeCommand } from '../../../kv/codec/commands.js';
 import { Users } from '../../../server/access/users.js';
 import type { TxnCommand, TxnOp, TxnOpResult, Update, Write, WriteResult } from '../../../kv/command.js';
 import type {

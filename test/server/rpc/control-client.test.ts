@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { ExecutionContext } from 'ava';
-import { NO_CREDENTIALS } from '../../../server/credentials.js';
+import { NO_CREDENTIALS } from '../../../server/common/credentials.js';
 import { createControlClient } from '../../../server/rpc/control-client.js';
 import type { ControlClient } from '../../../server/rpc/control-client.js';
 import type { Methods } from '../../../server/rpc/connection/dispatch.js';

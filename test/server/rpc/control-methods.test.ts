@@ -4,10 +4,10 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { encodeCommand } from '../../../kv/codec.js';
+import { encodeCommand } from '../../../kv/codec/commands.js';
 import type { Command, CommandResult } from '../../../kv/command.js';
 import type { Node } from '../../../server/node/node.js';
-import { systemClock } from '../../../server/clock.js';
+import { systemClock } from '../../../server/common/clock.js';
 import { controlMethods } from '../../../server/rpc/methods/control-methods.js';
 import { RpcError } from '../../../server/rpc/connection/errors.js';
 import { KV_METHODS, readProposalOutcomes, wireOutcome } from '../../../server/rpc/methods/kv-wire.js';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { Index } from '../../../raft/entry.js';
-import { deadlineAfter } from '../../../server/deadline.js';
-import { FreshReads } from '../../../server/service/fresh-reads.js';
+import { deadlineAfter } from '../../../server/common/deadline.js';
+import { FreshReads } from '../../../server/service/reads/fresh-reads.js';
 import { ServiceError } from '../../../server/service/service.js';
 import { Watched } from '../../../server/node/watched.js';
 import { virtualClock } from '../virtual-clock.js';

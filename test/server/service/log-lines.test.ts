@@ -1,5 +1,5 @@
 import test from 'ava';
-import { encodeCommand } from '../../../kv/codec.js';
+import { encodeCommand } from '../../../kv/codec/commands.js';
 import { newestLines } from '../../../server/service/log-lines.js';
 import type { Entry } from '../../../raft/entry.js';
 

@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
-import { deadlineAfter } from '../../../server/deadline.js';
+import { deadlineAfter } from '../../../server/common/deadline.js';
 import {
   LongBatches,
   SHORT_BATCH_BYTES_MAX,

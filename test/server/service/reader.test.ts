@@ -1,12 +1,12 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { encodeRecord } from '../../../kv/records.js';
+import { encodeRecord } from '../../../kv/keys/records.js';
 import { KEY_COUNT_ROW, encodeCount, keyOfRow, keyRow } from '../../../kv/rows.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../memory/state-store.js';
-import { rangeOf } from '../../../server/service/entries.js';
-import { Reader } from '../../../server/service/reader.js';
+import { rangeOf } from '../../../server/service/reads/entries.js';
+import { Reader } from '../../../server/service/reads/reader.js';
 import type { ListQuery } from '../../../server/service/service.js';
-import { systemClock } from '../../../server/clock.js';
+import { systemClock } from '../../../server/common/clock.js';
 import { keys } from '../../kv/arbitraries.js';
 
 const bytes = (key: string): Buffer => Buffer.from(key);

@@ -2,8 +2,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import type { RaftState } from '../../../raft/state.js';
-import type { HistoryPage } from '../../../server/service/history-reader.js';
-import { Watches } from '../../../server/service/watches.js';
+import type { HistoryPage } from '../../../server/service/reads/history-reader.js';
+import { Watches } from '../../../server/service/reads/watches.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;

@@ -13,7 +13,7 @@ import type { SnapshotFile } from '../../../snapshot/identity.js';
 import type { MemorySnapshotDisk } from '../../memory/snapshot-directory.js';
 import { memorySnapshotDisk } from '../../memory/snapshot-directory.js';
 import type { SnapshotStore } from '../../../snapshot/store.js';
-import { Throttle } from '../../../snapshot/sender.js';
+import { Throttle } from '../../../snapshot/transfer/sender.js';
 import { written } from '../../contracts/state-store.js';
 import { APPLIED, PLAIN, defer, rowsOf, stateOf, storeInMemory } from '../../snapshot/samples.js';
 import { RARE_SNAPSHOTS } from '../memory-snapshots.js';

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { text } from 'node:stream/consumers';
 import test from 'ava';
-import { freeAddresses } from '../../../bench/loopback.js';
+import { freeAddresses } from '../../../bench/systems/loopback.js';
 import { KVClient } from 'quorumkv-client';
 import { certificates } from '../../integration/certificates.js';
 import { testNodes, type TestNode } from './nodes.js';

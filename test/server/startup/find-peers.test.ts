@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { pino } from 'pino';
 import { loadConfig } from '../../../configs/load.js';
-import { NO_CREDENTIALS } from '../../../server/credentials.js';
+import { NO_CREDENTIALS } from '../../../server/common/credentials.js';
 import { findPeers } from '../../../server/startup/cluster/find-peers.js';
 
 test('another node with the id of this one is no peer, and not ignored either', async (t) => {

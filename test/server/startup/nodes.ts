@@ -6,9 +6,9 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { pino } from 'pino';
-import { freeAddresses } from '../../../bench/loopback.js';
+import { freeAddresses } from '../../../bench/systems/loopback.js';
 import { loadConfig } from '../../../configs/load.js';
-import type { RunningServer } from '../../../server/startup/run.js';
+import type { RunningServer } from '../../../server/startup/stages/run.js';
 import { startServer } from '../../../server/startup/start.js';
 
 const SETTLE_MS = 60_000;

@@ -1,7 +1,7 @@
 /** What the applier reads before it is needed, and who gets a turn while it applies. */
 
 import test from 'ava';
-import { encodeCommand } from '../../../../kv/codec.js';
+import { encodeCommand } from '../../../../kv/codec/commands.js';
 import { keyRow } from '../../../../kv/rows.js';
 import { BufferedStateStore } from '../../../../persistence/state/cache/buffered-state-store.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../memory/state-store.js';

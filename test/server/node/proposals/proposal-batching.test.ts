@@ -1,10 +1,10 @@
 import test from 'ava';
-import { encodeCommand, readStamp } from '../../../../kv/codec.js';
+import { encodeCommand, readStamp } from '../../../../kv/codec/commands.js';
 import type { Command } from '../../../../kv/command.js';
-import { commandsOf } from '../../../../kv/shared.js';
+import { commandsOf } from '../../../../kv/codec/batch.js';
 import {
-  SHARED_BYTES_MAX,
-  SHARED_WRITES_MAX,
+  BATCH_BYTES_MAX,
+  BATCH_WRITES_MAX,
   entriesOf,
   type Proposal,
 } from '../../../../server/node/proposals/proposal-batching.js';
@@ -46,13 +46,13 @@ test('commands other than writes of a key have their own entry', (t) => {
 });
 
 test('an entry is limited in writes and bytes, except for a single large write', (t) => {
-  const many = Array.from({ length: SHARED_WRITES_MAX + 1 }, (_, at) => set(`k${at}`));
+  const many = Array.from({ length: BATCH_WRITES_MAX + 1 }, (_, at) => set(`k${at}`));
   t.deepEqual(
     keysOf(...many).map(({ length }) => length),
-    [SHARED_WRITES_MAX, 1],
+    [BATCH_WRITES_MAX, 1],
   );
-  const half = Math.ceil(SHARED_BYTES_MAX / 2);
-  const large = [set('a', half), set('b', half), set('c', 2 * SHARED_BYTES_MAX), set('d')];
+  const half = Math.ceil(BATCH_BYTES_MAX / 2);
+  const large = [set('a', half), set('b', half), set('c', 2 * BATCH_BYTES_MAX), set('d')];
   t.deepEqual(keysOf(...large), [['a'], ['b'], ['c'], ['d']]);
 });
 

@@ -1,0 +1,254 @@
+/**
+ * Starts clusters of real server processes on this machine, each with its own ports and directory,
+ * and removes everything afterwards.
+ */
+
+import { spawn, type ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, mkdtempSync, openSync, closeSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { PATHS } from '../../api/paths.js';
+import { freeAddresses } from './loopback.js';
+
+/** The package's own folder; this file is compiled to dist/bench/systems/. */
+export const ROOT = path.resolve(import.meta.dirname, '../../..');
+
+/** Long enough for a restart with a million keys on a busy machine. */
+const START_TIMEOUT_MS = 300_000;
+const STOP_TIMEOUT_MS = 10_000;
+const POLL_MS = 50;
+
+export interface ClusterNode {
+  readonly id: string;
+  readonly http: string;
+  readonly rpc: string;
+  readonly raft: string;
+  /** Only for quorumkv; others are configured by arguments. */
+  readonly configFile: string;
+  /** The current process of the node. */
+  process: ChildProcess;
+}
+
+export type Peer = Pick<ClusterNode, 'id' | 'http' | 'rpc' | 'raft'>;
+
+export interface Cluster {
+  readonly nodes: readonly ClusterNode[];
+  /** Contains configuration files, data and logs; removed by `stop`. */
+  readonly directory: string;
+  /** The current leader; waits until there is one. */
+  leader(): Promise<ClusterNode>;
+  /** `kill -9`; resolves when the process has ended. */
+  kill(node: ClusterNode): Promise<void>;
+  /** Restarts a killed node, and resolves when it is ready. */
+  restart(node: ClusterNode): Promise<void>;
+  /** Stops every process and removes the directory. */
+  stop(): Promise<void>;
+}
+
+/** How to start the servers of a product, and to check them. */
+export interface Product {
+  readonly name: string;
+  /**
+   * Writes the node's configuration into `directory`, and returns the command; called for each
+   * start.
+   */
+  command(self: Peer, peers: readonly Peer[], directory: string): readonly string[];
+  /** Undefined once the node is ready; otherwise the reason. */
+  notReady(node: Peer): Promise<string | undefined>;
+  leads(node: Peer): Promise<boolean>;
+}
+
+/**
+ * Starts `size` nodes with default settings, and resolves when all are ready.
+ * @param parent where the directory is created: on a real disk, otherwise fsync costs nothing
+ * @param signal cancels the start with an error, and removes everything
+ */
+export function startCluster(size: number, parent: string, signal?: AbortSignal): Promise<Cluster> {
+  return startProduct(quorumkv([]), size, parent, signal);
+}
+
+/** The same for any product. */
+export async function startProduct(
+  product: Product,
+  size: number,
+  parent: string,
+  signal?: AbortSignal,
+): Promise<Cluster> {
+  mkdirSync(parent, { recursive: true });
+  const directory = mkdtempSync(path.join(parent, 'bench-'));
+  const peers = await addresses(size);
+  const start = (peer: Peer): ChildProcess =>
+    startNode(directory, peer.id, product.command(peer, peers, directory));
+  const nodes = peers.map((peer): ClusterNode => {
+    return { ...peer, configFile: configFileOf(directory, peer.id), process: start(peer) };
+  });
+  const killAll = (): void => {
+    for (const node of nodes) node.process.kill('SIGKILL');
+    rmSync(directory, { recursive: true, force: true });
+  };
+  // No node must outlive this process.
+  process.once('exit', killAll);
+
+  const stop = async (): Promise<void> => {
+    await Promise.all(nodes.map((node) => stopProcess(node.process)));
+    process.off('exit', killAll);
+    rmSync(directory, { recursive: true, force: true });
+  };
+  try {
+    await Promise.all(nodes.map((node) => untilReady(product, node, directory, signal)));
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return {
+    nodes,
+    directory,
+    leader: () => findLeader(product, nodes),
+    stop,
+    async kill({ process: child }) {
+      const gone = once(child, 'exit');
+      child.kill('SIGKILL');
+      await gone;
+    },
+    async restart(node) {
+      node.process = start(node);
+      await untilReady(product, node, directory, signal);
+    },
+  };
+}
+
+/**
+ * quorumkv as built here.
+ * @param nodeFlags for Node.js
+ */
+export function quorumkv(nodeFlags: readonly string[]): Product {
+  return {
+    name: 'quorumkv',
+    command(self, peers, directory) {
+      const program = [path.join(ROOT, 'bin/kv-server.js'), '--config', writeConfig(directory, self, peers)];
+      // Tests run with flags that suit short-lived processes.
+      return [process.execPath, ...process.execArgv, ...nodeFlags, ...program];
+    },
+    async notReady(node) {
+      const answer = await ask(node, PATHS.readyz);
+      return answer.ok ? undefined : answer.text;
+    },
+    async leads(node) {
+      const { ok, text } = await ask(node, PATHS.status);
+      return ok && (JSON.parse(text) as { isLeader: boolean }).isLeader;
+    },
+  };
+}
+
+async function addresses(size: number): Promise<readonly Peer[]> {
+  const free = await freeAddresses(3 * size);
+  return Array.from({ length: size }, (_, at) => {
+    const [http = '', rpc = '', raft = ''] = free.slice(3 * at);
+    return { id: `node${at + 1}`, http, rpc, raft };
+  });
+}
+
+const configFileOf = (directory: string, id: string): string => path.join(directory, `${id}.json`);
+
+function writeConfig(directory: string, self: Peer, peers: readonly Peer[]): string {
+  const file = configFileOf(directory, self.id);
+  const config = {
+    httpAddr: self.http,
+    rpcAddr: self.rpc,
+    raft: { nodeID: self.id, bindAddr: self.raft, dataDir: path.join(directory, self.id) },
+    cluster: { name: 'bench', peers },
+  };
+  writeFileSync(file, JSON.stringify(config));
+  return file;
+}
+
+function startNode(directory: string, id: string, [command = '', ...args]: readonly string[]): ChildProcess {
+  // Variables for a single node (KV_NODE_ID, …) must not reach all of them.
+  const env = { PATH: process.env['PATH'], HOME: process.env['HOME'] };
+  const log = openSync(logFile(directory, id), 'a');
+  const child = spawn(command, args, {
+    stdio: ['ignore', log, log],
+    env,
+    cwd: directory,
+    // Not in the terminal's process group: only the benchmark gets Ctrl-C, and stops the nodes in
+    // order.
+    detached: true,
+  });
+  closeSync(log);
+  return child;
+}
+
+const logFile = (directory: string, id: string): string => path.join(directory, `${id}.log`);
+
+async function untilReady(
+  product: Product,
+  node: ClusterNode,
+  directory: string,
+  signal?: AbortSignal,
+): Promise<void> {
+  const deadlineMs = performance.now() + START_TIMEOUT_MS;
+  let why = 'it did not answer';
+  while (performance.now() < deadlineMs) {
+    signal?.throwIfAborted();
+    if (!isRunning(node.process)) throw new Error(`${node.id} ended: ${lastLine(directory, node.id)}`);
+    const missing = await product.notReady(node);
+    if (missing === undefined) return;
+    why = missing;
+    await delay(POLL_MS);
+  }
+  throw new Error(`${product.name} ${node.id} is not ready after ${START_TIMEOUT_MS} ms: ${why}`);
+}
+
+async function findLeader(product: Product, nodes: readonly ClusterNode[]): Promise<ClusterNode> {
+  const deadlineMs = performance.now() + START_TIMEOUT_MS;
+  while (performance.now() < deadlineMs) {
+    // Concurrently, since a suspended node does not answer.
+    const asked = nodes.map(async (node) => {
+      if (!isRunning(node.process) || !(await product.leads(node)))
+        throw new Error(`${node.id} does not lead`);
+      return node;
+    });
+    const leader = await Promise.any(asked).catch(() => undefined);
+    if (leader !== undefined) return leader;
+    await delay(POLL_MS);
+  }
+  throw new Error(`no node leads after ${START_TIMEOUT_MS} ms`);
+}
+
+/**
+ * Never rejects.
+ * @param body of a POST
+ */
+export async function ask(
+  node: Pick<Peer, 'http'>,
+  where: string,
+  body?: string,
+): Promise<{ readonly ok: boolean; readonly text: string }> {
+  try {
+    const answer = await fetch(`http://${node.http}${where}`, {
+      signal: AbortSignal.timeout(2000),
+      ...(body !== undefined && { method: 'POST', body }),
+    });
+    return { ok: answer.ok, text: await answer.text() };
+  } catch (error) {
+    return { ok: false, text: error instanceof Error ? error.message : String(error) };
+  }
+}
+
+export function isRunning(child: ChildProcess): boolean {
+  return child.exitCode === null && child.signalCode === null;
+}
+
+function lastLine(directory: string, id: string): string {
+  return readFileSync(logFile(directory, id), 'utf8').trimEnd().split('\n').at(-1) ?? '';
+}
+
+async function stopProcess(child: ChildProcess): Promise<void> {
+  if (!isRunning(child)) return;
+  const gone = new Promise((resolve) => child.once('exit', resolve));
+  const kill = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS);
+  child.kill('SIGTERM');
+  await gone;
+  clearTimeout(kill);
+}

@@ -1,0 +1,194 @@
+/**
+ * The types of settings, as zod schemas whose errors say what is wrong and what to write instead.
+ */
+
+import { closest } from 'fastest-levenshtein';
+import { z } from 'zod';
+import { formatAddress, readAddress, readReachableAddress } from '../address.js';
+import { automaticCacheBytes } from '../system/memory.js';
+import { bad, good, show, type ParseResult } from '../problem.js';
+import { readDurationMs, readSizeBytes, type DurationUnit } from './units.js';
+
+const HOUR_MS = 3_600_000;
+/** Longer than any setting needs, and below the limit of timers (2^31 ms). */
+const DURATION_MS_MAX = 24 * HOUR_MS;
+const SIZE_BYTES_MAX = 1024 ** 4;
+
+function field<T>(read: (value: unknown) => ParseResult<T>) {
+  return z.unknown().transform((value, context): T => {
+    let reading: ParseResult<T> = bad('is missing; add it');
+    if (value === null) reading = bad('has no value; give it one, or remove the key');
+    else if (value !== undefined) reading = read(value);
+    if (reading.ok) return reading.value;
+    context.addIssue({ code: 'custom', message: reading.problem });
+    return z.NEVER;
+  });
+}
+
+/** The same, or empty. */
+export function nothingOr(read: (value: unknown) => ParseResult<string>) {
+  return field((value) => (value === '' ? good('') : read(value)));
+}
+
+/** A duration in milliseconds; a number without unit is in `unit`. */
+export function durationMs(unit: DurationUnit = 'ms', min = 1) {
+  return field((value) => readDurationMs(value, unit, { min, max: DURATION_MS_MAX }));
+}
+
+export function sizeBytes(min = 1, max = SIZE_BYTES_MAX) {
+  return field((value) => readSizeBytes(value, { min, max }));
+}
+
+/** A size, or `auto`. */
+export function cacheBytes(max: number) {
+  return field((value) =>
+    value === 'auto' ? good(automaticCacheBytes()) : readSizeBytes(value, { min: 0, max }),
+  );
+}
+
+/** A value that passes a check; `what` ends the error for any other. */
+function checked<T>(isValid: (value: unknown) => boolean, what: string) {
+  return field((value) => (isValid(value) ? good(value as T) : bad(`${show(value)} is not ${what}`)));
+}
+
+export function count(min: number, max: number) {
+  const isValid = (value: unknown): boolean =>
+    typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max;
+  return checked<number>(isValid, `a whole number from ${min} to ${max}; give one`);
+}
+
+export function readListenAddress(value: unknown): ParseResult<string> {
+  const reading = readAddress(value);
+  return reading.ok ? good(formatAddress(reading.value)) : reading;
+}
+
+export function listenAddress() {
+  return field(readListenAddress);
+}
+
+/** An address at which others reach this node. Port 0 is allowed if the node listens on port 0. */
+export function advertisedAddress() {
+  return field((value) => readReachableAddress(value, true));
+}
+
+export function readPeerAddress(value: unknown): ParseResult<string> {
+  return readReachableAddress(value, false);
+}
+
+/** The address of another node. */
+export function peerAddress() {
+  return field(readPeerAddress);
+}
+
+const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
+
+/** An id or a name: simple characters only, since directory names, headers and metrics use it. */
+export function plainName() {
+  return checked<string>(
+    (value) => typeof value === 'string' && NAME.test(value),
+    'a name; use 1 to 64 letters, digits, ".", "_" and "-", a letter or digit first',
+  );
+}
+
+const CONTROL_CHARACTER = /[\u0000-\u001f]/;
+
+export function directory() {
+  return checked<string>(
+    (value) => typeof value === 'string' && value.trim() !== '' && !CONTROL_CHARACTER.test(value),
+    "a directory's path; give one, absolute or relative to the working directory",
+  );
+}
+
+/** One line of text, which may be empty; `what` ends its error. */
+function oneLine(what: string) {
+  return field((value) =>
+    typeof value === 'string' && !CONTROL_CHARACTER.test(value)
+      ? good(value.trim())
+      : bad(`${show(value)} is not ${what}, or "" for none`),
+  );
+}
+
+export function filePath() {
+  return oneLine("a file's path; give one, absolute or relative to the working directory");
+}
+
+export function commandLine() {
+  return oneLine('a command; give one line for the shell');
+}
+
+/** A token for `Authorization: Bearer` (RFC 6750 §2.1) that is long enough not to be guessed. */
+const SECRET = /^[A-Za-z0-9._~+/-]{16,1024}=*$/;
+
+export function readSecret(value: unknown): ParseResult<string> {
+  if (typeof value === 'string' && SECRET.test(value)) return good(value);
+  // The value is not shown, since it may be a secret.
+  return bad(
+    'is not a secret of 16 to 1024 letters, digits, ".", "_", "~", "+", "/" and "-"; make one with: openssl rand -hex 32',
+  );
+}
+
+/** A token or password. */
+export function secret() {
+  return field(readSecret);
+}
+
+export function sha256Digest() {
+  return field((value) =>
+    typeof value === 'string' && /^[0-9a-f]{64}$/i.test(value)
+      ? good(value.toLowerCase())
+      : bad('is not a SHA-256 in 64 hex digits; make it with: printf %s "$TOKEN" | sha256sum'),
+  );
+}
+
+/** One of several words. */
+export function oneOf<const Word extends string>(words: readonly Word[]) {
+  return field((value): ParseResult<Word> => {
+    const known = words.find((word) => word === value);
+    if (known !== undefined) return good(known);
+    const choice = words.length === 1 ? words.join('') : `one of ${words.join(', ')}`;
+    const nearest =
+      typeof value === 'string' && words.length > 1
+        ? `; the nearest is ${closest(value.toLowerCase(), words)}`
+        : '';
+    return bad(`${show(value)} is not known; give ${choice}${nearest}`);
+  });
+}
+
+function readFlag(value: unknown): boolean | undefined {
+  if (value === true || value === 'true') return true;
+  return value === false || value === 'false' ? false : undefined;
+}
+
+export function flag() {
+  return field((value) => {
+    const read = readFlag(value);
+    return read === undefined
+      ? bad(`${show(value)} is neither true nor false; give one of the two`)
+      : good(read);
+  });
+}
+
+/** A boolean, or `auto`, which is as if nothing was given. */
+export function flagOrAuto() {
+  return field((value): ParseResult<boolean | undefined> => {
+    const read = readFlag(value);
+    return read !== undefined || value === 'auto'
+      ? good(read)
+      : bad(`${show(value)} is not known; give true, false or auto`);
+  });
+}
+
+/** The origin of a web page, as in the header `Origin`. */
+export function origin() {
+  return field((value) => {
+    const url = typeof value === 'string' && URL.canParse(value) ? new URL(value) : undefined;
+    if (url === undefined || !/^https?:$/.test(url.protocol)) {
+      return bad(
+        `${show(value)} is not an origin; write scheme://host[:port], such as "https://app.example.com"`,
+      );
+    }
+    return url.origin === value
+      ? good(value)
+      : bad(`${show(value)} is more than an origin; write "${url.origin}"`);
+  });
+}

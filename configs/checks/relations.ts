@@ -1,0 +1,216 @@
+/** Checks settings against each other. */
+
+import { isEveryInterface, parseAddress } from '../address.js';
+import type { Config } from '../config.js';
+import { pathOf, type Path, type Problem } from '../problem.js';
+import { peersOf } from '../resolve.js';
+import type { FileConfig } from '../schema.js';
+import { formatDurationMs } from './units.js';
+
+/** A broken rule; it is reported only if all settings involved are valid. */
+export interface BrokenRelation extends Problem {
+  /** The other settings involved. */
+  readonly compared: readonly Path[];
+}
+
+/** Settings are written as in messages: `cluster.peers[1].raft`. */
+type Report = (setting: string, message: string, ...compared: string[]) => void;
+
+/**
+ * Returns every broken rule.
+ *
+ * @param file - the settings of the file, without defaults
+ * @param peersInFile - false if the peers come from the environment or the command line, which then
+ * take precedence over advertised addresses in the file
+ */
+export function brokenRelations(config: Config, file: FileConfig, peersInFile: boolean): BrokenRelation[] {
+  const broken: BrokenRelation[] = [];
+  const report: Report = (setting, message, ...compared) =>
+    void broken.push({ path: pathOf(setting), message, compared: compared.map(pathOf) });
+  const hasPeers = (file.cluster.peers ?? []).length > 0;
+  const hasNodes = (file.nodes ?? []).length > 0;
+  if (peersInFile && hasNodes && hasPeers)
+    report('nodes', 'excludes cluster.peers; keep one of the two lists', 'cluster.peers');
+  const list = hasNodes && !hasPeers ? 'nodes' : 'cluster.peers';
+  checkMembership(config, file, list, report);
+  checkClients(config, file, report);
+  checkTls(config, report);
+  checkEncryption(config, report);
+  checkPeers(config, list, report);
+  checkAddresses(config, file, peersInFile ? list : undefined, report);
+  checkTiming(config, file, report);
+  return broken;
+}
+
+/** The initial voters as written in the file: one of two forms. */
+type PeerList = 'cluster.peers' | 'nodes';
+
+function checkMembership({ raft, cluster }: Config, file: FileConfig, list: PeerList, report: Report): void {
+  if (cluster.peers.length + cluster.peerUrls.length > 0) {
+    const both = `excludes ${list}; keep ${list.replace('cluster.', '')} to form a new cluster`;
+    if (cluster.join.length > 0) report('cluster.join', `${both}, or join to enter a running one`, list);
+    if (cluster.discovery.dns !== '')
+      report('cluster.discovery', `${both}, or discovery to find a running one`, list);
+  }
+  const ids = cluster.peerUrls.length > 0 ? [] : peersOf(file).map(({ id }) => id);
+  if (ids.length === 0 || raft.nodeID === '' || ids.includes(raft.nodeID)) return;
+  const message = `${raft.nodeID} is not among ${list} (${ids.join(', ')}); add its entry there, or correct the id`;
+  report('raft.nodeID', message, list);
+}
+
+function checkClients({ auth }: Config, file: FileConfig, report: Report): void {
+  const list = 'auth.clients';
+  (file.auth.clients ?? []).forEach(({ name, token, sha256 }, index) => {
+    const client = `${list}[${index}]`;
+    const isFirst = (key: 'name' | 'sha256'): boolean =>
+      auth.clients.findIndex((other) => other[key] === auth.clients[index]?.[key]) === index;
+    if ((token === undefined) === (sha256 === undefined))
+      report(client, `${name} takes one of token and sha256; give the sha256 of its token`, list);
+    else if (!isFirst('name'))
+      report(`${client}.name`, `${name} is in the list twice; give each client a name of its own`, list);
+    else if (!isFirst('sha256'))
+      report(client, `${name} has the token of another client; give each client its own`, list);
+  });
+  if (auth.clients.length > 0 && auth.peerSecret === '')
+    report(
+      'auth.peerSecret',
+      'is needed beside auth.clients, since anybody who reaches rpcAddr may write without it; give every node the same: openssl rand -hex 32',
+      list,
+    );
+}
+
+function checkTls({ tls, httpAddr, rpcAddr, raft }: Config, report: Report): void {
+  if ((tls.certFile === '') !== (tls.keyFile === '')) {
+    const [given, missing] = tls.certFile === '' ? ['keyFile', 'certFile'] : ['certFile', 'keyFile'];
+    report(`tls.${given}`, `needs tls.${missing} beside it; give both, or none`, `tls.${missing}`);
+  } else if (tls.certFile === '') {
+    for (const key of ['caFile', 'clientCaFile'] as const)
+      if (tls[key] !== '')
+        report(`tls.${key}`, 'needs tls.certFile and tls.keyFile beside it, of this node', 'tls.certFile');
+  }
+  if (tls.clientCaFile !== '' && (httpAddr === rpcAddr || httpAddr === raft.bindAddr))
+    report(
+      'tls.clientCaFile',
+      'needs an httpAddr that carries clients alone, so that nobody takes a client for a node; give httpAddr a port of its own',
+      'httpAddr',
+    );
+}
+
+function checkEncryption({ storage }: Config, report: Report): void {
+  const { keyFile, keyCommand } = storage.encryption;
+  const settings = 'storage.encryption';
+  if (keyFile !== '' && keyCommand !== '')
+    report(
+      `${settings}.keyCommand`,
+      `excludes ${settings}.keyFile; keep one of the two`,
+      `${settings}.keyFile`,
+    );
+  else if (storage.engine === 'rocksdb' && keyFile + keyCommand !== '')
+    report(
+      'storage.engine',
+      'is not for encrypted data; write classic-level, or remove storage.encryption',
+      settings,
+    );
+}
+
+const KINDS = ['raft', 'rpc', 'http'] as const;
+
+function checkPeers({ cluster: { peers } }: Config, list: PeerList, report: Report): void {
+  const owners = new Map<string, string>();
+  peers.forEach((peer, index) => {
+    if (peers.findIndex(({ id }) => id === peer.id) < index) {
+      const message = `${peer.id} is in the list twice; give each node an id of its own`;
+      report(`${list}[${index}].id`, message, list);
+      return;
+    }
+    // One address may be used for several ports: it is reported once.
+    for (const address of new Set(KINDS.map((kind) => peer[kind]))) {
+      const owner = owners.get(address) ?? peer.id;
+      owners.set(address, owner);
+      if (owner === peer.id) continue;
+      const kind = KINDS.find((one) => peer[one] === address) ?? 'raft';
+      const key = list === 'nodes' ? { raft: 'rpcAddr', rpc: 'rpcAddr', http: 'httpAddr' }[kind] : kind;
+      const message = `${address} is an address of ${owner} already; give ${peer.id} its own`;
+      report(`${list}[${index}].${key}`, message, list);
+    }
+  });
+}
+
+/** Whether only one of these can be listened on, since one covers the other. */
+function overlap(one: string, other: string): boolean {
+  const [a, b] = [parseAddress(one), parseAddress(other)];
+  const isCovered = a.host === b.host || isEveryInterface(a.host) || isEveryInterface(b.host);
+  return a.port !== 0 && a.port === b.port && isCovered;
+}
+
+/** @param list of the peers in the file; undefined if they come from elsewhere */
+function checkAddresses(config: Config, file: FileConfig, list: PeerList | undefined, report: Report): void {
+  const { cluster, raft, etcd } = config;
+  const own = cluster.peers.find(({ id }) => id === raft.nodeID);
+  const addresses = [
+    ['rpcAddr', config.rpcAddr, 'advertisedRpcAddr', file.advertisedRpcAddr, own?.rpc],
+    ['httpAddr', config.httpAddr, 'advertisedHttpAddr', file.advertisedHttpAddr, own?.http],
+    ['raft.bindAddr', raft.bindAddr, 'raft.advertisedAddr', file.raft.advertisedAddr, own?.raft],
+  ] as const;
+  for (const [key, address, advertisedKey, advertised, entry] of addresses) {
+    if (advertised === undefined) continue;
+    if (list !== undefined && entry !== undefined && entry !== advertised) {
+      const message = `${advertised} is not what this node's entry in ${list} says, ${entry}; remove this key, or make them the same`;
+      report(advertisedKey, message, list, 'raft.nodeID');
+    } else if (parseAddress(advertised).port === 0 && parseAddress(address).port !== 0) {
+      const message = `${advertised} has port 0, which nobody can connect to; give the port that leads to ${key}`;
+      report(advertisedKey, message, key);
+    }
+  }
+  addresses.forEach(([key, address], index) => {
+    const earlier = addresses
+      .slice(0, index)
+      .find(([, other]) => other !== address && overlap(other, address));
+    if (earlier === undefined) return;
+    const message = `${address} takes the port of ${earlier[0]}, ${earlier[1]}; write them the same to share it, or give another port`;
+    report(key, message, earlier[0]);
+  });
+  // What speaks HTTP/2 shares a port with nothing else.
+  const shared = addresses.find(([, address]) => etcd.addr !== '' && overlap(address, etcd.addr));
+  if (shared === undefined) return;
+  const message = `${etcd.addr} takes the port of ${shared[0]}, ${shared[1]}; give the API of etcd a port of its own`;
+  report('etcd.addr', message, shared[0]);
+}
+
+/** Longer than any network needs: probably a wrong unit. */
+const ELECTION_MS_USUAL = 30_000;
+
+/** What a valid election timeout means that is unusually long; undefined: it is not. */
+export function electionWarning({ raft }: Config): string | undefined {
+  const [, longest] = raft.electionTimeoutMs;
+  if (longest <= ELECTION_MS_USUAL) return undefined;
+  return `raft.electionTimeout: a cluster that has lost its leader serves nothing for up to ${formatDurationMs(longest)}; is the unit right? The default is ["150ms", "300ms"]`;
+}
+
+/**
+ * The shortest election timeout has room for two heartbeats, so that one that is lost or late does
+ * not cause an election (§5.6).
+ */
+const HEARTBEATS_PER_TIMEOUT_MIN = 2;
+
+function checkTiming({ raft }: Config, file: FileConfig, report: Report): void {
+  const [min, max] = raft.electionTimeoutMs;
+  const election = 'raft.electionTimeout';
+  if (min > max)
+    report(
+      election,
+      `the shortest, ${formatDurationMs(min)}, is above the longest, ${formatDurationMs(max)}; exchange or correct them`,
+    );
+  const shortest = Math.min(min, max);
+  if (raft.heartbeatIntervalMs * HEARTBEATS_PER_TIMEOUT_MIN <= shortest) return;
+  const heartbeat = formatDurationMs(raft.heartbeatIntervalMs);
+  const most = formatDurationMs(Math.floor(shortest / HEARTBEATS_PER_TIMEOUT_MIN));
+  const least = formatDurationMs(raft.heartbeatIntervalMs * HEARTBEATS_PER_TIMEOUT_MIN);
+  report(
+    file.raft.heartbeatInterval === undefined ? election : 'raft.heartbeatInterval',
+    `the heartbeat interval, ${heartbeat}, is above half of the shortest election timeout, ${formatDurationMs(shortest)}; ` +
+      `set heartbeatInterval to ${most} or less, or electionTimeout to ${least} or more`,
+    election,
+    'raft.heartbeatInterval',
+  );
+}

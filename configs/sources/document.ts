@@ -1,0 +1,179 @@
+/**
+ * Parses the text of a configuration file, with the position of every key. JSON is parsed as YAML.
+ */
+
+import {
+  isMap,
+  isNode,
+  isScalar,
+  isSeq,
+  parseDocument,
+  Parser,
+  type CST,
+  type Scalar,
+  type YAMLError,
+} from 'yaml';
+import { interpolate } from './interpolate.js';
+import type { Path, Problem } from '../problem.js';
+import { causeIn, quoteFault, readable } from './readable.js';
+import { withoutKeyAt } from '../tree.js';
+
+export interface ConfigDocument {
+  /**
+   * The valid settings, with references replaced; undefined if the text can't be parsed.
+   */
+  readonly tree: unknown;
+  /** Errors in the text: syntax, duplicate keys, references, typographic quotes. */
+  readonly problems: readonly Problem[];
+  /** Strings that contain text from the environment: the schema may take them as numbers. */
+  readonly interpolated: readonly Path[];
+  /** The position of a setting, or of the nearest one around it. */
+  readonly offsetAt: (path: Path) => number;
+  /** `line:column`, both from 1. */
+  readonly positionAt: (offset: number) => string;
+}
+
+interface Walk {
+  readonly env: NodeJS.ProcessEnv;
+  /** By the path of the key, in JSON. */
+  readonly offsets: Map<string, number>;
+  readonly duplicates: Problem[];
+  /** Settings with invalid text. */
+  readonly unfilled: Problem[];
+  readonly interpolated: Path[];
+}
+
+/** Keys whose value is a name, which may consist of digits. */
+const NAMES: ReadonlySet<string | number | undefined> = new Set(['id', 'nodeID', 'name']);
+
+function visitText(walk: Walk, path: Path, node: Scalar<string>): void {
+  const fault = node.type === 'PLAIN' ? quoteFault(node.value) : undefined;
+  if (fault !== undefined) walk.unfilled.push({ path, message: fault });
+  if (fault !== undefined || !node.value.includes('${')) return;
+  const reading = interpolate(node.value, walk.env);
+  if (reading.ok) {
+    node.value = reading.value;
+    walk.interpolated.push(path);
+  } else {
+    walk.unfilled.push({ path, message: reading.problem });
+  }
+}
+
+/** Notes the position of a setting. */
+function note(walk: Walk, path: Path, node: unknown): number | undefined {
+  const offset = isNode(node) ? node.range?.[0] : undefined;
+  if (offset !== undefined) walk.offsets.set(JSON.stringify(path), offset);
+  return offset;
+}
+
+function visit(walk: Walk, path: Path, node: unknown): void {
+  if (isMap(node)) {
+    const names = new Set<string>();
+    for (const { key, value } of node.items) {
+      if (!isScalar(key)) continue;
+      const name = String(key.value);
+      const childPath = [...path, name];
+      const offset = note(walk, childPath, key);
+      const message = 'is given twice; keep one of the two';
+      if (names.has(name)) walk.duplicates.push({ path: childPath, message, offset });
+      names.add(name);
+      visit(walk, childPath, value);
+    }
+  } else if (isSeq(node)) {
+    node.items.forEach((item, index) => {
+      note(walk, [...path, index], item);
+      visit(walk, [...path, index], item);
+    });
+  } else if (isScalar(node) && typeof node.value === 'number' && NAMES.has(path.at(-1))) {
+    // Spreadsheets and data frames write whole numbers as 1.0.
+    node.value = node.source?.replace(/^(\d+)\.0+$/, '$1');
+  } else if (isScalar<string>(node) && typeof node.value === 'string') {
+    visitText(walk, path, node);
+  }
+}
+
+/**
+ * More levels than any configuration has. The parser is recursive, and exhausting the stack might
+ * abort the process.
+ */
+const DEPTH_MAX = 16;
+
+function within(token: CST.Token): CST.Token[] {
+  if (token.type === 'document') return token.value === undefined ? [] : [token.value];
+  if (!('items' in token)) return [];
+  return token.items.flatMap(({ key, value }) =>
+    [key, value].filter((inner) => inner !== undefined && inner !== null),
+  );
+}
+
+/** The offset at which the text is nested too deeply. Works level by level, without recursion. */
+function excessiveDepthAt(text: string): number | undefined {
+  let level = [...new Parser().parse(text)];
+  for (let depth = 0; level.length > 0; depth++) {
+    if (depth > DEPTH_MAX) return level[0]?.offset;
+    level = level.flatMap(within);
+  }
+  return undefined;
+}
+
+function oneLine(text: string): string {
+  return text.replace(/\s+/g, ' ').trim();
+}
+
+/** One mistake can cause many errors at the same position: only the first is reported. */
+function syntaxProblems(faults: readonly YAMLError[]): Problem[] {
+  const first = new Map(faults.toReversed().map((fault) => [fault.pos[0], fault]));
+  return [...first].map(([offset, { code, message }]) => ({
+    path: [],
+    message:
+      code === 'MULTIPLE_DOCS'
+        ? 'a second document begins here; keep one to a file'
+        : `not valid YAML: ${oneLine(message)}; correct it here, or put the text in quotes`,
+    offset,
+  }));
+}
+
+function parse(text: string, walk: Walk): Pick<ConfigDocument, 'tree' | 'problems'> {
+  const tooDeepAt = excessiveDepthAt(text);
+  if (tooDeepAt !== undefined) {
+    const message = 'is nested too deeply; a configuration has four levels';
+    return { tree: undefined, problems: [{ path: [], message, offset: tooDeepAt }] };
+  }
+  const document = parseDocument(text, { prettyErrors: false, stringKeys: true, uniqueKeys: false });
+  visit(walk, [], document.contents);
+  const { duplicates, unfilled } = walk;
+  const faults = [...document.errors, ...document.warnings];
+  // Keys are not checked if the syntax is wrong.
+  if (faults.length > 0) {
+    const cause = causeIn(text);
+    return { tree: undefined, problems: cause ? [cause] : [...duplicates, ...syntaxProblems(faults)] };
+  }
+  try {
+    const tree = unfilled.reduce<unknown>((rest, { path }) => withoutKeyAt(rest, path), document.toJS());
+    return { tree, problems: [...duplicates, ...unfilled] };
+  } catch (error) {
+    // Aliases without an anchor, or too many of them.
+    const reason = error instanceof Error ? oneLine(error.message) : String(error);
+    const alias = { path: [], message: `can't be read: ${reason}; write it without aliases` };
+    return { tree: undefined, problems: [...duplicates, alias] };
+  }
+}
+
+/** Parses the text of a file. Never throws: errors in the text are returned as problems. */
+export function readDocument(raw: string, env: NodeJS.ProcessEnv): ConfigDocument {
+  const text = readable(raw);
+  const walk: Walk = { env, offsets: new Map(), duplicates: [], unfilled: [], interpolated: [] };
+  const offsetAt = (path: Path): number =>
+    path.length === 0 ? 0 : (walk.offsets.get(JSON.stringify(path)) ?? offsetAt(path.slice(0, -1)));
+  const { tree, problems } = parse(text, walk);
+  return {
+    tree,
+    problems: problems.map((problem) => ({ offset: offsetAt(problem.path), ...problem })),
+    interpolated: walk.interpolated,
+    offsetAt,
+    positionAt(offset) {
+      const lines = text.slice(0, offset).split('\n');
+      return `${lines.length}:${(lines.at(-1) ?? '').length + 1}`;
+    },
+  };
+}

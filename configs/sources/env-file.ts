@@ -1,0 +1,89 @@
+/**
+ * Reads files of environment variables, one `NAME=value` per line: `--env-file FILE`, or `.env` in
+ * the working directory.
+ */
+
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseEnv } from 'node:util';
+import { lookUp, VARIABLES } from './environment.js';
+import { ConfigError, show } from '../problem.js';
+import { quoteFault } from './readable.js';
+import { decodeText, readTextFile } from '../system/text.js';
+
+/** The environment of the process, extended by a file. */
+export interface Environment {
+  readonly variables: NodeJS.ProcessEnv;
+  /** The position of each variable of the file, for messages: `.env:3: NODE_ADDR`. */
+  readonly origins: ReadonlyMap<string, string>;
+  /** What was read, for the log. */
+  readonly notes: readonly string[];
+}
+
+const REMEDY = 'give --env-file a file with a line NAME=value for each variable';
+const isOurs = (name: string): boolean => VARIABLES.has(name);
+
+function faultOf(name: string, text: string | undefined): string | undefined {
+  if (text === undefined) return `write ${name}=value`;
+  const fault = quoteFault(text);
+  if (fault !== undefined) return fault;
+  return /^["'`]/.test(text) ? `${show(text)} has no closing quote; add it on this line` : undefined;
+}
+
+/** The file may also be for other programs: only lines with our variables can be invalid. */
+function readVariables(path: string) {
+  const problems: string[] = [];
+  const lines = readTextFile(path, REMEDY).split(/\r\n|\n|\r/);
+  const variables = lines.flatMap((line, index) => {
+    // Line by line: the parser merges an invalid line with the next one.
+    const [key, value] = Object.entries(parseEnv(`${line}\n`))[0] ?? [];
+    const name = /^\s*(?:(?:export|set|env)\s+)?["']?(\w+)/i.exec(line)?.[1] ?? '';
+    const text = key === name ? value : undefined;
+    const from = `${path}:${index + 1}: ${name}`;
+    const fault = isOurs(name) ? faultOf(name, text) : undefined;
+    if (fault !== undefined) problems.push(`${from}: ${fault}`);
+    return text === undefined ? [] : [{ name, text, from }];
+  });
+  if (problems.length > 0) throw new ConfigError(problems);
+  return variables;
+}
+
+/** The `.env` of a directory if it sets one of these variables; else it is another program's. */
+export function findDotEnv(directory: string, names: readonly string[]): string | undefined {
+  const path = join(directory, '.env');
+  if (!existsSync(path)) return undefined;
+  const text = decodeText(readFileSync(path));
+  const line = new RegExp(`^\\s*(?:export\\s+)?(?:${names.join('|')})\\s*=`, 'm');
+  return text.ok && line.test(text.value) ? path : undefined;
+}
+
+/** The `.env` of a directory if it is for a node. */
+export function findNodeEnv(directory: string): string | undefined {
+  return findDotEnv(directory, ['KV_NODE_ID', 'NODE_ID']);
+}
+
+/** Whether the environment, or a `.env` in this directory, configures a node. */
+export function describesNode(env: NodeJS.ProcessEnv, directory: string): boolean {
+  return lookUp(env, 'KV_NODE_ID') !== undefined || findNodeEnv(directory) !== undefined;
+}
+
+/**
+ * The environment, extended by the variables of a file. Variables of the process take precedence,
+ * even under an older name.
+ *
+ * @throws ConfigError with file and line
+ */
+export function withEnvFile(env: NodeJS.ProcessEnv, path: string | undefined): Environment {
+  if (path === undefined) return { variables: env, origins: new Map(), notes: [] };
+  const variables = readVariables(path);
+  const used = variables.filter(({ name }) => lookUp(env, name) === undefined);
+  const list = (some: typeof variables): string =>
+    [...new Set(some.map(({ name }) => name).filter(isOurs))].join(', ');
+  const left = list(variables.filter((variable) => !used.includes(variable)));
+  const note = `read from ${path}: ${list(used) || 'nothing'}`;
+  return {
+    variables: { ...env, ...Object.fromEntries(used.map(({ name, text }) => [name, text])) },
+    origins: new Map(used.map(({ name, from }) => [name, from])),
+    notes: [left === '' ? note : `${note}; set in the environment already: ${left}`],
+  };
+}

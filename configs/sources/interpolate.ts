@@ -1,0 +1,36 @@
+/** Replaces `${NAME}` and `${NAME:-default}` in strings of the file. */
+
+import { bad, good, type ParseResult } from '../problem.js';
+
+const REFERENCE = /\$\$\{|\$\{([^}]*)\}?/g;
+const INSIDE = /^([A-Za-z_][A-Za-z0-9_]*)(:-([\s\S]*))?$/;
+
+/**
+ * Replaces references. As in a shell, the default also applies to empty variables. `$${` is a
+ * literal `${`. Values of variables are not searched for references.
+ */
+export function interpolate(text: string, env: NodeJS.ProcessEnv): ParseResult<string> {
+  let problem: string | undefined;
+  const value = text.replace(REFERENCE, (reference, inside: string | undefined) => {
+    if (inside === undefined) return '${';
+    const match = reference.endsWith('}') ? INSIDE.exec(inside) : null;
+    if (match === null) {
+      problem ??= `${JSON.stringify(reference)} is not a reference; write \${NAME} or \${NAME:-default}, or $\${ for a plain \${`;
+      return '';
+    }
+    const [, name = '', withDefault, fallback = ''] = match;
+    const found = Object.hasOwn(env, name) ? env[name] : undefined;
+    if (withDefault !== undefined) return found === undefined || found === '' ? fallback : found;
+    if (found === undefined) {
+      problem ??= `the environment variable ${name} is not set; set it, or give a default: \${${name}:-default}`;
+    }
+    return found ?? '';
+  });
+  return problem === undefined ? good(value) : bad(problem);
+}
+
+/** Escapes text so that {@link interpolate} does not change it. */
+export function withoutReferences(text: string): string {
+  // A function, since `$$` in a replacement string would become one `$`.
+  return text.replaceAll('${', () => '$${');
+}

@@ -1,0 +1,207 @@
+/**
+ * Lists of peers in one line, for `--peers`, `KV_PEERS`, `CLUSTER_NODES` and `PEER_URLS`:
+ *
+ * - `n1=127.0.0.1:9101,n2=host:9102`, or `id=raft|rpc|http` for separate addresses;
+ * - `host1:50051,host2:50051,host3:50051`: each node has one port, and the ids are derived;
+ * - `http://host:8080,http://host:8090`, only in `PEER_URLS`: the nodes are asked for the rest.
+ */
+
+import { hostname } from 'node:os';
+import {
+  formatAddress,
+  isEveryInterface,
+  parseAddress,
+  reachableAddress,
+  readAddress,
+  readReachableAddress,
+  type Address,
+} from '../address.js';
+import type { Config, Peer } from '../config.js';
+import type { GivenPeers } from './environment.js';
+import { bad, good, pathOf, show, type ParseResult, type Problem } from '../problem.js';
+import { getAt, withValueAt } from '../tree.js';
+
+/** What stands between commas. */
+export function items(text: string): string[] {
+  return text
+    .split(',')
+    .map((item) => item.trim())
+    .filter((item) => item !== '');
+}
+
+/** The distinct items, or the problem of the first invalid one. */
+function readItems<T>(text: string, read: (item: string) => ParseResult<T>): ParseResult<readonly T[]> {
+  const values = new Set<T>();
+  for (const item of items(text)) {
+    const reading = read(item);
+    if (!reading.ok) return reading;
+    values.add(reading.value);
+  }
+  return good([...values]);
+}
+
+function onOnePort(id: string, address: string): Peer {
+  return { id, raft: address, rpc: address, http: address };
+}
+
+function readPeer(item: string): ParseResult<Peer> {
+  const usage = 'write id=host:port, or id=raft|rpc|http with three addresses';
+  const [, id = '', addresses] = /^([^=]+)=(.*)$/s.exec(item) ?? [];
+  if (addresses === undefined) return bad(`${show(item)} is not a peer; ${usage}`);
+  const [raft = '', rpc, http, ...rest] = addresses.split('|').map((address) => address.trim());
+  if (rpc === undefined) return good(onOnePort(id.trim(), raft));
+  if (http === undefined || rest.length > 0)
+    return bad(`${show(item)} has neither one address nor three; ${usage}`);
+  return good({ id: id.trim(), raft, rpc, http });
+}
+
+/** The schema checks ids and addresses. */
+export function readPeers(text: string): ParseResult<readonly Peer[]> {
+  return readItems(text, readPeer);
+}
+
+/** The scheme is optional. */
+function readPeerUrl(item: string): ParseResult<string> {
+  const refusal = bad(`${show(item)} is not the HTTP address of a peer; write http://host:port`);
+  const withScheme = /^[a-z]+:\/\//i.test(item) ? item : `http://${item}`;
+  if (!URL.canParse(withScheme)) return refusal;
+  const url = new URL(withScheme);
+  // Port 80, which a URL may omit, is added for messages.
+  const address = readReachableAddress(`${url.hostname}:${url.port || 80}`, false);
+  return address.ok && url.href === `http://${url.host}/` ? good(`http://${address.value}`) : refusal;
+}
+
+/**
+ * Parses `1`, `node2` or `kv-0`; not `node02`, since the ids of the other nodes would be ambiguous.
+ */
+function numbered(id: string): { readonly prefix: string; readonly number: number } | undefined {
+  const [, prefix = '', digits = ''] = /^(.*?)(0|[1-9]\d{0,3})$/.exec(id) ?? [];
+  return digits === '' || prefix.endsWith('0') ? undefined : { prefix, number: Number(digits) };
+}
+
+const LOOPBACK: ReadonlySet<string | undefined> = new Set(['localhost', '127.0.0.1', '::1']);
+/** `kv-0` for `kv-0.kv.internal`. */
+const labelOf = (host: string | undefined): string | undefined => host?.split('.')[0];
+const isThisMachine = (host: string | undefined): boolean => labelOf(host) === labelOf(hostname());
+
+function isSameHost(a: string | undefined, b: string | undefined): boolean {
+  return a === b || (LOOPBACK.has(a) && LOOPBACK.has(b));
+}
+
+/** The position of this node's address; -1 if it is unclear. */
+function positionOf(list: readonly string[], listen: Address | undefined, id: string): number {
+  const possible = list
+    .map((text, index) => ({ ...parseAddress(text), index }))
+    .filter(({ host, port }) => {
+      if (listen === undefined) return true;
+      return port === listen.port && (isEveryInterface(listen.host) || isSameHost(host, listen.host));
+    });
+  const choices = [
+    possible,
+    possible.filter(({ host }) => labelOf(host) === id),
+    possible.filter(({ host }) => isThisMachine(host)),
+    possible.filter(({ index }) => index + 1 === numbered(id)?.number),
+  ];
+  return choices.find(({ length }) => length === 1)?.[0]?.index ?? -1;
+}
+
+/**
+ * The ids of all nodes, if they are either host names, or numbered along the list, from 0 or 1,
+ * like that of this node.
+ */
+function idsOf(list: readonly string[], position: number, id: string): readonly string[] | undefined {
+  const labels = list.map((address) => labelOf(parseAddress(address).host) ?? '');
+  if (labels[position] === id && new Set(labels).size === labels.length) return labels;
+  const { prefix, number } = numbered(id) ?? { prefix: '', number: NaN };
+  const first = number - position;
+  return first === 0 || first === 1 ? list.map((_, index) => `${prefix}${first + index}`) : undefined;
+}
+
+/** The settings with the peers of a list. */
+export interface WithPeers {
+  readonly tree: unknown;
+  /** HTTP addresses of nodes that are to be asked for their ids. */
+  readonly peerUrls: readonly string[];
+  /**
+   * The address for clients, if it is not in the list: the cluster is informed once the node runs.
+   */
+  readonly announced?: Pick<Config, 'advertisedHttpAddr'>;
+  /** For the log. */
+  readonly notes: readonly string[];
+}
+
+const withValue = (tree: unknown, [setting, value]: readonly [string, unknown]): unknown =>
+  withValueAt(tree, pathOf(setting), value);
+
+/** Adds the peers of a list to settings that contain this node's id and addresses. */
+function withAddresses(tree: unknown, list: readonly string[], from: string): ParseResult<WithPeers> {
+  const urls = list.map((address) => `http://${address}`);
+  const id = getAt(tree, pathOf('raft.nodeID'));
+  // For programs that are not nodes, any address will do. A missing id is reported elsewhere.
+  if (typeof id !== 'string')
+    return good({ tree: withValue(tree, ['cluster.peers', []]), peerUrls: urls, notes: [] });
+  const addressAt = (setting: string): string | undefined => {
+    const reading = readAddress(getAt(tree, pathOf(setting)));
+    return reading.ok ? formatAddress(reading.value) : undefined;
+  };
+  const bindAddr = addressAt('raft.bindAddr');
+  const position = positionOf(list, bindAddr === undefined ? undefined : parseAddress(bindAddr), id);
+  const own = list[position];
+  if (own === undefined)
+    return bad(
+      `the list does not say which one is ${bindAddr ?? id}; set NODE_ADDR to one of its addresses, or write id=host:port`,
+    );
+  const ids = idsOf(list, position, id);
+  const listen = bindAddr ?? own;
+  const httpAddr = addressAt('httpAddr') ?? listen;
+  if ((addressAt('rpcAddr') ?? listen) !== listen || (ids === undefined && httpAddr !== listen))
+    return bad('the list has one address a node, which has several here; write id=raft|rpc|http');
+  const peers = (ids ?? []).map((name, index) => onOnePort(name, list[index] ?? ''));
+  const peerUrls = ids === undefined ? urls.filter((_, index) => index !== position) : [];
+  const advertised = { 'raft.advertisedAddr': own, advertisedRpcAddr: own, advertisedHttpAddr: own };
+  const settings = {
+    ...{ 'cluster.peers': peers, 'raft.bindAddr': listen, rpcAddr: listen, httpAddr },
+    ...(ids === undefined && advertised),
+  };
+  const others =
+    ids === undefined
+      ? `the others are asked for their ids: ${peerUrls.join(', ')}`
+      : `the nodes are ${peers.map((peer) => `${peer.id} at ${peer.raft}`).join(', ')}`;
+  const isListed = httpAddr === listen;
+  return good({
+    tree: Object.entries(settings).reduce(withValue, tree),
+    peerUrls,
+    ...(!isListed && { announced: { advertisedHttpAddr: reachableAddress(httpAddr) } }),
+    notes: [
+      `${from} names no ids: ${others}`,
+      `clients reach this node at ${isListed ? own : reachableAddress(httpAddr)}`,
+    ],
+  });
+}
+
+function read(tree: unknown, { value: text, from, areUrls }: GivenPeers): ParseResult<WithPeers> {
+  const result = (peers: readonly Peer[], peerUrls: readonly string[]): ParseResult<WithPeers> =>
+    good({ tree: withValue(tree, ['cluster.peers', peers]), peerUrls, notes: [] });
+  if (areUrls) {
+    const urls = readItems(text, readPeerUrl);
+    return urls.ok ? result([], urls.value) : urls;
+  }
+  const addresses = readItems(text, (item) => readReachableAddress(item, false));
+  if (addresses.ok && addresses.value.length > 0) return withAddresses(tree, addresses.value, from);
+  const peers = readPeers(text);
+  return peers.ok ? result(peers.value, []) : peers;
+}
+
+/** Replaces the text of a list in the settings. */
+export function withPeers(
+  tree: unknown,
+  given: GivenPeers | undefined,
+): WithPeers & { readonly problems: readonly Problem[] } {
+  const none = { peerUrls: [], notes: [], problems: [] };
+  if (given === undefined) return { ...none, tree };
+  const reading = read(tree, given);
+  if (reading.ok) return { ...none, ...reading.value };
+  const { path, from } = given;
+  const problems = [{ path, message: reading.problem, from }];
+  return { ...none, tree: withValueAt(tree, path, []), problems };
+}

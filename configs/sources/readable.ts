@@ -1,0 +1,44 @@
+/**
+ * Corrects harmless traces of editors and word processors in a file, and detects those that make it
+ * invalid.
+ */
+
+import type { Problem } from '../problem.js';
+
+const JSON_START = /^\s*(?:\/\/.*\s*|\/\*[^]*?\*\/\s*)*[{[]/;
+const STRING_OR_COMMENT = /"(?:[^"\\\n]|\\.)*"|\/\/.*|\/\*[^]*?\*\//g;
+/** At the start of a line, or after an indicator of YAML. */
+const NO_BREAK_SPACE = /(?<=^[ \u00a0]*|[:,[{-][ \u00a0]*)\u00a0/gm;
+
+/** The text in valid YAML; every character keeps its position. */
+export function readable(text: string): string {
+  const lines = text.replace(/\r(?!\n)/g, '\n').replace(NO_BREAK_SPACE, ' ');
+  if (!JSON_START.test(lines)) return lines;
+  // JSON with JavaScript comments, as some editors write it.
+  return lines.replace(STRING_OR_COMMENT, (found) =>
+    found.startsWith('"') ? found : found.replace(/[^\n]/g, ' '),
+  );
+}
+
+const CAUSES: readonly (readonly [pattern: RegExp, message: string])[] = [
+  [/^[ ]*\t/m, 'a tab indents this line, which YAML does not allow; use spaces'],
+  [/^\s*```/m, 'this is a Markdown fence; remove the line'],
+];
+
+/** Finds the cause of a syntax error that the parser reports elsewhere. */
+export function causeIn(text: string): Problem | undefined {
+  for (const [pattern, message] of CAUSES) {
+    const found = pattern.exec(text);
+    if (found !== null) return { path: [], message, offset: found.index + found[0].search(/\S|\t/) };
+  }
+  return undefined;
+}
+
+const TYPOGRAPHIC_QUOTE = /[\u2018-\u201f\u00ab\u00bb]/;
+
+/** What is wrong with a value that has typographic quotes. */
+export function quoteFault(text: string): string | undefined {
+  return TYPOGRAPHIC_QUOTE.test(text.charAt(0)) || TYPOGRAPHIC_QUOTE.test(text.slice(-1))
+    ? `has typographic quotes (${text.slice(0, 60)}); write plain ones, or none`
+    : undefined;
+}

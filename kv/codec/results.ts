@@ -1,0 +1,103 @@
+/** The results of updates as bytes, as sessions keep them. */
+
+import type { TxnOpResult, UpdateResult } from '../command.js';
+import type { CompareTxnResult, TxnEntry } from '../compare-txn/command.js';
+import {
+  BOOLEAN,
+  INTEGER,
+  KEY,
+  POSITION,
+  UINT16,
+  UINT32,
+  VALUE,
+  decode,
+  encode,
+  joined,
+  list,
+  rest,
+  struct,
+  variants,
+  type Field,
+  type VariantOf,
+} from './fields.js';
+
+const NOTHING: Field<object> = struct({});
+const REVISION = struct<{ readonly revision: number }>({ revision: INTEGER });
+
+/** A float; -1: none. */
+const TTL: Field<{ readonly ttlMs?: number }> = {
+  write({ ttlMs = -1 }, out) {
+    const bytes = Buffer.allocUnsafe(8);
+    bytes.writeDoubleBE(ttlMs, 0);
+    out.push(bytes);
+  },
+  read(cursor) {
+    const ttlMs = cursor.bytes(8).readDoubleBE(0);
+    return ttlMs === -1 ? {} : { ttlMs };
+  },
+};
+
+const OP_RESULT: Field<TxnOpResult> = variants('status', {
+  set: NOTHING,
+  deleted: NOTHING,
+  'not-found': NOTHING,
+  missing: NOTHING,
+  got: joined(joined(REVISION, TTL), struct<{ readonly value: Buffer }>({ value: VALUE })),
+});
+
+/** 0: none; else one more. */
+const ENTRY_TTL: Field<{ readonly ttlMs?: number }> = {
+  write: ({ ttlMs = -1 }, out) => INTEGER.write(ttlMs + 1, out),
+  read(cursor) {
+    const ttl = cursor.integer();
+    return ttl === 0 ? {} : { ttlMs: ttl - 1 };
+  },
+};
+
+const ENTRY: Field<TxnEntry> = joined(
+  joined(
+    struct<Omit<TxnEntry, 'ttlMs' | 'key' | 'value'>>({
+      revision: INTEGER,
+      commandIndex: UINT16,
+      created: POSITION,
+      version: INTEGER,
+      lease: INTEGER,
+    }),
+    ENTRY_TTL,
+  ),
+  struct<Pick<TxnEntry, 'key' | 'value'>>({ key: KEY, value: VALUE }),
+);
+
+type Compared = CompareTxnResult & { readonly status: 'compared' };
+
+const COMPARED: Field<VariantOf<Compared, 'status', 'compared'>> = struct({
+  succeeded: BOOLEAN,
+  revision: INTEGER,
+  newest: POSITION,
+  results: rest(struct({ count: UINT32, entries: list(ENTRY, Infinity, UINT32) })),
+});
+
+const RESULT: Field<UpdateResult> = variants('status', {
+  set: REVISION,
+  deleted: REVISION,
+  'not-found': REVISION,
+  'revision-mismatch': struct({ currentRevision: INTEGER }),
+  txn: joined(REVISION, struct<{ readonly results: readonly TxnOpResult[] }>({ results: rest(OP_RESULT) })),
+  'check-failed': struct({ failed: rest(UINT16) }),
+  'too-large': NOTHING,
+  'prefix-deleted': struct({ revision: INTEGER, deleted: INTEGER }),
+  'no-lease': NOTHING,
+  'lease-full': NOTHING,
+  compared: COMPARED,
+  'key-missing': NOTHING,
+});
+
+export const encodeResult = (result: UpdateResult): Buffer => encode(RESULT, result);
+export const decodeResult = (bytes: Buffer): UpdateResult => decode(RESULT, bytes);
+
+/** Without its status. */
+export const encodeCompared = (result: Compared): Buffer => encode(COMPARED, result);
+export const decodeCompared = (bytes: Buffer): Compared => ({
+  status: 'compared',
+  ...decode(COMPARED, bytes),
+});

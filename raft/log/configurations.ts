@@ -1,0 +1,91 @@
+/**
+ * The log and the configurations in it (§6). A configuration is used as soon as its entry is in the
+ * log, and no longer if that is removed; so all changes of the log are made here.
+ */
+
+import { decodeConfiguration, memberOf, type Configuration } from '../../membership/configuration.js';
+import { invariant } from '../assert.js';
+import type { ConfigurationAt, Entry, Index, Snapshot } from '../entry.js';
+import { Progress } from '../replication/progress.js';
+import type { RaftState } from '../state.js';
+
+/** The configuration in use, committed or not. */
+export function latestOf(configurations: readonly ConfigurationAt[]): ConfigurationAt {
+  const latest = configurations.at(-1);
+  invariant(latest !== undefined, 'the members are known');
+  return latest;
+}
+
+export function committedConfiguration({ configurations, configuration, log }: RaftState): Configuration {
+  return configurations.findLast(({ index }) => index <= log.commit)?.configuration ?? configuration;
+}
+
+/** The only place where entries are appended. */
+export function appendToLog(state: RaftState, entries: readonly Entry[]): void {
+  state.log.append(entries);
+  for (const { type, index, data } of entries) {
+    if (type !== 'configuration') continue;
+    state.configurations.push({ index, configuration: decodeConfiguration(data) });
+    useLatestConfiguration(state);
+  }
+}
+
+/**
+ * Uses the latest configuration. The leader's lease ends, since it came from a majority of the
+ * former voters, and now another majority may elect a leader.
+ */
+function useLatestConfiguration(state: RaftState): void {
+  const { configuration } = latestOf(state.configurations);
+  if (configuration === state.configuration) return;
+  state.configuration = configuration;
+  const { current, id, log, now, options } = state;
+  if (current.role !== 'leader') return;
+  for (const peer of current.progress.keys())
+    if (memberOf(configuration, peer) === undefined) current.progress.delete(peer);
+  for (const member of configuration.members) {
+    if (member.id === id || current.progress.has(member.id)) continue;
+    // Includes the entry that adds the member: if no other entries follow, sending it finds out
+    // where the member's log ends.
+    current.progress.set(member.id, new Progress(log.lastIndex, now, options.window));
+  }
+  current.reads.leaseUntilMs = -Infinity;
+  current.reads.sent.length = 0;
+}
+
+/** Removes the entries from `index` on (§5.3), with their configurations. */
+export function truncateLog(state: RaftState, index: Index): void {
+  state.log.truncateFrom(index);
+  state.offsetInProgress = Math.min(state.offsetInProgress, state.log.lastIndex);
+  while (latestOf(state.configurations).index >= index) state.configurations.pop();
+  useLatestConfiguration(state);
+}
+
+/** The position of a snapshot at `index`; everything up to it is committed. */
+export function snapshotAt({ log, configurations }: RaftState, index: Index): Snapshot {
+  const at = latestOf(configurations.filter((known) => known.index <= index));
+  const term = log.termAt(index);
+  invariant(term !== undefined, `the log does not hold entry ${index}`);
+  return { index, term, configuration: at.configuration, configurationIndex: at.index };
+}
+
+/**
+ * A snapshot includes everything up to `index` (§7): the log starts after it, and earlier
+ * configurations are dropped.
+ */
+export function compactLog({ log, configurations }: RaftState, index: Index): void {
+  log.compactTo(index);
+  while ((configurations[1]?.index ?? Infinity) <= index) configurations.shift();
+}
+
+/**
+ * A snapshot replaces the log (§7), and provides the configuration. The disk is updated with the
+ * next append.
+ */
+export function replaceLog(state: RaftState, snapshot: Snapshot): void {
+  const { configuration, configurationIndex: index } = snapshot;
+  state.log.replaceBy(snapshot);
+  state.offsetInProgress = snapshot.index;
+  state.newBase = snapshot;
+  state.configurations.splice(0, Infinity, { index, configuration });
+  useLatestConfiguration(state);
+}

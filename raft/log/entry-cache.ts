@@ -1,0 +1,93 @@
+/** The latest entries of the log with their payloads, limited in size. */
+
+import { entryBytes, type Entry, type Index } from '../entry.js';
+
+export class EntryCache {
+  readonly #bytesMax: number;
+  /** Invariant: consecutive from `#head` to the log's last entry. Earlier slots are evicted. */
+  #entries: Entry[];
+  #head = 0;
+  #bytes = 0;
+  #nextIndex: Index;
+
+  /** @param tail the last entries of the log, up to `lastIndex`; may be empty */
+  constructor(bytesMax: number, tail: readonly Entry[], lastIndex: Index) {
+    this.#bytesMax = bytesMax;
+    this.#entries = [...tail];
+    this.#nextIndex = lastIndex + 1;
+    for (const entry of tail) this.#bytes += entryBytes(entry);
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * The number of entries held in memory, including evicted ones that were not released yet. At
+   * most twice those in use.
+   */
+  get slots(): number {
+    return this.#entries.length;
+  }
+
+  /** The index of the first entry in memory; one after the end of the log if there is none. */
+  get #firstIndex(): Index {
+    return this.#nextIndex - (this.#entries.length - this.#head);
+  }
+
+  push(entry: Entry): void {
+    this.#entries.push(entry);
+    this.#bytes += entryBytes(entry);
+    this.#nextIndex = entry.index + 1;
+  }
+
+  truncateFrom(index: Index): void {
+    while (this.#nextIndex > index) {
+      const entry = this.#entries.length > this.#head ? this.#entries.pop() : undefined;
+      if (entry !== undefined) this.#bytes -= entryBytes(entry);
+      this.#nextIndex -= 1;
+    }
+  }
+
+  /** Evicts the oldest entries down to the limit, but none after `through`, not yet on disk. */
+  evict(through: Index, bytesMax = this.#bytesMax): void {
+    while (this.#bytes > bytesMax) {
+      const oldest = this.#entries[this.#head];
+      if (oldest === undefined || oldest.index > through) break;
+      this.#bytes -= entryBytes(oldest);
+      this.#head += 1;
+    }
+    // The array is compacted only when half of it is free: this makes the cost per entry constant,
+    // and retains no more payloads than are in use.
+    if (this.#head * 2 > this.#entries.length) {
+      this.#entries = this.#entries.slice(this.#head);
+      this.#head = 0;
+    }
+  }
+
+  /** See `RaftLog.entries`. */
+  slice(from: Index, to: Index, bytesMax: number): readonly Entry[] | undefined {
+    if (from < this.#firstIndex) return undefined;
+    const start = this.#head + (from - this.#firstIndex);
+    const end = start + (to - from) + 1;
+    let bytes = 0;
+    for (let slot = start; slot < end; slot += 1) {
+      const entry = this.#entries[slot];
+      if (entry === undefined) break;
+      bytes += entryBytes(entry);
+      if (bytes > bytesMax && slot > start) return this.#entries.slice(start, slot);
+    }
+    return this.#entries.slice(start, end);
+  }
+
+  /** Size of the entries after `after`, up to `to`, without evicted ones. */
+  bytesBetween(after: Index, to: Index): number {
+    const first = this.#firstIndex;
+    let bytes = 0;
+    for (let index = Math.max(after + 1, first); index <= to; index += 1) {
+      const entry = this.#entries[this.#head + (index - first)];
+      if (entry !== undefined) bytes += entryBytes(entry);
+    }
+    return bytes;
+  }
+}

@@ -1,0 +1,137 @@
+/** Creates the `Ready` of the core; see `ready.ts`. */
+
+import { invariant } from './assert.js';
+import type { HardState, Position, Snapshot } from './entry.js';
+import type { Append, Committed, Fetch, Ready } from './ready.js';
+import { sendHeartbeatsForReads } from './replication/heartbeats.js';
+import type { Message } from './messages.js';
+import { sendAppends } from './replication/replication.js';
+import { nextSnapshotTransfers } from './replication/snapshots.js';
+import type { RaftState } from './state.js';
+import { isTraced, ownAnswer, traceAnswers, traceReady, traceSent } from './trace.js';
+
+const NOTHING: readonly never[] = Object.freeze([]);
+
+/** Empties `list`, and returns its elements. */
+function taken<T>(list: T[]): readonly T[] {
+  return list.length === 0 ? NOTHING : list.splice(0);
+}
+
+/** Returns the work that `state` has collected, and removes it there. Cheap if there is none. */
+export function takeReady(state: RaftState): Ready {
+  const { current } = state;
+  const lead = current.role === 'leader' ? current : undefined;
+  const fetches: Fetch[] = [];
+  const append = nextAppend(state);
+  if (lead !== undefined) {
+    sendAppends(state, lead, fetches);
+    sendHeartbeatsForReads(state, lead);
+  }
+  const messages = nextMessages(state);
+  return {
+    append,
+    messages,
+    committed: nextCommitted(state),
+    reads: lead === undefined ? NOTHING : taken(lead.reads.confirmed),
+    failedReads: taken(state.failedReads),
+    fetches,
+    chunks: taken(state.chunks),
+    chunkAnswers: taken(state.chunkAnswers),
+    snapshotTransfers: lead === undefined ? NOTHING : nextSnapshotTransfers(state, lead),
+    install: nextInstall(state),
+    refusals: taken(state.refusals),
+  };
+}
+
+/**
+ * Whether `takeReady` may return any work. Most answers to a leader cause none, and need no turn of
+ * the loop.
+ */
+export function hasWork(state: Readonly<RaftState>): boolean {
+  const { current, log, outbox, messagesAfterAppend, failedReads, chunks, chunkAnswers, refusals } = state;
+  if (outbox.length + failedReads.length + chunks.length + chunkAnswers.length + refusals.length > 0)
+    return true;
+  if (state.writing === undefined && (messagesAfterAppend.length > 0 || mustAppend(state))) return true;
+  if (isApplicable(state) || isInstallable(state)) return true;
+  if (current.role !== 'leader') return false;
+  const { reads, progress } = current;
+  if (reads.confirmed.length + reads.waiting.length > 0) return true;
+  const through = state.stalled ? log.lastIndex : state.offsetInProgress;
+  for (const one of progress.values()) {
+    if (one.next <= through && !one.paused) return true;
+    if (one.isSnapshotDue(state.now)) return true;
+  }
+  return false;
+}
+
+function nextMessages(state: RaftState): readonly Message[] {
+  const { outbox, messagesAfterAppend } = state;
+  // If nothing is being written, there is nothing to wait for.
+  const durable = state.writing === undefined ? taken(messagesAfterAppend) : NOTHING;
+  if (outbox.length + durable.length === 0) return NOTHING;
+  const messages = [...outbox.splice(0), ...durable];
+  if (messages.some(isTraced)) traceReady(state);
+  traceAnswers(state, messages);
+  return messages;
+}
+
+/**
+ * Whether a term or a vote has not been written yet. The commit index alone can wait for the next
+ * append.
+ */
+function mustWriteHardState(state: Readonly<RaftState>): boolean {
+  const { term, vote, hardStateInProgress: known } = state;
+  return term !== known.term || vote !== known.vote;
+}
+
+function mustAppend(state: Readonly<RaftState>): boolean {
+  return (
+    state.offsetInProgress < state.log.lastIndex || state.newBase !== undefined || mustWriteHardState(state)
+  );
+}
+
+function nextAppend(state: RaftState): Append | undefined {
+  const { log, newBase } = state;
+  if (state.writing !== undefined || !mustAppend(state)) return undefined;
+  const entries = log.entries(state.offsetInProgress + 1, log.lastIndex, Infinity);
+  invariant(entries !== undefined, 'what was not handed to the disk is in memory');
+  state.newBase = undefined;
+  const hardState: HardState | undefined =
+    mustWriteHardState(state) || log.commit !== state.hardStateInProgress.commit
+      ? { term: state.term, vote: state.vote, commit: log.commit }
+      : undefined;
+  if (hardState !== undefined) state.hardStateInProgress = hardState;
+  const last: Position = { index: log.lastIndex, term: log.lastTerm };
+  state.offsetInProgress = last.index;
+  const messages = state.messagesAfterAppend.splice(0);
+  state.writing = { last, hardState, messages };
+  if (state.current.role === 'leader' && entries.length > 0) traceSent(state, ownAnswer(state, last.index));
+  return { newBase, entries, hardState, messages };
+}
+
+function isApplicable({ log, applying, installing }: Readonly<RaftState>): boolean {
+  if (log.lacksState || applying !== undefined || installing !== undefined) return false;
+  return log.applicable > log.applied;
+}
+
+function nextCommitted(state: RaftState): Committed | undefined {
+  const { log, options } = state;
+  if (!isApplicable(state)) return undefined;
+  const from = log.applied + 1;
+  const entries = log.entries(from, log.applicable, options.applyBytesMax);
+  const to = entries?.at(-1)?.index ?? log.applicable;
+  state.applying = to;
+  return { from, to, entries };
+}
+
+/** The state machine is restored between two batches, never during one. */
+function isInstallable({ installing, applying }: Readonly<RaftState>): boolean {
+  return installing !== undefined && !installing.inProgress && applying === undefined;
+}
+
+function nextInstall(state: RaftState): Snapshot | undefined {
+  const { installing } = state;
+  if (installing === undefined || !isInstallable(state)) return undefined;
+  installing.inProgress = true;
+  return installing.snapshot;
+}

@@ -1,0 +1,228 @@
+/** What a leader knows about the log of one member, and how it replicates to it. */
+
+import type { Index } from '../entry.js';
+
+/**
+ * - `probe`: it is unknown where the logs diverge; one message at a time until it is known.
+ * - `replicate`: entries are sent without waiting for acknowledgements, within the window.
+ * - `snapshot`: the log no longer has the next entries; nothing is sent before a snapshot is
+ * installed (§7).
+ */
+export type ProgressMode = 'probe' | 'replicate' | 'snapshot';
+
+export interface Window {
+  readonly appendsMax: number;
+  readonly bytesMax: number;
+}
+
+/**
+ * A late answer may refuse entries that were acknowledged since, but hardly this often in a row:
+ * then the follower's disk has lost them, without the follower knowing it. The same request would
+ * be refused forever.
+ */
+const MATCH_REFUSALS_MAX = 8;
+
+/**
+ * A snapshot transfer that did not help is repeated immediately; the next ones after this many
+ * election timeouts at most, doubled each time. Otherwise, a leader would read and send its whole
+ * state again and again to a follower whose disk is full.
+ */
+const TRANSFER_WAIT_MAX = 32;
+
+export class Progress {
+  mode: ProgressMode = 'probe';
+  /**
+   * The logs match up to here, and are durable. Invariant: match < next; never decreases within a
+   * term, unless the follower's disk has lost entries.
+   */
+  match: Index = 0;
+  /** Consecutive refusals of appends after `match`. */
+  #matchRefusals = 0;
+  /** The next entry to send. Invariant: next <= the leader's last index + 1. */
+  next: Index;
+  /** Probing: a message was sent, and its answer or that of the next heartbeat is awaited. */
+  probeSent = false;
+  /** Entries from here on are being read from the leader's disk. Nothing else is sent meanwhile. */
+  fetching: Index | undefined = undefined;
+  /** A snapshot is being sent, or about to be; one at a time. */
+  sendingSnapshot = false;
+  /**
+   * The follower has lost its state, and needs a snapshot that includes at least this index; 0 if
+   * it does not.
+   */
+  needsSnapshot: Index = 0;
+  /** Consecutive transfers that did not help, and the tick of the next possible one. */
+  #uselessTransfers = 0;
+  #nextTransferTick = 0;
+  sentCommit: Index = 0;
+  /** The tick of its last message. */
+  contactTick: number;
+  /** Whether an acknowledgement has arrived since the last heartbeat. */
+  answered = true;
+  /**
+   * Catching up is measured in rounds: each ends when everything up to `target`, the end of the log
+   * at its start, is acknowledged (thesis §4.2.1).
+   */
+  catchUpRound: { readonly target: Index; readonly startTick: number };
+  /**
+   * The last round took no longer than an election timeout: as a voter, the member would not delay
+   * commits for longer.
+   */
+  caughtUp = false;
+  /** Unacknowledged appends, oldest first. */
+  readonly #inflight: { readonly lastIndex: Index; readonly bytes: number }[] = [];
+  #inflightBytes = 0;
+  readonly #window: Window;
+
+  constructor(next: Index, contactTick: number, window: Window) {
+    this.next = next;
+    this.contactTick = contactTick;
+    this.#window = window;
+    this.catchUpRound = { target: next - 1, startTick: contactTick };
+  }
+
+  /**
+   * Ends the round if `match` has reached its target, and starts the next one, up to `lastIndex`.
+   */
+  followCatchUp(now: number, lastIndex: Index, ticksMax: number): void {
+    if (this.match < this.catchUpRound.target) return;
+    this.caughtUp = now - this.catchUpRound.startTick <= ticksMax;
+    this.catchUpRound = { target: lastIndex, startTick: now };
+  }
+
+  get inflightAppends(): number {
+    return this.#inflight.length;
+  }
+
+  get inflightBytes(): number {
+    return this.#inflightBytes;
+  }
+
+  /**
+   * True while nothing more may be sent. One append may exceed the window's size, so that large
+   * entries can be sent.
+   */
+  get paused(): boolean {
+    if (this.fetching !== undefined) return true;
+    if (this.mode === 'snapshot') return true;
+    if (this.mode === 'probe') return this.probeSent;
+    return this.#inflight.length >= this.#window.appendsMax || this.#inflightBytes >= this.#window.bytesMax;
+  }
+
+  /** An append that ends with `lastIndex` was sent. */
+  sent(lastIndex: Index, bytes: number): void {
+    if (this.mode === 'probe') {
+      this.probeSent = true;
+      return;
+    }
+    if (lastIndex < this.next) return;
+    this.#inflight.push({ lastIndex, bytes });
+    this.#inflightBytes += bytes;
+    this.next = lastIndex + 1;
+  }
+
+  commitSent(commit: Index): void {
+    this.sentCommit = Math.max(this.sentCommit, commit);
+  }
+
+  /** Returns whether `match` advanced. `base` is the start of the leader's log. */
+  acknowledged(index: Index, base: Index): boolean {
+    this.answered = true;
+    this.#matchRefusals = 0;
+    while (this.#inflight.length > 0 && (this.#inflight[0]?.lastIndex ?? 0) <= index) {
+      this.#inflightBytes -= this.#inflight.shift()?.bytes ?? 0;
+    }
+    const advanced = index > this.match;
+    if (advanced) this.match = index;
+    this.next = Math.max(this.next, this.match + 1);
+    if (this.mode === 'probe') this.#enter('replicate', this.match + 1);
+    // The log has the next entries, with or without the snapshot.
+    if (this.mode === 'snapshot' && this.match >= base) this.#enter('replicate', this.match + 1);
+    return advanced;
+  }
+
+  /**
+   * The follower refused an append after `refused`; `hint` is where the logs may match. Returns
+   * false for an outdated answer.
+   */
+  refused(refused: Index, hint: Index): boolean {
+    if (this.mode === 'replicate') {
+      // The answer to a message from before the latest acknowledgement.
+      if (refused <= this.match) return false;
+      this.#enter('probe', this.match + 1);
+      return true;
+    }
+    if (this.mode === 'snapshot' || refused !== this.next - 1) return false;
+    this.#matchRefusals = refused === this.match ? this.#matchRefusals + 1 : 0;
+    if (this.#matchRefusals >= MATCH_REFUSALS_MAX) this.forget(refused, hint);
+    else this.#enter('probe', Math.max(this.match + 1, Math.min(refused, hint + 1)));
+    return true;
+  }
+
+  /**
+   * The follower's disk has lost acknowledged entries: its log may match at `hint`, and nothing
+   * more is known.
+   */
+  forget(refused: Index, hint: Index): void {
+    const next = Math.max(1, Math.min(refused, hint + 1));
+    this.match = Math.min(this.match, next - 1);
+    if (this.mode !== 'snapshot') this.#enter('probe', next);
+  }
+
+  /** The log does not have the next entries. */
+  awaitSnapshot(): void {
+    this.#enter('snapshot', this.match + 1);
+  }
+
+  /** Whether a snapshot should be sent now. */
+  isSnapshotDue(now: number): boolean {
+    const isNeeded = this.mode === 'snapshot' || this.needsSnapshot > 0;
+    return isNeeded && !this.sendingSnapshot && now >= this.#nextTransferTick;
+  }
+
+  /** The follower has installed a snapshot. */
+  snapshotTaken(): void {
+    this.needsSnapshot = 0;
+    this.#uselessTransfers = 0;
+    this.#nextTransferTick = 0;
+  }
+
+  /**
+   * A transfer has ended, successfully or not. If it did not help, a later heartbeat requests
+   * another.
+   *
+   * @param timeoutTicks an election timeout
+   */
+  snapshotTransferEnded(now: number, timeoutTicks: number): void {
+    this.sendingSnapshot = false;
+    if (this.mode === 'snapshot' || this.needsSnapshot > 0) {
+      const isAnswering = now - this.contactTick <= timeoutTicks;
+      const timeouts = this.#uselessTransfers === 0 ? 0 : 2 ** (this.#uselessTransfers - 1);
+      // An unreachable follower could not use the snapshot, and must not wait long when it returns.
+      this.#nextTransferTick = now + (isAnswering ? Math.min(timeouts, TRANSFER_WAIT_MAX) : 1) * timeoutTicks;
+      if (isAnswering) this.#uselessTransfers += 1;
+    }
+    if (this.mode !== 'snapshot') return;
+    this.#enter('probe', this.match + 1);
+    this.probeSent = true;
+  }
+
+  /** Unacknowledged messages may be lost. */
+  lost(): void {
+    this.fetching = undefined;
+    this.#enter('probe', this.match + 1);
+  }
+
+  #enter(mode: ProgressMode, next: Index): void {
+    this.mode = mode;
+    this.next = next;
+    this.probeSent = false;
+    this.#inflight.length = 0;
+    this.#inflightBytes = 0;
+  }
+}
+
+/** Whether the member may become a voter. */
+export function hasCaughtUp(progress: Progress, lastIndex: Index): boolean {
+  return progress.caughtUp || progress.match === lastIndex;
+}

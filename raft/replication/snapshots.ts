@@ -1,0 +1,158 @@
+/**
+ * Snapshots in the core (§7): which members need one, and when one replaces the log. The files
+ * themselves are handled by the loop.
+ */
+
+import type { NodeId } from '../../membership/configuration.js';
+import { invariant } from '../assert.js';
+import { replaceLog } from '../log/configurations.js';
+import type { Index, Position, Snapshot } from '../entry.js';
+import { replyTo } from '../messages.js';
+import type { InstallSnapshot, InstallSnapshotResponse, SnapshotChunk } from '../messages.js';
+import { advanceCommit, heardOfLeader, maybeHandOver } from './replication.js';
+import { refuse, type Leadership, type RaftState } from '../state.js';
+import { traceChunkSent, traceSnapshotReceived } from '../trace.js';
+
+/** A member that needs a snapshot; the transfer ends with `Raft.snapshotTransferEnded()`. */
+export interface SnapshotTransfer {
+  readonly to: NodeId;
+  /** The snapshot must include at least this index. */
+  readonly atLeast: Index;
+}
+
+// ---- leader
+
+/** The members that need a snapshot, and are not receiving one. */
+export function nextSnapshotTransfers(state: RaftState, lead: Leadership): readonly SnapshotTransfer[] {
+  const transfers: SnapshotTransfer[] = [];
+  for (const [to, progress] of lead.progress) {
+    if (!progress.isSnapshotDue(state.now)) continue;
+    const atLeast = progress.mode === 'snapshot' ? state.log.base.index : progress.needsSnapshot;
+    if (atLeast === 0) continue;
+    progress.sendingSnapshot = true;
+    transfers.push({ to, atLeast });
+  }
+  return transfers;
+}
+
+/** Sends a part of a snapshot; only for transfers of this leader. */
+export function sendChunk(
+  state: RaftState,
+  lead: Leadership,
+  to: NodeId,
+  { index, term }: Position,
+  chunk: SnapshotChunk,
+): void {
+  const request: InstallSnapshot = {
+    type: 'installSnapshot',
+    from: state.id,
+    to,
+    term: state.term,
+    snapshot: { index, term },
+    chunk,
+  };
+  state.outbox.push(request);
+  traceChunkSent(state, request, lead.progress.get(to)?.match ?? 0);
+}
+
+export function onInstallSnapshotResponse(
+  state: RaftState,
+  lead: Leadership,
+  message: InstallSnapshotResponse,
+): void {
+  const progress = lead.progress.get(message.from);
+  if (progress === undefined) return;
+  if (message.index > state.log.lastIndex) {
+    refuse(state, message, `it answers for index ${message.index}, the log ends at ${state.log.lastIndex}`);
+    return;
+  }
+  progress.contactTick = state.now;
+  // The chunk was of an earlier transfer, and this node leads again now.
+  if (message.stale) return;
+  state.chunkAnswers.push(message);
+  if (message.index === 0) return;
+  progress.snapshotTaken();
+  if (progress.acknowledged(message.index, state.log.base.index)) advanceCommit(state);
+  maybeHandOver(state, lead);
+}
+
+// ---- follower; `Raft.step` has made the sender the leader of this term
+
+export function onInstallSnapshot(state: RaftState, message: InstallSnapshot): void {
+  heardOfLeader(state);
+  const { log, installing } = state;
+  const { snapshot, chunk } = message;
+  if (!isNeeded(state, snapshot)) {
+    traceSnapshotReceived(state, message);
+    // Everything in a snapshot is committed.
+    if (log.holds(snapshot)) log.commitTo(snapshot.index);
+    answerChunk(state, message, { offset: chunk.bytesTotal }, log.commit);
+  } else if (installing !== undefined) answerChunk(state, message, { offset: chunk.bytesTotal }, 0);
+  else state.chunks.push(message);
+}
+
+/** Whether the snapshot is ahead of this node's log. */
+function isNeeded({ log }: RaftState, snapshot: Position): boolean {
+  if (log.lacksState) return snapshot.index >= log.base.index;
+  return snapshot.index > log.commit && !log.holds(snapshot);
+}
+
+export type ChunkAnswer = Pick<InstallSnapshotResponse, 'offset' | 'refusal'>;
+
+/**
+ * The answer is sent after the append, since its index must be durable. If the term has changed, it
+ * only contains the new one.
+ */
+export function answerChunk(
+  state: RaftState,
+  message: InstallSnapshot,
+  answer: ChunkAnswer,
+  index: Index,
+): void {
+  const isStale = message.term < state.term;
+  if (isStale) traceSnapshotReceived(state, message);
+  state.messagesAfterAppend.push({
+    type: 'installSnapshotResponse',
+    ...replyTo(message, state.term),
+    snapshotId: message.chunk.snapshotId,
+    ...(isStale ? { offset: 0, stale: true, index: 0 } : { ...answer, index }),
+  });
+}
+
+/**
+ * The snapshot that `lastChunk` completes was received and verified. False: it is not needed, or
+ * not yet.
+ */
+export function install(state: RaftState, snapshot: Snapshot, lastChunk: InstallSnapshot): boolean {
+  const { log } = state;
+  if (state.installing !== undefined || state.current.role !== 'follower') return false;
+  if (!isNeeded(state, snapshot)) return false;
+  const replacesLog = !log.holds(snapshot);
+  // If the log is kept, it must have on disk what the new state will have applied.
+  if (!replacesLog && log.durable < snapshot.index) return false;
+  state.installing = { snapshot, replacesLog, lastChunk, inProgress: false };
+  return true;
+}
+
+/** The state machine was durably replaced by the snapshot; the log follows with the next append. */
+export function installed(state: RaftState): void {
+  const { installing, log } = state;
+  invariant(installing !== undefined, 'nothing is being installed');
+  const { snapshot, replacesLog, lastChunk } = installing;
+  state.installing = undefined;
+  const isOfLeader = lastChunk.term === state.term;
+  if (isOfLeader) traceSnapshotReceived(state, lastChunk);
+  if (replacesLog) replaceLog(state, snapshot);
+  else log.restoredTo(snapshot.index);
+  if (isOfLeader) answerChunk(state, lastChunk, { offset: lastChunk.chunk.bytesTotal }, log.commit);
+}
+
+/** The snapshot could not be restored, and the state machine is unchanged. */
+export function installFailed(state: RaftState): void {
+  const { installing } = state;
+  invariant(installing !== undefined, 'nothing is being installed');
+  state.installing = undefined;
+  // Otherwise the leader would go on with the transfer.
+  const { lastChunk } = installing;
+  if (lastChunk.term === state.term) answerChunk(state, lastChunk, { offset: 0, refusal: 'failed' }, 0);
+}

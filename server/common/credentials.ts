@@ -1,0 +1,153 @@
+/** Certificates and secrets that nodes use among each other, read at the start and on SIGHUP. */
+
+import { X509Certificate } from 'node:crypto';
+import { createSecureContext } from 'node:tls';
+import type { Config } from '../../configs/config.js';
+import { readPem } from '../../configs/system/certificates.js';
+import { ConfigError } from '../../configs/problem.js';
+
+/** Certificate and key of this node, and the authority of the others, in PEM. */
+export interface NodeTls {
+  readonly cert: Buffer;
+  readonly key: Buffer;
+  /** Undefined: the authorities of the system; then nodes need no certificate. */
+  readonly ca: Buffer | undefined;
+  /** Who vouches for clients; undefined: they are not asked for a certificate. */
+  readonly clientCa?: Buffer | undefined;
+}
+
+export interface Credentials {
+  /** Undefined: no TLS. */
+  readonly tls: NodeTls | undefined;
+  /** Undefined: nodes do not authenticate each other. */
+  readonly peerSecret: string | undefined;
+  /** The previous `peerSecret`, valid for a while, so that nodes can be changed one by one. */
+  readonly former?: Pick<Credentials, 'peerSecret'> | undefined;
+}
+
+/** How long the previous peer secret stays valid. */
+export const FORMER_SECRET_MS = 60 * 60 * 1000;
+
+/** The credentials of a running node, which can be replaced. */
+export class CurrentCredentials implements Credentials {
+  tls: NodeTls | undefined;
+  peerSecret: string | undefined;
+  #former: Pick<Credentials, 'peerSecret'> | undefined;
+  #formerUntilMs = 0;
+
+  constructor({ tls, peerSecret }: Credentials) {
+    this.tls = tls;
+    this.peerSecret = peerSecret;
+  }
+
+  get former(): Credentials['former'] {
+    return performance.now() < this.#formerUntilMs ? this.#former : undefined;
+  }
+
+  replace({ tls, peerSecret }: Credentials): void {
+    if (peerSecret !== this.peerSecret) {
+      this.#former = { peerSecret: this.peerSecret };
+      this.#formerUntilMs = performance.now() + FORMER_SECRET_MS;
+    }
+    this.tls = tls;
+    this.peerSecret = peerSecret;
+  }
+}
+
+/** The secrets to try in turn when calling another node. */
+export function secretsOf({ peerSecret, former }: Credentials): readonly (string | undefined)[] {
+  return former === undefined ? [peerSecret] : [peerSecret, former.peerSecret];
+}
+
+/** For nodes without authentication. */
+export const NO_CREDENTIALS: Credentials = Object.freeze({ tls: undefined, peerSecret: undefined });
+
+/** @throws ConfigError if a file can't be read, is not a certificate, or does not match the key */
+export function readCredentials({ auth, tls, source }: Pick<Config, 'auth' | 'tls' | 'source'>): Credentials {
+  const peerSecret = auth.peerSecret === '' ? undefined : auth.peerSecret;
+  if (tls.certFile === '') return { tls: undefined, peerSecret };
+  const read = (key: 'certFile' | 'keyFile' | 'caFile' | 'clientCaFile'): Buffer => {
+    try {
+      return readPem(tls[key]);
+    } catch (error) {
+      const isUnreadable = error instanceof Error && 'code' in error;
+      const why = isUnreadable
+        ? `can't read ${tls[key]}: ${error.message}; correct the path`
+        : `${messageOf(error)}; give the path of a PEM file`;
+      throw refusal(source, key, why);
+    }
+  };
+  const cert = read('certFile');
+  const key = read('keyFile');
+  const ca = tls.caFile === '' ? undefined : read('caFile');
+  const clientCa = tls.clientCaFile === '' ? undefined : read('clientCaFile');
+  try {
+    createSecureContext({ cert, key });
+  } catch (error) {
+    const why = `${tls.certFile} is no certificate for the key in ${tls.keyFile}: ${messageOf(error)}; give PEM files that belong together`;
+    throw refusal(source, 'certFile', why);
+  }
+  for (const [file, authority] of [
+    ['caFile', ca],
+    ['clientCaFile', clientCa],
+  ] as const)
+    try {
+      if (authority !== undefined) new X509Certificate(authority);
+    } catch (error) {
+      const why = `${tls[file]} holds no certificate: ${messageOf(error)}; give a PEM file`;
+      throw refusal(source, file, why);
+    }
+  return { tls: { cert, key, ca, clientCa }, peerSecret };
+}
+
+const DAY_MS = 24 * 60 * 60 * 1000;
+/** Certificates are reported this long before they expire. */
+const SOON_MS = 30 * DAY_MS;
+
+/**
+ * What is wrong with the validity of the certificates, or soon will be; undefined: nothing. Of
+ * several authorities only the last to expire counts, since the others may be left from a change.
+ */
+export function certificateWarning({ tls }: Credentials, nowMs: number): string | undefined {
+  if (tls === undefined) return undefined;
+  const [own] = certificatesIn(tls.cert);
+  const authority = certificatesIn(tls.ca ?? Buffer.alloc(0)).at(-1);
+  for (const [key, certificate] of Object.entries({ certFile: own, caFile: authority })) {
+    const fault = certificate && faultOfTime(certificate, nowMs);
+    if (fault !== undefined)
+      return `the certificate in tls.${key} ${fault} put a new one there, and send this node SIGHUP`;
+  }
+  return undefined;
+}
+
+/** When the first certificate of this node's chain expires; undefined: it has none. */
+export function certificateEndMs({ tls }: Credentials): number | undefined {
+  const [own] = tls === undefined ? [] : certificatesIn(tls.cert);
+  return own && Date.parse(own.validTo);
+}
+
+/** In the order in which they expire. */
+function certificatesIn(pem: Buffer): X509Certificate[] {
+  const blocks = pem
+    .toString('latin1')
+    .match(/-----BEGIN [A-Z0-9 ]*CERTIFICATE-----[^-]+-----END [^-]+-----/g);
+  return (blocks ?? [])
+    .map((block) => new X509Certificate(block))
+    .sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
+}
+
+function faultOfTime({ validFrom, validTo }: X509Certificate, nowMs: number): string | undefined {
+  const leftMs = Date.parse(validTo) - nowMs;
+  if (leftMs < 0) return `has expired on ${validTo}, and others refuse it;`;
+  if (nowMs < Date.parse(validFrom))
+    return `is not valid before ${validFrom}, and the clock of this machine shows ${new Date(nowMs).toISOString()}; correct the clock, or else`;
+  return leftMs < SOON_MS ? `expires on ${validTo}, in ${Math.floor(leftMs / DAY_MS)} days;` : undefined;
+}
+
+function refusal(source: string, key: string, why: string): ConfigError {
+  return new ConfigError([`${source}: tls.${key}: ${why}`]);
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,75 @@
+/**
+ * Keeps the pages of other web sites from reaching the store through a visitor's browser. Since
+ * bodies are accepted with any `Content-Type`, the preflight of browsers doesn't protect the store,
+ * and the origin itself is checked.
+ */
+
+import { isIP } from 'node:net';
+import { HEADERS } from '../../../api/types.js';
+import type { Exchange } from '../context.js';
+import { ServiceError } from '../../service/service.js';
+
+const METHODS = 'GET, HEAD, PUT, POST, DELETE, PATCH';
+const REQUEST_HEADERS = `Authorization, Content-Type, Accept, If-Match, If-None-Match, Last-Event-ID, X-Request-Id, ${HEADERS.session}`;
+const EXPOSED_HEADERS = `${Object.values(HEADERS).join(', ')}, ETag, Retry-After, Location`;
+const PREFLIGHT_SECONDS = 600;
+
+/** True when it has answered a preflight; throws `cross-site`. */
+export type CrossSiteCheck = (ctx: Asking) => boolean;
+
+type Asking = Pick<Exchange, 'req' | 'status' | 'set'>;
+
+/**
+ * @param origins `http.cors`
+ * @param ownHosts the addresses of this node, as `host:port`
+ */
+export function crossSiteCheck(origins: readonly string[], ownHosts: readonly string[]): CrossSiteCheck {
+  const allowed = new Set(origins.map((origin) => origin.toLowerCase()));
+  const known = new Set(ownHosts.map(hostName));
+  return (ctx) => {
+    const { origin, host } = ctx.req.headers;
+    const site = ctx.req.headers['sec-fetch-site'];
+    if (origin === undefined) {
+      if (site === 'cross-site' || site === 'same-site') throw refused('Sec-Fetch-Site');
+      return false;
+    }
+    if (allowed.has(origin.toLowerCase())) return allow(ctx, origin);
+    if (site === 'cross-site' || site === 'same-site' || !isOwn(origin, host, known)) throw refused('Origin');
+    return false;
+  };
+}
+
+function refused(field: string): ServiceError {
+  return new ServiceError('cross-site', 'list the origin of the page under http.cors to allow it', { field });
+}
+
+function allow(ctx: Asking, origin: string): boolean {
+  ctx.set('Access-Control-Allow-Origin', origin);
+  ctx.set('Vary', 'Origin');
+  ctx.set('Access-Control-Expose-Headers', EXPOSED_HEADERS);
+  if (ctx.req.method !== 'OPTIONS') return false;
+  ctx.set('Access-Control-Allow-Methods', METHODS);
+  ctx.set('Access-Control-Allow-Headers', REQUEST_HEADERS);
+  ctx.set('Access-Control-Max-Age', String(PREFLIGHT_SECONDS));
+  ctx.status = 204;
+  return true;
+}
+
+/**
+ * The page comes from this node's own address. A DNS name that merely resolves to the node proves
+ * nothing (DNS rebinding), so the host must be one that only the operator can have chosen.
+ */
+function isOwn(origin: string, host: string | undefined, known: ReadonlySet<string>): boolean {
+  if (host === undefined) return false;
+  const address = host.toLowerCase();
+  if (origin.toLowerCase() !== `http://${address}` && origin.toLowerCase() !== `https://${address}`)
+    return false;
+  const name = hostName(address);
+  return known.has(name) || isIP(name) !== 0 || !name.includes('.') || name.endsWith('.localhost');
+}
+
+/** `host:port` without the port, `[::1]:80` without the brackets. */
+function hostName(address: string): string {
+  const bracketed = /^\[([^\]]*)\]/.exec(address)?.[1];
+  return (bracketed ?? address.replace(/:\d*$/, '')).toLowerCase();
+}

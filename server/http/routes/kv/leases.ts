@@ -1,0 +1,70 @@
+/** `/leases`: leases, and what their keys depend on. */
+
+import { PATHS } from '../../../../api/paths.js';
+import type { LeaseResponse } from '../../../../api/types.js';
+import type { LeaseInfo } from '../../../service/service.js';
+import type { Context } from '../../context.js';
+import { checked, leaseBody, leasePath } from '../../schema/requests.js';
+import { bodyOf, partOfPath, refuseBody } from '../request.js';
+import { READ, type Route, WRITE, route } from '../route.js';
+
+const ONE = `${PATHS.leases}/{id}`;
+
+/** What changes of a lease have in common. */
+const CHANGE = {
+  toLeader: true,
+  errors: [...WRITE, 'lease-not-found', 'upgrade-pending'],
+} as const;
+
+export const leaseRoutes: readonly Route[] = [
+  route('post', PATHS.leases, 'Create a lease, to which keys can be attached', {
+    toLeader: true,
+    body: leaseBody,
+    answers: { 201: 'LeaseAnswer' },
+    errors: [...WRITE, 'lease-exists', 'upgrade-pending'],
+    async answer(ctx, _, options) {
+      const { ttlMs, id } = await bodyOf(ctx, options, leaseBody);
+      const granted = await ctx.state.service.grantLease(ttlMs, id);
+      return { id: String(granted.id), ttlMs: granted.ttlMs };
+    },
+  }),
+  route('get', PATHS.leases, 'All leases', {
+    answers: 'LeasesAnswer',
+    errors: READ,
+    answer: async (ctx) => ({ leases: (await ctx.state.service.leases()).map(leaseOf) }),
+  }),
+  route('get', ONE, 'A lease with its keys', {
+    answers: 'LeaseInfoAnswer',
+    errors: [...READ, 'lease-not-found'],
+    async answer(ctx) {
+      const found = await ctx.state.service.lease(idOfPath(ctx));
+      return { ...leaseOf(found), keys: found.keys };
+    },
+  }),
+  route('post', `${ONE}/keep-alive`, 'Restart the time to live of a lease', {
+    ...CHANGE,
+    answers: 'LeaseAnswer',
+    async answer(ctx) {
+      refuseBody(ctx);
+      const id = idOfPath(ctx);
+      return { id: String(id), ...(await ctx.state.service.keepAlive(id)) };
+    },
+  }),
+  route('delete', ONE, 'Delete a lease with all of its keys', {
+    ...CHANGE,
+    answers: 'DeletePrefixAnswer',
+    async answer(ctx) {
+      const { revision, deleted } = await ctx.state.service.revokeLease(idOfPath(ctx));
+      ctx.state.revision = revision;
+      return { deleted, revision: String(revision) };
+    },
+  }),
+];
+
+function leaseOf({ id, ttlMs, ttlLeftMs, keyCount }: LeaseInfo): LeaseResponse {
+  return { id: String(id), ttlMs, ttlLeftMs, keyCount };
+}
+
+function idOfPath(ctx: Context): number {
+  return checked(leasePath, { id: partOfPath(ctx, 'id') }).id;
+}

@@ -1,0 +1,177 @@
+/** `GET /kv`, `DELETE /kv?prefix=`, `POST /txn` and `POST /sessions`. */
+
+import { isUtf8 } from 'node:buffer';
+import { KEY_BYTES_MAX, LIST_LIMIT_MAX, batchBodyBytesMax } from '../../../../api/limits.js';
+import { PATHS } from '../../../../api/paths.js';
+import type { ListResponse, TxnResponse } from '../../../../api/types.js';
+import type { TxnCommand, TxnOp, TxnOpResult } from '../../../../kv/command.js';
+import { ServiceError } from '../../../service/service.js';
+import { answerValues, wireEntry, wireFacts, writeBody } from '../../answer.js';
+import type { JsonObject } from '../../body.js';
+import type { Exchange } from '../../context.js';
+import { badField, within } from '../../errors.js';
+import { anyTxnBody, checked, params, txnBody } from '../../schema/requests.js';
+import { inTurn } from '../../turns.js';
+import { compareTxnBodyOf, compareTxnOf, hasCompares } from './compare-txn.js';
+import { refuseConditions } from './conditions.js';
+import { readJson, refuseBody, refuseOctetStream, sessionOf, withValue } from '../request.js';
+import { READ, type Route, WRITE, route } from '../route.js';
+
+/**
+ * A page ends early at this size: it is read in one turn of the event loop, and held in memory
+ * several times until it is sent.
+ */
+const PAGE_BYTES_MAX = 1024 * 1024;
+
+export const sessionRoute = route(
+  'post',
+  PATHS.sessions,
+  'Open a session, so that retried writes take effect once',
+  {
+    toLeader: true,
+    answers: { 201: 'SessionAnswer' },
+    errors: WRITE,
+    async answer(ctx: Exchange) {
+      refuseBody(ctx);
+      return { clientId: String(await ctx.state.service.openSession()) };
+    },
+  },
+);
+
+export const manyKeysRoutes: readonly Route[] = [
+  route('get', PATHS.kv, 'List keys in byte order, a page at a time', {
+    query: params.list,
+    answers: 'ListAnswer',
+    errors: [...READ, 'revision-compacted'],
+    // Each page is a read of its own.
+    async answer(ctx, { consistency, cursor, revision: at, verbose, ...bounds }) {
+      const { limit = LIST_LIMIT_MAX, reverse = false, keysOnly = false, end } = bounds;
+      const query = {
+        ...{ ...bounds, end: end === '' ? undefined : end, limit, reverse, keysOnly },
+        after: cursor === undefined || cursor === '' ? undefined : keyInCursor(cursor, reverse),
+        at: at === undefined ? undefined : { revision: at },
+        bytesMax: PAGE_BYTES_MAX,
+      };
+      const { entries, more, revision } = await ctx.state.service.list(query, consistency);
+      const last = entries.at(-1);
+      const body = (): ListResponse => ({
+        entries: entries.map((entry) =>
+          keysOnly ? { key: entry.key, ...wireFacts(entry, verbose) } : wireEntry(entry, verbose),
+        ),
+        cursor: more && last !== undefined ? cursorBehind(last.key, reverse) : null,
+        revision: String(revision),
+      });
+      ctx.state.revision = revision;
+      await answerValues(ctx, bytesOf(entries), body);
+    },
+  }),
+  route('delete', PATHS.kv, 'Delete every key with a prefix, atomically', {
+    // Not an empty one: more likely an unset variable than a wish to delete everything.
+    query: params.deletePrefix,
+    headers: ['KV-Session'],
+    toLeader: true,
+    answers: 'DeletePrefixAnswer',
+    errors: [...WRITE, 'too-large'],
+    async answer(ctx, { prefix }) {
+      refuseConditions(ctx.req.headers);
+      const command = { op: 'delete-prefix', prefix, ...sessionOf(ctx.req.headers) } as const;
+      const { deleted, revision } = await ctx.state.service.deletePrefix(command);
+      ctx.state.revision = revision;
+      return { deleted, revision: String(revision) };
+    },
+  }),
+  route('post', PATHS.txn, 'Check keys, then change and read several of them, atomically', {
+    details:
+      'Either checks and ops, or compares, then and else, whose keys may be ranges. Only the first are answered with check-failed.',
+    headers: ['KV-Session'],
+    toLeader: true,
+    body: anyTxnBody,
+    answers: 'TxnAnswer',
+    errors: [...WRITE, 'check-failed', 'lease-not-found', 'upgrade-pending'],
+    async answer(ctx, _, options) {
+      const { valueBytesMax } = options;
+      refuseOctetStream(ctx);
+      refuseConditions(ctx.req.headers);
+      const tag = sessionOf(ctx.req.headers);
+      const body = await readJson(ctx, options, batchBodyBytesMax(valueBytesMax));
+      if (hasCompares(body)) {
+        const command = { ...(await inTurn(() => compareTxnOf(body, valueBytesMax))), ...tag };
+        const compared = await ctx.state.service.compareTxn(command);
+        const bytes = bytesOf(compared.results.flatMap(({ entries }) => entries));
+        ctx.state.revision = compared.revision;
+        await answerValues(ctx, bytes, () => compareTxnBodyOf(compared));
+        return;
+      }
+      const txn: TxnCommand = { ...(await inTurn(() => txnOf(body, valueBytesMax))), ...tag };
+      const result = await ctx.state.service.transact(txn);
+      if (result.status === 'check-failed') throw checkFailed(txn, result.failed);
+      const { revision, results } = result;
+      const answer = (): TxnResponse => ({
+        succeeded: true,
+        revision: String(revision),
+        results: txn.ops.map(({ key }, at) => resultBody(key, results[at], revision)),
+      });
+      const read = txn.ops.map(({ key }, at) => ({ key, value: '', ...results[at] }));
+      ctx.state.revision = revision;
+      await answerValues(ctx, bytesOf(read), answer);
+    },
+  }),
+  sessionRoute,
+];
+
+type Sized = { readonly length: number };
+
+function bytesOf(entries: readonly { readonly key: string; readonly value: Sized }[]): number {
+  return entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+}
+
+function txnOf(body: JsonObject, valueBytesMax: number): TxnCommand {
+  const { checks = [], ops = [] } = checked(txnBody, body);
+  if (checks.length + ops.length === 0) throw badField('ops', 'and checks are both empty');
+  return {
+    op: 'txn',
+    checks: checks.map(({ key, revision }) => ({ key, revision: revision ?? 0 })),
+    ops: ops.map((op, at): TxnOp =>
+      op.op === 'set' ? within(`ops.${at}`, () => withValue(op, valueBytesMax)) : op,
+    ),
+  };
+}
+
+function checkFailed({ checks }: TxnCommand, positions: readonly number[]): ServiceError {
+  const failed = [...new Set(positions.flatMap((at) => checks[at]?.key ?? []))];
+  return new ServiceError('check-failed', 'a key is not at the revision that was asked for', { failed });
+}
+
+function resultBody(
+  key: string,
+  result: TxnOpResult | undefined,
+  revision: number,
+): TxnResponse['results'][number] {
+  switch (result?.status) {
+    case 'got':
+      return wireEntry({ ...result, key });
+    case 'set':
+    case 'deleted':
+    case 'not-found':
+      return writeBody(key, { status: result.status, revision });
+    case 'missing':
+      return null;
+    case undefined:
+      throw new Error('an operation of a transaction has no result');
+  }
+}
+
+function cursorBehind(key: string, reverse: boolean): string {
+  return Buffer.from(`${reverse ? '<' : '>'}${key}`).toString('base64url');
+}
+
+function keyInCursor(cursor: string, reverse: boolean): string {
+  const bytes = Buffer.from(cursor, 'base64url');
+  const decoded = bytes.toString('utf8');
+  const intact = bytes.toString('base64url') === cursor && isUtf8(bytes) && /^[<>]./su.test(decoded);
+  if (!intact || bytes.length > KEY_BYTES_MAX + 1)
+    throw badField('cursor', 'must be one that a listing gave');
+  if (decoded.startsWith('<') !== reverse)
+    throw badField('cursor', 'goes in the other direction; keep reverse as it was');
+  return decoded.slice(1);
+}

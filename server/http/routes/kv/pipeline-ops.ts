@@ -1,0 +1,108 @@
+/** Converts operations and results of a pipeline, in JSON and binary (`api/pipeline-codec.ts`). */
+
+import { PIPELINE_OPS_MAX, SESSION_WINDOW } from '../../../../api/limits.js';
+import {
+  OP_KINDS,
+  type PackedOp,
+  type PackedRequest,
+  type PackedWriter,
+  RESULT_KINDS,
+  readRequest,
+} from '../../../../api/pipeline-codec.js';
+import type { SessionTag } from '../../../../kv/command.js';
+import type { PipelineOp, PipelineOutcome } from '../../../service/service.js';
+import { JSON_PARTS_MAX, parseJsonObject } from '../../body.js';
+import { badField } from '../../errors.js';
+import { checked, pipelineList, pipelineOp } from '../../schema/requests.js';
+import { writeConditions } from './conditions.js';
+import { checkedKey, checkedLength, parseTag, withValue } from '../request.js';
+
+export interface UncheckedOp {
+  readonly key: unknown;
+  readonly check: () => PipelineOp;
+}
+
+/** The operations of a body in JSON. */
+export function jsonOps(body: Buffer, valueBytesMax: number): UncheckedOp[] {
+  const { ops } = checked(pipelineList, parseJsonObject(body));
+  return ops.map((op) => ({
+    key: typeof op === 'object' && op !== null && 'key' in op ? op.key : undefined,
+    check: () => opOf(op, valueBytesMax),
+  }));
+}
+
+function opOf(raw: unknown, valueBytesMax: number): PipelineOp {
+  const op = checked(pipelineOp, raw);
+  if (op.op === 'get') return op;
+  const { session, ...write } = op;
+  const tag = session === undefined ? {} : { session: parseTag(session, 'session') };
+  if (write.op === 'delete') return { ...write, ...tag };
+  return { ...withValue(write, valueBytesMax), ...writeConditions({}, write), ...tag };
+}
+
+/**
+ * Values in one operation that comes as JSON: all operations together may have as many as a JSON
+ * body.
+ */
+const OP_PARTS_MAX = Math.floor(JSON_PARTS_MAX / PIPELINE_OPS_MAX);
+
+/** The operations of a body in the binary form. */
+export function packedOps(body: Buffer, valueBytesMax: number): UncheckedOp[] {
+  const request = readRequest(body);
+  if (request === undefined) throw badField('body', 'is not a pipeline in the binary form');
+  const { clientId, lowestPending, ops } = request;
+  if (ops.length > PIPELINE_OPS_MAX)
+    throw badField('body', `must not hold more than ${PIPELINE_OPS_MAX} operations`);
+  if (!Number.isSafeInteger(clientId) || !Number.isSafeInteger(lowestPending + SESSION_WINDOW))
+    throw badField('body', 'begins with an invalid session');
+  return ops.map((op) => ({ key: op.key, check: () => packedOpOf(request, op, valueBytesMax) }));
+}
+
+function packedOpOf(request: PackedRequest, op: PackedOp, valueBytesMax: number): PipelineOp {
+  if (op.key === undefined) throw badField('key', 'is not UTF-8');
+  const key = checkedKey(op.key);
+  switch (op.kind) {
+    case OP_KINDS.get:
+      return { op: 'get', key };
+    case OP_KINDS.set: {
+      const value = checkedLength(op.value, 'value', valueBytesMax);
+      return { op: 'set', key, value, session: tagOf(request, op) };
+    }
+    case OP_KINDS.delete:
+      return { op: 'delete', key, session: tagOf(request, op) };
+    case OP_KINDS.json: {
+      const fields = parseJsonObject(op.value, OP_PARTS_MAX);
+      if ('key' in fields) throw badField('key', 'comes twice');
+      return opOf({ ...fields, key }, valueBytesMax);
+    }
+    default:
+      throw badField('op', `is of an unknown kind: ${op.kind}`);
+  }
+}
+
+function tagOf({ clientId, lowestPending }: PackedRequest, { number }: PackedOp): SessionTag {
+  if (number < SESSION_WINDOW) return { clientId, seq: lowestPending + number, lowestPending };
+  throw badField('session', `has a number ${SESSION_WINDOW} or more above the lowest pending one`);
+}
+
+const WRITTEN = {
+  set: RESULT_KINDS.set,
+  deleted: RESULT_KINDS.deleted,
+  'not-found': RESULT_KINDS.absent,
+} as const;
+
+/** Writes the result of an operation; returns false if only JSON can express it. */
+export function writeOutcome(writer: PackedWriter, outcome: PipelineOutcome): boolean {
+  if (outcome.op === 'failed') return false;
+  if (outcome.op === 'get') {
+    const { entry } = outcome;
+    if (entry?.ttlMs !== undefined) return false;
+    if (entry === undefined) writer.result(RESULT_KINDS.missing, 0, '');
+    else writer.result(RESULT_KINDS.found, entry.revision, entry.value);
+    return true;
+  }
+  const { result } = outcome;
+  if (result.status === 'revision-mismatch') return false;
+  writer.result(WRITTEN[result.status], result.revision, '');
+  return true;
+}

@@ -1,0 +1,124 @@
+/** `GET /watch`: changes as server-sent events (WHATWG HTML §9.2). */
+
+import { Readable } from 'node:stream';
+import type { z } from 'zod';
+import { PATHS } from '../../../../api/paths.js';
+import type { WatchCutOff, WatchEvent } from '../../../../api/types.js';
+import { progressComment } from '../../../../api/watch-progress.js';
+import type { WatchItem, WatchQuery } from '../../../service/service.js';
+import { wireEntry, wireValue } from '../../answer.js';
+import { badField } from '../../errors.js';
+import { params } from '../../schema/requests.js';
+import { inTurn, isLong, jsonInTurns } from '../../turns.js';
+import { STALL_MS } from '../request.js';
+import { READ, route } from '../route.js';
+
+/** Buffered for one client, unless a single event is larger. */
+const HELD_BYTES = 64 * 1024;
+
+export const watchRoute = route(
+  'get',
+  PATHS.watch,
+  'Changes of a key, or of a prefix, as server-sent events',
+  {
+    query: params.watch,
+    headers: ['Last-Event-ID'],
+    answers: 'events',
+    errors: [...READ, 'revision-compacted'],
+    async answer(ctx, asked) {
+      const { previous = false, fromRevision } = asked;
+      const query = { ...queryOf(asked), ...(previous && { previous }) };
+      const from = fromOf(fromRevision, ctx.req.headers['last-event-id']);
+      if (ctx.method !== 'HEAD') {
+        const items = await ctx.state.service.watch(query, from);
+        // The stream lasts as long as the connection, which carries no further request.
+        ctx.req.socket.setTimeout(STALL_MS);
+        // A client that closes its sending side has most likely disconnected, which might otherwise
+        // go unnoticed until the next change.
+        ctx.req.socket.once('end', () => ctx.req.socket.destroy());
+        ctx.body = Readable.from(textOf(items), { objectMode: false, highWaterMark: HELD_BYTES });
+      }
+      ctx.status = 200;
+      // nginx would buffer a few kilobytes of events otherwise.
+      ctx.set({ 'Content-Type': 'text/event-stream', 'X-Accel-Buffering': 'no', Connection: 'close' });
+    },
+  },
+);
+
+function queryOf({ key, prefix }: z.output<typeof params.watch>): WatchQuery {
+  if (key !== undefined && prefix !== undefined)
+    throw badField('prefix', 'comes beside key; give one of the two');
+  if (key !== undefined) return { key };
+  if (prefix === undefined) throw badField('key', 'is missing; give a key or a prefix');
+  return { prefix };
+}
+
+const EVENT_ID = /^([0-9]{1,15})\.([0-9]{1,9})$/;
+
+/** `Last-Event-ID` of a client that reconnects takes precedence over `fromRevision`. */
+function fromOf(
+  fromRevision: number | undefined,
+  lastEventId: string | string[] | undefined,
+): { readonly after: number; readonly n: number } | undefined {
+  if (lastEventId === undefined)
+    return fromRevision === undefined ? undefined : { after: fromRevision - 1, n: 0 };
+  const [, revision, n] = EVENT_ID.exec(String(lastEventId)) ?? [];
+  if (revision === undefined || n === undefined || Number(revision) === 0)
+    throw badField('Last-Event-ID', 'must be the id of an event: <revision>.<n>');
+  return { after: Number(revision) - 1, n: Number(n) };
+}
+
+async function* textOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<string | Buffer, void> {
+  for await (const item of items) {
+    switch (item.type) {
+      case 'event': {
+        const { kind, value, replaced } = item.change;
+        const head = headOf(kind === 'put' ? 'put' : 'delete', `${item.revision}.${item.n}`);
+        if (isLong((value?.length ?? 0) + (replaced?.value.length ?? 0))) {
+          yield head;
+          yield await jsonInTurns(() => eventOf(item));
+          yield END;
+        } else {
+          yield await inTurn(() => `${head}${JSON.stringify(eventOf(item))}${END}`);
+        }
+        break;
+      }
+      case 'progress':
+        // An id without data triggers no event, but sets where the client resumes.
+        yield `: ${progressComment(item.seen + 1)}\nid: ${behind(item)}\n\n`;
+        break;
+      case 'cut-off': {
+        const resumeAt = behind(item);
+        const oldestRevision = item.oldest === undefined ? {} : { oldestRevision: String(item.oldest) };
+        const data: WatchCutOff = { code: item.why, resumeAt, ...oldestRevision };
+        yield `${headOf('cut-off', resumeAt)}${JSON.stringify(data)}${END}`;
+        break;
+      }
+    }
+  }
+}
+
+/** The id that resumes after everything that the client has received. */
+function behind({ seen, n = 0 }: { readonly seen: number; readonly n?: number }): string {
+  return `${seen + 1}.${n}`;
+}
+
+/** The lines before and after the data of an event. */
+function headOf(event: string, id: string): string {
+  return `id: ${id}\nevent: ${event}\ndata: `;
+}
+const END = '\n\n';
+
+function eventOf({ change, revision, n, of }: WatchItem & { readonly type: 'event' }): WatchEvent {
+  const { kind, key, value, replaced } = change;
+  return {
+    type: kind === 'put' ? 'put' : 'delete',
+    key,
+    ...(value !== undefined && wireValue(Buffer.from(value))),
+    revision: String(revision),
+    n,
+    of,
+    ...(kind === 'expired' && { reason: 'expired' }),
+    ...(replaced !== undefined && { previous: wireEntry(replaced, true) }),
+  };
+}

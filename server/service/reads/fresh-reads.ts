@@ -1,0 +1,69 @@
+/** Decides when the state of this node is fresh enough for a read. */
+
+import type { Consistency } from '../../../api/types.js';
+import type { Index } from '../../../raft/entry.js';
+import { isOwnVote, type RaftState } from '../../../raft/state.js';
+import type { Deadline } from '../../common/deadline.js';
+import { shuttingDown } from '../leadership.js';
+import { ServiceError } from '../service.js';
+import type { ServiceParts } from '../store-service.js';
+
+export class FreshReads {
+  readonly #parts: ServiceParts;
+  /** What this node knew to be committed at its start: even stale reads are never older. */
+  readonly #knownCommit: Index;
+  /** At its start, the node had no data, and had to get it from the others. */
+  readonly #isNewcomer: boolean;
+
+  constructor(parts: ServiceParts) {
+    this.#parts = parts;
+    const { state, configuration } = parts.node;
+    this.#knownCommit = state.log.commit;
+    this.#isNewcomer = this.#knownCommit === 0 && !isOwnVote(configuration, state.options);
+  }
+
+  /** Resolves once the state is fresh enough, with an index that it reflects. */
+  async wait(consistency: Consistency, deadline: Deadline): Promise<Index> {
+    return this.applied(await this.index(consistency, deadline), deadline);
+  }
+
+  /** An index requested after this call, which the read has to reflect; undefined: too late. */
+  async index(consistency: Consistency, deadline: Deadline): Promise<Index | undefined> {
+    const { node, readIndexes, leaseIndexes, report } = this.#parts;
+    refuseGap(node.state);
+    if (consistency !== 'stale')
+      return deadline.race((consistency === 'lease' ? leaseIndexes : readIndexes).get());
+    // Until it has caught up once, missing keys may exist.
+    if (this.#isNewcomer && !report.hasCaughtUp)
+      throw new ServiceError(
+        'no-quorum',
+        'this node is new, and gets its state from the leader; the other nodes answer',
+      );
+    return this.#knownCommit;
+  }
+
+  /** Resolves with `index` once it is applied here. */
+  async applied(index: Index | undefined, deadline: Deadline): Promise<Index> {
+    const { node } = this.#parts;
+    if (index !== undefined && index <= node.appliedIndex) return index;
+    const isApplied = index !== undefined && (await node.whenApplied(index, deadline.remainingMs()));
+    if (node.isStopped) throw shuttingDown();
+    refuseGap(node.state);
+    if (isApplied) return index;
+    throw new ServiceError('no-quorum', 'the node could not catch up with the leader in time');
+  }
+}
+
+type GapState = Pick<RaftState, 'log' | 'installing'>;
+
+/** Why this node's state can't be read, if so. A missing one must not be taken for an empty one. */
+export function stateGap(state: GapState): string | undefined {
+  if (state.installing !== undefined) return 'this node restores its state from a snapshot';
+  return state.log.lacksState ? 'this node has lost its state, and gets it from the leader' : undefined;
+}
+
+/** @throws ServiceError */
+export function refuseGap(state: GapState): void {
+  const gap = stateGap(state);
+  if (gap !== undefined) throw new ServiceError('no-quorum', `${gap}; the other nodes answer`);
+}

@@ -1,0 +1,97 @@
+/** Reads changes from the history in the state, page by page, with the values that are blobs. */
+
+import {
+  HISTORY_ROWS,
+  decodeChanges,
+  historyBytesOf,
+  historyRow,
+  revisionOfHistoryRow,
+} from '../../../kv/keys/history.js';
+import type { HeldChange } from '../../../kv/keys/history.js';
+import { blobRowOf, decodeHeader } from '../../../kv/keys/records.js';
+import { HISTORY_LOST_ROW, decodeCount, type Row } from '../../../kv/rows.js';
+import type { Change } from '../../../kv/working-set.js';
+import type { Scan } from '../../../persistence/state-store.js';
+import type { Index } from '../../../raft/entry.js';
+import { entryOf, type Blobs } from './entries.js';
+import type { StoredEntry } from '../service.js';
+import type { StateReads } from './state-reads.js';
+
+/** The limit of one page, unless it is a single revision. */
+const PAGE = { limit: 256, bytesMax: 256 * 1024 };
+
+export interface SeenChange extends Change {
+  /** What it replaced, if that was asked for and is known; absent if there was no such key. */
+  readonly replaced?: StoredEntry;
+}
+
+/** The changes of one entry, in order. */
+export interface Revision {
+  readonly revision: Index;
+  readonly changes: readonly SeenChange[];
+}
+
+export type HistoryPage =
+  /** All changes after the given index, up to `through`. */
+  | { readonly status: 'whole'; readonly revisions: readonly Revision[]; readonly through: Index }
+  /** Some of these changes are gone from the history; `oldest` is the first whole revision. */
+  | { readonly status: 'compacted'; readonly oldest: Index };
+
+/** The next changes after `after`. Rejects with `shutting-down` when the store is closed. */
+export async function readHistory(
+  state: StateReads,
+  after: Index,
+  withPrevious = false,
+): Promise<HistoryPage> {
+  const range = { gt: historyRow(after), lt: HISTORY_ROWS.lt, ...PAGE };
+  const { entries, more, applied } = await state.scan(range);
+  const page = entries.slice(0, pageLength(entries));
+  const held = page.map(([row, record]) => {
+    const revision = revisionOfHistoryRow(row);
+    return { revision, changes: decodeChanges(revision, record) };
+  });
+  const blobRows = held.flatMap(({ changes }) =>
+    changes.flatMap((change) => blobRowsOf(change, withPrevious)),
+  );
+  const values = await state.get(blobRows);
+  // Read after everything else, to detect changes that were removed in the meantime.
+  const [record] = await state.get([HISTORY_LOST_ROW]);
+  const lost = decodeCount(record);
+  if (lost > after) return { status: 'compacted', oldest: lost + 1 };
+  if (values.includes(undefined)) throw new Error('the history refers to a value that is gone');
+  const found = new Map(blobRows.map((row, at) => [row, values[at]]));
+  const revisions = held.map(({ revision, changes }) => ({
+    revision,
+    changes: changes.map((change) => seenOf(change, found, withPrevious)),
+  }));
+  const last = held.at(-1)?.revision ?? after;
+  const isCut = more || page.length < entries.length;
+  const through = isCut ? last : Math.max(after, last, applied.index);
+  return { status: 'whole', revisions, through };
+}
+
+/** The number of rows that fit into a page with their blobs; at least one. */
+function pageLength(rows: Scan['entries']): number {
+  let bytes = 0;
+  const beyond = rows.findIndex(([, record]) => (bytes += historyBytesOf(record)) > PAGE.bytesMax);
+  return beyond < 0 ? rows.length : Math.max(1, beyond);
+}
+
+/** Of its value, and of the one that it replaced. */
+function blobRowsOf({ blobRow, previous }: HeldChange, withPrevious: boolean): readonly Row[] {
+  const isWanted = withPrevious && previous !== undefined && previous.length > 0;
+  const previousRow = isWanted ? blobRowOf(decodeHeader(previous)) : undefined;
+  return [blobRow, previousRow].filter((row) => row !== undefined);
+}
+
+function seenOf(
+  { blobRow, previous, ...change }: HeldChange,
+  blobs: Blobs,
+  withPrevious: boolean,
+): SeenChange {
+  const value = blobRow === undefined ? undefined : blobs.get(blobRow);
+  const seen = value === undefined ? change : { ...change, value };
+  if (!withPrevious || previous === undefined || previous.length === 0) return seen;
+  const replaced = entryOf(change.key, previous, blobs);
+  return typeof replaced === 'string' ? seen : { ...seen, replaced };
+}

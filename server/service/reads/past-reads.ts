@@ -1,0 +1,172 @@
+/**
+ * Reads keys as they were at an earlier revision. From `keep-previous` on, the history has what
+ * each change replaced. So a key had what its first change since then has replaced or, if it has
+ * not changed, what it has now.
+ */
+
+import {
+  REVISION_ROW,
+  readPosition,
+  etcdRevisionOf,
+  type CommandPosition,
+} from '../../../kv/keys/etcd-revision.js';
+import type { HeldChange } from '../../../kv/keys/history.js';
+import { HISTORY_ROWS, decodeChanges, historyRow, revisionOfHistoryRow } from '../../../kv/keys/history.js';
+import { decodeHeader } from '../../../kv/keys/records.js';
+import type { Row } from '../../../kv/rows.js';
+import { HISTORY_LOST_ROW, PREVIOUS_SINCE_ROW, decodeCount, keyOfRow, keyRow } from '../../../kv/rows.js';
+import type { Range, StateRow } from '../../../persistence/state-store.js';
+import type { Index } from '../../../raft/entry.js';
+import { entryOf, rangeOf } from './entries.js';
+import type { ListQuery, ListResult, Moment, ReadResult, StoredEntry } from '../service.js';
+import { ServiceError } from '../service.js';
+import type { StateReads } from './state-reads.js';
+import type { ServiceParts } from '../store-service.js';
+
+interface PastQuery extends ListQuery {
+  readonly at: Moment;
+}
+
+/** Of the history, and of the keys that there are now: what is decoded in one turn. */
+const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
+
+/** Rejects with `revision-compacted` if the history does not tell what the keys were then. */
+export async function listPast({ node, reader }: ServiceParts, query: PastQuery): Promise<ListResult> {
+  const { state } = reader;
+  const { revision } = query.at;
+  if (revision > node.appliedIndex)
+    throw new ServiceError(
+      'bad-request',
+      `there is no revision ${revision} yet; the newest is ${node.appliedIndex}`,
+    );
+  const replaced = new Replaced(query, state);
+  const { rows, more } = await replaced.page();
+  const blobs = query.keysOnly ? undefined : await state.blobs(rows.map(([, record]) => record));
+  // Read after everything else, to detect changes that were trimmed in the meantime.
+  const [lost, newest, since] = await state.get([HISTORY_LOST_ROW, REVISION_ROW, PREVIOUS_SINCE_ROW]);
+  const hasChanged = newest !== undefined && isAfter(query.at, readPosition(newest, 0));
+  const isTrimmed = hasChanged && decodeCount(lost) > wholeUntil(query.at);
+  const isGone = [...(blobs?.values() ?? [])].includes(undefined);
+  if (isTrimmed || replaced.isUnknown || isGone) throw compacted(decodeCount(lost), decodeCount(since));
+  const entries = rows.flatMap(([row, record]) => {
+    const entry = entryOf(keyOfRow(row), record, blobs);
+    return typeof entry === 'string' ? [] : entry;
+  });
+  return { entries, more, revision, etcdRevision: etcdRevisionOf(node.newestChange) };
+}
+
+export async function readPast(
+  parts: ServiceParts,
+  keys: readonly string[],
+  at: Moment,
+): Promise<ReadResult> {
+  const one = { limit: 1, bytesMax: Infinity, reverse: false, keysOnly: false, at };
+  const entries: (StoredEntry | undefined)[] = [];
+  for (const key of keys) {
+    const found = await listPast(parts, { ...one, start: key, end: `${key}\0` });
+    entries.push(found.entries[0]);
+  }
+  const etcdRevision = etcdRevisionOf(parts.node.newestChange);
+  return { entries, revision: at.revision, etcdRevision };
+}
+
+function isAfter({ revision, commandIndex = Infinity }: Moment, command: CommandPosition): boolean {
+  return (
+    command.revision > revision || (command.revision === revision && command.commandIndex > commandIndex)
+  );
+}
+
+/** The last entry that was applied as a whole by then. */
+function wholeUntil({ revision, commandIndex }: Moment): Index {
+  return commandIndex === undefined ? revision : Math.max(0, revision - 1);
+}
+
+function compacted(lost: number, since: number): ServiceError {
+  if (since === 0)
+    return new ServiceError(
+      'revision-compacted',
+      'this cluster does not keep the values of earlier revisions; watch.previousValues: true changes that from then on',
+    );
+  const oldestRevision = Math.max(lost, since) + 1;
+  const message = `values are kept from revision ${oldestRevision} on`;
+  return new ServiceError('revision-compacted', message, { oldestRevision });
+}
+
+/** The records of a range that were replaced since a moment, as far as the history was read. */
+class Replaced {
+  /** Whether the history does not have one of them. */
+  isUnknown = false;
+  readonly #query: PastQuery;
+  readonly #state: StateReads;
+  /** By the row of the key; empty: there was no such key. */
+  readonly #records = new Map<Row, Buffer>();
+  #seen: Index;
+
+  constructor(query: PastQuery, state: StateReads) {
+    this.#query = query;
+    this.#state = state;
+    this.#seen = wholeUntil(query.at);
+  }
+
+  /** The keys that there were, in the order of the query, up to its limits. */
+  async page(): Promise<{ readonly rows: readonly StateRow[]; readonly more: boolean }> {
+    const { limit, bytesMax, reverse } = this.#query;
+    const rows: StateRow[] = [];
+    let bytes = 0;
+    let range: Range = { ...rangeOf(this.#query), limit: Math.max(limit, PAGE.limit) };
+    for (;;) {
+      const { entries, more, applied } = await this.#state.scan(range);
+      await this.#readTo(applied.index);
+      const last = more ? entries.at(-1)?.[0] : undefined;
+      const part = last === undefined ? range : { ...range, ...(reverse ? { gte: last } : { lte: last }) };
+      for (const row of this.#merged(entries, part)) {
+        if (rows.length === limit || bytes >= bytesMax) return { rows, more: true };
+        rows.push(row);
+        bytes += row[0].length + decodeHeader(row[1]).valueBytes;
+      }
+      if (last === undefined) return { rows, more: false };
+      range = { ...range, ...(reverse ? { lt: last } : { gt: last }) };
+    }
+  }
+
+  /** What there was in a part of the range, of which `entries` is what there is now. */
+  #merged(entries: readonly StateRow[], part: Range): readonly StateRow[] {
+    const same = entries.filter(([row]) => !this.#records.has(row));
+    const others = [...this.#records].filter(([row, record]) => record.length > 0 && isWithin(part, row));
+    if (others.length === 0) return same;
+    const sorted = [...same, ...others].sort(([one], [other]) => (one < other ? -1 : 1));
+    return this.#query.reverse ? sorted.reverse() : sorted;
+  }
+
+  /** Reads the history up to this entry at least. */
+  async #readTo(index: Index): Promise<void> {
+    while (this.#seen < index) {
+      const range = { gt: historyRow(this.#seen), lt: HISTORY_ROWS.lt, ...PAGE };
+      const { entries, more, applied } = await this.#state.scan(range);
+      for (const [row, record] of entries) {
+        this.#seen = revisionOfHistoryRow(row);
+        for (const change of decodeChanges(this.#seen, record)) this.#take(this.#seen, change);
+      }
+      if (!more) this.#seen = Math.max(this.#seen, applied.index);
+    }
+  }
+
+  /** Only the first change of a key counts. */
+  #take(revision: Index, { key, commandIndex = 0, previous }: HeldChange): void {
+    const row = keyRow(key);
+    if (this.#records.has(row) || !isWithin(rangeOf(this.#query), row)) return;
+    if (!isAfter(this.#query.at, { revision, commandIndex })) return;
+    if (previous === undefined) this.isUnknown = true;
+    // A copy, so that it does not keep all of the entry's changes in memory.
+    else this.#records.set(row, Buffer.from(previous));
+  }
+}
+
+function isWithin({ gte = '', gt, lt, lte }: Range, row: Row): boolean {
+  return (
+    row >= gte &&
+    (gt === undefined || row > gt) &&
+    (lt === undefined || row < lt) &&
+    (lte === undefined || row <= lte)
+  );
+}

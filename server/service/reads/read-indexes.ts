@@ -1,0 +1,80 @@
+/**
+ * Requests read indexes for all linearizable reads of this node. One request is pending at a time;
+ * reads that arrive meanwhile share the next one (thesis §6.4).
+ */
+
+import type { Index } from '../../../raft/entry.js';
+import { deadlineAfter, type Deadline } from '../../common/deadline.js';
+import { shuttingDown } from '../leadership.js';
+import type { ReadIndexOutcome } from '../../node/proposals/waiters.js';
+import { ServiceError } from '../service.js';
+import type { ServiceParts } from '../store-service.js';
+
+/**
+ * Turns of the event loop in which reads are collected. An idle loop turns within microseconds; a
+ * busy one accepts more reads in each turn, and sharing a round saves messages to all other nodes.
+ */
+const GATHER_TURNS = 4;
+
+type ReadIndexParts = Pick<ServiceParts, 'node' | 'clock' | 'leadership' | 'link' | 'requestTimeoutMs'>;
+
+export class ReadIndexes {
+  readonly #parts: ReadIndexParts;
+  readonly #lease: boolean;
+  /** The pending request, which may have been answered already. */
+  #asking: Promise<Index> | undefined;
+  /** The next request; new reads share it. */
+  #gathering: Promise<Index> | undefined;
+
+  /** @param lease whether the leader may answer from its lease, without contacting a majority */
+  constructor(parts: ReadIndexParts, lease: boolean) {
+    this.#parts = parts;
+    this.#lease = lease;
+  }
+
+  /** An index that was requested after this call. Rejects with a `ServiceError`. */
+  get(): Promise<Index> {
+    // The pending request may have been answered before this read arrived, so only the next one is
+    // fresh enough.
+    this.#gathering ??= this.#gather();
+    return this.#gathering;
+  }
+
+  async #gather(): Promise<Index> {
+    const { clock, requestTimeoutMs } = this.#parts;
+    await this.#asking?.catch(() => undefined);
+    for (let turn = 0; turn < GATHER_TURNS; turn += 1) {
+      await new Promise<void>((resolve) => clock.soon(resolve));
+    }
+    this.#gathering = undefined;
+    this.#asking = this.#fetch(deadlineAfter(clock, requestTimeoutMs));
+    return this.#asking;
+  }
+
+  async #fetch(deadline: Deadline): Promise<Index> {
+    const { node, leadership, link } = this.#parts;
+    for (;;) {
+      const leader = await leadership.leader(deadline);
+      const asked =
+        leader === node.state.id
+          ? node.readIndex(this.#lease)
+          : link.readIndex(leader, this.#lease, deadline.remainingMs());
+      const outcome = await leadership.whileLeading(leader, asked, deadline);
+      if (outcome?.status === 'confirmed') return outcome.index;
+      if (outcome !== undefined) throwIfFinal(outcome);
+      await leadership.settle(deadline);
+      if (deadline.remainingMs() === 0)
+        throw new ServiceError(
+          'no-quorum',
+          'no majority confirmed the leader in time; try consistency=stale for an answer that may be old',
+        );
+    }
+  }
+}
+
+function throwIfFinal(outcome: ReadIndexOutcome): void {
+  if (outcome.status !== 'refused') return;
+  if (outcome.why === 'overloaded')
+    throw new ServiceError('overloaded', 'too many reads wait for the leader');
+  if (outcome.why === 'stopping') throw shuttingDown();
+}

@@ -1,0 +1,53 @@
+/** Reads rows of the state. */
+
+import { blobRowOf, decodeHeader } from '../../../kv/keys/records.js';
+import type { Row, Rows } from '../../../kv/rows.js';
+import type { Range, Scan, StateRow, StateStore } from '../../../persistence/state-store.js';
+import type { Node } from '../../node/node.js';
+import type { Blobs } from './entries.js';
+import { shuttingDown } from '../leadership.js';
+
+type Values = ReadonlyArray<Buffer | undefined>;
+
+const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
+
+/** Rejects with `shutting-down` once the node has stopped, since the store may be closed then. */
+export class StateReads {
+  readonly #store: Pick<StateStore, 'scan' | 'getMany'>;
+  readonly #node: Pick<Node, 'isStopped'>;
+
+  constructor(store: Pick<StateStore, 'scan' | 'getMany'>, node: Pick<Node, 'isStopped'>) {
+    this.#store = store;
+    this.#node = node;
+  }
+
+  scan(range: Range): Promise<Scan> {
+    return this.#ask((done) => this.#store.scan(range, done));
+  }
+
+  get(rows: readonly Row[]): Promise<Values> {
+    return this.#ask((done) => (rows.length === 0 ? done([]) : this.#store.getMany(rows, done)));
+  }
+
+  /** The blobs that these records refer to. */
+  async blobs(records: Values): Promise<Blobs> {
+    const rows = records.flatMap((record) => (record && blobRowOf(decodeHeader(record))) ?? []);
+    const values = await this.get(rows);
+    return new Map(rows.map((row, at) => [row, values[at]]));
+  }
+
+  async all({ gte, lt }: Rows): Promise<readonly StateRow[]> {
+    const found: StateRow[] = [];
+    for (let range: Range = { gte, lt, ...PAGE }; ;) {
+      const { entries, more } = await this.scan(range);
+      found.push(...entries);
+      const last = entries.at(-1);
+      if (!more || last === undefined) return found;
+      range = { ...range, gt: last[0] };
+    }
+  }
+
+  #ask<T>(begin: (done: (answer: T) => void) => void): Promise<T> {
+    return this.#node.isStopped ? Promise.reject(shuttingDown()) : new Promise(begin);
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * The third stage of a start: gets the initial state of the core from the disk or, if that is
+ * empty, from a cluster.
+ */
+
+import { recordClusterId } from '../../../persistence/directory/identity.js';
+import { endRejoin } from '../../../persistence/directory/rejoin.js';
+import { SNAPSHOT_CODEC, restoreEvents } from '../../snapshots/open.js';
+import { restoreNewest } from '../../snapshots/restore.js';
+import { bootstrap, resumeJoin } from '../cluster/bootstrap.js';
+import type { Recovered } from '../../node/options.js';
+import { isNew, recoverSeed } from '../data/recovery.js';
+import { RESTORE_FILE, isFirstStart, openBackup, removeBackup, type Backup } from '../data/restore-backup.js';
+import { settleSuspicion } from '../data/suspicion.js';
+import type { Reachable } from './listen.js';
+
+/** Resolves when this node is a member of a cluster. */
+export async function recover(reachable: Reachable): Promise<Recovered> {
+  const { options, data, local, control } = reachable;
+  const { storage, rejoin } = data;
+  const { logger, config } = options;
+  const { dataDir, nodeID } = config.raft;
+  if (storage.stateRemoved !== undefined)
+    logger.error({ why: storage.stateRemoved }, 'the state was damaged and is set aside; it is made anew');
+  if (storage.engineWarning !== undefined) logger.warn(storage.engineWarning);
+  const backup = await openBackup(dataDir, data.claim.keys);
+  let recovered: Recovered;
+  try {
+    recovered = await recoverWith(reachable, backup);
+  } finally {
+    await backup?.handle.close();
+  }
+  const { configuration } = recovered.seed.configurations.at(-1) ?? {};
+  // A log from before a forced start of its cluster has another id until it is read to the end.
+  const clusterId = storage.identity.clusterId ?? configuration?.clusterId;
+  if (clusterId !== undefined) await recordClusterId(dataDir, storage.identity, clusterId);
+  local.clusterId = clusterId;
+  local.joined = configuration;
+  if (rejoin !== undefined) await endRejoin(dataDir);
+  await settleSuspicion({ dataDir, configuration, self: nodeID, control });
+  return recovered;
+}
+
+async function recoverWith(reachable: Reachable, backup: Backup | undefined): Promise<Recovered> {
+  const { options, data } = reachable;
+  const { storage, snapshots } = data;
+  const { log, state, identity, assessment } = storage;
+  const { config, logger } = options;
+  const { dataDir } = config.raft;
+  const { hardState } = log.recovered;
+  if (isFirstStart(storage, backup)) {
+    const recovered = await bootstrap(reachable, backup);
+    const { configuration } = recovered.seed.configurations.at(-1) ?? {};
+    if (backup !== undefined && configuration !== undefined) {
+      await recordClusterId(dataDir, identity, configuration.clusterId);
+      await removeBackup(dataDir);
+    }
+    return recovered;
+  }
+  if (backup !== undefined)
+    logger.warn({ file: RESTORE_FILE }, 'the backup is not restored: this node has data already');
+  if (hardState !== undefined && isNew(log.recovered, state.recovered, assessment))
+    return resumeJoin(reachable, hardState);
+  if (assessment.kind === 'damaged')
+    logger.error({ why: assessment.what }, 'the log has lost its end; it is filled up by the others');
+  const events = restoreEvents(logger);
+  const restoring = { stateStore: state, store: snapshots, codec: SNAPSHOT_CODEC, events };
+  return recoverSeed({
+    ...{ ...storage, dataDir, nodeId: config.raft.nodeID },
+    restoreNewest: (atLeast) => restoreNewest(restoring, atLeast),
+  });
+}

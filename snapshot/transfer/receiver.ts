@@ -1,0 +1,197 @@
+/**
+ * Receives one snapshot at a time, in chunks, in order; anything else is answered with the next
+ * offset. A partial transfer survives a restart: its checksums show how much of it is intact. It is
+ * used only when it is complete and verified.
+ */
+
+import { crc32 } from 'node:zlib';
+import type { Index, Term } from '../../raft/entry.js';
+import type { SnapshotChunk, SnapshotRefusal } from '../../raft/messages.js';
+import type { ChunkAnswer } from '../../raft/replication/snapshots.js';
+import type { Codec } from '../codec.js';
+import { SnapshotDecoder } from '../decoder.js';
+import { snapshotErrorOf, type SnapshotError } from '../errors.js';
+import { parseSnapshotId, snapshotId, type SnapshotFile, type SnapshotId } from '../identity.js';
+import { readSnapshot, type SnapshotProgress } from '../read.js';
+import type { IncomingOffer, IncomingSnapshot, SnapshotStore } from '../store.js';
+
+/**
+ * Requests that wait for the one before them; further ones are answered with `wanted`, as if they
+ * had been lost.
+ */
+export const REQUESTS_WAITING_MAX = 16;
+/** The longest accepted chunk. */
+export const CHUNK_BYTES_MAX = 8 * 1024 * 1024;
+
+export interface ReceiverOptions {
+  readonly store: SnapshotStore;
+  readonly codec: Codec;
+  /** Called before the answer, when a snapshot is complete, verified and durable. */
+  readonly received: (file: SnapshotFile) => void;
+  /** Called when a snapshot can't be stored, or is damaged. */
+  readonly failed: (error: SnapshotError) => void;
+}
+
+/** A transfer whose received bytes are known to be intact. */
+interface Transfer {
+  readonly id: SnapshotId;
+  readonly incoming: IncomingSnapshot;
+  /**
+   * The term of the leader that offered it; 0 after a restart, so that any leader may replace it.
+   */
+  readonly term: Term;
+}
+
+/**
+ * Where the next chunk starts, or why there is none; `received`: the snapshot is complete, verified
+ * and durable.
+ */
+export type ReceiverAnswer = ChunkAnswer | 'received';
+
+export class SnapshotReceiver {
+  readonly #options: ReceiverOptions;
+  #transfer: Transfer | undefined;
+  /** Requests are processed one after the other. */
+  #last: Promise<unknown> = Promise.resolve();
+  #pending = 0;
+
+  constructor(options: ReceiverOptions) {
+    this.#options = options;
+  }
+
+  /** Undefined if nothing is being received. */
+  progress(): SnapshotProgress | undefined {
+    const incoming = this.#transfer?.incoming;
+    return incoming && { bytes: incoming.bytes, totalBytes: incoming.offer.totalBytes };
+  }
+
+  /**
+   * Takes a chunk, or an offer, which has no data.
+   *
+   * @param term of the leader that sends it
+   */
+  async take(chunk: SnapshotChunk, term: Term): Promise<ReceiverAnswer> {
+    if (this.#pending > REQUESTS_WAITING_MAX) return this.#wanted(chunk.snapshotId);
+    return this.#inTurn(() =>
+      chunk.data.length === 0 ? this.#takeOffer(chunk, term) : this.#takeChunk(chunk),
+    );
+  }
+
+  /**
+   * Drops an unfinished transfer up to `through`, when the node has reached that index without it.
+   */
+  discard(through: Index): Promise<void> {
+    return this.#inTurn(async () => {
+      const left = this.#options.store.incoming();
+      // A transfer that has started since then may be needed.
+      if (left === undefined || left.offer.position.index > through) return;
+      this.#transfer = undefined;
+      await left.abandon().catch(snapshotErrorOf);
+    });
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    this.#pending += 1;
+    const result = this.#last.then(work).finally(() => (this.#pending -= 1));
+    this.#last = result;
+    return result;
+  }
+
+  #wanted(id: SnapshotId): ChunkAnswer {
+    const transfer = this.#transfer;
+    return transfer?.id === id ? { offset: transfer.incoming.bytes } : refused('unknown');
+  }
+
+  async #takeOffer(
+    { snapshotId: id, bytesTotal: totalBytes }: SnapshotChunk,
+    term: Term,
+  ): Promise<ReceiverAnswer> {
+    const identity = parseSnapshotId(id);
+    if (identity === undefined || !Number.isSafeInteger(totalBytes) || totalBytes <= 0)
+      return refused('malformed');
+    const complete = this.#options.store.list().find((file) => file.id === id);
+    if (complete !== undefined) {
+      this.#options.received(complete);
+      return 'received';
+    }
+    const current = this.#transfer;
+    if (current?.id === id && current.incoming.offer.totalBytes === totalBytes) {
+      this.#transfer = { ...current, term: Math.max(term, current.term) };
+      return this.#wanted(id);
+    }
+    // A delayed offer of an old leader, or of an older snapshot, must not replace a current
+    // transfer.
+    const replaces =
+      current === undefined ||
+      term > current.term ||
+      (term === current.term && identity.position.index > current.incoming.offer.position.index);
+    if (!replaces) return refused('older');
+    this.#transfer = undefined;
+    try {
+      this.#transfer = { id, incoming: await this.#begin({ ...identity, totalBytes }), term };
+      return this.#wanted(id);
+    } catch (error) {
+      this.#options.failed(snapshotErrorOf(error));
+      return refused('failed');
+    }
+  }
+
+  /**
+   * Continues a transfer of the same snapshot from before a restart, or replaces the existing one.
+   */
+  async #begin(offer: IncomingOffer): Promise<IncomingSnapshot> {
+    const { store } = this.#options;
+    const left = store.incoming();
+    if (left?.offer.totalBytes === offer.totalBytes && snapshotId(left.offer) === snapshotId(offer)) {
+      await left.truncate(await soundBytesOf(left));
+      return left;
+    }
+    await left?.abandon();
+    return store.beginIncoming(offer);
+  }
+
+  async #takeChunk({ snapshotId: id, offset, data, checksum }: SnapshotChunk): Promise<ReceiverAnswer> {
+    const transfer = this.#transfer;
+    if (transfer?.id !== id || transfer.incoming.bytes !== offset) return this.#wanted(id);
+    const { incoming } = transfer;
+    const { totalBytes } = incoming.offer;
+    if (data.length > CHUNK_BYTES_MAX || offset + data.length > totalBytes) return refused('malformed');
+    // Damaged in transit: requests it again.
+    if (crc32(data) !== checksum) return this.#wanted(id);
+    try {
+      await incoming.append(Buffer.from(data.buffer, data.byteOffset, data.length));
+      if (incoming.bytes < totalBytes) return this.#wanted(id);
+      await readSnapshot({ source: incoming, codec: this.#options.codec, identity: incoming.offer });
+      const file = await incoming.finish(incoming.offer);
+      this.#transfer = undefined;
+      this.#options.received(file);
+      return 'received';
+    } catch (thrown) {
+      const error = snapshotErrorOf(thrown);
+      // The next offer starts again.
+      this.#transfer = undefined;
+      this.#options.failed(error);
+      await incoming.abandon().catch(snapshotErrorOf);
+      return refused(error.fault === 'damaged' ? 'damaged' : 'failed');
+    }
+  }
+}
+
+function refused(refusal: SnapshotRefusal): ChunkAnswer {
+  return { offset: 0, refusal };
+}
+
+/**
+ * The size of the intact frames at the start of the file. Anything may follow them after a crash.
+ * The end of the snapshot is requested again, so that the transfer is completed as usual.
+ */
+async function soundBytesOf(incoming: IncomingSnapshot): Promise<number> {
+  const decoder = new SnapshotDecoder(incoming);
+  try {
+    await decoder.header();
+    while ((await decoder.next()).kind === 'block');
+  } catch (error) {
+    if (snapshotErrorOf(error).fault === 'io') throw error;
+  }
+  return decoder.soundBytes;
+}

@@ -1,0 +1,199 @@
+/**
+ * Sends a pinned snapshot to one node: an offer, then chunks from the requested offset, several at
+ * a time. Messages may be lost, duplicated and delayed; unanswered ones are sent again.
+ */
+
+import { crc32 } from 'node:zlib';
+import type { InstallSnapshotResponse, SnapshotChunk, SnapshotRefusal } from '../../raft/messages.js';
+import { SnapshotError, snapshotErrorOf } from '../errors.js';
+import type { SnapshotFile } from '../identity.js';
+import type { SnapshotProgress } from '../read.js';
+import type { SnapshotStore } from '../store.js';
+
+/** A token bucket: limits bytes per second on average, with bursts of up to `burstBytes`. */
+export class Throttle {
+  readonly #bytesPerSecond: number;
+  readonly #burstBytes: number;
+  #tokens = 0;
+  #filledMs = -Infinity;
+
+  constructor(bytesPerSecond: number, burstBytes: number) {
+    this.#bytesPerSecond = bytesPerSecond;
+    this.#burstBytes = burstBytes;
+  }
+
+  /**
+   * True if any tokens are left, and takes them. A chunk that is larger than the bucket is allowed,
+   * and paid for afterwards.
+   */
+  take(bytes: number, nowMs: number): boolean {
+    const filled = ((nowMs - this.#filledMs) * this.#bytesPerSecond) / 1000;
+    this.#tokens = Math.min(this.#burstBytes, this.#tokens + filled);
+    this.#filledMs = nowMs;
+    if (this.#tokens <= 0) return false;
+    this.#tokens -= bytes;
+    return true;
+  }
+}
+
+export interface SenderOptions {
+  readonly file: SnapshotFile;
+  readonly store: Pick<SnapshotStore, 'read'>;
+  /** Sends a message; `answered` receives the answer. */
+  readonly send: (chunk: SnapshotChunk) => void;
+  /** May be shared by all transfers. */
+  readonly throttle: Throttle;
+  /** `snapshots.chunkBytes`. */
+  readonly chunkBytes: number;
+  /** Unanswered chunks. */
+  readonly windowChunks: number;
+  /** Messages are sent again after this time without an answer. */
+  readonly resendMs: number;
+  /** The transfer is cancelled after this time without progress. */
+  readonly giveUpMs: number;
+  /** Monotonic. */
+  readonly nowMs: () => number;
+  readonly done: (result: SendResult) => void;
+}
+
+/**
+ * - `stalled`: no progress for `giveUpMs`.
+ * - `refused`: the receiver can't accept it, or does not need it.
+ * - `unreadable`: the file can't be read.
+ */
+export type SendResult =
+  | { readonly type: 'received' }
+  | { readonly type: 'stalled' }
+  | { readonly type: 'refused'; readonly reason: SnapshotRefusal }
+  | { readonly type: 'unreadable'; readonly error: SnapshotError }
+  | { readonly type: 'cancelled' };
+
+/** The part of the answer that is about the file. */
+export type SenderAnswer = Pick<InstallSnapshotResponse, 'snapshotId' | 'offset' | 'refusal' | 'index'>;
+
+export class SnapshotSender {
+  readonly #options: SenderOptions;
+  /** The offset that the receiver needs next; undefined before its first answer. */
+  #wanted: number | undefined;
+  /** The offset up to which chunks were sent. Invariant: not below `#wanted`. */
+  #sent = 0;
+  /** The maximum of `#wanted`, so that repeated chunks do not count as progress. */
+  #furthest = 0;
+  #reading = false;
+  #over = false;
+  /** When something was last sent or answered. */
+  #activeMs: number;
+  #progressMs: number;
+
+  constructor(options: SenderOptions) {
+    this.#options = options;
+    this.#activeMs = options.nowMs();
+    this.#progressMs = this.#activeMs;
+    this.#offer();
+  }
+
+  /** To be called every few milliseconds; everything is sent by this function and `answered`. */
+  tick(): void {
+    if (this.#over) return;
+    const nowMs = this.#options.nowMs();
+    if (nowMs - this.#progressMs >= this.#options.giveUpMs) {
+      this.#end({ type: 'stalled' });
+      return;
+    }
+    // The offer, a full window of chunks, or the answers were lost.
+    const silent = nowMs - this.#activeMs >= this.#options.resendMs;
+    if (silent && !this.#reading) {
+      this.#wanted = undefined;
+      this.#offer();
+    }
+    void this.#fill();
+  }
+
+  answered({ snapshotId, offset, refusal, index }: SenderAnswer): void {
+    const { file } = this.#options;
+    if (this.#over || snapshotId !== file.id) return;
+    // The transfer is complete only when the follower has installed the snapshot.
+    if (index > 0) {
+      this.#wanted = file.bytes;
+      this.#end({ type: 'received' });
+    } else if (refusal === undefined) this.#takeWanted(offset);
+    // The receiver has restarted, or dropped a damaged file. Other refusals end this transfer.
+    else if (refusal === 'unknown') this.#wanted = undefined;
+    else this.#end({ type: 'refused', reason: refusal });
+  }
+
+  cancel(): void {
+    this.#end({ type: 'cancelled' });
+  }
+
+  /** How much the receiver has. */
+  progress(): SnapshotProgress {
+    return { bytes: this.#wanted ?? this.#furthest, totalBytes: this.#options.file.bytes };
+  }
+
+  #takeWanted(offset: number): void {
+    if (!Number.isSafeInteger(offset) || offset < 0 || offset > this.#options.file.bytes) return;
+    // The receiver has the whole file, and verifies and installs it, which takes time in proportion
+    // to its size. The log after it must be kept until then.
+    if (offset === this.#options.file.bytes) this.#progressMs = this.#options.nowMs();
+    const before = this.#wanted;
+    if (before === undefined || offset > before) {
+      this.#wanted = offset;
+      this.#activeMs = this.#options.nowMs();
+      if (before === undefined || offset > this.#sent) this.#sent = offset;
+    }
+    if (offset > this.#furthest) {
+      this.#furthest = offset;
+      this.#progressMs = this.#options.nowMs();
+    }
+    // An answer with a lower offset is late, or the receiver has lost data, which the next offer
+    // will show.
+    void this.#fill();
+  }
+
+  /** Asks from which offset to send the file. */
+  #offer(): void {
+    this.#sendData(0, Buffer.alloc(0));
+  }
+
+  #sendData(offset: number, data: Buffer): void {
+    if (this.#over) return;
+    const { file, send } = this.#options;
+    this.#activeMs = this.#options.nowMs();
+    send({ snapshotId: file.id, bytesTotal: file.bytes, offset, data, checksum: crc32(data) });
+  }
+
+  /** Reads and sends chunks as long as the window and the throttle allow it. */
+  async #fill(): Promise<void> {
+    const { file, store, chunkBytes, windowChunks, throttle } = this.#options;
+    while (!this.#over && !this.#reading && this.#wanted !== undefined) {
+      const offset = this.#sent;
+      const bytes = Math.min(chunkBytes, file.bytes - offset);
+      if (bytes <= 0 || offset + bytes > this.#wanted + windowChunks * chunkBytes) return;
+      if (!throttle.take(bytes, this.#options.nowMs())) {
+        // The throttle is the reason for waiting, not the receiver.
+        this.#activeMs = this.#options.nowMs();
+        return;
+      }
+      this.#reading = true;
+      const data = await store.read(file.id, offset, bytes).catch(snapshotErrorOf);
+      this.#reading = false;
+      if (data instanceof SnapshotError) this.#end({ type: 'unreadable', error: data });
+      else if (data.length < bytes) {
+        const error = new SnapshotError('damaged', `the snapshot ${file.id} has lost its end`);
+        this.#end({ type: 'unreadable', error });
+      }
+      // Unless another offset was asked for meanwhile.
+      else if (offset === this.#sent) {
+        this.#sent += data.length;
+        this.#sendData(offset, data);
+      }
+    }
+  }
+
+  #end(result: SendResult): void {
+    if (this.#over) return;
+    this.#over = true;
+    this.#options.done(result);
+  }
+}

@@ -1,0 +1,116 @@
+/** A state whose values are in files keeps the contract of any other. */
+
+import { readdirSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import test from 'ava';
+import { openDiskStateStore } from '../../../persistence/state/disk-state-store.js';
+import { isRowKey } from '../../../persistence/state/state-rows.js';
+import type { FiledValuesOptions } from '../../../persistence/state/blobs/blob-database.js';
+import { finished, restoredRows, restoreOf, stateRestoreContract } from '../../contracts/state-restore.js';
+import type { StateContract } from '../../contracts/state-store.js';
+import {
+  appliedAt,
+  batchOf,
+  scanOf,
+  stateStoreContract,
+  valuesOf,
+  written,
+} from '../../contracts/state-store.js';
+import { waitFor } from '../../integration/wait-for.js';
+import { temporaryDirectory, unexpected } from '../directories.js';
+import { anyEngine } from '../engines.js';
+
+/** Every row but the applied position is in a file, and files are rewritten all the time. */
+const filed: FiledValuesOptions = { isValue: isRowKey, isOn: () => true, longBytes: 0, filesMin: 1 };
+
+const contract: StateContract = {
+  runs: 25,
+  harness: async () => {
+    const { path: directory, remove } = await temporaryDirectory();
+    return {
+      open: () => openDiskStateStore({ engine: anyEngine, directory, fatal: unexpected, filed }),
+      dispose: remove,
+    };
+  },
+};
+stateStoreContract(test, 'values in files', contract);
+stateRestoreContract(test, 'values in files', contract);
+
+test('deleted values free the disk, though nothing else is written', async (t) => {
+  const { path: directory, remove } = await temporaryDirectory();
+  const state = await openDiskStateStore({
+    engine: anyEngine,
+    directory,
+    fatal: unexpected,
+    filed: { ...filed, filesMin: 3 },
+  });
+  const files = (): number => readdirSync(path.join(directory, '000001/values')).length;
+  const row = (at: number): string => `row${at}`;
+  for (let at = 1; at <= 24; at += 1) await written(state, batchOf(at, { [row(at)]: row(at) }));
+  t.is(files(), 24);
+  const deleted = Array.from({ length: 22 }, (_, at) => row(at + 1));
+  await written(state, batchOf(25, {}, deleted));
+  await waitFor('the files are removed', () => files() < 12, 60_000);
+  t.deepEqual((await valuesOf(state, [row(1), row(23), row(24)])).map(String), [
+    'undefined',
+    row(23),
+    row(24),
+  ]);
+  await state.close();
+  await remove();
+});
+
+test('values in files are read by whoever opens the state', async (t) => {
+  const { path: directory, remove } = await temporaryDirectory();
+  const options = { engine: anyEngine, directory, fatal: unexpected };
+  const value = 'long'.repeat(2000);
+  const first = await openDiskStateStore({ ...options, filed: { isOn: () => true } });
+  await written(first, batchOf(1, { v1: value, k1: value }));
+  await first.close();
+  t.is(readdirSync(path.join(directory, '000001/values')).length, 1);
+  // As the conversion of a directory does.
+  const second = await openDiskStateStore(options);
+  t.deepEqual((await valuesOf(second, ['v1', 'k1'])).map(String), [value, value]);
+  const { entries } = await scanOf(second);
+  t.deepEqual(
+    entries.map(([key, found]) => [key, String(found)]),
+    [
+      ['k1', value],
+      ['v1', value],
+    ],
+  );
+  await second.close();
+  await remove();
+});
+
+test('a restore puts long values into few files', async (t) => {
+  const { path: directory, remove } = await temporaryDirectory();
+  const options = { engine: anyEngine, directory, fatal: unexpected };
+  const state = await openDiskStateStore({ ...options, filed: { isOn: () => true } });
+  const restore = await restoreOf(state);
+  const value = 'long'.repeat(2000);
+  for (let at = 100; at < 150; at += 1) await restoredRows(restore, { [`v${at}`]: value, [`k${at}`]: 's' });
+  await finished(restore, appliedAt(9, 2));
+  t.is(readdirSync(path.join(directory, '000002/values')).length, 1);
+  t.deepEqual((await valuesOf(state, ['v100', 'k100', 'v149'])).map(String), [value, 's', value]);
+  await state.close();
+  await remove();
+});
+
+test('what a kill left of a file of values is no damage', async (t) => {
+  const { path: directory, remove } = await temporaryDirectory();
+  const options = { engine: anyEngine, directory, fatal: unexpected, filed };
+  const first = await openDiskStateStore(options);
+  await written(first, batchOf(1, { a: 'value' }));
+  await first.close();
+  const files = path.join(directory, '000001/values');
+  writeFileSync(path.join(files, '00000002.values'), '');
+  writeFileSync(path.join(files, '00000003.values.part'), 'half');
+  const second = await openDiskStateStore(options);
+  // Each write looks at one of the files.
+  for (let at = 2; at <= 6; at += 1) await written(second, batchOf(at, { a: `value ${at}` }));
+  t.deepEqual((await valuesOf(second, ['a'])).map(String), ['value 6']);
+  await second.close();
+  t.false(readdirSync(files).includes('00000003.values.part'));
+  await remove();
+});
