@@ -26,9 +26,28 @@ const moduleRules = Object.entries(MODULES).map(([name, allowed]) => ({
   },
 }));
 
+/** The folders of `server/` from the bottom up: each imports only those before it, types included. */
+const SERVER_LEVELS = [
+  ['common'],
+  ['snapshots', 'node'],
+  ['members', 'service'],
+  ['access', 'observability', 'metrics'],
+  ['rpc', 'http', 'etcd'],
+  ['startup'],
+];
+
+const levelRules = SERVER_LEVELS.flat().map((name, at, all) => ({
+  name: `level-${name}`,
+  severity: 'error',
+  comment: `server/${name}/ imports no folder above it: move what both need below both`,
+  from: { path: `^server/${name}/` },
+  to: { path: '^server/', pathNot: all.slice(0, at + 1).map((lower) => `^server/${lower}/`) },
+}));
+
 module.exports = {
   forbidden: [
     ...moduleRules,
+    ...levelRules,
     {
       name: 'no-circular',
       severity: 'error',

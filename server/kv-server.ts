@@ -17,7 +17,7 @@ import { loadEngine } from '../persistence/engine/load-engine.js';
 import { awaitIdleEngine } from '../persistence/engine/engine-properties.js';
 import type { Storage } from '../persistence/storage.js';
 import { certificateWarning, readCredentials } from './common/credentials.js';
-import { readEncryptionKeys } from './encryption-keys.js';
+import { readEncryptionKeys } from './common/encryption-keys.js';
 import { LogOutput } from './log-output.js';
 import { EventLog, recordLogLine } from './observability/event-log.js';
 import { ListenError } from './startup/addresses.js';

@@ -6,7 +6,7 @@ import { hasLeft, isClusterOfOne, isDeparted, isExpected, memberOf } from '../..
 import { isSilent } from '../../raft/reads.js';
 import type { Node } from '../node/node.js';
 import type { ChangeOutcome } from '../node/options.js';
-import type { joinSchema } from '../rpc/methods/membership-wire.js';
+import type { joinSchema } from './request.js';
 
 export type JoinAnswer =
   /** The node is a member; the configuration is committed. */

@@ -1,10 +1,57 @@
 /** Requests to change the cluster, and when they are complete. */
 
-import type { z } from 'zod';
+import { z } from 'zod';
 import { isJoint, type Addresses } from '../../membership/change.js';
 import type { Configuration, Member } from '../../membership/configuration.js';
 import { isExpected, memberOf } from '../../membership/configuration.js';
-import type { clusterOutcome, clusterRequest } from '../rpc/methods/membership-wire.js';
+
+/** The length of an id or address; enough for a name of RFC 1035 with a port. */
+const TEXT_LENGTH_MAX = 300;
+export const shortText = z.string().min(1).max(TEXT_LENGTH_MAX);
+
+const optionalText = z.exactOptional(shortText);
+const addresses = { raft: shortText, rpc: shortText, http: shortText };
+
+/** A request to change the cluster. */
+export const clusterRequest = z.discriminatedUnion('type', [
+  // Adds a running node that waits to join; without `voter`, it stays a learner.
+  z.strictObject({ type: z.literal('add'), id: shortText, voter: z.boolean(), ...addresses }),
+  z.strictObject({ type: z.literal('remove'), id: shortText }),
+  z.strictObject({ type: z.literal('promote'), id: shortText }),
+  // Omitted addresses are unchanged.
+  z.strictObject({
+    type: z.literal('readdress'),
+    id: shortText,
+    addresses: z.strictObject({ raft: optionalText, rpc: optionalText, http: optionalText }),
+  }),
+  // Default: the voter with the longest log.
+  z.strictObject({ type: z.literal('transfer'), to: optionalText }),
+]);
+
+/** The params of `cluster.join`: the caller knows an address, but not the id of the node there. */
+export const joinSchema = z.strictObject({
+  cluster: shortText,
+  clusterId: shortText.nullable(),
+  from: z.strictObject({ id: shortText, incarnation: shortText }),
+  // Join only under the id of a member, or of one whose disk is being replaced: the node's file
+  // lists it among the initial voters, so it should have been a member from the start.
+  returning: z.boolean(),
+  // Asks only whether there is a leader; changes nothing.
+  probe: z.boolean(),
+  ...addresses,
+});
+
+export const clusterOutcome = z.discriminatedUnion('status', [
+  z.strictObject({ status: z.literal('done') }),
+  // In progress; continues without further calls.
+  z.strictObject({ status: z.literal('waiting'), waitingFor: z.string() }),
+  // The request contradicts the configuration, or is not possible now; nothing was changed.
+  z.strictObject({ status: z.literal('refused'), why: z.string() }),
+  // Nothing was changed: another node leads, or this one is not ready to. May be retried at once.
+  z.strictObject({ status: z.literal('elsewhere') }),
+  // The change was proposed, but its result is unknown.
+  z.strictObject({ status: z.literal('unresolved') }),
+]);
 
 export type ClusterRequest = z.output<typeof clusterRequest>;
 export type MemberRequest = Exclude<ClusterRequest, { readonly type: 'transfer' }>;

@@ -2,8 +2,8 @@
 
 import { isTree } from '../../configs/tree.js';
 import type { NodeId } from '../../membership/configuration.js';
-import type { ClusterOutcome, ClusterRequest } from '../members/request.js';
 import type { Clock } from '../common/ports.js';
+import type { LeaderLink } from '../service/parts.js';
 import { ServiceError } from '../service/service.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../node/proposals/waiters.js';
 import type { ControlClient } from './control-client.js';
@@ -31,27 +31,16 @@ interface Waiting {
   readonly settle: (outcomes: readonly ProposalOutcome[]) => void;
 }
 
-export type LeaderLink = ReturnType<typeof createLeaderLink>;
-
 /** @param takesAttached whether a node reads commands as attached bytes; earlier releases don't */
 export function createLeaderLink(
   control: Pick<ControlClient, 'call'>,
   clock: Clock,
   takesAttached: (id: NodeId) => boolean = () => false,
-) {
+): LeaderLink {
   const gathered = new Map<NodeId, Waiting[]>();
 
   return {
-    /**
-     * Proposes commands in order, in one call with at most `COMMANDS_MAX`. Returns one outcome for
-     * each; `unresolved` also means that the call was sent and not answered, since it may have been
-     * applied.
-     */
-    propose: (
-      leader: NodeId,
-      commands: readonly Buffer[],
-      timeoutMs: number,
-    ): Promise<readonly ProposalOutcome[]> =>
+    propose: (leader, commands, timeoutMs) =>
       new Promise((settle) => {
         const waiting = gathered.get(leader) ?? [];
         waiting.push({ commands, timeoutMs, settle });
@@ -62,7 +51,7 @@ export function createLeaderLink(
           for (const batch of split(waiting)) void forward(control, leader, batch, takesAttached(leader));
         });
       }),
-    async readIndex(leader: NodeId, lease: boolean, timeoutMs: number): Promise<ReadIndexOutcome> {
+    async readIndex(leader, lease, timeoutMs) {
       try {
         const params = { lease, timeoutMs: Math.max(1, timeoutMs) };
         const answer = await control.call(leader, KV_METHODS.readIndex, params, timeoutMs);
@@ -71,8 +60,7 @@ export function createLeaderLink(
         return refusalOf(error);
       }
     },
-    /** `unresolved` also means that the call was sent and not answered. */
-    async change(leader: NodeId, request: ClusterRequest, timeoutMs: number): Promise<ClusterOutcome> {
+    async change(leader, request, timeoutMs) {
       try {
         const params = { request, timeoutMs: Math.max(1, timeoutMs) };
         const answer = await control.call(leader, CLUSTER_METHODS.change, params, timeoutMs);
@@ -81,11 +69,9 @@ export function createLeaderLink(
         return { status: outcomeOf(error) === 'unknown' ? 'unresolved' : 'elsewhere' };
       }
     },
-    /** The members, as seen by the leader; undefined if it does not answer in time. */
-    members: (leader: NodeId, timeoutMs: number) =>
+    members: (leader, timeoutMs) =>
       control.call(leader, CLUSTER_STATUS_METHOD, {}, timeoutMs).then(readMembers, () => undefined),
-    /** The space of a member for more data; `unknown`: an earlier release; undefined: no answer. */
-    async space(member: NodeId, timeoutMs: number) {
+    async space(member, timeoutMs) {
       try {
         return readSpace(await control.call(member, KV_METHODS.space, {}, timeoutMs));
       } catch (error) {

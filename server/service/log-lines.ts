@@ -1,13 +1,14 @@
 import type { LogEntrySummary } from '../../api/types.js';
 import { keysOf } from '../../kv/apply.js';
 import { commandsOf } from '../../kv/codec/batch.js';
+import type { LogStore } from '../../persistence/log-store.js';
 import type { Entry } from '../../raft/entry.js';
+import type { Node } from '../node/node.js';
 import { shuttingDown } from './leadership.js';
-import type { ServiceParts } from './store-service.js';
 
 /** Describes the latest entries applied here, newest first. Rejects with `shutting-down`. */
 export async function newestLines(
-  { node, logStore }: Pick<ServiceParts, 'node' | 'logStore'>,
+  { node, logStore }: { readonly node: Node; readonly logStore: Pick<LogStore, 'read'> },
   limit: number,
 ): Promise<LogEntrySummary[]> {
   const lines: LogEntrySummary[] = [];

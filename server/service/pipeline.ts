@@ -9,14 +9,16 @@ import type { Consistency } from '../../api/types.js';
 import type { Index } from '../../raft/entry.js';
 import type { Deadline } from '../common/deadline.js';
 import type { FreshReads } from './reads/fresh-reads.js';
-import { propose, refusedBehind } from './proposer.js';
-import { WRITE_RESULTS, resultOf } from './results.js';
+import type { Reader } from './reads/reader.js';
+import { propose, refusedBehind, type ProposerParts } from './writes/proposer.js';
+import { WRITE_RESULTS, resultOf } from './writes/results.js';
 import { ServiceError } from './service.js';
 import type { PipelineOp, PipelineOutcome, PipelineResult } from './service.js';
-import type { ServiceParts } from './store-service.js';
 
 /** Keys per read, to limit the values in memory before their size is known. */
 const READ_KEYS_MAX = 64;
+
+type PipelineParts = ProposerParts & { readonly reader: Reader };
 
 interface Job {
   readonly op: PipelineOp;
@@ -24,7 +26,7 @@ interface Job {
 }
 
 export class Pipeline {
-  readonly #parts: ServiceParts;
+  readonly #parts: PipelineParts;
   readonly #reads: FreshReads;
   readonly #consistency: Consistency;
   readonly #deadline: Deadline;
@@ -37,7 +39,7 @@ export class Pipeline {
   #revision: Index = 0;
   #readBytes = 0;
 
-  constructor(parts: ServiceParts, reads: FreshReads, consistency: Consistency, deadline: Deadline) {
+  constructor(parts: PipelineParts, reads: FreshReads, consistency: Consistency, deadline: Deadline) {
     this.#parts = parts;
     this.#reads = reads;
     this.#consistency = consistency;

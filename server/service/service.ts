@@ -22,7 +22,7 @@ import type {
   Write,
   WriteResult,
 } from '../../kv/command.js';
-import type { SeenChange } from './reads/history-reader.js';
+import type { Change } from '../../kv/working-set.js';
 import type { ClusterAnswer, ClusterRequest } from '../members/request.js';
 
 export interface StoredEntry {
@@ -116,6 +116,11 @@ export type WatchQuery = ({ readonly key: string } | { readonly prefix: string }
   /** Events say what a change replaced, as far as that is known (`watch.previousValues`). */
   readonly previous?: boolean;
 };
+
+export interface SeenChange extends Change {
+  /** What it replaced, if that was asked for and is known; absent if there was no such key. */
+  readonly replaced?: StoredEntry;
+}
 
 export type WatchItem =
   /** Number `n` of the `of` changes of one entry, from 1. */

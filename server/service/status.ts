@@ -23,7 +23,7 @@ import type { Members } from '../members/members.js';
 import type { Clock } from '../common/ports.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
 import { stateGap } from './reads/fresh-reads.js';
-import type { ServiceParts } from './store-service.js';
+import type { LeaderParts } from './parts.js';
 
 export interface StatusOptions {
   readonly addresses: StatusResponse['addresses'];
@@ -173,8 +173,11 @@ const MEMBERS_TIMEOUT_MS = 1000;
 const SPACE_TIMEOUT_MS = 300;
 
 /** The members as the leader sees them, with their own reports. */
-export async function membersOfLeader(parts: ServiceParts): Promise<MembersReport | undefined> {
-  const { node, clock, link, report, requestTimeoutMs } = parts;
+export async function membersOfLeader(
+  parts: LeaderParts,
+  report: StatusReport,
+): Promise<MembersReport | undefined> {
+  const { node, clock, link, requestTimeoutMs } = parts;
   const { leader } = node.raftStatus;
   if (leader === undefined) return undefined;
   if (leader !== node.state.id) {

@@ -11,21 +11,18 @@ import type { LogStore } from '../../persistence/log-store.js';
 import type { Index } from '../../raft/entry.js';
 import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import type { Members } from '../members/members.js';
-import type { Node } from '../node/node.js';
-import type { Clock } from '../common/ports.js';
-import type { LeaderLink } from '../rpc/leader-link.js';
-import { changeCluster } from './cluster-changes.js';
+import { changeCluster } from './writes/cluster-changes.js';
 import { FreshReads, refuseGap } from './reads/fresh-reads.js';
 import { readHistory } from './reads/history-reader.js';
-import { shuttingDown, type Leadership } from './leadership.js';
+import { shuttingDown } from './leadership.js';
 import { newestLines } from './log-lines.js';
 import { LongBatches } from './long-batches.js';
 import { listPast, readPast } from './reads/past-reads.js';
 import { Pipeline } from './pipeline.js';
-import { propose, type Space } from './proposer.js';
+import { propose, type ProposerParts } from './writes/proposer.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
 import type { Reader } from './reads/reader.js';
-import { WRITE_RESULTS, formatOf, refuseLongValues, resultOf, type ResultWith } from './results.js';
+import { WRITE_RESULTS, formatOf, refuseLongValues, resultOf, type ResultWith } from './writes/results.js';
 import { ServiceError, type Service } from './service.js';
 import { SnapshotsOnDemand, type SnapshotsOnDemandParts } from './snapshots-on-demand.js';
 import { type StatusReport, membersOfLeader } from './status.js';
@@ -33,13 +30,7 @@ import { upgradePending } from './upgrade-pending.js';
 import { Watches } from './reads/watches.js';
 
 /** What the service of a node is made of. */
-export interface ServiceParts {
-  readonly node: Node;
-  readonly clock: Clock;
-  readonly leadership: Leadership;
-  readonly link: LeaderLink;
-  /** Absent: space is not limited. */
-  readonly space?: Space;
+export interface ServiceParts extends ProposerParts {
   readonly logStore: Pick<LogStore, 'read'>;
   readonly readIndexes: ReadIndexes;
   readonly leaseIndexes: ReadIndexes;
@@ -48,7 +39,6 @@ export interface ServiceParts {
   /** Absent: no snapshots on request. */
   readonly snapshots?: SnapshotsOnDemandParts;
   readonly members: Members;
-  readonly requestTimeoutMs: number;
   /** The limits of sessions that are opened here. */
   readonly sessions: { readonly ttlMs: number; readonly max: number };
 }
@@ -261,10 +251,10 @@ export class StoreService implements Service {
 
   readonly changeCluster: Service['changeCluster'] = async (request) => {
     if (this.#state === 'stopped') throw shuttingDown();
-    return changeCluster(this.#parts, request);
+    return changeCluster(this.#parts, this.#parts.members, request);
   };
 
-  readonly leaderMembers: Service['leaderMembers'] = () => membersOfLeader(this.#parts);
+  readonly leaderMembers: Service['leaderMembers'] = () => membersOfLeader(this.#parts, this.#parts.report);
   readonly status: Service['status'] = () => this.#parts.report.status();
   readonly clusterStatus: Service['clusterStatus'] = () => this.#parts.report.cluster();
   readonly health: Service['health'] = () => this.#parts.report.health(this.notReady());

@@ -8,8 +8,8 @@ import type { Command } from '../../kv/command.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import type { Node } from '../../server/node/node.js';
 import type { Clock } from '../../server/common/ports.js';
-import type { LeaderLink } from '../../server/rpc/leader-link.js';
-import type { Space } from '../../server/service/proposer.js';
+import type { LeaderLink } from '../../server/service/parts.js';
+import type { Space } from '../../server/service/writes/proposer.js';
 import { SpaceGuard } from '../../server/node/maintenance/space-guard.js';
 import { spaceHandover } from '../../server/node/maintenance/space-handover.js';
 

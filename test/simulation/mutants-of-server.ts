@@ -98,7 +98,7 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unresolved-tried-again',
-    file: 'server/service/proposer.js',
+    file: 'server/service/writes/proposer.js',
     breaks: 'a write with an unknown outcome is not proposed again',
     original: 'if (isRepeatable(attempt.command))',
     replacement: 'if (true)',
@@ -167,7 +167,7 @@ const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'uncertainty-forgotten',
-    file: 'server/service/proposer.js',
+    file: 'server/service/writes/proposer.js',
     breaks: 'once an attempt may have been applied, a later refusal does not make it "not-applied"',
     original: 'attempt.uncertain = true;',
     replacement: '',

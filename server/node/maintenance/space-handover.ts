@@ -1,10 +1,10 @@
 /** Transfers leadership to a voter with free disk space if the leader has none. */
 
+import type { SpaceStatus } from '../../../api/types.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import { successors } from '../watchdog.js';
 import type { Node } from '../node.js';
 import type { Clock } from '../../common/ports.js';
-import type { LeaderLink } from '../../rpc/leader-link.js';
 
 /** The limit for the answers of the others. */
 const ASK_MS = 500;
@@ -12,10 +12,17 @@ const ELECTION_MS = 1500;
 /** The pause after a failed attempt. */
 const RETRY_MS = 1000;
 
+export interface SpaceQuery {
+  /**
+   * Asks a member for its free space; `unknown`: it runs an earlier release; undefined: no answer.
+   */
+  space(member: NodeId, timeoutMs: number): Promise<SpaceStatus | 'unknown' | undefined>;
+}
+
 export interface SpaceHandoverParts {
   readonly node: Pick<Node, 'state' | 'transfer' | 'whenRaftStatus'>;
   readonly clock: Pick<Clock, 'nowMs'>;
-  readonly link: Pick<LeaderLink, 'space'>;
+  readonly link: SpaceQuery;
 }
 
 /** Resolves with whether another node leads then. Concurrent calls share one attempt. */

@@ -13,16 +13,17 @@ import type { NodeId } from '../../../membership/configuration.js';
 import { deadlineAfter, type Deadline } from '../../common/deadline.js';
 import { admit } from '../../members/join.js';
 import type { Members } from '../../members/members.js';
+import { joinSchema } from '../../members/request.js';
 import type { Node } from '../../node/node.js';
 import type { Clock } from '../../common/ports.js';
-import { proposeHere, type Space } from '../../service/proposer.js';
+import { proposeHere, type Space } from '../../service/writes/proposer.js';
 import { ServiceError } from '../../service/service.js';
 import { takingAttached, type Methods } from '../connection/dispatch.js';
 import { invalidParams, parseParams } from '../connection/errors.js';
 import { DataReader } from './entries-wire.js';
 import { checkSender, identifiedMethod, type Roster } from './identity.js';
 import { CLUSTER_STATUS_METHOD, KV_METHODS, kvShapes, wireOutcome } from './kv-wire.js';
-import { CLUSTER_METHODS, changeShape, joinSchema, wireJoinAnswer } from './membership-wire.js';
+import { CLUSTER_METHODS, changeShape, wireJoinAnswer } from './membership-wire.js';
 
 export interface ControlMethodsOptions {
   readonly roster: Roster;

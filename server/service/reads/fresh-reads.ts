@@ -4,18 +4,26 @@ import type { Consistency } from '../../../api/types.js';
 import type { Index } from '../../../raft/entry.js';
 import { isOwnVote, type RaftState } from '../../../raft/state.js';
 import type { Deadline } from '../../common/deadline.js';
+import type { Node } from '../../node/node.js';
 import { shuttingDown } from '../leadership.js';
 import { ServiceError } from '../service.js';
-import type { ServiceParts } from '../store-service.js';
+import type { ReadIndexes } from './read-indexes.js';
+
+interface FreshReadsParts {
+  readonly node: Node;
+  readonly readIndexes: ReadIndexes;
+  readonly leaseIndexes: ReadIndexes;
+  readonly report: { readonly hasCaughtUp: boolean };
+}
 
 export class FreshReads {
-  readonly #parts: ServiceParts;
+  readonly #parts: FreshReadsParts;
   /** What this node knew to be committed at its start: even stale reads are never older. */
   readonly #knownCommit: Index;
   /** At its start, the node had no data, and had to get it from the others. */
   readonly #isNewcomer: boolean;
 
-  constructor(parts: ServiceParts) {
+  constructor(parts: FreshReadsParts) {
     this.#parts = parts;
     const { state, configuration } = parts.node;
     this.#knownCommit = state.log.commit;

@@ -10,20 +10,14 @@ import {
 import type { HeldChange } from '../../../kv/keys/history.js';
 import { blobRowOf, decodeHeader } from '../../../kv/keys/records.js';
 import { HISTORY_LOST_ROW, decodeCount, type Row } from '../../../kv/rows.js';
-import type { Change } from '../../../kv/working-set.js';
 import type { Scan } from '../../../persistence/state-store.js';
 import type { Index } from '../../../raft/entry.js';
 import { entryOf, type Blobs } from './entries.js';
-import type { StoredEntry } from '../service.js';
+import type { SeenChange } from '../service.js';
 import type { StateReads } from './state-reads.js';
 
 /** The limit of one page, unless it is a single revision. */
 const PAGE = { limit: 256, bytesMax: 256 * 1024 };
-
-export interface SeenChange extends Change {
-  /** What it replaced, if that was asked for and is known; absent if there was no such key. */
-  readonly replaced?: StoredEntry;
-}
 
 /** The changes of one entry, in order. */
 export interface Revision {

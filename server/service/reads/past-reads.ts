@@ -20,8 +20,13 @@ import type { Index } from '../../../raft/entry.js';
 import { entryOf, rangeOf } from './entries.js';
 import type { ListQuery, ListResult, Moment, ReadResult, StoredEntry } from '../service.js';
 import { ServiceError } from '../service.js';
+import type { Reader, ReaderNode } from './reader.js';
 import type { StateReads } from './state-reads.js';
-import type { ServiceParts } from '../store-service.js';
+
+interface PastReadParts {
+  readonly node: ReaderNode;
+  readonly reader: Reader;
+}
 
 interface PastQuery extends ListQuery {
   readonly at: Moment;
@@ -31,7 +36,7 @@ interface PastQuery extends ListQuery {
 const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
 
 /** Rejects with `revision-compacted` if the history does not tell what the keys were then. */
-export async function listPast({ node, reader }: ServiceParts, query: PastQuery): Promise<ListResult> {
+export async function listPast({ node, reader }: PastReadParts, query: PastQuery): Promise<ListResult> {
   const { state } = reader;
   const { revision } = query.at;
   if (revision > node.appliedIndex)
@@ -56,7 +61,7 @@ export async function listPast({ node, reader }: ServiceParts, query: PastQuery)
 }
 
 export async function readPast(
-  parts: ServiceParts,
+  parts: PastReadParts,
   keys: readonly string[],
   at: Moment,
 ): Promise<ReadResult> {

@@ -8,7 +8,7 @@ import { deadlineAfter, type Deadline } from '../../common/deadline.js';
 import { shuttingDown } from '../leadership.js';
 import type { ReadIndexOutcome } from '../../node/proposals/waiters.js';
 import { ServiceError } from '../service.js';
-import type { ServiceParts } from '../store-service.js';
+import type { LeaderParts } from '../parts.js';
 
 /**
  * Turns of the event loop in which reads are collected. An idle loop turns within microseconds; a
@@ -16,10 +16,8 @@ import type { ServiceParts } from '../store-service.js';
  */
 const GATHER_TURNS = 4;
 
-type ReadIndexParts = Pick<ServiceParts, 'node' | 'clock' | 'leadership' | 'link' | 'requestTimeoutMs'>;
-
 export class ReadIndexes {
-  readonly #parts: ReadIndexParts;
+  readonly #parts: LeaderParts;
   readonly #lease: boolean;
   /** The pending request, which may have been answered already. */
   #asking: Promise<Index> | undefined;
@@ -27,7 +25,7 @@ export class ReadIndexes {
   #gathering: Promise<Index> | undefined;
 
   /** @param lease whether the leader may answer from its lease, without contacting a majority */
-  constructor(parts: ReadIndexParts, lease: boolean) {
+  constructor(parts: LeaderParts, lease: boolean) {
     this.#parts = parts;
     this.#lease = lease;
   }

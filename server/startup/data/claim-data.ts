@@ -14,7 +14,7 @@ import { Encryption } from '../../../persistence/encryption/encryption.js';
 import type { WrappingKey, KeyRing } from '../../../persistence/encryption/key-ring.js';
 import { openError, StorageError } from '../../../persistence/errors.js';
 import { readStateMark } from '../../../persistence/state/state-mark.js';
-import { readEncryptionKeys } from '../../encryption-keys.js';
+import { readEncryptionKeys } from '../../common/encryption-keys.js';
 import { disableCoreDumps } from '../../node/maintenance/core-dumps.js';
 import { convertData, finishConversion, type Conversion } from './convert-data.js';
 

@@ -2,10 +2,10 @@
 
 import { exec } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import type { Config } from '../configs/config.js';
-import { ConfigError } from '../configs/problem.js';
-import { decodeText } from '../configs/system/text.js';
-import { wrappingKey, type WrappingKey, type KeyRing } from '../persistence/encryption/key-ring.js';
+import type { Config } from '../../configs/config.js';
+import { ConfigError } from '../../configs/problem.js';
+import { decodeText } from '../../configs/system/text.js';
+import { wrappingKey, type WrappingKey, type KeyRing } from '../../persistence/encryption/key-ring.js';
 
 /** In place of the first key: decrypt the data. */
 const PLAIN = 'plain';

@@ -1,20 +1,25 @@
 /** Has commands committed, here or by the leader, and retries while that is safe. */
 
-import type { ErrorCode } from '../../api/errors.js';
-import { keysOf } from '../../kv/apply.js';
-import { decodeCommand, encodeCommand } from '../../kv/codec/commands.js';
-import { CommandFormatError } from '../../kv/codec/cursor.js';
-import type { Command } from '../../kv/command.js';
-import type { Deadline } from '../common/deadline.js';
-import { noLeader } from './leadership.js';
-import type { Node } from '../node/node.js';
+import type { ErrorCode } from '../../../api/errors.js';
+import { keysOf } from '../../../kv/apply.js';
+import { decodeCommand, encodeCommand } from '../../../kv/codec/commands.js';
+import { CommandFormatError } from '../../../kv/codec/cursor.js';
+import type { Command } from '../../../kv/command.js';
+import type { Deadline } from '../../common/deadline.js';
+import { noLeader } from '../leadership.js';
+import type { Node } from '../../node/node.js';
 import type { Decision } from './results.js';
-import { ServiceError } from './service.js';
-import type { ServiceParts } from './store-service.js';
-import type { SpaceGuard } from '../node/maintenance/space-guard.js';
-import type { ProposalOutcome } from '../node/proposals/waiters.js';
+import { ServiceError } from '../service.js';
+import type { LeaderParts } from '../parts.js';
+import type { SpaceGuard } from '../../node/maintenance/space-guard.js';
+import type { ProposalOutcome } from '../../node/proposals/waiters.js';
 
 export type Space = Pick<SpaceGuard, 'refuses' | 'isDecided' | 'handOver'>;
+
+export interface ProposerParts extends LeaderParts {
+  /** Absent: space is not limited. */
+  readonly space?: Space;
+}
 
 interface Proposable {
   readonly command: Command;
@@ -45,7 +50,7 @@ function encoded(command: Command): Buffer {
  * key: after a failure, later ones on the same key are skipped.
  */
 export async function propose(
-  parts: ServiceParts,
+  parts: ProposerParts,
   commands: readonly Command[],
   deadline: Deadline,
 ): Promise<readonly Decision[]> {
@@ -82,7 +87,7 @@ type Outcomes = readonly (ProposalOutcome | undefined)[];
 
 /** Proposes here if this node leads, else through a call to the leader. */
 async function proposeToLeader(
-  { node, leadership, link, space }: ServiceParts,
+  { node, leadership, link, space }: ProposerParts,
   commands: readonly Proposable[],
   deadline: Deadline,
 ): Promise<Outcomes | undefined> {

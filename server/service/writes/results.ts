@@ -1,6 +1,6 @@
 /** The results of commands, and what those that are refusals mean for clients. */
 
-import type { ErrorCode } from '../../api/errors.js';
+import type { ErrorCode } from '../../../api/errors.js';
 import {
   PREFIX_KEYS_MAX,
   PREFIX_KEY_BYTES_MAX,
@@ -11,10 +11,10 @@ import {
   type Command,
   type CommandResult,
   type TxnOp,
-} from '../../kv/command.js';
-import { COMPARE_TXN_READ_BYTES_MAX, type CompareTxnOp } from '../../kv/compare-txn/command.js';
-import { LEASES_MAX, LEASE_KEYS_MAX } from '../../kv/keys/leases.js';
-import { ServiceError } from './service.js';
+} from '../../../kv/command.js';
+import { COMPARE_TXN_READ_BYTES_MAX, type CompareTxnOp } from '../../../kv/compare-txn/command.js';
+import { LEASES_MAX, LEASE_KEYS_MAX } from '../../../kv/keys/leases.js';
+import { ServiceError } from '../service.js';
 
 /** The result of a command, or why there is none. */
 export type Decision = CommandResult | ServiceError;

@@ -1,10 +1,11 @@
 /** Has requests about the members carried out, by this node if it leads, else by the leader. */
 
-import { deadlineAfter } from '../common/deadline.js';
-import type { ClusterAnswer, ClusterOutcome, ClusterRequest } from '../members/request.js';
-import { noLeader, shuttingDown } from './leadership.js';
-import { ServiceError } from './service.js';
-import type { ServiceParts } from './store-service.js';
+import { deadlineAfter } from '../../common/deadline.js';
+import type { Members } from '../../members/members.js';
+import type { ClusterAnswer, ClusterOutcome, ClusterRequest } from '../../members/request.js';
+import { noLeader, shuttingDown } from '../leadership.js';
+import { ServiceError } from '../service.js';
+import type { LeaderParts } from '../parts.js';
 
 /** The part of a request's time that is reserved for its answer. */
 const ANSWER_SHARE = 0.1;
@@ -13,8 +14,12 @@ const ANSWER_SHARE = 0.1;
  * Retries after an uncertain attempt, which is safe: requests describe the desired result, so a
  * second attempt changes nothing. Rejects with a `ServiceError`.
  */
-export async function changeCluster(parts: ServiceParts, request: ClusterRequest): Promise<ClusterAnswer> {
-  const { node, clock, leadership, link, members, requestTimeoutMs } = parts;
+export async function changeCluster(
+  parts: LeaderParts,
+  members: Members,
+  request: ClusterRequest,
+): Promise<ClusterAnswer> {
+  const { node, clock, leadership, link, requestTimeoutMs } = parts;
   const deadline = deadlineAfter(clock, requestTimeoutMs * (1 - ANSWER_SHARE));
   let isUncertain = false;
   try {

@@ -1,0 +1,35 @@
+/** What the service needs to reach the leader, whether that is this node or another one. */
+
+import type { MembersReport } from '../../api/types.js';
+import type { NodeId } from '../../membership/configuration.js';
+import type { Clock } from '../common/ports.js';
+import type { ClusterOutcome, ClusterRequest } from '../members/request.js';
+import type { SpaceQuery } from '../node/maintenance/space-handover.js';
+import type { Node } from '../node/node.js';
+import type { ProposalOutcome, ReadIndexOutcome } from '../node/proposals/waiters.js';
+import type { Leadership } from './leadership.js';
+
+/**
+ * Calls to other nodes, implemented by `rpc/leader-link.ts`. None rejects; an outcome `unresolved`
+ * also covers a call that was sent and not answered, since it may have taken effect.
+ */
+export interface LeaderLink extends SpaceQuery {
+  /** Proposes up to `COMMANDS_MAX` commands in order; resolves with one outcome for each. */
+  propose(
+    leader: NodeId,
+    commands: readonly Buffer[],
+    timeoutMs: number,
+  ): Promise<readonly ProposalOutcome[]>;
+  readIndex(leader: NodeId, lease: boolean, timeoutMs: number): Promise<ReadIndexOutcome>;
+  change(leader: NodeId, request: ClusterRequest, timeoutMs: number): Promise<ClusterOutcome>;
+  /** The members as the leader sees them; undefined if it does not answer in time. */
+  members(leader: NodeId, timeoutMs: number): Promise<MembersReport | undefined>;
+}
+
+export interface LeaderParts {
+  readonly node: Node;
+  readonly clock: Clock;
+  readonly leadership: Leadership;
+  readonly link: LeaderLink;
+  readonly requestTimeoutMs: number;
+}
