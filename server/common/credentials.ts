@@ -6,13 +6,13 @@ import type { Config } from '../../configs/config.js';
 import { readPem } from '../../configs/system/certificates.js';
 import { ConfigError } from '../../configs/problem.js';
 
-/** Certificate and key of this node, and the authority of the others, in PEM. */
+/** Certificate and key of this node, and the CA of the others, in PEM. */
 export interface NodeTls {
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** Undefined: the authorities of the system; then nodes need no certificate. */
+  /** Undefined: the CAs of the system; then nodes need no certificate. */
   readonly ca: Buffer | undefined;
-  /** Who vouches for clients; undefined: they are not asked for a certificate. */
+  /** The CA of client certificates; undefined: they are not asked for a certificate. */
   readonly clientCa?: Buffer | undefined;
 }
 
@@ -106,7 +106,7 @@ const SOON_MS = 30 * DAY_MS;
 
 /**
  * What is wrong with the validity of the certificates, or soon will be; undefined: nothing. Of
- * several authorities only the last to expire counts, since the others may be left from a change.
+ * several CAs only the last to expire counts, since the others may be left over from a rotation.
  */
 export function certificateWarning({ tls }: Credentials, nowMs: number): string | undefined {
   if (tls === undefined) return undefined;

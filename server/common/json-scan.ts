@@ -58,15 +58,15 @@ export function numericIds(text: string): ReadonlyMap<number, string> {
   const ids = new Map<number, string>();
   const requestDepth = /^[ \t\r\n]*\[/.test(text) ? 2 : 1;
   let depth = 0;
-  let place = 0;
+  let position = 0;
   scan(text, (char, at, end) => {
     if (opens(char)) depth += 1;
     else if (closes(char)) depth -= 1;
-    else if (char === COMMA && depth < requestDepth) place += 1;
+    else if (char === COMMA && depth < requestDepth) position += 1;
     else if (char === QUOTE && depth === requestDepth && text.slice(at, end) === '"id') {
       ID_VALUE.lastIndex = end + 1;
       const [, id] = ID_VALUE.exec(text) ?? [];
-      if (id !== undefined) ids.set(place, id);
+      if (id !== undefined) ids.set(position, id);
     }
     return false;
   });

@@ -22,7 +22,7 @@ export interface Introduction {
   readonly version: string;
   /** See `FEATURES`. */
   readonly features: readonly string[];
-  /** Where it speaks etcd's API; absent: nowhere. */
+  /** The address of its etcd API, if it has one. */
   readonly etcd?: string | undefined;
 }
 
@@ -38,8 +38,8 @@ export class AddressBook {
   readonly #met = new Map<NodeId, Introduction & { readonly incarnation: string }>();
   readonly #silent = new Set<NodeId>();
   /**
-   * The RPC address of the last node that called before this one knew any members: one that is to
-   * add it to its cluster.
+   * The RPC address of the last node that called before this one knew any members: the node that is
+   * about to add it to its cluster.
    */
   caller: string | undefined;
 
@@ -67,7 +67,7 @@ export class AddressBook {
     return introduction?.incarnation === member?.incarnation ? introduction : undefined;
   }
 
-  /** The newest format of the state that a member supports; undefined until it says hello. */
+  /** The newest format of the state that a member supports; undefined before its handshake. */
   formatOf(id: NodeId): number | undefined {
     const introduction = this.introductionOf(id);
     return introduction && formatKnownBy(introduction);
@@ -89,23 +89,23 @@ export class AddressBook {
     else this.#silent.add(id);
   }
 
-  /** Those of these members that did not answer the last call. */
+  /** The members among `ids` that did not answer the last call. */
   silentOf(ids: readonly NodeId[]): readonly NodeId[] {
     return ids.filter((id) => this.#silent.has(id));
   }
 
   /**
-   * The possible addresses of a member, best first: that in the configuration, the one that it has
-   * reported, and the one in this node's file. If all nodes have moved at once, only the files are
-   * correct until the configuration is updated.
+   * The possible addresses of a member, best first: the one in the configuration, the one that it
+   * has reported, and the one in this node's file. If all nodes have moved at once, only the files
+   * are correct until the configuration is updated.
    */
   placesOf(id: NodeId): readonly Addresses[] {
     const configuration = this.#known();
-    const places = [
+    const candidates = [
       configuration && memberOf(configuration, id),
       this.introductionOf(id)?.addresses,
       this.#peers.find((peer) => peer.id === id),
     ];
-    return places.filter((place) => place !== undefined);
+    return candidates.filter((addresses) => addresses !== undefined);
   }
 }

@@ -20,7 +20,7 @@ export interface AnnounceParts {
 }
 
 const EVERY_MS = 250;
-/** Longest election timeouts without a leader after which a node asks if it is still a member. */
+/** After this many election timeouts without a leader, a node asks if it is still a member. */
 const SILENCE_TIMEOUTS = 2;
 
 /** Runs until the node stops or has left the cluster. */
@@ -44,7 +44,7 @@ export function announceAddress(parts: AnnounceParts): void {
   });
 }
 
-/** Whether it has had no leader for long. A leader counts as such itself. */
+/** Whether this node has not heard from a leader for a long time; false on the leader. */
 export function isAlone({ state }: Pick<Node, 'state'>): boolean {
   if (state.current.role === 'leader') return false;
   const timeoutTicks = SILENCE_TIMEOUTS * state.options.electionTicks[1];

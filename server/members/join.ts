@@ -1,4 +1,6 @@
-/** How the leader admits a node that asks to join: one step a request, since changes take time. */
+/**
+ * How the leader admits a node that asks to join: one step per request, since changes take time.
+ */
 
 import type { z } from 'zod';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
@@ -12,7 +14,7 @@ export type JoinAnswer =
   /** The node is a member; the configuration is committed. */
   | { readonly status: 'member'; readonly configuration: Configuration }
   /**
-   * In progress; the node is to ask again. `isUnnamed`: waits until the leader's file lists the
+   * In progress; the node should ask again. `isUnnamed`: waits until the leader's file lists the
    * node; other clusters may accept it.
    */
   | { readonly status: 'waiting'; readonly why: string; readonly isUnnamed?: boolean }

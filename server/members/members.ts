@@ -25,7 +25,7 @@ export interface MembersParts {
   readonly node: Node;
   /** Asks the node at `raft`, expected to be `id`. Rejects without an answer, or if refused. */
   readonly greet: (id: NodeId, raft: string) => Promise<Newcomer>;
-  /** Those that could not be reached while there was no leader; absent: unknown. */
+  /** The members among `ids` that could not be reached while there was no leader. */
   readonly silentOf?: (ids: readonly NodeId[]) => readonly NodeId[];
 }
 

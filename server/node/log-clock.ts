@@ -62,7 +62,7 @@ export class LogClock {
     return this.#stampMs;
   }
 
-  /** @param isRunning whether a leader is known from now on */
+  /** @param isRunning whether a leader is known now */
   run(isRunning: boolean): void {
     this.#set(this.nowMs);
     this.#isRunning = isRunning;

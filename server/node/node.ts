@@ -104,7 +104,7 @@ export class Node implements Inbox {
   }
 
   /**
-   * Stops participating, and ends all waits. Undecided proposals stay undecided. No operation of a
+   * Leaves consensus, and ends all waits. Undecided proposals stay undecided. No operation of a
    * store is started from now on; pending ones may still complete.
    */
   stop(): void {
@@ -129,8 +129,9 @@ export class Node implements Inbox {
   }
 
   /**
-   * Runs `task` about every `periodMs`, one at a time, until the node stops; the result ends it
-   * earlier. All regular tasks of a node use this, so that a stopped node is not kept in memory.
+   * Runs `task` about every `periodMs`, one at a time, until the node stops; the returned function
+   * stops it earlier. All regular tasks of a node use this, so that a stopped node is not kept in
+   * memory.
    */
   every(periodMs: number, task: () => unknown): () => void {
     if (this.#stopped) return () => undefined;
@@ -232,7 +233,7 @@ export class Node implements Inbox {
     return new Promise((settle) => this.submit(command, settle));
   }
 
-  /** As `propose` without a promise. */
+  /** Like `propose`, with a callback. */
   submit(command: Uint8Array, settle: (outcome: ProposalOutcome) => void): void {
     this.#wake();
     this.#proposals.add(command, settle);

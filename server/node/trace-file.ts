@@ -10,10 +10,10 @@ import { traceLine, type Trace } from '../../raft/trace.js';
  * Appends each event to `raft.traceFile` as a line, synchronously; undefined without such a file.
  * Several nodes may share the file: the order of their lines is then a possible order of events.
  *
- * @param places - the nodes in the order of the initial configuration
+ * @param nodeIds the nodes in the order of the initial configuration
  * @throws ConfigError if the file can't be written
  */
-export function fileTrace({ source, raft }: Config, places: NodeId[]): Trace | undefined {
+export function fileTrace({ source, raft }: Config, nodeIds: NodeId[]): Trace | undefined {
   const { traceFile } = raft;
   if (traceFile === '') return undefined;
   try {
@@ -25,5 +25,5 @@ export function fileTrace({ source, raft }: Config, places: NodeId[]): Trace | u
     ]);
   }
   // A single write at the end of the file, so that lines of several processes do not mix.
-  return (event) => appendFileSync(traceFile, `${traceLine(event, places)}\n`);
+  return (event) => appendFileSync(traceFile, `${traceLine(event, nodeIds)}\n`);
 }

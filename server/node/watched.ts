@@ -1,4 +1,4 @@
-/** A value of the event loop, and callers that wait until it is as they want. */
+/** A value of the event loop, with callers that wait until it meets their condition. */
 
 import type { Clock } from '../common/ports.js';
 

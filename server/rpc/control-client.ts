@@ -84,14 +84,14 @@ export function createControlClient(options: ControlClientOptions): ControlClien
       callAddress(address, method, params, deadlineAfter(systemClock, timeoutMs)),
     async call(id, method, params, timeoutMs, attached) {
       const incarnation = roster.peerIncarnation(id);
-      const places = [...new Set(placesOf(id))];
+      const addresses = [...new Set(placesOf(id))];
       if (incarnation === undefined) throw new ChannelError('never-sent', `${id} is not known as a member`);
       const sent = { ...envelopeTo(roster, { id, incarnation }), ...params };
       const deadline = deadlineAfter(systemClock, timeoutMs);
       let fault: unknown = new ChannelError('never-sent', `no address is known for ${id}`);
-      for (const place of places) {
+      for (const address of addresses) {
         try {
-          return await callAddress(place, method, sent, deadline, attached);
+          return await callAddress(address, method, sent, deadline, attached);
         } catch (error) {
           if (!isNotThere(error)) throw error;
           fault = error;

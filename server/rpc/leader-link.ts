@@ -137,7 +137,7 @@ function outcomeAfter(error: unknown): ProposalOutcome {
 
 /**
  * The field at fault, if the call was refused because of one command, such as a value that is too
- * long for a leader with other limits. The others are not affected.
+ * large for a leader with other limits. The others are not affected.
  */
 function fieldAtFault(error: unknown): string | undefined {
   if (!isRefusal(error) || error.code !== RPC_CODES.invalidParams) return undefined;
@@ -147,7 +147,10 @@ function fieldAtFault(error: unknown): string | undefined {
 
 const BEYOND_LIMITS: ProposalOutcome = { status: 'refused', why: 'beyond-limits' };
 
-/** After a call that was not executed, or need not be: another leader may take the request. */
+/**
+ * After a call that was not executed, or need not be: the request may be retried with another
+ * leader.
+ */
 function refusalOf(error: unknown): ProposalOutcome & ReadIndexOutcome {
   const isOverloaded = error instanceof ServiceError && error.code === 'overloaded';
   return { status: 'refused', why: isOverloaded ? 'overloaded' : 'not-leader' };

@@ -48,7 +48,7 @@ const HELD_MAX = 32;
 const BACKOFF_MS: readonly number[] = [0, 50, 100, 200, 400];
 const BACKOFF_MAX_MS = 500;
 
-/** A message with more takes its time on a slow network. */
+/** A larger message may block the connection for long on a slow network. */
 const LONG_BYTES = 256 * 1024;
 
 /** A connection, and the disk that has answered `raft.hello` on it. */
@@ -63,7 +63,7 @@ export class PeerLink {
   #open: Greeted | undefined;
   /** The messages that wait while connecting. */
   #held: Request[] | undefined;
-  /** Long requests without an answer. */
+  /** Large requests without an answer. */
   #longCalls = 0;
   /** See `send`. */
   #second: PeerLink | undefined;
@@ -85,8 +85,8 @@ export class PeerLink {
   }
 
   /**
-   * Queues a message. While a long one has no answer yet, heartbeats and votes take a second
-   * connection: otherwise a long value, or a slow network, would make followers start elections.
+   * Queues a message. While a large one has no answer yet, heartbeats and votes take a second
+   * connection: otherwise a large value, or a slow network, would make followers start elections.
    * The core accepts messages in any order.
    */
   send(message: Request): void {
@@ -129,13 +129,15 @@ export class PeerLink {
   /** Connects, and calls `raft.hello`. Rejects without an address or answer, and for a refusal. */
   async #greet(): Promise<Greeted> {
     const { roster, electionTimeoutMs, logger, credentials } = this.#options;
-    const places = this.#options.placesOf(this.#id);
-    const place = places[this.#failures % places.length];
+    const addresses = this.#options.placesOf(this.#id);
+    const address = addresses[this.#failures % addresses.length];
     const incarnation = this.#options.roster.peerIncarnation(this.#id);
-    if (place === undefined || incarnation === undefined)
+    if (address === undefined || incarnation === undefined)
       throw new ChannelError('never-sent', `no address is known for ${this.#id}`);
-    const channel = await connectChannel(place, {
-      ...{ logger, credentials, connectTimeoutMs: CONNECT_TIMEOUT_MS },
+    const channel = await connectChannel(address, {
+      logger,
+      credentials,
+      connectTimeoutMs: CONNECT_TIMEOUT_MS,
       // A slow node must not be disconnected sooner than the others would replace it.
       silenceMs: Math.max(SILENCE_MS, 3 * electionTimeoutMs[1]),
     });
@@ -195,11 +197,11 @@ export class PeerLink {
       return;
     }
     const { fields, attached } = encodeRequest(message);
-    const long = bytesIn(attached) > LONG_BYTES ? 1 : 0;
-    this.#longCalls += long;
+    const large = bytesIn(attached) > LONG_BYTES ? 1 : 0;
+    this.#longCalls += large;
     const startMs = performance.now();
     const ended = (answer: unknown, error?: Error): void => {
-      this.#longCalls -= long;
+      this.#longCalls -= large;
       calls?.finished({
         type: CALL_TYPES[message.type],
         to: to.id,

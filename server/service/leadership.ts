@@ -1,4 +1,4 @@
-/** Knows the leader, and lets requests wait while there is none. */
+/** Tracks the leader, and makes requests wait while there is none. */
 
 import type { NodeId } from '../../membership/configuration.js';
 import type { Deadline } from '../common/deadline.js';
@@ -48,7 +48,7 @@ export class Leadership {
     );
   }
 
-  /** Resolves like `asked`, or with undefined once `leader` leads no more, as known here. */
+  /** Resolves like `asked`, or with undefined once this node learns that `leader` has changed. */
   async whileLeading<T>(leader: NodeId, asked: Promise<T>, deadline: Deadline): Promise<T | undefined> {
     const gone = this.#node.watchRaftStatus(
       (raftStatus) => raftStatus.leader !== leader,

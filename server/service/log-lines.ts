@@ -13,7 +13,7 @@ export async function newestLines(
 ): Promise<LogEntrySummary[]> {
   const lines: LogEntrySummary[] = [];
   // Later entries may still be replaced, and earlier ones removed meanwhile. One at a time, since
-  // each may be long.
+  // each may be large.
   for (let at = node.appliedIndex; lines.length < limit && at >= node.state.log.firstIndex; at -= 1) {
     if (node.isStopped) throw shuttingDown();
     const [entry] = await new Promise<readonly Entry[]>((resolve) => logStore.read(at, at, 0, resolve));
@@ -22,7 +22,7 @@ export async function newestLines(
   return lines.slice(0, limit);
 }
 
-/** Writes that share an entry have a line each. */
+/** Each write of a batch has its own line. */
 function linesOf({ index, term, type, data }: Entry): LogEntrySummary[] {
   const line = { index, term, size: data.length };
   if (type !== 'command') return [{ ...line, type, key: null }];

@@ -1,5 +1,5 @@
 /**
- * Runs long pipelines and transactions one at a time: eight at once would block the event loop for
+ * Runs large pipelines and transactions one at a time: eight at once would block the event loop for
  * a second, and the leader would be replaced.
  */
 
@@ -7,12 +7,12 @@ import type { Deadline } from '../common/deadline.js';
 import type { Clock } from '../common/ports.js';
 import { ServiceError } from './service.js';
 
-/** Keys and values of a batch that counts as short. */
+/** A request with up to this size of keys and values runs at once. */
 export const SHORT_BATCH_BYTES_MAX = 1024 * 1024;
-/** Size of all waiting batches, unless there is only one: they are held in memory. */
+/** Size of all waiting requests, unless there is only one: they are held in memory. */
 export const WAITING_BYTES_MAX = 256 * 1024 * 1024;
 
-/** Only what a batch writes counts. */
+/** Only written keys and values count. */
 interface Op {
   readonly op: 'set' | 'delete' | 'get';
   /** Absent: a range. */
@@ -23,7 +23,7 @@ interface Op {
 export class LongBatches {
   readonly #clock: Pick<Clock, 'after'>;
   #isBusy = false;
-  /** Each batch leaves the queue after half of its time. */
+  /** Each request leaves the queue after half of its timeout. */
   readonly #waiting: (() => void)[] = [];
   #waitingBytes = 0;
 
@@ -32,8 +32,8 @@ export class LongBatches {
   }
 
   /**
-   * Runs the work; a long batch has to wait for those before it. Rejects with `overloaded` if that
-   * takes half of its time, or if too much is waiting.
+   * Runs the work; a large request waits for those before it. Rejects with `overloaded` if that
+   * takes half of its timeout, or if too much is waiting.
    */
   run<T>(ops: readonly Op[], deadline: Deadline, work: () => Promise<T>): Promise<T> {
     const bytes = ops.reduce((sum, { key = '', value }) => sum + key.length + (value?.length ?? 0), 0);
@@ -41,7 +41,7 @@ export class LongBatches {
     return this.runAlone(bytes, deadline, work);
   }
 
-  /** As `run`, of work that always waits for the work before it. */
+  /** Like `run`, but waits for earlier work whatever the size. */
   async runAlone<T>(bytes: number, deadline: Deadline, work: () => Promise<T>): Promise<T> {
     await this.#begin(bytes, deadline.remainingMs() / 2);
     try {

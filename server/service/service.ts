@@ -31,7 +31,7 @@ export interface StoredEntry {
   readonly revision: number;
   /** Time left by the log's clock, as known here; absent: never expires; 0: about to expire. */
   readonly ttlMs?: number;
-  /** Absent: nothing is known of it but its revision. */
+  /** Absent: only the revision is known. */
   readonly version?: KeyVersion;
 }
 
@@ -60,7 +60,7 @@ export interface ReadResult {
   readonly entries: ReadonlyArray<StoredEntry | undefined>;
   /** The applied index that the result reflects. */
   readonly revision: number;
-  /** All changes up to it are in the answer; none of an entry in it is newer. */
+  /** The result reflects all changes up to this etcd revision, and no entry in it is newer. */
   readonly etcdRevision: number;
 }
 
@@ -113,12 +113,12 @@ export interface PipelineResult {
 
 /** An empty prefix matches every key. */
 export type WatchQuery = ({ readonly key: string } | { readonly prefix: string }) & {
-  /** Events say what a change replaced, as far as that is known (`watch.previousValues`). */
+  /** Events include the previous value if it is known (`watch.previousValues`). */
   readonly previous?: boolean;
 };
 
 export interface SeenChange extends Change {
-  /** What it replaced, if that was asked for and is known; absent if there was no such key. */
+  /** The previous entry, if it was requested and is known; absent if the key was new. */
   readonly replaced?: StoredEntry;
 }
 
@@ -161,7 +161,7 @@ export interface Caller {
   readonly remote?: string | undefined;
 }
 
-/** What a service tells of its node; it names no keys. */
+/** The status of the node; it contains no keys. */
 export interface NodeFacts {
   status(): StatusResponse;
   /** The cluster as this node sees it. */
@@ -179,7 +179,7 @@ export interface NodeFacts {
   term(): number;
   /** The current applied index. */
   revision(): number;
-  /** Of the newest change that is applied here. */
+  /** The etcd revision of the newest change that is applied here. */
   etcdRevision(): number;
 }
 
@@ -209,23 +209,25 @@ export interface Service extends NodeFacts {
     /** Ends it at once, also while it waits. */
     end?: AbortSignal,
   ): Promise<AsyncGenerator<WatchItem, void>>;
-  /** Has the leader make a change; `by` is logged. `membership-conflict` says why it can't. */
+  /** Changes the members or the leader; `by` is logged. `membership-conflict` says why not. */
   changeCluster(request: ClusterRequest, by?: Caller): Promise<ClusterAnswer>;
   /** The latest entries of this node's log that are applied here, newest first. */
   log(limit: number): Promise<readonly LogEntrySummary[]>;
-  /** Changes users and roles. Resolves once this node has applied that, or what came first. */
+  /**
+   * Changes users and roles. Resolves once this node has applied the change, or a conflicting one.
+   */
   changeAuth(command: AuthCommand): Promise<AuthResult>;
   /** Sets or removes the quota of a prefix; `too-large` if its keys are too many to be counted. */
   changeQuota(command: QuotaCommand): Promise<QuotaResult>;
-  /** The quotas of prefixes, and what counts towards them on this node. */
+  /** The quotas of prefixes, with their usage on this node. */
   quotas(): Promise<readonly Quota[]>;
   /** Opens a session, and resolves with its client id. */
   openSession(): Promise<number>;
   /** Creates a lease; without an `id`, a new one is chosen. */
   grantLease(ttlMs: number, id?: number): Promise<{ readonly id: number; readonly ttlMs: number }>;
-  /** Begins its time to live anew. */
+  /** Renews the lease. */
   keepAlive(id: number): Promise<{ readonly ttlMs: number }>;
-  /** Deletes it with its keys. */
+  /** Deletes the lease and its keys. */
   revokeLease(id: number): Promise<{ readonly revision: number; readonly deleted: number }>;
   leases(): Promise<readonly LeaseInfo[]>;
   lease(id: number): Promise<LeaseInfo & { readonly keys: readonly string[] }>;
@@ -234,11 +236,11 @@ export interface Service extends NodeFacts {
   list(query: ListQuery, consistency: Consistency): Promise<ListResult>;
   /** Takes a snapshot now; undefined: that takes longer than the request may, and continues. */
   takeSnapshot(): Promise<SnapshotInfo | undefined>;
-  /** With all acknowledged before; `stale`: with what is applied here, even without a leader. */
+  /** Contains all acknowledged writes; `stale`: those applied here, even without a leader. */
   backup(consistency: Consistency): Promise<BackupStream>;
 }
 
-/** What a service does for clients, each of which may have its own rights. */
+/** The operations that are subject to the rights of a client. */
 export type JudgedService = Omit<Service, keyof NodeFacts>;
 
 /**
@@ -266,7 +268,7 @@ export interface ErrorDetails {
   readonly currentRevision?: string | null;
   /** `check-failed`: the keys whose checks failed. */
   readonly failed?: readonly string[];
-  /** Of the answer over HTTP: `Allow`, `WWW-Authenticate`. */
+  /** Headers of the HTTP response: `Allow`, `WWW-Authenticate`. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly cause?: unknown;
 }

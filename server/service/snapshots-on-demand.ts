@@ -18,7 +18,7 @@ import { infoOf } from './status.js';
 export interface SnapshotsOnDemandParts {
   readonly taking: Pick<Snapshots, 'take' | 'list'>;
   readonly store: Pick<SnapshotStore, 'pin' | 'read'>;
-  /** Undefined: backups are readable. */
+  /** Undefined: backups are not encrypted. */
   readonly backupKey?: () => WrappingKey | undefined;
 }
 
@@ -26,7 +26,7 @@ export interface SnapshotsOnDemandParts {
 const READ_BYTES = 256 * 1024;
 /** Concurrent backups; each keeps its file from being removed. */
 const BACKUPS_MAX = 4;
-/** Of the errors of a snapshot; others are internal. */
+/** Error codes for the faults of a snapshot; default: `internal`. */
 const CODES: { readonly [fault: string]: ErrorCode } = { cancelled: 'shutting-down', full: 'disk-full' };
 
 export class SnapshotsOnDemand {
@@ -64,7 +64,7 @@ export class SnapshotsOnDemand {
         unpin();
       });
       if (key === undefined) return { ...infoOf(file), data };
-      // Not by its digest, which is that of the plain content.
+      // The id omits the digest, which would reveal that of the plain content.
       const { index, term } = file.position;
       return { id: `${index}-${term}`, index, term, bytes: backupBytesFor(file.bytes), data };
     } catch (error) {

@@ -206,7 +206,7 @@ const ONLY_LEADER_KNOWS = {
   receivesSnapshot: null,
 };
 
-/** Some fields are there twice, for clients of other stores. */
+/** Some fields have two names, for clients written for other stores. */
 export function consensusOf(role: Role, term: Term, leader: LeaderHint | null) {
   const state = role.toUpperCase() as Uppercase<Role>;
   return {

@@ -29,7 +29,7 @@ import { type StatusReport, membersOfLeader } from './status.js';
 import { upgradePending } from './upgrade-pending.js';
 import { Watches } from './reads/watches.js';
 
-/** What the service of a node is made of. */
+/** The dependencies of the service. */
 export interface ServiceParts extends ProposerParts {
   readonly logStore: Pick<LogStore, 'read'>;
   readonly readIndexes: ReadIndexes;
@@ -97,7 +97,7 @@ export class StoreService implements Service {
     this.#parts.node.abandon();
   }
 
-  /** Has an internal command committed by the leader; resolves with whether it was. */
+  /** Proposes an internal command through the leader; resolves with whether it was applied. */
   async maintain(command: Command): Promise<boolean> {
     if (this.#state !== 'serving') return false;
     const [decision] = await propose(this.#parts, [command], this.#begin());
@@ -121,7 +121,7 @@ export class StoreService implements Service {
     return this.#freshReads.wait(consistency, this.#begin());
   }
 
-  /** Has a command committed, and resolves with its result; see `resultOf`. */
+  /** Proposes a command, and resolves with its result; see `resultOf`. */
   async #decide<Status extends CommandResult['status']>(
     command: Command,
     expected: readonly Status[],

@@ -30,7 +30,7 @@ export interface AppliedEntry {
   readonly results: readonly CommandResult[];
 }
 
-/** What is known of the state without reading it. */
+/** The facts about the state that are kept in memory. */
 export interface StateSummary {
   readonly keyCount: number;
   /** The log time of the last applied command. */
@@ -43,7 +43,7 @@ export interface StateSummary {
   readonly newestChange: CommandPosition;
 }
 
-/** Size of the entries whose rows are read ahead: a few writes. */
+/** Rows are prefetched for entries up to this total size: a few writes. */
 const READ_AHEAD_BYTES_MAX = 4096;
 /** Each transaction with reads is a batch of its own, which takes about 50 µs. */
 const BATCHES_A_TURN = 100;
@@ -59,13 +59,16 @@ export class Applier {
   readonly #unappliable: (index: Index, error: unknown) => void;
   #applied: Applied;
   #summary: StateSummary = {
-    ...{ keyCount: 0, logTimeMs: 0, stateFormat: 1, previousSince: 0 },
+    keyCount: 0,
+    logTimeMs: 0,
+    stateFormat: 1,
+    previousSince: 0,
     newestChange: { revision: 0, commandIndex: 0 },
   };
   #commandCount = 0;
   #stopped = false;
   /**
-   * @param applied what the store reflects
+   * @param applied the position up to which the store is applied
    * @param unappliable called with errors of reading or applying, before they become uncaught
    * exceptions
    */
@@ -81,7 +84,7 @@ export class Applier {
     this.#unappliable = unappliable;
   }
 
-  /** What the store reflects; updated with every batch. */
+  /** The position up to which the store is applied; updated with every batch. */
   get applied(): Applied {
     return this.#applied;
   }
@@ -95,7 +98,7 @@ export class Applier {
     return this.#commandCount;
   }
 
-  /** Loads what is kept in memory. */
+  /** Loads the summary. */
   open(done: () => void): void {
     const kept = [KEY_COUNT_ROW, CLOCK_ROW, FORMAT_ROW, PREVIOUS_SINCE_ROW, REVISION_ROW];
     this.#store.getMany(kept, ([count, clock, format, previousSince, newest]) => {
@@ -123,7 +126,7 @@ export class Applier {
   }
 
   /**
-   * Has the store load the rows that these entries need, while the log is written. Measured: 8 %
+   * Loads the rows that these entries need into the cache, while the log is written. Measured: 8 %
    * more single puts of new keys. Skipped for many entries, for which decoding them twice costs
    * more than the wait.
    */

@@ -9,7 +9,7 @@ import { bytesOfEntries } from '../../../raft/entry.js';
 import type { Append, Committed } from '../../../raft/ready.js';
 import type { Clock } from '../../common/ports.js';
 
-/** More doesn't wait for a tick, since a follower must keep up with its leader. */
+/** Larger batches are applied without waiting for a tick, so that a follower keeps up. */
 const DEFERRED_BYTES_MAX = 64 * 1024;
 
 export class ApplyOrder {
@@ -19,7 +19,7 @@ export class ApplyOrder {
   /** An append is being written, and other nodes wait for it. */
   #isAppending = false;
   /**
-   * Committed entries that wait as well. Bounded: the core provides no more before they are
+   * Committed entries that wait for that append. Bounded: the core hands out no more until they are
    * applied.
    */
   #heldBack: Committed | undefined;
@@ -63,7 +63,7 @@ export class ApplyOrder {
   }
 }
 
-/** Also for entries that must be read from disk, of which there may be many. */
+/** Entries that must be read from disk count as large, since there may be many. */
 function isLong(committed: Committed | undefined): boolean {
   if (committed === undefined) return false;
   return committed.entries === undefined || bytesOfEntries(committed.entries) > DEFERRED_BYTES_MAX;

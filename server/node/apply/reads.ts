@@ -30,7 +30,7 @@ export interface ReadsOptions {
   readonly store: Reading;
   /** When true, no operation of the store may be started any more, and `done` is never called. */
   readonly isStopped: () => boolean;
-  /** The history has what changes replace, so keys are read with their values. */
+  /** The history keeps previous values, so keys are read with their values. */
   readonly keepsPrevious: boolean;
 }
 
@@ -190,7 +190,7 @@ function readAttached(options: ReadsOptions, id: number, done: (rows: readonly F
   );
 }
 
-/** What one command has found in ranges. */
+/** The running total of the ranges that one command has read. */
 interface Total {
   keys: number;
   keyBytes: number;

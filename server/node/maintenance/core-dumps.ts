@@ -2,12 +2,12 @@
 
 import { readFileSync } from 'node:fs';
 
-/** See prctl(2). Unlike a limit, it also counts where the kernel passes dumps to a program. */
+/** See prctl(2). Unlike `ulimit -c`, it also applies when the kernel pipes dumps to a program. */
 const PR_SET_DUMPABLE = 4;
 
 /**
- * Resolves with whether there are none now: by a system call, which takes Linux and the native part
- * of `koffi`, or because the process was started with `ulimit -c 0`.
+ * Resolves with whether core dumps are off: through a system call, which needs Linux and the native
+ * part of `koffi`, or because the process was started with `ulimit -c 0`.
  */
 export async function disableCoreDumps(): Promise<boolean> {
   try {

@@ -1,5 +1,5 @@
 /**
- * What is used of `koffi`. Its own types are there only where it is installed, and it is optional.
+ * The part of `koffi` that is used. It is optional, so its own types may not be installed.
  */
 declare module 'koffi' {
   interface NativeFunction {
@@ -9,7 +9,7 @@ declare module 'koffi' {
   }
 
   const koffi: {
-    /** Null: what this process has loaded. Throws where there is no such function. */
+    /** Null: the libraries of this process. `func` throws if there is no such function. */
     load(path: null): { func(definition: string): NativeFunction };
   };
   export = koffi;

@@ -15,7 +15,7 @@ const FILE = 'logtime';
 const FILE_BYTES = 256;
 
 export interface LogTimeFile {
-  /** The last saved value; undefined if it is missing, damaged, or of another disk. */
+  /** The last saved value; undefined if it is missing, damaged, or from another disk. */
   readonly saved: LogTime | undefined;
   save(logTime: LogTime): void;
   close(): Promise<void>;

@@ -23,7 +23,8 @@ export interface LogTimeParts {
   /** Saves the time for the next start of this node. */
   readonly save: (logTime: LogTime) => void;
   /**
-   * Has the leader append an entry that changes nothing else; resolves with whether it was applied.
+   * Asks the leader to append an entry that only carries the time; resolves with whether it was
+   * applied.
    */
   readonly stamp: () => Promise<boolean>;
   /**

@@ -52,7 +52,7 @@ export interface SpaceGuardOptions {
 
 export class SpaceGuard {
   readonly #options: SpaceGuardOptions;
-  /** Those of prefixes, with their present counts. */
+  /** The quotas of prefixes, with their current usage. */
   #quotas: readonly Quota[] = [];
   #dataBytes = 0;
   #freeBytes = Infinity;
@@ -72,7 +72,7 @@ export class SpaceGuard {
 
   /** Whether a command needs space that is missing. Those that free space are never refused. */
   refuses(command: Command): boolean {
-    // Mostly there is space for anything, and nothing needs to be counted.
+    // Without a quota or a shortage, nothing needs to be counted.
     if (this.#quotas.length === 0 && this.#shortOf(Infinity) === undefined) return false;
     const growths = growthsOf(command);
     const bytes = bytesStored(growths);
@@ -104,7 +104,7 @@ export class SpaceGuard {
     };
   }
 
-  /** How much of a limit for former values may be used now, in whole bytes. */
+  /** Scales down a size limit of the history or the log while the disk is short of space. */
   shareOf(bytes: number): number {
     const isShort = this.#freeBytes < this.#options.limits.freeBytes;
     return isShort ? Math.floor(bytes * SHORT_DISK_SHARE) : bytes;
@@ -119,7 +119,7 @@ export class SpaceGuard {
     const { node, store } = this.#options;
     const growths = growthsOf(command);
     const isShort = this.#shortOf(bytesStored(growths)) !== undefined;
-    // It may only replace values, for which a quota has room.
+    // A command that replaces values may still fit into its quota.
     const mayFit = !isShort && this.#exceedsQuota(growths);
     if (mayFit && !this.#exceedsQuota(await Promise.all(growths.map((writes) => this.#netOf(writes)))))
       return true;
@@ -143,7 +143,7 @@ export class SpaceGuard {
     return growths.some((writes) => exceedsQuota(this.#quotas, writes));
   }
 
-  /** How much the writes add to what their keys have now. */
+  /** The growth of each write, less the size that its key has now. */
   async #netOf(writes: readonly Growth[]): Promise<readonly Growth[]> {
     const rows = writes.map(({ key }) => keyRow(key));
     const records = await new Promise<readonly (Buffer | undefined)[]>((resolve) =>
@@ -157,7 +157,7 @@ export class SpaceGuard {
     });
   }
 
-  /** What is missing to store this many more bytes. */
+  /** The limit that this many more bytes would exceed, if any. */
   #shortOf(bytes: number): Shortage | undefined {
     const { limits } = this.#options;
     if (limits.dataBytes > 0 && this.#dataBytes + bytes > limits.dataBytes) return 'quota';

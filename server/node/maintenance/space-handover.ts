@@ -6,7 +6,7 @@ import { successors } from '../watchdog.js';
 import type { Node } from '../node.js';
 import type { Clock } from '../../common/ports.js';
 
-/** The limit for the answers of the others. */
+/** How long to wait for the answers of the other voters. */
 const ASK_MS = 500;
 const ELECTION_MS = 1500;
 /** The pause after a failed attempt. */

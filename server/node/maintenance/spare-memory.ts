@@ -1,6 +1,6 @@
 /**
- * Frees memory while a node has little to do: entries, space for new objects, and freed blocks of
- * the C library. It works in small steps that no request would notice. Cached rows stay: reading
+ * Frees memory while a node has little to do: cached entries, V8's young generation, and the free
+ * blocks of malloc. It works in small steps that no request would notice. Cached rows stay: reading
  * them again from the engine would double the CPU time of the first requests after a pause.
  */
 
@@ -28,13 +28,13 @@ const COLLECTIONS = 2;
  */
 const LOOKS_TRIM = 2;
 
-/** For followers that lag a little. */
+/** Cached entries that are kept, for followers that lag a little. */
 const ENTRY_BYTES = 1024 * 1024;
 
 export interface SpareParts {
   readonly rows: RowCounter;
   readonly node: Pick<Node, 'every' | 'forgetEntries'>;
-  /** Default: those below. */
+  /** Default: the functions of this file. */
   readonly collectGarbage?: () => void;
   readonly trimMalloc?: () => Promise<void>;
 }
@@ -100,9 +100,8 @@ let trimming: Promise<Trim> | undefined;
 export async function trimMalloc(): Promise<void> {
   if (process.memoryUsage.rss() > RESIDENT_BYTES_MAX) return;
   trimming ??= loadTrim();
-  await (
-    await trimming
-  )();
+  const trim = await trimming;
+  await trim();
 }
 
 async function loadTrim(): Promise<Trim> {

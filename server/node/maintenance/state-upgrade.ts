@@ -48,13 +48,13 @@ function canAllApply({ state, configuration }: Node, formatOf: FormatOf): boolea
   );
 }
 
-/** The first one with the command `keep-previous`. */
+/** The first format with the command `keep-previous`. */
 const PREVIOUS_FORMAT = 4;
 
 /**
- * Has the history keep what changes replace, as soon as the state's format allows that.
+ * Turns on previous values in the history, as soon as the format of the state supports them.
  *
- * @param propose has `keep-previous` committed, by whichever node leads
+ * @param propose proposes `keep-previous` through the leader
  */
 export function keepPrevious(
   node: Pick<Node, 'every' | 'stateFormat' | 'previousSince'>,

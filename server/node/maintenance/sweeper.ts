@@ -1,6 +1,6 @@
 /**
- * On the leader: finds expired keys and sessions, and proposes to delete them. Only the committed
- * entry does.
+ * On the leader: finds expired keys, leases and sessions, and old history, and proposes to delete
+ * them. Nothing is deleted until that entry is applied.
  */
 
 import { encodeCommand } from '../../../kv/codec/commands.js';
@@ -24,12 +24,12 @@ import type { Scan, StateStore } from '../../../persistence/state-store.js';
 import type { Node } from '../node.js';
 
 export interface SweeperOptions {
-  /** Size of the history of changes, now. */
+  /** The current size limit of the history. */
   readonly historyBytes: () => number;
   readonly sessionsEveryMs: number;
 }
 
-/** A key expires at most this and the time of a commit late. */
+/** A key expires late by at most this interval plus one commit. */
 const EVERY_MS = 100;
 const DEFAULTS: SweeperOptions = {
   sessionsEveryMs: 5000,
@@ -85,8 +85,7 @@ interface Parts {
   readonly node: Node;
   readonly store: StateStore;
   /**
-   * Resolves with whether the command was applied; what it was for is otherwise found again by the
-   * next search.
+   * Resolves with whether the command was applied; if not, the next search proposes it again.
    */
   readonly propose: (command: Command) => Promise<boolean>;
 }

@@ -60,7 +60,7 @@ export class Verification {
 
   applied(applied: readonly AppliedEntry[]): void {
     for (const { entry, results } of applied) {
-      // These commands never share an entry with others.
+      // These commands are never batched with others.
       const [result] = results;
       if (result?.status === 'marked') this.#marked(entry.index, result.chain);
       else if (result?.status === 'attested') this.#attested(result);

@@ -4,7 +4,7 @@ import { keyIdOf, writeStamp } from '../../../kv/codec/commands.js';
 import { encodeBatch, bytesInBatch } from '../../../kv/codec/batch.js';
 import type { ProposalOutcome } from './waiters.js';
 
-/** Size of a shared entry, which is applied in one turn of the event loop. */
+/** The size limit of a batch, which is applied in one turn of the event loop. */
 export const BATCH_BYTES_MAX = 128 * 1024;
 export const BATCH_WRITES_MAX = 512;
 
@@ -13,7 +13,7 @@ export interface Proposal {
   readonly settle: (outcome: ProposalOutcome) => void;
 }
 
-/** The commands of one entry, and who waits for their results. */
+/** The commands of one entry, and the callbacks for their results. */
 export interface ProposedEntry {
   readonly data: Buffer;
   readonly settles: readonly Proposal['settle'][];

@@ -44,7 +44,7 @@ interface Queued extends Proposal {
 }
 
 export class Proposals {
-  /** Those in the log. */
+  /** The proposals that are in the log. */
   readonly appended = new ProposalWaiters();
   readonly #options: ProposalsOptions;
   /** Commands that are not in the log yet, while the disk is writing. */
@@ -108,7 +108,7 @@ export class Proposals {
   }
 
   /**
-   * Appends as many as the disk takes at a time, from the first on. If the core refuses them, all
+   * Appends the oldest commands, up to `APPENDED_BYTES_MAX`. If the core refuses them, all
    * are refused, to keep their order.
    */
   #append(): void {
@@ -122,7 +122,7 @@ export class Proposals {
     const taken = this.#take(APPENDED_BYTES_MAX);
     const entries = entriesOf(taken, logTimeMs());
     const proposed = core.propose(entries.map(({ data }) => data));
-    if (typeof proposed === 'string') throw new Error(`gathered commands are refused as ${proposed}`);
+    if (typeof proposed === 'string') throw new Error(`queued commands are refused as ${proposed}`);
     const { term, firstIndex } = proposed;
     const sinceMs = taken.reduce((sum, one) => sum + one.sinceMs, 0) / taken.length;
     stages?.proposed(firstIndex, clock.nowMs() - sinceMs);

@@ -22,7 +22,7 @@ interface Waiting {
   readonly settles: readonly ((outcome: ProposalOutcome) => void)[];
 }
 
-/** Proposals by the index of their entry, which several may share. */
+/** Proposals by the index of their entry, which may be a batch of several. */
 export class ProposalWaiters {
   readonly #waiting = new Map<Index, Waiting>();
   #onEmpty: (() => void) | undefined;

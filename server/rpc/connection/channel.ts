@@ -100,7 +100,7 @@ export class Channel {
     );
   }
 
-  /** As `request`; `reply` is never called before this returns. */
+  /** Like `request`, with callbacks; `reply` is never called before this returns. */
   call(method: string, params: object, timeoutMs: number, reply: Reply, attached: Attached = []): void {
     this.#lastId += 1;
     const id = this.#lastId;

@@ -33,9 +33,9 @@ export function endpointOf(dispatch: Dispatch): Endpoint {
       const text = textOf(body);
       const payload = parse(text);
       const ids = numericIds(text);
-      const answerTo = (request: unknown, place: number): Promise<string | undefined> =>
+      const answerTo = (request: unknown, position: number): Promise<string | undefined> =>
         new Promise((resolve) =>
-          dispatch(request, {}, (answer) => resolve(withId(answer, request, ids.get(place)))),
+          dispatch(request, {}, (answer) => resolve(withId(answer, request, ids.get(position)))),
         );
       if (!Array.isArray(payload)) return await answerTo(payload, 0);
       if (payload.length === 0) throw invalidRequest('a batch must not be empty');

@@ -7,7 +7,7 @@ import { secretsOf, type Credentials } from '../../common/credentials.js';
 import { warnOnce } from '../../common/repeats.js';
 import type { Logger } from './dispatch.js';
 
-/** What a call lacks, to follow "the call has no"; undefined if it is accepted. */
+/** Names the credential that a call lacks; undefined if the call is accepted. */
 export type PeerGate = (request: Pick<IncomingMessage, 'headers' | 'socket'>) => string | undefined;
 
 /** Uses the current credentials for each call. Refusals are logged. */

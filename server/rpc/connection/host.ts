@@ -61,7 +61,7 @@ export function createRpcHost(options: RpcHostOptions): RpcHost {
       socket.write(
         `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${RPC_PROTOCOL}\r\n\r\n`,
       );
-      // node:http passes nothing else, despite its types.
+      // node:http always passes a `Socket`, although its types say `Duplex`.
       const channel = new Channel(socket as Socket, head, { ...options, dispatch });
       channels.add(channel);
       void channel.closed.then(() => channels.delete(channel));

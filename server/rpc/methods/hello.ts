@@ -120,7 +120,7 @@ export async function sayHello(
   roster.met(to, answer.data.introduction);
 }
 
-/** A release that can't apply what the log of this cluster holds must never receive it. */
+/** A release that can't apply the entries of this cluster must never receive them. */
 function checkFormat(id: NodeId, introduction: Introduction | undefined, roster: Roster): void {
   const format = roster.stateFormat?.() ?? 1;
   if (format === 1 || formatKnownBy(introduction ?? { features: [] }) >= format) return;

@@ -83,7 +83,7 @@ const resultSchema = z.discriminatedUnion('status', [
 ]);
 
 const refusal = z.enum(['not-leader', 'overloaded', 'transferring']);
-/** Not a refusal by the node that has asked: the next leader will accept the request. */
+/** It is the leader that stops, not the caller: the next leader will accept the request. */
 const stopping = z.literal('stopping').transform(() => 'not-leader' as const);
 
 const proposalOutcomes = z.array(

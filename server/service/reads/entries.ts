@@ -1,4 +1,4 @@
-/** Between rows of the state and entries of the service. */
+/** Converts rows of the state to entries of the service. */
 
 import { ttlLeftMs } from '../../../kv/keys/entries.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
@@ -13,8 +13,8 @@ export type Blobs = ReadonlyMap<Row, Buffer | undefined>;
 const NOT_READ = Buffer.alloc(0);
 
 /**
- * Or the row of a missing blob. Without `blobs`, they are not read; without `logTimeMs`, the
- * remaining time is left out.
+ * The entry of a record, or the row of its blob if that is missing. Without `blobs`, they are not
+ * read; without `logTimeMs`, the remaining time is left out.
  */
 export function entryOf(
   key: string,
@@ -32,7 +32,7 @@ export function entryOf(
   return ttlMs === undefined ? entry : { ...entry, ttlMs };
 }
 
-/** Of the record of a key that was written at this revision. */
+/** The version in the record of a key that was written at this revision. */
 export function versionOfRecord(revision: number, record: Buffer): KeyVersion {
   const { commandIndex, created, version, lease } = decodeOrigin(record);
   const etcdRevision = etcdRevisionOf({ revision, commandIndex });

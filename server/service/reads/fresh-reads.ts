@@ -64,7 +64,7 @@ export class FreshReads {
 
 type GapState = Pick<RaftState, 'log' | 'installing'>;
 
-/** Why this node's state can't be read, if so. A missing one must not be taken for an empty one. */
+/** Why this node's state can't be read, if so. A lost state must not pass for an empty one. */
 export function stateGap(state: GapState): string | undefined {
   if (state.installing !== undefined) return 'this node restores its state from a snapshot';
   return state.log.lacksState ? 'this node has lost its state, and gets it from the leader' : undefined;

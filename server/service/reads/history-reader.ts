@@ -1,4 +1,4 @@
-/** Reads changes from the history in the state, page by page, with the values that are blobs. */
+/** Reads changes from the history in the state, page by page, with their blobs. */
 
 import {
   HISTORY_ROWS,
@@ -28,7 +28,7 @@ export interface Revision {
 export type HistoryPage =
   /** All changes after the given index, up to `through`. */
   | { readonly status: 'whole'; readonly revisions: readonly Revision[]; readonly through: Index }
-  /** Some of these changes are gone from the history; `oldest` is the first whole revision. */
+  /** Some of these changes are gone from the history; `oldest` is the first complete revision. */
   | { readonly status: 'compacted'; readonly oldest: Index };
 
 /** The next changes after `after`. Rejects with `shutting-down` when the store is closed. */
@@ -71,7 +71,7 @@ function pageLength(rows: Scan['entries']): number {
   return beyond < 0 ? rows.length : Math.max(1, beyond);
 }
 
-/** Of its value, and of the one that it replaced. */
+/** The blob rows of the new value and of the previous one. */
 function blobRowsOf({ blobRow, previous }: HeldChange, withPrevious: boolean): readonly Row[] {
   const isWanted = withPrevious && previous !== undefined && previous.length > 0;
   const previousRow = isWanted ? blobRowOf(decodeHeader(previous)) : undefined;

@@ -1,7 +1,7 @@
 /**
- * Reads keys as they were at an earlier revision. From `keep-previous` on, the history has what
- * each change replaced. So a key had what its first change since then has replaced or, if it has
- * not changed, what it has now.
+ * Reads keys as they were at an earlier revision. From `keep-previous` on, the history keeps the
+ * previous value of each change. A key's value at that revision is the previous value of its first
+ * change since then or, without a change, its current one.
  */
 
 import {
@@ -32,10 +32,10 @@ interface PastQuery extends ListQuery {
   readonly at: Moment;
 }
 
-/** Of the history, and of the keys that there are now: what is decoded in one turn. */
+/** A page of the history or of the current keys, which is decoded in one turn. */
 const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
 
-/** Rejects with `revision-compacted` if the history does not tell what the keys were then. */
+/** Rejects with `revision-compacted` if the history lacks the values of that revision. */
 export async function listPast({ node, reader }: PastReadParts, query: PastQuery): Promise<ListResult> {
   const { state } = reader;
   const { revision } = query.at;
@@ -81,7 +81,7 @@ function isAfter({ revision, commandIndex = Infinity }: Moment, command: Command
   );
 }
 
-/** The last entry that was applied as a whole by then. */
+/** The last entry that was completely applied at that moment. */
 function wholeUntil({ revision, commandIndex }: Moment): Index {
   return commandIndex === undefined ? revision : Math.max(0, revision - 1);
 }
@@ -99,7 +99,7 @@ function compacted(lost: number, since: number): ServiceError {
 
 /** The records of a range that were replaced since a moment, as far as the history was read. */
 class Replaced {
-  /** Whether the history does not have one of them. */
+  /** Whether the history lacks one of these records. */
   isUnknown = false;
   readonly #query: PastQuery;
   readonly #state: StateReads;
@@ -113,7 +113,7 @@ class Replaced {
     this.#seen = wholeUntil(query.at);
   }
 
-  /** The keys that there were, in the order of the query, up to its limits. */
+  /** The keys that existed then, in the order of the query, up to its limits. */
   async page(): Promise<{ readonly rows: readonly StateRow[]; readonly more: boolean }> {
     const { limit, bytesMax, reverse } = this.#query;
     const rows: StateRow[] = [];
@@ -134,7 +134,7 @@ class Replaced {
     }
   }
 
-  /** What there was in a part of the range, of which `entries` is what there is now. */
+  /** The earlier rows of a part of the range, given its current rows. */
   #merged(entries: readonly StateRow[], part: Range): readonly StateRow[] {
     const same = entries.filter(([row]) => !this.#records.has(row));
     const others = [...this.#records].filter(([row, record]) => record.length > 0 && isWithin(part, row));

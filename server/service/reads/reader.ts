@@ -64,7 +64,7 @@ export class Reader {
     }
   }
 
-  /** Or the row of a missing blob. */
+  /** Resolves with the result, or with the row of a blob that is missing. */
   async #read(keys: readonly string[]): Promise<ReadResult | Row> {
     let revision = this.#node.appliedIndex;
     let etcdRevision = etcdRevisionOf(this.#node.newestChange);

@@ -35,7 +35,7 @@ export class Watches {
   /** Including those that only read the history so far. */
   #count = 0;
   #isClosed = false;
-  /** Of watches that wait for changes. */
+  /** Callbacks that wake the watches that wait for changes. */
   readonly #wakes = new Set<() => void>();
   /** The latest reads of watches that have caught up, without previous values and with them. */
   readonly #shared = new Map<boolean, SharedPage>();

@@ -1,4 +1,4 @@
-/** Has requests about the members carried out, by this node if it leads, else by the leader. */
+/** Executes membership requests: here if this node leads, else through the leader. */
 
 import { deadlineAfter } from '../../common/deadline.js';
 import type { Members } from '../../members/members.js';

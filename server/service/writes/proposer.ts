@@ -1,4 +1,4 @@
-/** Has commands committed, here or by the leader, and retries while that is safe. */
+/** Proposes commands, here or through the leader, and retries while that is safe. */
 
 import type { ErrorCode } from '../../../api/errors.js';
 import { keysOf } from '../../../kv/apply.js';
@@ -32,7 +32,7 @@ interface Attempt extends Proposable {
   decision: Decision | undefined;
 }
 
-/** An entry that no node can apply would stop all of them, whoever failed to check its request. */
+/** Decodes rarer commands again as a last check: an entry that can't be applied stops all nodes. */
 function encoded(command: Command): Buffer {
   try {
     const bytes = encodeCommand(command);
@@ -112,7 +112,7 @@ export function proposeHere(
     const outcomes: (ProposalOutcome | undefined)[] = commands.map(() => undefined);
     const cancel = deadline.after(() => resolve(outcomes));
     let left = commands.length;
-    /** Keys of commands that there is no space for: later ones on them wait for these. */
+    /** Keys of commands that lack space; later commands on these keys must not overtake them. */
     const held = new Set<string>();
     commands.forEach((one, at) => {
       const decided = (outcome: ProposalOutcome): void => {
@@ -201,7 +201,7 @@ function settle(attempt: Attempt, outcome: ProposalOutcome | undefined): void {
       if (isRepeatable(attempt.command)) return;
       attempt.decision = new ServiceError(
         'leadership-lost',
-        'the leader went before it confirmed the write; it may be applied or not',
+        'the leader was lost before it confirmed the write; it may be applied or not',
       );
       return;
     case undefined:
@@ -217,15 +217,15 @@ function isRepeatable(command: Command): boolean {
   return command.op === 'register' || 'session' in command;
 }
 
-/** Refusals that no other attempt would change. */
+/** Refusals that a retry would not change. */
 const REFUSALS: { readonly [why: string]: readonly [ErrorCode, string] | undefined } = {
   'disk-full': [
     'disk-full',
-    'a quota is reached (limits.dataBytes, or that of a prefix: kv auth quotas), or the disk of the leader is down to the reserve (limits.freeBytes); delete something, or make room on that disk',
+    'a quota is reached (limits.dataBytes, or that of a prefix: kv auth quotas), or the disk of the leader is down to the reserve (limits.freeBytes); delete something, or free space on that disk',
   ],
   'beyond-limits': [
     'too-large',
-    'the leader does not take what this node does: limits.valueBytes must be the same on every node, and so should the version be',
+    'the leader has lower limits than this node: use the same limits.valueBytes and the same release on every node',
   ],
   overloaded: ['overloaded', 'too many writes wait for consensus'],
   stopping: ['shutting-down', 'the node is shutting down'],

@@ -1,4 +1,4 @@
-/** The results of commands, and what those that are refusals mean for clients. */
+/** The results of commands, and the errors that clients get for refusals. */
 
 import type { ErrorCode } from '../../../api/errors.js';
 import {
@@ -23,7 +23,9 @@ export type ResultWith<Status extends CommandResult['status']> = CommandResult &
 
 export const WRITE_RESULTS = ['set', 'deleted', 'not-found', 'revision-mismatch'] as const;
 
-/** The result, if it has one of the expected statuses. Else throws, mostly a `ServiceError`. */
+/**
+ * The result, if it has one of the expected statuses. Otherwise throws, usually a `ServiceError`.
+ */
 export function resultOf<Status extends CommandResult['status']>(
   { op }: Pick<Command, 'op'>,
   decision: Decision | undefined,
@@ -61,9 +63,13 @@ const TOO_LARGE: { readonly [Op in Command['op']]?: string } = {
   'delete-prefix': `more than ${PREFIX_KEYS_MAX} keys (or ${PREFIX_KEY_BYTES_MAX} bytes of them), or more than ${PREFIX_VALUE_BYTES_MAX} bytes of values, begin with the prefix; delete them in parts, by longer prefixes`,
 };
 
-/** Since which format of the state there are these commands; the others: since the first one. */
+/** The first format of the state that supports each command; default: 1. */
 const FORMATS: { readonly [Op in Command['op']]?: number } = {
-  ...{ auth: 2, quota: 2, 'grant-lease': 2, 'keep-alive': 2, 'end-lease': 2 },
+  auth: 2,
+  quota: 2,
+  'grant-lease': 2,
+  'keep-alive': 2,
+  'end-lease': 2,
   'compare-txn': 3,
 };
 
