@@ -33,7 +33,7 @@ function textOf(outcome: PipelineOutcome): string {
 const get = (key: string): PipelineOp => ({ op: 'get', key });
 const remove = (key: string): PipelineOp => ({ op: 'delete', key });
 
-test('a transaction with compares decides when it is applied, from any node, and a watch tells of it once', async (t) => {
+test('a transaction with compares decides when it is applied, from any node, and a watch reports it once', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   const [follower] = cluster.followers();
@@ -79,7 +79,7 @@ test('a transaction with compares decides when it is applied, from any node, and
   await t.throwsAsync(cluster.clock.until(missing, 'an answer'), { code: 'key-not-found' });
 });
 
-test('what no node could apply is refused before it is in the log', async (t) => {
+test('a command that no node could apply is refused before it is in the log', async (t) => {
   const cluster = await startCluster({ size: 1 });
   const { service, node } = await cluster.leader();
   const before = node.appliedIndex;
@@ -324,7 +324,7 @@ test('a write that was applied gets its first result again, even without free sp
     t.is((await ended(cluster, on.service.write(numbered(6)))).as, 'disk-full not-applied');
     t.deepEqual(await pipeline(cluster, on, numbered(5), setOf('b', '1')), ['set', 'disk-full not-applied']);
     const behind = await pipeline(cluster, on, numbered(5), remove('a'));
-    t.deepEqual(behind, ['set', on === leader ? 'deleted' : 'not-found'], 'no room is wanted for that');
+    t.deepEqual(behind, ['set', on === leader ? 'deleted' : 'not-found'], 'a delete needs no space');
   }
 });
 
@@ -382,7 +382,7 @@ test('the newest lines of the log describe the writes', async (t) => {
   t.is(all.at(-1)?.type, 'configuration');
 });
 
-test("long batches run one at a time, and short ones don't wait for them", async (t) => {
+test("large requests run one at a time, and small ones don't wait for them", async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   const { service, node } = leader;
@@ -400,7 +400,7 @@ test("long batches run one at a time, and short ones don't wait for them", async
   );
 });
 
-test('a long transaction that waits when its node is about to stop is still executed', async (t) => {
+test('a large transaction that waits when its node is about to stop is still executed', async (t) => {
   const cluster = await startCluster();
   const { service } = await cluster.leader();
   const value = Buffer.alloc(SHORT_BATCH_BYTES_MAX);

@@ -109,7 +109,7 @@ export interface ClusterOptions {
   readonly verifying?: boolean;
   /** Who listens where a newcomer should be. */
   readonly greet?: (id: NodeId, raft: string) => Promise<Newcomer>;
-  /** Whether a node has room for what a command stores; by default there is always room. */
+  /** Whether a node has space for a command; by default it always has. */
   readonly refuses?: (id: NodeId, command: Command) => boolean;
 }
 

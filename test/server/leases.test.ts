@@ -16,7 +16,7 @@ async function isThere(cluster: Cluster, nodes: readonly TestNode[], key: string
   return found;
 }
 
-test('keys live as long as their lease is kept alive, through any node, and go soon after', async (t) => {
+test('keys live as long as their lease is kept alive, through any node, and expire soon after', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   await cluster.leader();
   const [a, b] = cluster.followers();
@@ -38,7 +38,7 @@ test('keys live as long as their lease is kept alive, through any node, and go s
   t.deepEqual(await ask(cluster, a!.service.leases()), []);
 });
 
-test('a lease without an id leaves those alone that clients named after a coming entry', async (t) => {
+test('a generated lease id does not collide with ids that clients chose', async (t) => {
   const cluster = await startCluster();
   const { service, node } = await cluster.leader();
   const id = node.appliedIndex + 2;
@@ -52,7 +52,7 @@ test('a lease without an id leaves those alone that clients named after a coming
   );
 });
 
-test('without a leader, no time of a lease passes', async (t) => {
+test('without a leader, leases do not expire', async (t) => {
   const cluster = await startCluster({ sweeping: true });
   const leader = await cluster.leader();
   const { id } = await ask(cluster, leader.service.grantLease(2000));

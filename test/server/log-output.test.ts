@@ -6,7 +6,7 @@ import test from 'ava';
 import { LogOutput } from '../../server/log-output.js';
 import { kvServer, ready, seedFile, temporaryDirectory } from './process.js';
 
-test('lines that nobody takes are dropped and counted', (t) => {
+test('lines that nobody reads are dropped and counted', (t) => {
   const taken: string[] = [];
   let go: () => void = () => undefined;
   const stream = new Writable({
@@ -30,7 +30,7 @@ test('lines that nobody takes are dropped and counted', (t) => {
 
 const onPosix = process.platform === 'win32' ? test.skip : test;
 
-onPosix('a node whose log nobody reads starts, serves, and ends when it is told to', async (t) => {
+onPosix('a node whose log nobody reads starts, serves, and ends on SIGTERM', async (t) => {
   const directory = temporaryDirectory(t);
   const { file, url } = await seedFile(directory);
   const fifo = path.join(directory, 'log');

@@ -127,7 +127,7 @@ test('a page of a listing is limited by the bytes of its values, too; one with k
   t.deepEqual(store.asked, []);
 });
 
-/** A state with a long value a revision. */
+/** A state with one blob per revision. */
 function machineWith(count: number, bytes = INLINE_BYTES_MAX + 1): Machine {
   const machine = new Machine();
   for (let at = 1; at <= count; at += 1)
@@ -170,7 +170,7 @@ test('a page of the history whose values are deleted during the read is compacte
   t.deepEqual(page, { status: 'compacted', oldest: 2 });
 });
 
-test('transactions, watches and reads treat large values like short ones, on every node', async (t) => {
+test('transactions, watches and reads treat large values like small ones, on every node', async (t) => {
   const cluster = await startCluster({});
   const { clock } = cluster;
   const leader = await cluster.leader();

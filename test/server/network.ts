@@ -1,5 +1,5 @@
 /**
- * What nodes of a virtual cluster share: the settings of their cores, and a network that can be
+ * Common parts of a virtual cluster: the settings of their cores, and a network that can be
  * cut.
  */
 

@@ -78,7 +78,7 @@ test.serial('each revision can be read as it was, in any part, until it is trimm
   for (const each of fc.sample(act, { seed: 27, numRuns: 120 })) {
     if (each === 'delete-prefix')
       await clock.until(service.deletePrefix({ op: 'delete-prefix', prefix: 'a/' }), 'a delete');
-    // Writes that share an entry, or a transaction.
+    // A batch of writes, or a transaction.
     else if (new Set(each.map((one) => one.key)).size === each.length)
       await clock.until(Promise.all(each.map((one) => service.write(one as never))), 'writes');
     else await clock.until(service.transact({ op: 'txn', checks: [], ops: each }), 'a transaction');
@@ -128,7 +128,7 @@ test.serial('more keys and changes than one page of the state holds', async (t) 
     await clock.until(service.transact({ op: 'txn', checks: [], ops }), 'a transaction');
   }
   const at = { revision: node.appliedIndex };
-  const changed = names.filter((_, place) => place % 7 === 0);
+  const changed = names.filter((_, at) => at % 7 === 0);
   for (const name of changed) await clock.until(service.write({ op: 'delete', key: name }), 'a delete');
   for (let count = 0; count < 1000; count += 1)
     await clock.until(service.write(setOf(names[1]!, String(count))), 'a write');
@@ -156,29 +156,26 @@ async function pages(at: Moment, reverse: boolean): Promise<string[]> {
 const newest = (): number => service.etcdRevision();
 const bytes = (text: string): Buffer => Buffer.from(text);
 
-test.serial(
-  'clients of etcd read earlier revisions, and are told of those that can not be read',
-  async (t) => {
-    const range = async (request: Message<'RangeRequest'>): Promise<readonly string[]> => {
-      const whole = decode('RangeRequest', encode('RangeRequest', request)) as Received<'RangeRequest'>;
-      const handler = kvHandlers(service)['etcdserverpb.KV/Range']!;
-      const { kvs = [], header } = await clock.until(Promise.resolve(handler(whole, call)), 'a range');
-      t.is(header!.revision, newest());
-      return kvs.map(({ key: name, value: found }) => `${String(name)}=${String(found)}`);
-    };
-    await clock.until(service.write(setOf('e/1', '1')), 'a write');
-    const revision = newest();
-    await clock.until(service.write(setOf('e/1', '2')), 'a write');
-    await clock.until(service.write(setOf('e/2', '3')), 'a write');
-    t.deepEqual(await range({ key: bytes('e/1'), revision }), ['e/1=1']);
-    t.deepEqual(await range({ key: bytes('e/'), range_end: bytes('e0'), revision }), ['e/1=1']);
-    t.deepEqual(await range({ key: bytes('e/'), range_end: bytes('e0') }), ['e/1=2', 'e/2=3']);
-    await t.throwsAsync(range({ key: bytes('e/1'), revision: newest() + 1 }), {
-      message: /a future revision/,
-    });
-    await t.throwsAsync(range({ key: bytes('e/1'), revision: 1 }), { code: 'revision-compacted' });
-  },
-);
+test.serial('clients of etcd read earlier revisions, and get an error for compacted ones', async (t) => {
+  const range = async (request: Message<'RangeRequest'>): Promise<readonly string[]> => {
+    const whole = decode('RangeRequest', encode('RangeRequest', request)) as Received<'RangeRequest'>;
+    const handler = kvHandlers(service)['etcdserverpb.KV/Range']!;
+    const { kvs = [], header } = await clock.until(Promise.resolve(handler(whole, call)), 'a range');
+    t.is(header!.revision, newest());
+    return kvs.map(({ key: name, value: found }) => `${String(name)}=${String(found)}`);
+  };
+  await clock.until(service.write(setOf('e/1', '1')), 'a write');
+  const revision = newest();
+  await clock.until(service.write(setOf('e/1', '2')), 'a write');
+  await clock.until(service.write(setOf('e/2', '3')), 'a write');
+  t.deepEqual(await range({ key: bytes('e/1'), revision }), ['e/1=1']);
+  t.deepEqual(await range({ key: bytes('e/'), range_end: bytes('e0'), revision }), ['e/1=1']);
+  t.deepEqual(await range({ key: bytes('e/'), range_end: bytes('e0') }), ['e/1=2', 'e/2=3']);
+  await t.throwsAsync(range({ key: bytes('e/1'), revision: newest() + 1 }), {
+    message: /a future revision/,
+  });
+  await t.throwsAsync(range({ key: bytes('e/1'), revision: 1 }), { code: 'revision-compacted' });
+});
 
 test.serial('watches have previous values if they ask for them', async (t) => {
   const events: Message<'Event'>[] = [];
@@ -225,7 +222,7 @@ test.serial('watches have previous values if they ask for them', async (t) => {
   await clock.until(ended, 'the end');
 });
 
-test.serial('every way to change a key tells what was there before', async (t) => {
+test.serial('every way to change a key keeps its previous value', async (t) => {
   const from = { after: node.appliedIndex, n: 0 };
   const put = (name: string, more: object = {}): Promise<unknown> =>
     clock.until(service.write({ ...setOf(name, name.repeat(9)), ...more }), 'a write');

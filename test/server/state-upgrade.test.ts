@@ -65,7 +65,7 @@ test('a new cluster has the newest format before anything is written; so has a n
   }
 });
 
-test('a rolling upgrade: the last member holds the format up, and is named; restarts change nothing', async (t) => {
+test('a rolling upgrade: the last member blocks the format, and is named; restarts change nothing', async (t) => {
   const formats = older('n1', 'n2', 'n3');
   const cluster = await startCluster({ formats });
   const leader = await cluster.leader();
@@ -132,7 +132,7 @@ test('a state of the third format is upgraded, node by node, with all that it ha
   t.is(restarted.node.previousSince, first);
 });
 
-test('a node that was away gets a snapshot of either format, and comes to the newest', async (t) => {
+test('a node that was away gets a snapshot of either format, and reaches the newest', async (t) => {
   const creator = { intervalMs: 50, thresholdBytes: 1500, filesMax: 2, trailingLogBytes: 0 };
   for (const formats of [older('n1', 'n2', 'n3'), older()]) {
     const cluster = await startCluster({ formats, snapshots: { ...RARE_SNAPSHOTS, creator } });

@@ -1,4 +1,4 @@
-/** How soon every node goes by a change of users, on a clock of the test's own. */
+/** How soon every node applies a change of users, on a virtual clock. */
 
 import test from 'ava';
 import { UserAdmin } from '../../server/access/user-admin.js';

@@ -23,7 +23,7 @@ export interface VirtualClock extends Clock {
   readonly pendingTimers: number;
 }
 
-/** `afterStep` looks at the whole after everything that happened at one moment. */
+/** `afterStep` checks the cluster after all events of one moment. */
 export function virtualClock(afterStep: () => void): VirtualClock {
   let nowMs = 0;
   let due: (() => void)[] = [];

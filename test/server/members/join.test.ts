@@ -15,10 +15,10 @@ test('a learner that never catches up does not block the promotion of others', (
     { ...learner, id: 'n6' },
   ];
   const asked: string[] = [];
-  let look = (): void => t.fail('it never looks');
+  let check = (): void => t.fail('it never checks');
   const node: Pick<Node, 'every' | 'configuration' | 'change'> & { state: unknown } = {
     every(_ms, task) {
-      look = task;
+      check = task;
       return () => undefined;
     },
     state: { current: { role: 'leader' } },
@@ -30,6 +30,6 @@ test('a learner that never catches up does not block the promotion of others', (
     },
   };
   promoteLearners(node as Node, 50);
-  look();
+  check();
   t.deepEqual(asked, ['n4', 'n5']);
 });

@@ -54,20 +54,20 @@ test('many concurrent writes on every node are each applied once', async (t) => 
   for (const key of revisions.keys()) t.is(await timesApplied(t, cluster, cluster.nodes[0]!, key), 1);
 });
 
-test('concurrent writes of one key on every node have separate revisions; with others they share entries', async (t) => {
+test('concurrent writes of one key on every node have separate revisions; with other keys they are batched', async (t) => {
   const cluster = await startCluster();
   const leader = await cluster.leader();
   const before = leader.node.appliedIndex;
   const writes = Array.from({ length: 60 }, (_, at) =>
-    cluster.nodes[at % 3]!.service.write(setOf(at % 2 === 0 ? 'hot' : `k${at}`, `v${at}`)),
+    cluster.nodes[at % 3]!.service.write(setOf(at % 2 === 0 ? 'contended' : `k${at}`, `v${at}`)),
   );
   const results = await cluster.clock.until(Promise.all(writes), 'all writes');
   const revisions = results.map((result) => (result.status === 'set' ? result.revision : 0));
-  const hot = revisions.filter((_, at) => at % 2 === 0);
-  t.is(new Set(hot).size, 30);
+  const contended = revisions.filter((_, at) => at % 2 === 0);
+  t.is(new Set(contended).size, 30);
   t.true(leader.node.appliedIndex - before < 60);
-  const last = hot.indexOf(Math.max(...hot));
-  for (const on of cluster.nodes) t.is(await read(cluster, on, 'hot'), `v${last * 2}`);
+  const last = contended.indexOf(Math.max(...contended));
+  for (const on of cluster.nodes) t.is(await read(cluster, on, 'contended'), `v${last * 2}`);
 });
 
 test('a stopped leader is replaced; its acknowledged writes are there, and it catches up when it returns', async (t) => {
@@ -272,7 +272,7 @@ test('time without a quorum leaves nothing behind', async (t) => {
     t.is(node.pendingProposals, 0);
     t.is(node.waitingReads, 0);
   }
-  // What remains are the ticks of the three nodes, and their looks at the learners.
+  // What remains are the ticks of the three nodes, and their checks of the learners.
   t.is(cluster.clock.pendingTimers, 6);
 });
 

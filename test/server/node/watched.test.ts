@@ -1,7 +1,7 @@
 import test from 'ava';
 import { Watched } from '../../../server/node/watched.js';
 
-test('callers wait until the value is as they want, their time is over, they give up, or it stops', async (t) => {
+test('callers wait until the value meets their condition, they time out, they cancel, or it stops', async (t) => {
   const timers: (() => void)[] = [];
   const after = (_: number, task: () => void): (() => void) => {
     timers.push(task);

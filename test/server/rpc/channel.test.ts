@@ -220,13 +220,13 @@ test('an idle connection to a working peer is kept by its pings', async (t) => {
   let pings = 0;
   const channel = await open(served.address, { silenceMs: 150 });
   served.sockets[0]?.on('data', () => (pings += 1));
-  await until(() => pings > 5, 'more than a silence passes');
+  await until(() => pings > 5, 'more than the keepalive timeout passes');
   t.true(channel.isOpen());
   t.deepEqual(await channel.request('echo', { a: 1 }, 1000), { a: 1 });
   channel.close('done');
 });
 
-test('a peer that is sending a long frame hears that this side is alive', async (t) => {
+test('a peer that is sending a large frame hears that this side is alive', async (t) => {
   const served = await serve({}, { silenceMs: 60 });
   t.teardown(served.close);
   const socket = upgraded(t, served);

@@ -103,8 +103,8 @@ test('commands of one request are in order per key, and different requests do no
   const together = leader();
   t.deepEqual(await together.call({ commands, groups: [3] }), [refused, undecided, APPLIED]);
   t.is(together.proposed.length, 1);
-  const apart = leader();
-  t.deepEqual(await apart.call({ commands, groups: [1, 2] }), [refused, APPLIED, APPLIED]);
+  const separate = leader();
+  t.deepEqual(await separate.call({ commands, groups: [1, 2] }), [refused, APPLIED, APPLIED]);
   t.deepEqual(await leader().call({ commands }), [refused, APPLIED, APPLIED]);
 });
 

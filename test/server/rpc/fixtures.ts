@@ -47,13 +47,15 @@ export interface Served {
   readonly close: () => Promise<void>;
 }
 
-/** An HTTP server on a port of the kernel's choice (or on `place`) with `methods` behind `/rpc`. */
+/**
+ * An HTTP server on a port of the kernel's choice (or on `listenOn`) with `methods` behind `/rpc`.
+ */
 export async function serve(
   methods: Methods,
   options: Partial<RpcHostOptions> = {},
-  place: { readonly host?: string; readonly port?: number | undefined } = {},
+  listenOn: { readonly host?: string; readonly port?: number | undefined } = {},
 ): Promise<Served> {
-  const { host: name = OWN_HOST, port = 0 } = place;
+  const { host: name = OWN_HOST, port = 0 } = listenOn;
   const host = createRpcHost({ logger: silent, ...options, methods });
   const server = createServer((request, response) => {
     const chunks: Buffer[] = [];

@@ -142,7 +142,7 @@ async function relayTo(t: ExecutionContext, target: string): Promise<Relay> {
   };
 }
 
-test('a heartbeat overtakes a long entry', async (t) => {
+test('a heartbeat overtakes a large entry', async (t) => {
   const [n1, n2] = await nodes(t, {}, {});
   const relay = await relayTo(t, n2!.served.address);
   n1!.addresses.set('n2', relay.address);
@@ -222,10 +222,10 @@ test('a peer that returns and refuses is reported once, although it was reported
   t.teardown(() => other.close());
   await new Promise<void>((resolve) => other.listen(n2!.served.port, OWN_HOST, resolve));
   await fail(3);
-  const said = warnings(n1!);
-  t.is(said.length, 2, said.join('\n'));
-  t.regex(said[0]!, /ECONNREFUSED/);
-  t.regex(said[1]!, /does not take the credentials/);
+  const logged = warnings(n1!);
+  t.is(logged.length, 2, logged.join('\n'));
+  t.regex(logged[0]!, /ECONNREFUSED/);
+  t.regex(logged[1]!, /does not take the credentials/);
 });
 
 test('a peer that restarts on its port is reconnected; one log line when it disappears, one when it returns', async (t) => {
@@ -247,10 +247,10 @@ test('a peer that restarts on its port is reconnected; one log line when it disa
     n1!.transport.send([heartbeat('n1', 'n2', 3)]);
     return rounds(n1!.inbox.received).includes(3);
   }, 'n2 answers again');
-  const said = warnings(n1!);
-  t.is(said.length, 2, said.join('\n'));
-  t.regex(said[0] ?? '', /^warn .*n2/);
-  t.regex(said[1] ?? '', /^info .*n2/);
+  const logged = warnings(n1!);
+  t.is(logged.length, 2, logged.join('\n'));
+  t.regex(logged[0] ?? '', /^warn .*n2/);
+  t.regex(logged[1] ?? '', /^info .*n2/);
 });
 
 test('without messages there are no connection attempts, and attempts are spaced out', async (t) => {

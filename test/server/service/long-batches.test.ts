@@ -11,7 +11,7 @@ const OPS = [{ op: 'set', key: 'k', value: Buffer.alloc(SHORT_BATCH_BYTES_MAX) }
 const BYTES = OPS[0].key.length + SHORT_BATCH_BYTES_MAX;
 const DEADLINE = deadlineAfter({ nowMs: () => 0, after: () => () => undefined }, 5000);
 
-test('a long batch starts after the previous one, whatever its result, or is refused after half of its time', async (t) => {
+test('a large request starts after the previous one, whatever its result, or is refused after half of its time', async (t) => {
   const timers: { readonly delayMs: number; readonly task: () => void }[] = [];
   const batches = new LongBatches({
     after(delayMs, task) {
@@ -47,7 +47,7 @@ test('a long batch starts after the previous one, whatever its result, or is ref
   t.deepEqual(seen, ['short', 'third', 'fourth']);
 });
 
-test('waiting batches are limited in bytes; further ones are refused at once', async (t) => {
+test('waiting requests are limited in bytes; further ones are refused at once', async (t) => {
   const batches = new LongBatches({ after: () => () => undefined });
   let end = (): void => undefined;
   const begun: number[] = [];
@@ -61,7 +61,7 @@ test('waiting batches are limited in bytes; further ones are refused at once', a
   await t.throwsAsync(run(-1), { code: 'overloaded' });
   end();
   await first;
-  // There is room for one again.
+  // One more fits into the queue again.
   const last = run(100);
   for (const one of [...waiting, last]) {
     await nextTurn();

@@ -9,7 +9,7 @@ const member = (id: string, stateFormat?: number | null, reachable = true, role 
     ...(stateFormat !== undefined && { stateFormat }),
   }) as const;
 
-test('who holds a format up is named, with what to do', (t) => {
+test('the members that block a format are named, with the remedy', (t) => {
   const message = (...members: ReturnType<typeof member>[]): string => upgradePending(2, members).message;
   t.regex(message(member('a', 2), member('b', 1), member('c', 1)), /: b, c: upgrade to this release$/);
   t.regex(message(member('a', 2), member('b', null), member('c', 2, false)), /: b, c: no answer, /);

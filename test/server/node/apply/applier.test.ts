@@ -16,7 +16,7 @@ interface Setup {
   readonly store: StateStore;
   /** The rows that were asked of the store under the buffer. */
   readonly asked: readonly string[];
-  /** Of what `applier` said that it can't be applied. */
+  /** The indexes that `applier` reported as failed. */
   readonly unappliable: readonly number[];
   /** Resolves when everything is answered that was asked of the store. */
   readonly idle: () => Promise<void>;
@@ -118,7 +118,7 @@ test('many transactions that read leave others their turns of the event loop', a
   t.true(turns >= 5, `${turns} turns`);
 });
 
-test('nothing is read ahead after the stop', async (t) => {
+test('nothing is prefetched after the stop', async (t) => {
   const { applier, asked } = await opened();
   const before = asked.length;
   applier.stop();

@@ -27,7 +27,7 @@ function begin(isAwaited = false) {
   return { applied, clock, order };
 }
 
-test('behind an append that others wait for: once that has ended, and what was sent then has left', async (t) => {
+test('entries wait for an append that others wait for, and for its acknowledgement to be sent', async (t) => {
   const { applied, clock, order } = begin(true);
   order.appendBegan(appendWith([answer]));
   order.take(upTo(1));
@@ -40,7 +40,7 @@ test('behind an append that others wait for: once that has ended, and what was s
   t.deepEqual(applied, [1]);
 });
 
-test('at once where nobody waits: without an append, or beside one of a leader', (t) => {
+test('entries are applied at once without an append, or during one of the leader', (t) => {
   const { applied, order } = begin();
   order.take(upTo(1));
   order.appendBegan(appendWith([]));
@@ -77,7 +77,7 @@ test('if nobody waits for the entries: at the next tick, or as soon as somebody 
   t.deepEqual(applied, [1, 2]);
 });
 
-test('long entries, and those that must be read from disk, do not wait for a tick', async (t) => {
+test('large entries, and those that must be read from disk, do not wait for a tick', async (t) => {
   const { applied, clock, order } = begin();
   const long = { index: 1, term: 1, type: 'command', data: Buffer.alloc(100_000) } as const;
   for (const committed of [

@@ -15,11 +15,11 @@ interface Disk {
   readonly full: unknown[];
 }
 
-/** `look` lets a look at the space pass. */
+/** `check` waits for the next check of the space. */
 async function guardOf(
   limits: SpaceGuardOptions['limits'],
   start: Partial<Disk> = {},
-): Promise<{ guard: SpaceGuard; disk: Disk; look: () => Promise<void> }> {
+): Promise<{ guard: SpaceGuard; disk: Disk; check: () => Promise<void> }> {
   const disk: Disk = {
     dataBytes: 0,
     free: () => Promise.resolve(1000),
@@ -58,11 +58,11 @@ async function guardOf(
   guard.start();
   const settled = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
   await settled();
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     tick();
     await settled();
   };
-  return { guard, disk, look };
+  return { guard, disk, check };
 }
 
 const set = (bytes: number): Command => ({ op: 'set', key: 'k', value: Buffer.alloc(bytes - 1) });
@@ -76,7 +76,7 @@ const makesRoom: readonly Command[] = [
 ];
 
 test('the quota limits keys and values together', async (t) => {
-  const { guard, disk, look } = await guardOf({ dataBytes: 100, freeBytes: 0 }, { dataBytes: 90 });
+  const { guard, disk, check } = await guardOf({ dataBytes: 100, freeBytes: 0 }, { dataBytes: 90 });
   t.false(guard.refuses(set(10)));
   t.true(guard.refuses(set(11)));
   const ops = [
@@ -87,28 +87,28 @@ test('the quota limits keys and values together', async (t) => {
   t.true(guard.refuses({ op: 'txn', checks: [], ops }));
   t.false(guard.refuses({ op: 'txn', checks: [], ops: ops.slice(0, 2) }));
   disk.dataBytes = 200;
-  await look();
+  await check();
   t.true(guard.refuses(set(1)));
   for (const command of makesRoom) t.false(guard.refuses(command), command.op);
   disk.dataBytes = 99;
-  await look();
+  await check();
   t.false(guard.refuses(set(1)));
 });
 
 test('the reserve stays free on the disk', async (t) => {
   let free = 50;
-  const { guard, look } = await guardOf(
+  const { guard, check } = await guardOf(
     { dataBytes: 0, freeBytes: 50 },
     { free: () => Promise.resolve(free) },
   );
   t.false(guard.refuses(set(1000)));
   free = 49;
-  await look();
+  await check();
   t.true(guard.refuses(set(1)));
   for (const command of makesRoom) t.false(guard.refuses(command), command.op);
   t.is(guard.shareOf(800), 100, 'of the history of changes');
   free = 51;
-  await look();
+  await check();
   t.false(guard.refuses(set(1)));
   t.is(guard.shareOf(800), 800);
 });
@@ -119,25 +119,25 @@ test('without limits nothing is checked; an unreadable disk is reported once and
     { free: () => Promise.reject(new Error('asked')) },
   );
   t.deepEqual(none.disk.unknown, []);
-  const { guard, disk, look } = await guardOf(
+  const { guard, disk, check } = await guardOf(
     { dataBytes: 0, freeBytes: 50 },
     { free: () => Promise.reject(new Error('ENOSYS')) },
   );
-  await look();
+  await check();
   t.is(disk.unknown.length, 1);
   t.false(guard.refuses(set(1)));
 });
 
 test('refusals are reported once a minute', async (t) => {
-  const { guard, disk, look } = await guardOf({ dataBytes: 10, freeBytes: 50 }, { dataBytes: 8 });
+  const { guard, disk, check } = await guardOf({ dataBytes: 10, freeBytes: 50 }, { dataBytes: 8 });
   t.false(guard.refuses(set(2)));
   t.deepEqual(disk.full, []);
   for (let at = 0; at < 3; at += 1) t.true(guard.refuses(set(3)));
   t.deepEqual(disk.full, [{ dataBytes: 8, freeBytes: 1000 }]);
-  for (let looks = 0; looks < 299; looks += 1) await look();
+  for (let checks = 0; checks < 299; checks += 1) await check();
   t.true(guard.refuses(set(3)));
   t.is(disk.full.length, 1);
-  await look();
+  await check();
   t.true(guard.refuses(set(3)));
   t.is(disk.full.length, 2);
 });

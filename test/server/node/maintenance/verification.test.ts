@@ -9,7 +9,7 @@ import { startCluster } from '../../cluster.js';
 import { write } from '../../requests.js';
 
 /**
- * Puts another sound record in the place of the one of `key`, as only a mistake in the program or
+ * Replaces the record of `key` by another valid one, as only a mistake in the program or
  * in memory could.
  */
 function corrupt({ stateDisk }: TestNode, key: string, value: string): void {

@@ -61,7 +61,7 @@ test('a proposal whose index is reused, but not committed, does not count as ove
   t.deepEqual(second, [{ status: 'overwritten' }]);
 });
 
-test('commands that share an entry each get their own result, and are overwritten together', (t) => {
+test('commands of a batch each get their own result, and are overwritten together', (t) => {
   const { waiters } = waiting();
   const outcomes: ProposalOutcome[] = [];
   const settle = (outcome: ProposalOutcome): void => void outcomes.push(outcome);
