@@ -1,6 +1,6 @@
 /**
- * What commands do. A function of the state and the entry alone: no clock, no chance, no setting of
- * a node, so that every node comes to the same state and the same results.
+ * Applies commands. The outcome depends only on the state and the entry, never on a clock,
+ * randomness or a node's settings, so that all nodes reach the same state and results.
  */
 
 import { applyAuth, authRow } from './auth.js';
@@ -9,19 +9,19 @@ import type {
   Command,
   CommandResult,
   ExpireKeysCommand,
-  LeaseFault,
+  LeaseFailure,
   Update,
   UpdateResult,
   Write,
   WriteResult,
 } from './command.js';
-import { applyCompareTxn, readsFurther } from './compare-txn/apply.js';
-import { findEntry, putEntry, removeEntry } from './keys/entries.js';
+import { applyCompareTxn, needsMoreThanHeaders } from './compare-txn/apply.js';
+import { findKey, putKey, removeKey } from './keys/entries.js';
 import { REVISION_ROW, encodePosition } from './keys/etcd-revision.js';
-import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW, keepChanges, trimHistory } from './keys/history.js';
+import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW, appendHistory, trimHistory } from './keys/history.js';
 import {
   LEASE_COUNT_ROW,
-  attachFault,
+  checkAttach,
   endLease,
   grantLease,
   keepAlive,
@@ -40,44 +40,44 @@ import {
   keyBytesIn,
   keyOfRow,
   keyRow,
+  type Row,
 } from './rows.js';
 import { QUOTAS_ROW, applyQuota } from './keys/quotas.js';
-import type { Row } from './rows.js';
 import { SESSION_COUNT_ROW, partOf, resultsRow, sessionRow } from './sessions/session-rows.js';
-import { applyOnce, endExpired } from './sessions/sessions.js';
+import { applyOnce, deleteIfExpired } from './sessions/sessions.js';
 import { branchesOf } from './sets.js';
 import { FORMAT_ROW } from './state-format.js';
-import { applyTxn, keysGot, valuesGot } from './txn.js';
+import { applyTxn, keysGot, blobsReadBy } from './txn.js';
 import type { WorkingSet } from './working-set.js';
 
-/** The rows of the keys that a `delete-prefix` is about, all of them. */
+/** The rows of all keys that a `delete-prefix`, `quota` or `end-lease` command covers. */
 export type PrefixRows = readonly Row[] | 'too-many';
 
 /** A committed entry of the log that holds commands. */
 export interface CommandEntry {
-  /** At least one; those that share an entry are writes of different keys. */
+  /** One command, or a batch of writes to different keys. */
   readonly commands: readonly Command[];
-  /** The entry's; the revision of what they write. */
+  /** The index of the entry, which is the revision of its writes. */
   readonly index: number;
   /** The leader's log time when they were proposed. */
   readonly stampMs: number;
   /**
-   * What the state holds under the prefix of a `delete-prefix`, or for the lease of an `end-lease`;
-   * the records of these rows are in the working set as well. `too-many`, too, if the ranges of a
-   * transaction hold more than one entry may read.
+   * The keys under the prefix of a `delete-prefix` or `quota`, or attached to the lease of an
+   * `end-lease`; their records are in the working set. Also `too-many` if the ranges of a
+   * transaction contain more keys than one entry may read.
    */
   readonly prefixRows?: PrefixRows;
 }
 
 /**
- * Whether a command must be applied apart from those before it, because what it reads depends on
- * them or may be a lot: then its rows are read when they are written.
+ * Whether a command needs a working set of its own, because its reads depend on earlier commands or
+ * may be large. Its rows are then fetched after the earlier commands have been written.
  */
 export function standsAlone(command: Command): boolean {
   if (command.op === 'quota' || command.op === 'delete-prefix' || command.op === 'end-lease') return true;
-  // Commands behind it need whole records.
+  // Later commands need complete records.
   if (command.op === 'keep-previous') return true;
-  if (command.op === 'compare-txn') return readsFurther(command);
+  if (command.op === 'compare-txn') return needsMoreThanHeaders(command);
   return command.op === 'txn' && keysGot(command).length > 0;
 }
 
@@ -95,9 +95,9 @@ const ALWAYS_READ: readonly Row[] = [
 ];
 
 /**
- * Every row that applying the commands reads, but for those of `rowsReadFurther`; without repeats.
- * Of each `HEAD_BYTES` are enough, but for the keys in `keysGot`; once there is a
- * `PREVIOUS_SINCE_ROW`, all keys are needed whole.
+ * The rows to fetch before applying the commands, without duplicates; `rowsReadFurther` follows.
+ * The first `HEAD_BYTES` of each row suffice, except for the keys in `keysGot`, and for all keys
+ * once `PREVIOUS_SINCE_ROW` exists.
  */
 export function rowsRead(commands: readonly Command[]): Row[] {
   const rows = new Set<Row>(ALWAYS_READ);
@@ -117,7 +117,7 @@ export function rowsRead(commands: readonly Command[]): Row[] {
   return [...rows];
 }
 
-/** Those that a command reads. */
+/** The leases that a command reads. */
 function leasesOf(command: Command): readonly (number | 'kept' | undefined)[] {
   switch (command.op) {
     case 'set':
@@ -135,23 +135,24 @@ function leasesOf(command: Command): readonly (number | 'kept' | undefined)[] {
 }
 
 /**
- * The rows of what applying the commands reads further, once their `rowsRead` are in `set`, without
- * repeats: results of sessions, and blobs.
+ * The rows that can only be determined once `rowsRead` are in `set`, such as session results and
+ * blobs, without duplicates.
  */
 export function rowsReadFurther(set: WorkingSet, commands: readonly Command[]): Row[] {
-  const [only] = commands;
+  const [first] = commands;
   const results = new Set<Row>();
   for (const command of commands) {
     if (!('session' in command)) continue;
     const { clientId, seq } = command.session;
     const row = resultsRow(clientId, partOf(seq));
-    // Most writes are the first of their part. Looking for its row would be a call to the engine.
+    // Most writes are the first of their bucket; looking up its row would cost a call to the
+    // engine.
     if (partOf(set.session(clientId)?.highest ?? -1) < partOf(seq)) set.fetched(row, undefined);
     else results.add(row);
   }
   const quotas = set.get(QUOTAS_ROW) === undefined ? [] : [QUOTAS_ROW];
-  const values = only?.op === 'txn' ? valuesGot(set, only) : [];
-  return [...quotas, ...values, ...results, ...set.leaseRowsMissing()];
+  const blobs = first?.op === 'txn' ? blobsReadBy(set, first) : [];
+  return [...quotas, ...blobs, ...results, ...set.leaseRowsMissing()];
 }
 
 export function keysOf(command: Command): readonly string[] {
@@ -162,8 +163,8 @@ export function keysOf(command: Command): readonly string[] {
     case 'txn':
       return [...command.checks, ...command.ops].map(({ key }) => key);
     case 'compare-txn':
-      return [...command.compares, ...command.then, ...command.else].flatMap((named) =>
-        'key' in named ? named.key : [],
+      return [...command.compares, ...command.then, ...command.else].flatMap((part) =>
+        'key' in part ? part.key : [],
       );
     case 'expire-keys':
       return command.keys.map(({ key }) => key);
@@ -174,24 +175,24 @@ export function keysOf(command: Command): readonly string[] {
   }
 }
 
-/** Applies consecutive entries; of each the results of its commands. */
+/** Applies consecutive entries, and returns the results of each entry's commands. */
 export function applyAll(set: WorkingSet, entries: readonly CommandEntry[]): (readonly CommandResult[])[] {
   const beforeMs = decodeTime(set.get(CLOCK_ROW));
   set.logTimeMs = beforeMs;
   const chain = decodeChain(set.get(CHAIN_ROW));
   const { a, b } = chain;
-  set.lengthenFromNow(chain);
-  const results = entries.map((one) => {
-    // A new leader's clock begins at the last stamp that it knows of: log time never goes back.
-    set.logTimeMs = Math.max(set.logTimeMs, one.stampMs);
-    set.revision = one.index;
-    const ofEntry = one.commands.map((command, at) => {
-      set.commandIndex = at;
-      return apply(set, command, one.prefixRows, chain);
+  set.trackChain(chain);
+  const results = entries.map((entry) => {
+    // A new leader's clock starts at the last stamp that it knows; log time must never decrease.
+    set.logTimeMs = Math.max(set.logTimeMs, entry.stampMs);
+    set.revision = entry.index;
+    const entryResults = entry.commands.map((command, commandIndex) => {
+      set.commandIndex = commandIndex;
+      return apply(set, command, entry.prefixRows, chain);
     });
-    keepChanges(set);
+    appendHistory(set);
     set.endEntry();
-    return ofEntry;
+    return entryResults;
   });
   if (chain.a !== a || chain.b !== b) set.putUnchained(CHAIN_ROW, encodeChain(chain));
   const { revision, commandIndex } = set.newestChange;
@@ -215,16 +216,16 @@ function apply(
       if (command.session === undefined) return applyUpdate(set, command, found);
       return applyOnce(set, command, command.session, () => applyUpdate(set, command, found));
     case 'register': {
-      if (set.countOf(SESSION_COUNT_ROW) >= command.sessionsMax) return { status: 'sessions-full' };
+      if (set.getCounter(SESSION_COUNT_ROW) >= command.sessionsMax) return { status: 'sessions-full' };
       const { ttlMs } = command;
       set.openSession({ ttlMs, lastActiveMs: set.logTimeMs, lowestPending: 0, highest: -1 });
       set.count(SESSION_COUNT_ROW, 1);
       return { status: 'registered', clientId: set.revision };
     }
     case 'expire-sessions': {
-      const ended = command.clientIds.filter((clientId) => endExpired(set, clientId));
-      set.count(SESSION_COUNT_ROW, -ended.length);
-      return { status: 'expired', count: ended.length };
+      const expired = command.clientIds.filter((clientId) => deleteIfExpired(set, clientId));
+      set.count(SESSION_COUNT_ROW, -expired.length);
+      return { status: 'expired', count: expired.length };
     }
     case 'expire-keys':
       return expireKeys(set, command);
@@ -233,7 +234,7 @@ function apply(
     case 'auth':
       return applyAuth(set, command);
     case 'quota':
-      return applyQuota(set, command, sizeOf(set, found));
+      return applyQuota(set, command, usageOf(set, found));
     case 'mark':
       return { status: 'marked', chain: chainText(chain) };
     case 'attest':
@@ -250,7 +251,7 @@ function apply(
       return keepAlive(set, command.id);
     case 'end-lease': {
       const { id, isExpired } = command;
-      return endLease(set, id, isExpired, () => removeFound(set, found, isExpired ? 'expired' : 'delete'));
+      return endLease(set, id, isExpired, () => removeKeys(set, found, isExpired ? 'expired' : 'delete'));
     }
   }
 }
@@ -269,63 +270,63 @@ function applyUpdate(set: WorkingSet, update: Update, found: PrefixRows | undefi
       return {
         status: 'prefix-deleted',
         revision: set.revision,
-        deleted: removeFound(set, found, 'delete'),
+        deleted: removeKeys(set, found, 'delete'),
       };
   }
 }
 
-function applyWrite(set: WorkingSet, write: Write): WriteResult | LeaseFault {
+function applyWrite(set: WorkingSet, write: Write): WriteResult | LeaseFailure {
   const { key } = write;
-  const found = findEntry(set, key);
+  const found = findKey(set, key);
   const currentRevision = found.header?.revision ?? 0;
-  if (refused(write, currentRevision)) return { status: 'revision-mismatch', currentRevision };
+  if (violatesCondition(write, currentRevision)) return { status: 'revision-mismatch', currentRevision };
   const { revision, commandIndex } = set;
   const position = commandIndex === 0 || set.format < 2 ? { revision } : { revision, commandIndex };
   if (write.op === 'delete')
-    return removeEntry(set, found) ? { status: 'deleted', ...position } : { status: 'not-found', revision };
+    return removeKey(set, found) ? { status: 'deleted', ...position } : { status: 'not-found', revision };
   const { lease = 0 } = write;
-  const fault = lease === 0 ? undefined : attachFault(set, lease, found.record);
-  if (fault !== undefined) return fault;
-  putEntry(set, found, write);
+  const failure = lease === 0 ? undefined : checkAttach(set, lease, found.record);
+  if (failure !== undefined) return failure;
+  putKey(set, found, write);
   return { status: 'set', ...position };
 }
 
-function refused(write: Write, currentRevision: number): boolean {
+function violatesCondition(write: Write, currentRevision: number): boolean {
   if (write.ifRevision !== undefined && write.ifRevision !== currentRevision) return true;
   if (write.ifPresent === true && currentRevision === 0) return true;
   return write.op === 'set' && write.ifAbsent === true && currentRevision !== 0;
 }
 
-/** Of the keys in these rows; undefined: they are too many to be counted. */
-function sizeOf(
+/** The number and total size of the keys in `rows`; undefined if there are too many to count. */
+function usageOf(
   set: WorkingSet,
   rows: PrefixRows | undefined,
 ): { readonly keys: number; readonly bytes: number } | undefined {
-  invariant(rows !== undefined, 'the keys under a prefix were not looked for');
+  invariant(rows !== undefined, 'the keys under a prefix were not fetched');
   if (rows === 'too-many') return undefined;
   const bytes = rows.reduce(
-    (sum, row) => sum + keyBytesIn(row) + (findEntry(set, keyOfRow(row)).header?.valueBytes ?? 0),
+    (sum, row) => sum + keyBytesIn(row) + (findKey(set, keyOfRow(row)).header?.valueBytes ?? 0),
     0,
   );
   return { keys: rows.length, bytes };
 }
 
-function removeFound(set: WorkingSet, rows: PrefixRows | undefined, kind: 'delete' | 'expired'): number {
-  invariant(rows !== undefined && rows !== 'too-many', 'the keys of a command were not looked for');
-  for (const row of rows) removeEntry(set, findEntry(set, keyOfRow(row)), kind);
+function removeKeys(set: WorkingSet, rows: PrefixRows | undefined, kind: 'delete' | 'expired'): number {
+  invariant(rows !== undefined && rows !== 'too-many', 'the keys of a command were not fetched');
+  for (const row of rows) removeKey(set, findKey(set, keyOfRow(row)), kind);
   return rows.length;
 }
 
 /**
- * Never early: it is the entry's own time that counts; and never another write than the one that
- * was found to be due.
+ * Checks each key again: it must have expired at the log time of this entry, and must not have been
+ * rewritten since the leader found it.
  */
 function expireKeys(set: WorkingSet, { keys }: ExpireKeysCommand): CommandResult {
   const due = keys.filter(({ key, revision }) => {
-    const found = findEntry(set, key);
+    const found = findKey(set, key);
     const { header } = found;
     if (header?.revision !== revision || header.deadlineMs === 0) return false;
-    return set.logTimeMs >= header.deadlineMs && removeEntry(set, found, 'expired');
+    return set.logTimeMs >= header.deadlineMs && removeKey(set, found, 'expired');
   });
   return { status: 'expired', count: due.length };
 }

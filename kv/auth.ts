@@ -1,11 +1,11 @@
 /**
- * Who may do what, as far as the state machine is concerned: records that are named, replaced as a
- * whole, and only while nobody else has changed them. What is in them is for `server/access/`.
+ * Users, roles and auth settings. To the state machine they are named, opaque records, each
+ * replaced as a whole if its revision matches. `server/access/` interprets them.
  */
 
 import type { WriteResult } from './command.js';
 import { CommandFormatError } from './codec/cursor.js';
-import { INTEGER, KEY, joined, struct, type Field } from './codec/fields.js';
+import { INTEGER, KEY, concat, struct, type Field } from './codec/fields.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from './codec/integers.js';
 import { fromLatin1, rowsUnder, toLatin1, type Row, type Rows } from './rows.js';
 import type { WorkingSet } from './working-set.js';
@@ -17,16 +17,16 @@ export const AUTH_OP = 20;
 const KINDS = { user: 'u', role: 'r', setting: 's' } as const;
 export type AuthKind = keyof typeof KINDS;
 
-/** Of one record; it bounds what every node keeps in memory. */
+/** The size limit of one record, since every node keeps all of them in memory. */
 export const AUTH_RECORD_BYTES_MAX = 64 * 1024;
 
 export interface AuthCommand {
   readonly op: 'auth';
   readonly kind: AuthKind;
   readonly name: string;
-  /** Absent: the record is deleted. */
+  /** If absent, the record is deleted. */
   readonly record?: Uint8Array;
-  /** The record must be at this revision; 0: there must be none. */
+  /** The record must be at this revision; 0 requires that it does not exist. */
   readonly ifRevision: number;
 }
 
@@ -39,7 +39,7 @@ export function authRow({ kind, name }: Pick<AuthCommand, 'kind' | 'name'>): Row
   return AUTH_PREFIX + KINDS[kind] + toLatin1(name);
 }
 
-/** What a row of `AUTH_ROWS` holds. It begins with its revision. */
+/** Decodes a row of `AUTH_ROWS`: the revision, followed by the record. */
 export function authRecordOf(
   row: Row,
   stored: Buffer,
@@ -85,19 +85,20 @@ const RECORD: Field<Uint8Array> = {
   },
 };
 
-export const AUTH: Field<Omit<AuthCommand, 'op'>> = joined(
+export const AUTH: Field<Omit<AuthCommand, 'op'>> = concat(
   struct<Pick<AuthCommand, 'kind'>>({ kind: KIND }),
   struct<Omit<AuthCommand, 'op' | 'kind'>>({ ifRevision: INTEGER, name: KEY, record: [1, RECORD] }),
 );
 
-/** Also before it is proposed: an entry that no node can apply would stop all of them. */
+/** Also checked when encoding, since an entry that can't be applied would stop every node. */
 function checkLength(recordBytes: number): void {
-  if (recordBytes > AUTH_RECORD_BYTES_MAX) throw new CommandFormatError(`a record has ${recordBytes} bytes`);
+  if (recordBytes > AUTH_RECORD_BYTES_MAX)
+    throw new CommandFormatError(`an auth record of ${recordBytes} bytes is too large`);
 }
 
 function kindOf(letter: string): AuthKind {
   const kinds = Object.keys(KINDS) as AuthKind[];
   const kind = kinds.find((one) => KINDS[one] === letter);
-  if (kind === undefined) throw new CommandFormatError(`a record of kind ${letter} is not known`);
+  if (kind === undefined) throw new CommandFormatError(`unknown kind of auth record: ${letter}`);
   return kind;
 }

@@ -1,4 +1,4 @@
-/** What the state machine can be asked to do, and what it answers. */
+/** The commands of the state machine, their results, and their limits. */
 
 import type { AuthCommand, AuthResult } from './auth.js';
 import type { Chain } from './hash-chain.js';
@@ -7,32 +7,32 @@ import type { QuotaCommand, QuotaResult } from './keys/quotas.js';
 import type { ValueRef } from './keys/blobs.js';
 
 /**
- * Guards an update from being applied twice (thesis §6.3): however often it arrives under the same
- * session and number, it is applied once, and every time gets the first result.
+ * Keeps an update from being applied twice (thesis §6.3): retries with the same session and
+ * sequence number get the first result.
  */
 export interface SessionTag {
-  /** As `register` gave it. */
+  /** The id that `register` returned. */
   readonly clientId: number;
-  /** Of this update in its session; never used for another one. */
+  /** The sequence number of this update in its session; never reused. */
   readonly seq: number;
-  /** The client has the answers of all below, and will not ask for them again. */
+  /** The client has the results of all lower sequence numbers, and will not retry them. */
   readonly lowestPending: number;
 }
 
-/** Writes a key, if every condition that is given holds. */
+/** Writes a key if all given conditions hold. */
 export interface SetCommand {
   readonly op: 'set';
   readonly key: string;
   readonly value: Uint8Array;
-  /** The key expires after so much log time, 1 to `TTL_MS_MAX`; absent: never. */
+  /** The time to live in log time, 1 to `TTL_MS_MAX`. If absent, the key never expires. */
   readonly ttlMs?: number;
   /** The key is attached to this lease (`leases.ts`). */
   readonly lease?: number;
-  /** The key's revision is this one. */
+  /** Condition: the key is at this revision. */
   readonly ifRevision?: number;
-  /** There is no such key. */
+  /** Condition: the key does not exist. */
   readonly ifAbsent?: boolean;
-  /** There is such a key. */
+  /** Condition: the key exists. */
   readonly ifPresent?: boolean;
   readonly session?: SessionTag;
 }
@@ -49,7 +49,7 @@ export interface DeleteCommand {
 /** A write of a single key. */
 export type Write = SetCommand | DeleteCommand;
 
-/** Holds when the key's revision is this one; 0: when there is no such key. */
+/** Holds if the key is at this revision; 0 requires that the key does not exist. */
 export interface Check {
   readonly key: string;
   readonly revision: number;
@@ -58,10 +58,10 @@ export interface Check {
 export type TxnOp =
   | Pick<SetCommand, 'op' | 'key' | 'value' | 'ttlMs' | 'lease'>
   | { readonly op: 'delete'; readonly key: string }
-  /** Sees what the operations before it have done. */
+  /** Sees the effects of earlier operations of the transaction. */
   | { readonly op: 'get'; readonly key: string };
 
-/** All of `ops`, in order, if all of `checks` hold; else nothing. */
+/** Runs all `ops` in order if all `checks` hold, and none otherwise. */
 export interface TxnCommand {
   readonly op: 'txn';
   /** `TXN_CHECKS_MAX` at most. */
@@ -72,8 +72,8 @@ export interface TxnCommand {
 }
 
 /**
- * All keys that begin with `prefix`, which is not empty; none of them when they are more than one
- * entry may delete.
+ * Deletes all keys that start with the non-empty `prefix`, or none if they exceed the limits of one
+ * entry (`PREFIX_KEYS_MAX`).
  */
 export interface DeletePrefixCommand {
   readonly op: 'delete-prefix';
@@ -81,34 +81,34 @@ export interface DeletePrefixCommand {
   readonly session?: SessionTag;
 }
 
-/** What clients ask for, and may ask for again. */
+/** A command that a client sends to change keys, and may retry within a session. */
 export type Update = Write | TxnCommand | CompareTxnCommand | DeletePrefixCommand;
 
 /**
- * Deletes those of the keys whose time is over by now and that were not written again since; the
- * others stay. Without keys it only carries log time on.
+ * Deletes those of the given keys that have expired and are still at the given revision. Without
+ * keys, it only advances log time.
  */
 export interface ExpireKeysCommand {
   readonly op: 'expire-keys';
   readonly keys: readonly Check[];
 }
 
-/** Forgets what these revisions changed, which are the oldest ones of the history, in order. */
+/** Removes the oldest revisions from the history; they are listed in order. */
 export interface TrimHistoryCommand {
   readonly op: 'trim-history';
   readonly revisions: readonly number[];
   /**
-   * Of their rows and values together, so that nobody has to read those once more; nor to find out
-   * which values lie apart.
+   * The total size of their rows and blobs. The command carries this and the list of blobs, so that
+   * no node has to read those rows again.
    */
   readonly bytes: number;
   readonly values: readonly ValueRef[];
 }
 
-/** What the chain of one node was at the mark in entry `index`; it changes nothing. */
+/** Publishes a node's state hash as of the `mark` command in entry `index`. Changes nothing. */
 export interface AttestCommand {
   readonly op: 'attest';
-  /** Its id. */
+  /** The id of the node. */
   readonly node: string;
   readonly index: number;
   readonly chain: Chain;
@@ -116,40 +116,41 @@ export interface AttestCommand {
 
 export type Command =
   | Update
-  /** Opens a session. Its bounds are here, so that they are the same on every node. */
+  /** Opens a session. The command carries the limits, so that all nodes use the same ones. */
   | {
       readonly op: 'register';
-      /** The session expires when it was idle for longer, in log time. */
+      /** The session expires after being idle for this long, in log time. */
       readonly ttlMs: number;
-      /** With so many sessions already, there is no further one. */
+      /** The command fails if this many sessions are already open. */
       readonly sessionsMax: number;
     }
-  /** Ends those of the sessions that are idle for longer than they may be by now. */
+  /** Removes those of the given sessions that have expired. */
   | { readonly op: 'expire-sessions'; readonly clientIds: readonly number[] }
   | ExpireKeysCommand
   | TrimHistoryCommand
-  /** Asks every node what its chain (`hash-chain.ts`) is here; it changes nothing. */
+  /** Asks every node for its state hash (`hash-chain.ts`) at this entry. Changes nothing. */
   | { readonly op: 'mark' }
   | AttestCommand
   /**
-   * The state takes on the next format (`state-format.ts`), which every member can apply. It never
-   * goes back.
+   * Upgrades the state to the next format (`state-format.ts`), which every member must support.
+   * There is no downgrade.
    */
   | { readonly op: 'upgrade'; readonly format: number }
-  /** From the next entry on, the history has what each change replaced. It never goes back. */
+  /** From the next entry on, the history includes previous values. This can't be undone. */
   | { readonly op: 'keep-previous' }
   | AuthCommand
   | QuotaCommand
   /** Creates a lease (`leases.ts`). */
   | { readonly op: 'grant-lease'; readonly id: number; readonly ttlMs: number }
-  /** The time to live of a lease begins anew. */
+  /** Restarts the time to live of a lease. */
   | { readonly op: 'keep-alive'; readonly id: number }
-  /** Deletes a lease with its keys; if `isExpired`, only if its time has passed. */
+  /** Deletes a lease and its keys; with `isExpired`, only if the lease has expired. */
   | { readonly op: 'end-lease'; readonly id: number; readonly isExpired: boolean };
 
 /**
- * What became of a write: decided by the state and the entry alone, the same on every node.
- * `commandIndex` is its position in the entry; absent: 0, or the answer to a repeated write.
+ * The result of a write. It depends only on the state and the entry, so all nodes compute the same
+ * one. `commandIndex` is the write's position in its entry; it is omitted if it is 0, and for a
+ * retried write.
  */
 export type WriteResult =
   | { readonly status: 'set'; readonly revision: number; readonly commandIndex?: number | undefined }
@@ -163,37 +164,35 @@ export type TxnOpResult =
   | { readonly status: 'got'; readonly revision: number; readonly ttlMs?: number; readonly value: Buffer };
 
 export type TxnResult =
-  /** One result an operation, in order. What it wrote has its revision. */
+  /** One result per operation, in order. All its writes have this revision. */
   | { readonly status: 'txn'; readonly revision: number; readonly results: readonly TxnOpResult[] }
   /** The positions of the checks that did not hold; nothing changed. */
   | { readonly status: 'check-failed'; readonly failed: readonly number[] }
-  /** What it reads is more than one result may hold; nothing changed. */
+  /** It reads more than one result may hold; nothing changed. */
   | { readonly status: 'too-large' };
 
 export type DeletePrefixResult =
   | { readonly status: 'prefix-deleted'; readonly revision: number; readonly deleted: number }
-  /** They are more than one entry may delete; nothing changed. */
+  /** The keys exceed the limits of one entry; nothing changed. */
   | { readonly status: 'too-large' };
 
 /** There is no such lease, or it has too many keys; nothing changed. */
-export type LeaseFault = { readonly status: 'no-lease' } | { readonly status: 'lease-full' };
+export type LeaseFailure = { readonly status: 'no-lease' } | { readonly status: 'lease-full' };
 
-export type UpdateResult = WriteResult | TxnResult | CompareTxnResult | DeletePrefixResult | LeaseFault;
+export type UpdateResult = WriteResult | TxnResult | CompareTxnResult | DeletePrefixResult | LeaseFailure;
 
 export type CommandResult =
   | UpdateResult
   | AuthResult
   | QuotaResult
-  /**
-   * There is no such session (any more), or its client has already had the answer to this number.
-   */
+  /** The session is unknown or has expired, or the client has already acknowledged this result. */
   | { readonly status: 'session-expired' }
-  /** The number was used for another update, or is too far ahead of the lowest pending one. */
+  /** The sequence number was used for another update, or is too far ahead of `lowestPending`. */
   | { readonly status: 'session-conflict' }
   | { readonly status: 'registered'; readonly clientId: number }
   | { readonly status: 'sessions-full' }
   | { readonly status: 'marked'; readonly chain: Chain }
-  /** The format that the state has from here on. */
+  /** The format of the state from now on. */
   | { readonly status: 'upgraded'; readonly format: number }
   | { readonly status: 'granted'; readonly id: number; readonly ttlMs: number }
   | { readonly status: 'lease-exists' }
@@ -201,44 +200,43 @@ export type CommandResult =
   | { readonly status: 'kept-alive'; readonly ttlMs: number }
   | { readonly status: 'lease-ended'; readonly revision: number; readonly deleted: number }
   | { readonly status: 'attested'; readonly node: string; readonly index: number; readonly chain: Chain }
-  /** How many sessions, keys, or revisions of the history. */
+  /** The number of sessions, keys or revisions that were removed. */
   | { readonly status: 'expired'; readonly count: number };
 
-/** Numbers of one session that may be pending at once: `seq` is below `lowestPending` plus this. */
+/** The most pending updates of one session: `seq` must be below `lowestPending` plus this. */
 export const SESSION_WINDOW = 1024;
 
 /** A key has 1 to this many bytes in UTF-8. */
 export const KEY_BYTES_MAX = 4096;
 
-/** A hundred years: a time that is added to a stamp stays exact. */
+/** A hundred years, so that adding a TTL to a log time stays exact. */
 export const TTL_MS_MAX = 100 * 365 * 24 * 3_600_000;
 
 export const TXN_CHECKS_MAX = 1000;
 export const TXN_OPS_MAX = 1000;
 
-/** Values that one transaction may read, in bytes: they are part of its result. */
+/** The total size of the values that a transaction may read, since they are part of its result. */
 export const TXN_READ_BYTES_MAX = 1024 * 1024;
 
 /**
- * Values that one transaction may write, in bytes: whatever is in the log has to fit into one
- * message to a follower.
+ * The total size of the values that a transaction may write, since every log entry must fit into
+ * one message to a follower.
  */
 export const TXN_WRITE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Values that one may read under a session, which keeps the result. */
+/** The read limit within a session, which stores the result. */
 export const TXN_SESSION_READ_BYTES_MAX = 16 * 1024;
 
 /**
- * What one entry may delete by a prefix: so many keys, of so many bytes, whose values have so many.
- * It bounds what is held in memory, how long one entry takes to apply, and so how long the node
- * hears nothing meanwhile.
+ * The limits of a prefix delete: the number of keys, their size, and the size of their values. They
+ * bound memory use and the time to apply one entry, during which the node is unresponsive.
  */
 export const PREFIX_KEYS_MAX = 10_000;
 export const PREFIX_KEY_BYTES_MAX = 4 * 1024 * 1024;
 export const PREFIX_VALUE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Revisions that one entry may trim from the history. */
+/** The most revisions that one entry may trim from the history. */
 export const TRIM_REVISIONS_MAX = 256;
 
-/** Keys that one entry may expire. */
+/** The most keys that one entry may expire. */
 export const EXPIRE_KEYS_MAX = 256;

@@ -1,7 +1,7 @@
 /**
- * A hash over everything that was ever changed, entry by entry, kept in the state: nodes whose
- * states have come apart have different ones from the first entry on that changes what differs. It
- * finds faults, not forgers: 64 bits, of two lanes of MurmurHash3.
+ * A running hash of all changes to the state, stored in the state itself. If the states of two
+ * nodes diverge, their hashes differ from the first entry that changes an affected row. It detects
+ * faults, not tampering: 64 bits, from two interleaved 32-bit MurmurHash3 states.
  */
 
 import { crc32 } from 'node:zlib';
@@ -34,55 +34,52 @@ export function chainText(chain: ChainState): Chain {
 }
 
 /**
- * In a state of format 2, the sum of a longer record counts in its place: it is made by the
- * processor's own instructions, in a third of the time.
+ * From state format 2 on, a longer record is represented by its CRC-32, which the CPU computes in a
+ * third of the time.
  */
-export const SUMMED_BYTES = 1024;
+export const CRC_THRESHOLD_BYTES = 1024;
 
 /**
- * Lengthens the chain by one change of a row; undefined: its deletion.
+ * Adds one change of a row to the chain; `record` is undefined for a deletion.
  *
- * @param isSummed see `SUMMED_BYTES`
+ * @param useCrc see `CRC_THRESHOLD_BYTES`
  */
-export function lengthen(chain: ChainState, row: Row, record: Buffer | undefined, isSummed: boolean): void {
-  absorbText(chain, row);
+export function extendChain(chain: ChainState, row: Row, record: Buffer | undefined, useCrc: boolean): void {
+  hashString(chain, row);
   if (record === undefined) {
-    absorbWord(chain, -1);
-  } else if (isSummed) {
-    absorbWord(chain, record.length);
-    absorbWord(chain, crc32(record));
+    hashWord(chain, -1);
+  } else if (useCrc) {
+    hashWord(chain, record.length);
+    hashWord(chain, crc32(record));
   } else {
-    absorb(chain, record);
+    hashBytes(chain, record);
   }
 }
 
-/**
- * Adds bytes and their number to the sum, two words at a time, because this is done for every byte
- * that is ever written.
- */
-export function absorb(chain: ChainState, bytes: Uint8Array): void {
-  absorbWord(chain, bytes.length);
+/** Hashes the length and the bytes, two words at a time, since this runs for every byte written. */
+export function hashBytes(chain: ChainState, bytes: Uint8Array): void {
+  hashWord(chain, bytes.length);
   let { a, b } = chain;
   const pairs = bytes.length - (bytes.length % 8);
   let at = 0;
   for (; at < pairs; at += 8) {
-    a = Math.imul(a ^ wholeWordAt(bytes, at), 0x9e3779b1);
+    a = Math.imul(a ^ fullWordAt(bytes, at), 0x9e3779b1);
     a ^= a >>> 15;
-    b = Math.imul(b ^ wholeWordAt(bytes, at + 4), 0x85ebca77);
+    b = Math.imul(b ^ fullWordAt(bytes, at + 4), 0x85ebca77);
     b ^= b >>> 13;
   }
   chain.a = a;
   chain.b = b;
   // The length, which was added first, distinguishes padding from data.
-  if (at < bytes.length) absorbWord(chain, wordAt(bytes, at));
-  if (at + 4 < bytes.length) absorbWord(chain, wordAt(bytes, at + 4));
+  if (at < bytes.length) hashWord(chain, paddedWordAt(bytes, at));
+  if (at + 4 < bytes.length) hashWord(chain, paddedWordAt(bytes, at + 4));
 }
 
 /**
- * All of it lies before the end. V8 reads bytes in less than half the time where it has never met
- * an end.
+ * The word must be within bounds: V8 reads bytes more than twice as fast in a function that has
+ * never read out of bounds.
  */
-function wholeWordAt(bytes: Uint8Array, at: number): number {
+function fullWordAt(bytes: Uint8Array, at: number): number {
   return (
     Number(bytes[at]) |
     (Number(bytes[at + 1]) << 8) |
@@ -91,8 +88,8 @@ function wholeWordAt(bytes: Uint8Array, at: number): number {
   );
 }
 
-/** Behind the end it is zeros. */
-function wordAt(bytes: Uint8Array, at: number): number {
+/** Pads with zeros past the end. */
+function paddedWordAt(bytes: Uint8Array, at: number): number {
   return (
     (bytes[at] ?? 0) |
     ((bytes[at + 1] ?? 0) << 8) |
@@ -101,28 +98,28 @@ function wordAt(bytes: Uint8Array, at: number): number {
   );
 }
 
-/** As `absorb`, of a text, which is mostly a row: two characters a word. */
-export function absorbText(chain: ChainState, text: string): void {
-  absorbWord(chain, text.length);
+/** Hashes a string, usually a row key, two characters per word. */
+export function hashString(chain: ChainState, text: string): void {
+  hashWord(chain, text.length);
   for (let at = 0; at < text.length; at += 2) {
-    // Behind the end it is NaN, which counts as 0.
-    absorbWord(chain, text.charCodeAt(at) | (text.charCodeAt(at + 1) << 16));
+    // Past the end, `charCodeAt` returns NaN, which counts as 0.
+    hashWord(chain, text.charCodeAt(at) | (text.charCodeAt(at + 1) << 16));
   }
 }
 
-/** A whole number up to 2^53. */
-export function absorbNumber(chain: ChainState, number: number): void {
-  absorbWord(chain, number);
-  absorbWord(chain, number / 2 ** 32);
+/** Hashes an integer up to 2^53. */
+export function hashNumber(chain: ChainState, number: number): void {
+  hashWord(chain, number);
+  hashWord(chain, number / 2 ** 32);
 }
 
-function absorbWord(chain: ChainState, word: number): void {
-  chain.a = mixed(chain.a, Math.imul(word, 0xcc9e2d51), 0x1b873593, 15, 13);
-  chain.b = mixed(chain.b ^ chain.a, Math.imul(word, 0x239b961b), 0xab0e9789, 16, 17);
+function hashWord(chain: ChainState, word: number): void {
+  chain.a = mix(chain.a, Math.imul(word, 0xcc9e2d51), 0x1b873593, 15, 13);
+  chain.b = mix(chain.b ^ chain.a, Math.imul(word, 0x239b961b), 0xab0e9789, 16, 17);
 }
 
-function mixed(hash: number, scrambled: number, factor: number, turnWord: number, turnHash: number): number {
-  const word = Math.imul((scrambled << turnWord) | (scrambled >>> (32 - turnWord)), factor);
+function mix(hash: number, scrambled: number, factor: number, wordShift: number, hashShift: number): number {
+  const word = Math.imul((scrambled << wordShift) | (scrambled >>> (32 - wordShift)), factor);
   const next = hash ^ word;
-  return (Math.imul((next << turnHash) | (next >>> (32 - turnHash)), 5) + 0xe6546b64) | 0;
+  return (Math.imul((next << hashShift) | (next >>> (32 - hashShift)), 5) + 0xe6546b64) | 0;
 }

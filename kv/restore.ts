@@ -1,4 +1,4 @@
-/** What of a state a new cluster goes on from, when it begins with a backup of another one. */
+/** Selects the rows of a backup that a new cluster starts with. */
 
 import { REVISION_ROW, encodePosition } from './keys/etcd-revision.js';
 import {
@@ -12,20 +12,26 @@ import { decodeHeader, blobRowOf } from './keys/records.js';
 import { HISTORY_LOST_ROW, encodeCount, isKeyRow, isValueRow, valueRow, type Row } from './rows.js';
 import { SESSION_COUNT_ROW, SESSION_ROWS, isResultsRow } from './sessions/session-rows.js';
 
-type Kept = readonly [row: Row, record: Buffer];
+type RowWithRecord = readonly [row: Row, record: Buffer];
 
-const DROPPED = [SESSION_COUNT_ROW, HISTORY_COUNT_ROW, HISTORY_BYTES_ROW, HISTORY_LOST_ROW, REVISION_ROW];
+const DROPPED_ROWS = [
+  SESSION_COUNT_ROW,
+  HISTORY_COUNT_ROW,
+  HISTORY_BYTES_ROW,
+  HISTORY_LOST_ROW,
+  REVISION_ROW,
+];
 
 /**
- * A backup is older than what its cluster acknowledged last. Sessions are dropped: their clients
- * may have had answers that the backup knows nothing of, so each of them has to learn that it
- * talks to another cluster (`session-expired`). The history is dropped too, since to a watcher it
- * would look complete, and with it the blobs that no key refers to.
+ * A backup misses the last writes that its cluster acknowledged. Sessions are dropped, since their
+ * clients may have received results that the backup lacks, and must learn that this is another
+ * cluster (`session-expired`). The history is dropped, since it would look complete to a watcher,
+ * and so are the blobs that no key refers to.
  *
- * What it returns is asked about every row, in their order: those of the history come before the
- * keys, and values behind both.
+ * The returned filter must see every row, in order: the history sorts before the keys, and blobs
+ * after both.
  */
-export function keptRows(): (kept: Kept) => boolean {
+export function keptRows(): (pair: RowWithRecord) => boolean {
   /** Blobs that only the history refers to. Limited by `watch.historyBytes`. */
   const orphans = new Set<Row>();
   return ([row, record]) => {
@@ -40,12 +46,12 @@ export function keptRows(): (kept: Kept) => boolean {
         orphans.add(valueRow(revision, place));
       return false;
     }
-    return !row.startsWith(SESSION_ROWS.gte) && !isResultsRow(row) && !DROPPED.includes(row);
+    return !row.startsWith(SESSION_ROWS.gte) && !isResultsRow(row) && !DROPPED_ROWS.includes(row);
   };
 }
 
-/** What comes in their place: everything up to `revision` is lost to watchers. */
-export function rowsBehind(revision: number): readonly Kept[] {
+/** The rows to add, which mark the history as trimmed up to `revision`. */
+export function rowsBehind(revision: number): readonly RowWithRecord[] {
   return [
     [HISTORY_LOST_ROW, encodeCount(revision)],
     [REVISION_ROW, encodePosition(revision, 0)],

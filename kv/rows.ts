@@ -1,24 +1,30 @@
 /**
- * How the state machine lies in an ordered map of bytes. A key's row is `k` + its UTF-8 bytes, so
- * that rows sort as keys do; one that expires has a row under `x` as well, and a long value one of
- * its own under `v`; counters and the clock are under `m`, what has changed under `h`
- * (`history.ts`), sessions under `s` and `r` (`session-rows.ts`).
+ * The layout of the state in an ordered map of bytes. The first letter of a row selects its table:
+ *
+ * - `k` + key in UTF-8: the record of a key (`keys/records.ts`), so that rows sort like keys
+ * - `x`: keys by deadline
+ * - `v`: blobs
+ * - `h`: the history (`keys/history.ts`)
+ * - `l`, `a`, `y`: leases (`keys/leases.ts`)
+ * - `s`, `r`: sessions and their results (`sessions/session-rows.ts`)
+ * - `u`: users and roles (`auth.ts`)
+ * - `m`: metadata, such as counters and the clock
  */
 
-import { INTEGER_BYTES, integerText, readInteger, writeInteger } from './codec/integers.js';
+import { INTEGER_BYTES, integerToLatin1, readInteger, writeInteger } from './codec/integers.js';
 
 /**
- * A row's name: its bytes, one character each (latin1), so that rows are looked up and compared
- * without a detour through Buffers.
+ * The key of a row, one character per byte (latin1), so that rows can be looked up and compared
+ * without converting to Buffers.
  */
 export type Row = string;
 
-/** The UTF-8 of a text, as a part of a row. For ASCII that is the text itself. */
+/** The UTF-8 bytes of a string, as part of a row key. ASCII is unchanged. */
 export function toLatin1(text: string): Row {
   return isAscii(text) ? text : Buffer.from(text, 'utf8').toString('latin1');
 }
 
-/** The text of a result of `toLatin1`. */
+/** The inverse of `toLatin1`. */
 export function fromLatin1(bytes: Row): string {
   return isAscii(bytes) ? bytes : Buffer.from(bytes, 'latin1').toString('utf8');
 }
@@ -29,29 +35,29 @@ function isAscii(text: string): boolean {
 
 const KEY_PREFIX = 'k';
 const EXPIRY_PREFIX = 'x';
-const VALUE_PREFIX = 'v';
+const BLOB_PREFIX = 'v';
 
 /** Holds the number of keys. */
 export const KEY_COUNT_ROW: Row = 'mkeys';
 
-/** Holds the bytes of all keys and values together. */
+/** Holds the total size of all keys and values. */
 export const DATA_BYTES_ROW: Row = 'mbytes';
 
 /** Holds the log time of the last command, in ms. */
 export const CLOCK_ROW: Row = 'mclock';
 
-/** Holds the newest revision that the history has lost, with all before it; 0: none. */
+/** Holds the revision up to which the history has been trimmed; 0 if it is complete. */
 export const HISTORY_LOST_ROW: Row = 'mhistorylost';
 
 /**
- * Holds the revision after which the history has what each change replaced, if `keep-previous` was
- * applied; absent: it has not.
+ * Holds the revision of the `keep-previous` command, after which the history includes previous
+ * values. Absent if there was none.
  */
 export const PREVIOUS_SINCE_ROW: Row = 'mprevious';
 
 /**
- * So much of the beginning of a record is enough to apply commands: the longest is the header of a
- * key. Only values that a transaction gets, and the results of sessions, are read whole.
+ * The prefix of a record that suffices to apply commands: the longest header of a key. Only session
+ * results and the values that a transaction reads are fetched in full.
  */
 export const HEAD_BYTES = 6 * INTEGER_BYTES;
 
@@ -78,7 +84,7 @@ export function keyOfRow(row: Row): string {
   return fromLatin1(row.slice(1));
 }
 
-/** Keys from `start` on and before `end`, in the order of their bytes; absent: no bound. */
+/** The keys from `start` (inclusive) to `end` (exclusive), in byte order. Both are optional. */
 export interface KeyRange {
   readonly start?: string | undefined;
   readonly end?: string | undefined;
@@ -93,17 +99,17 @@ export function prefixRows(prefix: string): Rows {
   return rowsUnder(keyRow(prefix));
 }
 
-/** The row of a value that lies apart (`records.ts`): which change of which revision made it. */
-export function valueRow(revision: number, place: number): Row {
-  return VALUE_PREFIX + integerText(revision) + integerText(place);
+/** The row of a blob (`keys/records.ts`), identified by the change that wrote it. */
+export function valueRow(revision: number, changeIndex: number): Row {
+  return BLOB_PREFIX + integerToLatin1(revision) + integerToLatin1(changeIndex);
 }
 
 export function isValueRow(row: Row): boolean {
-  return row.startsWith(VALUE_PREFIX);
+  return row.startsWith(BLOB_PREFIX);
 }
 
 /**
- * All rows that begin with `prefix`, which is not all 0xff: rows begin with their table's letter.
+ * All rows that start with `prefix`. It is never all 0xff, since it starts with a table's letter.
  */
 export function rowsUnder(prefix: Row): Rows {
   let last = prefix.length - 1;
@@ -122,13 +128,13 @@ export function keyOfExpiryRow(row: Row): string {
 
 export const EXPIRY_ROWS: Rows = rowsUnder(EXPIRY_PREFIX);
 
-/** The expiry rows of the keys whose time is over at `logTimeMs`. */
+/** The expiry rows of the keys that have expired at `logTimeMs`. */
 export function dueRows(logTimeMs: number): { readonly gte: Row; readonly lte: Row } {
-  return { gte: EXPIRY_ROWS.gte, lte: expiryRow(logTimeMs, '') + BEHIND_ANY_KEY };
+  return { gte: EXPIRY_ROWS.gte, lte: expiryRow(logTimeMs, '') + AFTER_ALL_KEYS };
 }
 
-/** UTF-8 never holds this byte. */
-const BEHIND_ANY_KEY = '\xff';
+/** This byte never occurs in UTF-8. */
+const AFTER_ALL_KEYS = '\xff';
 
 export function encodeCount(count: number): Buffer {
   const record = Buffer.allocUnsafe(INTEGER_BYTES);

@@ -1,11 +1,11 @@
-/** What a command would write, as far as limits of space and length are concerned. */
+/** The writes of a command, for checking size limits and quotas before it is proposed. */
 
 import type { Command } from './command.js';
 import type { CompareTxnOp } from './compare-txn/command.js';
 
 type Op = CompareTxnOp | { readonly op: 'get' | 'delete'; readonly key: string };
 
-/** The operations of a command that sets keys, by branch; only one branch is carried out. */
+/** The operations of a command that sets keys, by branch; only one branch is executed. */
 export function branchesOf(command: Command): readonly (readonly Op[])[] {
   switch (command.op) {
     case 'set':
@@ -19,12 +19,12 @@ export function branchesOf(command: Command): readonly (readonly Op[])[] {
   }
 }
 
-export interface KeySet {
+interface WriteSize {
   readonly key: string;
   readonly valueBytes: number;
 }
 
-export function setsOf(command: Command): readonly (readonly KeySet[])[] {
+export function setsOf(command: Command): readonly (readonly WriteSize[])[] {
   return branchesOf(command).map((ops) =>
     ops.flatMap((op) => (op.op === 'set' ? [{ key: op.key, valueBytes: op.value?.length ?? 0 }] : [])),
   );

@@ -6,7 +6,7 @@
 
 import { decodeCount, type Row } from './rows.js';
 
-/** Holds the format; absent: 1. */
+/** Holds the format; absent in format 1. */
 export const FORMAT_ROW: Row = 'mformat';
 
 /** The newest format that this release supports. */

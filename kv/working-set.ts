@@ -1,66 +1,66 @@
 /**
- * The rows that one batch of entries reads and changes. What it reads was fetched beforehand, so
- * that commands are applied without I/O; what it changes is written afterwards, in one batch.
+ * The rows that one batch of entries reads and changes. Rows are fetched beforehand, so that
+ * commands are applied without I/O, and all changes are written afterwards in one batch.
  *
- * Counters, sessions and their results are decoded once a batch. Each entry writes those that it
- * has changed when it ends, in the order in which it first changed them: what an entry writes, and
- * in which order, must not depend on the entries that share its batch (`hash-chain.ts`).
+ * Counters, sessions and session results are decoded once per batch. At its end, each entry writes
+ * back those that it changed, in the order of their first change: neither the writes of an entry
+ * nor their order may depend on how entries are batched (`hash-chain.ts`).
  */
 
-import { SUMMED_BYTES, lengthen, type ChainState } from './hash-chain.js';
+import { CRC_THRESHOLD_BYTES, extendChain, type ChainState } from './hash-chain.js';
 import { invariant } from './invariant.js';
-import type { KeyRange, Row, Rows } from './rows.js';
 import { LEASE_KEYS_PREFIX, leaseKeysRow } from './keys/leases.js';
 import { leaseOf } from './keys/records.js';
+import type { KeyRange, Row, Rows } from './rows.js';
 import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, isKeyRow, rangeRows } from './rows.js';
 import {
   RESULTS_PER_ROW,
   decodeKept,
   decodeSession,
-  encodeKept,
+  encodeBucket,
   encodeSession,
   partOf,
   resultsRow,
   sessionRow,
-  type KeptResult,
-  type KeptResults,
+  type StoredResult,
+  type ResultBucket,
   type Session,
 } from './sessions/session-rows.js';
 import { FORMAT_ROW, decodeFormat } from './state-format.js';
 
-/** What became of a key, for the history. */
+/** A change of a key, as recorded in the history. */
 export interface Change {
   readonly kind: 'put' | 'delete' | 'expired';
   readonly key: string;
-  /** Of a `put`. */
+  /** Only for a `put`. */
   readonly value?: Uint8Array;
-  /** Of a `put`: what the row of the key holds since. */
+  /** Only for a `put`: the new record of the key. */
   readonly record?: Buffer;
   /**
-   * What the row of the key held before, from `keep-previous` on; empty: there was no such key;
-   * absent: it is not known.
+   * The previous record of the key, after `keep-previous`. Empty if the key did not exist; absent
+   * if it is unknown.
    */
   readonly previous?: Buffer | undefined;
-  /** Which command of the entry made it, from 0. */
+  /** The position of its command in the entry, from 0. */
   readonly commandIndex?: number;
 }
 
 interface Cell {
   readonly row: Row;
-  /** Undefined: there is no such row by now. */
+  /** Undefined if the row does not exist, or was deleted. */
   record: Buffer | undefined;
-  /** The store was found not to hold it. */
+  /** The row was fetched, and is not in the store. */
   readonly isNew: boolean;
   isChanged: boolean;
 }
 
 /** A row whose record is decoded. */
-interface Decoded<T> {
+interface DecodedRow<T> {
   readonly row: Row;
   value: T;
-  /** The entry that is being applied has changed it. */
-  isTouched: boolean;
-  /** Undefined: the row is deleted. */
+  /** Changed by the current entry. */
+  isDirty: boolean;
+  /** Returns undefined to delete the row. */
   readonly encode: (value: T) => Buffer | undefined;
 }
 
@@ -73,42 +73,44 @@ function encoderOf(row: Row): (count: number) => Buffer | undefined {
 export class WorkingSet {
   readonly #cells = new Map<Row, Cell>();
   readonly #ranges = new Map<KeyRange, readonly Row[]>();
-  /** To which fetched keys are attached. */
+  /** The leases of the fetched keys. */
   readonly #leases = new Set<number>();
-  /** Those that are to be written, in the order in which they were first changed. */
+  /** The cells to write, in the order of their first change. */
   readonly #changed: Cell[] = [];
-  readonly #counters = new Map<Row, Decoded<number>>();
-  readonly #sessions = new Map<number, Decoded<Session | undefined>>();
-  readonly #results = new Map<Row, Decoded<KeptResults>>();
-  /** Write what the entry that is being applied has changed of these three. */
-  #writesAtEnd: (() => void)[] = [];
-  #noted: Change[] = [];
+  readonly #counters = new Map<Row, DecodedRow<number>>();
+  readonly #sessions = new Map<number, DecodedRow<Session | undefined>>();
+  readonly #results = new Map<Row, DecodedRow<ResultBucket>>();
+  /** Callbacks that write back what the current entry has changed in these three maps. */
+  #writeBacks: (() => void)[] = [];
+  #keyChanges: Change[] = [];
   #chain: ChainState | undefined;
   #format: number | undefined;
   #previousSince: number | undefined;
-  /** The index of the entry that is being applied: the revision of what it writes. */
+  /** The index of the current entry, which is the revision of its writes. */
   revision = 0;
   /** Its log time. */
   logTimeMs = 0;
-  /** The position in it of the command that is being applied. */
+  /** The position of the current command in that entry. */
   commandIndex = 0;
-  /** Of the second format of the state; 0 before there is one. */
+  /**
+   * The position of the newest change in this batch, from state format 2 on; 0 if there is none.
+   */
   readonly newestChange = { revision: 0, commandIndex: 0 };
 
-  /** `values` are those of `rows`, in order. */
+  /** `values` are the stored records of `rows`, in order. */
   constructor(rows: readonly Row[], values: readonly (Buffer | undefined)[]) {
     rows.forEach((row, at) => this.fetched(row, values[at]));
   }
 
-  /** What the store holds in a row, before anything is done with it. */
+  /** Adds a row as read from the store, before it is used. */
   fetched(row: Row, record: Buffer | undefined): void {
     if (record !== undefined && isKeyRow(row) && leaseOf(record) > 0) this.#leases.add(leaseOf(record));
     this.#cells.set(row, { row, record, isNew: record === undefined, isChanged: false });
   }
 
-  /** The keys that the store holds in a range, with their headers. */
+  /** Adds the keys that the store has in a range, with their headers. */
   fetchedRange(range: KeyRange, found: readonly (readonly [row: Row, header: Buffer])[]): void {
-    // A key may be there already, with its value.
+    // A key may have been fetched already, with its value.
     for (const [row, header] of found) if (!this.#cells.has(row)) this.fetched(row, header);
     this.#ranges.set(
       range,
@@ -123,14 +125,14 @@ export class WorkingSet {
     return { ...rangeRows(range), rows };
   }
 
-  /** The rows that detaching any of the fetched keys from its lease reads, and that are missing. */
+  /** The rows still to fetch so that any fetched key can be detached from its lease. */
   leaseRowsMissing(): Row[] {
     if (this.#leases.size === 0) return [];
     return [...this.#leases].map(leaseKeysRow).filter((row) => !this.#cells.has(row));
   }
 
-  /** From now on, every change lengthens `chain`, but for those of `putUnchained`. */
-  lengthenFromNow(chain: ChainState): void {
+  /** From now on, every change except `putUnchained` is added to `chain`. */
+  trackChain(chain: ChainState): void {
     this.#chain = chain;
   }
 
@@ -144,7 +146,7 @@ export class WorkingSet {
     this.#change(row, record);
   }
 
-  /** As `put`, of a record that repeats what others say: it is left out of the chain. */
+  /** Like `put`, for a record that is derived from others and so left out of the hash chain. */
   putUnchained(row: Row, record: Buffer): void {
     this.#write(row, record);
   }
@@ -159,7 +161,7 @@ export class WorkingSet {
     return this.#format;
   }
 
-  /** From now on the state has this format, unless it has a later one. */
+  /** Upgrades the state to `format`; never downgrades it. */
   raiseFormat(format: number): void {
     if (format <= this.format) return;
     this.#format = format;
@@ -167,22 +169,22 @@ export class WorkingSet {
     this.putUnchained(FORMAT_ROW, encodeCount(format));
   }
 
-  /** See `PREVIOUS_SINCE_ROW`; 0: the history does not have what changes replace. */
+  /** See `PREVIOUS_SINCE_ROW`; 0 if the history does not include previous values. */
   get previousSince(): number {
     this.#previousSince ??= decodeCount(this.get(PREVIOUS_SINCE_ROW));
     return this.#previousSince;
   }
 
-  /** From the next entry on. */
+  /** Takes effect with the next entry. */
   keepPrevious(): void {
     if (this.previousSince > 0) return;
     this.#previousSince = this.revision;
-    // Not in the chain, as the format.
+    // Not in the chain, for the same reason as the format.
     this.putUnchained(PREVIOUS_SINCE_ROW, encodeCount(this.revision));
   }
 
-  /** What the counter in `row` stands at. */
-  countOf(row: Row): number {
+  /** The value of the counter in `row`. */
+  getCounter(row: Row): number {
     return this.#counter(row).value;
   }
 
@@ -190,70 +192,67 @@ export class WorkingSet {
   count(row: Row, change: number): void {
     if (change === 0) return;
     const counter = this.#counter(row);
-    this.#touch(counter, counter.value + change);
+    this.#update(counter, counter.value + change);
   }
 
   session(clientId: number): Session | undefined {
     return this.#session(clientId).value;
   }
 
-  /** As `putSession`, of a new one: there is no row of this id, and none was fetched. */
+  /** Creates a session whose id is the current revision, so its row need not have been fetched. */
   openSession(session: Session): void {
     this.fetched(sessionRow(this.revision), undefined);
     this.putSession(this.revision, session);
   }
 
-  /** Undefined: it ends. */
+  /** Undefined deletes the session. */
   putSession(clientId: number, session: Session | undefined): void {
-    this.#touch(this.#session(clientId), session);
+    this.#update(this.#session(clientId), session);
   }
 
-  keptResult(clientId: number, seq: number): KeptResult | undefined {
-    return this.#part(clientId, partOf(seq)).value.get(seq);
+  getResult(clientId: number, seq: number): StoredResult | undefined {
+    return this.#bucket(clientId, partOf(seq)).value.get(seq);
   }
 
-  keepResult(clientId: number, seq: number, result: KeptResult): void {
-    const part = this.#part(clientId, partOf(seq));
-    part.value.set(seq, result);
-    this.#touch(part, part.value);
+  putResult(clientId: number, seq: number, result: StoredResult): void {
+    const bucket = this.#bucket(clientId, partOf(seq));
+    bucket.value.set(seq, result);
+    this.#update(bucket, bucket.value);
   }
 
-  /**
-   * To be called once an entry is applied: writes what it has changed of counters, sessions and
-   * their results.
-   */
+  /** Call after each entry: writes back the counters, sessions and results that it changed. */
   endEntry(): void {
-    for (const write of this.#writesAtEnd) write();
-    this.#writesAtEnd = [];
+    for (const write of this.#writeBacks) write();
+    this.#writeBacks = [];
   }
 
-  /** Notes a change that the history is to have. */
-  note(change: Change): void {
-    this.#noted.push(change);
+  /** Records a change for the history. */
+  addKeyChange(change: Change): void {
+    this.#keyChanges.push(change);
   }
 
   /**
-   * How many changes were noted since the last `takeNotes`: the place of the next one among those
-   * of its entry.
+   * The number of changes since the last `takeKeyChanges`, which is the index of the next one
+   * within its entry.
    */
-  get notedCount(): number {
-    return this.#noted.length;
+  get keyChangeCount(): number {
+    return this.#keyChanges.length;
   }
 
-  /** What was noted since the last call. */
-  takeNotes(): readonly Change[] {
-    const noted = this.#noted;
-    if (noted.length > 0) this.#noted = [];
-    return noted;
+  /** Returns and clears the recorded changes. */
+  takeKeyChanges(): readonly Change[] {
+    const changes = this.#keyChanges;
+    if (changes.length > 0) this.#keyChanges = [];
+    return changes;
   }
 
-  /** What this batch writes into a row; undefined: nothing. */
+  /** The record that this batch writes to `row`, if any. */
   written(row: Row): Buffer | undefined {
     const cell = this.#cells.get(row);
     return cell?.isChanged === true ? cell.record : undefined;
   }
 
-  /** What is to be written, each row once; `isNew`: the store was found not to hold it. */
+  /** The writes of this batch, each row once. `isNew`: the row is known not to be in the store. */
   changes(): { readonly puts: [row: Row, value: Buffer, isNew: boolean][]; readonly deletes: Row[] } {
     const puts: [Row, Buffer, boolean][] = [];
     const deletes: Row[] = [];
@@ -264,59 +263,56 @@ export class WorkingSet {
     return { puts, deletes };
   }
 
-  #counter(row: Row): Decoded<number> {
+  #counter(row: Row): DecodedRow<number> {
     let counter = this.#counters.get(row);
     if (counter === undefined) {
-      counter = { row, value: decodeCount(this.get(row)), isTouched: false, encode: encoderOf(row) };
+      counter = { row, value: decodeCount(this.get(row)), isDirty: false, encode: encoderOf(row) };
       this.#counters.set(row, counter);
     }
     return counter;
   }
 
-  #session(clientId: number): Decoded<Session | undefined> {
+  #session(clientId: number): DecodedRow<Session | undefined> {
     let session = this.#sessions.get(clientId);
     if (session === undefined) {
       const row = sessionRow(clientId);
       const record = this.get(row);
       const value = record === undefined ? undefined : decodeSession(record);
-      session = { row, value, isTouched: false, encode: (known) => known && encodeSession(known) };
+      session = { row, value, isDirty: false, encode: (open) => open && encodeSession(open) };
       this.#sessions.set(clientId, session);
     }
     return session;
   }
 
-  /**
-   * Results below the lowest pending number are left out when the part is written: their client has
-   * them.
-   */
-  #part(clientId: number, part: number): Decoded<KeptResults> {
-    const row = resultsRow(clientId, part);
+  /** Results below `lowestPending` are dropped when the bucket is written: the client has them. */
+  #bucket(clientId: number, bucket: number): DecodedRow<ResultBucket> {
+    const row = resultsRow(clientId, bucket);
     let results = this.#results.get(row);
     if (results === undefined) {
       const record = this.get(row);
-      const value = decodeKept(record ?? Buffer.alloc(0), part * RESULTS_PER_ROW);
-      const encode = (kept: KeptResults): Buffer | undefined =>
-        encodeKept(kept, this.session(clientId)?.lowestPending ?? Infinity);
-      results = { row, value, isTouched: false, encode };
+      const value = decodeKept(record ?? Buffer.alloc(0), bucket * RESULTS_PER_ROW);
+      const encode = (stored: ResultBucket): Buffer | undefined =>
+        encodeBucket(stored, this.session(clientId)?.lowestPending ?? Infinity);
+      results = { row, value, isDirty: false, encode };
       this.#results.set(row, results);
     }
     return results;
   }
 
-  #touch<T>(decoded: Decoded<T>, value: T): void {
+  #update<T>(decoded: DecodedRow<T>, value: T): void {
     decoded.value = value;
-    if (decoded.isTouched) return;
-    decoded.isTouched = true;
-    this.#writesAtEnd.push(() => {
-      decoded.isTouched = false;
+    if (decoded.isDirty) return;
+    decoded.isDirty = true;
+    this.#writeBacks.push(() => {
+      decoded.isDirty = false;
       this.#change(decoded.row, decoded.encode(decoded.value));
     });
   }
 
   #change(row: Row, record: Buffer | undefined): void {
     if (this.#chain !== undefined) {
-      const isSummed = record !== undefined && record.length > SUMMED_BYTES && this.format >= 2;
-      lengthen(this.#chain, row, record, isSummed);
+      const useCrc = record !== undefined && record.length > CRC_THRESHOLD_BYTES && this.format >= 2;
+      extendChain(this.#chain, row, record, useCrc);
     }
     this.#write(row, record);
   }

@@ -1,7 +1,8 @@
 /**
- * Several writes as one entry of the log: what waits for the disk together is one record, one
- * message and one revision. Header, as every command's, then the writes: length (4), and the write
- * without its stamp. A key comes once, so that every write of it has a revision of its own.
+ * A batch: several writes in one log entry, so that writes that wait for the disk together take one
+ * record, one message and one revision. Layout: the header of a command, then for each write its
+ * length (4) and the write without its stamp. A key occurs at most once, so that each write of a
+ * key has its own revision.
  */
 
 import type { Command, Write } from '../command.js';
@@ -11,26 +12,23 @@ import {
   STAMP_BYTES,
   decodeCommand,
   decodeWrite,
-  decoded,
-  header,
+  decodeWith,
+  allocateCommand,
   isWriteOp,
 } from './commands.js';
 import { CommandFormatError, Cursor } from './cursor.js';
 
 const LENGTH_BYTES = 4;
 
-/** Bytes that an encoded write takes in a shared entry. */
+/** The size of an encoded write within a batch. */
 export function bytesInBatch(write: Uint8Array): number {
   return LENGTH_BYTES + write.length - STAMP_BYTES;
 }
 
-/**
- * Of what `encodeCommand` made of at least two writes with different keys. The stamp is not written
- * yet.
- */
+/** Combines at least two encoded writes to different keys. The stamp is written later. */
 export function encodeBatch(writes: readonly Uint8Array[]): Buffer {
   const bytes = writes.reduce((sum, write) => sum + bytesInBatch(write), HEADER_BYTES);
-  const out = header(bytes, BATCH_OP);
+  const out = allocateCommand(bytes, BATCH_OP);
   let at = HEADER_BYTES;
   for (const write of writes) {
     at = out.writeUInt32BE(write.length - STAMP_BYTES, at);
@@ -45,7 +43,7 @@ export function encodeBatch(writes: readonly Uint8Array[]): Buffer {
  * `bytes`.
  */
 export function commandsOf(bytes: Uint8Array): readonly Command[] {
-  return bytes[STAMP_BYTES + 1] === BATCH_OP ? decoded(bytes, decodeBatch) : [decodeCommand(bytes)];
+  return bytes[STAMP_BYTES + 1] === BATCH_OP ? decodeWith(bytes, decodeBatch) : [decodeCommand(bytes)];
 }
 
 function decodeBatch(input: Buffer): readonly Write[] {
@@ -56,18 +54,16 @@ function decodeBatch(input: Buffer): readonly Write[] {
   while (cursor.left > 0) {
     const bytes = cursor.uint32();
     const end = cursor.at + bytes;
-    if (bytes > cursor.left) throw new CommandFormatError('a shared entry ends within a write');
-    if (cursor.uint8() !== format)
-      throw new CommandFormatError('a write of a shared entry has another format');
+    if (bytes > cursor.left) throw new CommandFormatError('a batch ends within a write');
+    if (cursor.uint8() !== format) throw new CommandFormatError('a write has another format than its batch');
     const op = cursor.uint8();
-    if (!isWriteOp(op))
-      throw new CommandFormatError('what is no write of a key shares its entry with no other');
+    if (!isWriteOp(op)) throw new CommandFormatError('a batch may only contain writes');
     const write = decodeWrite(cursor, op, end);
-    if (cursor.at !== end) throw new CommandFormatError('a write of a shared entry goes on behind its end');
-    if (keys.has(write.key)) throw new CommandFormatError('a key comes twice in a shared entry');
+    if (cursor.at !== end) throw new CommandFormatError('a write in a batch has trailing bytes');
+    if (keys.has(write.key)) throw new CommandFormatError('a key occurs twice in a batch');
     keys.add(write.key);
     writes.push(write);
   }
-  if (writes.length < 2) throw new CommandFormatError(`${writes.length} writes share an entry`);
+  if (writes.length < 2) throw new CommandFormatError(`a batch needs 2 writes, not ${writes.length}`);
   return writes;
 }

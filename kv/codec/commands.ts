@@ -1,20 +1,20 @@
 /**
- * Commands as bytes: one encoding for the log, the wire between nodes, and replay.
+ * The binary encoding of commands, used in the log, between nodes, and at replay.
  *
- * Layout: stamp (8, a float), format (1), op (1), then what `BODIES` has for the command; for `set`
- * and `delete`: flags (1), [ifRevision (8)], [ttlMs (8)], [lease (8)], [session (24)], key, value
- * (the rest; `set` only). The stamp is the leader's: it is written when the command is proposed.
- * Writes may share one entry of the log (`shared.ts`).
+ * Layout: stamp (8, a float), format (1), op (1), then the body as defined in `BODIES`. The body of
+ * `set` and `delete` is: flags (1), [ifRevision (8)], [ttlMs (8)], [lease (8)], [session (24)],
+ * key, value (the rest; `set` only). The leader writes the stamp when it proposes the command.
+ * Several writes may share one log entry (`batch.ts`).
  *
- * The format is 1 for the commands of the first format of the state, 2 for those that came with the
- * second (`state-format.ts`), and so on: releases that know only earlier ones refuse them.
+ * The format byte is the state format (`state-format.ts`) that introduced the command, so that
+ * older releases refuse it.
  */
 
 import { AUTH, AUTH_OP } from '../auth.js';
 import type { Check, Command, SessionTag, SetCommand, TxnOp, Write } from '../command.js';
 import { EXPIRE_KEYS_MAX, TRIM_REVISIONS_MAX, TXN_CHECKS_MAX, TXN_OPS_MAX } from '../command.js';
 import { COMPARE_TXN } from '../compare-txn/codec.js';
-import { CommandFormatError, Cursor } from './cursor.js';
+import { CommandFormatError, Cursor, asBuffer } from './cursor.js';
 import {
   BOOLEAN,
   INTEGER,
@@ -24,7 +24,7 @@ import {
   TTL_MS,
   UINT32,
   VALUE,
-  joined,
+  concat,
   keyBytesOf,
   list,
   rest,
@@ -46,8 +46,8 @@ const OPS = {
   'delete-prefix': 7,
   mark: 9,
   attest: 10,
-  shared: 11,
-  // 8 was one that did not say how many bytes, 12 one that did not say which values.
+  batch: 11,
+  // 8 and 12 are reserved: earlier forms of this command, without the size and without the blobs.
   'trim-history': 13,
   upgrade: 14,
   auth: AUTH_OP,
@@ -58,23 +58,23 @@ const OPS = {
   'compare-txn': 22,
   'keep-previous': 23,
 } as const;
-/** The last ones of the formats of the state, but for the newest. */
+/** The last op of each state format, except the newest. */
 const LAST_OPS = [OPS['trim-history'], OPS.quota, OPS['compare-txn']] as const;
 const FLAG_IF_REVISION = 1;
 const FLAG_IF_ABSENT = 2;
 const FLAG_SESSION = 4;
 const FLAG_TTL = 8;
 const FLAG_IF_PRESENT = 16;
-/** Of the state's second format. */
+/** Since state format 2. */
 const FLAG_LEASE = 32;
-/** What comes before the format. */
+/** The size of the stamp, which precedes the format byte. */
 export const STAMP_BYTES = 8;
-/** What every command begins with. */
+/** Stamp, format and op. */
 export const HEADER_BYTES = STAMP_BYTES + 2;
 const EMPTY = Buffer.alloc(0);
 
-/** The `op` byte of an entry that several commands share. */
-export const BATCH_OP = OPS.shared;
+/** The `op` byte of a batch. */
+export const BATCH_OP = OPS.batch;
 
 const SESSION: Field<SessionTag> = struct({ clientId: INTEGER, seq: INTEGER, lowestPending: INTEGER });
 const CHECK: Field<Check> = struct({ revision: INTEGER, key: KEY });
@@ -99,7 +99,7 @@ const FORMAT: Field<number> = {
   read(cursor) {
     const format = cursor.integer();
     if (format >= 2 && format <= STATE_FORMAT) return format;
-    throw new CommandFormatError(`format ${format} of the state is not known`);
+    throw new CommandFormatError(`unknown state format ${format}`);
   },
 };
 
@@ -111,7 +111,7 @@ const BODIES: { readonly [Name in Op]: Field<VariantOf<Command, 'op', Name>> } =
     checks: list(CHECK, TXN_CHECKS_MAX),
     ops: rest(TXN_OP, TXN_OPS_MAX),
   }),
-  'compare-txn': joined(
+  'compare-txn': concat(
     struct<{ readonly session?: SessionTag }>({ session: [FLAG_SESSION, SESSION] }),
     COMPARE_TXN,
   ),
@@ -137,7 +137,7 @@ const BODIES: { readonly [Name in Op]: Field<VariantOf<Command, 'op', Name>> } =
 
 export function encodeCommand(command: Command): Buffer {
   if (command.op === 'set' || command.op === 'delete') return encodeWrite(command);
-  const out: Uint8Array[] = [header(HEADER_BYTES, OPS[command.op])];
+  const out: Uint8Array[] = [allocateCommand(HEADER_BYTES, OPS[command.op])];
   (BODIES[command.op] as Field<Command>).write(command, out);
   return Buffer.concat(out);
 }
@@ -154,7 +154,7 @@ function encodeWrite(write: Write): Buffer {
     (lease === undefined ? 0 : FLAG_LEASE);
   const keyBytes = keyBytesOf(key);
   const keyAt = keyOffset(flags);
-  const out = header(keyAt + LENGTH_BYTES + keyBytes + value.length, OPS[op]);
+  const out = allocateCommand(keyAt + LENGTH_BYTES + keyBytes + value.length, OPS[op]);
   let at = out.writeUInt8(flags, HEADER_BYTES);
   for (const number of [ifRevision, ttlMs, lease, ...numbersOf(session)])
     if (number !== undefined) at = writeInteger(out, number, at);
@@ -177,8 +177,8 @@ function keyOffset(flags: number): number {
   return HEADER_BYTES + 1 + integers * INTEGER_BYTES;
 }
 
-/** A buffer of `size` bytes, of which the header is written. */
-export function header(size: number, op: number): Buffer {
+/** Allocates a command of `size` bytes, and writes its header. */
+export function allocateCommand(size: number, op: number): Buffer {
   const out = Buffer.allocUnsafe(size);
   out.writeDoubleBE(0, 0);
   out[STAMP_BYTES] = formatOf(op);
@@ -193,50 +193,45 @@ function formatOf(op: number): number {
 }
 
 /** Whether the `op` byte is that of a write of one key. */
-export function isWriteOp(op: number | undefined): op is number {
+export function isWriteOp(op: number | undefined): boolean {
   return op === OPS.set || op === OPS.delete;
 }
 
 /**
- * The key of an encoded write, as latin1 text of its bytes; undefined for any other command. Only
- * of what `encodeCommand` gave.
+ * The key of an encoded write, as a latin1 string; undefined for other commands. The input is not
+ * validated: it must come from `encodeCommand`.
  */
 export function keyIdOf(command: Uint8Array): string | undefined {
   if (!isWriteOp(command[STAMP_BYTES + 1])) return undefined;
-  const bytes = view(command);
+  const bytes = asBuffer(command);
   const at = keyOffset(bytes.readUInt8(HEADER_BYTES));
   return bytes.toString('latin1', at + LENGTH_BYTES, at + LENGTH_BYTES + bytes.readUInt16BE(at));
 }
 
 /** Writes the leader's log time, in ms, into an encoded command. */
 export function writeStamp(bytes: Uint8Array, logTimeMs: number): void {
-  view(bytes).writeDoubleBE(logTimeMs, 0);
+  asBuffer(bytes).writeDoubleBE(logTimeMs, 0);
 }
 
 /** The log time, in ms, at which the command was proposed. */
 export function readStamp(bytes: Uint8Array): number {
-  return view(bytes).readDoubleBE(0);
-}
-
-function view(bytes: Uint8Array): Buffer {
-  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return asBuffer(bytes).readDoubleBE(0);
 }
 
 /** Throws `CommandFormatError`. A value shares memory with `bytes`. */
 export function decodeCommand(bytes: Uint8Array): Command {
-  return decoded(bytes, decodeBody);
+  return decodeWith(bytes, decodeBody);
 }
 
-/** As `decodeCommand`, for what `decode` makes of the bytes behind the header. */
-export function decoded<T>(bytes: Uint8Array, decode: (input: Buffer, op: number) => T): T {
-  const input = view(bytes);
+/** Validates the header, then calls `decode` for the body. Throws `CommandFormatError`. */
+export function decodeWith<T>(bytes: Uint8Array, decode: (input: Buffer, op: number) => T): T {
+  const input = asBuffer(bytes);
   try {
     const stamp = input.readDoubleBE(0);
-    if (!Number.isFinite(stamp) || stamp < 0) throw new CommandFormatError(`${stamp} is no log time`);
+    if (!Number.isFinite(stamp) || stamp < 0) throw new CommandFormatError(`invalid log time ${stamp}`);
     const format = input.readUInt8(STAMP_BYTES);
     const op = input.readUInt8(STAMP_BYTES + 1);
-    if (format !== formatOf(op))
-      throw new CommandFormatError(`command ${op} of format ${format} is not known`);
+    if (format !== formatOf(op)) throw new CommandFormatError(`unknown command ${op} of format ${format}`);
     return decode(input, op);
   } catch (error) {
     if (error instanceof CommandFormatError) throw error;
@@ -244,20 +239,18 @@ export function decoded<T>(bytes: Uint8Array, decode: (input: Buffer, op: number
   }
 }
 
-/**
- * Strict: if one release ignored what another one applies, their states would differ.
- */
+/** Strict, since states would diverge if one release ignored bytes that another one applies. */
 function decodeBody(input: Buffer, op: number): Command {
   const cursor = new Cursor(input, HEADER_BYTES);
-  if (op === OPS.set || op === OPS.delete) return decodeWrite(cursor, op, input.length);
+  if (isWriteOp(op)) return decodeWrite(cursor, op, input.length);
   const name = (Object.keys(BODIES) as Op[]).find((one) => OPS[one] === op);
-  if (name === undefined) throw new CommandFormatError(`command ${op} is not known`);
+  if (name === undefined) throw new CommandFormatError(`unknown command ${op}`);
   const command = { op: name, ...BODIES[name].read(cursor) } as Command;
-  cursor.end(`a command ${name}`);
+  cursor.end(`a ${name} command`);
   return command;
 }
 
-/** What comes behind the header of a write, up to `end`. */
+/** Decodes the body of a write, which ends at offset `end`. */
 export function decodeWrite(cursor: Cursor, op: number, end: number): Write {
   const isSet = op === OPS.set;
   const flags = cursor.flags(
@@ -272,7 +265,7 @@ export function decodeWrite(cursor: Cursor, op: number, end: number): Write {
   if ((flags & FLAG_SESSION) !== 0) options.session = SESSION.read(cursor);
   const key = cursor.key();
   if (isSet) return { op: 'set', key, value: cursor.bytes(end - cursor.at), ...options };
-  if (cursor.at !== end) throw new CommandFormatError('a delete goes on behind its end');
+  if (cursor.at !== end) throw new CommandFormatError('a delete has trailing bytes');
   return { op: 'delete', key, ...options };
 }
 

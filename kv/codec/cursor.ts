@@ -1,6 +1,6 @@
 /**
- * Reads the fields of an encoded command one after the other; strict, so that every node reads the
- * same or nothing.
+ * Reads the fields of an encoded command in sequence. It is strict, so that all nodes either read
+ * the same or fail.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -12,7 +12,12 @@ export class CommandFormatError extends Error {
   override readonly name = 'CommandFormatError';
 }
 
-/** Every method throws when the bytes end before its field does. */
+/** A Buffer that shares memory with `bytes`. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+/** Every method throws if the input ends before the field does. */
 export class Cursor {
   readonly #input: Buffer;
   #at: number;
@@ -22,12 +27,12 @@ export class Cursor {
     this.#at = at;
   }
 
-  /** What is read next. */
+  /** The offset of the next byte to read. */
   get at(): number {
     return this.#at;
   }
 
-  /** Bytes that are not read yet. */
+  /** The number of unread bytes. */
   get left(): number {
     return this.#input.length - this.#at;
   }
@@ -44,7 +49,7 @@ export class Cursor {
     return this.#input.readUInt32BE(this.#skip(4));
   }
 
-  /** Of eight bytes. */
+  /** An integer of eight bytes. */
   integer(): number {
     if (this.left < INTEGER_BYTES) throw new CommandFormatError('a command ends within a number');
     const integer = readInteger(this.#input, this.#skip(INTEGER_BYTES));
@@ -54,20 +59,20 @@ export class Cursor {
 
   ttlMs(): number {
     const ttlMs = this.integer();
-    if (ttlMs < 1 || ttlMs > TTL_MS_MAX) throw new CommandFormatError(`${ttlMs} is no time to live`);
+    if (ttlMs < 1 || ttlMs > TTL_MS_MAX) throw new CommandFormatError(`invalid time to live ${ttlMs}`);
     return ttlMs;
   }
 
   leaseId(): number {
     const id = this.integer();
-    if (id === 0) throw new CommandFormatError('0 is no lease');
+    if (id === 0) throw new CommandFormatError('invalid lease id 0');
     return id;
   }
 
-  /** A byte in which no other bit than those of `known` is set. */
+  /** A byte of flags, of which only those in `known` may be set. */
   flags(known: number): number {
     const flags = this.uint8();
-    if ((flags & ~known) !== 0) throw new CommandFormatError(`flags ${flags} are not known here`);
+    if ((flags & ~known) !== 0) throw new CommandFormatError(`unknown flags ${flags}`);
     return flags;
   }
 
@@ -92,9 +97,9 @@ export class Cursor {
     return bytes.toString('utf8');
   }
 
-  /** `what` is at its end. */
+  /** Throws if there are unread bytes; `what` names the input in the message. */
   end(what: string): void {
-    if (this.left > 0) throw new CommandFormatError(`${what} goes on behind its end`);
+    if (this.left > 0) throw new CommandFormatError(`${what} has trailing bytes`);
   }
 
   #skip(length: number): number {

@@ -1,6 +1,6 @@
 /**
- * The parts of which commands, results and other records consist as bytes. Each is defined once for
- * both directions. Integers are big-endian.
+ * Composable codecs for commands, results and other records. Each field defines both its encoding
+ * and its decoding. Integers are big-endian.
  */
 
 import { KEY_BYTES_MAX } from '../command.js';
@@ -8,11 +8,11 @@ import { CommandFormatError, Cursor } from './cursor.js';
 import { encodePosition, readPosition, type CommandPosition } from '../keys/etcd-revision.js';
 import { INTEGER_BYTES, writeInteger } from './integers.js';
 
-/** Both methods throw `CommandFormatError` for what no node may apply. */
+/** Both methods throw `CommandFormatError` for invalid data. */
 export interface Field<T> {
   /** Adds its bytes to `out`. */
   write(value: T, out: Uint8Array[]): void;
-  /** What is read of bytes shares memory with them. */
+  /** Buffers in the result share memory with the input. */
   read(cursor: Cursor): T;
 }
 
@@ -29,7 +29,7 @@ export function decode<T>(field: Field<T>, bytes: Buffer): T {
   return value;
 }
 
-function number(
+function numberField(
   bytes: number,
   write: (out: Buffer, value: number, at: number) => void,
   read: (cursor: Cursor) => number,
@@ -44,23 +44,23 @@ function number(
   };
 }
 
-export const UINT8 = number(
+export const UINT8 = numberField(
   1,
   (out, value, at) => out.writeUInt8(value, at),
   (cursor) => cursor.uint8(),
 );
-export const UINT16 = number(
+export const UINT16 = numberField(
   2,
   (out, value, at) => out.writeUInt16BE(value, at),
   (cursor) => cursor.uint16(),
 );
-export const UINT32 = number(
+export const UINT32 = numberField(
   4,
   (out, value, at) => out.writeUInt32BE(value, at),
   (cursor) => cursor.uint32(),
 );
-/** Of eight bytes. */
-export const INTEGER = number(INTEGER_BYTES, writeInteger, (cursor) => cursor.integer());
+/** Eight bytes. */
+export const INTEGER = numberField(INTEGER_BYTES, writeInteger, (cursor) => cursor.integer());
 export const TTL_MS: Field<number> = { ...INTEGER, read: (cursor) => cursor.ttlMs() };
 export const LEASE_ID: Field<number> = { ...INTEGER, read: (cursor) => cursor.leaseId() };
 
@@ -69,10 +69,10 @@ export const BOOLEAN: Field<boolean> = {
   read: (cursor) => cursor.flags(1) === 1,
 };
 
-/** Of a part with a flag, which says it all: false counts as absent. */
+/** A boolean that is stored only as its flag in a `struct`: false counts as absent. */
 export const PRESENT: Field<boolean> = { write: () => undefined, read: () => true };
 
-/** Of the length before a text. */
+/** The size of the length prefix of a string. */
 export const LENGTH_BYTES = 2;
 
 export function keyBytesOf(key: string): number {
@@ -114,20 +114,21 @@ export const POSITION: Field<CommandPosition> = {
   read: (cursor) => readPosition(cursor.bytes(INTEGER_BYTES), 0),
 };
 
-/** A byte with the position among `names`, whose order is part of the format. */
+/** An enum: one byte with the index in `names`, whose order is part of the format. */
 export function oneOf<T extends string>(names: readonly T[]): Field<T> {
   return {
     write: (name, out) => void out.push(Buffer.of(names.indexOf(name))),
     read(cursor) {
       const position = cursor.uint8();
       const name = names[position];
-      if (name === undefined) throw new CommandFormatError(`${position} is none of ${names.join(', ')}`);
+      if (name === undefined)
+        throw new CommandFormatError(`${position} is not an index of ${names.join(', ')}`);
       return name;
     },
   };
 }
 
-/** The number of elements, and these. */
+/** A count, followed by the elements. */
 export function list<T>(element: Field<T>, max = Infinity, count = UINT16): Field<readonly T[]> {
   return {
     write(elements, out) {
@@ -136,13 +137,13 @@ export function list<T>(element: Field<T>, max = Infinity, count = UINT16): Fiel
     },
     read(cursor) {
       const length = count.read(cursor);
-      if (length > max) throw new CommandFormatError(`${length} elements are more than ${max}`);
+      if (length > max) throw new CommandFormatError(`${length} elements exceed the limit of ${max}`);
       return Array.from({ length }, () => element.read(cursor));
     },
   };
 }
 
-/** Elements up to the end. */
+/** Elements up to the end of the input. */
 export function rest<T>(element: Field<T>, max = Infinity): Field<readonly T[]> {
   return {
     write(elements, out) {
@@ -159,17 +160,17 @@ export function rest<T>(element: Field<T>, max = Infinity): Field<readonly T[]> 
   };
 }
 
-type Parts<T> = {
+type StructFields<T> = {
   readonly [Name in keyof T]-?: undefined extends T[Name]
     ? readonly [flag: number, field: Field<NonNullable<T[Name]>>]
     : Field<T[Name]>;
 };
 
 /**
- * Named parts, in the order of their bytes. If any has a flag, a byte comes first with the flags of
- * those that are there.
+ * Named fields, in the order of their encoding. If some are optional, a leading byte has the flags
+ * of those that are present.
  */
-export function struct<T extends object>(parts: Parts<NoInfer<T>>): Field<T> {
+export function struct<T extends object>(parts: StructFields<NoInfer<T>>): Field<T> {
   const all = Object.entries(parts as Record<string, Field<unknown> | [number, Field<unknown>]>).map(
     ([name, part]) => {
       const [flag, field] = Array.isArray(part) ? part : [0, part];
@@ -195,8 +196,8 @@ export function struct<T extends object>(parts: Parts<NoInfer<T>>): Field<T> {
   };
 }
 
-/** One after the other, as one object. */
-export function joined<A extends object, B extends object>(first: Field<A>, second: Field<B>): Field<A & B> {
+/** Concatenates two fields, and merges their properties into one object. */
+export function concat<A extends object, B extends object>(first: Field<A>, second: Field<B>): Field<A & B> {
   return {
     write(value, out) {
       first.write(value, out);
@@ -206,7 +207,7 @@ export function joined<A extends object, B extends object>(first: Field<A>, seco
   };
 }
 
-/** What the variant of a union holds beside its tag. */
+/** A variant of a union, without its tag. */
 export type VariantOf<T, Tag extends keyof T, Kind> = T extends unknown
   ? Kind extends T[Tag]
     ? Omit<T, Tag>
@@ -214,8 +215,8 @@ export type VariantOf<T, Tag extends keyof T, Kind> = T extends unknown
   : never;
 
 /**
- * A byte with the number of the variant that the tag names, from `first` on, and that. The order of
- * the variants is part of the format.
+ * A tagged union: one byte with the number of the variant, counted from `first`, then its fields.
+ * The order of the variants is part of the format.
  */
 export function variants<T extends object, Tag extends keyof T & string>(
   tag: Tag,
@@ -232,7 +233,7 @@ export function variants<T extends object, Tag extends keyof T & string>(
     read(cursor) {
       const number = cursor.uint8();
       const [kind, field] = all[number - first] ?? [];
-      if (field === undefined) throw new CommandFormatError(`${tag} ${number} is not known`);
+      if (field === undefined) throw new CommandFormatError(`unknown ${tag} ${number}`);
       return Object.assign(field.read(cursor), { [tag]: kind }) as T;
     },
   };

@@ -1,21 +1,21 @@
-/** Integers of eight bytes, big-endian, without the detour by bigint: every row has several. */
+/** Big-endian integers of eight bytes. They avoid bigint, since every row has several. */
 
 export const INTEGER_BYTES = 8;
 
 const HIGH = 2 ** 32;
 
-/** Writes `value`, 0 to 2^53 - 1; the position behind it. */
+/** Writes `value`, 0 to 2^53 - 1, and returns the offset after it. */
 export function writeInteger(out: Buffer, value: number, at: number): number {
   return out.writeUInt32BE(value % HIGH, out.writeUInt32BE(Math.floor(value / HIGH), at));
 }
 
-/** What `writeInteger` wrote. Beyond 2^53 it is not exact, and no safe integer. */
+/** The inverse of `writeInteger`. Above 2^53 the result is inexact, and not a safe integer. */
 export function readInteger(bytes: Buffer, at: number): number {
   return bytes.readUInt32BE(at) * HIGH + bytes.readUInt32BE(at + 4);
 }
 
-/** The same bytes as text of one character each. */
-export function integerText(value: number): string {
+/** The same bytes as a latin1 string, for use in row keys. */
+export function integerToLatin1(value: number): string {
   const high = Math.floor(value / HIGH);
   const low = value % HIGH;
   return String.fromCharCode(
@@ -30,8 +30,8 @@ export function integerText(value: number): string {
   );
 }
 
-/** What `integerText` gave, from `at` on. */
-export function integerIn(text: string, at: number): number {
+/** The inverse of `integerToLatin1`, reading at offset `at`. */
+export function integerFromLatin1(text: string, at: number): number {
   let value = 0;
   for (let i = at; i < at + INTEGER_BYTES; i += 1) value = value * 256 + text.charCodeAt(i);
   return value;

@@ -1,4 +1,4 @@
-/** The results of updates as bytes, as sessions keep them. */
+/** The binary encoding of update results, as stored in sessions. */
 
 import type { TxnOpResult, UpdateResult } from '../command.js';
 import type { CompareTxnResult, TxnEntry } from '../compare-txn/command.js';
@@ -12,7 +12,7 @@ import {
   VALUE,
   decode,
   encode,
-  joined,
+  concat,
   list,
   rest,
   struct,
@@ -24,7 +24,7 @@ import {
 const NOTHING: Field<object> = struct({});
 const REVISION = struct<{ readonly revision: number }>({ revision: INTEGER });
 
-/** A float; -1: none. */
+/** A float; -1 if there is no TTL. */
 const TTL: Field<{ readonly ttlMs?: number }> = {
   write({ ttlMs = -1 }, out) {
     const bytes = Buffer.allocUnsafe(8);
@@ -42,10 +42,10 @@ const OP_RESULT: Field<TxnOpResult> = variants('status', {
   deleted: NOTHING,
   'not-found': NOTHING,
   missing: NOTHING,
-  got: joined(joined(REVISION, TTL), struct<{ readonly value: Buffer }>({ value: VALUE })),
+  got: concat(concat(REVISION, TTL), struct<{ readonly value: Buffer }>({ value: VALUE })),
 });
 
-/** 0: none; else one more. */
+/** The TTL plus one; 0 if there is none. */
 const ENTRY_TTL: Field<{ readonly ttlMs?: number }> = {
   write: ({ ttlMs = -1 }, out) => INTEGER.write(ttlMs + 1, out),
   read(cursor) {
@@ -54,8 +54,8 @@ const ENTRY_TTL: Field<{ readonly ttlMs?: number }> = {
   },
 };
 
-const ENTRY: Field<TxnEntry> = joined(
-  joined(
+const ENTRY: Field<TxnEntry> = concat(
+  concat(
     struct<Omit<TxnEntry, 'ttlMs' | 'key' | 'value'>>({
       revision: INTEGER,
       commandIndex: UINT16,
@@ -68,9 +68,9 @@ const ENTRY: Field<TxnEntry> = joined(
   struct<Pick<TxnEntry, 'key' | 'value'>>({ key: KEY, value: VALUE }),
 );
 
-type Compared = CompareTxnResult & { readonly status: 'compared' };
+type ComparedResult = CompareTxnResult & { readonly status: 'compared' };
 
-const COMPARED: Field<VariantOf<Compared, 'status', 'compared'>> = struct({
+const COMPARED: Field<VariantOf<ComparedResult, 'status', 'compared'>> = struct({
   succeeded: BOOLEAN,
   revision: INTEGER,
   newest: POSITION,
@@ -82,7 +82,7 @@ const RESULT: Field<UpdateResult> = variants('status', {
   deleted: REVISION,
   'not-found': REVISION,
   'revision-mismatch': struct({ currentRevision: INTEGER }),
-  txn: joined(REVISION, struct<{ readonly results: readonly TxnOpResult[] }>({ results: rest(OP_RESULT) })),
+  txn: concat(REVISION, struct<{ readonly results: readonly TxnOpResult[] }>({ results: rest(OP_RESULT) })),
   'check-failed': struct({ failed: rest(UINT16) }),
   'too-large': NOTHING,
   'prefix-deleted': struct({ revision: INTEGER, deleted: INTEGER }),
@@ -96,8 +96,8 @@ export const encodeResult = (result: UpdateResult): Buffer => encode(RESULT, res
 export const decodeResult = (bytes: Buffer): UpdateResult => decode(RESULT, bytes);
 
 /** Without its status. */
-export const encodeCompared = (result: Compared): Buffer => encode(COMPARED, result);
-export const decodeCompared = (bytes: Buffer): Compared => ({
+export const encodeCompared = (result: ComparedResult): Buffer => encode(COMPARED, result);
+export const decodeCompared = (bytes: Buffer): ComparedResult => ({
   status: 'compared',
   ...decode(COMPARED, bytes),
 });

@@ -1,22 +1,14 @@
 /**
- * What a transaction with compares does. All of it is decided when the entry is applied: nothing
- * comes between the compares and the operations.
+ * Applies a transaction with compares. Everything is decided when the entry is applied, so nothing
+ * can happen between the compares and the operations.
  */
 
-import { TXN_SESSION_READ_BYTES_MAX, type LeaseFault } from '../command.js';
-import {
-  findEntry,
-  putEntry,
-  recordOf,
-  removeEntry,
-  ttlLeftMs,
-  valueOf,
-  valueRowOf,
-} from '../keys/entries.js';
+import { TXN_SESSION_READ_BYTES_MAX, type LeaseFailure } from '../command.js';
+import { findKey, putKey, recordOf, removeKey, ttlLeftMs, valueOf, valueRowOf } from '../keys/entries.js';
 import { REVISION_ROW, readPosition, type CommandPosition } from '../keys/etcd-revision.js';
 import { decodeHeader, decodeOrigin, leaseOf } from '../keys/records.js';
 import { keyOfRow, keyRow, type KeyRange, type Row } from '../rows.js';
-import { leaseFault } from '../txn.js';
+import { checkLeases } from '../txn.js';
 import type { WorkingSet } from '../working-set.js';
 import type {
   CompareTxnCommand,
@@ -31,17 +23,17 @@ import { holds, rowsOf } from './compares.js';
 
 type SetOp = CompareTxnOp & { readonly op: 'set' };
 
-/** What an entry takes in a result beside its key and value. */
+/** The size of an entry in a result, without its key and value. */
 const ENTRY_BYTES = 64;
 
-/** To be read next: these rows, and the headers of all keys in these ranges. */
-export interface NextReads {
+/** What to fetch next: these rows, and the headers of all keys in these ranges. */
+interface FetchStep {
   readonly rows?: readonly Row[];
   readonly ranges?: readonly KeyRange[];
 }
 
 /** Whether applying it reads more than the headers of the keys that it names. */
-export function readsFurther({ compares, then, else: otherwise }: CompareTxnCommand): boolean {
+export function needsMoreThanHeaders({ compares, then, else: otherwise }: CompareTxnCommand): boolean {
   return (
     compares.some((compare) => !('key' in compare) || compare.target === 'value') ||
     [...then, ...otherwise].some((op) => !('key' in op) || returnsEntries(op) || keepsValue(op))
@@ -49,12 +41,12 @@ export function readsFurther({ compares, then, else: otherwise }: CompareTxnComm
 }
 
 /**
- * What applying it reads beside the headers of the keys that it names, step by step: each is to be
- * in `set` before the next one is asked for.
+ * Yields what the transaction reads besides the headers of the keys that it names. Each step must
+ * be fetched into `set` before the next one is requested.
  */
-export function* readsOf(set: WorkingSet, txn: CompareTxnCommand): Generator<NextReads, void> {
+export function* readsOf(set: WorkingSet, txn: CompareTxnCommand): Generator<FetchStep, void> {
   yield { ranges: rangesOf(txn.compares) };
-  const compared = rowsCompared(set, txn);
+  const compared = comparedRows(set, txn);
   if (bytesOf(set, compared) > COMPARE_TXN_READ_BYTES_MAX) return;
   yield { rows: compared.map((row) => valueRowOf(set, row)) };
   const { ops } = branchOf(set, txn);
@@ -63,12 +55,12 @@ export function* readsOf(set: WorkingSet, txn: CompareTxnCommand): Generator<Nex
   if (bytes <= bytesMax(txn)) yield { rows: stored.map((row) => valueRowOf(set, row)) };
 }
 
-function rangesOf(named: readonly Keys[]): readonly KeyRange[] {
-  return named.flatMap((keys) => ('key' in keys ? [] : [keys]));
+function rangesOf(parts: readonly Keys[]): readonly KeyRange[] {
+  return parts.flatMap((keys) => ('key' in keys ? [] : [keys]));
 }
 
 /** The rows of the keys whose values are compared. */
-function rowsCompared(set: WorkingSet, { compares }: CompareTxnCommand): readonly Row[] {
+function comparedRows(set: WorkingSet, { compares }: CompareTxnCommand): readonly Row[] {
   return compares.flatMap((compare) => (compare.target === 'value' ? rowsOf(set, compare) : []));
 }
 
@@ -84,18 +76,18 @@ function branchOf(
   return { succeeded, ops: succeeded ? then : otherwise };
 }
 
-/** A session keeps the result. */
+/** The limit is lower within a session, which stores the result. */
 function bytesMax({ session }: CompareTxnCommand): number {
   return session === undefined ? COMPARE_TXN_READ_BYTES_MAX : TXN_SESSION_READ_BYTES_MAX;
 }
 
-/** Known before anything is changed, so that nothing has to be undone. */
+/** Computed before any change, so that nothing has to be rolled back. */
 interface Plan {
   /** For each operation, the rows of the keys that it finds, in order. */
   readonly found: readonly (readonly Row[])[];
-  /** Of the entries that are read. */
+  /** The total size of the entries that are read. */
   readonly bytes: number;
-  /** Those of them that the transaction has not written itself. */
+  /** The rows that are read from the state rather than from the transaction's own writes. */
   readonly stored: readonly Row[];
 }
 
@@ -107,7 +99,7 @@ function planOf(set: WorkingSet, ops: readonly CompareTxnOp[]): Plan {
     rows.reduce((sum, row) => sum + (written.get(row) ?? bytesOf(set, [row])), 0);
   const found = ops.map((op) => {
     const rows = rowsOf(set, op, written);
-    const read = keepsValue(op) ? rows : returned(op, rows);
+    const read = keepsValue(op) ? rows : returnedRows(op, rows);
     bytes += lengthOf(read);
     for (const row of read) {
       bytes += ENTRY_BYTES + row.length;
@@ -125,7 +117,7 @@ function returnsEntries(op: CompareTxnOp): boolean {
 }
 
 /** The rows of the entries that the operation returns. */
-function returned(op: CompareTxnOp, rows: readonly Row[]): readonly Row[] {
+function returnedRows(op: CompareTxnOp, rows: readonly Row[]): readonly Row[] {
   if (!returnsEntries(op)) return [];
   return op.op === 'get' ? rows.slice(0, op.limit) : rows;
 }
@@ -134,31 +126,31 @@ function keepsValue(op: CompareTxnOp): boolean {
   return op.op === 'set' && op.value === undefined;
 }
 
-export function applyCompareTxn(set: WorkingSet, txn: CompareTxnCommand): CompareTxnResult | LeaseFault {
-  if (bytesOf(set, rowsCompared(set, txn)) > COMPARE_TXN_READ_BYTES_MAX) return { status: 'too-large' };
+export function applyCompareTxn(set: WorkingSet, txn: CompareTxnCommand): CompareTxnResult | LeaseFailure {
+  if (bytesOf(set, comparedRows(set, txn)) > COMPARE_TXN_READ_BYTES_MAX) return { status: 'too-large' };
   const { succeeded, ops } = branchOf(set, txn);
   const { found, bytes } = planOf(set, ops);
   if (bytes > bytesMax(txn)) return { status: 'too-large' };
   const keeps = (op: CompareTxnOp): boolean => keepsValue(op) || (op.op === 'set' && op.lease === 'kept');
   if (ops.some((op, at) => keeps(op) && found[at]?.length === 0)) return { status: 'key-missing' };
-  const fault = leaseFault(set, ops);
-  if (fault !== undefined) return fault;
+  const failure = checkLeases(set, ops);
+  if (failure !== undefined) return failure;
   const results = ops.map((op, at): CompareTxnOpResult => {
     const rows = found[at] ?? [];
-    const entries = returned(op, rows).map((row) => entryOf(set, row));
-    if (op.op === 'delete') for (const row of rows) removeEntry(set, findEntry(set, keyOfRow(row)));
+    const entries = returnedRows(op, rows).map((row) => entryOf(set, row));
+    if (op.op === 'delete') for (const row of rows) removeKey(set, findKey(set, keyOfRow(row)));
     if (op.op === 'set') applySet(set, op);
     return { count: rows.length, entries };
   });
-  // No other command shares its entry.
-  const { revision, notedCount } = set;
-  const newest = notedCount > 0 ? { revision, commandIndex: 0 } : newestBefore(set);
+  // A transaction is always alone in its entry.
+  const { revision, keyChangeCount } = set;
+  const newest = keyChangeCount > 0 ? { revision, commandIndex: 0 } : newestBefore(set);
   return { status: 'compared', succeeded, revision, newest, results };
 }
 
 function applySet(set: WorkingSet, { key, value, ttlMs, lease }: SetOp): void {
-  const found = findEntry(set, key);
-  putEntry(set, found, {
+  const found = findKey(set, key);
+  putKey(set, found, {
     value: value ?? valueOf(set, found.row),
     ttlMs,
     lease: lease === 'kept' ? leaseOf(recordOf(set, found.row)) : lease,

@@ -1,4 +1,4 @@
-/** A transaction with compares as bytes. */
+/** The binary encoding of a transaction with compares. */
 
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../command.js';
 import { CommandFormatError } from '../codec/cursor.js';
@@ -11,16 +11,19 @@ import {
   TTL_MS,
   UINT16,
   VALUE,
-  joined,
+  concat,
   oneOf,
   struct,
   variants,
   type Field,
 } from '../codec/fields.js';
 import type { Compare, CompareTxnCommand, CompareTxnOp, Keys } from './command.js';
-import { NUMBERS, OPERATORS } from './command.js';
+import { NUMBER_TARGETS, OPERATORS } from './command.js';
 
-/** 0 (1) and a key, or a range: 1 (1), plus 1 with a start, plus 2 with an end, and these. */
+/**
+ * A kind byte, then a key (kind 0) or the bounds of a range (kind 1, plus 1 if it has a start, plus
+ * 2 if it has an end).
+ */
 const KEYS: Field<Keys> = {
   write(keys, out) {
     if ('key' in keys) {
@@ -35,7 +38,7 @@ const KEYS: Field<Keys> = {
   read(cursor) {
     const kind = cursor.uint8();
     if (kind === 0) return { key: KEY.read(cursor) };
-    if (kind > 4) throw new CommandFormatError(`keys of kind ${kind} are not known`);
+    if (kind > 4) throw new CommandFormatError(`unknown kind of key range: ${kind}`);
     const start = ((kind - 1) & 1) === 0 ? {} : { start: BOUND.read(cursor) };
     return { ...start, ...(((kind - 1) & 2) !== 0 && { end: BOUND.read(cursor) }) };
   },
@@ -45,25 +48,25 @@ const ONE_KEY: Field<string> = {
   write: (key, out) => KEYS.write({ key }, out),
   read(cursor) {
     const keys = KEYS.read(cursor);
-    if (!('key' in keys)) throw new CommandFormatError('a set is of one key');
+    if (!('key' in keys)) throw new CommandFormatError('a set needs a key, not a range');
     return keys.key;
   },
 };
 
 type CompareHead = Pick<Compare, 'target' | 'operator'>;
-const COMPARED = joined<CompareHead, Keys>(
-  struct({ target: oneOf(['value', ...NUMBERS]), operator: oneOf(OPERATORS) }),
+const COMPARE_HEAD = concat<CompareHead, Keys>(
+  struct({ target: oneOf(['value', ...NUMBER_TARGETS]), operator: oneOf(OPERATORS) }),
   KEYS,
 );
 
 const COMPARE: Field<Compare> = {
   write(compare, out) {
-    COMPARED.write(compare, out);
+    COMPARE_HEAD.write(compare, out);
     if (compare.target === 'value') VALUE.write(compare.operand, out);
     else INTEGER.write(compare.operand, out);
   },
   read(cursor) {
-    const { target, ...compared } = COMPARED.read(cursor);
+    const { target, ...compared } = COMPARE_HEAD.read(cursor);
     if (target === 'value') return { ...compared, target, operand: VALUE.read(cursor) };
     return { ...compared, target, operand: INTEGER.read(cursor) };
   },
@@ -98,9 +101,9 @@ const SET: Field<SetOp> = {
 };
 
 const OP: Field<CompareTxnOp> = variants('op', {
-  get: joined(struct<{ readonly limit?: number }>({ limit: [1, INTEGER] }), KEYS),
+  get: concat(struct<{ readonly limit?: number }>({ limit: [1, INTEGER] }), KEYS),
   set: SET,
-  delete: joined(struct<{ readonly previous?: boolean }>({ previous: [2, PRESENT] }), KEYS),
+  delete: concat(struct<{ readonly previous?: boolean }>({ previous: [2, PRESENT] }), KEYS),
 });
 
 /** The lengths of the three lists (2 each), then all of their elements. */

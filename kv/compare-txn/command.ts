@@ -1,11 +1,11 @@
 /**
- * A transaction with compares, as in etcd: `then` is carried out if all compares hold, else `else`.
- * It exists since the third format of the state.
+ * A transaction with compares, as in etcd: `then` is executed if all compares hold, otherwise
+ * `else`. Requires state format 3.
  */
 
 import type { SessionTag } from '../command.js';
 import type { CommandPosition } from '../keys/etcd-revision.js';
-import type { Origin } from '../keys/records.js';
+import type { KeyMetadata } from '../keys/records.js';
 import type { KeyRange } from '../rows.js';
 
 export type Keys = { readonly key: string } | KeyRange;
@@ -13,8 +13,8 @@ export type Keys = { readonly key: string } | KeyRange;
 export const OPERATORS = ['=', '!=', '<', '>'] as const;
 export type Operator = (typeof OPERATORS)[number];
 
-/** What is compared with a number. Those of a missing key are 0. */
-export const NUMBERS = [
+/** The numeric targets of a compare. For a missing key they are all 0. */
+export const NUMBER_TARGETS = [
   'version',
   'revision',
   'createRevision',
@@ -22,24 +22,24 @@ export const NUMBERS = [
   'etcdRevision',
   'etcdCreateRevision',
 ] as const;
-export type NumberTarget = (typeof NUMBERS)[number];
+export type NumberTarget = (typeof NUMBER_TARGETS)[number];
 
-/** Of a range, it has to hold for every key; a range without keys counts as a missing key. */
+/** For a range, it must hold for every key; an empty range counts as a missing key. */
 export type Compare = Keys & { readonly operator: Operator } & (
     | { readonly target: NumberTarget; readonly operand: number }
     /** Never holds for a missing key. Values are ordered by their bytes. */
     | { readonly target: 'value'; readonly operand: Uint8Array }
   );
 
-/** Each sees what those before it have done. `previous`: returns the entries that it replaces. */
+/** Each operation sees the effects of earlier ones. `previous` returns the replaced entries. */
 export type CompareTxnOp =
-  /** Returns the first `limit` entries; absent: all. */
+  /** Returns the first `limit` entries; by default all. */
   | (Keys & { readonly op: 'get'; readonly limit?: number })
   | (Keys & { readonly op: 'delete'; readonly previous?: boolean })
   | {
       readonly op: 'set';
       readonly key: string;
-      /** Absent: the key keeps its value. */
+      /** If absent, the key keeps its value. */
       readonly value?: Uint8Array;
       readonly ttlMs?: number;
       readonly lease?: number | 'kept';
@@ -50,14 +50,14 @@ export interface CompareTxnCommand {
   readonly op: 'compare-txn';
   /** `TXN_CHECKS_MAX` at most. */
   readonly compares: readonly Compare[];
-  /** `TXN_OPS_MAX` at most, as of `else`. */
+  /** `TXN_OPS_MAX` at most, like `else`. */
   readonly then: readonly CompareTxnOp[];
   readonly else: readonly CompareTxnOp[];
   readonly session?: SessionTag;
 }
 
-/** An entry as an operation has read it. */
-export interface TxnEntry extends Origin {
+/** A key with its value and metadata, as read by an operation. */
+export interface TxnEntry extends KeyMetadata {
   readonly key: string;
   readonly value: Buffer;
   readonly revision: number;
@@ -78,13 +78,13 @@ export type CompareTxnResult =
       readonly revision: number;
       /** The newest change that the results reflect: that of this transaction, if there is one. */
       readonly newest: CommandPosition;
-      /** One for each operation that was carried out, in order. */
+      /** One for each operation that was executed, in order. */
       readonly results: readonly CompareTxnOpResult[];
     }
-  /** What it reads or deletes is more than one entry may; nothing changed. */
+  /** It reads or deletes more than one entry may; nothing changed. */
   | { readonly status: 'too-large' }
-  /** A key that was to keep its value or lease is missing; nothing changed. */
+  /** A key that should keep its value or lease does not exist; nothing changed. */
   | { readonly status: 'key-missing' };
 
-/** Keys, values and metadata of the entries that one transaction returns, in bytes. */
+/** The total size of the keys, values and metadata that one transaction may return. */
 export const COMPARE_TXN_READ_BYTES_MAX = 4 * 1024 * 1024;

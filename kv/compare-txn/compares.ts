@@ -10,12 +10,12 @@ import type { Compare, Keys, NumberTarget, Operator } from './command.js';
 export function holds(set: WorkingSet, compare: Compare): boolean {
   const isTrue = OPERATIONS[compare.operator];
   const rows = rowsOf(set, compare);
-  if (rows.length > 0) return rows.every((row) => isTrue(differenceOf(set, compare, row)));
+  if (rows.length > 0) return rows.every((row) => isTrue(compareWithOperand(set, compare, row)));
   return compare.target !== 'value' && isTrue(0 - compare.operand);
 }
 
-/** Of the key to what it is compared with: less than 0, 0, or more. */
-function differenceOf(set: WorkingSet, compare: Compare, row: Row): number {
+/** Compares the key with the operand: negative, 0, or positive. */
+function compareWithOperand(set: WorkingSet, compare: Compare, row: Row): number {
   if (compare.target === 'value') return Buffer.compare(valueOf(set, row), compare.operand);
   return numberOf(recordOf(set, row), compare.target) - compare.operand;
 }
@@ -24,7 +24,10 @@ function numberOf(record: Buffer, target: NumberTarget): number {
   const { revision } = decodeHeader(record);
   const { version, lease, created, commandIndex } = decodeOrigin(record);
   const numbers: Record<NumberTarget, number> = {
-    ...{ version, lease, revision, createRevision: created.revision },
+    version,
+    lease,
+    revision,
+    createRevision: created.revision,
     etcdRevision: etcdRevisionOf({ revision, commandIndex }),
     etcdCreateRevision: etcdRevisionOf(created),
   };
@@ -38,11 +41,11 @@ const OPERATIONS: Readonly<Record<Operator, (difference: number) => boolean>> = 
   '>': (difference) => difference > 0,
 };
 
-/** By row, the length of the value that was written; undefined: the key was deleted. */
-export type Written = ReadonlyMap<Row, number | undefined>;
-const NOTHING: Written = new Map();
+/** The length of each value that the transaction has written; undefined for a deleted key. */
+type WrittenSizes = ReadonlyMap<Row, number | undefined>;
+const NOTHING: WrittenSizes = new Map();
 
-/** The rows of those of the keys that exist, in order, once `written` is there. */
+/** The rows of the matching keys that exist after the writes in `written`, in order. */
 export function rowsOf(set: WorkingSet, keys: Keys, written = NOTHING): readonly Row[] {
   const exists = (row: Row): boolean =>
     written.has(row) ? written.get(row) !== undefined : set.get(row) !== undefined;

@@ -1,13 +1,13 @@
 /**
  * Deletes blobs when neither their key nor the history refers to them any more.
  *
- * The history refers to a blob by the change that wrote it. From `keep-previous` on, the change
- * that replaces it refers to it instead, so that it stays until that one is trimmed. A blob that
- * was written before, and whose change is still in the history when it is replaced, keeps to the
- * first rule: then the previous value is not known.
+ * The history refers to a blob from the change that wrote it. After `keep-previous`, the change
+ * that replaces the blob takes over the reference, so the blob stays until that change is trimmed.
+ * The exception is a blob from before `keep-previous` whose change is still in the history when it
+ * is replaced: it follows the first rule, and the previous value is unknown.
  */
 
-import { blobRowOf, type ValueHeader } from './records.js';
+import { blobRowOf, type RecordHeader } from './records.js';
 import { HISTORY_LOST_ROW, decodeCount, valueRow } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
@@ -19,10 +19,10 @@ export interface ValueRef {
 }
 
 /**
- * The key does not refer to its value any more. Returns whether the change that replaces it is to
- * refer to it.
+ * Drops the key's reference to its value. Returns whether the replacing change should record it as
+ * the previous value.
  */
-export function leftByKey(set: WorkingSet, before: ValueHeader): boolean {
+export function releaseFromKey(set: WorkingSet, before: RecordHeader): boolean {
   const { previousSince } = set;
   const row = blobRowOf(before);
   if (row === undefined) return previousSince > 0;
@@ -32,14 +32,11 @@ export function leftByKey(set: WorkingSet, before: ValueHeader): boolean {
   return false;
 }
 
-/**
- * The history does not hold the change any more. While it is what the key has (`current`), the
- * value stays.
- */
-export function leftByHistory(
+/** Drops the history's reference to a blob, which stays if the key (`current`) still has it. */
+export function releaseFromHistory(
   set: WorkingSet,
   { revision, place }: ValueRef,
-  current: ValueHeader | undefined,
+  current: RecordHeader | undefined,
 ): void {
   if (current?.revision !== revision || current.place !== place) set.delete(valueRow(revision, place));
 }

@@ -1,15 +1,18 @@
-/** The keys in the state: the one place where they change, with all that belongs to them. */
+/**
+ * Every change of a key goes through here, to keep its deadline, lease, blob and counters in step.
+ */
 
-import { countInQuotas } from './quotas.js';
+import { asBuffer } from '../codec/cursor.js';
+import { addQuotaUsage } from './quotas.js';
 import {
   blobRowOf,
   decodeHeader,
   encodeRecord,
   inlineValue,
-  isLong,
-  isWhole,
+  isBlob,
+  isComplete,
   leaseOf,
-  type ValueHeader,
+  type RecordHeader,
 } from './records.js';
 import { attach, detach } from './leases.js';
 import { invariant } from '../invariant.js';
@@ -21,89 +24,85 @@ import {
   keyBytesIn,
   keyRow,
   valueRow,
+  type Row,
 } from '../rows.js';
-import type { Row } from '../rows.js';
-import { leftByKey } from './blobs.js';
+import { releaseFromKey } from './blobs.js';
 import type { WorkingSet } from '../working-set.js';
 
-/** What the state has of a key now. After a change of the key, it is to be found again. */
-export interface FoundEntry {
+/** The current state of a key. It is outdated once the key changes. */
+interface KeyState {
   readonly key: string;
   readonly row: Row;
-  /** Undefined where there is no such key. */
-  readonly header: ValueHeader | undefined;
-  /** What its row holds, or the beginning of that. */
+  /** Undefined if the key does not exist. */
+  readonly header: RecordHeader | undefined;
+  /** Its record, possibly without the value. */
   readonly record: Buffer | undefined;
 }
 
-export function findEntry(set: WorkingSet, key: string): FoundEntry {
+export function findKey(set: WorkingSet, key: string): KeyState {
   const row = keyRow(key);
   const record = set.get(row);
   return { key, row, header: record === undefined ? undefined : decodeHeader(record), record };
 }
 
 /** What a command writes. */
-export interface NewEntry {
+interface NewValue {
   readonly value: Uint8Array;
   readonly ttlMs?: number | undefined;
-  /** Absent or 0: none. */
+  /** Absent or 0 for no lease. */
   readonly lease?: number | undefined;
 }
 
-/** Whatever deadline the key had is gone. */
-export function putEntry(set: WorkingSet, found: FoundEntry, { value, ttlMs, lease = 0 }: NewEntry): void {
+/** Replaces any deadline that the key had. */
+export function putKey(set: WorkingSet, found: KeyState, { value, ttlMs, lease = 0 }: NewValue): void {
   const { key, row, header: before, record: recordBefore } = found;
-  const previous = replaced(set, found);
+  const previous = releasePrevious(set, found);
   moveLease(set, key, recordBefore, lease);
-  const place = set.notedCount;
+  const place = set.keyChangeCount;
   const { revision, logTimeMs, commandIndex } = set;
   const deadlineMs = ttlMs === undefined ? 0 : logTimeMs + ttlMs;
-  const origin = set.format < 2 ? undefined : { commandIndex, lease, before: recordBefore };
-  const record = encodeRecord({ revision, place, deadlineMs }, value, origin);
+  const metadata = set.format < 2 ? undefined : { commandIndex, lease, before: recordBefore };
+  const record = encodeRecord({ revision, place, deadlineMs }, value, metadata);
   set.put(row, record);
-  if (isLong(value.length)) set.put(valueRow(revision, place), bufferOf(value));
+  if (isBlob(value.length)) set.put(valueRow(revision, place), asBuffer(value));
   if (deadlineMs > 0) set.put(expiryRow(deadlineMs, key), encodeCount(revision));
   if (before === undefined) set.count(KEY_COUNT_ROW, 1);
-  set.note({ kind: 'put', key, value, record, previous, commandIndex });
+  set.addKeyChange({ kind: 'put', key, value, record, previous, commandIndex });
   const newKeyBytes = before === undefined ? keyBytesIn(row) : 0;
   const bytes = newKeyBytes + value.length - (before?.valueBytes ?? 0);
   set.count(DATA_BYTES_ROW, bytes);
-  countInQuotas(set, key, before === undefined ? 1 : 0, bytes);
+  addQuotaUsage(set, key, before === undefined ? 1 : 0, bytes);
 }
 
-/** Whether there was such a key. */
-export function removeEntry(
-  set: WorkingSet,
-  found: FoundEntry,
-  kind: 'delete' | 'expired' = 'delete',
-): boolean {
+/** Returns whether the key existed. */
+export function removeKey(set: WorkingSet, found: KeyState, kind: 'delete' | 'expired' = 'delete'): boolean {
   const { key, row, header: before, record } = found;
   if (before === undefined) return false;
   set.delete(row);
-  const previous = replaced(set, found);
+  const previous = releasePrevious(set, found);
   moveLease(set, key, record, 0);
-  set.note({ kind, key, previous, commandIndex: set.commandIndex });
+  set.addKeyChange({ kind, key, previous, commandIndex: set.commandIndex });
   set.count(KEY_COUNT_ROW, -1);
   const bytes = keyBytesIn(row) + before.valueBytes;
   set.count(DATA_BYTES_ROW, -bytes);
-  countInQuotas(set, key, -1, -bytes);
+  addQuotaUsage(set, key, -1, -bytes);
   return true;
 }
 
 /**
- * Removes the other rows of the previous record: that of its deadline, and its blob if the history
- * does not refer to it. Returns what the history is to have of it: see `Change`.
+ * Deletes the expiry row of the previous record, and its blob unless the history refers to it.
+ * Returns the value for `Change.previous`.
  */
-function replaced(set: WorkingSet, { key, header, record }: FoundEntry): Buffer | undefined {
+function releasePrevious(set: WorkingSet, { key, header, record }: KeyState): Buffer | undefined {
   if (header === undefined || record === undefined) return NO_RECORD;
   if (header.deadlineMs > 0) set.delete(expiryRow(header.deadlineMs, key));
-  if (!leftByKey(set, header)) return undefined;
-  invariant(isWhole(record), 'only a part of a record was fetched that the history is to have');
+  if (!releaseFromKey(set, header)) return undefined;
+  invariant(isComplete(record), 'the history needs a record that was fetched without its value');
   return record;
 }
 const NO_RECORD = Buffer.alloc(0);
 
-/** From the lease that the key was attached to, if any, to another one, or to none (0). */
+/** Moves a key from its current lease, if any, to the lease `to`; 0 for none. */
 function moveLease(set: WorkingSet, key: string, record: Buffer | undefined, to: number): void {
   const from = record === undefined ? 0 : leaseOf(record);
   if (from === to) return;
@@ -111,18 +110,17 @@ function moveLease(set: WorkingSet, key: string, record: Buffer | undefined, to:
   if (to > 0) attach(set, to, key);
 }
 
-function bufferOf(value: Uint8Array): Buffer {
-  return Buffer.from(value.buffer, value.byteOffset, value.length);
-}
-
-/** How long the key has left, in whole ms; undefined: it does not expire. 0: it is about to go. */
+/**
+ * The remaining time to live in whole ms: 0 if the deletion is pending, undefined if the key does
+ * not expire.
+ */
 export function ttlLeftMs(deadlineMs: number, logTimeMs: number): number | undefined {
   return deadlineMs === 0 ? undefined : Math.max(0, Math.ceil(deadlineMs - logTimeMs));
 }
 
 export function recordOf(set: WorkingSet, row: Row): Buffer {
   const record = set.get(row);
-  invariant(record !== undefined, `row ${row} is gone, though its key was found`);
+  invariant(record !== undefined, `row ${row} is missing, though its key was found`);
   return record;
 }
 
@@ -132,7 +130,7 @@ export function valueRowOf(set: WorkingSet, row: Row): Row {
 }
 
 export function valueOf(set: WorkingSet, row: Row): Buffer {
-  const valueRow = valueRowOf(set, row);
-  const record = recordOf(set, valueRow);
-  return valueRow === row ? inlineValue(record) : record;
+  const source = valueRowOf(set, row);
+  const record = recordOf(set, source);
+  return source === row ? inlineValue(record) : record;
 }

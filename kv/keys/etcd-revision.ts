@@ -1,7 +1,7 @@
 /**
- * Revisions as clients of etcd see them. Here a revision is the index of an entry of the log, which
- * several writes of different keys may share; etcd's clients expect one number per transaction.
- * So theirs is `index * 1024 + commandIndex`, which fits into the 64 bits that etcd has for it.
+ * Revisions as etcd clients see them. A native revision is the index of a log entry, which a batch
+ * of writes may share, but etcd clients expect one revision per transaction. So theirs is `index *
+ * 1024 + commandIndex`, which fits into etcd's 64 bits.
  */
 
 import type { Row } from '../rows.js';
@@ -12,16 +12,16 @@ export interface CommandPosition {
   readonly commandIndex: number;
 }
 
-/** Holds the position of the newest change, by `encodePosition`; absent before the first one. */
+/** Holds the position of the newest change (`encodePosition`); absent before the first one. */
 export const REVISION_ROW: Row = 'mrevision';
 
-/** `BATCH_WRITES_MAX` is lower. */
+/** Must be at least `BATCH_WRITES_MAX`. */
 const COMMANDS_MAX = 1024;
 const POSITION_BYTES = 8;
-/** The upper half of the number counts entries in steps of so many. */
+/** The number of entries per increment of the upper 32 bits. */
 const STEP = 2 ** 32 / COMMANDS_MAX;
 
-/** As a number, it is exact up to the eighth restore of a backup. */
+/** The result is a safe integer up to the eighth restore of a backup. */
 export function etcdRevisionOf({ revision, commandIndex }: CommandPosition): number {
   return revision * COMMANDS_MAX + commandIndex;
 }

@@ -8,55 +8,61 @@
 
 import type { TrimHistoryCommand } from '../command.js';
 import { Cursor } from '../codec/cursor.js';
-import { findEntry } from './entries.js';
-import { INTEGER_BYTES, integerIn, integerText, readInteger, writeInteger } from '../codec/integers.js';
-import { decodeHeader, inlineValue, isLong, blobRowOf } from './records.js';
+import { findKey } from './entries.js';
+import {
+  INTEGER_BYTES,
+  integerFromLatin1,
+  integerToLatin1,
+  readInteger,
+  writeInteger,
+} from '../codec/integers.js';
+import { decodeHeader, inlineValue, isBlob, blobRowOf } from './records.js';
 import type { Row, Rows } from '../rows.js';
 import { HISTORY_LOST_ROW, decodeCount, encodeCount, rowsUnder, valueRow } from '../rows.js';
-import { leftByHistory, type ValueRef } from './blobs.js';
+import { releaseFromHistory, type ValueRef } from './blobs.js';
 import type { Change, WorkingSet } from '../working-set.js';
 
 const HISTORY_PREFIX = 'h';
 /**
- * The record's own length, with that of its blobs (8), number of changes (4); of
- * each: kind (1), length of the key (2), key, length of the value (4), value, unless it is a blob.
+ * Layout of a row: its size including blobs (8), the number of changes (4), then for each change:
+ * kind (1), key length (2), key, value length (4), and the value unless it is a blob.
  */
 const HEADER_BYTES = INTEGER_BYTES + 4;
-/** Of one change, beside its key and value. */
+/** The size of a change without its key and value. */
 const CHANGE_BYTES = 7;
 /**
- * Added to the number of changes in a row of the state's second format. There, each change is: kind
- * (1), position of its command (2), length of the key (2), key, length of its record (4), record
- * (`records.ts`), which only a `put` has.
+ * Set in the number of changes from state format 2 on. Each change is then: kind (1), command index
+ * (2), key length (2), key, record length (4), and for a `put` the record (`records.ts`).
  */
 const FLAG_FORMAT_2 = 0x8000_0000;
 const CHANGE_BYTES_2 = 9;
 /**
- * Added as well from `keep-previous` on. Then each change ends with the length of the record that
- * it replaced (4), and that record; the length is 0 if there was no such key.
+ * Also set after `keep-previous`. Each change then ends with the length of the previous record (4)
+ * and that record; the length is 0 if the key did not exist.
  */
 const FLAG_PREVIOUS = 0x4000_0000;
-/** In place of that length: the record is not known (`blobs.ts`). */
+/** The length of a previous record that is unknown (`blobs.ts`). */
 const UNKNOWN = 0xffff_ffff;
 const KINDS = ['put', 'delete', 'expired'] as const;
+const EMPTY = Buffer.alloc(0);
 
-/** How many revisions the history holds, and how many bytes. */
+/** Hold the number of revisions in the history, and their total size. */
 export const HISTORY_COUNT_ROW: Row = 'mhistory';
 export const HISTORY_BYTES_ROW: Row = 'mhistorybytes';
 
 export const HISTORY_ROWS: Rows = rowsUnder(HISTORY_PREFIX);
 
 export function historyRow(revision: number): Row {
-  return HISTORY_PREFIX + integerText(revision);
+  return HISTORY_PREFIX + integerToLatin1(revision);
 }
 
 export function revisionOfHistoryRow(row: Row): number {
-  return integerIn(row, 1);
+  return integerFromLatin1(row, 1);
 }
 
-/** Writes down what one entry has changed. */
-export function keepChanges(set: WorkingSet): void {
-  const changes = set.takeNotes();
+/** Appends the changes of the current entry to the history. */
+export function appendHistory(set: WorkingSet): void {
+  const changes = set.takeKeyChanges();
   if (changes.length === 0) return;
   const isFormat2 = set.format >= 2;
   const record = encodeChanges(changes, isFormat2, isFormat2 && set.previousSince > 0);
@@ -64,48 +70,48 @@ export function keepChanges(set: WorkingSet): void {
     set.newestChange.revision = set.revision;
     set.newestChange.commandIndex = changes.at(-1)?.commandIndex ?? 0;
   }
-  // The chain has it already.
+  // The hash chain already covers these changes.
   set.putUnchained(historyRow(set.revision), record);
   set.count(HISTORY_COUNT_ROW, 1);
   set.count(HISTORY_BYTES_ROW, historyBytesOf(record));
 }
 
 /**
- * Forgets the revisions, which are the oldest ones, and returns how many. A leader has proposed it
- * by what the history held then: where the first of them was forgotten by an earlier entry, the
- * command is out of date, and nothing happens.
+ * Removes the oldest revisions, and returns their number. The leader chose them from an earlier
+ * state of the history: if the first one has been trimmed since, the command is outdated and does
+ * nothing.
  */
 export function trimHistory(set: WorkingSet, { revisions, bytes, values }: TrimHistoryCommand): number {
   const [first] = revisions;
   const last = revisions.at(-1);
   if (first === undefined || last === undefined || first <= decodeCount(set.get(HISTORY_LOST_ROW))) return 0;
   for (const revision of revisions) set.delete(historyRow(revision));
-  for (const value of values) leftByHistory(set, value, findEntry(set, value.key).header);
+  for (const blob of values) releaseFromHistory(set, blob, findKey(set, blob.key).header);
   set.count(HISTORY_COUNT_ROW, -revisions.length);
   set.count(HISTORY_BYTES_ROW, -bytes);
   set.put(HISTORY_LOST_ROW, encodeCount(last));
   return revisions.length;
 }
 
-/** Bytes of the record and its blobs. */
+/** The size of a history record including its blobs. */
 export function historyBytesOf(record: Buffer): number {
   return readInteger(record, 0);
 }
 
 function encodeChanges(changes: readonly Change[], isFormat2: boolean, hasPrevious: boolean): Buffer {
   let bytes = HEADER_BYTES;
-  let bytesApart = 0;
+  let blobBytes = 0;
   for (const { key, value = EMPTY, record, previous = EMPTY } of changes) {
     bytes += (isFormat2 ? CHANGE_BYTES_2 : CHANGE_BYTES) + Buffer.byteLength(key);
     bytes += contentOf(record, isFormat2).length;
-    if (isLong(value.length)) bytesApart += value.length;
+    if (isBlob(value.length)) blobBytes += value.length;
     if (!hasPrevious) continue;
     bytes += 4 + previous.length;
-    bytesApart += blobBytesOf(previous);
+    blobBytes += blobBytesOf(previous);
   }
   const out = Buffer.allocUnsafe(bytes);
   const flags = (isFormat2 ? FLAG_FORMAT_2 : 0) + (hasPrevious ? FLAG_PREVIOUS : 0);
-  let at = out.writeUInt32BE(changes.length + flags, writeInteger(out, bytes + bytesApart, 0));
+  let at = out.writeUInt32BE(changes.length + flags, writeInteger(out, bytes + blobBytes, 0));
   for (const { kind, key, value = EMPTY, record, commandIndex = 0, previous } of changes) {
     at = out.writeUInt8(KINDS.indexOf(kind), at);
     if (isFormat2) at = out.writeUInt16BE(commandIndex, at);
@@ -124,21 +130,19 @@ function encodeChanges(changes: readonly Change[], isFormat2: boolean, hasPrevio
   return out;
 }
 
-/** What a change has of the new record: all of it, or only its value in the first format. */
+/** What the history stores of a new record: all of it, or only its value in format 1. */
 function contentOf(record: Buffer | undefined, isFormat2: boolean): Buffer {
   if (record === undefined) return EMPTY;
   return isFormat2 ? record : inlineValue(record);
 }
 
-/** Of the blob to which a record refers; 0: to none. */
+/** The size of the blob that a record refers to; 0 if there is none. */
 function blobBytesOf(record: Buffer): number {
   const valueBytes = record.length === 0 ? 0 : decodeHeader(record).valueBytes;
-  return isLong(valueBytes) ? valueBytes : 0;
+  return isBlob(valueBytes) ? valueBytes : 0;
 }
 
-const EMPTY = Buffer.alloc(0);
-
-/** A change as the history holds it. */
+/** A change as decoded from the history. */
 export interface HeldChange extends Change {
   /** The row of its value, if that is a blob. */
   readonly blobRow?: Row;
@@ -153,10 +157,12 @@ export function decodeChanges(revision: number, record: Buffer): HeldChange[] {
   const changes: HeldChange[] = [];
   while (cursor.left > 0) {
     const kind = KINDS[cursor.uint8()];
-    if (kind === undefined) throw new Error('a change in the history is of no known kind');
+    if (kind === undefined) throw new Error('unknown kind of change in the history');
     const position = isFormat2 ? { commandIndex: cursor.uint16() } : {};
     const key = cursor.text(cursor.uint16());
-    const content = isFormat2 ? recordIn(cursor) : valueIn(cursor, valueRow(revision, changes.length));
+    const content = isFormat2
+      ? readFormat2Content(cursor)
+      : readFormat1Content(cursor, valueRow(revision, changes.length));
     const previousBytes = hasPrevious ? cursor.uint32() : UNKNOWN;
     const previous = previousBytes === UNKNOWN ? {} : { previous: cursor.bytes(previousBytes) };
     changes.push({ kind, key, ...position, ...(kind === 'put' && content), ...previous });
@@ -166,34 +172,30 @@ export function decodeChanges(revision: number, record: Buffer): HeldChange[] {
 
 type Content = Pick<HeldChange, 'record' | 'value' | 'blobRow'>;
 
-function valueIn(cursor: Cursor, blobRow: Row): Content {
+function readFormat1Content(cursor: Cursor, blobRow: Row): Content {
   const bytes = cursor.uint32();
-  return isLong(bytes) ? { blobRow } : { value: cursor.bytes(bytes) };
+  return isBlob(bytes) ? { blobRow } : { value: cursor.bytes(bytes) };
 }
 
-function recordIn(cursor: Cursor): Content {
+function readFormat2Content(cursor: Cursor): Content {
   const record = cursor.bytes(cursor.uint32());
   if (record.length === 0) return {};
   const blobRow = blobRowOf(decodeHeader(record));
   return blobRow === undefined ? { record, value: inlineValue(record) } : { record, blobRow };
 }
 
-/** The blobs that stay because of the record of a revision: see `blobs.ts`. */
+/** The blobs that the record of a revision keeps alive; see `blobs.ts`. */
 export function blobsOf(revision: number, record: Buffer): ValueRef[] {
-  // Mostly there are none, and nothing needs to be decoded.
+  // Usually there are none, and nothing needs to be decoded.
   if (historyBytesOf(record) === record.length) return [];
   const changes = decodeChanges(revision, record);
   if (record.readUInt32BE(INTEGER_BYTES) >= FLAG_FORMAT_2 + FLAG_PREVIOUS)
-    return changes.flatMap(({ key, previous = EMPTY }) =>
-      blobBytesOf(previous) === 0 ? [] : [{ key, ...placeOf(previous) }],
-    );
+    return changes.flatMap(({ key, previous = EMPTY }) => {
+      if (blobBytesOf(previous) === 0) return [];
+      const header = decodeHeader(previous);
+      return [{ key, revision: header.revision, place: header.place }];
+    });
   return changes.flatMap(({ key, blobRow }, place) =>
     blobRow === undefined ? [] : [{ key, revision, place }],
   );
-}
-
-/** The change that made a record. */
-function placeOf(record: Buffer): Omit<ValueRef, 'key'> {
-  const { revision, place } = decodeHeader(record);
-  return { revision, place };
 }

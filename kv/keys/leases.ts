@@ -1,19 +1,19 @@
 /**
  * Leases: keys attached to one are deleted together when it is revoked, or when its time to live
- * has passed in log time without a keep-alive. They exist since the second format of the state.
+ * has passed in log time without a keep-alive. They require state format 2.
  *
- * Rows: `l` + id holds the lease; `a` + id + key is there for each attached key; `y` + deadline +
- * id finds those that are due.
+ * Rows: `l` + id holds the lease; `a` + id + key exists for each attached key; `y` + deadline + id
+ * orders leases by deadline.
  */
 
-import type { CommandResult, LeaseFault } from '../command.js';
-import { INTEGER_BYTES, integerIn, integerText } from '../codec/integers.js';
+import type { CommandResult, LeaseFailure } from '../command.js';
+import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
 import { leaseOf } from './records.js';
 import { encodeCount, encodeTime, keyRow, rowsUnder, toLatin1, type Row, type Rows } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
 export const LEASES_MAX = 100_000;
-/** Keys that may be attached to one lease: they are deleted by one entry. */
+/** The most keys of one lease, since a single entry deletes them all. */
 export const LEASE_KEYS_MAX = 10_000;
 
 const LEASE_PREFIX = 'l';
@@ -34,45 +34,45 @@ interface Lease {
 }
 
 export function leaseRow(id: number): Row {
-  return LEASE_PREFIX + integerText(id);
+  return LEASE_PREFIX + integerToLatin1(id);
 }
 
 export function idOfLeaseRow(row: Row): number {
-  return integerIn(row, 1);
+  return integerFromLatin1(row, 1);
 }
 
-/** Of the rows of `leaseKeysRow`. */
+/** The prefix of `leaseKeysRow`. */
 export const LEASE_KEYS_PREFIX = 'mleasekeys';
 
-/** Holds the number of keys that are attached to the lease; absent: none. */
+/** Holds the number of keys that are attached to the lease; absent if there are none. */
 export function leaseKeysRow(id: number): Row {
-  return LEASE_KEYS_PREFIX + integerText(id);
+  return LEASE_KEYS_PREFIX + integerToLatin1(id);
 }
 
 function attachedRow(id: number, key: string): Row {
-  return ATTACHED_PREFIX + integerText(id) + toLatin1(key);
+  return ATTACHED_PREFIX + integerToLatin1(id) + toLatin1(key);
 }
 
 export function attachedRows(id: number): Rows {
-  return rowsUnder(ATTACHED_PREFIX + integerText(id));
+  return rowsUnder(ATTACHED_PREFIX + integerToLatin1(id));
 }
 
-/** The row of the key that an `a` row is about. */
+/** The row of the key that an `a` row refers to. */
 export function keyRowOfAttached(row: Row): Row {
   return keyRow('') + row.slice(1 + INTEGER_BYTES);
 }
 
 function deadlineRow(deadlineMs: number, id: number): Row {
-  return DEADLINE_PREFIX + encodeTime(deadlineMs).toString('latin1') + integerText(id);
+  return DEADLINE_PREFIX + encodeTime(deadlineMs).toString('latin1') + integerToLatin1(id);
 }
 
-/** The rows of leases whose time has passed at `logTimeMs`. */
+/** The deadline rows of the leases that have expired at `logTimeMs`. */
 export function dueLeaseRows(logTimeMs: number): Rows {
   return { gte: LEASE_DEADLINE_ROWS.gte, lt: deadlineRow(logTimeMs, Number.MAX_SAFE_INTEGER) };
 }
 
 export function idOfDeadlineRow(row: Row): number {
-  return integerIn(row, 1 + INTEGER_BYTES);
+  return integerFromLatin1(row, 1 + INTEGER_BYTES);
 }
 
 function encodeLease({ ttlMs, deadlineMs }: Lease): Buffer {
@@ -83,8 +83,8 @@ export function decodeLease(record: Buffer): Lease {
   return { ttlMs: record.readDoubleBE(0), deadlineMs: record.readDoubleBE(INTEGER_BYTES) };
 }
 
-/** One whose time has passed is as good as gone, though its keys may still be there. */
-function leaseAt(set: WorkingSet, id: number): Lease | undefined {
+/** An expired lease counts as missing, even if its keys have not been deleted yet. */
+function liveLease(set: WorkingSet, id: number): Lease | undefined {
   const record = set.get(leaseRow(id));
   const lease = record && decodeLease(record);
   return lease !== undefined && set.logTimeMs < lease.deadlineMs ? lease : undefined;
@@ -93,12 +93,16 @@ function leaseAt(set: WorkingSet, id: number): Lease | undefined {
 /**
  * Why a key can't be attached to the lease, or undefined if it can.
  *
- * @param record of the key, if it exists
+ * @param record the record of the key, if it exists
  */
-export function attachFault(set: WorkingSet, id: number, record: Buffer | undefined): LeaseFault | undefined {
-  if (leaseAt(set, id) === undefined) return { status: 'no-lease' };
+export function checkAttach(
+  set: WorkingSet,
+  id: number,
+  record: Buffer | undefined,
+): LeaseFailure | undefined {
+  if (liveLease(set, id) === undefined) return { status: 'no-lease' };
   if (record !== undefined && leaseOf(record) === id) return undefined;
-  return set.countOf(leaseKeysRow(id)) < LEASE_KEYS_MAX ? undefined : { status: 'lease-full' };
+  return set.getCounter(leaseKeysRow(id)) < LEASE_KEYS_MAX ? undefined : { status: 'lease-full' };
 }
 
 export function attach(set: WorkingSet, id: number, key: string): void {
@@ -113,14 +117,14 @@ export function detach(set: WorkingSet, id: number, key: string): void {
 
 export function grantLease(set: WorkingSet, id: number, ttlMs: number): CommandResult {
   if (set.get(leaseRow(id)) !== undefined) return { status: 'lease-exists' };
-  if (set.countOf(LEASE_COUNT_ROW) >= LEASES_MAX) return { status: 'leases-full' };
+  if (set.getCounter(LEASE_COUNT_ROW) >= LEASES_MAX) return { status: 'leases-full' };
   putLease(set, id, ttlMs);
   set.count(LEASE_COUNT_ROW, 1);
   return { status: 'granted', id, ttlMs };
 }
 
 export function keepAlive(set: WorkingSet, id: number): CommandResult {
-  const lease = leaseAt(set, id);
+  const lease = liveLease(set, id);
   if (lease === undefined) return { status: 'no-lease' };
   const { ttlMs, deadlineMs } = lease;
   set.delete(deadlineRow(deadlineMs, id));
@@ -135,8 +139,8 @@ function putLease(set: WorkingSet, id: number, ttlMs: number): void {
 }
 
 /**
- * Deletes the lease with its keys, by `removeKeys`, which returns their number. An expiry that
- * comes before the deadline, since a keep-alive came first, does nothing.
+ * Deletes the lease, and its keys through `removeKeys`, which returns their number. An expiry does
+ * nothing if a keep-alive has moved the deadline since it was proposed.
  */
 export function endLease(
   set: WorkingSet,

@@ -1,6 +1,6 @@
 /**
- * Quotas by prefix: how many keys may begin with it, and how many bytes these and their values may
- * have. The state counts them with every change. The leader checks them before it proposes a write
+ * Quotas limit the number and total size of the keys and values under a prefix. Every change
+ * updates the usage in the state. The leader checks quotas before it proposes a write
  * (`server/node/maintenance/space-guard.ts`); a committed write is never refused.
  */
 
@@ -9,17 +9,17 @@ import { INTEGER, KEY, decode, encode, rest, struct, type Field } from '../codec
 import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
-/** Absent where there are none. */
+/** Holds all quotas; absent if there are none. */
 export const QUOTAS_ROW: Row = 'mquotas';
 
-/** Each costs every write a look at its prefix. */
+/** Limited, since every write is compared with each prefix. */
 export const QUOTAS_MAX = 100;
 
 export interface QuotaLimits {
   readonly prefix: string;
-  /** 0: any number. */
+  /** 0 for no limit. */
   readonly keysMax: number;
-  /** Of keys and values together; 0: any number. */
+  /** The total size of keys and values; 0 for no limit. */
   readonly bytesMax: number;
 }
 
@@ -28,7 +28,7 @@ export interface Quota extends QuotaLimits {
   readonly bytes: number;
 }
 
-/** Both limits 0: the quota ends. */
+/** Sets a quota, or deletes it if both limits are 0. */
 export interface QuotaCommand extends QuotaLimits {
   readonly op: 'quota';
 }
@@ -38,7 +38,6 @@ export type QuotaResult =
   /** There are too many quotas, or too many keys to count in one entry. */
   | { readonly status: 'too-large' };
 
-/** All quotas share one row. */
 const QUOTAS: Field<readonly Quota[]> = rest(
   struct({ keysMax: INTEGER, bytesMax: INTEGER, keys: INTEGER, bytes: INTEGER, prefix: KEY }),
 );
@@ -47,42 +46,42 @@ export function decodeQuotas(record: Buffer | undefined): readonly Quota[] {
   return record === undefined ? [] : decode(QUOTAS, record);
 }
 
-/** Counts a change of a key in every quota that it is under. */
-export function countInQuotas(set: WorkingSet, key: string, keys: number, bytes: number): void {
+/** Adds a change of a key to the usage of every quota that covers it. */
+export function addQuotaUsage(set: WorkingSet, key: string, keys: number, bytes: number): void {
   const record = set.get(QUOTAS_ROW);
   if (record === undefined) return;
   const quotas = decodeQuotas(record);
   if (!quotas.some(({ prefix }) => key.startsWith(prefix))) return;
-  const counted = quotas.map((quota) =>
+  const updated = quotas.map((quota) =>
     key.startsWith(quota.prefix) ? { ...quota, keys: quota.keys + keys, bytes: quota.bytes + bytes } : quota,
   );
-  set.put(QUOTAS_ROW, encode(QUOTAS, counted));
+  set.put(QUOTAS_ROW, encode(QUOTAS, updated));
 }
 
-/** What writing a key adds; less than nothing where its value gets shorter. */
+/** What a write adds to the usage; negative if the value shrinks. */
 export interface Growth {
   readonly key: string;
   readonly keys: number;
   readonly bytes: number;
 }
 
-/** Whether a quota has no room for all of this. */
+/** Whether these writes together would exceed any quota. */
 export function exceedsQuota(quotas: readonly Quota[], writes: readonly Growth[]): boolean {
   return quotas.some(({ prefix, keysMax, bytesMax, keys, bytes }) => {
-    const under = writes.filter(({ key }) => key.startsWith(prefix));
-    const newKeys = under.reduce((sum, write) => sum + write.keys, 0);
-    const newBytes = under.reduce((sum, write) => sum + write.bytes, 0);
-    const isFull = (max: number, now: number, more: number): boolean =>
-      max > 0 && more > 0 && now + more > max;
+    const covered = writes.filter(({ key }) => key.startsWith(prefix));
+    const newKeys = covered.reduce((sum, write) => sum + write.keys, 0);
+    const newBytes = covered.reduce((sum, write) => sum + write.bytes, 0);
+    const isFull = (max: number, used: number, added: number): boolean =>
+      max > 0 && added > 0 && used + added > max;
     return isFull(keysMax, keys, newKeys) || isFull(bytesMax, bytes, newBytes);
   });
 }
 
-/** @param found what begins with the prefix now; undefined: it is too much to be counted */
+/** @param usage the current usage under the prefix; undefined if there is too much to count */
 export function applyQuota(
   set: WorkingSet,
   { prefix, keysMax, bytesMax }: QuotaCommand,
-  found: Pick<Quota, 'keys' | 'bytes'> | undefined,
+  usage: Pick<Quota, 'keys' | 'bytes'> | undefined,
 ): QuotaResult {
   const { revision } = set;
   const quotas = decodeQuotas(set.get(QUOTAS_ROW));
@@ -94,7 +93,7 @@ export function applyQuota(
     else set.put(QUOTAS_ROW, encode(QUOTAS, others));
     return { status: 'deleted', revision };
   }
-  const counts = before ?? found;
+  const counts = before ?? usage;
   if (counts === undefined || others.length >= QUOTAS_MAX) return { status: 'too-large' };
   const { keys, bytes } = counts;
   set.put(QUOTAS_ROW, encode(QUOTAS, [...others, { prefix, keysMax, bytesMax, keys, bytes }]));

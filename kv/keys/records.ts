@@ -13,81 +13,82 @@ import { HEAD_BYTES, valueRow, type Row } from '../rows.js';
 export const INLINE_BYTES_MAX = 2048;
 
 const LENGTH_AT = 2 * INTEGER_BYTES;
-const PLACE_AT = LENGTH_AT + 4;
-const FIELDS_AT = PLACE_AT + 4;
+const INDEXES_AT = LENGTH_AT + 4;
+const FIELDS_AT = INDEXES_AT + 4;
 
 /**
- * In the upper bits of the length. Records of the state's second format have `FLAG_FORMAT_2`, with
- * the position of their command in the upper half of the place. Behind the place follow the
- * position at which the key was created (8) and its version (8) unless the key is new, and its
- * lease (8) if it has one. Records of the first format stay until their keys are written again.
+ * Flags in the upper bits of the length. Records of state format 2 have `FLAG_FORMAT_2`, and their
+ * command index in the upper 16 bits of the change index. It is followed by the position at which
+ * the key was created (8) and its version (8), unless the key is new, and by its lease (8), if it
+ * has one. A record of format 1 stays as it is until its key is written again.
  */
 const FLAG_FORMAT_2 = 0x8000_0000;
 const FLAG_REWRITTEN = 0x4000_0000;
 const FLAG_LEASE = 0x2000_0000;
 const LENGTH_MASK = 0x1fff_ffff;
-const PLACES = 0x1_0000;
+const CHANGES_MAX = 0x1_0000;
 const COMMANDS_OF_FORMAT_1 = 1024;
 
-/** What the second format of the state adds to a record. */
-export interface Origin {
-  /** The position in its entry of the command that made the record. */
+/** The metadata that state format 2 adds to a record. */
+export interface KeyMetadata {
+  /** The position of the command that wrote the record, within its entry. */
   readonly commandIndex: number;
   readonly created: CommandPosition;
-  /** The writes of the key since it was created, 1 for a new key. */
+  /** The number of writes since the key was created; 1 for a new key. */
   readonly version: number;
-  /** The lease that the key is attached to; 0: none. */
+  /** The lease that the key is attached to; 0 if there is none. */
   readonly lease: number;
 }
 
-/** What a new record of the second format is made of, beside its header and value. */
-export interface NewOrigin extends Pick<Origin, 'commandIndex' | 'lease'> {
-  /** The record that it takes the place of, or its beginning; undefined: the key is new. */
+/** The input for the metadata of a new record. */
+interface NewMetadata extends Pick<KeyMetadata, 'commandIndex' | 'lease'> {
+  /** The previous record, or its header; undefined if the key is new. */
   readonly before: Buffer | undefined;
 }
 
-/** What is known of a key without its value. */
-export interface ValueHeader {
-  /** The log index of the write that made it. */
+/** The fields of a record that exist in every format, without the value. */
+export interface RecordHeader {
+  /** The log index of the write. */
   readonly revision: number;
-  /** Which change of that entry made it, from 0. */
+  /** The index of the change within that entry, from 0. */
   readonly place: number;
-  /** The log time from which on it is to go; 0: never. */
+  /** The log time at which the key expires; 0 if it never does. */
   readonly deadlineMs: number;
   readonly valueBytes: number;
 }
 
-/** Whether a value of this length has a row of its own. */
-export function isLong(valueBytes: number): boolean {
+/** Whether a value of this length is stored as a blob. */
+export function isBlob(valueBytes: number): boolean {
   return valueBytes > INLINE_BYTES_MAX;
 }
 
 /** The row of its value, if that is a blob. */
-export function blobRowOf({ revision, place, valueBytes }: ValueHeader): Row | undefined {
-  return isLong(valueBytes) ? valueRow(revision, place) : undefined;
+export function blobRowOf({ revision, place, valueBytes }: RecordHeader): Row | undefined {
+  return isBlob(valueBytes) ? valueRow(revision, place) : undefined;
 }
 
-/** A long value is not in it. Without `origin`, it is a record of the state's first format. */
+/** A blob is not included. Without `metadata`, the record has state format 1. */
 export function encodeRecord(
-  { revision, place, deadlineMs }: Omit<ValueHeader, 'valueBytes'>,
+  { revision, place, deadlineMs }: Omit<RecordHeader, 'valueBytes'>,
   value: Uint8Array,
-  origin?: NewOrigin,
+  metadata?: NewMetadata,
 ): Buffer {
-  const flags = origin === undefined ? 0 : flagsOf(origin);
+  const flags = metadata === undefined ? 0 : flagsOf(metadata);
   const valueAt = valueOffset(flags);
-  const inline = isLong(value.length) ? 0 : value.length;
+  const inline = isBlob(value.length) ? 0 : value.length;
   const record = Buffer.allocUnsafe(valueAt + inline);
   writeInteger(record, revision, 0);
   record.writeDoubleBE(deadlineMs, INTEGER_BYTES);
   record.writeUInt32BE(value.length + flags, LENGTH_AT);
-  record.writeUInt32BE(place + (origin?.commandIndex ?? 0) * PLACES, PLACE_AT);
-  if (origin?.before !== undefined) writeCreation(record, origin.before);
-  if (origin !== undefined && origin.lease > 0) writeInteger(record, origin.lease, valueAt - INTEGER_BYTES);
+  record.writeUInt32BE(place + (metadata?.commandIndex ?? 0) * CHANGES_MAX, INDEXES_AT);
+  if (metadata?.before !== undefined) writeCreation(record, metadata.before);
+  if (metadata !== undefined && metadata.lease > 0)
+    writeInteger(record, metadata.lease, valueAt - INTEGER_BYTES);
   if (inline > 0) record.set(value, valueAt);
   return record;
 }
 
-function flagsOf({ before, lease }: NewOrigin): number {
+function flagsOf({ before, lease }: NewMetadata): number {
   return FLAG_FORMAT_2 + (before === undefined ? 0 : FLAG_REWRITTEN) + (lease === 0 ? 0 : FLAG_LEASE);
 }
 
@@ -101,14 +102,14 @@ function writeCreation(record: Buffer, before: Buffer): void {
   writeInteger(record, readInteger(before, FIELDS_AT + INTEGER_BYTES) + 1, FIELDS_AT + INTEGER_BYTES);
 }
 
-/** In the first format, writes that shared an entry had one change each. */
+/** In format 1, each write of a batch made one change. */
 function commandIndexOf(record: Buffer): number {
-  const places = record.readUInt32BE(PLACE_AT);
-  if (record.readUInt32BE(LENGTH_AT) < FLAG_FORMAT_2) return places % COMMANDS_OF_FORMAT_1;
-  return Math.floor(places / PLACES);
+  const indexes = record.readUInt32BE(INDEXES_AT);
+  if (record.readUInt32BE(LENGTH_AT) < FLAG_FORMAT_2) return indexes % COMMANDS_OF_FORMAT_1;
+  return Math.floor(indexes / CHANGES_MAX);
 }
 
-/** @param length with its flags */
+/** @param length the length field, including its flags */
 function valueOffset(length: number): number {
   if (length <= FLAG_FORMAT_2 + LENGTH_MASK) return FIELDS_AT;
   return (
@@ -118,19 +119,19 @@ function valueOffset(length: number): number {
   );
 }
 
-export function decodeHeader(record: Buffer): ValueHeader {
+export function decodeHeader(record: Buffer): RecordHeader {
   const length = record.readUInt32BE(LENGTH_AT);
-  const places = record.readUInt32BE(PLACE_AT);
+  const indexes = record.readUInt32BE(INDEXES_AT);
   return {
     revision: readInteger(record, 0),
-    place: length < FLAG_FORMAT_2 ? places : places % PLACES,
+    place: length < FLAG_FORMAT_2 ? indexes : indexes % CHANGES_MAX,
     deadlineMs: record.readDoubleBE(INTEGER_BYTES),
     valueBytes: length & LENGTH_MASK,
   };
 }
 
-/** Of a record of either format. */
-export function decodeOrigin(record: Buffer): Origin {
+/** Accepts records of every format. */
+export function decodeOrigin(record: Buffer): KeyMetadata {
   const length = record.readUInt32BE(LENGTH_AT);
   const commandIndex = commandIndexOf(record);
   const isRewritten = (length & FLAG_REWRITTEN) !== 0;
@@ -144,27 +145,27 @@ export function decodeOrigin(record: Buffer): Origin {
   };
 }
 
-/** 0: none. */
+/** 0 if the key has no lease. */
 export function leaseOf(record: Buffer): number {
   const length = record.readUInt32BE(LENGTH_AT);
   return (length & FLAG_LEASE) === 0 ? 0 : readInteger(record, valueOffset(length) - INTEGER_BYTES);
 }
 
-/** The value that is in a whole record. It shares memory with it. */
+/** The inline value of a complete record, with which it shares memory. */
 export function inlineValue(record: Buffer): Buffer {
   return record.subarray(valueOffset(record.readUInt32BE(LENGTH_AT)));
 }
 
 /** Whether the record has all of its value, unless that is a blob. */
-export function isWhole(record: Buffer): boolean {
+export function isComplete(record: Buffer): boolean {
   const length = record.readUInt32BE(LENGTH_AT);
   const valueBytes = length & LENGTH_MASK;
-  return isLong(valueBytes) || record.length === valueOffset(length) + valueBytes;
+  return isBlob(valueBytes) || record.length === valueOffset(length) + valueBytes;
 }
 
 /**
- * What `decodeHeader` reads of a record, without a value that takes memory. Mostly it is no more
- * than that already.
+ * A copy of the header, so that the memory of the value can be released. A short record, the usual
+ * case, is returned as it is.
  */
 export function headerOf(record: Buffer): Buffer {
   if (record.length <= HEAD_BYTES) return record;

@@ -1,14 +1,14 @@
 /**
- * The rows of sessions (`sessions.ts`) in the state, under `s`, and of their results, under `r`.
+ * The rows of sessions (`sessions.ts`), under `s`, and of their results, under `r`.
  *
- * The results of a session lie together in parts, a row each, with `RESULTS_PER_ROW` numbers: a
- * client with many writes under way has them applied, kept and forgotten many at a time. Of each
- * result: its place in the row (1), the fingerprint of its update (8), the length of the result
- * (4), and that (`results.ts`).
+ * Results are grouped into buckets of `RESULTS_PER_ROW` sequence numbers, one row each, since a
+ * client with many writes in flight has them applied, stored and dropped many at a time. Layout of
+ * a result: its index in the bucket (1), the fingerprint of its update (8), its length (4), and the
+ * result itself (`codec/results.ts`).
  */
 
 import type { UpdateResult } from '../command.js';
-import { INTEGER_BYTES, integerIn, integerText } from '../codec/integers.js';
+import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
 import { decodeResult, encodeResult } from '../codec/results.js';
 import { rowsUnder, type Row, type Rows } from '../rows.js';
 
@@ -25,36 +25,36 @@ export interface Session {
   /** Log time of its last write, or of its registration. */
   readonly lastActiveMs: number;
   /**
-   * The client has the answers of all numbers below, and no result of theirs is kept. Invariant:
-   * never goes back.
+   * The client has the results of all lower sequence numbers, so they are not stored. Invariant:
+   * never decreases.
    */
   readonly lowestPending: number;
   /**
-   * The highest number that was applied, whether its result is still kept or not; -1: none was.
+   * The highest sequence number that was applied, even if its result was dropped; -1 if none.
    * Invariant: below `lowestPending + SESSION_WINDOW`.
    */
   readonly highest: number;
 }
 
 export function sessionRow(clientId: number): Row {
-  return SESSION_PREFIX + integerText(clientId);
+  return SESSION_PREFIX + integerToLatin1(clientId);
 }
 
 export function clientIdOfRow(row: Row): number {
-  return integerIn(row, 1);
+  return integerFromLatin1(row, 1);
 }
 
 export function isResultsRow(row: Row): boolean {
   return row.startsWith(RESULT_PREFIX);
 }
 
-/** Which part the result of number `seq` is in, from 0. */
+/** The bucket that holds the result of `seq`, from 0. */
 export function partOf(seq: number): number {
   return Math.floor(seq / RESULTS_PER_ROW);
 }
 
-export function resultsRow(clientId: number, part: number): Row {
-  return RESULT_PREFIX + integerText(clientId) + integerText(part);
+export function resultsRow(clientId: number, bucket: number): Row {
+  return RESULT_PREFIX + integerToLatin1(clientId) + integerToLatin1(bucket);
 }
 
 export function encodeSession({ ttlMs, lastActiveMs, lowestPending, highest }: Session): Buffer {
@@ -75,41 +75,41 @@ export function decodeSession(record: Buffer): Session {
   };
 }
 
-/** Numbers whose results share a row. A part of the format. */
+/** The size of a bucket. Part of the format. */
 export const RESULTS_PER_ROW = 64;
 
-const HEAD_BYTES = 1 + INTEGER_BYTES + 4;
+const RESULT_HEADER_BYTES = 1 + INTEGER_BYTES + 4;
 
-export interface KeptResult {
-  /** Of the update that it is the result of. */
+export interface StoredResult {
+  /** The fingerprint of the update. */
   readonly fingerprint: number;
   readonly result: UpdateResult;
 }
 
-/** Those of one row, by their numbers. */
-export type KeptResults = Map<number, KeptResult>;
+/** The results in one bucket, by sequence number. */
+export type ResultBucket = Map<number, StoredResult>;
 
-/** The row of the results from number `lowest` on; undefined where there are none. */
-export function encodeKept(results: KeptResults, lowest: number): Buffer | undefined {
+/** Encodes the results from sequence number `lowest` on; undefined if there are none. */
+export function encodeBucket(results: ResultBucket, lowest: number): Buffer | undefined {
   const parts: Buffer[] = [];
   for (const [seq, { fingerprint, result }] of results) {
     if (seq < lowest) continue;
     const encoded = encodeResult(result);
-    const head = Buffer.allocUnsafe(HEAD_BYTES);
-    const at = head.writeDoubleBE(fingerprint, head.writeUInt8(seq % RESULTS_PER_ROW, 0));
-    head.writeUInt32BE(encoded.length, at);
-    parts.push(head, encoded);
+    const header = Buffer.allocUnsafe(RESULT_HEADER_BYTES);
+    const at = header.writeDoubleBE(fingerprint, header.writeUInt8(seq % RESULTS_PER_ROW, 0));
+    header.writeUInt32BE(encoded.length, at);
+    parts.push(header, encoded);
   }
   return parts.length === 0 ? undefined : Buffer.concat(parts);
 }
 
-/** What `encodeKept` gave, of the row that begins with number `first`. */
-export function decodeKept(record: Buffer, first: number): KeptResults {
-  const results: KeptResults = new Map();
+/** Decodes the bucket that starts at sequence number `first`. */
+export function decodeKept(record: Buffer, first: number): ResultBucket {
+  const results: ResultBucket = new Map();
   let at = 0;
   while (at < record.length) {
     const seq = first + record.readUInt8(at);
-    const start = at + HEAD_BYTES;
+    const start = at + RESULT_HEADER_BYTES;
     const end = start + record.readUInt32BE(start - 4);
     const result = decodeResult(record.subarray(start, end));
     results.set(seq, { fingerprint: record.readDoubleBE(at + 1), result });

@@ -14,7 +14,7 @@ interface Known {
   readonly deadlineMs: number;
 }
 
-/** What a user would say that commands do. */
+/** A naive model of the commands. */
 class Model {
   readonly known = new Map<string, Known>();
 
@@ -95,7 +95,7 @@ class Model {
     );
   }
 
-  /** The rows that find keys by their deadline, in order. */
+  /** The expiry rows, in order. */
   get expiryRows(): string[] {
     return [...this.known]
       .filter(([, { deadlineMs }]) => deadlineMs > 0)
@@ -104,7 +104,7 @@ class Model {
   }
 }
 
-// Revisions that are likely to be those of the keys, and 0: "must be missing".
+// Revisions that are likely to match those of the keys, and 0 for "must be missing".
 const step = fc.record({
   commands: fc.array(updates(fewKeys, fc.nat(25), fc.integer({ min: 1, max: 60 })), {
     minLength: 1,
@@ -113,10 +113,10 @@ const step = fc.record({
   passMs: fc.nat(50),
 });
 const history = fc.array(step, { maxLength: 8 });
-/** Of the state. */
+/** The state format. */
 const formats = fc.constantFrom(1, STATE_FORMAT);
 
-test('commands do what a naive model says, batch by batch: results, keys, counters and deadlines', (t) => {
+test('commands match a naive model after every batch: results, keys, counters and deadlines', (t) => {
   fc.assert(
     fc.property(history, formats, (steps, format) => {
       const machine = new Machine(format);
@@ -140,7 +140,7 @@ test('commands do what a naive model says, batch by batch: results, keys, counte
   );
 });
 
-test('how commands are cut into batches changes nothing', (t) => {
+test('the outcome does not depend on how commands are batched', (t) => {
   fc.assert(
     fc.property(history, formats, (steps, format) => {
       const together = new Machine(format);
@@ -159,7 +159,7 @@ test('how commands are cut into batches changes nothing', (t) => {
   );
 });
 
-test('each row is read once, the counters and the clock among them', (t) => {
+test('each row is read once, including the counters and the clock', (t) => {
   const read = rowsRead([
     { op: 'delete', key: 'a' },
     { op: 'set', key: 'a', value: Buffer.alloc(0) },
@@ -186,19 +186,19 @@ test('each row is read once, the counters and the clock among them', (t) => {
 
 const value = Buffer.from('v');
 
-test('a key goes when its time is over by the stamps of entries, and not a moment before', (t) => {
+test('a key expires by the stamps of entries, and never early', (t) => {
   const machine = new Machine();
   machine.apply(100, { op: 'set', key: 'a', value, ttlMs: 50 });
   const expire: Command = { op: 'expire-keys', keys: [{ key: 'a', revision: 1 }] };
   t.deepEqual(machine.apply(149.9, expire), [{ status: 'expired', count: 0 }]);
-  // A stamp that goes back does not take log time with it.
+  // An earlier stamp does not turn log time back.
   t.deepEqual(machine.apply(10, expire), [{ status: 'expired', count: 0 }]);
   t.deepEqual(machine.apply(150, expire), [{ status: 'expired', count: 1 }]);
   t.deepEqual(machine.apply(151, expire), [{ status: 'expired', count: 0 }]);
   t.deepEqual([machine.entries(), machine.rowsOf('x'), machine.count(KEY_COUNT_ROW)], [[], [], 0]);
 });
 
-test('a key that was written again, with or without a time to live, outlives what was found to be due', (t) => {
+test('a key that was rewritten, with or without a TTL, survives an outdated expiry', (t) => {
   const machine = new Machine();
   machine.apply(0, { op: 'set', key: 'a', value, ttlMs: 10 }, { op: 'set', key: 'b', value, ttlMs: 10 });
   machine.apply(5, { op: 'set', key: 'a', value }, { op: 'set', key: 'b', value, ttlMs: 10 });
@@ -214,7 +214,7 @@ test('a key that was written again, with or without a time to live, outlives wha
   t.deepEqual(machine.apply(15, { op: 'expire-keys', keys }), [{ status: 'expired', count: 1 }]);
 });
 
-test('a transaction that would read too much does nothing; what it wrote itself counts as well', (t) => {
+test('a transaction that would read too much does nothing; reads of its own writes count too', (t) => {
   const machine = new Machine();
   const long = Buffer.alloc(TXN_READ_BYTES_MAX / 2);
   const [a, b, c] = ['a', 'b', 'c'].map((key) => ({ op: 'get', key }) as const);
@@ -235,7 +235,7 @@ test('a transaction that would read too much does nothing; what it wrote itself 
   t.deepEqual(machine.apply(0, tagged), [{ status: 'too-large' }]);
 });
 
-test('the end of what a prefix holds is not mistaken: the last code points, and keys that are the prefix itself', (t) => {
+test('the range of a prefix is exact, for the highest code points and for the prefix itself', (t) => {
   const machine = new Machine();
   const all = ['a', 'a\u{10ffff}', 'a\u{10ffff}b', 'b', '\u007f', '\u0080'];
   for (const key of all) machine.apply(0, { op: 'set', key, value });

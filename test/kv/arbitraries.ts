@@ -2,13 +2,12 @@ import fc from 'fast-check';
 import type { AuthCommand } from '../../kv/auth.js';
 import type { Command, TxnOp, Update, Write } from '../../kv/command.js';
 import type { Compare, CompareTxnCommand, CompareTxnOp, Keys } from '../../kv/compare-txn/command.js';
-import { NUMBERS, OPERATORS } from '../../kv/compare-txn/command.js';
+import { NUMBER_TARGETS, OPERATORS } from '../../kv/compare-txn/command.js';
 import { INLINE_BYTES_MAX } from '../../kv/keys/records.js';
 import { anyCharacter } from '../any-character.js';
 
 /**
- * Whole code points, those above U+FFFF well among them: in UTF-16 those sort before U+E000, in
- * UTF-8 behind.
+ * Whole code points, many above U+FFFF: those sort before U+E000 in UTF-16, but after it in UTF-8.
  */
 export const keys = fc.string({
   unit: fc.oneof(
@@ -30,10 +29,10 @@ export const keys = fc.string({
   maxLength: 8,
 });
 
-/** Few enough that commands meet. */
+/** Few enough that commands collide. */
 export const fewKeys = fc.constantFrom('a', 'b', '\u{10000}');
 
-/** Most are short, some so long that they lie apart. */
+/** Most are short, some are blobs. */
 export const values: fc.Arbitrary<Uint8Array> = fc.oneof(
   { weight: 4, arbitrary: fc.uint8Array({ maxLength: 40 }) },
   {
@@ -98,7 +97,7 @@ function keysNamed(key: fc.Arbitrary<string>): fc.Arbitrary<Keys> {
   return fc.oneof({ weight: 2, arbitrary: fc.record({ key }) }, { weight: 1, arbitrary: bounds });
 }
 
-/** @param number for compares */
+/** @param number the operands of compares */
 export function compareTxns(
   key: fc.Arbitrary<string>,
   number: fc.Arbitrary<number> = fc.maxSafeNat(),
@@ -109,7 +108,7 @@ export function compareTxns(
   const operator = fc.constantFrom(...OPERATORS);
   const previous = fc.constant(true);
   const compare = fc.oneof(
-    fc.record({ target: fc.constantFrom(...NUMBERS), operator, operand: number }),
+    fc.record({ target: fc.constantFrom(...NUMBER_TARGETS), operator, operand: number }),
     fc.record({ target: fc.constant('value' as const), operator, operand: value }),
   );
   const op = fc.oneof(
@@ -138,7 +137,7 @@ export function compareTxns(
   });
 }
 
-/** All that changes keys: from clients, and the expiry. */
+/** All commands that change keys: those of clients, and expiry. */
 export function updates(
   key: fc.Arbitrary<string>,
   revision: fc.Arbitrary<number> = fc.maxSafeNat(),
@@ -158,7 +157,7 @@ export function updates(
   );
 }
 
-/** Every command there is, those of clients with and without a session. */
+/** Every kind of command, those of clients with and without a session. */
 export function allCommands(key: fc.Arbitrary<string>): fc.Arbitrary<Command> {
   const number = fc.maxSafeNat();
   const session = fc.record({ clientId: number, seq: number, lowestPending: number });

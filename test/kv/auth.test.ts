@@ -1,4 +1,4 @@
-/** Records about users and roles: strict bytes, and one change at a time. */
+/** Records of users and roles: strict decoding, and one change at a time. */
 
 import test from 'ava';
 import fc from 'fast-check';
@@ -13,7 +13,7 @@ const plain = ({ record, ...command }: AuthCommand): object => ({
   ...(record !== undefined && { record: Buffer.from(record).toString('hex') }),
 });
 
-test('a command is decoded as it was encoded; a truncated or longer one is refused', (t) => {
+test('an auth command survives encoding; a truncated or oversized one is refused', (t) => {
   fc.assert(
     fc.property(authCommands, (command) => {
       const bytes = encodeCommand(command);
@@ -33,7 +33,7 @@ test('a command is decoded as it was encoded; a truncated or longer one is refus
   t.throws(() => decodeCommand(Buffer.concat([most, Buffer.of(0)])), { instanceOf: CommandFormatError });
 });
 
-test('a record changes only from the revision that was seen, and is none of the keys', (t) => {
+test('a record changes only if its revision matches, and does not count as a key', (t) => {
   const machine = new Machine();
   const alice = { op: 'auth', kind: 'user', name: 'alice' } as const;
   const change = (ifRevision: number, text?: string) =>

@@ -23,7 +23,7 @@ function writes(key: fc.Arbitrary<string>): fc.Arbitrary<Write[]> {
 const plain = (command: Command): object =>
   'value' in command ? { ...command, value: Buffer.from(command.value).toString('hex') } : command;
 
-test('writes that share an entry come out as they went in, whichever they are', (t) => {
+test('any batch of writes survives encoding and decoding', (t) => {
   fc.assert(
     fc.property(writes(keys), (shared) => {
       const bytes = encodeBatch(shared.map(encodeCommand));
@@ -36,7 +36,7 @@ test('writes that share an entry come out as they went in, whichever they are', 
   );
 });
 
-test('an entry of one command is that command', (t) => {
+test('an entry with a single command decodes to that command', (t) => {
   const command = { op: 'set', key: 'k', value: Buffer.from('v') } as const;
   t.deepEqual(commandsOf(encodeCommand(command)).map(plain), [plain(command)]);
 });
@@ -51,7 +51,7 @@ test('the key of an encoded write is found without decoding it; other commands h
   );
 });
 
-/** The first key takes a byte of the write behind its own. */
+/** Makes the first key extend into the next write. */
 function keyTooLong(entry: Buffer): Buffer {
   const bytes = Buffer.from(entry);
   const lengthAt = HEADER_BYTES + 4 + 2 + 1;
@@ -59,20 +59,16 @@ function keyTooLong(entry: Buffer): Buffer {
   return Buffer.concat([bytes, Buffer.alloc(200, 'x')]);
 }
 
-test('what is no shared entry is refused, whatever is wrong with it', (t) => {
+test('malformed batches are refused', (t) => {
   const set = (key: string): Buffer => encodeCommand({ op: 'set', key, value: Buffer.from('v') });
   const good = encodeBatch([set('a'), set('b')]);
   const faults: readonly [string, Buffer, RegExp][] = [
-    ['one write', encodeBatch([set('a')]), /1 writes share/],
-    ['no write', encodeBatch([]), /0 writes share/],
-    ['a key twice', encodeBatch([set('a'), set('a')]), /comes twice/],
-    [
-      'another command',
-      encodeBatch([set('a'), encodeCommand({ op: 'mark' })]),
-      /shares its entry with no other/,
-    ],
+    ['one write', encodeBatch([set('a')]), /needs 2 writes, not 1/],
+    ['no write', encodeBatch([]), /needs 2 writes, not 0/],
+    ['a key twice', encodeBatch([set('a'), set('a')]), /occurs twice/],
+    ['another command', encodeBatch([set('a'), encodeCommand({ op: 'mark' })]), /may only contain writes/],
     ['a key beyond the end of its write', keyTooLong(good), /ends within its bytes/],
-    ['a shared entry within one', encodeBatch([set('a'), good]), /shares its entry with no other/],
+    ['a nested batch', encodeBatch([set('a'), good]), /may only contain writes/],
   ];
   for (const [what, bytes, message] of faults)
     t.throws(() => commandsOf(bytes), { instanceOf: CommandFormatError, message }, what);
@@ -80,14 +76,14 @@ test('what is no shared entry is refused, whatever is wrong with it', (t) => {
     t.throws(() => commandsOf(good.subarray(0, end)), { instanceOf: CommandFormatError }, `cut at ${end}`);
 });
 
-test('writes that share entries do what they do in entries of their own, but for the revision', (t) => {
+test('batched writes have the same effect as separate entries, except for the revision', (t) => {
   fc.assert(
     fc.property(fc.array(writes(fewKeys), { maxLength: 5 }), (entries) => {
       const machine = new Machine();
       const model = new Machine();
       for (const one of [machine, model]) for (let at = 0; at < 3; at += 1) one.register(0, 50);
       const statuses = entries.map((shared) => machine.applyEntries(1, [shared]).map(({ status }) => status));
-      // Without conditions on revisions, these decide nothing.
+      // Without conditions on revisions, they don't affect the results.
       fc.pre(entries.flat().every(({ ifRevision }) => ifRevision === undefined));
       const alone = entries.map((shared) => model.apply(1, ...shared).map(({ status }) => status));
       t.deepEqual(statuses, alone);
@@ -97,7 +93,7 @@ test('writes that share entries do what they do in entries of their own, but for
   );
 });
 
-test('what an entry changes, and in which order, does not depend on the entries in its batch: the chain is the same', (t) => {
+test('the hash chain does not depend on which entries are applied together', (t) => {
   fc.assert(
     fc.property(fc.array(writes(fewKeys), { minLength: 1, maxLength: 6 }), (entries) => {
       const together = new Machine();

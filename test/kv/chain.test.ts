@@ -1,4 +1,4 @@
-/** The chain is the same on every node, whatever its release, as long as the format is. */
+/** Within one state format, every release computes the same hash chain. */
 
 import test from 'ava';
 import { CHAIN_ROW } from '../../kv/hash-chain.js';
@@ -10,11 +10,11 @@ function chainAfter(value: Buffer, format: 1 | 2): string | undefined {
   return machine.rows.get(CHAIN_ROW)?.toString('hex');
 }
 
-test('releases before format 2 come to the same chain', (t) => {
+test('releases before format 2 compute the same chain', (t) => {
   t.is(chainAfter(Buffer.alloc(5000, 'v'), 1), 'd5cf5284098fd5bc');
 });
 
-test('what differs in one byte of a long value leads chains apart', (t) => {
+test('one different byte in a large value changes the chain', (t) => {
   const value = Buffer.alloc(5000, 'v');
   for (const format of [1, 2] as const) {
     const chain = chainAfter(value, format);

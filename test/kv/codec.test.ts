@@ -6,7 +6,7 @@ import { KEY_BYTES_MAX, TTL_MS_MAX, TXN_OPS_MAX } from '../../kv/command.js';
 import { CommandFormatError } from '../../kv/codec/cursor.js';
 import { allCommands, commands, keys } from './arbitraries.js';
 
-/** With bytes as text, whatever kind of array they are in. */
+/** Converts bytes to strings, so that Buffers and other arrays compare equal. */
 function comparable(command: Command): unknown {
   return JSON.parse(
     JSON.stringify(command, (_, value: unknown) => {
@@ -17,7 +17,7 @@ function comparable(command: Command): unknown {
   );
 }
 
-test('what is encoded is decoded', (t) => {
+test('every command survives encoding and decoding', (t) => {
   fc.assert(
     fc.property(allCommands(keys), (command) => {
       t.deepEqual(comparable(decodeCommand(encodeCommand(command))), comparable(command));
@@ -35,7 +35,7 @@ test('a command within a larger buffer is decoded from its own bytes', (t) => {
 
 const NO_STAMP = '00'.repeat(8);
 
-test('the layout is the documented one, for logs that were written before', (t) => {
+test('the layout is the documented one, so that existing logs stay readable', (t) => {
   const set = { op: 'set', key: 'é', value: Buffer.from('v'), ifRevision: 7, ifAbsent: true } as const;
   t.is(encodeCommand(set).toString('hex'), NO_STAMP + '010103' + '0000000000000007' + '0002' + 'c3a9' + '76');
   t.is(encodeCommand({ op: 'delete', key: 'k' }).toString('hex'), NO_STAMP + '010200' + '0001' + '6b');
@@ -54,7 +54,7 @@ test('the layout is the documented one, for logs that were written before', (t) 
   t.deepEqual(decodeCommand(expire), { op: 'expire-sessions', clientIds: [7] });
 });
 
-test('a command that ends early is refused, wherever it ends', (t) => {
+test('a command that is truncated anywhere is refused', (t) => {
   fc.assert(
     fc.property(commands(keys), fc.nat(), (command, at) => {
       const bytes = encodeCommand(command);
@@ -65,7 +65,7 @@ test('a command that ends early is refused, wherever it ends', (t) => {
   );
 });
 
-test('any bytes are a command, or refused as none; nothing else is thrown', (t) => {
+test('arbitrary bytes either decode or throw a CommandFormatError', (t) => {
   const likely = fc
     .tuple(
       fc.constantFrom(1, 1, 1, 2, 3),
@@ -93,36 +93,36 @@ function hex8(value: number): string {
 }
 
 const MALFORMED: readonly [what: string, hex: string, message: RegExp][] = [
-  ['nothing', '', /ends after 0 bytes/],
-  ['another format', '0201000001' + '6b', /command 1 of format 2 is not known/],
-  ['another operation', '01ff000001' + '6b', /command 255 of format 1 is not known/],
-  ['bytes behind a mark', '010900', /goes on behind its end/],
+  ['no bytes', '', /ends after 0 bytes/],
+  ['another format', '0201000001' + '6b', /unknown command 1 of format 2/],
+  ['another operation', '01ff000001' + '6b', /unknown command 255 of format 1/],
+  ['bytes after a mark', '010900', /has trailing bytes/],
   ['an attestation that ends early', '010a' + hex8(1) + '00112233', /within its bytes/],
   ['a key beyond the end', '0101000005' + '6b', /ends within its key/],
-  // An older node that passed these by would come to another state than the rest.
-  ['a flag that is not known', '0101400001' + '6b', /flags 64 are not known/],
+  // An older node that ignored these would diverge from the others.
+  ['an unknown flag', '0101400001' + '6b', /unknown flags 64/],
   ['a registration of one number', '0103' + '0000000000000001', /within a number/],
   ['an expiry that ends within a number', '0104' + '00000001', /within a number/],
-  ['a condition that its operation does not have', '0102020001' + '6b', /flags 2 are not known/],
-  ['bytes behind a delete', '0102000001' + '6b' + '00', /goes on behind its end/],
+  ['a condition that its operation does not have', '0102020001' + '6b', /unknown flags 2/],
+  ['bytes after a delete', '0102000001' + '6b' + '00', /has trailing bytes/],
   ['a key that is not UTF-8', '0101000001' + 'ff', /key is not UTF-8/],
   ['an empty key', '0102000000', /a key has 0 bytes/],
   ['a key that is too long', '01020010' + '01' + '6b'.repeat(KEY_BYTES_MAX + 1), /a key has 4097 bytes/],
-  ['a time to live of nothing', '010108' + '0000000000000000' + '0001' + '6b', /0 is no time to live/],
-  ['a time to live beyond all', '010108' + hex8(TTL_MS_MAX + 1) + '0001' + '6b', /is no time to live/],
-  ['a time to live of a delete', '010208' + hex8(1) + '0001' + '6b', /flags 8 are not known/],
-  ['an unknown operation of a transaction', '0106000000' + '04' + '0001' + '6b', /op 4 is not known/],
+  ['a time to live of 0', '010108' + '0000000000000000' + '0001' + '6b', /invalid time to live 0/],
+  ['a time to live above the limit', '010108' + hex8(TTL_MS_MAX + 1) + '0001' + '6b', /invalid time to live/],
+  ['a time to live of a delete', '010208' + hex8(1) + '0001' + '6b', /unknown flags 8/],
+  ['an unknown operation of a transaction', '0106000000' + '04' + '0001' + '6b', /unknown op 4/],
   ['a value beyond the end', '0106000000' + '0100' + '0001' + '6b' + '00000002' + '76', /within its bytes/],
   [
-    'a transaction without end',
+    'a transaction with too many operations',
     '0106000000' + '02' + ('0001' + '6b' + '02').repeat(TXN_OPS_MAX) + '0001' + '6b',
     /more than 1000 elements/,
   ],
-  ['too many checks', '010600' + '03e9', /1001 elements are more than 1000/],
+  ['too many checks', '010600' + '03e9', /1001 elements exceed the limit of 1000/],
   ['an expiry of too many keys', '0105' + (hex8(1) + '0001' + '6b').repeat(257), /more than 256 elements/],
-  ['bytes behind a prefix', '010700' + '0001' + '6b' + '00', /goes on behind its end/],
-  ['a format of the state that is not known', '020e' + hex8(5), /format 5 of the state is not known/],
-  ['a revision that is no safe integer', '010101' + '0020000000000001' + '0001' + '6b', /beyond 2\^53/],
+  ['bytes after a prefix', '010700' + '0001' + '6b' + '00', /has trailing bytes/],
+  ['an unknown state format', '020e' + hex8(5), /unknown state format 5/],
+  ['a revision that is not a safe integer', '010101' + '0020000000000001' + '0001' + '6b', /beyond 2\^53/],
 ];
 for (const [what, hex, message] of MALFORMED) {
   test(`refused: ${what}`, (t) => {

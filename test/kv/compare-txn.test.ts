@@ -25,7 +25,7 @@ interface Known {
 }
 const MISSING: Known = { value: Buffer.alloc(0), revision: 0, createRevision: 0, version: 0, lease: 0 };
 
-/** What a user of etcd would say that transactions do. */
+/** A naive model of etcd's transactions. */
 class Model {
   readonly known = new Map<string, Known>();
 
@@ -92,7 +92,7 @@ function numberOf(known: Known, target: Exclude<Compare['target'], 'value'>): nu
   return target === 'etcdCreateRevision' ? known.createRevision * 1024 : known[target];
 }
 
-/** As the model has it. */
+/** In the form that the model uses. */
 function plain(result: unknown): object {
   const known = result as CompareTxnResult;
   if (known.status !== 'compared') return known;
@@ -112,16 +112,16 @@ const number = fc.oneof(
   fc.nat(12),
   fc.nat(12).map((index) => index * 1024),
 );
-/** Few, so that compares hold; some are not read along with their header. */
+/** Only a few, so that compares can hold; some are too long to be read with their header. */
 const value = fc.constantFrom('', 'v', 'w'.repeat(100), 'x'.repeat(3000)).map((text) => Buffer.from(text));
 const step = fc.oneof(
   { weight: 2, arbitrary: compareTxns(key, number, value, fc.constant(7)) },
   fc.record({ op: fc.constant('set' as const), key, value }),
 );
-/** So that sets have a lease, which is the first entry. */
+/** The first entry grants a lease for the sets to use. */
 const GRANT: Command = { op: 'grant-lease', id: 7, ttlMs: 1_000_000 };
 
-test('transactions with compares do what a naive model says, however entries are cut into batches', (t) => {
+test('transactions with compares match a naive model, however entries are batched', (t) => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 10 }), (steps) => {
       const [machine, together] = [new Machine(), new Machine()];
@@ -147,7 +147,7 @@ test('transactions with compares do what a naive model says, however entries are
   );
 });
 
-test('every result is the same after it was kept or sent', (t) => {
+test('every result survives being stored or sent', (t) => {
   fc.assert(
     fc.property(fc.array(step, { minLength: 2, maxLength: 8 }), (steps) => {
       const machine = new Machine();
@@ -216,7 +216,7 @@ test('a transaction that reads too much changes nothing', (t) => {
   t.is(machine.entries().length, 4);
 });
 
-test('a transaction that ends early is refused, wherever it ends; so is a key that no node would take', (t) => {
+test('a transaction that is truncated anywhere is refused, and so is an invalid key', (t) => {
   fc.assert(
     fc.property(compareTxns(key), fc.nat(), (command, at) => {
       const bytes = encodeCommand(command);

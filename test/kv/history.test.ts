@@ -35,7 +35,7 @@ function historyOf(machine: Machine): Found {
   });
 }
 
-/** What a leader proposes that has found this. */
+/** The command that a leader would propose for this history. */
 function trim(found: Found, count: number): Command {
   const oldest = found.slice(0, count);
   return {
@@ -54,7 +54,7 @@ function changesOf(machine: Machine, row: Row): readonly HeldChange[] {
   return decodeChanges(revisionOfHistoryRow(row), machine.rows.get(row)!);
 }
 
-/** The rows of values that lie apart to which keys or the history refer. */
+/** The rows of the blobs that keys or the history refer to. */
 function referredTo(machine: Machine): Row[] {
   const ofKeys = machine.rowsOf('k').flatMap((row) => blobOf(machine.rows.get(row)));
   const ofHistory = machine
@@ -64,7 +64,7 @@ function referredTo(machine: Machine): Row[] {
   return [...new Set([...ofKeys, ...ofHistory])].toSorted();
 }
 
-// Of the length that lies apart, among others.
+// Some are large enough to be blobs.
 const lengths = fc.oneof(fc.nat(40), fc.integer({ min: INLINE_BYTES_MAX, max: INLINE_BYTES_MAX + 3 }));
 const fewKeys = fc.constantFrom('a', 'b');
 const act = fc.oneof(
@@ -81,14 +81,13 @@ const act = fc.oneof(
     do: fc.constant('txn' as const),
     ops: fc.array(fc.record({ key: fewKeys, bytes: lengths }), { minLength: 1, maxLength: 3 }),
   }),
-  // By what was found so many acts ago: leaders come and go, and what the one before proposed may
-  // still be on its way.
+  // Based on the history this many steps ago: a former leader's proposal may still be in flight.
   fc.record({ do: fc.constant('trim' as const), count: fc.nat(4), lateness: fc.nat(4) }),
 );
 
 type Act = typeof act extends fc.Arbitrary<infer T> ? T : never;
 
-/** Log time goes on by more than the life of a key. */
+/** Log time advances by more than the TTL of a key. */
 function applyAct(machine: Machine, each: Act, seen: readonly Found[]): void {
   const stampMs = machine.index * 2;
   if (machine.rowsOf('l').length === 0)
@@ -99,7 +98,7 @@ function applyAct(machine: Machine, each: Act, seen: readonly Found[]): void {
 function commandOf(machine: Machine, each: Act, seen: readonly Found[]): Command {
   switch (each.do) {
     case 'set':
-      // The value tells which write it is of.
+      // The value identifies its write.
       return { op: 'set', key: each.key, value: Buffer.alloc(each.bytes, machine.index), ...each.life };
     case 'delete':
       return { op: 'delete', key: each.key };
@@ -122,7 +121,7 @@ function commandOf(machine: Machine, each: Act, seen: readonly Found[]): Command
   }
 }
 
-/** The counters say what the history holds, and the newest that is lost. */
+/** The counters match the history, and so does the newest trimmed revision. */
 function checkCounts(t: ExecutionContext, machine: Machine, before: Found): void {
   const held = historyOf(machine);
   const lost = machine.count(HISTORY_LOST_ROW);
@@ -160,7 +159,7 @@ function checkPrevious(t: ExecutionContext, machine: Machine, entries: Entries, 
 type Entries = ReturnType<Machine['entries']>;
 const isBlob = (hex: string): boolean => hex.length > 2 * INLINE_BYTES_MAX;
 
-test('after any sequence of commands, the history is counted, has every value that it refers to and no other, and tells what was there before', (t) => {
+test('after any sequence of commands, the history has correct counters and previous values, and exactly the blobs it refers to', (t) => {
   let most = 0;
   let known = 0;
   fc.assert(

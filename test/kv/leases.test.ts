@@ -15,7 +15,7 @@ const set = (key: string, lease?: number): Command => ({
 const end = (id: number, isExpired: boolean): Command => ({ op: 'end-lease', id, isExpired });
 const keysOf = (machine: Machine): string[] => machine.entries().map(({ key }) => key);
 
-test('the keys of a lease go together, at one revision, not before its time and not after a keep-alive', (t) => {
+test('the keys of a lease expire at one revision, never early, and not after a keep-alive', (t) => {
   const machine = new Machine();
   t.deepEqual(machine.apply(0, { op: 'grant-lease', id: 1, ttlMs: 100 }), [
     { status: 'granted', id: 1, ttlMs: 100 },
@@ -29,7 +29,7 @@ test('the keys of a lease go together, at one revision, not before its time and 
   t.deepEqual(machine.apply(99, { op: 'keep-alive', id: 1 }), [{ status: 'kept-alive', ttlMs: 100 }]);
   t.deepEqual(machine.apply(198, end(1, true)), [{ status: 'no-lease' }]);
   t.deepEqual(keysOf(machine), ['a', 'b', 'c']);
-  // Its time has passed: nothing brings it back, even if its keys are still there.
+  // It has expired, and can't be revived even though its keys still exist.
   t.deepEqual(machine.apply(199, { op: 'keep-alive', id: 1 }, set('d', 1)), [
     { status: 'no-lease' },
     { status: 'no-lease' },
@@ -49,7 +49,7 @@ test('the keys of a lease go together, at one revision, not before its time and 
   t.is(machine.count(LEASE_COUNT_ROW), 0);
 });
 
-test('a lease exists once, and has bounds', (t) => {
+test('lease ids are unique, and leases have limits', (t) => {
   const machine = new Machine();
   t.like(machine.apply(0, { op: 'grant-lease', ttlMs: 5, id: 77 })[0], { id: 77 });
   t.deepEqual(machine.apply(0, { op: 'grant-lease', ttlMs: 5, id: 77 }), [{ status: 'lease-exists' }]);
@@ -72,7 +72,7 @@ const act = fc.oneof(
   fc.constantFrom(101, 102).map((id) => end(id, false)),
 );
 
-test('whatever happens to keys, a lease knows its own, however entries are cut into batches', (t) => {
+test('a lease tracks its keys through any commands, however entries are batched', (t) => {
   fc.assert(
     fc.property(fc.array(act, { maxLength: 30 }), (acts) => {
       const [machine, together] = [new Machine(), new Machine()];

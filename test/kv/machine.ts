@@ -16,17 +16,17 @@ import { FORMAT_ROW, STATE_FORMAT } from '../../kv/state-format.js';
 import { WorkingSet } from '../../kv/working-set.js';
 import { readTxn } from './read-txn.js';
 
-/** A state machine on a map of rows, in the way of the server's applier. */
+/** A state machine on a map of rows, driven like the server's applier. */
 export class Machine {
   readonly rows = new Map<Row, Buffer>();
   index = 0;
 
-  /** @param format of its state */
+  /** @param format the state format */
   constructor(format = STATE_FORMAT) {
     if (format > 1) this.rows.set(FORMAT_ROW, encodeCount(format));
   }
 
-  /** An entry each. */
+  /** Applies each command as its own entry. */
   apply(stampMs: number, ...commands: readonly Command[]): CommandResult[] {
     return this.applyEntries(
       stampMs,
@@ -76,7 +76,7 @@ export class Machine {
     return results.flat();
   }
 
-  /** What the server's applier looks for. */
+  /** The rows that the server's applier would fetch for a prefix or a lease. */
   #found(command: Command | undefined): Row[] | undefined {
     if (command?.op === 'delete-prefix' || command?.op === 'quota') return this.rowsUnder(command.prefix);
     if (command?.op !== 'end-lease') return undefined;

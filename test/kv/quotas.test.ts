@@ -1,4 +1,4 @@
-/** Quotas count exactly what there is, however it came and went. */
+/** Quotas track the exact usage through any sequence of changes. */
 
 import test from 'ava';
 import fc from 'fast-check';
@@ -29,7 +29,7 @@ test('after any commands, a quota counts the keys and bytes that begin with its 
   );
 });
 
-test('a quota ends without limits, and only growth exceeds it', (t) => {
+test('a quota without limits is deleted, and only growth exceeds a quota', (t) => {
   const machine = new Machine();
   const quota = { op: 'quota', prefix: 'app/' } as const;
   t.like(machine.apply(0, { ...quota, keysMax: 0, bytesMax: 0 })[0], { status: 'not-found' });

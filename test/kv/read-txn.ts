@@ -5,7 +5,7 @@ import type { Row } from '../../kv/rows.js';
 import { PREVIOUS_SINCE_ROW, rangeRows } from '../../kv/rows.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 
-/** Fetches what a transaction reads further, as the server's applier does. */
+/** Fetches the remaining rows of a transaction, as the server's applier does. */
 export function readTxn(set: WorkingSet, command: CompareTxnCommand, rows: ReadonlyMap<Row, Buffer>): void {
   for (const { rows: wanted = [], ranges = [] } of readsOf(set, command)) {
     for (const row of wanted) set.fetched(row, rows.get(row));

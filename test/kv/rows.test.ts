@@ -28,12 +28,12 @@ test('rows sort as the bytes of their keys do', (t) => {
       t.is(keyRow(a) < keyRow(b), Buffer.compare(Buffer.from(a), Buffer.from(b)) < 0);
     }),
   );
-  // Where the order of UTF-16 units is another one.
+  // These sort differently in UTF-16.
   t.deepEqual(['\uffff', '\u{10000}'].toSorted(), ['\u{10000}', '\uffff']);
   t.true(keyRow('\u{10000}') > keyRow('\uffff'));
 });
 
-test('a row gives back its key, and lies among the rows of keys', (t) => {
+test('the row of a key decodes to the key, and is within KEY_ROWS', (t) => {
   fc.assert(
     fc.property(keys, (key) => {
       const row = keyRow(key);
@@ -44,7 +44,7 @@ test('a row gives back its key, and lies among the rows of keys', (t) => {
   );
 });
 
-test('the counter is no row of a key', (t) => {
+test('the key counter is outside of KEY_ROWS', (t) => {
   t.true(KEY_COUNT_ROW >= KEY_ROWS.lt);
 });
 
@@ -63,7 +63,7 @@ test('records and counts survive their encoding, and a record its header', (t) =
   t.is(decodeCount(undefined), 0);
 });
 
-test('records of the second format tell where their keys come from, whatever was there before', (t) => {
+test('records of format 2 track creation and version, whatever record they replace', (t) => {
   const write = fc.record({
     revision: fc.maxSafeNat(),
     place: fc.nat(0xffff),
@@ -96,7 +96,7 @@ test('records of the second format tell where their keys come from, whatever was
   );
 });
 
-test('a value lies apart from one byte above the bound on, in a row of its own among those of values', (t) => {
+test('a value becomes a blob, in its own row, from one byte above the inline limit', (t) => {
   const of = { revision: 7, place: 2, deadlineMs: 0 };
   const within = encodeRecord(of, Buffer.alloc(INLINE_BYTES_MAX, 1));
   t.is(blobRowOf(decodeHeader(within)), undefined);

@@ -44,7 +44,7 @@ test('a repeat within one batch, and of a refused condition, gets the first resu
   t.deepEqual(machine.apply(3, refused), [one!]);
 });
 
-test('an unknown session, an answered number and one used for another write are refused, and change nothing', (t) => {
+test('an unknown session, and an acknowledged or reused number, are refused and change nothing', (t) => {
   const machine = new Machine();
   const clientId = machine.register(0, TTL_MS);
   machine.apply(1, put('a', '1', { clientId, seq: 3, lowestPending: 3 }));
@@ -62,7 +62,7 @@ test('an unknown session, an answered number and one used for another write are 
   t.deepEqual([...machine.rows], before);
 });
 
-test('results below the lowest pending number are forgotten, the others kept', (t) => {
+test('results below the lowest pending number are dropped, the others kept', (t) => {
   const machine = new Machine();
   const clientId = machine.register(0, TTL_MS);
   const kept = (): number[] =>
@@ -81,7 +81,7 @@ test('results below the lowest pending number are forgotten, the others kept', (
     status: 'set',
     revision: last,
   });
-  // Those that its client has are gone: with their row, and else with the next change of it.
+  // Acknowledged results are dropped with their bucket, or else the next time it is written.
   machine.apply(1, put('a', 'y', { clientId, seq: last + 1, lowestPending: last + 1 }));
   t.deepEqual([...decodeKept(machine.rows.get(machine.rowsOf('r').at(-1)!)!, last).keys()], [last + 1]);
   t.is(machine.rowsOf('r').length, 1);
@@ -109,7 +109,7 @@ test('a session expires by log time, which never goes back; only an entry ends i
   t.like(machine.apply(6, put('a', '2', { clientId: busy, seq: 1, lowestPending: 0 }))[0], { status: 'set' });
 });
 
-test('the end of a session takes its results with it', (t) => {
+test('deleting a session deletes its results', (t) => {
   const machine = new Machine();
   const clientId = machine.register(0, TTL_MS);
   for (const seq of [0, 3, 9]) machine.apply(0, put('a', `${seq}`, { clientId, seq, lowestPending: 0 }));
@@ -127,7 +127,7 @@ test('sessions are bounded', (t) => {
   t.is(machine.count(SESSION_COUNT_ROW), 2);
 });
 
-test('however writes are doubled and reordered on their way, each is applied once', (t) => {
+test('duplicated and reordered writes are each applied once', (t) => {
   const arrivals = fc.array(fc.tuple(fc.nat(9), fc.boolean()), { minLength: 1, maxLength: 40 });
   fc.assert(
     fc.property(fc.array(commands(fewKeys), { minLength: 10, maxLength: 10 }), arrivals, (writes, order) => {
@@ -143,7 +143,7 @@ test('however writes are doubled and reordered on their way, each is applied onc
         if (known !== undefined) t.deepEqual(result, known);
         else results.set(seq, result!);
       }
-      // Without the repeats the keys are the same, but for the indexes that the repeats took.
+      // Without the duplicates the keys are the same, except for their revisions.
       const firsts = [...results.keys()];
       for (const seq of firsts)
         once.apply(0, { ...writes[seq]!, session: { clientId, seq, lowestPending: 0 } });
@@ -154,7 +154,7 @@ test('however writes are doubled and reordered on their way, each is applied onc
   );
 });
 
-test('a transaction and a delete of a prefix are applied once, too, and their whole results are kept', (t) => {
+test('transactions and prefix deletes are applied once, too, and their full results are stored', (t) => {
   const machine = new Machine();
   const clientId = machine.register(0, TTL_MS);
   machine.apply(0, { ...put('a', '1'), ttlMs: 100 } as Write, put('p/1', '1'), put('p/2', '1'));
@@ -215,7 +215,7 @@ const tag = fc
   .map(([client, seq, pending]) => ({ client, seq, lowestPending: Math.max(0, seq - pending * 20) }));
 const tagged = fc.tuple(updates(fewKeys, fc.nat(25)), fc.option(tag));
 
-test('how tagged updates are cut into batches changes nothing, neither results nor rows', (t) => {
+test('results and rows do not depend on how tagged updates are batched', (t) => {
   fc.assert(
     fc.property(fc.array(fc.array(tagged, { minLength: 1, maxLength: 8 }), { maxLength: 12 }), (batches) => {
       const [together, apart] = [new Machine(), new Machine()];

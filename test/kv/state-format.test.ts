@@ -17,7 +17,7 @@ function headerOf(machine: Machine, key: string): object {
 test('versions and creations of keys, written before and after the upgrade', (t) => {
   const machine = new Machine(1);
   machine.applyEntries(0, [[set('a'), set('b')], [set('a')], [{ op: 'upgrade', format: 2 }]]);
-  // A record of the first format is a new key, until it is written again.
+  // A record of format 1 counts as a new key until it is written again.
   t.deepEqual(headerOf(machine, 'a'), {
     ...{ revision: 2, commandIndex: 0, version: 1 },
     created: { revision: 2, commandIndex: 0 },

@@ -3,7 +3,7 @@ import { WorkingSet } from '../../kv/working-set.js';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
-test('what was changed last is read and written, each row once', (t) => {
+test('reads see the latest change, and each row is written once', (t) => {
   const set = new WorkingSet(['a', 'b', 'c'], [bytes('1'), undefined, bytes('3')]);
   set.put('a', bytes('2'));
   set.put('a', bytes('4'));
@@ -14,11 +14,11 @@ test('what was changed last is read and written, each row once', (t) => {
   t.is(set.get('c')?.toString(), '3');
   const { puts, deletes } = set.changes();
   t.deepEqual(puts.map(String), ['a,4,false']);
-  // It came and went.
+  // Created and deleted in the same batch.
   t.deepEqual(deletes.map(String), []);
 });
 
-test('what the store was found not to hold is new; of a row that was never looked up that is not known', (t) => {
+test('a row is new only if it was fetched and found missing', (t) => {
   const set = new WorkingSet(['a', 'b'], [undefined, bytes('1')]);
   set.put('a', bytes('2'));
   set.delete('b');
@@ -29,13 +29,13 @@ test('what the store was found not to hold is new; of a row that was never looke
   t.deepEqual(deletes.map(String), ['b', 'd']);
 });
 
-test('nothing is written that was only read', (t) => {
+test('rows that were only read are not written', (t) => {
   const set = new WorkingSet(['a'], [bytes('1')]);
   set.get('a');
   t.deepEqual(set.changes(), { puts: [], deletes: [] });
 });
 
-test('rows that differ in any byte are apart, also where they are not UTF-8', (t) => {
+test('rows that differ in any byte are distinct, even if they are not UTF-8', (t) => {
   const rows = ['\xff', '\xfe', '\xc3\xbf'];
   const set = new WorkingSet(rows, [bytes('1'), bytes('2'), bytes('3')]);
   t.deepEqual(
@@ -44,7 +44,7 @@ test('rows that differ in any byte are apart, also where they are not UTF-8', (t
   );
 });
 
-test('a row that was not fetched is never taken for a missing one', (t) => {
+test('a row that was not fetched is never mistaken for a missing one', (t) => {
   const set = new WorkingSet(['a'], [undefined]);
   t.throws(() => set.get('b'), { message: /not fetched/ });
 });

@@ -131,15 +131,15 @@ const SESSION_MUTANTS: readonly Mutant[] = [
     name: 'result-rows-taken-for-absent',
     file: 'kv/apply.js',
     breaks: 'stored results are checked before a number is treated as new',
-    original: '?.highest ?? -1) < partOf(seq)',
-    replacement: '?.highest ?? -1) <= partOf(seq)',
+    original: '?.highest ?? -1) < ',
+    replacement: '?.highest ?? -1) <= ',
   },
   {
     name: 'session-result-not-kept',
     file: 'kv/sessions/sessions.js',
     breaks:
       'a write that comes again under its session gets its first result, and changes nothing (thesis §6.3)',
-    original: 'set.keepResult(clientId, seq, { fingerprint, result });',
+    original: 'set.putResult(clientId, seq, { fingerprint, result });',
     replacement: '',
   },
   {

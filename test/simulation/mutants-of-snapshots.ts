@@ -174,8 +174,8 @@ const KEY_MUTANTS: readonly Mutant[] = [
     name: 'changes-of-a-batch-as-one',
     file: 'kv/apply.js',
     breaks: 'the recorded changes depend only on the entries, not on their batching',
-    original: 'keepChanges(set);',
-    replacement: 'if (one === entries.at(-1)) keepChanges(set);',
+    original: 'appendHistory(set);',
+    replacement: 'if (entry === entries.at(-1)) appendHistory(set);',
   },
   {
     name: 'watch-ahead-of-its-page',
@@ -195,8 +195,8 @@ const KEY_MUTANTS: readonly Mutant[] = [
     name: 'value-goes-with-its-history',
     file: 'kv/keys/blobs.js',
     breaks: 'a large value is kept as long as its key refers to it',
-    original: 'if (current?.revision !== revision || current.place !== place)',
-    replacement: 'if (revision > 0)',
+    original: 'if (current?.revision !== revision ||',
+    replacement: 'if (revision > 0 ||',
   },
   {
     name: 'checks-not-looked-at',
