@@ -11,8 +11,8 @@ export type Addresses = Pick<Member, 'raft' | 'rpc' | 'http'>;
 /**
  * - `add`: adds a learner; with `promote`, it becomes a voter once it has caught up.
  * - `promote`: makes a learner a voter.
- * - `remove`: removes a member; a voter through a joint configuration. `replaced`: another disk
- * will join under its id. For an id that waits for another disk: there will be none.
+ * - `remove`: removes a member, a voter through a joint configuration. With `replaced`, another
+ *   disk will join under its id. Removing an id that awaits such a disk cancels the replacement.
  * - `readdress`: changes the addresses of a member.
  */
 export type Change =
@@ -26,12 +26,12 @@ export type Change =
  * this disk was a member before, and can't return. `unknown`: there is no such member.
  * `last-voter`: no voter would be left. `nothing`: the configuration is already as requested.
  */
-export type ChangeFault = 'under-way' | 'exists' | 'departed' | 'unknown' | 'last-voter' | 'nothing';
+export type ChangeError = 'under-way' | 'exists' | 'departed' | 'unknown' | 'last-voter' | 'nothing';
 
-export type Changed = { readonly configuration: Configuration } | { readonly fault: ChangeFault };
+export type NextConfiguration = { readonly configuration: Configuration } | { readonly fault: ChangeError };
 
 /** The configuration to append for `change`, joint if the voters change; or why there is none. */
-export function configurationAfter(from: Configuration, change: Change): Changed {
+export function configurationAfter(from: Configuration, change: Change): NextConfiguration {
   if (isJoint(from)) return { fault: 'under-way' };
   switch (change.type) {
     case 'add':
@@ -41,19 +41,19 @@ export function configurationAfter(from: Configuration, change: Change): Changed
       if (member === undefined) return { fault: 'unknown' };
       if (member.voter) return { fault: 'nothing' };
       const { promote, ...rest } = member;
-      return { configuration: joint(from, { ...rest, voter: true }) };
+      return { configuration: enterJoint(from, { ...rest, voter: true }) };
     }
     case 'remove': {
       const member = memberOf(from, change.id);
       if (member === undefined) {
         return isExpected(from, change.id)
-          ? { configuration: withoutReturn(from, change.id) }
+          ? { configuration: cancelReplacement(from, change.id) }
           : { fault: 'unknown' };
       }
       const leaver = { ...member, ...(change.replaced === true && { replaced: true as const }) };
-      if (!member.voter) return { configuration: without(from, [leaver]) };
+      if (!member.voter) return { configuration: withoutMembers(from, [leaver]) };
       if (voters(from).length === 1) return { fault: 'last-voter' };
-      return { configuration: joint(from, { ...leaver, voter: false, leaving: true }) };
+      return { configuration: enterJoint(from, { ...leaver, voter: false, leaving: true }) };
     }
     case 'readdress': {
       const member = memberOf(from, change.id);
@@ -65,7 +65,10 @@ export function configurationAfter(from: Configuration, change: Change): Changed
   }
 }
 
-function withLearner(from: Configuration, member: Omit<Member, 'voter' | 'leaving' | 'replaced'>): Changed {
+function withLearner(
+  from: Configuration,
+  member: Omit<Member, 'voter' | 'leaving' | 'replaced'>,
+): NextConfiguration {
   if (isDeparted(from, member.id, member.incarnation)) return { fault: 'departed' };
   const known = memberOf(from, member.id);
   if (known === undefined) return { configuration: withMember(from, { ...member, voter: false }) };
@@ -77,16 +80,16 @@ export function isJoint(config: Configuration): boolean {
   return config.outgoing !== undefined;
 }
 
-/** The configuration that follows a joint one when that is committed. */
+/** The configuration that follows a joint one once that is committed. */
 export function leaveJoint(from: Configuration): Configuration {
   const { outgoing, ...simple } = from;
-  return without(
+  return withoutMembers(
     simple,
     simple.members.filter((member) => member.leaving === true),
   );
 }
 
-function joint(from: Configuration, member: Member): Configuration {
+function enterJoint(from: Configuration, member: Member): Configuration {
   return { ...withMember(from, member), outgoing: voters(from) };
 }
 
@@ -95,18 +98,18 @@ function withMember(from: Configuration, member: Member): Configuration {
   return { ...from, ...configuration(from.clusterId, [...others, member]) };
 }
 
-/** No other disk will join under this id. */
-function withoutReturn(from: Configuration, id: NodeId): Configuration {
-  const departed = from.departed?.map(({ replaced, ...gone }) => ({
-    ...gone,
-    ...(replaced === true && gone.id !== id && { replaced }),
+/** Cancels a pending replacement: no other disk will join under this id. */
+function cancelReplacement(from: Configuration, id: NodeId): Configuration {
+  const departed = from.departed?.map(({ replaced, ...former }) => ({
+    ...former,
+    ...(replaced === true && former.id !== id && { replaced }),
   }));
   return { ...from, ...(departed !== undefined && { departed }) };
 }
 
-function without(from: Configuration, gone: readonly Member[]): Configuration {
-  if (gone.length === 0) return from;
-  const left = gone.map(({ id, incarnation, replaced }) => ({
+function withoutMembers(from: Configuration, removed: readonly Member[]): Configuration {
+  if (removed.length === 0) return from;
+  const left = removed.map(({ id, incarnation, replaced }) => ({
     id,
     incarnation,
     ...(replaced && { replaced }),
@@ -114,7 +117,7 @@ function without(from: Configuration, gone: readonly Member[]): Configuration {
   const departed = [...(from.departed ?? []), ...left];
   return {
     ...from,
-    members: from.members.filter(({ id }) => !gone.some((member) => member.id === id)),
+    members: from.members.filter(({ id }) => !removed.some((member) => member.id === id)),
     departed: departed.slice(-DEPARTED_MAX),
   };
 }

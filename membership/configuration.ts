@@ -6,8 +6,8 @@ export type NodeId = string & { readonly _unit?: 'node-id' };
 export interface Member {
   readonly id: NodeId;
   /**
-   * A random id of the data directory. After a disk was wiped or replaced, it is another one, and
-   * the promises of the old disk do not count for it.
+   * A random id of the data directory. A wiped or replaced disk gets a new one, and does not
+   * inherit the votes and acknowledgements of the old disk.
    */
   readonly incarnation: string;
   /** `host:port` for Raft messages. */
@@ -20,21 +20,21 @@ export interface Member {
   readonly voter: boolean;
   /** A learner that becomes a voter once it has caught up (thesis §4.2.1). */
   readonly promote?: true;
-  /** Is removed when the joint configuration is left. */
+  /** To be removed when the joint configuration is left. */
   readonly leaving?: true;
-  /** Is removed so that another disk can join under its id. */
+  /** Being removed so that another disk can join under its id. */
   readonly replaced?: true;
 }
 
 /** A disk that was a member before, and whose messages are ignored. */
-export interface Departed {
+export interface DepartedMember {
   readonly id: NodeId;
   readonly incarnation: string;
   /** Another disk may join under its id without being added. */
   readonly replaced?: true;
 }
 
-/** The number of former members that are remembered, the latest ones. */
+/** The number of most recent former members that are remembered. */
 export const DEPARTED_MAX = 64;
 
 export interface Configuration {
@@ -48,7 +48,7 @@ export interface Configuration {
    */
   readonly outgoing?: readonly NodeId[];
   /** Former members, oldest first. */
-  readonly departed?: readonly Departed[];
+  readonly departed?: readonly DepartedMember[];
 }
 
 export function configuration(clusterId: string, members: readonly Member[]): Configuration {
@@ -82,19 +82,19 @@ export function electors(config: Configuration): readonly NodeId[] {
 }
 
 export function isDeparted(config: Configuration, id: NodeId, incarnation: string): boolean {
-  return config.departed?.some((gone) => gone.id === id && gone.incarnation === incarnation) === true;
+  return config.departed?.some((former) => former.id === id && former.incarnation === incarnation) === true;
 }
 
 /** Whether the last member with this id has left. */
 export function hasLeft(config: Configuration, id: NodeId): boolean {
-  return memberOf(config, id) === undefined && config.departed?.some((gone) => gone.id === id) === true;
+  return memberOf(config, id) === undefined && config.departed?.some((former) => former.id === id) === true;
 }
 
-/** Whether another disk is to join under this id, after the last one was replaced. */
+/** Whether this id awaits a new disk, because its last one was removed for replacement. */
 export function isExpected(config: Configuration, id: NodeId): boolean {
   return (
     memberOf(config, id) === undefined &&
-    config.departed?.findLast((gone) => gone.id === id)?.replaced === true
+    config.departed?.findLast((former) => former.id === id)?.replaced === true
   );
 }
 
@@ -116,7 +116,7 @@ export function encodeConfiguration(config: Configuration): Buffer {
 export function decodeConfiguration(bytes: Uint8Array): Configuration {
   const parsed: unknown = JSON.parse(Buffer.from(bytes).toString('utf8'));
   if (!isRecord(parsed) || typeof parsed['clusterId'] !== 'string' || !Array.isArray(parsed['members'])) {
-    throw new Error('a configuration entry holds no configuration');
+    throw new Error('a configuration entry has no clusterId or members');
   }
   const { outgoing, departed } = parsed;
   return {
@@ -129,7 +129,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration {
 }
 
 function listOf(value: unknown, name: string): readonly unknown[] {
-  if (!Array.isArray(value)) throw new Error(`a configuration has no list ${name}`);
+  if (!Array.isArray(value)) throw new Error(`${name} of a configuration is not a list`);
   return value;
 }
 
@@ -138,8 +138,8 @@ function textOf(value: unknown, name: string): string {
   return value;
 }
 
-function departedFrom(value: unknown): Departed {
-  if (!isRecord(value)) throw new Error('a configuration holds no list of who left');
+function departedFrom(value: unknown): DepartedMember {
+  if (!isRecord(value)) throw new Error('a departed member of a configuration is not an object');
   return {
     id: textOf(value['id'], 'id'),
     incarnation: textOf(value['incarnation'], 'incarnation'),
@@ -148,7 +148,7 @@ function departedFrom(value: unknown): Departed {
 }
 
 function memberFrom(value: unknown): Member {
-  if (!isRecord(value)) throw new Error('a configuration entry holds no member');
+  if (!isRecord(value)) throw new Error('a member of a configuration is not an object');
   const text = (name: string): string => textOf(value[name], name);
   return {
     id: text('id'),

@@ -9,7 +9,7 @@ export function majority(voters: number): number {
  * The largest value that a majority of the voters has reached. `valueOf` returns the value of a
  * voter, 0 if it is unknown. Without voters: 0.
  */
-export function agreed<Id>(voters: readonly Id[], valueOf: (id: Id) => number): number {
+export function quorumValue<Id>(voters: readonly Id[], valueOf: (id: Id) => number): number {
   if (voters.length === 0) return 0;
   const values = voters.map(valueOf).sort((a, b) => b - a);
   return values[majority(voters.length) - 1] ?? 0;
@@ -21,23 +21,26 @@ export type VoteResult = 'won' | 'lost' | 'pending';
 export function voteResult<Id>(voters: readonly Id[], voteOf: (id: Id) => boolean | undefined): VoteResult {
   const needed = majority(voters.length);
   let granted = 0;
-  let open = 0;
+  let missing = 0;
   for (const id of voters) {
     const vote = voteOf(id);
     if (vote === true) granted += 1;
-    else if (vote === undefined) open += 1;
+    else if (vote === undefined) missing += 1;
   }
   if (granted >= needed) return 'won';
-  return granted + open >= needed ? 'pending' : 'lost';
+  return granted + missing >= needed ? 'pending' : 'lost';
 }
 
-/** As `agreed`, for several groups that must all agree (§6). */
-export function agreedByAll<Id>(groups: readonly (readonly Id[])[], valueOf: (id: Id) => number): number {
-  return groups.reduce((least, voters) => Math.min(least, agreed(voters, valueOf)), Infinity);
+/** Like `quorumValue`, for several groups that must all agree (§6). */
+export function jointQuorumValue<Id>(
+  groups: readonly (readonly Id[])[],
+  valueOf: (id: Id) => number,
+): number {
+  return groups.reduce((least, voters) => Math.min(least, quorumValue(voters, valueOf)), Infinity);
 }
 
 /** Lost if one group is lost, won if all are won (§6). */
-export function voteResultOfAll<Id>(
+export function jointVoteResult<Id>(
   groups: readonly (readonly Id[])[],
   voteOf: (id: Id) => boolean | undefined,
 ): VoteResult {

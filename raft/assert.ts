@@ -3,10 +3,7 @@ export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
 
-/**
- * @param broken the message; a function where the check is frequent, since most messages are never
- * needed
- */
+/** @param broken the message; frequent checks pass a function, to avoid building the string */
 export function invariant(holds: boolean, broken: string | (() => string)): asserts holds {
   if (!holds) throw new InvariantError(`invariant broken: ${typeof broken === 'string' ? broken : broken()}`);
 }

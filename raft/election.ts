@@ -4,7 +4,7 @@
  */
 
 import { electorate, electors, isElector, type NodeId } from '../membership/configuration.js';
-import { voteResultOfAll } from '../membership/quorum.js';
+import { jointVoteResult } from '../membership/quorum.js';
 import { committedConfiguration } from './log/configurations.js';
 import type { HardState } from './entry.js';
 import type { PreVote, PreVoteResponse, RequestVote, RequestVoteResponse, TimeoutNow } from './messages.js';
@@ -15,45 +15,45 @@ import {
   becomeFollower,
   becomeLeader,
   becomePreCandidate,
-  giveVote,
+  grantVote,
   isOwnVote,
   leaderOf,
   resetElectionTimer,
-  termToAskFor,
+  nextCampaignTerm,
 } from './state.js';
 import { ownVote, traceReceived, traceSent } from './trace.js';
 
 /** No leader was heard from within the election timeout. */
-export function electionTimeout(state: RaftState): void {
+export function onElectionTimeout(state: RaftState): void {
   resetElectionTimer(state);
   if (!mayCampaign(state)) return;
   becomePreCandidate(state);
-  askForVotes(state, false);
+  requestVotes(state, false);
 }
 
 function mayCampaign(state: RaftState): boolean {
   // A node can't lead if its state or the end of its log is lost, or while it installs a snapshot.
   if (state.log.lacksState || state.lostEnd !== undefined || state.installing !== undefined) return false;
   if (state.stalled) return false;
-  // A node that an uncommitted configuration removes may have the only log that can commit it
-  // (thesis §4.2.2).
+  // A node that an uncommitted configuration removes may have the only log that can commit that
+  // configuration (thesis §4.2.2).
   return [state.configuration, committedConfiguration(state)].some((one) => isOwnVote(one, state.options));
 }
 
 function campaign(state: RaftState, transfer: boolean): void {
   becomeCandidate(state);
-  askForVotes(state, transfer);
+  requestVotes(state, transfer);
 }
 
 /** Sends the requests of a (pre-)candidate, and counts its own vote. */
-function askForVotes(state: RaftState, transfer: boolean): void {
+function requestVotes(state: RaftState, transfer: boolean): void {
   const { log } = state;
   const last = { lastIndex: log.lastIndex, lastTerm: log.lastTerm };
   const preVote = state.current.role === 'pre-candidate';
   for (const to of electors(state.configuration)) {
     if (to === state.id) continue;
     if (preVote)
-      state.outbox.push({ type: 'preVote', from: state.id, to, term: termToAskFor(state), ...last });
+      state.outbox.push({ type: 'preVote', from: state.id, to, term: nextCampaignTerm(state), ...last });
     // The candidate's vote and term must be durable before they count.
     else {
       const { id: from, term } = state;
@@ -67,7 +67,7 @@ function askForVotes(state: RaftState, transfer: boolean): void {
 }
 
 /** The node's own vote counts when it is durable. */
-export function ownVoteDurable(state: RaftState, hardState: HardState): void {
+export function onOwnVoteDurable(state: RaftState, hardState: HardState): void {
   if (state.current.role !== 'candidate') return;
   if (hardState.term !== state.term || hardState.vote !== state.id) return;
   traceReceived(state, ownVote(state));
@@ -78,9 +78,9 @@ function countVote(state: RaftState, from: NodeId, granted: boolean): void {
   const { current } = state;
   if (current.role !== 'candidate' && current.role !== 'pre-candidate') return;
   if (!isElector(state.configuration, from)) return;
-  // Only the first answer of each voter counts, since messages may be repeated.
+  // Only the first response of each voter counts, since messages may be duplicated.
   if (!current.votes.has(from)) current.votes.set(from, granted);
-  const result = voteResultOfAll(electorate(state.configuration), (id) => current.votes.get(id));
+  const result = jointVoteResult(electorate(state.configuration), (id) => current.votes.get(id));
   if (result === 'pending') return;
   if (result === 'lost') becomeFollower(state, state.term, undefined);
   else if (current.role === 'pre-candidate') campaign(state, false);
@@ -99,13 +99,13 @@ function inLease(state: RaftState): boolean {
   return state.leaderTick !== undefined && state.now - state.leaderTick < min;
 }
 
-/** §5.4.1, including what this node's log contained before its disk lost the end of it. */
+/** §5.4.1, counting the entries that this node's disk has lost from the end of its log. */
 function isUpToDate({ log, lostEnd }: RaftState, { lastIndex, lastTerm }: PreVote | RequestVote): boolean {
-  const reaches =
+  const coversLostEnd =
     lostEnd === undefined ||
     lastTerm > lostEnd.term ||
     (lastTerm === lostEnd.term && lastIndex >= lostEnd.index);
-  return reaches && log.isUpToDate(lastIndex, lastTerm);
+  return coversLostEnd && log.isUpToDate(lastIndex, lastTerm);
 }
 
 /** Handles a request with any term; changes nothing. */
@@ -120,11 +120,10 @@ export function onPreVote(state: RaftState, message: PreVote): void {
 
 export function onPreVoteResponse(state: RaftState, message: PreVoteResponse): void {
   if (state.current.role !== 'pre-candidate') return;
-  const asked = termToAskFor(state);
-  // A granted pre-vote contains the term that was requested; one for another attempt does not
-  // count.
-  if (message.granted ? message.term !== asked : message.term < state.term) return;
-  if (message.term >= asked && !message.granted) {
+  const requested = nextCampaignTerm(state);
+  // A granted pre-vote carries the requested term; one from another attempt does not count.
+  if (message.granted ? message.term !== requested : message.term < state.term) return;
+  if (message.term >= requested && !message.granted) {
     // The next attempt uses a higher term.
     state.heardTerm = message.term;
     becomeFollower(state, state.term, undefined);
@@ -146,14 +145,14 @@ export function ignoresVoteRequest(state: RaftState, message: RequestVote): bool
 export function onRequestVote(state: RaftState, message: RequestVote): void {
   const granted = (state.vote === undefined || state.vote === message.from) && isUpToDate(state, message);
   if (granted) {
-    giveVote(state, message.from);
+    grantVote(state, message.from);
     resetElectionTimer(state);
   }
-  answerVote(state, message, granted);
+  respondToVote(state, message, granted);
 }
 
-/** The answer is sent after the append: a vote must be durable first. */
-export function answerVote(state: RaftState, message: RequestVote, granted: boolean): void {
+/** The response is sent after the append: a vote must be durable first. */
+export function respondToVote(state: RaftState, message: RequestVote, granted: boolean): void {
   state.messagesAfterAppend.push({
     type: 'requestVoteResponse',
     ...replyTo(message, state.term),

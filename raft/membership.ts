@@ -1,6 +1,6 @@
 /** Changes of the members at run time: joint consensus (§6, thesis §4.3), one change at a time. */
 
-import type { Change, ChangeFault } from '../membership/change.js';
+import type { Change, ChangeError } from '../membership/change.js';
 import { configurationAfter, isJoint, leaveJoint } from '../membership/change.js';
 import type { Configuration, NodeId } from '../membership/configuration.js';
 import { electorate, encodeConfiguration, voters } from '../membership/configuration.js';
@@ -10,17 +10,17 @@ import type { Position } from './entry.js';
 import { sendHeartbeats } from './replication/heartbeats.js';
 import { hasCaughtUp } from './replication/progress.js';
 import { isSilent } from './reads.js';
-import { becomeFollower, isOwnVote, type Leadership, type RaftState } from './state.js';
+import { becomeFollower, isOwnVote, type LeaderState, type RaftState } from './state.js';
 import { traceConfiguration } from './trace.js';
 
 /**
  * Why a change was refused; nothing was appended. `unsettled`: no entry of this term is committed
- * yet, so an earlier change may be incomplete. `no-quorum`: `missing` did not answer within an
+ * yet, so an earlier change may be incomplete. `no-quorum`: `missing` did not respond within an
  * election timeout, and without some of them the joint configuration could not be left again.
  * `behind`: the learner `id` has not caught up (thesis §4.2.1).
  */
 export type ChangeRefusal =
-  | { readonly why: 'not-leader' | 'transferring' | 'unsettled' | ChangeFault }
+  | { readonly why: 'not-leader' | 'transferring' | 'unsettled' | ChangeError }
   | { readonly why: 'no-quorum'; readonly missing: readonly NodeId[] }
   | { readonly why: 'behind'; readonly id: NodeId };
 
@@ -31,10 +31,10 @@ export function proposeChange(state: RaftState, change: Change): Position | Chan
   const { current, log, configuration } = state;
   if (current.role !== 'leader') return { why: 'not-leader' };
   if (current.transfer !== undefined) return { why: 'transferring' };
-  // Before that, a leader does not know whether its configuration is committed (the bug of
+  // Until then, a leader does not know whether its configuration is committed (the known bug of
   // single-server changes, thesis §4.1).
   if (log.commit < current.firstIndex) return { why: 'unsettled' };
-  if (isUnderWay(state)) return { why: 'under-way' };
+  if (isChangePending(state)) return { why: 'under-way' };
   const next = configurationAfter(configuration, change);
   if ('fault' in next) return { why: next.fault };
   const refusal = isJoint(next.configuration)
@@ -47,7 +47,7 @@ export function proposeChange(state: RaftState, change: Change): Position | Chan
  * A configuration is used as soon as it is in the log, but the next one must wait until it is
  * committed, and left if it is joint.
  */
-function isUnderWay({ configurations, configuration, log }: RaftState): boolean {
+function isChangePending({ configurations, configuration, log }: RaftState): boolean {
   return isJoint(configuration) || (configurations.at(-1)?.index ?? 0) > log.commit;
 }
 
@@ -57,7 +57,7 @@ function isUnderWay({ configurations, configuration, log }: RaftState): boolean 
  */
 function jointRefusal(
   state: RaftState,
-  lead: Leadership,
+  lead: LeaderState,
   change: Change,
   next: Configuration,
 ): ChangeRefusal | undefined {
@@ -66,22 +66,22 @@ function jointRefusal(
   const behind = promoted === undefined ? undefined : ({ why: 'behind', id: promoted } as const);
   if (behind !== undefined && (progress === undefined || !hasCaughtUp(progress, state.log.lastIndex)))
     return behind;
-  const missing = missingIn(state, lead, next);
+  const missing = missingVoters(state, lead, next);
   if (missing.length > 0) return { why: 'no-quorum', missing };
-  // That it had caught up earlier does not count if it is unreachable now.
+  // Having caught up earlier does not count if it is unreachable now.
   return promoted !== undefined && isSilent(state, lead, promoted) ? behind : undefined;
 }
 
 /**
- * The nodes that are silent, or can't lead because their state is lost, in a group of
- * `configuration` that has no majority without them.
+ * The nodes that are unreachable or have lost their state, in each group of `configuration` that
+ * has no majority without them.
  */
-function missingIn(state: RaftState, lead: Leadership, configuration: Configuration): readonly NodeId[] {
+function missingVoters(state: RaftState, lead: LeaderState, configuration: Configuration): readonly NodeId[] {
   const missing = electorate(configuration).flatMap((ids) => {
-    const quiet = ids.filter(
+    const unavailable = ids.filter(
       (id) => isSilent(state, lead, id) || (lead.progress.get(id)?.needsSnapshot ?? 0) > 0,
     );
-    return ids.length - quiet.length >= majority(ids.length) ? [] : quiet;
+    return ids.length - unavailable.length >= majority(ids.length) ? [] : unavailable;
   });
   return [...new Set(missing)];
 }
@@ -98,7 +98,7 @@ function append(state: RaftState, configuration: Configuration): Position {
  * To be called when the commit index has advanced: leaves a joint configuration, and a leader that
  * is no longer a voter resigns.
  */
-export function settleMembership(state: RaftState, lead: Leadership): void {
+export function advanceMembership(state: RaftState, lead: LeaderState): void {
   const { configurations, configuration, log } = state;
   const latest = configurations.at(-1);
   if (latest === undefined || latest.index > log.commit || log.commit < lead.firstIndex) return;
@@ -111,7 +111,7 @@ export function settleMembership(state: RaftState, lead: Leadership): void {
  * sends the commit index, and resigns (§6). In this order, since nodes that know about its removal
  * ignore it.
  */
-function resign(state: RaftState, lead: Leadership): void {
+function resign(state: RaftState, lead: LeaderState): void {
   // Two candidates would split the votes.
   const to = lead.transfer?.asked === true ? undefined : successor(state, lead);
   if (to !== undefined) state.outbox.push({ type: 'timeoutNow', from: state.id, to, term: state.term });
@@ -121,10 +121,10 @@ function resign(state: RaftState, lead: Leadership): void {
 }
 
 /** The voter with the longest log; among several, preferably the target of a requested transfer. */
-function successor({ configuration }: RaftState, { progress, transfer }: Leadership): NodeId | undefined {
+function successor({ configuration }: RaftState, { progress, transfer }: LeaderState): NodeId | undefined {
   const ids = voters(configuration);
   const matchOf = (id: NodeId): number => progress.get(id)?.match ?? 0;
-  const most = Math.max(...ids.map(matchOf));
-  const equals = ids.filter((id) => matchOf(id) === most);
-  return equals.find((id) => id === transfer?.to) ?? equals[0];
+  const highest = Math.max(...ids.map(matchOf));
+  const candidates = ids.filter((id) => matchOf(id) === highest);
+  return candidates.find((id) => id === transfer?.to) ?? candidates[0];
 }

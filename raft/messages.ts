@@ -1,6 +1,4 @@
-/**
- * The messages between nodes. Each contains its sender's term, except for pre-votes (see there).
- */
+/** The messages between nodes. Each carries its sender's term, except for pre-votes. */
 
 import type { NodeId } from '../membership/configuration.js';
 import type { Entry, Index, Position, Term } from './entry.js';
@@ -9,9 +7,7 @@ interface Envelope {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly term: Term;
-  /**
-   * Identifies the call of a request for the transport. The core only copies it to the response.
-   */
+  /** The transport's id of the request. The core only copies it to the response. */
   readonly call?: number;
 }
 
@@ -95,11 +91,11 @@ export interface HeartbeatResponse extends Envelope {
    * includes at least this index. 0: none needed.
    */
   readonly needsSnapshot: Index;
-  /** As in an AppendEntriesResponse: the end of its log has to be restored. */
+  /** As in `AppendEntriesResponse`: the follower has lost the end of its log. */
   readonly lostEnd?: true;
 }
 
-/** In the answer to a heartbeat of an earlier term, which confirms nothing. */
+/** The round in the response to a heartbeat of an earlier term, which confirms nothing. */
 export const NO_ROUND = 0;
 
 /** A part of a snapshot file. The core does not read it. */
@@ -109,7 +105,7 @@ export interface SnapshotChunk {
   readonly bytesTotal: number;
   /** Its offset in the file. */
   readonly offset: number;
-  /** Empty: the file is offered, and the answer contains the offset to start from. */
+  /** Empty: the file is offered, and the response contains the offset to start from. */
   readonly data: Uint8Array;
   /** CRC-32 of `data`. */
   readonly checksum: number;
@@ -124,7 +120,7 @@ export interface InstallSnapshot extends Envelope {
 
 /**
  * Why a follower refuses a file. `unknown`: it was not offered; `older`: a later one is being
- * received; `damaged`: the content does not match the name; `failed`: it could not be written;
+ * received; `damaged`: the content does not match `snapshotId`; `failed`: it could not be written;
  * `malformed`: no correct sender sends this.
  */
 export type SnapshotRefusal = 'unknown' | 'older' | 'damaged' | 'failed' | 'malformed';
@@ -136,7 +132,7 @@ export interface InstallSnapshotResponse extends Envelope {
   readonly offset: number;
   readonly refusal?: SnapshotRefusal;
   /**
-   * The chunk is of an earlier term than the answer, which only reports the later term: `offset`
+   * The chunk is of an earlier term than the response, which only reports the later term: `offset`
    * and `index` are 0.
    */
   readonly stale?: true;

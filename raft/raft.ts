@@ -7,20 +7,20 @@
 import type { Change } from '../membership/change.js';
 import { memberOf, type Configuration, type NodeId } from '../membership/configuration.js';
 import { appendToLog, committedConfiguration, compactLog, snapshotAt } from './log/configurations.js';
-import { electionTimeout, ownVoteDurable } from './election.js';
+import { onElectionTimeout, onOwnVoteDurable } from './election.js';
 import type { Entry, Index, Position, Snapshot, Term } from './entry.js';
 import type { InstallSnapshot, Message, SnapshotChunk } from './messages.js';
 import { proposeChange, type ChangeRefusal } from './membership.js';
 import { hasUnsentCommit, sendHeartbeats } from './replication/heartbeats.js';
-import { hearsQuorum, holdsLease, pendingReads } from './reads.js';
+import { isQuorumActive, holdsLease, pendingReads } from './reads.js';
 import type { Fetch, Ready } from './ready.js';
 import { takeReady } from './ready-builder.js';
-import { advanceCommit, askAgain, maybeHandOver, onFetched } from './replication/replication.js';
+import { advanceCommit, retryAppends, maybeSendTimeoutNow, onFetched } from './replication/replication.js';
 import {
-  answerChunk,
+  respondToChunk,
   install,
-  installFailed,
-  installed,
+  onInstallFailed,
+  onInstalled,
   sendChunk,
   type ChunkAnswer,
 } from './replication/snapshots.js';
@@ -28,8 +28,8 @@ import type { RaftOptions, RaftSeed, RaftState } from './state.js';
 import { becomeFollower, leaderOf, newState } from './state.js';
 import { step } from './step.js';
 import {
-  ownAnswer,
-  traceAnswers,
+  ownAck,
+  traceResponses,
   traceConfiguration,
   traceReady,
   traceReceived,
@@ -46,8 +46,8 @@ export class Raft {
   readonly state: Readonly<RaftState>;
   readonly #state: RaftState;
 
-  constructor(options: RaftOptions, seed: RaftSeed) {
-    this.#state = newState(options, seed);
+  constructor(options: RaftOptions, initial: RaftSeed) {
+    this.#state = newState(options, initial);
     this.state = this.#state;
   }
 
@@ -78,10 +78,10 @@ export class Raft {
     state.now += 1;
     const { current } = state;
     if (current.role !== 'leader') {
-      if (state.now >= state.electionTick) electionTimeout(state);
+      if (state.now >= state.electionTick) onElectionTimeout(state);
       return;
     }
-    if (!hearsQuorum(state, current)) {
+    if (!isQuorumActive(state, current)) {
       becomeFollower(state, state.term, undefined);
       return;
     }
@@ -90,7 +90,7 @@ export class Raft {
     const due = state.now >= state.heartbeatTick;
     if (due) {
       state.heartbeatTick = state.now + state.options.heartbeatTicks;
-      askAgain(state, current);
+      retryAppends(state, current);
     }
     if (due || hasUnsentCommit(current)) sendHeartbeats(state, current);
     current.commitAtTick = state.log.commit;
@@ -136,8 +136,9 @@ export class Raft {
   }
 
   /**
-   * Requests an index at which a linearizable read can be served; it is returned with `id`, or `id`
-   * fails. With `lease`, no round is needed while the leader's lease is valid.
+   * Requests an index at which a linearizable read can be served. `id` later appears in
+   * `Ready.reads` or `Ready.failedReads`. With `lease`, no round is needed while the leader's lease
+   * is valid.
    */
   readIndex(id: number, lease = false): 'taken' | Refusal {
     const { current, options, log } = this.#state;
@@ -160,7 +161,7 @@ export class Raft {
     if (current.role !== 'leader') return 'not-leader';
     if (to === id || memberOf(configuration, to)?.voter !== true) return 'not-a-voter';
     current.transfer = { to, untilTick: now + options.electionTicks[1], asked: false };
-    maybeHandOver(this.#state, current);
+    maybeSendTimeoutNow(this.#state, current);
     return 'taken';
   }
 
@@ -181,21 +182,21 @@ export class Raft {
   /** The append from `ready()` is durable, and its messages may be sent. */
   durable(): void {
     const state = this.#state;
-    const { writing } = state;
-    if (writing === undefined) return;
-    state.writing = undefined;
-    if (writing.hardState !== undefined) state.hardStateDurable = writing.hardState;
-    state.log.durableTo(writing.last);
+    const { pendingAppend } = state;
+    if (pendingAppend === undefined) return;
+    state.pendingAppend = undefined;
+    if (pendingAppend.hardState !== undefined) state.hardStateDurable = pendingAppend.hardState;
+    state.log.durableTo(pendingAppend.last);
     if (state.lostEnd !== undefined && state.log.isDurableTo(state.lostEnd)) state.lostEnd = undefined;
     // Entries that were removed and added again while they were being written are already on disk
     // (ABA).
     state.offsetInProgress = Math.max(state.offsetInProgress, state.log.durable);
     traceReady(state);
-    traceAnswers(state, writing.messages);
-    if (writing.hardState !== undefined) ownVoteDurable(state, writing.hardState);
+    traceResponses(state, pendingAppend.messages);
+    if (pendingAppend.hardState !== undefined) onOwnVoteDurable(state, pendingAppend.hardState);
     // What a leader wrote in its own term counts as its own acknowledgement.
-    if (state.current.role === 'leader' && writing.last.term === state.term)
-      traceReceived(state, ownAnswer(state, writing.last.index));
+    if (state.current.role === 'leader' && pendingAppend.last.term === state.term)
+      traceReceived(state, ownAck(state, pendingAppend.last.index));
     advanceCommit(state);
   }
 
@@ -203,7 +204,7 @@ export class Raft {
   applied(index: Index): void {
     const state = this.#state;
     const { applied } = state.log;
-    state.applying = undefined;
+    state.applyingIndex = undefined;
     state.log.appliedTo(index);
     for (const known of state.configurations)
       if (known.index > applied && known.index <= index)
@@ -212,7 +213,7 @@ export class Raft {
 
   /** Drops entries from memory above this size; they are read from disk again (`Ready.fetches`). */
   forgetEntries(bytesMax: number): void {
-    this.#state.log.forgetEntries(bytesMax);
+    this.#state.log.evictEntries(bytesMax);
   }
 
   fetched(fetch: Fetch, entries: readonly Entry[]): void {
@@ -234,8 +235,8 @@ export class Raft {
   /**
    * The result for one of `Ready.chunks`: everything before `offset` is on disk, or it was refused.
    */
-  chunkTaken(chunk: InstallSnapshot, answer: ChunkAnswer): void {
-    answerChunk(this.#state, chunk, answer, 0);
+  chunkTaken(chunk: InstallSnapshot, result: ChunkAnswer): void {
+    respondToChunk(this.#state, chunk, result, 0);
   }
 
   /**
@@ -248,12 +249,12 @@ export class Raft {
 
   /** The state machine was durably replaced by `Ready.install`. */
   installed(): void {
-    installed(this.#state);
+    onInstalled(this.#state);
   }
 
   /** `Ready.install` failed, and the state machine is unchanged. */
   installFailed(): void {
-    installFailed(this.#state);
+    onInstallFailed(this.#state);
   }
 
   /** Sends a part of the snapshot for one of `Ready.snapshotTransfers`, in its term. */
@@ -269,7 +270,7 @@ export class Raft {
       current.progress.get(to)?.snapshotTransferEnded(now, options.electionTicks[1]);
   }
 
-  /** Unanswered messages to `peer` may be lost. */
+  /** Reports that unacknowledged messages to `peer` may have been lost. */
   unreachable(peer: NodeId): void {
     const { current } = this.#state;
     if (current.role !== 'leader') return;

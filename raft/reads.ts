@@ -4,11 +4,11 @@
  * before the round.
  */
 
-import { agreedByAll, majority } from '../membership/quorum.js';
+import { jointQuorumValue, majority } from '../membership/quorum.js';
 import { electorate, type NodeId } from '../membership/configuration.js';
 import type { Index } from './entry.js';
 import type { HeartbeatResponse } from './messages.js';
-import type { Leadership, RaftState } from './state.js';
+import type { LeaderState, RaftState } from './state.js';
 
 /** A read that can be served when the state machine has applied `index`. */
 export interface ConfirmedRead {
@@ -29,9 +29,9 @@ export interface LeaderReads {
   /** Rounds with reads that no majority has answered yet, oldest first. */
   readonly rounds: Round[];
   /** The latest round that each member has answered. */
-  readonly answered: Map<NodeId, number>;
+  readonly acks: Map<NodeId, number>;
   /**
-   * Invariant: increases with every attempt, so that a late answer to an earlier round does not
+   * Invariant: increases with every attempt, so that a late response to an earlier round does not
    * confirm a later one.
    */
   lastRound: number;
@@ -55,7 +55,7 @@ export function newReads(): LeaderReads {
   return {
     waiting: [],
     rounds: [],
-    answered: new Map(),
+    acks: new Map(),
     lastRound: 0,
     confirmed: [],
     sent: [],
@@ -78,18 +78,18 @@ export function pendingReads(reads: LeaderReads): number {
  * Whether there are reads that the next round could confirm. They wait for a commit in this term,
  * since only then does the commit index include everything that was acknowledged before (§8).
  */
-function canJoinRound(state: RaftState, lead: Leadership): boolean {
+function canJoinRound(state: RaftState, lead: LeaderState): boolean {
   const servable = state.log.commit >= lead.firstIndex;
   return servable && lead.reads.waiting.length > 0;
 }
 
 /** Whether to start a round for the waiting reads. During another round, they wait for the next. */
-export function readsNeedRound(state: RaftState, lead: Leadership): boolean {
+export function readsNeedRound(state: RaftState, lead: LeaderState): boolean {
   return lead.reads.rounds.length === 0 && canJoinRound(state, lead);
 }
 
 /** Starts a round, which the waiting reads join, and returns its number for the heartbeats. */
-export function startRound(state: RaftState, lead: Leadership): number {
+export function startRound(state: RaftState, lead: LeaderState): number {
   const { reads } = lead;
   reads.lastRound += 1;
   reads.sent.push({ round: reads.lastRound, sentMs: state.clockMs });
@@ -101,21 +101,20 @@ export function startRound(state: RaftState, lead: Leadership): number {
   return reads.lastRound;
 }
 
-export function heartbeatAnswered(state: RaftState, lead: Leadership, message: HeartbeatResponse): void {
+export function recordHeartbeatAck(state: RaftState, lead: LeaderState, message: HeartbeatResponse): void {
   const { reads } = lead;
-  if (message.round > (reads.answered.get(message.from) ?? 0))
-    reads.answered.set(message.from, message.round);
+  if (message.round > (reads.acks.get(message.from) ?? 0)) reads.acks.set(message.from, message.round);
   confirmRounds(state, lead);
 }
 
-/** An answer to a later round confirms earlier ones, too: the node still led at that time. */
-function confirmRounds(state: RaftState, lead: Leadership): void {
+/** A response to a later round confirms earlier ones, too: the node still led at that time. */
+function confirmRounds(state: RaftState, lead: LeaderState): void {
   const { reads } = lead;
-  const confirmed = agreedByAll(electorate(state.configuration), (id) =>
-    id === state.id ? reads.lastRound : (reads.answered.get(id) ?? 0),
+  const confirmed = jointQuorumValue(electorate(state.configuration), (id) =>
+    id === state.id ? reads.lastRound : (reads.acks.get(id) ?? 0),
   );
   while (reads.sent.length > 0 && (reads.sent[0]?.round ?? Infinity) <= confirmed) {
-    // Counted from when the heartbeat was sent, not from its answer: the followers' timeouts
+    // Counted from when the heartbeat was sent, not from its response: the followers' timeouts
     // started in between.
     const sentMs = reads.sent.shift()?.sentMs ?? -Infinity;
     reads.leaseUntilMs = Math.max(reads.leaseUntilMs, sentMs + state.options.leaseMs);
@@ -128,10 +127,10 @@ function confirmRounds(state: RaftState, lead: Leadership): void {
 
 /**
  * Whether a read can be served at the commit index without a round. Never after this leader has
- * asked another node to campaign, since that election is not ignored (thesis §4.2.3).
+ * asked another node to campaign, since followers don't ignore that election (thesis §4.2.3).
  */
-export function holdsLease(state: Pick<RaftState, 'log' | 'clockMs'>, lead: Leadership): boolean {
-  if (lead.handedOver || state.log.commit < lead.firstIndex) return false;
+export function holdsLease(state: Pick<RaftState, 'log' | 'clockMs'>, lead: LeaderState): boolean {
+  if (lead.timeoutNowSent || state.log.commit < lead.firstIndex) return false;
   return state.clockMs < lead.reads.leaseUntilMs;
 }
 
@@ -140,14 +139,14 @@ export function holdsLease(state: Pick<RaftState, 'log' | 'clockMs'>, lead: Lead
  * from for one maximum election timeout. Such a leader can't commit anything, and should not keep
  * clients waiting.
  */
-export function hearsQuorum(state: RaftState, lead: Leadership): boolean {
+export function isQuorumActive(state: RaftState, lead: LeaderState): boolean {
   return electorate(state.configuration).every(
     (ids) => ids.filter((id) => !isSilent(state, lead, id)).length >= majority(ids.length),
   );
 }
 
 /** Whether the leader has not heard from the member for one maximum election timeout. */
-export function isSilent(state: Readonly<RaftState>, lead: Leadership, id: NodeId): boolean {
+export function isSilent(state: Readonly<RaftState>, lead: LeaderState, id: NodeId): boolean {
   const [, maxTicks] = state.options.electionTicks;
   const contact = id === state.id ? state.now : lead.progress.get(id)?.contactTick;
   return contact === undefined || state.now - contact > maxTicks;

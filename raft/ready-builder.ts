@@ -8,12 +8,12 @@ import type { Message } from './messages.js';
 import { sendAppends } from './replication/replication.js';
 import { nextSnapshotTransfers } from './replication/snapshots.js';
 import type { RaftState } from './state.js';
-import { isTraced, ownAnswer, traceAnswers, traceReady, traceSent } from './trace.js';
+import { isTraced, ownAck, traceResponses, traceReady, traceSent } from './trace.js';
 
 const NOTHING: readonly never[] = Object.freeze([]);
 
 /** Empties `list`, and returns its elements. */
-function taken<T>(list: T[]): readonly T[] {
+function drain<T>(list: T[]): readonly T[] {
   return list.length === 0 ? NOTHING : list.splice(0);
 }
 
@@ -32,34 +32,43 @@ export function takeReady(state: RaftState): Ready {
     append,
     messages,
     committed: nextCommitted(state),
-    reads: lead === undefined ? NOTHING : taken(lead.reads.confirmed),
-    failedReads: taken(state.failedReads),
+    reads: lead === undefined ? NOTHING : drain(lead.reads.confirmed),
+    failedReads: drain(state.failedReads),
     fetches,
-    chunks: taken(state.chunks),
-    chunkAnswers: taken(state.chunkAnswers),
+    chunks: drain(state.chunks),
+    chunkAnswers: drain(state.chunkResponses),
     snapshotTransfers: lead === undefined ? NOTHING : nextSnapshotTransfers(state, lead),
     install: nextInstall(state),
-    refusals: taken(state.refusals),
+    refusals: drain(state.refusals),
   };
 }
 
 /**
- * Whether `takeReady` may return any work. Most answers to a leader cause none, and need no turn of
- * the loop.
+ * Whether `takeReady` may return any work. Most responses to a leader cause none, and so need no
+ * turn of the event loop.
  */
 export function hasWork(state: Readonly<RaftState>): boolean {
-  const { current, log, outbox, messagesAfterAppend, failedReads, chunks, chunkAnswers, refusals } = state;
+  const {
+    current,
+    log,
+    outbox,
+    messagesAfterAppend,
+    failedReads,
+    chunks,
+    chunkResponses: chunkAnswers,
+    refusals,
+  } = state;
   if (outbox.length + failedReads.length + chunks.length + chunkAnswers.length + refusals.length > 0)
     return true;
-  if (state.writing === undefined && (messagesAfterAppend.length > 0 || mustAppend(state))) return true;
+  if (state.pendingAppend === undefined && (messagesAfterAppend.length > 0 || mustAppend(state))) return true;
   if (isApplicable(state) || isInstallable(state)) return true;
   if (current.role !== 'leader') return false;
   const { reads, progress } = current;
   if (reads.confirmed.length + reads.waiting.length > 0) return true;
   const through = state.stalled ? log.lastIndex : state.offsetInProgress;
-  for (const one of progress.values()) {
-    if (one.next <= through && !one.paused) return true;
-    if (one.isSnapshotDue(state.now)) return true;
+  for (const peer of progress.values()) {
+    if (peer.next <= through && !peer.paused) return true;
+    if (peer.isSnapshotDue(state.now)) return true;
   }
   return false;
 }
@@ -67,11 +76,11 @@ export function hasWork(state: Readonly<RaftState>): boolean {
 function nextMessages(state: RaftState): readonly Message[] {
   const { outbox, messagesAfterAppend } = state;
   // If nothing is being written, there is nothing to wait for.
-  const durable = state.writing === undefined ? taken(messagesAfterAppend) : NOTHING;
+  const durable = state.pendingAppend === undefined ? drain(messagesAfterAppend) : NOTHING;
   if (outbox.length + durable.length === 0) return NOTHING;
   const messages = [...outbox.splice(0), ...durable];
   if (messages.some(isTraced)) traceReady(state);
-  traceAnswers(state, messages);
+  traceResponses(state, messages);
   return messages;
 }
 
@@ -92,9 +101,9 @@ function mustAppend(state: Readonly<RaftState>): boolean {
 
 function nextAppend(state: RaftState): Append | undefined {
   const { log, newBase } = state;
-  if (state.writing !== undefined || !mustAppend(state)) return undefined;
+  if (state.pendingAppend !== undefined || !mustAppend(state)) return undefined;
   const entries = log.entries(state.offsetInProgress + 1, log.lastIndex, Infinity);
-  invariant(entries !== undefined, 'what was not handed to the disk is in memory');
+  invariant(entries !== undefined, 'an unwritten entry is not in memory');
   state.newBase = undefined;
   const hardState: HardState | undefined =
     mustWriteHardState(state) || log.commit !== state.hardStateInProgress.commit
@@ -104,13 +113,13 @@ function nextAppend(state: RaftState): Append | undefined {
   const last: Position = { index: log.lastIndex, term: log.lastTerm };
   state.offsetInProgress = last.index;
   const messages = state.messagesAfterAppend.splice(0);
-  state.writing = { last, hardState, messages };
-  if (state.current.role === 'leader' && entries.length > 0) traceSent(state, ownAnswer(state, last.index));
+  state.pendingAppend = { last, hardState, messages };
+  if (state.current.role === 'leader' && entries.length > 0) traceSent(state, ownAck(state, last.index));
   return { newBase, entries, hardState, messages };
 }
 
-function isApplicable({ log, applying, installing }: Readonly<RaftState>): boolean {
-  if (log.lacksState || applying !== undefined || installing !== undefined) return false;
+function isApplicable({ log, applyingIndex, installing }: Readonly<RaftState>): boolean {
+  if (log.lacksState || applyingIndex !== undefined || installing !== undefined) return false;
   return log.applicable > log.applied;
 }
 
@@ -120,13 +129,13 @@ function nextCommitted(state: RaftState): Committed | undefined {
   const from = log.applied + 1;
   const entries = log.entries(from, log.applicable, options.applyBytesMax);
   const to = entries?.at(-1)?.index ?? log.applicable;
-  state.applying = to;
+  state.applyingIndex = to;
   return { from, to, entries };
 }
 
 /** The state machine is restored between two batches, never during one. */
-function isInstallable({ installing, applying }: Readonly<RaftState>): boolean {
-  return installing !== undefined && !installing.inProgress && applying === undefined;
+function isInstallable({ installing, applyingIndex }: Readonly<RaftState>): boolean {
+  return installing !== undefined && !installing.inProgress && applyingIndex === undefined;
 }
 
 function nextInstall(state: RaftState): Snapshot | undefined {

@@ -1,20 +1,22 @@
 /**
- * What the core wants done. The loop carries it out in this order:
+ * The work that the core requests. The event loop must do it in this order:
  *
- * 1. send `messages`, at once: they promise nothing about this node's disk. A leader's entries are
- *    among them, so that followers write while the leader's own disk does (thesis §10.2.1);
- * 2. make `append` durable, as one atomic batch, after the log was emptied where it has a
- *    `newBase`; then `Raft.durable()`, then send `append.messages`;
+ * 1. send `messages` at once, since they promise nothing about this node's disk. They include a
+ *    leader's entries, so that followers write in parallel with the leader (thesis §10.2.1);
+ * 2. make `append` durable as one atomic batch, emptying the log first if it has a `newBase`; then
+ *    call `Raft.durable()`, and send `append.messages`;
  * 3. apply `committed`, then `Raft.applied()`;
  * 4. answer `reads` once their index is applied; fail `failedReads`;
  * 5. read each of `fetches` from disk, then `Raft.fetched()`;
- * 6. store `chunks`, then `Raft.chunkTaken()`; once one is the last, verify the file, then
+ * 6. store `chunks`, then `Raft.chunkTaken()`; after the last one, verify the file, then
  *    `Raft.install()`;
- * 7. send a snapshot to each of `snapshotTransfers`, going on by `chunkAnswers`, then
+ * 7. send a snapshot to each of `snapshotTransfers`, driven by `chunkResponses`, then
  *    `Raft.snapshotTransferEnded()`;
- * 8. restore the state machine from `install`, then `Raft.installed()`, or `Raft.installFailed()`.
+ * 8. restore the state machine from `install`, then `Raft.installed()`, or
+ * `Raft.onInstallFailed()`.
  *
- * At most one append and one apply are out at a time; what gathers meanwhile is the next one.
+ * At most one append and one apply are in progress at a time; work that arrives meanwhile forms the
+ * next one.
  */
 
 import type { NodeId } from '../membership/configuration.js';
@@ -24,7 +26,7 @@ import type { ConfirmedRead } from './reads.js';
 import type { SnapshotTransfer } from './replication/snapshots.js';
 
 export interface Append {
-  /** A snapshot has replaced the log, to be emptied up to this position before any other write. */
+  /** Set if a snapshot has replaced the log, which must be reset to this position first. */
   readonly newBase: Snapshot | undefined;
   readonly entries: readonly Entry[];
   readonly hardState: HardState | undefined;

@@ -5,9 +5,9 @@ import { electors, isElector, memberOf } from '../membership/configuration.js';
 import { invariant } from './assert.js';
 import { appendToLog, latestOf } from './log/configurations.js';
 import type { ConfigurationAt, HardState, Index, Position, Snapshot, Term } from './entry.js';
-import { RaftLog, type LogSeed } from './log/log.js';
+import { RaftLog, type InitialLog } from './log/log.js';
 import type { InstallSnapshot, InstallSnapshotResponse, Message } from './messages.js';
-import { Progress, type Window } from './replication/progress.js';
+import { Progress, type InflightLimits } from './replication/progress.js';
 import { newReads, type LeaderReads } from './reads.js';
 import { traceSkipped, traceStep, type Trace } from './trace.js';
 
@@ -21,7 +21,7 @@ export interface RaftOptions {
   /** Size of the entries in one AppendEntries, unless there is only one. */
   readonly appendBytesMax: number;
   /** The limit of unacknowledged appends per follower. */
-  readonly window: Window;
+  readonly window: InflightLimits;
   /** Proposals are refused while this many bytes are uncommitted. */
   readonly uncommittedBytesMax: number;
   /** Size of the cache of recent entries. */
@@ -45,7 +45,7 @@ export interface RaftOptions {
 /** The recovered data from which a node starts. */
 export interface RaftSeed {
   readonly hardState: HardState;
-  readonly log: Omit<LogSeed, 'commit'>;
+  readonly log: Omit<InitialLog, 'commit'>;
   /**
    * Oldest first: the latest configuration at or before the start of the log, if there is one, then
    * all in the log. At least one.
@@ -58,7 +58,7 @@ export interface RaftSeed {
   readonly lostEnd?: Position;
 }
 
-export interface Leadership {
+export interface LeaderState {
   readonly role: 'leader';
   /** One for each other member. */
   readonly progress: Map<NodeId, Progress>;
@@ -70,7 +70,7 @@ export interface Leadership {
    * Whether another node was ever asked to start an election in this term. That message may be
    * delayed, so there is no lease any more.
    */
-  handedOver: boolean;
+  timeoutNowSent: boolean;
   /** Invariant: while set, proposals are refused (thesis §3.10). */
   transfer: { readonly to: NodeId; readonly untilTick: number; asked: boolean } | undefined;
 }
@@ -79,7 +79,7 @@ export type RoleState =
   | { readonly role: 'follower'; leader: NodeId | undefined }
   | { readonly role: 'pre-candidate'; readonly votes: Map<NodeId, boolean> }
   | { readonly role: 'candidate'; readonly votes: Map<NodeId, boolean> }
-  | Leadership;
+  | LeaderState;
 
 export type Role = RoleState['role'];
 
@@ -90,7 +90,7 @@ export interface RaftState {
   configuration: Configuration;
   /**
    * The configuration in use, as the last one, and earlier ones that may be needed again if the log
-   * is truncated; as in `RaftSeed`.
+   * is truncated. Ordered as in `RaftSeed`.
    */
   readonly configurations: ConfigurationAt[];
   readonly log: RaftLog;
@@ -117,8 +117,9 @@ export interface RaftState {
   electionTick: number;
   heartbeatTick: number;
   /**
-   * The last tick at which a leader of any term was heard from. It still counts after the start of
-   * a later term, since a lease may depend on it. Undefined: never, or released.
+   * The last tick at which a leader of any term was heard from. It still counts in a later term,
+   * since a lease may depend on it. Undefined if there was none, or after this node's own election
+   * timeout.
    */
   leaderTick: number | undefined;
   /**
@@ -144,7 +145,7 @@ export interface RaftState {
    */
   offsetInProgress: Index;
   /** What the disk is writing now; it ends with `last`. */
-  writing:
+  pendingAppend:
     | {
         readonly last: Position;
         readonly hardState: HardState | undefined;
@@ -153,7 +154,7 @@ export interface RaftState {
       }
     | undefined;
   /** The last index of the entries that the state machine is applying. */
-  applying: Index | undefined;
+  applyingIndex: Index | undefined;
   /**
    * The snapshot that is being installed. Nothing is applied meanwhile and, with `replacesLog`,
    * nothing is appended.
@@ -174,34 +175,34 @@ export interface RaftState {
   readonly outbox: Message[];
   /** To be sent when everything up to now is durable. */
   readonly messagesAfterAppend: Message[];
-  /** Snapshot chunks for this node, and answers to those that it sent. */
+  /** Snapshot chunks for this node, and responses to those that it sent. */
   readonly chunks: InstallSnapshot[];
-  readonly chunkAnswers: InstallSnapshotResponse[];
+  readonly chunkResponses: InstallSnapshotResponse[];
   /** Reads that failed because leadership was lost. */
   readonly failedReads: number[];
-  /** Refused messages that no correct peer sends, for the log. */
+  /** Descriptions of refused messages that no correct peer sends, for logging. */
   readonly refusals: string[];
 }
 
-export function newState(options: RaftOptions, seed: RaftSeed): RaftState {
+export function newState(options: RaftOptions, initial: RaftSeed): RaftState {
   const [min, max] = options.electionTicks;
-  invariant(options.heartbeatTicks < min && min <= max, 'heartbeats come more often than elections');
-  const log = new RaftLog({ ...seed.log, commit: seed.hardState.commit }, options.entryCacheBytes);
-  invariant(seed.hardState.term >= log.lastTerm, 'the term is at least that of the last entry');
-  const { configuration } = latestOf(seed.configurations);
+  invariant(options.heartbeatTicks < min && min <= max, 'heartbeats must be more frequent than elections');
+  const log = new RaftLog({ ...initial.log, commit: initial.hardState.commit }, options.entryCacheBytes);
+  invariant(initial.hardState.term >= log.lastTerm, 'the term is at least that of the last entry');
+  const { configuration } = latestOf(initial.configurations);
   // Includes earlier configurations: a leader that has left since may still rely on a lease.
-  const alone = seed.configurations.every((known) => hasNoOtherElector(known.configuration, options));
+  const alone = initial.configurations.every((known) => hasNoOtherElector(known.configuration, options));
   const state: RaftState = {
     options,
     id: options.id,
     configuration,
-    configurations: [...seed.configurations],
+    configurations: [...initial.configurations],
     log,
-    term: seed.hardState.term,
-    vote: seed.hardState.vote,
-    heardTerm: seed.hardState.term,
-    hardStateInProgress: seed.hardState,
-    hardStateDurable: seed.hardState,
+    term: initial.hardState.term,
+    vote: initial.hardState.vote,
+    heardTerm: initial.hardState.term,
+    hardStateInProgress: initial.hardState,
+    hardStateDurable: initial.hardState,
     current: { role: 'follower', leader: undefined },
     now: 0,
     clockMs: -Infinity,
@@ -210,16 +211,16 @@ export function newState(options: RaftOptions, seed: RaftSeed): RaftState {
     leaderTick: undefined,
     graceTick: alone ? 0 : max,
     stalled: false,
-    lostEnd: seed.lostEnd,
+    lostEnd: initial.lostEnd,
     offsetInProgress: log.lastIndex,
-    writing: undefined,
-    applying: undefined,
+    pendingAppend: undefined,
+    applyingIndex: undefined,
     installing: undefined,
     newBase: undefined,
     outbox: [],
     messagesAfterAppend: [],
     chunks: [],
-    chunkAnswers: [],
+    chunkResponses: [],
     failedReads: [],
     refusals: [],
   };
@@ -257,15 +258,15 @@ function adoptTerm(state: RaftState, term: Term): void {
 }
 
 /** The term of the next campaign. */
-export function termToAskFor(state: RaftState): Term {
+export function nextCampaignTerm(state: RaftState): Term {
   return Math.max(state.term, state.heardTerm) + 1;
 }
 
 /**
- * The only place where a vote is granted. The answer is sent after the append, when the vote is
+ * The only place where a vote is granted. The response is sent after the append, when the vote is
  * durable.
  */
-export function giveVote(state: RaftState, candidate: NodeId): void {
+export function grantVote(state: RaftState, candidate: NodeId): void {
   invariant(state.vote === undefined || state.vote === candidate, `a second vote in term ${state.term}`);
   state.vote = candidate;
 }
@@ -280,28 +281,28 @@ function changeRole(state: RaftState, next: RoleState): void {
 
 export function becomeFollower(state: RaftState, term: Term, leader: NodeId | undefined): void {
   const { role } = state.current;
-  const isNews = term > state.term || role === 'candidate' || role === 'leader';
+  const isTracedStep = term > state.term || role === 'candidate' || role === 'leader';
   adoptTerm(state, term);
   if (state.current.role === 'follower') state.current.leader = leader;
   else changeRole(state, { role: 'follower', leader });
-  if (isNews) traceStep(state, 'BecomeFollower');
+  if (isTracedStep) traceStep(state, 'BecomeFollower');
 }
 
 /** Thesis §9.6: asks whether an election could be won, without changing the term. */
 export function becomePreCandidate(state: RaftState): void {
-  const gaveUp = state.current.role === 'candidate';
+  const wasCandidate = state.current.role === 'candidate';
   changeRole(state, { role: 'pre-candidate', votes: new Map() });
   state.leaderTick = undefined;
-  if (gaveUp) traceStep(state, 'BecomeFollower');
+  if (wasCandidate) traceStep(state, 'BecomeFollower');
 }
 
 /** §5.2: starts a new term, and votes for itself. */
 export function becomeCandidate(state: RaftState): void {
-  const next = termToAskFor(state);
+  const next = nextCampaignTerm(state);
   traceSkipped(state, next);
   adoptTerm(state, next);
   changeRole(state, { role: 'candidate', votes: new Map() });
-  giveVote(state, state.id);
+  grantVote(state, state.id);
   traceStep(state, 'BecomeCandidate');
 }
 
@@ -321,7 +322,7 @@ export function becomeLeader(state: RaftState): void {
     firstIndex: next,
     reads: newReads(),
     commitAtTick: 0,
-    handedOver: false,
+    timeoutNowSent: false,
     transfer: undefined,
   });
   state.heartbeatTick = state.now + state.options.heartbeatTicks;

@@ -1,7 +1,7 @@
-/** Messages of other nodes: their terms are compared first, then their kind decides (§5.1). */
+/** Handles messages from other nodes: first by their term, then by their type (§5.1). */
 
 import {
-  answerVote,
+  respondToVote,
   ignoresVoteRequest,
   onPreVote,
   onPreVoteResponse,
@@ -16,7 +16,7 @@ import {
   onHeartbeat,
   onHeartbeatResponse,
 } from './replication/replication.js';
-import { answerChunk, onInstallSnapshot, onInstallSnapshotResponse } from './replication/snapshots.js';
+import { respondToChunk, onInstallSnapshot, onInstallSnapshotResponse } from './replication/snapshots.js';
 import { becomeFollower, leaderOf, refuse, type RaftState } from './state.js';
 import { traceReceived } from './trace.js';
 
@@ -31,7 +31,7 @@ export function step(state: RaftState, message: Message): void {
   else if (message.type === 'preVoteResponse') onPreVoteResponse(state, message);
   // An ignored election changes nothing, not even the term.
   else if (message.type === 'requestVote' && message.term >= state.term && ignoresVoteRequest(state, message))
-    answerVote(state, message, false);
+    respondToVote(state, message, false);
   else {
     traceReceived(state, message);
     if (message.term < state.term) stepStale(state, message);
@@ -44,11 +44,11 @@ export function step(state: RaftState, message: Message): void {
  * message must not be handled.
  */
 function enterTerm(state: RaftState, message: Message): boolean {
-  const ofLeader =
+  const fromLeader =
     message.type === 'appendEntries' || message.type === 'heartbeat' || message.type === 'installSnapshot';
   if (message.term > state.term) {
-    becomeFollower(state, message.term, ofLeader ? message.from : undefined);
-  } else if (ofLeader) {
+    becomeFollower(state, message.term, fromLeader ? message.from : undefined);
+  } else if (fromLeader) {
     const known = leaderOf(state);
     if (known !== undefined && known !== message.from) {
       refuse(state, message, `${known} leads this term`);
@@ -115,8 +115,8 @@ function stepStale(state: RaftState, message: Message): void {
       return;
     }
     case 'heartbeat':
-      // The answer contains the current term, in which the sender may lead by now, with other
-      // rounds.
+      // The response carries the current term, in which the sender may lead by now, with new round
+      // numbers.
       state.messagesAfterAppend.push({
         type: 'heartbeatResponse',
         round: NO_ROUND,
@@ -125,10 +125,10 @@ function stepStale(state: RaftState, message: Message): void {
       });
       return;
     case 'installSnapshot':
-      answerChunk(state, message, { offset: 0 }, 0);
+      respondToChunk(state, message, { offset: 0 }, 0);
       return;
     case 'requestVote':
-      answerVote(state, message, false);
+      respondToVote(state, message, false);
       return;
     case 'preVote':
       return;

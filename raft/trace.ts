@@ -60,8 +60,8 @@ export function traceStep(state: RaftState, name: Step): void {
 }
 
 /**
- * A campaign uses term `next`, beyond the next one: the specification takes every step in between,
- * as a candidate whose requests are lost.
+ * A campaign skips ahead to term `next`. The specification goes through every term in between, as a
+ * candidate whose requests are lost.
  */
 export function traceSkipped(state: RaftState, next: Term): void {
   if (state.options.trace === undefined) return;
@@ -93,9 +93,8 @@ export function traceConfiguration(
 }
 
 /**
- * Something became durable, or a message is sent that does not depend on the disk. The recorded
- * state is what would be left after a crash now, including the commit index only as far as the disk
- * has the entries.
+ * Something became durable, or a message is sent that does not depend on the disk. Records the
+ * state that a crash would leave now, so the commit index is capped at the durable index.
  */
 export function traceReady(state: RaftState): void {
   const { log, hardStateDurable: stored } = state;
@@ -113,10 +112,10 @@ export function traceSent(state: RaftState, message: Message): void {
 }
 
 /**
- * Answers are recorded when they are sent: then everything that they promise is durable, and a
+ * Responses are recorded when they are sent: then everything that they promise is durable, and a
  * `Ready` was recorded.
  */
-export function traceAnswers(state: RaftState, messages: readonly Message[]): void {
+export function traceResponses(state: RaftState, messages: readonly Message[]): void {
   if (state.options.trace === undefined) return;
   for (const message of messages) if (isResponse(message)) traceSent(state, message);
 }
@@ -129,7 +128,7 @@ export function traceAnswers(state: RaftState, messages: readonly Message[]): vo
 export function traceReceived(state: RaftState, message: Message): void {
   if (state.options.trace === undefined) return;
   const { installing, term } = state;
-  // The last time at which the specification accepts it.
+  // The last moment at which the specification accepts the snapshot.
   if (installing?.lastChunk.term === term && message.term > term)
     traceSnapshotReceived(state, installing.lastChunk);
   if (kindOf(message) === undefined) return;
@@ -137,7 +136,7 @@ export function traceReceived(state: RaftState, message: Message): void {
   if (message.type === 'installSnapshot') {
     // See `traceChunkSent`: at first, a chunk has the effect of a heartbeat.
     if (message.term > state.term || state.current.role === 'candidate')
-      state.options.trace({ ...event, message: announcing(message) });
+      state.options.trace({ ...event, message: asHeartbeat(message) });
     return;
   }
   if (message.type === 'requestVoteResponse' && !message.granted && message.term <= state.term) return;
@@ -150,15 +149,15 @@ export function traceReceived(state: RaftState, message: Message): void {
  * heartbeat to a node that has acknowledged nothing.
  */
 export function traceChunkSent(state: RaftState, chunk: InstallSnapshot, match: Index): void {
-  if (match === 0) traceSent(state, announcing(chunk));
+  if (match === 0) traceSent(state, asHeartbeat(chunk));
   traceSent(state, chunk);
 }
 
-function announcing({ from, to, term }: InstallSnapshot): Heartbeat {
+function asHeartbeat({ from, to, term }: InstallSnapshot): Heartbeat {
   return { type: 'heartbeat', from, to, term, commit: 0, round: NO_ROUND };
 }
 
-/** The chunk that decides about the snapshot stands for all. */
+/** The chunk that decides the outcome represents the whole snapshot. */
 export function traceSnapshotReceived(state: RaftState, message: InstallSnapshot): void {
   state.options.trace?.({ ...eventOf(state, 'Receive'), message });
 }
@@ -169,9 +168,9 @@ export function ownVote({ id, term }: RaftState): RequestVoteResponse {
 }
 
 /** So is the acknowledgement of a leader's own disk. */
-export function ownAnswer({ id, term }: RaftState, index: Index): AppendEntriesResponse {
-  const answer = { from: id, to: id, term, success: true, index, hintIndex: 0, hintTerm: 0 };
-  return { type: 'appendEntriesResponse', ...answer };
+export function ownAck({ id, term }: RaftState, index: Index): AppendEntriesResponse {
+  const ack = { from: id, to: id, term, success: true, index, hintIndex: 0, hintTerm: 0 };
+  return { type: 'appendEntriesResponse', ...ack };
 }
 
 export function isTraced(message: Message): boolean {
@@ -221,14 +220,14 @@ function kindOf(message: Message): string | undefined {
 /**
  * The event as JSON, without a line feed.
  *
- * @param places - the nodes in the order of the initial configuration: the first one becomes "1";
+ * @param nodeIds the nodes in the order of the initial configuration: the first one becomes "1";
  * later nodes are added
  */
-export function traceLine(event: TraceEvent, places: NodeId[]): string {
+export function traceLine(event: TraceEvent, nodeIds: NodeId[]): string {
   const nameOf = (id: NodeId | undefined): string => {
     if (id === undefined) return '0';
-    if (!places.includes(id)) places.push(id);
-    return String(places.indexOf(id) + 1);
+    if (!nodeIds.includes(id)) nodeIds.push(id);
+    return String(nodeIds.indexOf(id) + 1);
   };
   const { name, node, state, role, lastIndex, message } = event;
   const kind = message === undefined ? '' : (kindOf(message) ?? '');

@@ -29,7 +29,7 @@ import type { SimulatedKV } from './index.js';
 const ATTEMPT_MS = 1000;
 const BACKOFF_MS = 25;
 
-type Answer<T> = { readonly value: T } | { readonly failure: KVErrorDetails };
+type AttemptOutcome<T> = { readonly value: T } | { readonly failure: KVErrorDetails };
 
 export class SimulatedClient implements SimulatedKV {
   readonly #name: string;
@@ -76,7 +76,10 @@ export class SimulatedClient implements SimulatedKV {
     const { ifRevision, lease, ...conditions } = conditionsOf(options) ?? {};
     const result = await this.#update(
       {
-        ...{ op: 'set', key, value: encoded(value), ...conditions },
+        op: 'set',
+        key,
+        value: encodeValue(value),
+        ...conditions,
         ...(lease !== undefined && { lease: Number(lease) }),
         ...(ifRevision !== undefined && { ifRevision: Number(ifRevision) }),
       },
@@ -101,7 +104,8 @@ export class SimulatedClient implements SimulatedKV {
     checkOptions('plain', options);
     fullKey('', prefix, 'prefix');
     const result = await this.#update({ op: 'delete-prefix', prefix }, options);
-    if (result.status !== 'prefix-deleted') throw new Error(`a prefix delete was answered ${result.status}`);
+    if (result.status !== 'prefix-deleted')
+      throw new Error(`unexpected result of a prefix delete: ${result.status}`);
     return result.deleted;
   }
 
@@ -119,7 +123,7 @@ export class SimulatedClient implements SimulatedKV {
         checkOptions('atomicSet', options);
         fullKey('', key);
         const ttlMs = count('ttlMs', options.ttlMs);
-        ops.push({ op: 'set', key, value: encoded(value), ...(ttlMs !== undefined && { ttlMs }) });
+        ops.push({ op: 'set', key, value: encodeValue(value), ...(ttlMs !== undefined && { ttlMs }) });
         return atomic;
       },
       delete: (key) => {
@@ -131,7 +135,8 @@ export class SimulatedClient implements SimulatedKV {
         checkOptions('plain', options);
         const result = await this.#update({ op: 'txn', checks: [...checks], ops: [...ops] }, options);
         if (result.status === 'txn') return { ok: true, revision: String(result.revision) };
-        if (result.status !== 'check-failed') throw new Error(`a transaction was answered ${result.status}`);
+        if (result.status !== 'check-failed')
+          throw new Error(`unexpected result of a transaction: ${result.status}`);
         return { ok: false, failed: result.failed.map((at) => checks[at]?.key ?? '') };
       },
     };
@@ -141,19 +146,19 @@ export class SimulatedClient implements SimulatedKV {
   /** Applied once, however often it is sent (thesis §6.3). An expired session is replaced. */
   async #update(update: Update, limits: CallOptions): Promise<UpdateResult> {
     for (;;) {
-      const opened = (this.#session ??= this.#open(limits));
+      const session = (this.#session ??= this.#openSession(limits));
       try {
-        return await this.#updateUnder(await opened, update, limits);
+        return await this.#updateInSession(await session, update, limits);
       } catch (error) {
         if (!(error instanceof SessionExpiredError)) throw error;
-        if (this.#session === opened) this.#session = undefined;
+        if (this.#session === session) this.#session = undefined;
         if (error.outcome === 'unknown') throw error;
       }
     }
   }
 
-  /** If it fails, the next write tries again. */
-  async #open(limits: CallOptions): Promise<number> {
+  /** If opening fails, the next write tries again. */
+  async #openSession(limits: CallOptions): Promise<number> {
     try {
       return await this.#call((service) => service.openSession(), limits, false);
     } catch (error) {
@@ -162,7 +167,7 @@ export class SimulatedClient implements SimulatedKV {
     }
   }
 
-  async #updateUnder(clientId: number, update: Update, limits: CallOptions): Promise<UpdateResult> {
+  async #updateInSession(clientId: number, update: Update, limits: CallOptions): Promise<UpdateResult> {
     const seq = this.#seq;
     this.#seq += 1;
     this.#pending.add(seq);
@@ -176,7 +181,7 @@ export class SimulatedClient implements SimulatedKV {
   }
 
   async #call<T>(
-    ask: (service: StoreService) => Promise<T>,
+    send: (service: StoreService) => Promise<T>,
     { timeoutMs, signal }: CallOptions,
     isWrite: boolean,
   ): Promise<T> {
@@ -189,7 +194,7 @@ export class SimulatedClient implements SimulatedKV {
           ...{ code: 'aborted', message: 'the call was aborted', retryable: false, cause: signal.reason },
           outcome: uncertain ? 'unknown' : 'not-applied',
         });
-      const answer = await this.#attempt(ask, Math.min(ATTEMPT_MS, untilMs - world.nowMs));
+      const answer = await this.#attempt(send, Math.min(ATTEMPT_MS, untilMs - world.nowMs));
       if ('value' in answer) return answer.value;
       const { failure } = answer;
       // An expired session says nothing about earlier attempts, only that this one was not applied.
@@ -202,14 +207,14 @@ export class SimulatedClient implements SimulatedKV {
     }
   }
 
-  #attempt<T>(ask: (service: StoreService) => Promise<T>, timeoutMs: number): Promise<Answer<T>> {
+  #attempt<T>(send: (service: StoreService) => Promise<T>, timeoutMs: number): Promise<AttemptOutcome<T>> {
     const { world, network, hostList } = this.#cluster;
     const host = this.#random.pick(hostList);
     return new Promise((resolve) => {
       const cancel = world.after(timeoutMs, () =>
         resolve({ failure: unavailable('unknown', `${host.id} does not answer`) }),
       );
-      const settle = (answer: Answer<T>): void => {
+      const settle = (answer: AttemptOutcome<T>): void => {
         cancel();
         resolve(answer);
       };
@@ -219,9 +224,9 @@ export class SimulatedClient implements SimulatedKV {
       }
       network.sendOnce(this.#name, host.id, () =>
         host.arrive(({ service }) => {
-          const answer = (value: Answer<T>): void =>
+          const answer = (value: AttemptOutcome<T>): void =>
             void network.sendOnce(host.id, this.#name, () => settle(value));
-          ask(service).then(
+          send(service).then(
             (value) => answer({ value }),
             (error: unknown) => answer({ failure: failureOf(error) }),
           );
@@ -232,7 +237,7 @@ export class SimulatedClient implements SimulatedKV {
 }
 
 /** Refuses what the real client refuses. */
-function encoded(value: string): Buffer {
+function encodeValue(value: string): Buffer {
   codecs.string.encode(value);
   return Buffer.from(value);
 }
@@ -253,7 +258,8 @@ function failureOf(error: unknown): KVErrorDetails {
 }
 
 function conflict(key: string, result: UpdateResult): Error {
-  if (result.status !== 'revision-mismatch') return new Error(`a write was answered ${result.status}`);
+  if (result.status !== 'revision-mismatch')
+    return new Error(`unexpected result of a write: ${result.status}`);
   const { currentRevision } = result;
   return createError({
     code: 'revision-mismatch',

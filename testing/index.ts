@@ -8,7 +8,7 @@
 import type { KVClient } from 'quorumkv';
 import { FAULT_KINDS, type FaultKind } from '../test/simulation/fault-kinds.js';
 import { inject, type Fault } from '../test/simulation/faults.js';
-import { SimulatedCluster as Simulated } from '../test/simulation/cluster.js';
+import { SimulatedCluster as Cluster } from '../test/simulation/cluster.js';
 import type { Host } from '../test/simulation/host.js';
 import { Random } from '../test/simulation/random.js';
 import { SimulatedClient } from './client.js';
@@ -57,15 +57,15 @@ export function simulateCluster(options: SimulationOptions): SimulatedCluster {
   return new Simulation(seed, nodes, faults, faultsEveryMs);
 }
 
-function check(option: string, holds: boolean, wanted: string): void {
-  if (!holds) throw new RangeError(`simulateCluster: ${option} has to be ${wanted}`);
+function check(option: string, holds: boolean, expected: string): void {
+  if (!holds) throw new RangeError(`simulateCluster: ${option} must be ${expected}`);
 }
 
-/** Without the private members of the class, which no double of a test can have. */
+/** `Omit` drops the private members of the class, which a test double could not have. */
 export type SimulatedCluster = Omit<Simulation, never>;
 
 class Simulation {
-  readonly #cluster: Simulated;
+  readonly #cluster: Cluster;
   readonly #random: Random;
   #faults: readonly FaultKind[];
   #clients = 0;
@@ -73,9 +73,9 @@ class Simulation {
 
   constructor(seed: number, nodes: number, faults: readonly FaultKind[], faultsEveryMs: number) {
     this.#random = new Random(seed);
-    this.#cluster = new Simulated(nodes, this.#random.fork(), { sessions: SESSIONS });
+    this.#cluster = new Cluster(nodes, this.#random.fork(), { sessions: SESSIONS });
     this.#faults = faults;
-    if (faults.length > 0) this.#goWrong(faultsEveryMs, this.#random.fork());
+    if (faults.length > 0) this.#scheduleFaults(faultsEveryMs, this.#random.fork());
   }
 
   /** The ids of all nodes. */
@@ -118,16 +118,18 @@ class Simulation {
    * simulated time (default: 60,000).
    */
   async until<T>(task: () => Promise<T>, maxMs = UNTIL_MS_MAX): Promise<T> {
-    let over = false;
-    const settled = task().finally(() => (over = true));
+    let isSettled = false;
+    const settled = task().finally(() => (isSettled = true));
     // Awaited below, but not if the simulation fails first.
     settled.catch(() => undefined);
-    if (await this.#run(this.nowMs + maxMs, () => over)) return settled;
-    throw new Error(`the task did not end within ${maxMs} simulated ms; something real that it waits for?`);
+    if (await this.#run(this.nowMs + maxMs, () => isSettled)) return settled;
+    throw new Error(
+      `the task did not end within ${maxMs} simulated ms; is it waiting for real I/O or timers?`,
+    );
   }
 
   async #run(untilMs: number, done: () => boolean): Promise<boolean> {
-    if (this.#running) throw new Error('the simulation runs already: one run() or until() at a time');
+    if (this.#running) throw new Error('the simulation is already running: one run() or until() at a time');
     this.#running = true;
     try {
       return await this.#cluster.run(untilMs, done);
@@ -140,7 +142,7 @@ class Simulation {
   crash(node: string): void {
     const host = this.#host(node);
     this.#cluster.crash(host);
-    // Random faults spare a node that is starting.
+    // `cluster.crash` skips a node that is still starting.
     if (host.isStarting) host.crash();
   }
 
@@ -176,16 +178,16 @@ class Simulation {
     this.#cluster.heal();
   }
 
-  /** The events, one per line; the newest 4,000 at most. */
+  /** The log of the simulation, one event per line; at most the last 4,000. */
   log(): readonly string[] {
     return this.#cluster.journal.lines();
   }
 
-  #goWrong(everyMs: number, random: Random): void {
+  #scheduleFaults(everyMs: number, random: Random): void {
     this.#cluster.world.after(random.between(0.2, 1.8) * everyMs, () => {
       if (this.#faults.length === 0) return;
       this.#inject(random.pick(this.#faults), random.between(0.2, 2) * everyMs, random);
-      this.#goWrong(everyMs, random);
+      this.#scheduleFaults(everyMs, random);
     });
   }
 

@@ -1,6 +1,6 @@
 /**
- * The log and the configurations in it (§6). A configuration is used as soon as its entry is in the
- * log, and no longer if that is removed; so all changes of the log are made here.
+ * Changes the log together with its configurations (§6). A configuration takes effect as soon as
+ * its entry is in the log, and is reverted if that is removed; so the log only changes here.
  */
 
 import { decodeConfiguration, memberOf, type Configuration } from '../../membership/configuration.js';
@@ -44,8 +44,8 @@ function useLatestConfiguration(state: RaftState): void {
     if (memberOf(configuration, peer) === undefined) current.progress.delete(peer);
   for (const member of configuration.members) {
     if (member.id === id || current.progress.has(member.id)) continue;
-    // Includes the entry that adds the member: if no other entries follow, sending it finds out
-    // where the member's log ends.
+    // Starts at the entry that adds the member, so that there is something to probe its log with
+    // even if no other entries follow.
     current.progress.set(member.id, new Progress(log.lastIndex, now, options.window));
   }
   current.reads.leaseUntilMs = -Infinity;

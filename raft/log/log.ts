@@ -1,6 +1,6 @@
 /**
  * The log as the core sees it: the term of every entry, the payloads of the latest ones, and up to
- * where it is durable, committed and applied. Older payloads are only on disk, from where the loop
+ * where it is durable, committed and applied. Older payloads are only on disk, where the event loop
  * reads them (`Ready.fetches`).
  */
 
@@ -10,7 +10,7 @@ import { EntryCache } from './entry-cache.js';
 import { TermRuns } from './term-runs.js';
 
 /** The part of a recovered log store that the core needs. */
-export interface LogSeed {
+export interface InitialLog {
   readonly base: Position;
   readonly termRuns: readonly Position[];
   readonly lastIndex: Index;
@@ -31,16 +31,16 @@ export class RaftLog {
   #uncommittedBytes = 0;
   readonly #cacheBytesMax: number;
 
-  constructor(seed: LogSeed, cacheBytesMax: number) {
+  constructor(initial: InitialLog, cacheBytesMax: number) {
     this.#cacheBytesMax = cacheBytesMax;
-    this.#base = seed.base;
-    this.#terms = new TermRuns(seed.termRuns);
-    this.#cache = new EntryCache(cacheBytesMax, seed.tail, seed.lastIndex);
-    this.#lastIndex = seed.lastIndex;
+    this.#base = initial.base;
+    this.#terms = new TermRuns(initial.termRuns);
+    this.#cache = new EntryCache(cacheBytesMax, initial.tail, initial.lastIndex);
+    this.#lastIndex = initial.lastIndex;
     // The recovered entries are on disk.
-    this.#durable = seed.lastIndex;
-    this.#applied = seed.applied;
-    this.#commit = Math.max(seed.commit, seed.applied, seed.base.index);
+    this.#durable = initial.lastIndex;
+    this.#applied = initial.applied;
+    this.#commit = Math.max(initial.commit, initial.applied, initial.base.index);
     invariant(
       this.#commit <= this.#lastIndex,
       `commit ${this.#commit} is beyond the log's end ${this.#lastIndex}`,
@@ -87,7 +87,7 @@ export class RaftLog {
     return this.#applied;
   }
 
-  /** Entries up to here may be applied: they are committed, and durable in this log. */
+  /** Entries up to here may be applied: they are committed, and durable on this node. */
   get applicable(): Index {
     return Math.min(this.#commit, this.#durable);
   }
@@ -165,7 +165,7 @@ export class RaftLog {
     invariant(index <= this.#lastIndex, `commit ${index} is beyond the log's end ${this.#lastIndex}`);
     this.#uncommittedBytes -= this.#cache.bytesBetween(this.#commit, index);
     this.#commit = index;
-    this.forgetEntries();
+    this.evictEntries();
     return true;
   }
 
@@ -175,7 +175,7 @@ export class RaftLog {
   durableTo(position: Position): void {
     if (position.index <= this.#durable || !this.holds(position)) return;
     this.#durable = position.index;
-    this.forgetEntries();
+    this.evictEntries();
   }
 
   /**
@@ -193,10 +193,7 @@ export class RaftLog {
 
   /** A snapshot replaces the log (§7): it is durable, committed and applied, the rest unknown. */
   replaceBy({ index, term }: Position): void {
-    invariant(
-      index >= this.#commit,
-      `a snapshot at ${index} goes back behind what is committed, ${this.#commit}`,
-    );
+    invariant(index >= this.#commit, `a snapshot at ${index} is before the commit index ${this.#commit}`);
     this.#base = { index, term };
     this.#terms = new TermRuns([]);
     this.#cache = new EntryCache(this.#cacheBytesMax, [], index);
@@ -209,11 +206,8 @@ export class RaftLog {
 
   /** The state machine was restored from a snapshot at `index`; the log is unchanged. */
   restoredTo(index: Index): void {
-    invariant(index >= this.#base.index, `the log begins behind the snapshot at ${index}`);
-    invariant(
-      index <= this.#durable,
-      `a snapshot at ${index} is beyond what the log holds, ${this.#durable}`,
-    );
+    invariant(index >= this.#base.index, `the log starts after the snapshot at ${index}`);
+    invariant(index <= this.#durable, `a snapshot at ${index} is beyond the durable index ${this.#durable}`);
     this.commitTo(index);
     this.appliedTo(index);
   }
@@ -239,7 +233,7 @@ export class RaftLog {
    * Evicts the oldest payloads until they fit into `bytesMax` (default: the limit of the cache),
    * except those that are not on disk yet.
    */
-  forgetEntries(bytesMax?: number): void {
+  evictEntries(bytesMax?: number): void {
     this.#cache.evict(Math.min(this.#durable, this.#commit), bytesMax);
   }
 }

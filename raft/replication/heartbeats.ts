@@ -2,19 +2,19 @@
 
 import type { Heartbeat } from '../messages.js';
 import { readsNeedRound, startRound } from '../reads.js';
-import type { Leadership, RaftState } from '../state.js';
+import type { LeaderState, RaftState } from '../state.js';
 import { traceSent } from '../trace.js';
 
 /** Sends heartbeats before the next tick, for waiting reads. */
-export function sendHeartbeatsForReads(state: RaftState, lead: Leadership): void {
+export function sendHeartbeatsForReads(state: RaftState, lead: LeaderState): void {
   if (readsNeedRound(state, lead)) sendHeartbeats(state, lead);
 }
 
 /**
- * Sends heartbeats to all members, in every mode. Each time starts a new round, which waiting reads
+ * Sends heartbeats to all members, in every mode. Each call starts a new round, which waiting reads
  * join (see `reads.ts`).
  */
-export function sendHeartbeats(state: RaftState, lead: Leadership): void {
+export function sendHeartbeats(state: RaftState, lead: LeaderState): void {
   const round = startRound(state, lead);
   for (const [to, progress] of lead.progress) {
     // Limited to what the follower has acknowledged: the rest of its log may differ.
@@ -31,7 +31,7 @@ export function sendHeartbeats(state: RaftState, lead: Leadership): void {
  * are. During writes, the next append contains the commit index; after the last write, this tick
  * sends it instead of the next heartbeat.
  */
-export function hasUnsentCommit({ progress, commitAtTick }: Leadership): boolean {
+export function hasUnsentCommit({ progress, commitAtTick }: LeaderState): boolean {
   for (const { mode, match, sentCommit } of progress.values())
     if (mode === 'replicate' && sentCommit < Math.min(match, commitAtTick)) return true;
   return false;

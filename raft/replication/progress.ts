@@ -10,24 +10,24 @@ import type { Index } from '../entry.js';
  */
 export type ProgressMode = 'probe' | 'replicate' | 'snapshot';
 
-export interface Window {
+export interface InflightLimits {
   readonly appendsMax: number;
   readonly bytesMax: number;
 }
 
 /**
- * A late answer may refuse entries that were acknowledged since, but hardly this often in a row:
- * then the follower's disk has lost them, without the follower knowing it. The same request would
- * be refused forever.
+ * A late response may refuse entries that were acknowledged since, but hardly this many times in a
+ * row. So the follower's disk must have lost them unnoticed, and the same request would be refused
+ * forever.
  */
 const MATCH_REFUSALS_MAX = 8;
 
 /**
- * A snapshot transfer that did not help is repeated immediately; the next ones after this many
- * election timeouts at most, doubled each time. Otherwise, a leader would read and send its whole
- * state again and again to a follower whose disk is full.
+ * The longest backoff between snapshot transfers that did not help, in election timeouts. The first
+ * retry is immediate, then the delay doubles. Otherwise a leader would keep sending its whole state
+ * to a follower whose disk is full.
  */
-const TRANSFER_WAIT_MAX = 32;
+const TRANSFER_BACKOFF_MAX = 32;
 
 export class Progress {
   mode: ProgressMode = 'probe';
@@ -40,10 +40,10 @@ export class Progress {
   #matchRefusals = 0;
   /** The next entry to send. Invariant: next <= the leader's last index + 1. */
   next: Index;
-  /** Probing: a message was sent, and its answer or that of the next heartbeat is awaited. */
+  /** Probing: a message was sent, and its response or that of the next heartbeat is awaited. */
   probeSent = false;
   /** Entries from here on are being read from the leader's disk. Nothing else is sent meanwhile. */
-  fetching: Index | undefined = undefined;
+  fetchIndex: Index | undefined = undefined;
   /** A snapshot is being sent, or about to be; one at a time. */
   sendingSnapshot = false;
   /**
@@ -58,7 +58,7 @@ export class Progress {
   /** The tick of its last message. */
   contactTick: number;
   /** Whether an acknowledgement has arrived since the last heartbeat. */
-  answered = true;
+  recentlyAcked = true;
   /**
    * Catching up is measured in rounds: each ends when everything up to `target`, the end of the log
    * at its start, is acknowledged (thesis §4.2.1).
@@ -72,9 +72,9 @@ export class Progress {
   /** Unacknowledged appends, oldest first. */
   readonly #inflight: { readonly lastIndex: Index; readonly bytes: number }[] = [];
   #inflightBytes = 0;
-  readonly #window: Window;
+  readonly #window: InflightLimits;
 
-  constructor(next: Index, contactTick: number, window: Window) {
+  constructor(next: Index, contactTick: number, window: InflightLimits) {
     this.next = next;
     this.contactTick = contactTick;
     this.#window = window;
@@ -84,7 +84,7 @@ export class Progress {
   /**
    * Ends the round if `match` has reached its target, and starts the next one, up to `lastIndex`.
    */
-  followCatchUp(now: number, lastIndex: Index, ticksMax: number): void {
+  updateCatchUp(now: number, lastIndex: Index, ticksMax: number): void {
     if (this.match < this.catchUpRound.target) return;
     this.caughtUp = now - this.catchUpRound.startTick <= ticksMax;
     this.catchUpRound = { target: lastIndex, startTick: now };
@@ -103,7 +103,7 @@ export class Progress {
    * entries can be sent.
    */
   get paused(): boolean {
-    if (this.fetching !== undefined) return true;
+    if (this.fetchIndex !== undefined) return true;
     if (this.mode === 'snapshot') return true;
     if (this.mode === 'probe') return this.probeSent;
     return this.#inflight.length >= this.#window.appendsMax || this.#inflightBytes >= this.#window.bytesMax;
@@ -127,7 +127,7 @@ export class Progress {
 
   /** Returns whether `match` advanced. `base` is the start of the leader's log. */
   acknowledged(index: Index, base: Index): boolean {
-    this.answered = true;
+    this.recentlyAcked = true;
     this.#matchRefusals = 0;
     while (this.#inflight.length > 0 && (this.#inflight[0]?.lastIndex ?? 0) <= index) {
       this.#inflightBytes -= this.#inflight.shift()?.bytes ?? 0;
@@ -143,18 +143,18 @@ export class Progress {
 
   /**
    * The follower refused an append after `refused`; `hint` is where the logs may match. Returns
-   * false for an outdated answer.
+   * false for an outdated response.
    */
   refused(refused: Index, hint: Index): boolean {
     if (this.mode === 'replicate') {
-      // The answer to a message from before the latest acknowledgement.
+      // The response to a message from before the latest acknowledgement.
       if (refused <= this.match) return false;
       this.#enter('probe', this.match + 1);
       return true;
     }
     if (this.mode === 'snapshot' || refused !== this.next - 1) return false;
     this.#matchRefusals = refused === this.match ? this.#matchRefusals + 1 : 0;
-    if (this.#matchRefusals >= MATCH_REFUSALS_MAX) this.forget(refused, hint);
+    if (this.#matchRefusals >= MATCH_REFUSALS_MAX) this.rewind(refused, hint);
     else this.#enter('probe', Math.max(this.match + 1, Math.min(refused, hint + 1)));
     return true;
   }
@@ -163,7 +163,7 @@ export class Progress {
    * The follower's disk has lost acknowledged entries: its log may match at `hint`, and nothing
    * more is known.
    */
-  forget(refused: Index, hint: Index): void {
+  rewind(refused: Index, hint: Index): void {
     const next = Math.max(1, Math.min(refused, hint + 1));
     this.match = Math.min(this.match, next - 1);
     if (this.mode !== 'snapshot') this.#enter('probe', next);
@@ -181,7 +181,7 @@ export class Progress {
   }
 
   /** The follower has installed a snapshot. */
-  snapshotTaken(): void {
+  snapshotInstalled(): void {
     this.needsSnapshot = 0;
     this.#uselessTransfers = 0;
     this.#nextTransferTick = 0;
@@ -196,11 +196,11 @@ export class Progress {
   snapshotTransferEnded(now: number, timeoutTicks: number): void {
     this.sendingSnapshot = false;
     if (this.mode === 'snapshot' || this.needsSnapshot > 0) {
-      const isAnswering = now - this.contactTick <= timeoutTicks;
+      const isActive = now - this.contactTick <= timeoutTicks;
       const timeouts = this.#uselessTransfers === 0 ? 0 : 2 ** (this.#uselessTransfers - 1);
       // An unreachable follower could not use the snapshot, and must not wait long when it returns.
-      this.#nextTransferTick = now + (isAnswering ? Math.min(timeouts, TRANSFER_WAIT_MAX) : 1) * timeoutTicks;
-      if (isAnswering) this.#uselessTransfers += 1;
+      this.#nextTransferTick = now + (isActive ? Math.min(timeouts, TRANSFER_BACKOFF_MAX) : 1) * timeoutTicks;
+      if (isActive) this.#uselessTransfers += 1;
     }
     if (this.mode !== 'snapshot') return;
     this.#enter('probe', this.match + 1);
@@ -209,7 +209,7 @@ export class Progress {
 
   /** Unacknowledged messages may be lost. */
   lost(): void {
-    this.fetching = undefined;
+    this.fetchIndex = undefined;
     this.#enter('probe', this.match + 1);
   }
 

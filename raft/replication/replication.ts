@@ -1,27 +1,27 @@
 /** Replication (§5.3), and the commit rule (§5.4.2). */
 
 import { electorate, type NodeId } from '../../membership/configuration.js';
-import { agreedByAll } from '../../membership/quorum.js';
+import { jointQuorumValue } from '../../membership/quorum.js';
 import { appendToLog, truncateLog } from '../log/configurations.js';
 import { bytesOfEntries, type Entry, type Index } from '../entry.js';
 import type { AppendEntries, AppendEntriesResponse, Heartbeat, HeartbeatResponse } from '../messages.js';
 import { replyTo } from '../messages.js';
-import { settleMembership } from '../membership.js';
+import { advanceMembership } from '../membership.js';
 import type { Progress } from './progress.js';
 import type { Fetch } from '../ready.js';
-import { heartbeatAnswered } from '../reads.js';
-import { refuse, resetElectionTimer, type Leadership, type RaftState } from '../state.js';
+import { recordHeartbeatAck } from '../reads.js';
+import { refuse, resetElectionTimer, type LeaderState, type RaftState } from '../state.js';
 import { traceSent, traceStep } from '../trace.js';
 
 // ---- leader
 
 /**
- * Sends as many entries as the windows of the followers allow. Entries are sent when they are
- * passed to this node's own disk: everything collected while that was writing is sent as one
- * message. A stalled disk is not waited for, so that leadership can be transferred. Entries that
- * are only on disk are requested from there.
+ * Sends as many entries as the followers' windows allow. Entries are sent when they are passed to
+ * this node's own disk, so everything that arrived during its last write goes out as one message. A
+ * stalled disk is not waited for, so that leadership can be transferred. Entries that are only on
+ * disk are added to `fetches`.
  */
-export function sendAppends(state: RaftState, lead: Leadership, fetches: Fetch[]): void {
+export function sendAppends(state: RaftState, lead: LeaderState, fetches: Fetch[]): void {
   const through = state.stalled ? state.log.lastIndex : state.offsetInProgress;
   for (const [to, progress] of lead.progress) {
     while (progress.next <= through && !progress.paused) {
@@ -32,7 +32,7 @@ export function sendAppends(state: RaftState, lead: Leadership, fetches: Fetch[]
       const { appendBytesMax: bytesMax } = state.options;
       const entries = state.log.entries(progress.next, through, bytesMax);
       if (entries === undefined) {
-        progress.fetching = progress.next;
+        progress.fetchIndex = progress.next;
         // Entries that are not in memory are durable; later ones may not be on disk yet.
         fetches.push({ to, term: state.term, from: progress.next, through: state.log.durable, bytesMax });
         break;
@@ -70,29 +70,28 @@ function sendAppend(state: RaftState, to: NodeId, progress: Progress, entries: r
 export function onFetched(state: RaftState, fetch: Fetch, entries: readonly Entry[]): void {
   if (state.current.role !== 'leader' || state.term !== fetch.term) return;
   const progress = state.current.progress.get(fetch.to);
-  if (progress === undefined || progress.fetching !== fetch.from) return;
-  progress.fetching = undefined;
+  if (progress === undefined || progress.fetchIndex !== fetch.from) return;
+  progress.fetchIndex = undefined;
   if (progress.next === fetch.from && !progress.paused) sendAppend(state, fetch.to, progress, entries);
 }
 
 /**
- * An append without an answer within a heartbeat interval may be lost, in which case the follower
- * is not waiting for anything: an empty append finds out, since its refusal contains where to
- * continue (§5.3).
+ * An append without a response within a heartbeat interval may have been lost, which the follower
+ * can't know. An empty append finds out, since its refusal shows where to continue (§5.3).
  */
-export function askAgain(state: RaftState, lead: Leadership): void {
+export function retryAppends(state: RaftState, lead: LeaderState): void {
   for (const [to, progress] of lead.progress) {
     if (progress.mode === 'probe') {
       progress.probeSent = false;
       // The follower had the whole log when it became unreachable, and may return without the end
       // of it. Without new entries, nothing else would detect that.
       if (progress.next > state.log.lastIndex) sendAppend(state, to, progress, []);
-    } else if (progress.inflightAppends > 0 && !progress.answered) sendAppend(state, to, progress, []);
-    progress.answered = false;
+    } else if (progress.inflightAppends > 0 && !progress.recentlyAcked) sendAppend(state, to, progress, []);
+    progress.recentlyAcked = false;
   }
 }
 
-export function onAppendResponse(state: RaftState, lead: Leadership, message: AppendEntriesResponse): void {
+export function onAppendResponse(state: RaftState, lead: LeaderState, message: AppendEntriesResponse): void {
   const progress = lead.progress.get(message.from);
   if (progress === undefined) return;
   if (message.index > state.log.lastIndex) {
@@ -103,25 +102,25 @@ export function onAppendResponse(state: RaftState, lead: Leadership, message: Ap
   if (!message.success) {
     const hint = state.log.lastIndexOfTermAtMost(message.hintIndex, message.hintTerm);
     // Committed entries stay committed: this node will not vote for a candidate without them.
-    if (message.lostEnd === true) progress.forget(message.index, hint);
+    if (message.lostEnd === true) progress.rewind(message.index, hint);
     else progress.refused(message.index, hint);
     return;
   }
   const advanced = progress.acknowledged(message.index, state.log.base.index);
-  progress.followCatchUp(state.now, state.log.lastIndex, state.options.electionTicks[0]);
+  progress.updateCatchUp(state.now, state.log.lastIndex, state.options.electionTicks[0]);
   if (advanced) advanceCommit(state);
-  maybeHandOver(state, lead);
+  maybeSendTimeoutNow(state, lead);
 }
 
-export function onHeartbeatResponse(state: RaftState, lead: Leadership, message: HeartbeatResponse): void {
+export function onHeartbeatResponse(state: RaftState, lead: LeaderState, message: HeartbeatResponse): void {
   const progress = lead.progress.get(message.from);
   if (progress === undefined || message.round > lead.reads.lastRound) return;
   progress.contactTick = state.now;
   progress.needsSnapshot = message.needsSnapshot;
-  // It has lost acknowledged entries; its refusal of an empty append contains how many (§5.3).
+  // It has lost acknowledged entries; its refusal of an empty append shows how many (§5.3).
   if (message.lostEnd === true && progress.mode === 'replicate' && progress.inflightAppends === 0)
     sendAppend(state, message.from, progress, []);
-  heartbeatAnswered(state, lead, message);
+  recordHeartbeatAck(state, lead, message);
 }
 
 /**
@@ -131,21 +130,21 @@ export function onHeartbeatResponse(state: RaftState, lead: Leadership, message:
 export function advanceCommit(state: RaftState): void {
   const { current, log } = state;
   if (current.role !== 'leader') return;
-  const index = agreedByAll(electorate(state.configuration), (id): Index =>
+  const index = jointQuorumValue(electorate(state.configuration), (id): Index =>
     id === state.id ? log.durable : (current.progress.get(id)?.match ?? 0),
   );
   const advanced = log.termAt(index) === state.term && log.commitTo(index);
   traceStep(state, 'Commit');
-  if (advanced) settleMembership(state, current);
+  if (advanced) advanceMembership(state, current);
 }
 
 /** The target of a transfer has the whole log, and may start its election now (thesis §3.10). */
-export function maybeHandOver(state: RaftState, lead: Leadership): void {
+export function maybeSendTimeoutNow(state: RaftState, lead: LeaderState): void {
   const { transfer } = lead;
   if (transfer === undefined || transfer.asked) return;
   if (lead.progress.get(transfer.to)?.match !== state.log.lastIndex) return;
   transfer.asked = true;
-  lead.handedOver = true;
+  lead.timeoutNowSent = true;
   state.outbox.push({ type: 'timeoutNow', from: state.id, to: transfer.to, term: state.term });
 }
 
@@ -153,38 +152,38 @@ export function maybeHandOver(state: RaftState, lead: Leadership): void {
 
 export function onAppendEntries(state: RaftState, message: AppendEntries): void {
   const { log } = state;
-  const fault = appendFault(state, message);
-  if (fault !== undefined) {
-    refuse(state, message, fault);
+  const problem = validateAppend(state, message);
+  if (problem !== undefined) {
+    refuse(state, message, problem);
     return;
   }
-  heardOfLeader(state);
+  heardFromLeader(state);
   // The log is about to be replaced; the leader will ask again.
   if (state.installing?.replacesLog === true) return;
   // Up to the commit index the logs match (Leader Completeness, §5.4.3), including compacted
   // entries; the leader continues from there.
   if (message.prevIndex < log.commit) {
-    answerAppend(state, message, true, log.commit);
+    respondToAppend(state, message, true, log.commit);
     return;
   }
   if (!log.holds({ index: message.prevIndex, term: message.prevTerm })) {
-    answerAppend(state, message, false, message.prevIndex);
+    respondToAppend(state, message, false, message.prevIndex);
     return;
   }
-  const fresh = message.entries.findIndex((entry) => !log.holds(entry));
-  if (fresh >= 0) {
-    const added = message.entries.slice(fresh);
+  const firstNew = message.entries.findIndex((entry) => !log.holds(entry));
+  if (firstNew >= 0) {
+    const added = message.entries.slice(firstNew);
     const from = added[0]?.index ?? 0;
     if (from <= log.lastIndex) truncateLog(state, from);
     appendToLog(state, added);
   }
   const last = message.prevIndex + message.entries.length;
   log.commitTo(Math.min(message.commit, last));
-  answerAppend(state, message, true, last);
+  respondToAppend(state, message, true, last);
 }
 
 /** Why no correct leader sends this message; undefined if it is valid. */
-function appendFault(state: RaftState, message: AppendEntries): string | undefined {
+function validateAppend(state: RaftState, message: AppendEntries): string | undefined {
   const { log } = state;
   let { prevIndex: index, prevTerm: term } = message;
   const before = index <= log.commit ? log.termAt(index) : undefined;
@@ -201,12 +200,12 @@ function appendFault(state: RaftState, message: AppendEntries): string | undefin
 }
 
 /**
- * Answers that wait for the disk: while it hangs, each heartbeat interval adds one. The leader asks
- * again for omitted ones.
+ * The limit of responses that wait for the disk; while it hangs, each heartbeat interval adds one.
+ * The leader retries if a response is omitted.
  */
 const ANSWERS_WAITING_MAX = 1000;
 
-function answerAppend(state: RaftState, message: AppendEntries, success: boolean, index: Index): void {
+function respondToAppend(state: RaftState, message: AppendEntries, success: boolean, index: Index): void {
   const { log } = state;
   if (state.messagesAfterAppend.length >= ANSWERS_WAITING_MAX) return;
   const hintIndex = success ? index : log.lastIndexOfTermAtMost(index, message.prevTerm);
@@ -229,7 +228,7 @@ export function onHeartbeat(state: RaftState, message: Heartbeat): void {
     refuse(state, message, `it commits up to ${message.commit}, the log ends at ${state.log.lastIndex}`);
     return;
   }
-  heardOfLeader(state);
+  heardFromLeader(state);
   state.log.commitTo(commit);
   state.outbox.push({
     type: 'heartbeatResponse',
@@ -240,7 +239,7 @@ export function onHeartbeat(state: RaftState, message: Heartbeat): void {
   });
 }
 
-export function heardOfLeader(state: RaftState): void {
+export function heardFromLeader(state: RaftState): void {
   state.leaderTick = state.now;
   resetElectionTimer(state);
 }

@@ -1,6 +1,6 @@
 /**
  * Snapshots in the core (§7): which members need one, and when one replaces the log. The files
- * themselves are handled by the loop.
+ * themselves are handled by the event loop.
  */
 
 import type { NodeId } from '../../membership/configuration.js';
@@ -9,8 +9,8 @@ import { replaceLog } from '../log/configurations.js';
 import type { Index, Position, Snapshot } from '../entry.js';
 import { replyTo } from '../messages.js';
 import type { InstallSnapshot, InstallSnapshotResponse, SnapshotChunk } from '../messages.js';
-import { advanceCommit, heardOfLeader, maybeHandOver } from './replication.js';
-import { refuse, type Leadership, type RaftState } from '../state.js';
+import { advanceCommit, heardFromLeader, maybeSendTimeoutNow } from './replication.js';
+import { refuse, type LeaderState, type RaftState } from '../state.js';
 import { traceChunkSent, traceSnapshotReceived } from '../trace.js';
 
 /** A member that needs a snapshot; the transfer ends with `Raft.snapshotTransferEnded()`. */
@@ -23,7 +23,7 @@ export interface SnapshotTransfer {
 // ---- leader
 
 /** The members that need a snapshot, and are not receiving one. */
-export function nextSnapshotTransfers(state: RaftState, lead: Leadership): readonly SnapshotTransfer[] {
+export function nextSnapshotTransfers(state: RaftState, lead: LeaderState): readonly SnapshotTransfer[] {
   const transfers: SnapshotTransfer[] = [];
   for (const [to, progress] of lead.progress) {
     if (!progress.isSnapshotDue(state.now)) continue;
@@ -38,7 +38,7 @@ export function nextSnapshotTransfers(state: RaftState, lead: Leadership): reado
 /** Sends a part of a snapshot; only for transfers of this leader. */
 export function sendChunk(
   state: RaftState,
-  lead: Leadership,
+  lead: LeaderState,
   to: NodeId,
   { index, term }: Position,
   chunk: SnapshotChunk,
@@ -57,7 +57,7 @@ export function sendChunk(
 
 export function onInstallSnapshotResponse(
   state: RaftState,
-  lead: Leadership,
+  lead: LeaderState,
   message: InstallSnapshotResponse,
 ): void {
   const progress = lead.progress.get(message.from);
@@ -67,27 +67,27 @@ export function onInstallSnapshotResponse(
     return;
   }
   progress.contactTick = state.now;
-  // The chunk was of an earlier transfer, and this node leads again now.
+  // The chunk belonged to a transfer in an earlier term of this leader.
   if (message.stale) return;
-  state.chunkAnswers.push(message);
+  state.chunkResponses.push(message);
   if (message.index === 0) return;
-  progress.snapshotTaken();
+  progress.snapshotInstalled();
   if (progress.acknowledged(message.index, state.log.base.index)) advanceCommit(state);
-  maybeHandOver(state, lead);
+  maybeSendTimeoutNow(state, lead);
 }
 
 // ---- follower; `Raft.step` has made the sender the leader of this term
 
 export function onInstallSnapshot(state: RaftState, message: InstallSnapshot): void {
-  heardOfLeader(state);
+  heardFromLeader(state);
   const { log, installing } = state;
   const { snapshot, chunk } = message;
   if (!isNeeded(state, snapshot)) {
     traceSnapshotReceived(state, message);
     // Everything in a snapshot is committed.
     if (log.holds(snapshot)) log.commitTo(snapshot.index);
-    answerChunk(state, message, { offset: chunk.bytesTotal }, log.commit);
-  } else if (installing !== undefined) answerChunk(state, message, { offset: chunk.bytesTotal }, 0);
+    respondToChunk(state, message, { offset: chunk.bytesTotal }, log.commit);
+  } else if (installing !== undefined) respondToChunk(state, message, { offset: chunk.bytesTotal }, 0);
   else state.chunks.push(message);
 }
 
@@ -100,13 +100,13 @@ function isNeeded({ log }: RaftState, snapshot: Position): boolean {
 export type ChunkAnswer = Pick<InstallSnapshotResponse, 'offset' | 'refusal'>;
 
 /**
- * The answer is sent after the append, since its index must be durable. If the term has changed, it
- * only contains the new one.
+ * The response is sent after the append, since its index must be durable. If the term has changed,
+ * it only contains the new one.
  */
-export function answerChunk(
+export function respondToChunk(
   state: RaftState,
   message: InstallSnapshot,
-  answer: ChunkAnswer,
+  result: ChunkAnswer,
   index: Index,
 ): void {
   const isStale = message.term < state.term;
@@ -115,7 +115,7 @@ export function answerChunk(
     type: 'installSnapshotResponse',
     ...replyTo(message, state.term),
     snapshotId: message.chunk.snapshotId,
-    ...(isStale ? { offset: 0, stale: true, index: 0 } : { ...answer, index }),
+    ...(isStale ? { offset: 0, stale: true, index: 0 } : { ...result, index }),
   });
 }
 
@@ -135,24 +135,24 @@ export function install(state: RaftState, snapshot: Snapshot, lastChunk: Install
 }
 
 /** The state machine was durably replaced by the snapshot; the log follows with the next append. */
-export function installed(state: RaftState): void {
+export function onInstalled(state: RaftState): void {
   const { installing, log } = state;
   invariant(installing !== undefined, 'nothing is being installed');
   const { snapshot, replacesLog, lastChunk } = installing;
   state.installing = undefined;
-  const isOfLeader = lastChunk.term === state.term;
-  if (isOfLeader) traceSnapshotReceived(state, lastChunk);
+  const isCurrentTerm = lastChunk.term === state.term;
+  if (isCurrentTerm) traceSnapshotReceived(state, lastChunk);
   if (replacesLog) replaceLog(state, snapshot);
   else log.restoredTo(snapshot.index);
-  if (isOfLeader) answerChunk(state, lastChunk, { offset: lastChunk.chunk.bytesTotal }, log.commit);
+  if (isCurrentTerm) respondToChunk(state, lastChunk, { offset: lastChunk.chunk.bytesTotal }, log.commit);
 }
 
 /** The snapshot could not be restored, and the state machine is unchanged. */
-export function installFailed(state: RaftState): void {
+export function onInstallFailed(state: RaftState): void {
   const { installing } = state;
   invariant(installing !== undefined, 'nothing is being installed');
   state.installing = undefined;
-  // Otherwise the leader would go on with the transfer.
+  // Otherwise the leader would continue the transfer.
   const { lastChunk } = installing;
-  if (lastChunk.term === state.term) answerChunk(state, lastChunk, { offset: 0, refusal: 'failed' }, 0);
+  if (lastChunk.term === state.term) respondToChunk(state, lastChunk, { offset: 0, refusal: 'failed' }, 0);
 }

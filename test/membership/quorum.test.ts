@@ -1,10 +1,10 @@
-/** The arithmetic of majorities against a naive twin. */
+/** Checks the arithmetic of majorities against a naive implementation. */
 
 import test from 'ava';
 import fc from 'fast-check';
 import type { Member } from '../../membership/configuration.js';
 import { configuration, memberOf, voters } from '../../membership/configuration.js';
-import { agreed, majority, voteResult } from '../../membership/quorum.js';
+import { quorumValue, majority, voteResult } from '../../membership/quorum.js';
 
 const ids = fc.uniqueArray(fc.integer({ min: 0, max: 20 }), { maxLength: 9 });
 
@@ -22,14 +22,14 @@ test('a majority is more than half, and the smallest such number', (t) => {
   t.deepEqual([1, 2, 3, 4, 5, 6, 7].map(majority), [1, 2, 2, 3, 3, 4, 4]);
 });
 
-test('agreed: the largest value that a majority has reached', (t) => {
+test('quorumValue: the largest value that a majority has reached', (t) => {
   const values = fc.array(fc.integer({ min: 0, max: 12 }), { minLength: 21, maxLength: 21 });
   fc.assert(
     fc.property(ids, values, (members, of) => {
       const reached = quorums(members).map((set) => Math.min(...set.map((id) => of[id]!)));
       const before = [...members];
       t.is(
-        agreed(members, (id) => of[id]!),
+        quorumValue(members, (id) => of[id]!),
         Math.max(0, ...reached),
       );
       t.deepEqual(members, before);
@@ -38,10 +38,10 @@ test('agreed: the largest value that a majority has reached', (t) => {
   );
 });
 
-test('agreed: large numbers are compared as numbers', (t) => {
+test('quorumValue: large numbers are compared as numbers', (t) => {
   const of: Record<string, number> = { a: 9, b: 10, c: 100 };
   t.is(
-    agreed(['a', 'b', 'c'], (id) => of[id] ?? 0),
+    quorumValue(['a', 'b', 'c'], (id) => of[id] ?? 0),
     10,
   );
 });
@@ -65,7 +65,7 @@ test('voteResult: won with a majority of grants, lost when that is impossible', 
 
 test('without voters, nothing is agreed and nobody wins', (t) => {
   t.is(
-    agreed([], () => 7),
+    quorumValue([], () => 7),
     0,
   );
   t.is(

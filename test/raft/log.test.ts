@@ -170,7 +170,7 @@ test('the log behaves like an array of entries', (t) => {
           model.applied = Math.min(model.commit, model.durable);
           log.appliedTo(model.applied);
         } else if (kind === 'forget') {
-          log.forgetEntries(at);
+          log.evictEntries(at);
           const known = Math.min(model.commit, model.durable);
           if (at < ENTRY_OVERHEAD_BYTES) t.is(log.entries(known, known, Infinity), undefined);
         }

@@ -25,7 +25,7 @@ function snapshot(cluster: Cluster, id: string): unknown {
           p.inflightAppends,
         ])
       : [];
-  const reads = current.role === 'leader' ? [...current.reads.answered] : [];
+  const reads = current.role === 'leader' ? [...current.reads.acks] : [];
   const votes = 'votes' in current ? [...current.votes] : [];
   const where = [lastIndex, lastTerm, durable, commit, applied, termRuns];
   return structuredClone({

@@ -61,7 +61,7 @@ test('an empty append does not count for the window', (t) => {
 
 test('while entries are read from disk, nothing is sent', (t) => {
   const progress = replicating();
-  progress.fetching = 6;
+  progress.fetchIndex = 6;
   t.true(progress.paused);
   progress.lost();
   t.like(progress, { paused: false, mode: 'probe', next: 6, fetching: undefined });
@@ -161,11 +161,11 @@ test('a snapshot that did not help is sent again at once, then at growing interv
   };
   for (let transfer = 0; transfer < 10; transfer += 1) fail();
   t.deepEqual(waits, [0, 0, 1, 2, 4, 8, 16, 32, 32, 32]);
-  progress.snapshotTaken();
+  progress.snapshotInstalled();
   waits.length = 0;
   for (let transfer = 0; transfer < 3; transfer += 1) fail();
   t.deepEqual(waits, [0, 0, 1]);
-  progress.snapshotTaken();
+  progress.snapshotInstalled();
   waits.length = 0;
   for (let transfer = 0; transfer < 3; transfer += 1) fail(false);
   t.deepEqual(waits, [0, 1, 1], 'one that was away is not made to wait for long when it is back');

@@ -120,7 +120,7 @@ export function progressText({ current }: Readonly<RaftState>): string[] {
   if (current.role !== 'leader') return ['not the leader'];
   return [...current.progress].map(([id, progress]) => {
     const inflight = progress.inflightAppends > 0 ? ` inflight ${progress.inflightAppends}` : '';
-    const paused = progress.fetching !== undefined ? ' fetching' : progress.paused ? ' paused' : '';
+    const paused = progress.fetchIndex !== undefined ? ' fetching' : progress.paused ? ' paused' : '';
     return `${id} ${progress.mode} match ${progress.match} next ${progress.next}${inflight}${paused}`;
   });
 }

@@ -135,7 +135,7 @@ const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'lost-append-not-asked-after',
     file: 'raft/replication/replication.js',
     breaks: 'lost messages are sent again (§5.3)',
-    original: 'progress.inflightAppends > 0 && !progress.answered',
+    original: 'progress.inflightAppends > 0 && !progress.recentlyAcked',
     replacement: 'progress.inflightAppends < 0',
   },
 ];
@@ -153,8 +153,8 @@ const READ_MUTANTS: readonly Mutant[] = [
     file: 'raft/reads.js',
     breaks: 'an answer to an earlier heartbeat confirms nothing about a later round (thesis §6.4)',
     original:
-      'if (message.round > (reads.answered.get(message.from) ?? 0))\n        reads.answered.set(message.from, message.round);',
-    replacement: 'reads.answered.set(message.from, reads.lastRound);',
+      'if (message.round > (reads.acks.get(message.from) ?? 0))\n        reads.acks.set(message.from, message.round);',
+    replacement: 'reads.acks.set(message.from, reads.lastRound);',
   },
   {
     name: 'refused-heartbeat-confirms',
@@ -174,8 +174,8 @@ const READ_MUTANTS: readonly Mutant[] = [
     name: 'lease-read-before-first-commit',
     file: 'raft/reads.js',
     breaks: 'a lease returns no read index before the first commit of the term (§8)',
-    original: 'if (lead.handedOver || state.log.commit < lead.firstIndex)',
-    replacement: 'if (lead.handedOver)',
+    original: 'if (lead.timeoutNowSent || state.log.commit < lead.firstIndex)',
+    replacement: 'if (lead.timeoutNowSent)',
   },
   {
     name: 'lease-from-the-answer',
@@ -188,7 +188,7 @@ const READ_MUTANTS: readonly Mutant[] = [
     name: 'lease-survives-transfer',
     file: 'raft/reads.js',
     breaks: 'a leader that has asked another node to campaign has no lease (thesis §6.4.1)',
-    original: 'if (lead.handedOver || state.log.commit < lead.firstIndex)',
+    original: 'if (lead.timeoutNowSent || state.log.commit < lead.firstIndex)',
     replacement: 'if (state.log.commit < lead.firstIndex)',
   },
 ];

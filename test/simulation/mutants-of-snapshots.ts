@@ -128,8 +128,8 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     name: 'forgetful-node-votes-as-if-whole',
     file: 'raft/election.js',
     breaks: 'a node whose log has lost its end only votes for candidates that have the lost entries',
-    original: 'const reaches = lostEnd === undefined ||',
-    replacement: 'const reaches = true ||',
+    original: 'const coversLostEnd = lostEnd === undefined ||',
+    replacement: 'const coversLostEnd = true ||',
   },
   {
     name: 'forgetful-node-campaigns',

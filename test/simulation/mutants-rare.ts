@@ -86,8 +86,8 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     name: 'removed-leader-stays',
     file: 'raft/membership.js',
     breaks: 'a leader that is no longer a member completes its removal, and steps down (§6)',
-    original: 'else if (!isOwnVote(configuration, state.options))\n        resign(state, lead);',
-    replacement: '',
+    original: 'resign(state, lead);',
+    replacement: ';',
     seedsMax: 500,
   },
   {

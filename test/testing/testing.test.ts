@@ -102,8 +102,8 @@ test('all methods of the client', async (t) => {
 });
 
 test('invalid options are refused with the remedy', (t) => {
-  t.throws(() => simulateCluster({ seed: -1 }), { instanceOf: RangeError, message: /seed has to be/ });
-  t.throws(() => simulateCluster({ seed: 1, nodes: 0 }), { message: /nodes has to be .* 1 to 9/ });
+  t.throws(() => simulateCluster({ seed: -1 }), { instanceOf: RangeError, message: /seed must be/ });
+  t.throws(() => simulateCluster({ seed: 1, nodes: 0 }), { message: /nodes must be .* 1 to 9/ });
   t.throws(() => simulateCluster({ seed: 1 }).crash('n9'), { message: /no node n9; there are n1, n2, n3/ });
 });
 
