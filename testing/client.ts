@@ -20,8 +20,8 @@ import { checkOptions, consistencyOf, count, DEFAULTS, duration } from '../clien
 import type { Check, TxnOp, Update, UpdateResult } from '../kv/command.js';
 import { ServiceError, type StoredEntry } from '../server/service/service.js';
 import type { StoreService } from '../server/service/store-service.js';
-import type { SimulatedCluster } from '../test/simulation/cluster.js';
-import { perform } from '../test/simulation/process.js';
+import type { SimulatedCluster } from '../test/simulation/cluster/cluster.js';
+import { perform } from '../test/simulation/cluster/process.js';
 import type { Random } from '../test/simulation/random.js';
 import type { SimulatedKV } from './index.js';
 

@@ -7,9 +7,9 @@
 // Imported from this package, since users of it may not have installed `quorumkv-client`.
 import type { KVClient } from 'quorumkv';
 import { FAULT_KINDS, type FaultKind } from '../test/simulation/fault-kinds.js';
-import { inject, type Fault } from '../test/simulation/faults.js';
-import { SimulatedCluster as Cluster } from '../test/simulation/cluster.js';
-import type { Host } from '../test/simulation/host.js';
+import { inject, type Fault } from '../test/simulation/faults/faults.js';
+import { SimulatedCluster as Cluster } from '../test/simulation/cluster/cluster.js';
+import type { Host } from '../test/simulation/cluster/host.js';
 import { Random } from '../test/simulation/random.js';
 import { SimulatedClient } from './client.js';
 

@@ -1,25 +1,25 @@
 /**
- * The consensus rows of what must be survived: each a directed run of a simulated cluster, with its
- * bound.
+ * Failures that consensus must survive: each is a scripted run of a simulated cluster, with a time
+ * limit.
  */
 
 import './v8-flags.js';
 import test from 'ava';
 import { checkHistory } from '../linearizability/checker.js';
 import type { Operation } from '../linearizability/history.js';
-import { SimulatedCluster } from './cluster.js';
-import type { Host } from './host.js';
+import { SimulatedCluster } from './cluster/cluster.js';
+import type { Host } from './cluster/host.js';
 import { TICK_MS } from '../../server/node/raft-options.js';
 import { Random } from './random.js';
-import { RAFT } from './settings.js';
-import { Client } from './workload.js';
+import { RAFT } from './cluster/settings.js';
+import { Client } from './workload/client.js';
 
 const MAX_ELECTION_MS = RAFT.electionTicks[1] * TICK_MS;
 const STALL_TIMEOUT_MS = 1000;
 
 interface Run {
   readonly cluster: SimulatedCluster;
-  /** Whom the clients ask. */
+  /** The nodes that the clients use. */
   readonly asked: Host[];
   readonly history: Operation[];
   readonly clients: readonly Client[];
@@ -39,7 +39,7 @@ async function begin(seed: number, nodes = 3, clients = 3): Promise<Run> {
     random: random.fork(),
     history,
     pace: { requestTimeoutMs: 2500, thinkMs: 40, leaseShare: 0.3 },
-    longShare: 0,
+    blobShare: 0,
     oracle: cluster.oracle,
     fail: (error: unknown) => cluster.fail(error),
   };
@@ -92,7 +92,7 @@ function avoid({ asked }: Run, host: Host): void {
   asked.splice(asked.indexOf(host), 1);
 }
 
-/** One that its followers follow. */
+/** A leader that its followers recognize. */
 function anotherLeads(cluster: SimulatedCluster, old: Host): boolean {
   const now = cluster.leader();
   return now !== undefined && now !== old;

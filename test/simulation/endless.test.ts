@@ -1,5 +1,5 @@
 import test from 'ava';
-import { searchSeeds } from './seed-search.js';
+import { searchSeeds } from './search/seed-search.js';
 import { World } from './world.js';
 
 test('an endless run fails after a number of steps', (t) => {
@@ -28,7 +28,7 @@ test('a run in which time does not advance fails', (t) => {
 
 test('several processes search, and their reports are combined', async (t) => {
   const lines: string[] = [];
-  t.true(await searchSeeds({ from: 1, minutes: 1e-3, jobs: 2, say: (line) => void lines.push(line) }));
+  t.true(await searchSeeds({ from: 1, minutes: 1e-3, jobs: 2, print: (line) => void lines.push(line) }));
   const [, seeds] = /^(\d+) seeds, \d+ steps/.exec(lines.join('\n')) ?? [];
   t.true(Number(seeds) >= 2);
   t.is(lines.at(-1), `seeds 1 to ${seeds}`);

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { simulate } from './run.js';
-import { testSeeds } from './seeds.js';
+import { testSeeds } from './search/test-seeds.js';
 
 testSeeds(1, 250);
 

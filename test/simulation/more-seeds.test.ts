@@ -1,3 +1,3 @@
-import { testSeeds } from './seeds.js';
+import { testSeeds } from './search/test-seeds.js';
 
 testSeeds(251, 500);

@@ -1,4 +1,4 @@
-/** Chance from a seed: the same seed gives the same numbers on every machine. */
+/** Seeded randomness: the same seed gives the same numbers on every machine. */
 
 export class Random {
   #state: number;
@@ -22,7 +22,7 @@ export class Random {
     return this.next() < p;
   }
 
-  /** A whole number from `min` to `max`, both included. */
+  /** An integer from `min` to `max`, inclusive. */
   whole(min: number, max: number): number {
     return min + Math.floor(this.next() * (max - min + 1));
   }
@@ -43,7 +43,7 @@ export class Random {
     return items.flatMap(() => rest.splice(this.whole(0, rest.length - 1), 1));
   }
 
-  /** An independent source, so that what one part draws does not move what another gets. */
+  /** An independent generator, so that the draws of one part don't affect another. */
   fork(): Random {
     return new Random(Math.floor(this.next() * 2 ** 32));
   }

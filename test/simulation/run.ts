@@ -1,29 +1,29 @@
 /**
- * One run from one seed: faults and clients, then heal, converge, serve, and look whether anything
- * is lost.
+ * One run of one seed: clients and faults, then the cluster is healed and must converge, serve, and
+ * have lost nothing.
  */
 
 import { checkHistory } from '../linearizability/checker.js';
 import type { Operation } from '../linearizability/history.js';
 import { describeOperation } from '../linearizability/history.js';
-import { SimulatedCluster } from './cluster.js';
-import type { Fault } from './faults.js';
-import { describeFault, drawFaults, inject } from './faults.js';
-import type { Host } from './host.js';
-import { belongs, isMemberFault, isSettled } from './member-faults.js';
+import { SimulatedCluster } from './cluster/cluster.js';
+import type { Fault } from './faults/faults.js';
+import { describeFault, drawFaults, inject } from './faults/faults.js';
+import type { Host } from './cluster/host.js';
+import { isActiveVoter, isMemberFault, isSettled } from './faults/member-faults.js';
 import { Random } from './random.js';
-import { drawSettings, drawSnapshots, drawValues } from './settings.js';
-import { Client } from './workload.js';
+import { drawSettings, drawSnapshots, drawValues } from './cluster/settings.js';
+import { Client } from './workload/client.js';
 
 export interface RunOptions {
   readonly seed: number;
-  /** Instead of what the seed draws; for finding out which faults a failure needs. */
+  /** Replaces the faults that the seed draws, to find out which ones a failure needs. */
   readonly faults?: readonly Fault[];
-  /** Takes the lines of the trace. */
+  /** Receives the lines of the trace. */
   readonly traceTo?: (line: string) => void;
   /**
-   * Leaves out what the specification that a trace is held against does not know: disks that lose
-   * something, other members, doubled messages. That is another run than the seed's own.
+   * Omits what the TLA+ specification does not model: data loss, membership changes and duplicated
+   * messages. This changes the run of the seed.
    */
   readonly isSpecified?: boolean;
 }
@@ -59,37 +59,37 @@ export class SimulationFailure extends Error {
 }
 
 /**
- * Few patient clients for a while, or many that press for a shorter one; with next to none, logs
- * stay level while leaders change.
+ * A few slow clients for longer, or many fast ones for a short time. With almost no load, logs stay
+ * equal while leaders change.
  */
 const PACES = [
-  { stormMs: 2000, clients: [1, 5], requestTimeoutMs: 2500, thinkMs: 40, leaseShare: 0.3 },
-  { stormMs: 2000, clients: [2, 6], requestTimeoutMs: 600, thinkMs: 20, leaseShare: 0.1 },
-  { stormMs: 2000, clients: [1, 2], requestTimeoutMs: 1000, thinkMs: 400, leaseShare: 0.5 },
-  { stormMs: 900, clients: [5, 10], requestTimeoutMs: 300, thinkMs: 6, leaseShare: 0.5 },
+  { faultPhaseMs: 2000, clients: [1, 5], requestTimeoutMs: 2500, thinkMs: 40, leaseShare: 0.3 },
+  { faultPhaseMs: 2000, clients: [2, 6], requestTimeoutMs: 600, thinkMs: 20, leaseShare: 0.1 },
+  { faultPhaseMs: 2000, clients: [1, 2], requestTimeoutMs: 1000, thinkMs: 400, leaseShare: 0.5 },
+  { faultPhaseMs: 900, clients: [5, 10], requestTimeoutMs: 300, thinkMs: 6, leaseShare: 0.5 },
 ] as const;
 /**
- * From the healing on: elections, catching up, and what was asked before. Snapshots of long values
- * take most of it, where chunks have 64 bytes.
+ * The time after healing for elections, catching up and pending requests. Most of it is for
+ * snapshots of large values in chunks of 64 bytes.
  */
 const CONVERGE_MS = 40_000;
 /**
- * Ten times what the longest of many hundred healthy runs takes, and far more than any does at one
- * moment.
+ * Ten times the steps of the longest among hundreds of healthy runs, and far more than any takes at
+ * one instant.
  */
 const LIMITS = { stepsMax: 600_000, stepsAtOnceMax: 20_000 };
-/** Machines that may come in. */
+/** The number of machines that may join. */
 const SPARES = 2;
 
 /**
- * Some members have an older release at first, and are upgraded one by one: until the last one is,
- * the state keeps its format.
+ * Some members start with an older release, and are upgraded one by one; the state keeps its format
+ * until the last one is.
  */
-function beginOlder(cluster: SimulatedCluster, random: Random, stormMs: number): void {
+function startWithOlderReleases(cluster: SimulatedCluster, random: Random, faultPhaseMs: number): void {
   for (const host of cluster.hostList) {
-    if (host.place === 'outside' || random.chance(0.3)) continue;
+    if (host.membership === 'outside' || random.chance(0.3)) continue;
     host.knownFormat = 1;
-    cluster.world.after(random.between(0, stormMs), () => cluster.upgrade(host, random.between(1, 100)));
+    cluster.world.after(random.between(0, faultPhaseMs), () => cluster.upgrade(host, random.between(1, 100)));
   }
 }
 
@@ -102,7 +102,7 @@ export async function simulate({
   const random = new Random(seed);
   const nodes = random.pick([1, 2, 2, 3, 3, 3, 4, 4, 5, 5]);
   const pace = random.pick(PACES);
-  const drawn = given ?? drawFaults(random.fork(), pace.stormMs);
+  const drawn = given ?? drawFaults(random.fork(), pace.faultPhaseMs);
   const faults = isSpecified
     ? drawn.filter(({ kind }) => !kind.startsWith('lost-') && !isMemberFault(kind))
     : drawn;
@@ -113,7 +113,7 @@ export async function simulate({
     values,
     spares: faults.some(({ kind }) => isMemberFault(kind)) ? SPARES : 0,
     limits: LIMITS,
-    mayDouble: !isSpecified,
+    mayDuplicate: !isSpecified,
     ...(traceTo && { traceTo }),
   });
   const { world, journal } = cluster;
@@ -125,7 +125,7 @@ export async function simulate({
     random: random.fork(),
     history,
     pace,
-    longShare: values.longShare,
+    blobShare: values.blobShare,
     oracle: cluster.oracle,
     fail: (error: unknown) => cluster.fail(error),
   };
@@ -133,14 +133,14 @@ export async function simulate({
     { length: random.whole(pace.clients[0], pace.clients[1]) },
     (_, at) => new Client(`c${at + 1}`, parts),
   );
-  if (random.chance(0.3)) beginOlder(cluster, random.fork(), pace.stormMs);
+  if (random.chance(0.3)) startWithOlderReleases(cluster, random.fork(), pace.faultPhaseMs);
   journal.note(`seed ${seed}: ${nodes} nodes, ${clients.length} clients, ${faults.length} faults`);
   try {
     for (const fault of faults) {
       world.after(fault.atMs, () => inject(cluster, fault, new Random(fault.roll)));
     }
     for (const client of clients) client.start();
-    await cluster.run(pace.stormMs);
+    await cluster.run(pace.faultPhaseMs);
     await recover(cluster, clients);
     for (const client of clients) client.finish();
     const verdict = checkHistory(history);
@@ -165,8 +165,8 @@ export async function simulate({
 }
 
 /**
- * Safety was checked all along; this is liveness: a healed cluster serves, agrees, and has kept
- * everything.
+ * Safety was checked throughout; this checks liveness: a healed cluster serves, converges, and has
+ * lost nothing.
  */
 async function recover(cluster: SimulatedCluster, clients: readonly Client[]): Promise<void> {
   const { world, journal } = cluster;
@@ -177,12 +177,14 @@ async function recover(cluster: SimulatedCluster, clients: readonly Client[]): P
   const [client] = clients;
   if (client === undefined) throw new Error('a run has a client');
   if (!(await cluster.run(untilMs, () => isSettled(cluster)))) throw new Error(unsettled(cluster));
-  // A removal that was asked for before may still be carried out: its request was on its way.
+  // An earlier removal may still take effect, since its request may be in flight.
   const members = (): Host[] => {
     const configuration = cluster.leader()?.node?.configuration;
-    return cluster.hostList.filter((host) => configuration !== undefined && belongs(configuration, host));
+    return cluster.hostList.filter(
+      (host) => configuration !== undefined && isActiveVoter(configuration, host),
+    );
   };
-  // What was written is read back through every node, into the same history.
+  // Reads the keys back through every node, into the same history.
   for (const host of members()) {
     for (const key of ['a', 'b', 'c']) {
       let answered = false;
@@ -192,7 +194,7 @@ async function recover(cluster: SimulatedCluster, clients: readonly Client[]): P
         throw new Error(`${host.id} does not serve after everything healed`);
     }
   }
-  const converged = (): boolean => isSettled(cluster) && members().every((host) => isLevel(cluster, host));
+  const converged = (): boolean => isSettled(cluster) && members().every((host) => isCaughtUp(cluster, host));
   if (!(await cluster.run(untilMs, converged))) {
     const indexes = members()
       .map(({ id, node }) => `${id} applied ${node?.appliedIndex ?? '-'}`)
@@ -204,24 +206,24 @@ async function recover(cluster: SimulatedCluster, clients: readonly Client[]): P
     throw new Error(`states differ at the same applied index:\n${states.join('\n')}`);
 }
 
-/** Who is not where everybody should be. */
+/** Describes why the membership has not settled. */
 function unsettled(cluster: SimulatedCluster): string {
   const lead = cluster.leader();
-  const places = cluster.hostList.map(({ id, place, isUp, isJoining, disk }) => {
-    const state = isUp ? 'runs' : isJoining ? 'asks to be taken in' : 'does not run';
-    return `${id} (${disk.incarnation}, ${place}) ${state}`;
+  const hosts = cluster.hostList.map(({ id, membership, isUp, isJoining, disk }) => {
+    const state = isUp ? 'runs' : isJoining ? 'asks to join' : 'does not run';
+    return `${id} (${disk.incarnation}, ${membership}) ${state}`;
   });
   const configuration = JSON.stringify(lead?.node?.configuration);
-  return `the members do not settle: leader ${lead?.id ?? '-'}; ${places.join(', ')}; ${configuration}`;
+  return `the members do not settle: leader ${lead?.id ?? '-'}; ${hosts.join(', ')}; ${configuration}`;
 }
 
-/** It has applied everything, and written that to its disk. */
-function isLevel(cluster: SimulatedCluster, { node, disk }: Host): boolean {
+/** Whether the node has applied the whole log, and written that to its disk. */
+function isCaughtUp(cluster: SimulatedCluster, { node, disk }: Host): boolean {
   const last = cluster.leader()?.node?.state.log.lastIndex;
   return last !== undefined && node?.appliedIndex === last && disk.state.applied.index === last;
 }
 
-/** The fewest of the faults that still make it fail, found by leaving out ever smaller parts. */
+/** Minimizes the faults that still cause the failure, by omitting ever smaller groups. */
 export async function shrink(failure: SimulationFailure, runsMax: number): Promise<SimulationFailure> {
   let smallest = failure;
   let runs = 0;
@@ -258,6 +260,6 @@ export function describeFailure(failure: SimulationFailure, lines: number): stri
     ...failure.faults.map((fault) => `  ${describeFault(fault)}`),
     `the end of its log:`,
     ...failure.log.slice(-lines),
-    `again: npm run simulate -- --seed ${failure.seed}`,
+    `to replay: npm run simulate -- --seed ${failure.seed}`,
   ].join('\n');
 }

@@ -1,4 +1,4 @@
-/** Simulated time: events in order, one after the other, and nothing else ever happens. */
+/** Simulated time: a queue of events, which run one at a time. Nothing else ever happens. */
 
 interface Event {
   readonly atMs: number;
@@ -8,7 +8,7 @@ interface Event {
   cancelled: boolean;
 }
 
-/** So many steps are no run any more, but a loop: in the whole run, and at one moment of it. */
+/** Detects endless loops: the most steps in a whole run, and at one instant. */
 export interface StepLimits {
   readonly stepsMax: number;
   readonly stepsAtOnceMax: number;
@@ -23,7 +23,7 @@ export class World {
   /** A binary heap by time, then order. */
   readonly #heap: Event[] = [];
   readonly #limits: StepLimits;
-  /** Of the steps, those since time went on last. */
+  /** The steps since time last advanced. */
   #stepsAtOnce = 0;
 
   constructor(limits = NO_LIMITS) {
@@ -113,15 +113,14 @@ function isBefore(a: Event, b: Event): boolean {
 }
 
 /**
- * Turns of the promise queue after each event: enough for what one event sets off; the rest goes on
- * with the next.
+ * Microtask turns after each event: enough for most promise chains; longer ones continue after the
+ * next event.
  */
 const MICROTASKS_PER_STEP = 16;
 const RESOLVED = Promise.resolve();
 
 /**
- * Lets promises that one event settled run on, before the next event. Deterministic: no timer, no
- * I/O.
+ * Runs the promise callbacks of one event before the next event. Deterministic: no timers, no I/O.
  */
 export async function settle(): Promise<void> {
   for (let turn = 0; turn < MICROTASKS_PER_STEP; turn += 1) await RESOLVED;

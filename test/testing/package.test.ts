@@ -1,4 +1,4 @@
-/** What `quorumkv/testing` imports, and what it imports, is shipped. */
+/** Everything that `quorumkv/testing` imports, directly or not, is in the package. */
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -6,7 +6,7 @@ import path from 'node:path';
 import test from 'ava';
 import { ROOT } from '../../bench/systems/cluster.js';
 
-/** The files that a compiled file, or its types, lead to, by paths below the root. */
+/** The files that a compiled file or its types import, relative to the root. */
 function reached(file: string, found = new Set<string>()): Set<string> {
   if (found.has(file)) return found;
   found.add(file);
@@ -34,5 +34,5 @@ test('the package contains everything that it needs', (t) => {
     needed.filter((file) => !files.has(file)),
     [],
   );
-  t.false(files.has('dist/test/simulation/cluster.js'), 'it is in the bundle');
+  t.false(files.has('dist/test/simulation/cluster/cluster.js'), 'it is in the bundle');
 });

@@ -1,0 +1,120 @@
+/** Opens the stores on a simulated disk, as `server/startup/start.ts` does on a real one. */
+
+import { isKeyRow } from '../../../kv/rows.js';
+import type { Configuration, NodeId } from '../../../membership/configuration.js';
+import { assess, laterPromise } from '../../../persistence/log/assess.js';
+import type { Timers } from '../../../persistence/state/cache/buffer-options.js';
+import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
+import type { LogStore } from '../../../persistence/log-store.js';
+import { markedLogStore } from '../../../persistence/log/marked-log-store.js';
+import { openMemoryLogStore } from '../../memory/log-store.js';
+import { openMemoryStateStore } from '../../memory/state-store.js';
+import { openMemoryWatermark } from '../../memory/watermark.js';
+import type { StateStore } from '../../../persistence/state-store.js';
+import type { LogTime } from '../../../server/node/log-clock.js';
+import type { Recovered } from '../../../server/node/options.js';
+import { isFresh, isNew, newcomerSeed, renewPromise } from '../../../server/startup/data/recovery.js';
+import type { SnapshotHost } from '../../../server/snapshots/snapshot-host.js';
+import type { Snapshots } from '../../../server/snapshots/snapshots.js';
+import type { SnapshotSettings } from '../../server/memory-snapshots.js';
+import { bindSnapshots, openMemorySnapshots, recoverFrom } from '../../server/memory-snapshots.js';
+import type { Disk } from './disk.js';
+import type { Journal } from './journal.js';
+
+const TAIL_BYTES_MAX = 2048;
+/** Small, so that short runs reach its limits. */
+const BUFFER = {
+  pendingBytesMax: 2048,
+  pendingRowsMax: 200,
+  delayMs: 5,
+  flushBytes: 1024,
+  flushRows: 100,
+  cacheBytes: 1024,
+  isLikelyRead: isKeyRow,
+};
+
+type Task = () => void;
+
+export interface OpenStores {
+  readonly logStore: LogStore;
+  readonly state: StateStore;
+  readonly saveLogTime: (logTime: LogTime) => void;
+  /** What the core starts from. */
+  readonly recovered: Recovered;
+  readonly createSnapshots: ReturnType<typeof bindSnapshots>;
+  readonly snapshots: { readonly current: Snapshots | undefined };
+}
+
+/** Joins the cluster with an empty disk; undefined if the node is refused. */
+export type Join = () => Promise<Configuration | undefined>;
+
+interface OpenDiskOptions {
+  readonly snapshots: SnapshotSettings;
+  readonly journal: Journal;
+  readonly join: Join;
+  /** The timers of the process, which end with it. */
+  readonly timers: Timers;
+}
+
+/**
+ * Returns undefined if the disk is empty, and the cluster does not admit the node.
+ *
+ * @param deferTo wraps a queue of the disk, so that it accepts nothing once the process has ended
+ */
+export async function openDisk(
+  id: NodeId,
+  disk: Disk,
+  { snapshots: settings, journal, join, timers }: OpenDiskOptions,
+  deferTo: (queue: (task: Task) => void) => (task: Task) => void,
+): Promise<OpenStores | undefined> {
+  const log = openMemoryLogStore({
+    disk: disk.log,
+    tailBytesMax: TAIL_BYTES_MAX,
+    defer: deferTo((task) => disk.deferLog(task)),
+  });
+  const mark = openMemoryWatermark({
+    disk: disk.watermark,
+    defer: deferTo((task) => disk.deferWatermark(task)),
+    lag: deferTo((task) => disk.deferWatermark(task)),
+  });
+  const assessment = assess(log.recovered, mark.recovered);
+  const hardState = laterPromise(log.recovered, mark.recovered);
+  const logStore = markedLogStore(log.store, log.recovered, mark.watermark, mark.recovered);
+  const defer = deferTo((task) => disk.deferState(task));
+  const written = disk.guard(openMemoryStateStore({ disk: disk.state, defer }));
+  const state = new BufferedStateStore(written, { ...BUFFER, timers });
+  const snapshots = await openMemorySnapshots(
+    disk.snapshots,
+    deferTo((task) => disk.deferSnapshot(task)),
+  );
+  const { base } = log.recovered;
+  const seedOf = async (): Promise<Recovered | undefined> => {
+    if (isFresh(log.recovered, state.recovered)) {
+      const configuration = await join();
+      if (configuration === undefined) return undefined;
+      const first = { term: 0, vote: undefined, commit: 0 };
+      await new Promise<void>((resolve) => logStore.append({ entries: [], hardState: first }, resolve));
+      return newcomerSeed(base, configuration, first);
+    }
+    if (hardState !== undefined && isNew(log.recovered, state.recovered, assessment)) {
+      await renewPromise(logStore, hardState, log.recovered.lastIndex);
+      const configuration = await join();
+      return configuration && newcomerSeed(base, configuration, hardState);
+    }
+    return recoverFrom(
+      {
+        ...{ dataDir: id, nodeId: id, state, assessment },
+        log: { store: logStore, recovered: { ...log.recovered, hardState } },
+      },
+      snapshots,
+    );
+  };
+  const recovered = await seedOf();
+  if (recovered === undefined) return undefined;
+  const note = (what: string): void => journal.note(`${id} ${what}`);
+  const bound = bindSnapshots(snapshots, state, recovered.log, settings, note);
+  const created: { current: Snapshots | undefined } = { current: undefined };
+  const createSnapshots = (host: SnapshotHost): Snapshots => (created.current = bound(host));
+  const saveLogTime = (logTime: LogTime): void => void (disk.logTime = logTime);
+  return { logStore, state, saveLogTime, recovered, createSnapshots: createSnapshots, snapshots: created };
+}

@@ -1,0 +1,130 @@
+/**
+ * The services around a simulated node, assembled as in `server/startup/services.ts` and
+ * `server/startup/start.ts`.
+ */
+
+import type { Update, UpdateResult } from '../../../kv/command.js';
+import { STATE_FORMAT } from '../../../kv/state-format.js';
+import { Leadership } from '../../../server/service/leadership.js';
+import { Members } from '../../../server/members/members.js';
+import { announceAddress } from '../../../server/members/announce-address.js';
+import { promoteLearners } from '../../../server/members/join.js';
+import type { Node } from '../../../server/node/node.js';
+import type { Clock } from '../../../server/common/ports.js';
+import { ReadIndexes } from '../../../server/service/reads/read-indexes.js';
+import { Reader } from '../../../server/service/reads/reader.js';
+import { isDepartedRefusal } from '../../../server/rpc/connection/errors.js';
+import { controlMethods } from '../../../server/rpc/methods/control-methods.js';
+import type { Methods } from '../../../server/rpc/connection/dispatch.js';
+import { createLeaderLink } from '../../../server/rpc/leader-link.js';
+import type { Roster } from '../../../server/rpc/methods/identity.js';
+import { CLUSTER_STATUS_METHOD } from '../../../server/rpc/methods/kv-wire.js';
+import { StatusReport } from '../../../server/service/status.js';
+import { StoreService } from '../../../server/service/store-service.js';
+import { keepLogTime } from '../../../server/node/maintenance/log-time.js';
+import type { FormatOf } from '../../../server/node/maintenance/state-upgrade.js';
+import { keepPrevious, upgradeState } from '../../../server/node/maintenance/state-upgrade.js';
+import { sweep } from '../../../server/node/maintenance/sweeper.js';
+import type { ControlPlane } from './control-plane.js';
+import { CLUSTER_NAME, addressesOf } from './control-plane.js';
+import type { OpenStores } from './open-disk.js';
+import { BLOB_VALUE_BYTES, type SessionSettings, type ValueSettings } from './settings.js';
+
+const REQUEST_TIMEOUT_MS = 2000;
+const PROMOTE_EVERY_MS = 50;
+
+export interface ProcessParts {
+  readonly node: Node;
+  readonly clock: Clock;
+  readonly roster: Roster;
+  readonly control: ControlPlane;
+  readonly opened: Pick<OpenStores, 'state' | 'saveLogTime'>;
+  readonly sessions: SessionSettings;
+  readonly values: ValueSettings;
+  readonly formatOf: FormatOf;
+  /** The cluster has removed this node. */
+  readonly departed: () => void;
+}
+
+export interface Process {
+  readonly service: StoreService;
+  readonly methods: Methods;
+}
+
+export function assemble(parts: ProcessParts): Process {
+  const { node, clock, roster, control, sessions } = parts;
+  const { state, saveLogTime: save } = parts.opened;
+  const { id } = roster.self();
+  const leadership = new Leadership(node, { leaderWaitMs: 1200, retryMs: 50 });
+  const link = createLeaderLink(control, clock);
+  const readParts = { node, clock, leadership, link, requestTimeoutMs: REQUEST_TIMEOUT_MS };
+  // New nodes ask to join by themselves.
+  const greet = (): Promise<never> => Promise.reject(new Error('nobody listens'));
+  const members = new Members({ node, greet });
+  const report = new StatusReport(node, clock, {
+    addresses: addressesOf(id),
+    cluster: CLUSTER_NAME,
+    version: '0',
+    unreachableAfterMs: 300,
+    versionOf: () => undefined,
+    formatOf: parts.formatOf,
+    members,
+  });
+  const service = new StoreService({
+    node,
+    logStore: { read: () => undefined },
+    clock,
+    leadership,
+    link,
+    readIndexes: new ReadIndexes(readParts, false),
+    leaseIndexes: new ReadIndexes(readParts, true),
+    reader: new Reader(state, clock, node),
+    report,
+    members,
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    sessions,
+  });
+  sweep(node, state, { sessionsEveryMs: 700, historyBytes: () => parts.values.historyBytes });
+  const stamp = (): Promise<boolean> => service.maintain({ op: 'expire-keys', keys: [] });
+  keepLogTime({ node, store: state, save, stamp, needsStamps: () => false });
+  promoteLearners(node, PROMOTE_EVERY_MS);
+  if (parts.formatOf(id) === STATE_FORMAT) upgradeState(node, parts.formatOf);
+  if (parts.values.previousValues) keepPrevious(node, () => service.maintain({ op: 'keep-previous' }));
+  announceAddress({
+    node,
+    incarnation: roster.self().incarnation,
+    addresses: addressesOf(id),
+    change: (request) => service.changeCluster(request),
+    isRefusedBy: (member) =>
+      control
+        .call(member.id, CLUSTER_STATUS_METHOD, {}, REQUEST_TIMEOUT_MS)
+        .then(() => false, isDepartedRefusal),
+    departed: parts.departed,
+    // It is retried.
+    failed: () => undefined,
+  });
+  const methods = controlMethods({
+    roster,
+    clock,
+    node: () => node,
+    members: () => members,
+    status: () => report.cluster(),
+    valueBytesMax: BLOB_VALUE_BYTES,
+    requestTimeoutMs: REQUEST_TIMEOUT_MS,
+  });
+  return { service, methods };
+}
+
+export function perform(service: StoreService, update: Update): Promise<UpdateResult> {
+  switch (update.op) {
+    case 'set':
+    case 'delete':
+      return service.write(update);
+    case 'txn':
+      return service.transact(update);
+    case 'compare-txn':
+      return service.compareTxn(update);
+    case 'delete-prefix':
+      return service.deletePrefix(update);
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * Mutants of membership: joint consensus, learners, replaced disks, and storing the configuration.
+ */
+
+import type { Mutant } from './mutants.js';
+
+export const MEMBER_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'commit-in-one-half',
+    file: 'raft/replication/replication.js',
+    breaks: 'in a joint configuration an entry needs both majorities (§6)',
+    original: 'const index = jointQuorumValue(electorate(state.configuration),',
+    replacement: 'const index = jointQuorumValue(electorate(state.configuration).slice(0, 1),',
+  },
+  {
+    name: 'commit-in-the-old-half',
+    file: 'raft/replication/replication.js',
+    breaks: 'in a joint configuration an entry needs both majorities (§6)',
+    original: 'const index = jointQuorumValue(electorate(state.configuration),',
+    replacement: 'const index = jointQuorumValue(electorate(state.configuration).slice(-1),',
+  },
+  {
+    name: 'elected-in-one-half',
+    file: 'raft/election.js',
+    breaks: 'in a joint configuration a leader needs both majorities (§6)',
+    original: 'const result = jointVoteResult(electorate(state.configuration),',
+    replacement: 'const result = jointVoteResult(electorate(state.configuration).slice(0, 1),',
+  },
+  {
+    name: 'learners-elect',
+    file: 'raft/election.js',
+    breaks: "votes of learners don't count (thesis §4.2.1)",
+    original: 'const result = jointVoteResult(electorate(state.configuration),',
+    replacement: 'const result = jointVoteResult([state.configuration.members.map(({ id }) => id)],',
+  },
+  {
+    name: 'learners-commit',
+    file: 'raft/replication/replication.js',
+    breaks: "learners don't count for a majority (thesis §4.2.1)",
+    original: 'const index = jointQuorumValue(electorate(state.configuration),',
+    replacement: 'const index = jointQuorumValue([state.configuration.members.map(({ id }) => id)],',
+  },
+  {
+    name: 'without-a-joint-configuration',
+    file: 'membership/change.js',
+    breaks: 'voters change through joint configurations, one change at a time (§6)',
+    original: 'return { ...withMember(from, member), outgoing: voters(from) };',
+    replacement:
+      'const next = withMember(from, member); return member.leaving ? withoutMembers(next, [member]) : next;',
+  },
+  {
+    name: 'two-changes-at-once',
+    file: 'raft/membership.js',
+    breaks: 'a change starts only after the previous one is complete: committed, and no longer joint (§6)',
+    original:
+      "if (isChangePending(state))\n        return { why: 'under-way' };\n    const next = configurationAfter(configuration, change);",
+    replacement:
+      'const { outgoing, ...simple } = configuration;\n    const next = configurationAfter(simple, change);',
+  },
+  {
+    name: 'joint-left-before-commit',
+    file: 'raft/membership.js',
+    breaks: 'a joint configuration is left once it is committed (§6)',
+    original: 'latest === undefined || latest.index > log.commit || log.commit < lead.firstIndex',
+    replacement: 'latest === undefined || log.commit < lead.firstIndex',
+  },
+  {
+    name: 'joint-never-left',
+    file: 'raft/membership.js',
+    breaks: 'a joint configuration is left automatically (§6)',
+    original: 'if (isJoint(configuration))\n        append(state, leaveJoint(configuration));\n    else if',
+    replacement: 'if (isJoint(configuration))\n        return;\n    else if',
+  },
+  {
+    name: 'truncated-configuration-stays',
+    file: 'raft/log/configurations.js',
+    breaks: 'a configuration is reverted when its entry is removed (§6)',
+    original: 'while (latestOf(state.configurations).index >= index)\n        state.configurations.pop();',
+    replacement: '',
+  },
+  {
+    name: 'configuration-counts-when-committed',
+    file: 'raft/log/configurations.js',
+    breaks: 'a configuration is effective as soon as it is in the log (§6)',
+    original:
+      'const { configuration } = latestOf(state.configurations);\n    if (configuration === state.configuration)',
+    replacement:
+      'const configuration = committedConfiguration(state);\n    if (configuration === state.configuration)',
+  },
+  {
+    name: 'configuration-not-in-the-snapshot',
+    file: 'raft/log/configurations.js',
+    breaks: 'the members are part of the snapshot (§7)',
+    original: 'state.configurations.splice(0, Infinity, { index, configuration });',
+    replacement: 'state.configurations.splice(1, Infinity);',
+  },
+  {
+    name: 'configuration-of-the-snapshot-too-new',
+    file: 'raft/log/configurations.js',
+    breaks: 'a snapshot has the configuration as of its own index, not of the end of the log (§7)',
+    original: 'const at = latestOf(configurations.filter((known) => known.index <= index));',
+    replacement: 'const at = latestOf(configurations);',
+  },
+  {
+    name: 'configuration-of-the-state-too-old',
+    file: 'server/node/apply/applier.js',
+    breaks: 'the configuration is in the same batch of the state as its entry',
+    original:
+      "const configuration = entry.type === 'configuration' ? decodeConfiguration(entry.data) : applied.configuration;",
+    replacement: 'const configuration = applied.configuration ?? decodeConfiguration(entry.data);',
+  },
+  {
+    name: 'replaced-disk-keeps-its-vote',
+    file: 'server/members/join.js',
+    breaks: 'a node with a replaced disk joins as a new member, and its earlier votes no longer count',
+    original: 'if (member.incarnation === incarnation) {',
+    replacement: 'if (member.id === id) {',
+  },
+];

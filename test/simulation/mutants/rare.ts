@@ -1,0 +1,100 @@
+/**
+ * Mutants that the simulator is not known to find: they need more seeds than were tried, or more
+ * than one bug at a time. Other tests find most of them (`test/raft/`, `test/server/`).
+ */
+
+import type { Mutant } from './mutants.js';
+
+export const RARE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'lease-without-drift',
+    file: 'server/node/raft-options.js',
+    breaks: 'a lease is shorter than the election timeout by the possible clock drift (thesis §6.4.1)',
+    original: '* TICK_MS * (1 - CLOCK_DRIFT_MAX)',
+    replacement: '* TICK_MS',
+    seedsMax: 500,
+  },
+  {
+    name: 'overwritten-too-early',
+    file: 'server/node/proposals/waiters.js',
+    breaks: 'a lost entry may still be committed from another log, so its outcome is unknown (Figure 8)',
+    original: "for (const settle of before?.settles ?? [])\n            settle({ status: 'unresolved' });",
+    replacement:
+      "for (const settle of before?.settles ?? [])\n            settle({ status: 'overwritten' });",
+    seedsMax: 300,
+  },
+  {
+    name: 'install-beyond-the-durable-log',
+    file: 'raft/replication/snapshots.js',
+    breaks: 'a restored state reflects only what the log beside it holds durably',
+    original: 'if (!replacesLog && log.durable < snapshot.index)\n        return false;',
+    replacement: '',
+    seedsMax: 2000,
+  },
+  {
+    name: 'append-during-an-install',
+    file: 'raft/replication/replication.js',
+    breaks: 'a log that is about to be replaced accepts no entries that were compared with it',
+    original: 'if (state.installing?.replacesLog === true)\n        return;',
+    replacement: '',
+    seedsMax: 500,
+  },
+  {
+    name: 'restored-before-durable',
+    file: 'snapshot/restore.js',
+    breaks: 'a restore is complete once all of it is durable',
+    original: 'await new Promise((resolve) => restore.finish(verified.header.applied, resolve));',
+    replacement: 'restore.finish(verified.header.applied, () => undefined);',
+    seedsMax: 50,
+  },
+  {
+    name: 'compaction-beyond-the-applied',
+    file: 'server/snapshots/snapshot-creator.js',
+    breaks: 'a snapshot that was received but not installed replaces nothing',
+    original: 'Math.min(durableIndex, log.applied)',
+    replacement: 'Infinity',
+    seedsMax: 500,
+  },
+  {
+    name: 'unverified-snapshot-kept',
+    file: 'snapshot/transfer/receiver.js',
+    breaks: 'a received snapshot is verified before it counts',
+    original: 'await readSnapshot({',
+    replacement: 'void ({',
+    seedsMax: 1000,
+  },
+  {
+    name: 'damaged-snapshot-sent-for-ever',
+    file: 'server/snapshots/snapshot-senders.js',
+    breaks: 'a snapshot that is damaged at the sender is not sent again',
+    original: "result.type === 'unreadable' || (result.type === 'refused' && result.reason === 'damaged')",
+    replacement: "result.type === 'unreadable'",
+    seedsMax: 1000,
+  },
+  {
+    name: 'skipped-proposals-are-overwritten',
+    file: 'server/node/proposals/waiters.js',
+    breaks: 'the outcome of a proposal covered by a snapshot is unknown',
+    original:
+      "this.#take(index);\n            for (const settle of settles)\n                settle({ status: 'unresolved' });",
+    replacement:
+      "this.#take(index);\n            for (const settle of settles)\n                settle({ status: 'overwritten' });",
+    seedsMax: 2000,
+  },
+  {
+    name: 'removed-leader-stays',
+    file: 'raft/membership.js',
+    breaks: 'a leader that is no longer a member completes its removal, and steps down (§6)',
+    original: 'resign(state, lead);',
+    replacement: ';',
+    seedsMax: 500,
+  },
+  {
+    name: 'lease-outlives-the-voters',
+    file: 'raft/log/configurations.js',
+    breaks: 'a lease granted by other voters is invalid (thesis §6.4.1)',
+    original: 'current.reads.leaseUntilMs = -Infinity;',
+    replacement: '',
+    seedsMax: 3000,
+  },
+];

@@ -1,0 +1,257 @@
+/**
+ * Mutants of snapshots, of recovery from data loss, and of keys, their history and their expiry.
+ */
+
+import type { Mutant } from './mutants.js';
+
+const SNAPSHOT_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'snapshot-before-the-commit',
+    file: 'raft/replication/snapshots.js',
+    breaks: 'a snapshot only replaces a log that ends before it (§7)',
+    original: 'return snapshot.index > log.commit && !log.holds(snapshot);',
+    replacement: 'return true;',
+  },
+  {
+    name: 'log-not-reset-after-install',
+    file: 'raft/log/configurations.js',
+    breaks: 'the log starts after the snapshot that has replaced it, on disk as well (§7)',
+    original: 'state.newBase = snapshot;',
+    replacement: '',
+  },
+  {
+    name: 'reset-keeps-old-entries',
+    file: 'test/memory/log-store.js',
+    breaks: 'entries replaced by a snapshot are removed from the disk (§7)',
+    original: 'disk.entries.length = 0;',
+    replacement: '',
+  },
+  {
+    name: 'install-answered-before-durable',
+    file: 'raft/replication/snapshots.js',
+    breaks: 'a snapshot is acknowledged once the log durably starts after it (§7)',
+    original: 'state.messagesAfterAppend.push(',
+    replacement: 'state.outbox.push(',
+  },
+  {
+    name: 'compaction-beyond-the-durable-state',
+    file: 'server/snapshots/snapshot-creator.js',
+    breaks: 'the log is only compacted up to what the state holds durably',
+    original: 'await new Promise((resolve) => this.#parts.stateStore.persist(resolve));',
+    replacement: '{ index: Infinity };',
+  },
+  {
+    name: 'applied-index-not-in-the-snapshot',
+    file: 'test/memory/state-store.js',
+    breaks: 'a snapshot contains the index up to which its state reflects the log (§7)',
+    original: 'applied: disk.applied,\n        next(',
+    replacement: 'applied: { ...disk.applied, index: Math.max(1, disk.applied.index - 1) },\n        next(',
+  },
+  {
+    name: 'sessions-not-in-the-snapshot',
+    file: 'test/memory/state-store.js',
+    breaks: 'a snapshot contains sessions and their results (thesis §6.3)',
+    original: 'const rows = [...disk.rows];',
+    replacement: "const rows = disk.rows.filter(([row]) => row[0] !== 'r' && row[0] !== 's');",
+  },
+  {
+    name: 'history-not-in-the-snapshot',
+    file: 'test/memory/state-store.js',
+    breaks: 'a snapshot contains the history for watches',
+    original: 'const rows = [...disk.rows];',
+    replacement: "const rows = disk.rows.filter(([row]) => row[0] !== 'h');",
+  },
+  {
+    name: 'deadlines-not-in-the-snapshot',
+    file: 'test/memory/state-store.js',
+    breaks: 'a snapshot contains the deadlines of keys',
+    original: 'const rows = [...disk.rows];',
+    replacement: "const rows = disk.rows.filter(([row]) => row[0] !== 'x');",
+  },
+  {
+    name: 'configuration-not-kept-with-the-base',
+    file: 'test/memory/log-store.js',
+    breaks: 'the members are stored with the start of the log (§7)',
+    original:
+      'disk.entries.splice(0, base.index - disk.base.index);\n                disk.base = { ...base };',
+    replacement:
+      'disk.entries.splice(0, base.index - disk.base.index);\n' +
+      '                disk.base = { index: base.index, term: base.term };',
+  },
+  {
+    name: 'entries-from-before-the-base',
+    file: 'raft/replication/replication.js',
+    breaks: 'a follower that needs entries before the start of the log gets a snapshot (§7)',
+    original: 'if (progress.next <= state.log.base.index) {',
+    replacement: 'if (progress.next < 0) {',
+  },
+];
+
+const LOSS_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'stateless-node-applies',
+    file: 'raft/ready-builder.js',
+    breaks: 'a lost state is restored from a snapshot before entries are applied to it',
+    original: 'if (log.lacksState || ',
+    replacement: 'if (',
+  },
+  {
+    name: 'lost-state-not-reported',
+    file: 'raft/replication/replication.js',
+    breaks: 'a node whose state is lost asks its leader for a snapshot',
+    original: 'needsSnapshot: state.log.lacksState ? state.log.base.index : 0,',
+    replacement: 'needsSnapshot: 0,',
+  },
+  {
+    name: 'lost-acknowledgements-count',
+    file: 'raft/replication/progress.js',
+    breaks: 'entries that a node has lost no longer count as acknowledged by it',
+    original: 'this.match = Math.min(this.match, next - 1);',
+    replacement: '',
+  },
+  {
+    name: 'heartbeat-commits-what-is-lost',
+    file: 'raft/replication/replication.js',
+    breaks: 'a log that has lost its end may lack entries that its leader knows as acknowledged',
+    original: 'const commit = state.lostEnd === undefined ? message.commit : 0;',
+    replacement: 'const { commit } = message;',
+  },
+  {
+    name: 'state-beyond-its-log',
+    file: 'server/startup/data/recovery.js',
+    breaks: 'if a state is restored beyond the end of its log, the log is dropped',
+    original: 'if (applied.index < log.base.index || termAt(log, applied.index) === applied.term)',
+    replacement: 'if (applied !== undefined)',
+  },
+  {
+    name: 'node-with-lost-end-votes',
+    file: 'raft/election.js',
+    breaks: 'a node whose log has lost its end only votes for candidates that have the lost entries',
+    original: 'const coversLostEnd = lostEnd === undefined ||',
+    replacement: 'const coversLostEnd = true ||',
+  },
+  {
+    name: 'node-with-lost-end-campaigns',
+    file: 'raft/election.js',
+    breaks: 'a node whose log has lost its end does not campaign',
+    original: 'state.lostEnd !== undefined || state.installing',
+    replacement: 'state.installing',
+  },
+  {
+    name: 'stateless-node-campaigns',
+    file: 'raft/election.js',
+    breaks: 'a node whose state is lost does not lead',
+    original: 'if (state.log.lacksState || ',
+    replacement: 'if (',
+  },
+  {
+    name: 'lost-end-forgotten-by-a-restart',
+    file: 'persistence/log/marked-log-store.js',
+    breaks: 'a loss is remembered over the next restart',
+    original:
+      "let lost = found.kind === 'found' && endsBefore(end, found.mark.last) ? found.mark.last : undefined;",
+    replacement: 'let lost = undefined;',
+  },
+];
+
+const KEY_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'expires-at-half-its-time',
+    file: 'kv/keys/entries.js',
+    breaks: 'a key never expires early',
+    original: 'logTimeMs + ttlMs;',
+    replacement: 'logTimeMs + ttlMs / 2;',
+  },
+  {
+    name: 'log-time-jumps-with-a-leader',
+    file: 'server/node/log-clock.js',
+    breaks: 'log time runs no faster than the clocks, whoever leads',
+    original: 'this.#timeMs + (this.#clock.nowMs() - this.#atMs)',
+    replacement: 'this.#timeMs + 3 * (this.#clock.nowMs() - this.#atMs)',
+  },
+  {
+    name: 'changes-of-a-batch-as-one',
+    file: 'kv/apply.js',
+    breaks: 'the recorded changes depend only on the entries, not on their batching',
+    original: 'appendHistory(set);',
+    replacement: 'if (entry === entries.at(-1)) appendHistory(set);',
+  },
+  {
+    name: 'watch-ahead-of-its-page',
+    file: 'server/service/reads/history-reader.js',
+    breaks: 'a watch continues after the last change it has read, not after the newest one',
+    original: 'Math.max(after, last, applied.index)',
+    replacement: 'Math.max(after, last, applied.index + 1)',
+  },
+  {
+    name: 'blob-deleted-with-its-key',
+    file: 'kv/keys/blobs.js',
+    breaks: 'a blob is kept as long as the history refers to it',
+    original: 'if (!isInHistory)',
+    replacement: 'if (row !== undefined)',
+  },
+  {
+    name: 'blob-deleted-with-its-history',
+    file: 'kv/keys/blobs.js',
+    breaks: 'a blob is kept as long as its key refers to it',
+    original: 'if (current?.revision !== revision ||',
+    replacement: 'if (revision > 0 ||',
+  },
+  {
+    name: 'checks-ignored',
+    file: 'kv/txn.js',
+    breaks: 'a transaction is executed only if all its checks succeed',
+    original: 'if (failed.length > 0)',
+    replacement: 'if (failed.length < 0)',
+  },
+  {
+    name: 'compares-ignored',
+    file: 'kv/compare-txn/apply.js',
+    breaks: 'a transaction takes the branch that its compares call for',
+    original: 'const succeeded = compares.every(',
+    replacement: 'const succeeded = true || compares.every(',
+  },
+  {
+    name: 'compares-evaluated-before-the-log',
+    file: 'server/service/store-service.js',
+    breaks: 'compares are evaluated when the entry is applied, not when it is proposed',
+    original: "compareTxn = (txn) => this.#transact(txn, [...txn.then, ...txn.else], ['compared']);",
+    replacement:
+      'compareTxn = async (txn) => {\n' +
+      "        const { entries } = await this.read(txn.compares.flatMap(({ key }) => key ?? []), 'stale');\n" +
+      '        const isMet = txn.compares.every(({ operand }, at) => (entries[at]?.revision ?? 0) === operand);\n' +
+      '        const branch = isMet ? txn.then : txn.else;\n' +
+      "        return this.#transact({ ...txn, compares: [], then: branch }, branch, ['compared']);\n" +
+      '    };',
+  },
+  {
+    name: 'else-executed-twice',
+    file: 'kv/compare-txn/apply.js',
+    breaks: 'each operation of a branch is executed once',
+    original: 'const results = ops.map(',
+    replacement:
+      "for (const op of succeeded ? [] : ops) if (op.op === 'set') applySet(set, op);\n" +
+      '    const results = ops.map(',
+  },
+  {
+    name: 'lease-ends-though-kept-alive',
+    file: 'kv/keys/leases.js',
+    breaks: 'the keys of a lease stay as long as it is kept alive',
+    original: 'set.delete(deadlineRow(deadlineMs, id));\n    putLease(set, id, ttlMs);',
+    replacement:
+      'set.delete(deadlineRow(deadlineMs, id));\n    putLease(set, id, deadlineMs - set.logTimeMs);',
+  },
+  {
+    name: 'prefix-delete-among-others',
+    file: 'server/node/apply/applier.js',
+    breaks: 'the keys of a prefix are determined after everything before is applied',
+    original: 'if (closed || alone)',
+    replacement: 'if (closed)',
+  },
+];
+
+export const SNAPSHOT_AND_KEY_MUTANTS: readonly Mutant[] = [
+  ...SNAPSHOT_MUTANTS,
+  ...LOSS_MUTANTS,
+  ...KEY_MUTANTS,
+];

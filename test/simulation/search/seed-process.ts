@@ -1,0 +1,49 @@
+/**
+ * A process that runs seeds as instructed by its parent. The code that it runs may be broken in any
+ * way: it may hang, or end the process.
+ */
+
+import '../v8-flags.js';
+import type { RunReport } from '../run.js';
+import { simulate } from '../run.js';
+
+export interface SeedRequest {
+  readonly seed: number;
+}
+
+export interface SeedResponse {
+  readonly result:
+    | { readonly type: 'passed'; readonly run: RunReport }
+    | { readonly type: 'failed'; readonly message: string };
+  /** The CPU time of this process since its start. */
+  readonly cpuMs: number;
+}
+
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1000;
+}
+
+function answer(result: SeedResponse['result'], then: () => void = () => undefined): void {
+  process.send?.({ result, cpuMs: cpuMs() } satisfies SeedResponse, then);
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+async function run({ seed }: SeedRequest): Promise<void> {
+  try {
+    answer({ type: 'passed', run: await simulate({ seed }) });
+  } catch (error) {
+    answer({ type: 'failed', message: messageOf(error) });
+  }
+}
+
+process.on('uncaughtException', (error) => {
+  answer({ type: 'failed', message: messageOf(error) }, () => process.exit(1));
+});
+process.on('disconnect', () => process.exit(0));
+// Ctrl-C reaches the whole process group, but the parent decides when this process ends.
+process.on('SIGINT', () => undefined);
+process.on('message', (request: SeedRequest) => void run(request));
