@@ -255,8 +255,8 @@ test('tens of thousands of operations are checked in seconds', (t) => {
 });
 
 /**
- * The history with one read, in its later half, of a value that a later acknowledged write had
- * replaced.
+ * Changes one read in the later half of the history to return a value that an acknowledged write
+ * had replaced.
  */
 function withStaleRead(history: readonly Operation[]): readonly Operation[] | undefined {
   for (let at = Math.floor(history.length / 2); at < history.length; at += 1) {
@@ -284,8 +284,8 @@ function withStaleRead(history: readonly Operation[]): readonly Operation[] | un
 }
 
 /**
- * Some order of all certain operations, and of any of the uncertain ones, that time and the
- * register allow.
+ * Searches all orders of the certain operations and any of the uncertain ones, for one that time
+ * and the register allow.
  */
 function byEveryOrder(left: readonly Operation[], state: Register): boolean {
   const certain = left.filter(({ outcome }) => outcome.type !== 'unknown');

@@ -12,7 +12,7 @@ import { EMPTY, step, type Register } from './register.js';
 export type Verdict =
   | { readonly type: 'linearizable' }
   | { readonly type: 'violation'; readonly key: string; readonly report: string }
-  /** The search was given up: a failure too, since nothing is known. */
+  /** The search gave up: also a failure, since nothing is known. */
   | { readonly type: 'undecided'; readonly key: string; readonly report: string };
 
 export interface CheckOptions {
@@ -56,7 +56,7 @@ interface Call {
   readonly operation: Operation;
   /** As it was recorded, for the report. */
   readonly recorded: Operation;
-  /** Uncertain operations of one name do the same. */
+  /** Uncertain operations with the same name have the same effect. */
   readonly name: string;
   /** Position in the order of invocation, among the certain or among the uncertain ones. */
   readonly position: number;
@@ -164,8 +164,8 @@ class Search {
   }
 
   /**
-   * What may be placed next: whatever was invoked before the first return of an operation not
-   * placed yet.
+   * What may be placed next: any operation that was invoked before the first return of an operation
+   * not placed yet.
    */
   frame(state: Register, unseen: boolean): Frame {
     const certain: Call[] = [];
@@ -175,7 +175,8 @@ class Search {
       if (!call.certain) {
         uncertain.push(call);
       } else if (step(state, call.operation) === state) {
-        // It only looks, and what it saw is so now: if it fits anywhere later, it fits here.
+        // It changes nothing and matches the current state: if it fits anywhere later, it fits
+        // here.
         return { candidates: [call], next: 0, state, unseen, placed: undefined };
       } else {
         certain.push(call);
@@ -246,8 +247,8 @@ class Search {
 }
 
 /**
- * Of uncertain operations that do the same, the first is enough: none of them has a return to be
- * before of.
+ * Of uncertain operations with the same effect, the first is enough, since none has a return that
+ * constrains the order.
  */
 function distinct(calls: readonly Call[]): readonly Call[] {
   const first = new Map<string, Call>();
@@ -279,7 +280,7 @@ function link(
     timed.push({ atMs: call.operation.invokeMs, event: invoke });
     if (end !== undefined) timed.push({ atMs: call.operation.returnMs, event: end });
   }
-  // What happens in one moment is concurrent: invocations first.
+  // Events at the same instant are concurrent: invocations first.
   timed.sort((a, b) => a.atMs - b.atMs || Number(a.event.isReturn) - Number(b.event.isReturn));
   const first = calls[0];
   if (first === undefined) throw new Error('a key without operations has no events');

@@ -34,11 +34,11 @@ export interface Operation {
   readonly outcome: Outcome;
   /** Monotonic time before the request was sent. */
   readonly invokeMs: number;
-  /** Monotonic time after the answer came; of no meaning when the outcome is unknown. */
+  /** Monotonic time after the response arrived; meaningless if the outcome is unknown. */
   readonly returnMs: number;
 }
 
-/** One line for people. */
+/** A readable line for reports. */
 export function describeOperation(operation: Operation): string {
   const { client, invokeMs, returnMs, outcome } = operation;
   const end = outcome.type === 'unknown' ? '?' : returnMs.toFixed(3);

@@ -1,11 +1,11 @@
 /**
- * What uncertain writes must have done, concluded from what others saw. Without it, each could be
- * tried anywhere.
+ * Infers the outcomes of uncertain writes from what reads saw. Otherwise the search would have to
+ * try each of them everywhere.
  */
 
 import type { Operation } from './history.js';
 
-/** An operation as the search takes it, beside the one that was recorded. */
+/** An operation as the search uses it, with the recorded one. */
 export interface Inferred {
   readonly recorded: Operation;
   readonly operation: Operation;
@@ -38,11 +38,11 @@ export function infer(operations: readonly Operation[]): readonly Inferred[] {
     if (seenBy === undefined)
       return { recorded, operation: { ...recorded, action: { ...action, value: unread } } };
     if (writers.get(action.value) !== 1) return { recorded, operation: recorded };
-    return { recorded, operation: happened(recorded, seenBy) };
+    return { recorded, operation: asWritten(recorded, seenBy) };
   });
 }
 
-function happened(write: Operation, seenBy: readonly Operation[]): Operation {
+function asWritten(write: Operation, seenBy: readonly Operation[]): Operation {
   const returnMs = Math.min(...seenBy.map((read) => read.returnMs));
   const revision = seenBy
     .map(({ outcome }) => (outcome.type === 'value' ? outcome.revision : undefined))

@@ -1,6 +1,5 @@
 /**
- * One key as a sequential object: what an operation may answer in a state, and the state that
- * follows.
+ * One key as a sequential object: the outcomes that are possible in a state, and the next state.
  */
 
 import type { Condition, Operation } from './history.js';
@@ -39,16 +38,19 @@ export function step(state: Register, operation: Operation): Register | undefine
     case 'not-found':
       return state.value === undefined ? state : undefined;
     case 'mismatch':
-      return mismatched(state, action.type === 'get' ? undefined : action.condition, outcome.currentRevision);
+      return assumeMismatch(
+        state,
+        action.type === 'get' ? undefined : action.condition,
+        outcome.currentRevision,
+      );
     case 'written':
     case 'deleted':
     case 'unknown': {
       if (action.type === 'get') return undefined;
-      const before = conditioned(state, action.condition);
+      const before = assumeCondition(state, action.condition);
       if (before === undefined) return undefined;
       if (action.type === 'delete' && before.value === undefined) {
-        // Without an effect, and so not worth a place of its own when the client knows nothing of
-        // it.
+        // It has no effect, so one with an unknown outcome need not be placed.
         return undefined;
       }
       const revision = outcome.type === 'unknown' ? undefined : outcome.revision;
@@ -77,13 +79,13 @@ function pin(state: Register, revision: number | undefined): Register | undefine
 }
 
 /** The state in which the condition holds. */
-function conditioned(state: Register, condition: Condition | undefined): Register | undefined {
+function assumeCondition(state: Register, condition: Condition | undefined): Register | undefined {
   if (condition === undefined) return state;
   if (condition.type === 'absent') return state.value === undefined ? state : undefined;
   return state.value === undefined ? undefined : pin(state, condition.revision);
 }
 
-function mismatched(
+function assumeMismatch(
   state: Register,
   condition: Condition | undefined,
   current: number | null | undefined,
@@ -99,7 +101,7 @@ function mismatched(
   return { ...known, excluded: [...known.excluded, condition.revision] };
 }
 
-/** Whether the revision that is not known could be this one. */
+/** Whether the unknown revision could be this one. */
 function couldBe(state: Register, revision: number): boolean {
   return revision > state.floor && !state.excluded.includes(revision);
 }

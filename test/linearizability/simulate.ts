@@ -1,6 +1,6 @@
 /**
  * Histories of a store that is linearizable by construction: each operation takes effect at one
- * moment, in its time.
+ * moment between its invocation and its return.
  */
 
 import type { Action, Condition, Operation, Outcome } from './history.js';
@@ -49,7 +49,7 @@ export function simulate(next: Random, options: SimulationOptions): readonly Ope
   const planned = plan(next, options).toSorted((a, b) => a.effectMs - b.effectMs);
   const history = planned.map(({ client, key, action, invokeMs, effectMs, returnMs, isKnown }): Operation => {
     revision += 1;
-    // Some of what was never answered never happened either.
+    // Some operations without a response never took effect.
     const lost = !isKnown && effectMs % 3 < 1;
     const outcome = lost ? undefined : apply(store, key, action, revision);
     return {

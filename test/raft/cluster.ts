@@ -1,7 +1,7 @@
 /**
- * A few cores, their toy disks and a network, driven by hand: everything happens when a test says
- * so, one step at a time, and every invariant is checked after each. What a core sends is held
- * against its disk (a promise must be durable before it leaves).
+ * A few cores with toy disks and a network, driven step by step by a test. Every invariant is
+ * checked after each step, and every message against its sender's disk: what it promises must be
+ * durable before it is sent.
  */
 
 import type { NodeId } from '../../membership/configuration.js';
@@ -16,22 +16,22 @@ import type { Committed, Ready } from '../../raft/ready.js';
 import { OPTIONS, bytes, entriesOf, prng, readyOf, runsOf } from './tools.js';
 import type { Node, Read, Setup } from './toy-node.js';
 import {
-  answerFetches,
+  completeFetches,
   checkPromise,
   configurationsOf,
   emptyDisk,
   entryOf,
-  firstOf,
+  initialSnapshot,
   lastOf,
   loseEntries,
-  mayPass,
+  isDeliverable,
   observed,
   recover,
   replaceDisk,
-  toDisk,
+  writeToDisk,
 } from './toy-node.js';
 import type { SentSnapshots } from './toy-snapshots.js';
-import { carryOut, chunkOf, compactTo, takeSnapshot } from './toy-snapshots.js';
+import { handleSnapshots, chunkOf, compactTo, takeSnapshot } from './toy-snapshots.js';
 
 export class Cluster {
   readonly nodes = new Map<NodeId, Node>();
@@ -42,7 +42,7 @@ export class Cluster {
   /** Entries that were acknowledged to clients. */
   readonly acknowledged: Entry[] = [];
   readonly reads = new Map<number, Read>();
-  /** Messages to lose when they are sent; to hold back when messages are delivered. */
+  /** Selects the messages to drop when sent, and those to hold back when delivering. */
   lose: (message: Message) => boolean = () => false;
   hold: (message: Message) => boolean = () => false;
   /** The highest index ever seen committed. */
@@ -60,19 +60,19 @@ export class Cluster {
     this.#setup = setup;
     this.random = prng(setup.seed ?? 1);
     const { ids = ['a', 'b', 'c'], learners = [], spares = [] } = setup;
-    this.#first = firstOf(ids, learners);
+    this.#first = initialSnapshot(ids, learners);
     for (const id of [...ids, ...spares]) {
       const entries = entriesOf(setup.logs?.[id] ?? []);
       const term = setup.terms?.[id] ?? entries.at(-1)?.term ?? 0;
       const hardState = { term, vote: undefined, commit: setup.commits?.[id] ?? 0 };
       const rest = {
-        writing: undefined,
+        pendingAppend: undefined,
         diskHeld: false,
         fetches: [],
         transfers: new Map(),
         applied: [],
         refusals: [],
-        luck: undefined,
+        fixedRandom: undefined,
       };
       const disk = { ...emptyDisk(this.#first), hardState, entries };
       const partial = {
@@ -105,34 +105,31 @@ export class Cluster {
       .sort((a, b) => b.raft.state.term - a.raft.state.term)[0];
   }
 
-  /** Many inputs in one turn of the loop: what they lead to is carried out only afterwards. */
-  turn(deed: () => void): void {
+  /** Several inputs in one turn of the event loop: their work is only done afterwards. */
+  turn(action: () => void): void {
     this.#inTurn = true;
-    deed();
+    action();
     this.#inTurn = false;
     for (const node of this.nodes.values()) if (node.up) this.pump(node);
   }
 
-  /**
-   * Carries out what the core wants done, in the order of `raft/ready.ts`, until it wants nothing
-   * more.
-   */
+  /** Does the work of the core, in the order of `raft/ready.ts`, until there is none left. */
   pump(node: Node): void {
     if (this.#inTurn) this.observe();
     for (let again = !this.#inTurn; again;) {
       const ready = readyOf(node);
       for (const message of ready.messages) this.#send(node, message);
       if (ready.append !== undefined) {
-        invariant(node.writing === undefined, `node ${node.id} has two appends out`);
-        node.writing = ready.append;
+        invariant(node.pendingAppend === undefined, `node ${node.id} has two pending appends`);
+        node.pendingAppend = ready.append;
         if (!node.diskHeld) this.#write(node);
       }
       if (ready.committed !== undefined) this.#apply(node, ready.committed);
       this.#answer(node, ready);
       node.refusals.push(...ready.refusals);
       node.fetches.push(...ready.fetches);
-      if (!node.diskHeld) answerFetches(node);
-      const moved = carryOut(node, ready, this.#snapshotsSent);
+      if (!node.diskHeld) completeFetches(node);
+      const moved = handleSnapshots(node, ready, this.#snapshotsSent);
       this.observe();
       again =
         moved || ready.append !== undefined || ready.committed !== undefined || ready.fetches.length > 0;
@@ -147,17 +144,15 @@ export class Cluster {
     }
   }
 
-  /**
-   * Hands a message to its addressee, whether it came through the network or was made up by a test.
-   */
+  /** Delivers a message, whether it came through the network or was made up by a test. */
   step(message: Message): void {
     const node = this.nodes.get(message.to);
-    if (node?.up !== true || !mayPass(this.nodes.get(message.from), node)) return;
+    if (node?.up !== true || !isDeliverable(this.nodes.get(message.from), node)) return;
     node.raft.step(message);
     this.pump(node);
   }
 
-  /** What the leader says to it: `taken`, or why not. */
+  /** Returns `taken`, or the reason for the refusal. */
   change(id: NodeId, change: Change): string {
     const node = this.node(id);
     const taken = node.raft.change(change);
@@ -199,7 +194,7 @@ export class Cluster {
     }
   }
 
-  /** So many ticks of everyone, the network settling after each. */
+  /** Ticks all nodes, and lets the network settle after each tick. */
   run(ticks: number): void {
     for (let i = 0; i < ticks; i += 1) {
       for (const id of this.nodes.keys()) {
@@ -215,9 +210,9 @@ export class Cluster {
     const { lose } = this;
     const requests = ['preVote', 'heartbeat', 'appendEntries'];
     this.lose = (message) => lose(message) || (message.from !== id && requests.includes(message.type));
-    for (const node of this.nodes.values()) node.luck = node.id === id ? 0 : 0.999;
+    for (const node of this.nodes.values()) node.fixedRandom = node.id === id ? 0 : 0.999;
     for (let i = 0; i < 200 && this.state(id).current.role !== 'leader'; i += 1) this.run(1);
-    for (const node of this.nodes.values()) node.luck = undefined;
+    for (const node of this.nodes.values()) node.fixedRandom = undefined;
     this.lose = lose;
     invariant(this.state(id).current.role === 'leader', `${id} is not elected`);
   }
@@ -241,15 +236,15 @@ export class Cluster {
     return read;
   }
 
-  /** The disk is done with the append that is out, and with what was to be read. */
+  /** Completes the pending append and fetches. */
   sync(id: NodeId): void {
     const node = this.node(id);
-    if (node.writing !== undefined) this.#write(node);
-    answerFetches(node);
+    if (node.pendingAppend !== undefined) this.#write(node);
+    completeFetches(node);
     this.pump(node);
   }
 
-  /** A snapshot of what is applied; the log begins behind `index`, or goes on as it is. */
+  /** Takes a snapshot of the applied entries, and compacts the log up to `index`, if given. */
   snapshot(id: NodeId, index?: Index): void {
     const node = this.node(id);
     takeSnapshot(node);
@@ -257,7 +252,7 @@ export class Cluster {
     this.pump(node);
   }
 
-  /** The snapshots that are on their way from `id`, sent again: they may be lost. */
+  /** Resends the pending snapshots of `id`, since they may have been lost. */
   sendAgain(id: NodeId): void {
     const node = this.node(id);
     if (!node.up) return;
@@ -282,14 +277,14 @@ export class Cluster {
     { written = false, appliedLost = 0, stateLost = false, entriesLost = 0, tail = Infinity } = {},
   ): void {
     const node = this.node(id);
-    if (written && node.writing !== undefined) toDisk(node, node.writing);
+    if (written && node.pendingAppend !== undefined) writeToDisk(node, node.pendingAppend);
     node.applied.length = stateLost ? 0 : Math.max(0, node.applied.length - appliedLost);
     if (stateLost) node.disk.snapshot = undefined;
     loseEntries(node.disk, entriesLost);
     for (const read of this.reads.values())
       if (read.node === id && (read.state === 'asked' || read.state === 'confirmed')) read.state = 'lost';
     const nothing = {
-      writing: undefined,
+      pendingAppend: undefined,
       fetches: [],
       transfers: new Map(),
       waiting: new Map<Index, Term>(),
@@ -307,7 +302,7 @@ export class Cluster {
     this.#cut.add(`${from}>${to}`);
   }
 
-  /** Cuts everyone off from everyone outside of its own group. */
+  /** Cuts all links between different groups. */
   partition(...groups: (readonly NodeId[])[]): void {
     this.heal();
     const groupOf = (id: NodeId): number => groups.findIndex((group) => group.includes(id));
@@ -325,10 +320,10 @@ export class Cluster {
       this.committedMax = Math.max(this.committedMax, raft.state.log.commit);
   }
 
-  #boot(node: Pick<Node, 'id' | 'incarnation' | 'disk' | 'applied' | 'luck'>, tail: number): Raft {
+  #boot(node: Pick<Node, 'id' | 'incarnation' | 'disk' | 'applied' | 'fixedRandom'>, tail: number): Raft {
     const { disk, applied } = node;
     const { raft } = this.#setup;
-    const random = (): number => this.nodes.get(node.id)?.luck ?? this.random();
+    const random = (): number => this.nodes.get(node.id)?.fixedRandom ?? this.random();
     recover(node);
     const { lostEnd } = disk;
     return new Raft(
@@ -356,10 +351,10 @@ export class Cluster {
   }
 
   #write(node: Node): void {
-    const append = node.writing;
+    const append = node.pendingAppend;
     if (append === undefined) return;
-    node.writing = undefined;
-    toDisk(node, append);
+    node.pendingAppend = undefined;
+    writeToDisk(node, append);
     node.raft.durable();
     for (const message of append.messages) this.#send(node, message);
     this.observe();
@@ -370,7 +365,7 @@ export class Cluster {
       from === node.applied.length + 1,
       `node ${node.id} applies ${from} after ${node.applied.length}`,
     );
-    // What is only on disk is read and applied a few entries at a time.
+    // Entries that are only on disk are read and applied a few at a time.
     const start = from - node.disk.base.index - 1;
     const batch = entries ?? node.disk.entries.slice(start, start + Math.min(to - from + 1, 4));
     for (const [at, entry] of batch.entries()) {

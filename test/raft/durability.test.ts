@@ -1,6 +1,6 @@
 /**
- * What must be on disk before what is said, what the core keeps in memory, and what it asks of the
- * disk.
+ * What must be durable before a message is sent, what the core keeps in memory, and what it reads
+ * from disk.
  */
 
 import test from 'ava';
@@ -20,7 +20,7 @@ function led(setup?: ConstructorParameters<typeof Cluster>[0]): Cluster {
   return cluster;
 }
 
-/** A core past its first election time-out's grace, without a network. */
+/** A core without a network, past the grace period after its start. */
 function alone(setup: ConstructorParameters<typeof Cluster>[0]): Raft {
   const { raft } = new Cluster(setup).node('a');
   for (let i = 0; i < MAX; i += 1) raft.tick();
@@ -72,7 +72,7 @@ test('Figure 2: an acknowledgement is sent only after its entries are durable', 
   t.deepEqual(first.messages, []);
   t.deepEqual(indexes(first.append), ['1/1', '2/1']);
   t.like(first.append?.messages, [{ type: 'appendEntriesResponse', success: true, index: 2 }]);
-  // More arrives while the disk writes: it is the next batch, its answer waits for that.
+  // Entries that arrive during the write form the next batch, and their response waits for it.
   raft.step(append(1, 0, 0, [1, 1]));
   raft.step(append(1, 2, 1, [1]));
   const second = raft.ready();
@@ -186,7 +186,7 @@ for (const entryCacheBytes of [0, 65536]) {
     raft.durable();
     t.is(raft.state.log.durable, 3);
     t.true(raft.state.offsetInProgress >= raft.state.log.durable);
-    // Entry 4 was never handed out: it must be, before anything is promised about it.
+    // Entry 4 was never passed to the disk, which must happen before anything is promised about it.
     const next = raft.ready();
     t.true(indexes(next.append).includes('4/4'));
     raft.durable();

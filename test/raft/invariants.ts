@@ -14,7 +14,7 @@ import type { RaftState } from '../../raft/state.js';
 function checkNode(state: Readonly<RaftState>): void {
   const { log, id } = state;
   const where = (): string => `node ${id}, term ${state.term}`;
-  invariant(log.base.index <= log.commit, () => `${where()}: the log starts behind what is committed`);
+  invariant(log.base.index <= log.commit, () => `${where()}: the log starts after the commit index`);
   if (log.lacksState)
     invariant(state.current.role !== 'leader', () => `${where()}: it leads without a state`);
   invariant(
@@ -24,9 +24,12 @@ function checkNode(state: Readonly<RaftState>): void {
   invariant(log.commit <= log.lastIndex, () => `${where()}: commit beyond the log's end`);
   invariant(
     log.durable <= state.offsetInProgress,
-    () => `${where()}: durable ${log.durable} beyond what was handed out`,
+    () => `${where()}: durable ${log.durable} beyond offsetInProgress`,
   );
-  invariant(state.offsetInProgress <= log.lastIndex, () => `${where()}: handed out beyond the log's end`);
+  invariant(
+    state.offsetInProgress <= log.lastIndex,
+    () => `${where()}: offsetInProgress beyond the log's end`,
+  );
   invariant(state.term >= log.lastTerm, () => `${where()}: the last entry is of a later term`);
   invariant(log.uncommittedBytes >= 0, () => `${where()}: uncommitted bytes below zero`);
   log.termRuns.forEach((run, at) => {
@@ -77,13 +80,13 @@ export interface Observed {
   };
 }
 
-interface Voted {
+interface LastVote {
   readonly incarnation: string;
   readonly term: Term;
   readonly vote: NodeId | undefined;
 }
 
-interface Seen {
+interface LastSeen {
   readonly diskTerm: Term;
   readonly term: Term;
   readonly commit: Index;
@@ -104,13 +107,13 @@ export class ClusterInvariants {
   /** The term on each disk, by node and incarnation. */
   readonly #diskTerms = new Map<string, Term>();
   /** The last checked vote of each node. */
-  readonly #voted = new Map<NodeId, Voted>();
+  readonly #voted = new Map<NodeId, LastVote>();
   readonly #committed: (Entry | undefined)[] = [];
   /** By index: the lowest known term in which the entry was committed. */
   readonly #committedBy: (Term | undefined)[] = [];
   /** The ends of the logs at the last comparison, since most steps change none. */
   readonly #ends: { readonly lastIndex: Index; readonly lastTerm: Term; readonly runs: number }[] = [];
-  readonly #seen = new Map<NodeId, Seen>();
+  readonly #seen = new Map<NodeId, LastSeen>();
   readonly #members = new MemberInvariants();
 
   /**
@@ -309,7 +312,7 @@ export class ClusterInvariants {
   }
 }
 
-/** By the entry, by a snapshot, or by what the node knows to have lost. */
+/** Whether the disk has the entry, has a snapshot of it, or is known to have lost it. */
 function isCovered(disk: Observed['disk'], index: Index, term: Term): boolean {
   return disk.base >= index || disk.lostEnd >= index || disk.termAt(index) === term;
 }
@@ -330,7 +333,7 @@ function checkMatching(a: Readonly<RaftState>, b: Readonly<RaftState>): void {
     if (end < first) return;
     if (start > end) continue;
     const same = a.log.termAt(end) === b.log.termAt(end);
-    invariant(same || !agree, () => `logs of ${a.id} and ${b.id} agree behind ${end} but not there`);
+    invariant(same || !agree, () => `logs of ${a.id} and ${b.id} agree after ${end} but not there`);
     agree ||= same;
     end = start - 1;
   }

@@ -13,7 +13,7 @@ import { entriesOf, runsOf } from './tools.js';
 const sum = (entries: readonly Entry[]): number =>
   entries.reduce((bytes, entry) => bytes + entryBytes(entry), 0);
 
-/** Terms that never go back. */
+/** Terms that never decrease. */
 const terms = fc.array(fc.integer({ min: 0, max: 2 }), { maxLength: 30 }).map((steps) =>
   steps.map(
     (
@@ -44,7 +44,7 @@ test('term runs return the term of every entry, and the last index of a term', (
   );
 });
 
-/** What a slice of `entries` gives: at least one entry, and no more than fit. */
+/** The expected slice: at least one entry, and no more than fit. */
 function sliced(entries: readonly Entry[], from: Index, to: Index, bytesMax: number): Entry[] {
   const out: Entry[] = [];
   for (const entry of entries) {
@@ -196,7 +196,7 @@ function compare(
   t.is(log.uncommittedBytes, sum(entries.slice(commit)));
   for (let index = 0; index <= entries.length + 1; index += 1)
     t.is(log.termAt(index), index === 0 ? 0 : entries[index - 1]?.term);
-  // What is not committed and durable yet is always in memory.
+  // Entries that are not yet committed and durable are always in memory.
   const must = Math.min(commit, durable) + 1;
   const held = log.entries(must, entries.length, Infinity);
   t.is(held?.length, entries.length - must + 1);

@@ -40,7 +40,8 @@ export class MemberInvariants {
       () => `node ${id} uses a configuration whose entry is no longer in its log`,
     );
     configurations.forEach((one, at) => checkStep(id, configurations[at - 1], one));
-    if (state.current.role === 'leader' && seen !== undefined && seen.latest !== latest) checkLed(state);
+    if (state.current.role === 'leader' && seen !== undefined && seen.latest !== latest)
+      checkLeaderChange(state);
     this.#checkCommitted(state);
   }
 
@@ -108,7 +109,7 @@ function checkStep(
  * A leader changes the members only when it knows that the previous change is committed (thesis
  * §4.1).
  */
-function checkLed({ id, log, configurations }: Readonly<RaftState>): void {
+function checkLeaderChange({ id, log, configurations }: Readonly<RaftState>): void {
   const before = configurations.at(-2);
   invariant(
     before === undefined || before.index <= log.commit,

@@ -321,7 +321,7 @@ test('thesis §6.4: heartbeats commit nothing beyond what the follower acknowled
   const heartbeats = cluster.sent.filter((m) => m.type === 'heartbeat' && m.to === 'b');
   t.true(heartbeats.every((m) => m.type === 'heartbeat' && m.commit <= LAST));
   t.deepEqual(cluster.node('b').refusals, []);
-  // Nor where the follower's log is longer, but another one.
+  // Nor if the follower's log is longer, but differs.
   const logs = { a: [1, 3], b: [1, 2, 2, 2], c: [1, 3] };
   const other = new Cluster({ logs, terms: { a: 3, b: 3, c: 3 } });
   other.lose = (m) => m.to === 'b' && m.type === 'appendEntries';

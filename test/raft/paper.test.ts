@@ -87,9 +87,9 @@ test('§5.2: without a majority nobody is elected, and with pre-votes the terms 
 test('§5.2: a split vote is resolved by random timeouts', (t) => {
   const cluster = new Cluster({ ids: ['a', 'b', 'c', 'd'], seed: 5 });
   // Two pairs time out together.
-  for (const node of cluster.nodes.values()) node.luck = 0.99;
+  for (const node of cluster.nodes.values()) node.fixedRandom = 0.99;
   cluster.run(2 * MAX);
-  for (const node of cluster.nodes.values()) node.luck = undefined;
+  for (const node of cluster.nodes.values()) node.fixedRandom = undefined;
   cluster.run(6 * MAX);
   t.truthy(cluster.leader);
 });

@@ -1,6 +1,4 @@
-/**
- * What a leader knows of a follower: modes and window, against a naive model of what is on its way.
- */
+/** The progress of a follower: modes and window, against a naive model of the appends in flight. */
 
 import test from 'ava';
 import fc from 'fast-check';

@@ -1,7 +1,7 @@
 /**
- * Random schedules: loss, duplicates, reordering, crashes with what was not synced, partitions,
- * slow disks, proposals, reads, transfers. The driver checks every invariant and every read's
- * freshness after each step. A failure names its seed; `replay(seed)` runs it again.
+ * Random schedules: loss, duplicates, reordering, crashes that lose unsynced data, partitions, slow
+ * disks, proposals, reads, transfers. The driver checks every invariant and every read's freshness
+ * after each step. A failure names its seed; `replay(seed)` runs it again.
  */
 
 import test from 'ava';
@@ -24,7 +24,7 @@ function setupOf(seed: number, random: () => number): Setup {
     spares: random() < 0.5 ? ['x', 'y', 'z'] : [],
     seed,
     raft: {
-      // A small cache sends old entries over the disk, a small window stops and goes.
+      // A small cache forces reads from disk, and a small window forces pauses.
       entryCacheBytes: small ? 0 : 65536,
       window: small ? { appendsMax: 2, bytesMax: 300 } : { appendsMax: 8, bytesMax: 8192 },
       appendBytesMax: small ? 100 : 1024,
@@ -123,10 +123,7 @@ function deedsOf(
   ];
 }
 
-/**
- * Whether majorities are left that have lost nothing, without `id`: what all of one has lost is
- * lost.
- */
+/** Whether intact majorities remain without `id`; data that a whole majority has lost is gone. */
 function others(cluster: Cluster, id: NodeId): boolean {
   const isWhole = (other: NodeId): boolean => {
     const { log, lostEnd } = cluster.state(other);
@@ -149,7 +146,7 @@ function changeSomething(cluster: Cluster, random: () => number): void {
   const learner = pick(members.filter(({ voter }) => !voter));
   const roll = random();
   if (roll < 0.3 && outsider !== undefined) {
-    // A disk that left may come back only as another one.
+    // A removed node may only return with a new disk.
     if (cluster.add(leader.id, outsider) === 'departed') cluster.wipe(outsider);
   } else if (roll < 0.6 && learner !== undefined)
     cluster.change(leader.id, { type: 'promote', id: learner.id });
@@ -162,10 +159,7 @@ function changeSomething(cluster: Cluster, random: () => number): void {
   }
 }
 
-/**
- * Everything works again: the cluster has to converge, serve, and miss nothing that it
- * acknowledged.
- */
+/** Ends all faults: the cluster must converge, serve, and have every acknowledged write. */
 function healed(cluster: Cluster): void {
   cluster.heal();
   for (const { id } of cluster.nodes.values()) {

@@ -1,7 +1,7 @@
 /**
- * Scenarios as text: a command a line, and below it, indented, what it leads to, compared exactly.
- * An indented "?" is filled in when the scenarios are updated; a command with nothing below it may
- * lead to anything. `scenarios/README.md` lists the commands.
+ * Scenarios as text: one command per line, followed by its expected output, indented and compared
+ * exactly. An indented "?" is filled in when the scenarios are updated; the output of a command
+ * without indented lines is not checked. `scenarios/README.md` lists the commands.
  */
 
 import type { NodeId } from '../../membership/configuration.js';
@@ -141,15 +141,15 @@ const NODES: Readonly<Record<string, Command>> = {
   propose: (stage, [id, ...commands]) => {
     let answer: unknown;
     stage.do((cluster) => (answer = cluster.propose(need(id, 'the node'), ...commands)));
-    if (typeof answer === 'string') stage.tell(answer);
+    if (typeof answer === 'string') stage.report(answer);
   },
   read: (stage, [id, , name]) => {
     const answer = stage.read(need(id, 'the node'), need(name, 'the name'), false);
-    if (answer !== 'taken') stage.tell(answer);
+    if (answer !== 'taken') stage.report(answer);
   },
   lease: (stage, [id, , name]) => {
     const answer = stage.read(need(id, 'the node'), need(name, 'the name'), true);
-    if (answer !== 'taken') stage.tell(answer);
+    if (answer !== 'taken') stage.report(answer);
   },
   transfer: (stage, [from, , to]) => {
     let answer = '';
@@ -158,7 +158,7 @@ const NODES: Readonly<Record<string, Command>> = {
       answer = node.raft.transfer(need(to, 'the target'));
       cluster.pump(node);
     });
-    if (answer !== 'taken') stage.tell(answer);
+    if (answer !== 'taken') stage.report(answer);
   },
   snapshot: (stage, [id, , through]) =>
     stage.do((cluster) =>
@@ -199,15 +199,15 @@ function membersText({ cluster }: Stage, id: NodeId): string {
   return `${id} ${names}${outgoing}${isCommitted ? '' : ', not committed'}`;
 }
 
-const LOOKS: Readonly<Record<string, Command>> = {
-  state: (stage, words) => stage.tell(...someOf(stage, words).map((id) => stateText(stage, id))),
+const QUERIES: Readonly<Record<string, Command>> = {
+  state: (stage, words) => stage.report(...someOf(stage, words).map((id) => stateText(stage, id))),
   log: (stage, words) =>
-    stage.tell(...someOf(stage, words).map((id) => `${id} ${entriesText(logOf(stage.cluster.state(id)))}`)),
+    stage.report(...someOf(stage, words).map((id) => `${id} ${entriesText(logOf(stage.cluster.state(id)))}`)),
   applied: (stage, words) =>
-    stage.tell(...someOf(stage, words).map((id) => `${id} ${appliedText(stage.cluster.node(id).applied)}`)),
-  members: (stage, words) => stage.tell(...someOf(stage, words).map((id) => membersText(stage, id))),
-  progress: (stage, [id]) => stage.tell(...progressText(stage.cluster.state(need(id, 'the leader')))),
-  inflight: (stage) => stage.tell(...stage.cluster.network.map(messageText)),
+    stage.report(...someOf(stage, words).map((id) => `${id} ${appliedText(stage.cluster.node(id).applied)}`)),
+  members: (stage, words) => stage.report(...someOf(stage, words).map((id) => membersText(stage, id))),
+  progress: (stage, [id]) => stage.report(...progressText(stage.cluster.state(need(id, 'the leader')))),
+  inflight: (stage) => stage.report(...stage.cluster.network.map(messageText)),
   expect: (stage, words) => {
     const wanted = words.join(' ');
     const lines = evidence(stage, words);
@@ -216,7 +216,7 @@ const LOOKS: Readonly<Record<string, Command>> = {
   },
 };
 
-/** What an expectation is looked up in, each in the words that it is written in. */
+/** The lines that an `expect` command is matched against. */
 function evidence(stage: Stage, [first = '', second = '']: readonly string[]): string[] {
   const { cluster } = stage;
   if (first === 'sent') return stage.justSent.map((line) => `sent ${line}`);
@@ -226,10 +226,7 @@ function evidence(stage: Stage, [first = '', second = '']: readonly string[]): s
   return [stateText(stage, first)];
 }
 
-/**
- * Whether the words stand in the line, in this order; others may be between them, except in logs
- * and what was applied.
- */
+/** Whether the words occur in the line, in this order; `log` and `applied` must match exactly. */
 function has(line: string, wanted: string): boolean {
   if (/^(log|applied) /.test(wanted)) return line === wanted;
   const words = line.split(' ');
@@ -242,21 +239,21 @@ function has(line: string, wanted: string): boolean {
 }
 
 const COMMANDS: ReadonlyMap<string, Command> = new Map(
-  [SETUP, TIME, NETWORK, NODES, LOOKS].flatMap((commands) => Object.entries(commands)),
+  [SETUP, TIME, NETWORK, NODES, QUERIES].flatMap((commands) => Object.entries(commands)),
 );
 
-export interface Played {
-  /** The scenario with what really happened in place of what was expected. */
+export interface PlayResult {
+  /** The scenario with the actual output instead of the expected one. */
   readonly text: string;
   readonly commands: number;
-  /** Commands that something is expected of. */
+  /** The number of commands with an expectation. */
   readonly checks: number;
 }
 
 const INDENT = '  ';
 
 /** @throws Error that names the line */
-export function play(script: string): Played {
+export function play(script: string): PlayResult {
   const stage = new Stage();
   const lines = script.split('\n');
   const out: string[] = [];
@@ -266,7 +263,7 @@ export function play(script: string): Played {
     const line = lines[at] ?? '';
     out.push(line);
     if (line.trim() === '' || line.startsWith('#')) continue;
-    if (line.startsWith(INDENT)) throw new Error(`line ${at + 1}: nothing above leads to this`);
+    if (line.startsWith(INDENT)) throw new Error(`line ${at + 1}: output without a command`);
     commands += 1;
     run(stage, line, at + 1);
     let end = at + 1;
@@ -285,7 +282,7 @@ function run(stage: Stage, line: string, number: number): void {
   const [name = '', ...words] = line.trim().split(/ +/);
   const command = COMMANDS.get(name);
   if (command === undefined) throw new Error(`line ${number}: there is no command "${name}"`);
-  stage.begin(name in LOOKS);
+  stage.begin(name in QUERIES);
   try {
     command(stage, words);
   } catch (error) {

@@ -7,15 +7,15 @@ import type { RaftOptions, RaftState } from '../../raft/state.js';
 import { resetElectionTimer } from '../../raft/state.js';
 import type { Node } from './toy-node.js';
 import { Cluster } from './cluster.js';
-import type { Picture } from './scenario-text.js';
-import { changesText, messageText, pictureOf, readText } from './scenario-text.js';
+import type { NodeView } from './scenario-text.js';
+import { changesText, messageText, viewOf, readText } from './scenario-text.js';
 
-/** The luck that makes election time-outs longer than any scenario. */
-const PATIENT = 100;
+/** A "random" number that makes election timeouts longer than any scenario. */
+const NO_TIMEOUT = 100;
 const TICK_MS = 10;
 const DELIVERIES_MAX = 1000;
 
-/** What there is before anything happens. */
+/** The initial state of a scenario. */
 interface Scene {
   ids: NodeId[];
   readonly learners: NodeId[];
@@ -31,9 +31,9 @@ export class Stage {
   #cluster: Cluster | undefined;
   readonly reads = new Map<string, number>();
   readonly #readStates = new Map<string, string>();
-  readonly #pictures = new Map<NodeId, Picture>();
+  readonly #views = new Map<NodeId, NodeView>();
   readonly #cut = new Set<string>();
-  #sentTold = 0;
+  #sentReported = 0;
   /** How much was sent when the last command began. */
   #sentBefore = 0;
   #out: string[] = [];
@@ -48,7 +48,7 @@ export class Stage {
   }
 
   /**
-   * Starts at the first command that needs it, and lets the grace after a start pass (thesis
+   * Starts at the first command that needs it, and waits out the grace period after a start (thesis
    * §6.4.1).
    */
   get cluster(): Cluster {
@@ -58,55 +58,55 @@ export class Stage {
     const cluster = new Cluster({ ...this.#setup, seed: 1 });
     this.#cluster = cluster;
     for (const node of cluster.nodes.values()) {
-      this.#makePatient(node);
+      this.#disableTimeout(node);
       for (let ticks = node.raft.state.graceTick; ticks > 0; ticks -= 1) node.raft.tick();
       cluster.pump(node);
     }
-    this.#look();
+    this.#reportChanges();
     this.begin();
     return cluster;
   }
 
   /**
-   * Starts a command; its effects are returned by `takeReport`. With `looksOnly`, messages that
+   * Starts a command; its effects are returned by `takeReport`. With `isQuery`, messages that
    * were just sent are kept.
    */
-  begin(looksOnly = false): void {
+  begin(isQuery = false): void {
     this.#out = [];
-    if (!looksOnly) this.#sentBefore = this.#sentTold;
+    if (!isQuery) this.#sentBefore = this.#sentReported;
   }
 
   takeReport(): string[] {
     return this.#out;
   }
 
-  tell(...lines: readonly string[]): void {
+  report(...lines: readonly string[]): void {
     this.#out.push(...lines);
   }
 
   /** What was sent since the last command began. */
   get justSent(): string[] {
-    return this.cluster.sent.slice(this.#sentBefore, this.#sentTold).map(messageText);
+    return this.cluster.sent.slice(this.#sentBefore, this.#sentReported).map(messageText);
   }
 
   /** Runs an action, then reports the messages sent and the changes. */
-  do(deed: (cluster: Cluster) => void): void {
-    deed(this.cluster);
-    this.#look();
+  do(action: (cluster: Cluster) => void): void {
+    action(this.cluster);
+    this.#reportChanges();
   }
 
   /** The same for an action that may be refused; then it reports the reason. */
-  ask(deed: (cluster: Cluster) => string): void {
+  ask(action: (cluster: Cluster) => string): void {
     let answer = '';
-    this.do((cluster) => (answer = deed(cluster)));
-    if (answer !== 'taken') this.tell(answer);
+    this.do((cluster) => (answer = action(cluster)));
+    if (answer !== 'taken') this.report(answer);
   }
 
-  /** Its disk is another one, and empty. */
+  /** Replaces the node's disk with an empty one. */
   wipe(id: NodeId): void {
     this.do((cluster) => cluster.wipe(id));
-    this.#pictures.set(id, pictureOf(this.cluster.node(id)));
-    this.#makePatient(this.cluster.node(id));
+    this.#views.set(id, viewOf(this.cluster.node(id)));
+    this.#disableTimeout(this.cluster.node(id));
   }
 
   tick(id: NodeId): void {
@@ -122,11 +122,11 @@ export class Stage {
    * campaign.
    */
   timeout(id: NodeId, ticks: number): void {
-    const state = this.#changeable(this.cluster.node(id));
+    const state = this.#mutableState(this.cluster.node(id));
     state.electionTick = state.now + ticks;
   }
 
-  /** Delivers what is in flight and wanted, and, with `andMore`, all that follows from it. */
+  /** Delivers the wanted messages in flight and, with `andMore`, all that they cause. */
   deliver(wanted: (message: Message) => boolean, { andMore = false, keep = false } = {}): void {
     const { cluster } = this;
     const queue = cluster.network.filter(wanted);
@@ -134,7 +134,7 @@ export class Stage {
       const message = andMore ? cluster.network.find(wanted) : queue.shift();
       if (message === undefined) return;
       const lost = this.#cut.has(`${message.from}>${message.to}`) || !cluster.node(message.to).up;
-      this.tell(`${lost ? '-x' : '->'} ${messageText(message)}`);
+      this.report(`${lost ? '-x' : '->'} ${messageText(message)}`);
       this.do(() => cluster.deliver(cluster.network.indexOf(message), keep));
     }
     throw new Error('the network never settles');
@@ -160,12 +160,12 @@ export class Stage {
 
   crash(id: NodeId, how: { readonly written: boolean; readonly stateLost: boolean }): void {
     this.do((cluster) => cluster.crash(id, how));
-    this.#pictures.set(id, pictureOf(this.cluster.node(id)));
+    this.#views.set(id, viewOf(this.cluster.node(id)));
   }
 
   restart(id: NodeId): void {
     const { cluster } = this;
-    this.#makePatient(cluster.node(id));
+    this.#disableTimeout(cluster.node(id));
     this.do(() => cluster.restart(id));
   }
 
@@ -185,32 +185,32 @@ export class Stage {
     this.cluster.heal();
   }
 
-  #makePatient(node: Node): void {
-    node.luck = PATIENT;
-    resetElectionTimer(this.#changeable(node));
+  #disableTimeout(node: Node): void {
+    node.fixedRandom = NO_TIMEOUT;
+    resetElectionTimer(this.#mutableState(node));
   }
 
-  /** Chance is what a scenario leaves out, so it sets by hand what the core would draw. */
-  #changeable({ raft }: Node): RaftState {
+  /** Scenarios have no randomness, so they set by hand what the core would draw. */
+  #mutableState({ raft }: Node): RaftState {
     return raft.state;
   }
 
-  #look(): void {
+  #reportChanges(): void {
     const cluster = this.#cluster;
     if (cluster === undefined) return;
-    for (const message of cluster.sent.slice(this.#sentTold)) {
-      this.tell(`${messageText(message)}${cluster.lose(message) ? ' (lost)' : ''}`);
+    for (const message of cluster.sent.slice(this.#sentReported)) {
+      this.report(`${messageText(message)}${cluster.lose(message) ? ' (lost)' : ''}`);
     }
-    this.#sentTold = cluster.sent.length;
+    this.#sentReported = cluster.sent.length;
     for (const node of cluster.nodes.values()) {
-      const now = pictureOf(node);
-      const before = this.#pictures.get(node.id);
-      if (before !== undefined) this.tell(...changesText(node.id, before, now));
-      this.#pictures.set(node.id, now);
+      const now = viewOf(node);
+      const before = this.#views.get(node.id);
+      if (before !== undefined) this.report(...changesText(node.id, before, now));
+      this.#views.set(node.id, now);
     }
     for (const name of this.reads.keys()) {
       const state = this.readState(name);
-      if (this.#readStates.get(name) !== state) this.tell(state);
+      if (this.#readStates.get(name) !== state) this.report(state);
       this.#readStates.set(name, state);
     }
   }

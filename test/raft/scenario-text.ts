@@ -57,7 +57,7 @@ export function logOf({ log }: Readonly<RaftState>): Position[] {
 }
 
 export function appliedText(entries: readonly Entry[]): string {
-  // What a log is set up with says its own place.
+  // Omits the entries of the setup, whose data is just their position.
   const commands = entries
     .filter(({ type }) => type === 'command')
     .map((entry) => (text(entry) === `${entry.index}/${entry.term}` ? '' : text(entry)))
@@ -66,7 +66,7 @@ export function appliedText(entries: readonly Entry[]): string {
 }
 
 /** The observable state of a node; two of these are compared to describe what has changed. */
-export interface Picture {
+export interface NodeView {
   readonly role: string;
   readonly term: number;
   readonly vote: string | undefined;
@@ -79,20 +79,20 @@ export interface Picture {
   readonly refusals: readonly string[];
 }
 
-export function pictureOf({ raft, writing, applied, refusals }: Node): Picture {
+export function viewOf({ raft, pendingAppend, applied, refusals }: Node): NodeView {
   const { term, vote, log, current } = raft.state;
   return {
     ...{ role: current.role, term, vote, leader: raft.leader, log: logOf(raft.state), commit: log.commit },
     ...{
       durable: log.durable,
       applied: applied.length,
-      writing: writing !== undefined,
+      writing: pendingAppend !== undefined,
       refusals: [...refusals],
     },
   };
 }
 
-export function changesText(id: string, before: Picture, now: Picture): string[] {
+export function changesText(id: string, before: NodeView, now: NodeView): string[] {
   const lines: string[] = [];
   const { role, term, vote, leader, log } = now;
   if (role !== before.role || term !== before.term) lines.push(`${role}, term ${term}`);

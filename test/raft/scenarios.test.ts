@@ -36,7 +36,7 @@ test('an unexpected result fails a scenario', (t) => {
   t.throws(() => play(`${begin}expect log n1 1@2`), { message: /1@1/ });
   t.throws(() => play(`${begin}expect sent n1>n2 requestVote`), { message: /preVote/ });
   t.throws(() => play('nodes 3\nfly n1'), { message: /line 2: there is no command "fly"/ });
-  t.throws(() => play('  n1 leads'), { message: /nothing above/ });
+  t.throws(() => play('  n1 leads'), { message: /output without a command/ });
   t.throws(() => play('nodes 3\ntick n9'), { message: /no node n9/ });
   t.not(play(`${begin}state n1\n  n1 leader`).text, `${begin}state n1\n  n1 leader`);
 });

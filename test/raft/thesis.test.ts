@@ -104,7 +104,7 @@ test('thesis §4.2.3: a node with a current leader ignores elections, including 
 test('thesis §4.2.3: elections are ignored only for the shortest election timeout', (t) => {
   const cluster = led();
   const { term } = cluster.state('b');
-  cluster.node('b').luck = 0.999;
+  cluster.node('b').fixedRandom = 0.999;
   cluster.run(2);
   cluster.lose = () => true;
   cluster.network.length = 0;
@@ -305,7 +305,7 @@ test('thesis §6.4: a follower refuses reads, an overloaded leader reports it', 
 
 test('thesis §9.6: a pre-vote changes nothing on either side', (t) => {
   const cluster = new Cluster({ terms: { a: 3, b: 3, c: 3 } });
-  for (const id of ['a', 'b', 'c']) cluster.node(id).luck = 0.999;
+  for (const id of ['a', 'b', 'c']) cluster.node(id).fixedRandom = 0.999;
   cluster.tick('b', MAX);
   cluster.network.length = 0;
   const before = { ...cluster.state('b'), current: cluster.state('b').current.role };

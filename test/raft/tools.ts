@@ -1,4 +1,4 @@
-/** What tests of the core share: chance from a seed, options, logs made of terms. */
+/** Shared by the tests of the core: seeded randomness, options, and logs built from terms. */
 
 import { invariant } from '../../raft/assert.js';
 import type { Entry, Index, Position, Term } from '../../raft/entry.js';
@@ -7,7 +7,7 @@ import { hasWork } from '../../raft/ready-builder.js';
 import type { Ready } from '../../raft/ready.js';
 import type { RaftOptions } from '../../raft/state.js';
 
-/** A seeded source of chance (mulberry32): the same seed, the same numbers. */
+/** A seeded random number generator (mulberry32). */
 export function prng(seed: number): () => number {
   let a = seed | 0;
   return () => {
@@ -51,13 +51,13 @@ export function runsOf(entries: readonly Entry[]): Position[] {
     .map(({ index, term }) => ({ index, term }));
 }
 
-/** What the core wants done. Where it is known to have no work, it wants nothing. */
+/** Takes the `Ready`, and checks that it is empty if `hasWork` was false. */
 export function readyOf({ raft }: { readonly raft: Raft }): Ready {
   const isIdle = !hasWork(raft.state);
   const ready = raft.ready();
   const wanted = Object.values(ready)
     .flat()
     .filter((one) => one !== undefined);
-  invariant(!isIdle || wanted.length === 0, `${raft.state.id} had work that nobody would have asked for`);
+  invariant(!isIdle || wanted.length === 0, `${raft.state.id} had work that hasWork did not report`);
   return ready;
 }

@@ -1,4 +1,6 @@
-/** A node of a toy cluster: a real core, a toy disk, and a state machine that only remembers. */
+/**
+ * A node of a toy cluster: a real core, a toy disk, and a state machine that records its entries.
+ */
 
 import type { NodeId } from '../../membership/configuration.js';
 import { configuration, decodeConfiguration, isDeparted, memberOf } from '../../membership/configuration.js';
@@ -13,23 +15,23 @@ import type { RaftOptions } from '../../raft/state.js';
 
 export interface Read {
   readonly node: NodeId;
-  /** The highest index that was committed anywhere when the read was asked. */
+  /** The highest index that was committed anywhere when the read was requested. */
   readonly floor: Index;
   state: 'asked' | 'confirmed' | 'answered' | 'failed' | 'lost';
   index: Index;
 }
 
 export interface ToyDisk {
-  /** Where every log began once: nothing, and the first members. */
+  /** The initial base of every log: no entries, and the first members. */
   readonly first: Snapshot;
   hardState: HardState;
-  /** The log begins behind it. */
+  /** The log starts after it. */
   base: Snapshot;
-  /** Those behind the base. */
+  /** The entries after the base. */
   entries: Entry[];
   /** The newest one. */
   snapshot: ToySnapshot | undefined;
-  /** It reached so far once, and has lost the end. */
+  /** The log once reached this position, and has lost its end. */
   lostEnd: Position | undefined;
 }
 
@@ -52,7 +54,7 @@ export function emptyDisk(first: Snapshot): ToyDisk {
   return { first, hardState, base: first, entries: [], snapshot: undefined, lostEnd: undefined };
 }
 
-/** The configurations that a log of these entries behind `base` knows. */
+/** The configurations in a log of `entries` after `base`. */
 export function configurationsOf(base: Snapshot, entries: readonly Entry[]): ConfigurationAt[] {
   const known = [{ index: base.configurationIndex, configuration: base.configuration }];
   for (const { type, index, data } of entries)
@@ -62,31 +64,31 @@ export function configurationsOf(base: Snapshot, entries: readonly Entry[]): Con
 
 export interface Node {
   readonly id: NodeId;
-  /** Of its disk: a wiped one has another. */
+  /** The incarnation of its disk; a wiped one has another. */
   incarnation: string;
   raft: Raft;
   up: boolean;
   disk: ToyDisk;
-  /** Handed out, not yet durable. */
-  writing: Append | undefined;
-  /** Appends, fetches: carried out only on demand. */
+  /** Passed to the disk, not yet durable. */
+  pendingAppend: Append | undefined;
+  /** Appends and fetches only complete on demand. */
   diskHeld: boolean;
   fetches: Fetch[];
-  /** What it sends a snapshot for, and which. */
+  /** Its snapshot transfers, by receiver. */
   transfers: Map<NodeId, { readonly term: Term; readonly snapshot: ToySnapshot }>;
   /** The state machine: what was applied, in order, from index 1 on. */
   applied: Entry[];
   /** Proposals of this node that wait for their commit: index and term. */
   waiting: Map<Index, Term>;
   refusals: string[];
-  /** What the next election timeouts are drawn from; undefined: the cluster's chance. */
-  luck: number | undefined;
+  /** Replaces the random number for the next election timeouts. */
+  fixedRandom: number | undefined;
 }
 
 export interface Setup {
   readonly ids?: readonly NodeId[];
   readonly learners?: readonly NodeId[];
-  /** Nodes that run, and are no members at first. */
+  /** Nodes that run, but are not members at first. */
   readonly spares?: readonly NodeId[];
   readonly raft?: Partial<RaftOptions>;
   readonly seed?: number;
@@ -120,11 +122,11 @@ export function loseEntries(disk: ToyDisk, count: number): void {
   disk.hardState = { ...disk.hardState, commit: Math.min(disk.hardState.commit, last) };
 }
 
-/** What a start makes of the disk. */
+/** Recovers from the disk, as a start does. */
 export function recover({ disk, applied }: Pick<Node, 'disk' | 'applied'>): void {
   // If the crash lost more of the state than the log contains, it is rebuilt from the snapshot.
   if (applied.length < disk.base.index) applied.splice(0, Infinity, ...(disk.snapshot?.applied ?? []));
-  // A crash came between the state of a snapshot and the log: that is dropped.
+  // The crash came after a snapshot was restored, but before the log was reset: drop the log.
   if (applied.length > lastOf(disk) || entryOf(disk, applied.length)?.term !== applied.at(-1)?.term) {
     const { index, term } = applied.at(-1) ?? ORIGIN;
     if (index > disk.base.index) {
@@ -136,10 +138,10 @@ export function recover({ disk, applied }: Pick<Node, 'disk' | 'applied'>): void
   }
 }
 
-/** Persist before answer: what a message promises is on the sender's disk when it leaves. */
+/** What a message promises must be on the sender's disk when it is sent. */
 export function checkPromise({ disk, raft }: Node, message: Message): void {
   const { term, vote } = disk.hardState;
-  const why = `${message.type} of ${message.from} in term ${message.term} left before it was durable`;
+  const why = `${message.type} of ${message.from} in term ${message.term} was sent before it was durable`;
   if (message.type === 'requestVoteResponse' && message.granted)
     invariant(term > message.term || (term === message.term && vote === message.to), why);
   if (message.type === 'requestVote')
@@ -154,7 +156,7 @@ export function checkPromise({ disk, raft }: Node, message: Message): void {
 }
 
 /** The append reaches the disk. */
-export function toDisk({ disk }: Node, append: Append): void {
+export function writeToDisk({ disk }: Node, append: Append): void {
   if (append.newBase !== undefined) Object.assign(disk, { base: append.newBase, entries: [] });
   const first = append.entries[0]?.index;
   if (first !== undefined) {
@@ -167,14 +169,14 @@ export function toDisk({ disk }: Node, append: Append): void {
   }
 }
 
-/** What was to be read comes back from the disk. */
-export function answerFetches(node: Node): void {
+/** Completes the pending fetches. */
+export function completeFetches(node: Node): void {
   for (const fetch of node.fetches.splice(0)) {
     invariant(fetch.through <= lastOf(node.disk), `node ${node.id} fetches what its disk lacks`);
     const { base } = node.disk;
     const entries: Entry[] = [];
     let size = 0;
-    // What was compacted meanwhile is asked for in vain.
+    // Entries that were compacted meanwhile are not returned.
     const start = fetch.from <= base.index ? Infinity : fetch.from - base.index - 1;
     for (const entry of node.disk.entries.slice(start, fetch.through - base.index)) {
       size += entryBytes(entry);
@@ -185,8 +187,8 @@ export function answerFetches(node: Node): void {
   }
 }
 
-/** What a cluster begins with. */
-export function firstOf(ids: readonly NodeId[], learners: readonly NodeId[]): Snapshot {
+/** The initial snapshot of a cluster. */
+export function initialSnapshot(ids: readonly NodeId[], learners: readonly NodeId[]): Snapshot {
   const members = ids.map((id) => {
     const addresses = { raft: `${id}:1`, rpc: `${id}:2`, http: `${id}:3` };
     return { id, incarnation: `${id}-1`, ...addresses, voter: !learners.includes(id) };
@@ -195,10 +197,10 @@ export function firstOf(ids: readonly NodeId[], learners: readonly NodeId[]): Sn
 }
 
 /**
- * What transports check (`server/rpc/methods/identity.ts`): both ends are the disks that the other
- * one knows, and neither has left.
+ * As the transport checks (`server/rpc/methods/identity.ts`): each end has the incarnation that the
+ * other one knows, and neither has left.
  */
-export function mayPass(from: Node | undefined, to: Node): boolean {
+export function isDeliverable(from: Node | undefined, to: Node): boolean {
   return from === undefined || (knows(from, to) && knows(to, from));
 }
 
@@ -207,7 +209,7 @@ function knows({ raft }: Node, { id, incarnation }: Node): boolean {
   return (memberOf(raft.configuration, id)?.incarnation ?? incarnation) === incarnation;
 }
 
-/** A wiped disk: another one, and empty. */
+/** Replaces the disk with an empty one of a new incarnation. */
 export function replaceDisk(node: Node): void {
   const [name, count] = node.incarnation.split('-');
   node.incarnation = `${name ?? ''}-${Number(count) + 1}`;

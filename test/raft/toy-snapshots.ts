@@ -1,4 +1,4 @@
-/** Snapshots of a toy cluster: files that any node may be sent, each in one piece. */
+/** The snapshots of a toy cluster: files that can be sent to any node, each in one chunk. */
 
 import type { NodeId } from '../../membership/configuration.js';
 import { invariant } from '../../raft/assert.js';
@@ -18,7 +18,7 @@ export function takeSnapshot({ id, applied, disk, raft }: Node): void {
   disk.snapshot = { ...snapshotAt(raft.state, last.index), applied: [...applied] };
 }
 
-/** The log begins behind `index` from now on. */
+/** Compacts the log up to `index`. */
 export function compactTo({ raft, disk }: Node, index: Index): void {
   const base = raft.compact(index);
   if (base === undefined) return;
@@ -26,17 +26,14 @@ export function compactTo({ raft, disk }: Node, index: Index): void {
   disk.base = base;
 }
 
-/** As if it were a file: made by a node, at a position. */
-export function chunkOf(maker: NodeId, { index, term }: Position): SnapshotChunk {
+/** The only chunk of a pretend file, named after its creator and position. */
+export function chunkOf(creator: NodeId, { index, term }: Position): SnapshotChunk {
   const whole = { bytesTotal: 1, offset: 0, data: new Uint8Array(1), checksum: 0 };
-  return { snapshotId: `${maker}-${index}@${term}`, ...whole };
+  return { snapshotId: `${creator}-${index}@${term}`, ...whole };
 }
 
-/**
- * Carries out what the core wants done about snapshots. Returns whether it has anything new to look
- * at.
- */
-export function carryOut(node: Node, ready: Ready, sent: SentSnapshots): boolean {
+/** Does the snapshot work of a `Ready`. Returns whether there was any. */
+export function handleSnapshots(node: Node, ready: Ready, sent: SentSnapshots): boolean {
   const { snapshotTransfers, chunks, chunkAnswers, install } = ready;
   const { raft } = node;
   for (const { to, atLeast } of snapshotTransfers) begin(node, to, atLeast, sent);
@@ -53,7 +50,7 @@ export function carryOut(node: Node, ready: Ready, sent: SentSnapshots): boolean
 
 function begin(node: Node, to: NodeId, atLeast: Index, sent: SentSnapshots): void {
   const { raft, disk } = node;
-  // Another's log may begin later than this one's.
+  // The receiver's log may start later than this one.
   if (disk.snapshot === undefined || disk.snapshot.index < atLeast) takeSnapshot(node);
   const { snapshot } = disk;
   invariant(snapshot !== undefined, `${node.id} has no snapshot`);
@@ -69,7 +66,7 @@ function begin(node: Node, to: NodeId, atLeast: Index, sent: SentSnapshots): voi
 
 function restore(node: Node, { index, term }: Position, sent: SentSnapshots): void {
   const received = [...sent.values()].find((snapshot) => snapshot.index === index && snapshot.term === term);
-  invariant(received !== undefined, `${node.id} installs a snapshot that never was`);
+  invariant(received !== undefined, `${node.id} installs a snapshot that was never sent`);
   node.disk.snapshot = received;
   node.applied = [...received.applied];
   // A snapshot does not show whether they were applied.

@@ -1,7 +1,6 @@
 /**
- * A small model of Raft that walks along a trace, by the rules of the TLA+ specification that
- * traces are written for: a step that it can't take, or a state that is not its own, is an error.
- * It shares no code with the core.
+ * A small model of Raft that follows a trace by the rules of the TLA+ specification. A step that it
+ * can't take, or a state that differs from its own, is an error. It shares no code with the core.
  */
 
 export interface Line {
@@ -52,12 +51,12 @@ interface NodeModel {
   log: number[];
   readonly granted: Set<string>;
   readonly match: Map<string, number>;
-  /** Sent, and not before the next `Ready` on its way. */
+  /** Sent, but only in flight after the next `Ready`. */
   pending: Sent[];
   durable: Durable;
   /**
-   * Set by a receipt: the next line of this node says that it became a follower, and then the
-   * message is handled.
+   * Set when a message is received: the node's next line must show that it became a follower, and
+   * then the message is handled.
    */
   follows: (() => void) | undefined;
 }
@@ -308,7 +307,7 @@ function ready(node: NodeModel, { state, log }: Event): void {
   node.durable = { term: state.term, vote: state.vote, log: node.log.slice(0, log) };
 }
 
-/** What an answer promises is durable when it leaves. */
+/** What a response promises must be durable when it is sent. */
 function promised({ durable, log, term }: NodeModel, msg: Msg): void {
   if (msg.reject) return;
   must(durable.term >= msg.term || msg.type === 'MsgHeartbeatResp', 'its term is not durable');
@@ -352,7 +351,7 @@ function handleAppend(node: NodeModel, { msg, terms }: Sent): void {
     node.commit = Math.max(node.commit, msg.commit);
     answer(node, msg, { type: 'MsgHeartbeatResp' });
   } else if (type === 'MsgSnap') {
-    // Beyond what is committed it takes the log's place, unless the log has it already (§7).
+    // A snapshot beyond the commit index replaces the log, unless the log already contains it (§7).
     const covered = terms.length;
     if (covered > node.commit) {
       if (node.log[covered - 1] !== terms.at(-1)) node.log = [...terms];
@@ -391,7 +390,7 @@ function kindOf({ type }: Msg): string {
   return `${kind}${type.endsWith('Resp') ? 'Response' : 'Request'}`;
 }
 
-/** What the specification compares: of a refusal not where it is. */
+/** The fields that the specification compares, which exclude the position of a refusal. */
 function keyOf({ type, term, from, to, entries, logTerm, index, commit, reject }: Sent['msg']): string {
   return JSON.stringify(
     reject ? [type, term, from, to] : [type, term, from, to, entries, logTerm, index, commit],

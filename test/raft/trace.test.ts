@@ -314,7 +314,7 @@ test('membership changes are written as in etcd-io/raft: single changes, and a f
   cluster.elect('a');
   cluster.settle();
   const lengthOf = (): number => cluster.node('a').raft.state.log.lastIndex;
-  /** What the leader writes down of a change: what it proposes, and what it applies. */
+  /** The changes in the leader's trace: those that it proposes, and those that it applies. */
   const written = (change: () => string): readonly unknown[] => {
     const [line, length] = [lines.length, lengthOf()];
     t.is(change(), 'taken');

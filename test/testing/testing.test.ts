@@ -3,10 +3,7 @@ import { AbortedError, ConflictError, InvalidArgumentError, KVError } from 'quor
 import type { SimulatedKV } from '../../testing/index.js';
 import { simulateCluster } from '../../testing/index.js';
 
-/**
- * An application, as its author might write it: it counts up under a key, with the revision as its
- * guard.
- */
+/** A typical application: it increments a counter, conditional on its revision. */
 async function increment(kv: SimulatedKV, key: string): Promise<void> {
   for (;;) {
     const entry = await kv.getEntry(key);
