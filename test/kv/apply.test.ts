@@ -144,15 +144,15 @@ test('the outcome does not depend on how commands are batched', (t) => {
   fc.assert(
     fc.property(history, formats, (steps, format) => {
       const together = new Machine(format);
-      const apart = new Machine(format);
+      const separate = new Machine(format);
       const all = steps.flatMap(({ commands }) => commands);
       const results = together.apply(7, ...all);
       t.deepEqual(
-        all.flatMap((command) => apart.apply(7, command)),
+        all.flatMap((command) => separate.apply(7, command)),
         results,
       );
       t.deepEqual(
-        [...apart.rows].toSorted(([a], [b]) => (a < b ? -1 : 1)),
+        [...separate.rows].toSorted(([a], [b]) => (a < b ? -1 : 1)),
         [...together.rows].toSorted(([a], [b]) => (a < b ? -1 : 1)),
       );
     }),

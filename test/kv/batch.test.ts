@@ -97,15 +97,15 @@ test('the hash chain does not depend on which entries are applied together', (t)
   fc.assert(
     fc.property(fc.array(writes(fewKeys), { minLength: 1, maxLength: 6 }), (entries) => {
       const together = new Machine();
-      const apart = new Machine();
-      for (const one of [together, apart]) for (let at = 0; at < 3; at += 1) one.register(0, 50);
+      const separate = new Machine();
+      for (const one of [together, separate]) for (let at = 0; at < 3; at += 1) one.register(0, 50);
       const results = together.applyEntries(1, entries);
       t.deepEqual(
         results,
-        entries.flatMap((entry) => apart.applyEntries(1, [entry])),
+        entries.flatMap((entry) => separate.applyEntries(1, [entry])),
       );
       const rowsOf = ({ rows }: Machine): object => [...rows].toSorted(([a], [b]) => (a < b ? -1 : 1));
-      t.deepEqual(rowsOf(together), rowsOf(apart));
+      t.deepEqual(rowsOf(together), rowsOf(separate));
     }),
     { numRuns: 300 },
   );

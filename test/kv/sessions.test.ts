@@ -218,8 +218,8 @@ const tagged = fc.tuple(updates(fewKeys, fc.nat(25)), fc.option(tag));
 test('results and rows do not depend on how tagged updates are batched', (t) => {
   fc.assert(
     fc.property(fc.array(fc.array(tagged, { minLength: 1, maxLength: 8 }), { maxLength: 12 }), (batches) => {
-      const [together, apart] = [new Machine(), new Machine()];
-      const clients = [together, apart].map((machine) => [
+      const [together, separate] = [new Machine(), new Machine()];
+      const clients = [together, separate].map((machine) => [
         machine.register(0, TTL_MS),
         machine.register(0, TTL_MS),
       ])[0]!;
@@ -231,13 +231,13 @@ test('results and rows do not depend on how tagged updates are batched', (t) => 
         });
         const results = together.apply(7, ...commands);
         t.deepEqual(
-          commands.flatMap((command) => apart.apply(7, command)),
+          commands.flatMap((command) => separate.apply(7, command)),
           results,
         );
       }
       const rowsIn = (machine: Machine): object[] =>
         [...machine.rows].toSorted(([a], [b]) => (a < b ? -1 : 1));
-      t.deepEqual(rowsIn(apart), rowsIn(together));
+      t.deepEqual(rowsIn(separate), rowsIn(together));
     }),
     { numRuns: 500 },
   );

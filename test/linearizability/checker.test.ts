@@ -113,7 +113,7 @@ const good: Record<string, readonly Operation[]> = {
 const bad: Record<string, readonly Operation[]> = {
   'a stale read': [write([0, 1], 'a'), write([2, 3], 'b'), read([4, 5], 'a')],
   'a lost write': [write([0, 1], 'a'), read([2, 3], undefined)],
-  'a lost overwrite, told by its revision': [
+  'a lost overwrite, revealed by its revision': [
     write([0, 1], 'a', 4),
     write([2, 3], 'a', 7),
     read([4, 5], 'a', 4),

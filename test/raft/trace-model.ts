@@ -277,8 +277,8 @@ class Model {
 function compare(node: NodeModel, { state, role, log }: Event): void {
   const { term, vote, commit } = node;
   const own = JSON.stringify([term, vote, commit, node.role, node.log.length]);
-  const said = JSON.stringify([state.term, state.vote, state.commit, role, log]);
-  must(own === said, `the state is ${own} (term, vote, commit, role, log), the trace says ${said}`);
+  const traced = JSON.stringify([state.term, state.vote, state.commit, role, log]);
+  must(own === traced, `the state is ${own} (term, vote, commit, role, log), the trace says ${traced}`);
 }
 
 function enterTerm(node: NodeModel, term: number): void {
@@ -379,10 +379,10 @@ function isAppendRequest({ type }: Pick<Msg, 'type'>): boolean {
 function answer(
   node: NodeModel,
   { from, to }: Sent['msg'],
-  said: Partial<Msg> & { readonly type: string },
+  fields: Partial<Msg> & { readonly type: string },
 ): void {
   const rest = { entries: 0, logTerm: 0, index: 0, commit: 0, reject: false };
-  node.pending.push({ msg: { ...rest, term: node.term, from: to, to: from, ...said }, terms: [] });
+  node.pending.push({ msg: { ...rest, term: node.term, from: to, to: from, ...fields }, terms: [] });
 }
 
 function kindOf({ type }: Msg): string {

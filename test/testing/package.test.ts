@@ -21,12 +21,12 @@ function reached(file: string, found = new Set<string>()): Set<string> {
 
 test('the package contains everything that it needs', (t) => {
   const args = ['pack', '--dry-run', '--json', '--ignore-scripts'];
-  const said = execFileSync('npm', args, {
+  const output = execFileSync('npm', args, {
     cwd: ROOT,
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'ignore'],
   });
-  const [packed] = JSON.parse(said.slice(said.indexOf('['))) as { files: { path: string }[] }[];
+  const [packed] = JSON.parse(output.slice(output.indexOf('['))) as { files: { path: string }[] }[];
   const files = new Set(packed?.files.map((file) => file.path));
   const needed = [...reached('dist/bundle/testing.js'), ...reached('dist/testing/index.d.ts')];
   t.true(needed.includes('dist/test/simulation/fault-kinds.d.ts'));
