@@ -20,6 +20,8 @@ const state = await openDiskStateStore({
   engine: await loadEngine(engine as EngineName),
   directory,
   fatal: unexpected,
+  // The test chooses its numbers of batches around this size.
+  writeBufferBytes: 16 * 1024 * 1024,
   ...(way === 'files' && { filed: { isValue: isRowKey, isOn: () => true } }),
 });
 const end = (): void => void process.kill(process.pid, 'SIGKILL');

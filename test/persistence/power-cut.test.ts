@@ -10,7 +10,7 @@ import { inTemporaryDirectory, unexpected } from './directories.js';
 import { anyEngine, onEachEngine } from './engines.js';
 
 const WRITER = path.join(import.meta.dirname, 'persist-writer.js');
-/** An engine begins another write-ahead log at 16 MiB. */
+/** Of 512 KiB each: the engine starts a new write-ahead log at the writer's 16 MiB memtable. */
 const BATCHES = [32, 33];
 const WAYS = ['write', 'restore'];
 
