@@ -105,12 +105,10 @@ export function writeError(what: string, error: unknown): StorageError {
 }
 
 /** The result of `work`, whose errors become those of `writeError`. */
-export async function orWriteError<T>(what: string, work: Promise<T>): Promise<T> {
-  try {
-    return await work;
-  } catch (error) {
+export function orWriteError<T>(what: string, work: Promise<T>): Promise<T> {
+  return work.catch((error: unknown) => {
     throw writeError(what, error);
-  }
+  });
 }
 
 export function oneLine(error: unknown): string {

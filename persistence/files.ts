@@ -24,6 +24,17 @@ export async function withFile<T>(
   }
 }
 
+/** Fills `buffer` from `position` on. Returns the bytes read: fewer only at the end of the file. */
+export async function readFully(handle: FileHandle, buffer: Buffer, position: number): Promise<number> {
+  let filled = 0;
+  while (filled < buffer.length) {
+    const { bytesRead } = await handle.read(buffer, filled, buffer.length - filled, position + filled);
+    if (bytesRead === 0) break;
+    filled += bytesRead;
+  }
+  return filled;
+}
+
 /** A new, removed or renamed file is durable only once its directory is synced. */
 export function syncDirectory(directory: string): Promise<void> {
   return withFile(directory, 'r', (handle) => handle.sync());
@@ -59,12 +70,11 @@ export async function makeDirectory(directory: string, mode = 0o700): Promise<vo
   await syncDirectory(parent);
 }
 
-async function isDirectory(place: string): Promise<boolean> {
-  try {
-    return (await stat(place)).isDirectory();
-  } catch {
-    return false;
-  }
+function isDirectory(directory: string): Promise<boolean> {
+  return stat(directory).then(
+    (stats) => stats.isDirectory(),
+    () => false,
+  );
 }
 
 /** The system reports the reason only on the next write, so the message names the likely ones. */
@@ -113,9 +123,8 @@ export async function ifExists<T>(work: Promise<T>): Promise<T | undefined> {
 /** Undefined for a missing file; empty for one with a bad sector, which is damaged to its user. */
 export async function readSmallFile(file: string): Promise<Buffer | undefined> {
   try {
-    return await readFile(file);
+    return await ifExists(readFile(file));
   } catch (error) {
-    if (errorCode(error) === 'ENOENT') return undefined;
     if (errorCode(error) === 'EIO') return Buffer.alloc(0);
     throw error;
   }

@@ -62,7 +62,7 @@ type Over = (complete: SnapshotFile | undefined) => void;
 export class SnapshotStore {
   readonly #directory: SnapshotDirectory;
   readonly #files: Map<SnapshotId, SnapshotFile>;
-  readonly #pins = new Map<SnapshotId, number>();
+  readonly #pins = new Map<SnapshotId, Set<symbol>>();
   /** Removed snapshots that are still pinned. */
   readonly #doomed = new Set<SnapshotId>();
   #created = 0;
@@ -107,16 +107,11 @@ export class SnapshotStore {
   /** Keeps the file until the result is called; pins are counted. Undefined if there is none. */
   pin(id: SnapshotId): (() => void) | undefined {
     if (!this.#files.has(id)) return undefined;
-    this.#pins.set(id, (this.#pins.get(id) ?? 0) + 1);
-    let isPinned = true;
+    const pins = this.#pins.get(id) ?? new Set();
+    const pin = Symbol();
+    this.#pins.set(id, pins.add(pin));
     return () => {
-      if (!isPinned) return;
-      isPinned = false;
-      const left = (this.#pins.get(id) ?? 0) - 1;
-      if (left > 0) {
-        this.#pins.set(id, left);
-        return;
-      }
+      if (!pins.delete(pin) || pins.size > 0) return;
       this.#pins.delete(id);
       if (this.#doomed.delete(id)) void this.#directory.remove(id + COMPLETE).catch(snapshotErrorOf);
     };

@@ -4,10 +4,9 @@
  * snapshot (8), and the SHA-256 of everything before it.
  */
 
-import { MAGIC } from './format.js';
+import { DIGEST_BYTES, MAGIC } from './format.js';
 
 const BLOCK_BYTES = 512;
-const DIGEST_BYTES = 32;
 const LENGTH_BYTES = 8;
 export const TRAILER_END_BYTES = MAGIC.length + LENGTH_BYTES + DIGEST_BYTES;
 

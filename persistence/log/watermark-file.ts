@@ -11,12 +11,15 @@ import type { Position } from '../../raft/entry.js';
 import { StorageError, openError, orWriteError, type Fatal } from '../errors.js';
 import { DSYNC, makeDirectory, readSmallFile, replaceFile } from '../files.js';
 import { Lifecycle } from '../lifecycle.js';
-import { decodeMark, encodeMark } from '../records.js';
+import { CRC_BYTES, damaged, readSafeInteger, seal, unseal, writeSafeInteger } from '../records.js';
 import { FIRST_MARK, MARK_LAG_MS_MAX, type Mark, type RecoveredMark, type Watermark } from '../watermark.js';
 
 const FILES = ['watermark.0', 'watermark.1'] as const;
 /** Fits every record, and is not larger than a sector, which disks write atomically. */
 const FILE_BYTES = 512;
+/** Offsets in a record. The vote comes last, after its length, so that padding may follow. */
+const AT = Object.freeze({ sequence: 0, term: 8, lastIndex: 16, lastTerm: 24, hasVote: 32, voteBytes: 33 });
+const HEADER_BYTES = 34;
 /** The rest of `MARK_LAG_MS_MAX` allows for the previous write, which may be in progress. */
 const ADVANCE_MS = MARK_LAG_MS_MAX / 2;
 
@@ -41,15 +44,18 @@ export async function openWatermarkFile(
   const { directory, owner } = options;
   try {
     await makeDirectory(directory);
-    const found = await Promise.all(FILES.map((name) => readSlot(path.join(directory, name), owner)));
-    const recovered = recoveredOf(directory, found);
+    const paths = FILES.map((name) => path.join(directory, name));
+    const found = await Promise.all(paths.map((file) => readSlot(file, owner)));
+    const recovered = recoveredOf(paths, found);
     const newest = newestOf(found) ?? { mark: FIRST_MARK, sequence: 0 };
-    for (const [i, slot] of found.entries()) {
+    for (const [i, file] of paths.entries()) {
       // Missing or damaged files are repaired at once, so that the next fault again affects only
-      // one of them.
-      if (typeof slot === 'string' && recovered.kind !== 'lost') await replace(directory, owner, i, newest);
+      // one of them; and atomically, so that a damaged file is known to have been complete once.
+      if (typeof found[i] === 'string' && recovered.kind !== 'lost')
+        await replaceFile(file, encodeSlot(keyOf(owner), newest));
     }
-    const files = await Promise.all(FILES.map((name) => openForMarks(path.join(directory, name))));
+    const flags = constants.O_RDWR | constants.O_CREAT | DSYNC;
+    const files = await Promise.all(paths.map((file) => open(file, flags, 0o644)));
     return { watermark: new WatermarkFile(options, files, newest), recovered };
   } catch (error) {
     throw openError(`the watermark in ${directory}`, error);
@@ -61,7 +67,7 @@ async function readSlot(file: string, owner: string): Promise<Slot | 'missing' |
   const bytes = await readSmallFile(file);
   if (bytes === undefined) return 'missing';
   try {
-    return decodeMark(keyOf(owner), bytes);
+    return decodeSlot(keyOf(owner), bytes);
   } catch (error) {
     if (error instanceof StorageError) return 'damaged';
     throw error;
@@ -76,32 +82,40 @@ function newestOf(slots: ReadonlyArray<Slot | string>): Slot | undefined {
   return newest;
 }
 
-function recoveredOf(directory: string, slots: readonly (Slot | string)[]): RecoveredMark {
+function recoveredOf(paths: readonly string[], slots: readonly (Slot | string)[]): RecoveredMark {
   const newest = newestOf(slots);
   if (newest !== undefined) return { kind: 'found', mark: newest.mark };
   if (slots.every((slot) => slot === 'missing')) return { kind: 'none' };
-  const files = FILES.map((name) => path.join(directory, name)).join(' and ');
-  return { kind: 'lost', why: `${files} are damaged or missing` };
-}
-
-/** Replaces the file atomically, so that a damaged file is known to have been complete once. */
-async function replace(directory: string, owner: string, i: number, { mark, sequence }: Slot): Promise<void> {
-  const file = path.join(directory, FILES[i] ?? FILES[0]);
-  await replaceFile(file, padded(encodeMark(keyOf(owner), mark, sequence)));
-}
-
-/** Creates the file when it is missing. */
-function openForMarks(file: string): Promise<FileHandle> {
-  return open(file, constants.O_RDWR | constants.O_CREAT | DSYNC, 0o644);
+  return { kind: 'lost', why: `${paths.join(' and ')} are damaged or missing` };
 }
 
 function keyOf(owner: string): Buffer {
   return Buffer.from(`watermark of ${owner}`, 'utf8');
 }
 
-function padded(record: Buffer): Buffer {
-  if (record.length > FILE_BYTES) throw new Error(`a mark of ${record.length} bytes is too long`);
-  return Buffer.concat([record, Buffer.alloc(FILE_BYTES - record.length)]);
+/** The content of a file. @throws RangeError for a vote of more than 255 bytes */
+function encodeSlot(key: Uint8Array, { mark, sequence }: Slot): Buffer {
+  const header = Buffer.allocUnsafe(HEADER_BYTES);
+  const vote = Buffer.from(mark.vote ?? '', 'utf8');
+  writeSafeInteger(header, sequence, AT.sequence);
+  writeSafeInteger(header, mark.term, AT.term);
+  writeSafeInteger(header, mark.last.index, AT.lastIndex);
+  writeSafeInteger(header, mark.last.term, AT.lastTerm);
+  header.writeUInt8(mark.vote === undefined ? 0 : 1, AT.hasVote);
+  header.writeUInt8(vote.length, AT.voteBytes);
+  return Buffer.concat([seal(key, header, vote)], FILE_BYTES);
+}
+
+/** @throws StorageError `damaged` */
+function decodeSlot(key: Uint8Array, bytes: Buffer): Slot {
+  const what = 'the watermark';
+  if (bytes.length < CRC_BYTES + HEADER_BYTES) throw damaged(what, 'it is too short');
+  const end = CRC_BYTES + HEADER_BYTES + bytes.readUInt8(CRC_BYTES + AT.voteBytes);
+  const body = unseal(what, key, bytes.subarray(0, end));
+  const read = (offset: number): number => readSafeInteger(what, body, offset);
+  const vote = body.readUInt8(AT.hasVote) === 1 ? body.toString('utf8', HEADER_BYTES) : undefined;
+  const last = { index: read(AT.lastIndex), term: read(AT.lastTerm) };
+  return { mark: { term: read(AT.term), vote, last }, sequence: read(AT.sequence) };
 }
 
 class WatermarkFile implements Watermark {
@@ -163,7 +177,7 @@ class WatermarkFile implements Watermark {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     this.#sequence += 1;
-    const record = padded(encodeMark(this.#key, this.#mark, this.#sequence));
+    const record = encodeSlot(this.#key, { mark: this.#mark, sequence: this.#sequence });
     const file = this.#files[this.#sequence % FILES.length];
     await file?.write(record, 0, record.length, 0);
     if (DSYNC === 0) await file?.datasync();

@@ -3,15 +3,11 @@
 import type { Position } from '../../raft/entry.js';
 import type { Range, RowKey, StateRow } from '../state-store.js';
 
-export interface Bounds {
-  /** The first key of the range. */
-  readonly from: RowKey;
-  /** The first key after it; undefined when it is open above. */
-  readonly end: RowKey | undefined;
-}
-
-/** The stricter bounds count. */
-export function boundsOf({ gte = '', gt, lt, lte }: Range): Bounds {
+/**
+ * The first key of a range, and the first one after it (undefined: it has no upper bound). Of two
+ * bounds on one side, the stricter one counts.
+ */
+export function boundsOf({ gte = '', gt, lt, lte }: Range): { from: RowKey; end: RowKey | undefined } {
   const above = gt === undefined ? gte : nextKey(gt);
   const end = lte === undefined ? lt : nextKey(lte);
   return {

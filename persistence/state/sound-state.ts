@@ -64,13 +64,12 @@ async function removeOtherStates(dataDir: string, folder: string): Promise<void>
 
 /** Keeps only one, so that a disk holds the state twice at most. */
 async function setAside(dataDir: string, folder: string): Promise<void> {
-  const directory = path.join(dataDir, folder);
   const move = async (): Promise<void> => {
     await remove(dataDir, SET_ASIDE);
-    await ifExists(rename(directory, path.join(dataDir, SET_ASIDE)));
+    await ifExists(rename(path.join(dataDir, folder), path.join(dataDir, SET_ASIDE)));
     await syncDirectory(dataDir);
   };
-  await orWriteError(`setting aside ${directory}, which is damaged,`, move());
+  await orWriteError(`setting aside the damaged ${path.join(dataDir, folder)}`, move());
 }
 
 async function remove(dataDir: string, name: string): Promise<void> {

@@ -15,6 +15,13 @@ import type { FoundRow, Operation, RowRange } from '../engine/engine.js';
 const READ_AHEAD_BYTES = 64 * 1024;
 const LIMIT_MAX = 2 ** 31 - 1;
 
+// The first byte of a key is the kind of record, the rest orders records of a kind. This layout is
+// part of the format version in the identity file: changing it requires a new version.
+export const APPLIED_KEY: Buffer = Buffer.from('a');
+const ROW_PREFIX = 0x72; // 'r'
+/** The first key after all rows. */
+const ROWS_END = Buffer.of(ROW_PREFIX + 1);
+
 /** Values of this length may lie in files: the engine has done with shorter ones sooner. */
 export const LONG_BYTES = 4096;
 
@@ -93,7 +100,7 @@ export async function rowsIn(view: Cursor, bytesMax: number): Promise<readonly S
 
 function toStateRow([key, record]: FoundRow): StateRow {
   if (!isRowKey(key)) throw damaged(`the record ${key.toString('hex')}`, 'no record has such a key');
-  return [userKeyOf(key), decodeRow(key, record)];
+  return [key.toString('latin1', 1), decodeRow(key, record)];
 }
 
 function decodeRow(key: Buffer, record: Buffer): Buffer {
@@ -120,15 +127,6 @@ export function putApplied(applied: Applied): Operation {
   return { type: 'put', key: APPLIED_KEY, value: encodeApplied(APPLIED_KEY, applied) };
 }
 
-// The keys of a state's records. The first byte is the kind of record, the rest orders records of a
-// kind. The layout is part of the format version in the identity file: changing it requires a new
-// version.
-
-const ROW_PREFIX = 0x72; // 'r'
-
-/** Key of the applied position. */
-export const APPLIED_KEY: Buffer = Buffer.from('a');
-
 /** True for a row of the state, whatever its caller's key. */
 export function isRowKey(key: Buffer): boolean {
   return key[0] === ROW_PREFIX;
@@ -139,9 +137,6 @@ export function isValueKey(key: Buffer): boolean {
   return isRowKey(key) && isValueRow(String.fromCharCode(key[1] ?? 0));
 }
 
-/** The first key after all rows of the state. */
-export const ROWS_END: Buffer = Buffer.of(ROW_PREFIX + 1);
-
 /**
  * The database key of a row. A caller's key may be any bytes, or empty; the prefix separates it
  * from other records.
@@ -151,9 +146,4 @@ export function rowKey(userKey: RowKey): Buffer {
   key[0] = ROW_PREFIX;
   key.write(userKey, 1, 'latin1');
   return key;
-}
-
-/** The caller's key of a row. */
-export function userKeyOf(key: Buffer): RowKey {
-  return key.toString('latin1', 1);
 }

@@ -12,7 +12,8 @@ interface Mark {
 }
 
 /**
- * The number of marks; beyond it, every second one is dropped, which makes estimates less precise.
+ * Beyond this many samples, every second one is dropped, which makes estimates less precise. Even,
+ * so that the newest one is kept.
  */
 const MARKS_MAX = 1024;
 
@@ -32,8 +33,7 @@ export class LogSizes {
     const newest = this.#newest;
     if (index <= newest.index) return;
     this.#marks.push({ index, bytes: newest.bytes + bytes });
-    if (this.#marks.length > MARKS_MAX)
-      this.#marks = this.#marks.filter((_, at) => at % 2 === 0 || at === MARKS_MAX);
+    if (this.#marks.length > MARKS_MAX) this.#marks = this.#marks.filter((_, at) => at % 2 === 0);
   }
 
   /** A log that starts after `index`, without known entries. */

@@ -64,8 +64,7 @@ export class SnapshotCreator {
     if (nowMs < this.#nextLookMs) return;
     const isFirst = this.#nextLookMs === -Infinity;
     this.#nextLookMs = nowMs + this.#parts.creator.intervalMs * this.#share();
-    if (isFirst) return;
-    void this.#look();
+    if (!isFirst) void this.#look();
   }
 
   /** On a short disk, the log is also truncated without a new snapshot, which needs more writes. */

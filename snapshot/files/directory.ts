@@ -2,7 +2,7 @@
 
 import { open, readdir, rename, rm, stat, statfs, truncate, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
-import { makeDirectory, syncDirectory } from '../../persistence/files.js';
+import { makeDirectory, readFully, syncDirectory, withFile } from '../../persistence/files.js';
 import type { FileEntry, SnapshotDirectory } from '../directory.js';
 import { SnapshotError } from '../errors.js';
 
@@ -85,17 +85,6 @@ async function freeBytesOf(directory: string): Promise<number> {
 }
 
 async function readPart(file: string, offset: number, bytes: number): Promise<Buffer> {
-  const handle = await open(file, 'r');
-  try {
-    const buffer = Buffer.allocUnsafe(bytes);
-    let filled = 0;
-    while (filled < bytes) {
-      const { bytesRead } = await handle.read(buffer, filled, bytes - filled, offset + filled);
-      if (bytesRead === 0) break;
-      filled += bytesRead;
-    }
-    return buffer.subarray(0, filled);
-  } finally {
-    await handle.close();
-  }
+  const buffer = Buffer.allocUnsafe(bytes);
+  return buffer.subarray(0, await withFile(file, 'r', (handle) => readFully(handle, buffer, offset)));
 }

@@ -7,7 +7,15 @@ import { constants } from 'node:fs';
 import { open, readdir, rm, stat } from 'node:fs/promises';
 import path from 'node:path';
 import { oneLine, StorageError } from '../../errors.js';
-import { DSYNC, makeDirectory, shortWrite, syncDirectory, truncateFile, withFile } from '../../files.js';
+import {
+  DSYNC,
+  makeDirectory,
+  readFully,
+  shortWrite,
+  syncDirectory,
+  truncateFile,
+  withFile,
+} from '../../files.js';
 
 /** Most zeros to append after a write. */
 export const ZEROS_MAX = 256 * 1024;
@@ -62,19 +70,11 @@ export async function openLogDirectory(directory: string): Promise<LogDirectory>
 
 /** @throws StorageError `damaged` when the file can't be read */
 function readInto(file: string, at: number, into: Buffer): Promise<number> {
-  return withFile(file, 'r', async (handle) => {
-    let filled = 0;
-    try {
-      while (filled < into.length) {
-        const { bytesRead } = await handle.read(into, filled, into.length - filled, at + filled);
-        if (bytesRead === 0) break;
-        filled += bytesRead;
-      }
-    } catch (error) {
+  return withFile(file, 'r', (handle) =>
+    readFully(handle, into, at).catch((error: unknown) => {
       throw new StorageError('damaged', `${path.basename(file)} cannot be read: ${oneLine(error)}`, error);
-    }
-    return filled;
-  });
+    }),
+  );
 }
 
 async function openForWriting(file: string, flags: number): Promise<LogFile> {

@@ -199,7 +199,7 @@ class FiledValues implements Database {
 
   async #getMany(keys: readonly Buffer[]): Promise<ReadonlyArray<Buffer | undefined>> {
     const records = await this.#database.getMany(keys);
-    return Promise.all(records.map((record, at) => this.#valueOf(keys[at], record)));
+    return Promise.all(keys.map((key, at) => this.#valueOf(key, records[at])));
   }
 
   rows(range: RowRange): Cursor {
@@ -222,14 +222,14 @@ class FiledValues implements Database {
     };
   }
 
-  async #valueOf(key: Buffer | undefined, record: Buffer | undefined): Promise<Buffer | undefined> {
+  async #valueOf(key: Buffer, record: Buffer | undefined): Promise<Buffer | undefined> {
     const place = this.#referenceIn(key, record);
     return place === undefined ? record : this.#files.read(place);
   }
 
   /** Undefined for a record that is no reference. */
-  #referenceIn(key: Buffer | undefined, record: Buffer | undefined): Place | undefined {
-    if (record === undefined || key === undefined || !this.#options.isValue(key)) return undefined;
+  #referenceIn(key: Buffer, record: Buffer | undefined): Place | undefined {
+    if (record === undefined || !this.#options.isValue(key)) return undefined;
     return decodeReference(key, record);
   }
 }

@@ -9,7 +9,15 @@ import { open, readdir, rename, rm, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { z } from 'zod';
-import { DSYNC, ifExists, makeDirectory, shortWrite, syncDirectory, withFile } from '../../files.js';
+import {
+  DSYNC,
+  ifExists,
+  makeDirectory,
+  readFully,
+  shortWrite,
+  syncDirectory,
+  withFile,
+} from '../../files.js';
 import { orWriteError } from '../../errors.js';
 import { damaged, readSafeInteger, seal, unseal, writeSafeInteger } from '../../records.js';
 
@@ -84,14 +92,8 @@ export class ValueFiles {
     header.writeUInt32BE(index.length, 0);
     header.writeUInt32BE(crc32(index), 4);
     const file = this.#newest + 1;
-    await orWriteError(
-      'writing',
-      this.#writeFile(file, [
-        header,
-        index,
-        ...rows.flatMap(({ sum, value }) => (sum ? [sum, value] : [value])),
-      ]),
-    );
+    const records = rows.flatMap(({ sum, value }) => (sum ? [sum, value] : [value]));
+    await orWriteError('writing', this.#writeFile(file, [header, index, ...records]));
     this.#newest = file;
     let at = HEADER_BYTES + index.length;
     return lengths.map((bytes): Place => {
@@ -182,12 +184,7 @@ export class ValueFiles {
 
 async function bytesAt(handle: FileHandle, at: number, count: number): Promise<Buffer> {
   const bytes = Buffer.allocUnsafeSlow(count);
-  for (let filled = 0; filled < count;) {
-    const { bytesRead } = await handle.read(bytes, filled, count - filled, at + filled);
-    if (bytesRead === 0) return bytes.fill(0, filled);
-    filled += bytesRead;
-  }
-  return bytes;
+  return bytes.fill(0, await readFully(handle, bytes, at));
 }
 
 /** Number of the file (8), where the record begins (8), its length (4). */

@@ -59,10 +59,9 @@ export class RowCache {
   /** The last copy of a long row. */
   readonly #copies = new Map<Place, WeakRef<Buffer>>();
 
-  // The rows of the current round are from `#newStart` to before `#newEnd`, where the next one
+  // The rows of the current round are from the beginning to before `#newEnd`, where the next one
   // goes. They are followed by the rest of the previous round, from `#oldStart` to before
   // `#oldEnd`, which is overwritten row by row.
-  #newStart = BEGINNING;
   #newEnd = BEGINNING;
   #oldStart = BEGINNING;
   #oldEnd = BEGINNING;
@@ -117,7 +116,6 @@ export class RowCache {
     this.#bucketCount = 1;
     this.#hashMask = 0;
     this.#copies.clear();
-    this.#newStart = BEGINNING;
     this.#newEnd = BEGINNING;
     this.#oldStart = BEGINNING;
     this.#oldEnd = BEGINNING;
@@ -192,9 +190,8 @@ export class RowCache {
   #reserve(sizeWords: number): Place {
     if (this.#newEnd + sizeWords > this.#words.length) {
       while (this.#oldStart < this.#oldEnd) this.#evictOldest();
-      this.#oldStart = this.#newStart;
+      this.#oldStart = BEGINNING;
       this.#oldEnd = this.#newEnd;
-      this.#newStart = BEGINNING;
       this.#newEnd = BEGINNING;
     }
     const place = this.#newEnd;
