@@ -54,8 +54,8 @@ export class EngineUnavailableError extends Error {
 }
 
 /**
- * The engines' messages for a lock that another process holds. The word "lock" alone won't do: it
- * may be part of any path.
+ * The engines' messages for a lock that another process holds. Matching "lock" alone is not enough:
+ * it may be part of any path.
  */
 const IN_USE = /temporarily unavailable|no locks available|already held|another process/i;
 
@@ -70,7 +70,7 @@ export function readError(file: string, error: unknown): unknown {
   return new StorageError('damaged', `${file} is damaged: ${oneLine(error)}`, error);
 }
 
-/** A `StorageError` is returned as it is. */
+/** Classifies an error from opening `directory`. A `StorageError` is returned unchanged. */
 export function openError(directory: string, error: unknown): StorageError {
   if (error instanceof StorageError) return error;
   const reason = oneLine(error);
@@ -88,7 +88,7 @@ export function openError(directory: string, error: unknown): StorageError {
   return new StorageError('unusable', `${directory} cannot be opened: ${reason}; ${remedy}`, error);
 }
 
-/** An error of a store in `directory`; one without a class comes from reading. */
+/** Prefixes an error with its store. Any error but a `StorageError` comes from a failed read. */
 export function storageError(directory: string, error: unknown): StorageError {
   if (error instanceof StorageError)
     return new StorageError(error.fault, `${directory}: ${error.message}`, error.cause);
@@ -98,13 +98,13 @@ export function storageError(directory: string, error: unknown): StorageError {
   return new StorageError('recoverable', `${message}; ${remedy}`, error);
 }
 
-/** @param what failed, such as `writing` */
+/** @param what the operation that failed, such as `writing` */
 export function writeError(what: string, error: unknown): StorageError {
   if (error instanceof StorageError) return error;
   return new StorageError('write', `${what} failed: ${oneLine(error)}`, error);
 }
 
-/** The result of `work`, whose errors become those of `writeError`. */
+/** Converts a rejection of `work` with `writeError`. */
 export function orWriteError<T>(what: string, work: Promise<T>): Promise<T> {
   return work.catch((error: unknown) => {
     throw writeError(what, error);

@@ -10,7 +10,7 @@ import path from 'node:path';
  */
 export const DSYNC = process.platform === 'linux' ? constants.O_DSYNC : 0;
 
-/** Opens a file for the time of `use`. */
+/** Opens a file for the duration of `use`. */
 export async function withFile<T>(
   file: string,
   flags: string | number,
@@ -49,9 +49,9 @@ export function truncateFile(file: string, bytes: number): Promise<void> {
 }
 
 /**
- * Creates a directory durably, for this user alone: what it gets contains keys and values. Creates
- * missing parents as well; existing ones are not changed. Node's recursive `mkdir` is not used: it
- * never ends for an existing directory that answers ENOENT, as in /proc.
+ * Creates a directory durably, accessible only to this user, since it will hold keys and values.
+ * Creates missing parents as well; existing ones are not changed. Node's recursive `mkdir` is not
+ * used: it never returns if an existing parent reports ENOENT, as in /proc.
  */
 export async function makeDirectory(directory: string, mode = 0o700): Promise<void> {
   const absolute = path.resolve(directory);
@@ -61,7 +61,7 @@ export async function makeDirectory(directory: string, mode = 0o700): Promise<vo
   } catch (error) {
     if (await isDirectory(absolute)) return;
     if (errorCode(error) !== 'ENOENT' || parent === absolute) throw error;
-    // Another node may have made it meanwhile.
+    // Another node may have created it meanwhile.
     await makeDirectory(parent, 0o777);
     await mkdir(absolute, { mode }).catch(async (failed: unknown) => {
       if (!(await isDirectory(absolute))) throw failed;
@@ -120,7 +120,9 @@ export async function ifExists<T>(work: Promise<T>): Promise<T | undefined> {
   }
 }
 
-/** Undefined for a missing file; empty for one with a bad sector, which is damaged to its user. */
+/**
+ * Undefined for a missing file; empty for one with a bad sector, so callers treat it as damaged.
+ */
 export async function readSmallFile(file: string): Promise<Buffer | undefined> {
   try {
     return await ifExists(readFile(file));
@@ -130,7 +132,7 @@ export async function readSmallFile(file: string): Promise<Buffer | undefined> {
   }
 }
 
-/** What a file holds as JSON; undefined if it is damaged. */
+/** Undefined if the text is not valid JSON. */
 export function jsonOf(text: string): unknown {
   try {
     return JSON.parse(text);

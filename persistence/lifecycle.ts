@@ -56,7 +56,7 @@ export class Lifecycle {
     );
   }
 
-  /** The same for work that nobody waits for; a closed store does not start it. */
+  /** Like `run`, without a callback. Does nothing once the store is closed. */
   runInBackground(work: () => Promise<void>): void {
     if (!this.#isClosed) this.run(work, () => undefined);
   }

@@ -82,6 +82,6 @@ export interface RecoveredLog {
   readonly termRuns: readonly Position[];
   /** `base.index` for an empty log. */
   readonly lastIndex: Index;
-  /** The newest entries up to `lastIndex`, bounded by the `tailBytesMax` of the opening. */
+  /** The newest entries up to `lastIndex`, bounded by the option `tailBytesMax`. */
   readonly tail: readonly Entry[];
 }

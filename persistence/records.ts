@@ -1,8 +1,8 @@
 /**
  * The format of records on disk. Each has its own checksum, because the engine's are not enough: an
  * iterator of RocksDB returns whatever it finds in a damaged block (`docs/storage.md`).
- * A sealed record is `[crc32: 4 bytes][body]`, the checksum computed over the key's length, the key
- * and the body. So a record that appears under another key than its own is detected as well.
+ * A record is `[crc32: 4 bytes][body]`, the checksum computed over the key's length, the key and
+ * the body. So a record that appears under another key than its own is detected as well.
  * Numbers are big-endian.
  */
 
@@ -44,7 +44,7 @@ export function seal(key: Uint8Array, ...parts: readonly Uint8Array[]): Buffer {
   return record;
 }
 
-/** What `seal` puts in front of a body, which need not be copied then. */
+/** Only the prefix that `withChecksum` would add, for a body that is too large to copy. */
 export function sumOf(key: Uint8Array, body: Uint8Array): Buffer {
   const sum = Buffer.allocUnsafe(CRC_BYTES);
   sum.writeUInt32BE(addTo(keySum(key), body), 0);
@@ -52,7 +52,7 @@ export function sumOf(key: Uint8Array, body: Uint8Array): Buffer {
 }
 
 /**
- * Verifies a sealed record and returns its body, a view into `record`.
+ * Verifies a record and returns its body, a view into `record`.
  * @param what name of the record in error messages, or a function that returns it
  * @throws StorageError `damaged`
  */

@@ -1,14 +1,14 @@
 /**
- * Memory for one use at a time, which is kept for the next one. New memory for each batch and
- * each encrypted page makes V8 collect all garbage twice as often.
+ * A buffer that is reused, one caller at a time. Allocating one for each batch and each encrypted
+ * page makes V8 run full garbage collections twice as often.
  */
 
-/** A long batch gets its own. */
+/** Larger requests get a buffer of their own. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
 
 export type ReusedMemory = (bytes: number) => Buffer;
 
-/** The result overwrites the previous one. */
+/** Each call returns the same memory, so the previous result must not be in use any more. */
 export function reusedMemory(): ReusedMemory {
   let kept = Buffer.alloc(0);
   return (bytes) => {

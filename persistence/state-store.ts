@@ -10,8 +10,8 @@ import type { Configuration } from '../membership/configuration.js';
 import type { Index, Position } from '../raft/entry.js';
 
 /**
- * A row's key: any bytes, as a latin1 string, so that keys are looked up and compared without a
- * detour through Buffers.
+ * A row's key: any bytes, as a latin1 string, so that keys are looked up and compared without
+ * converting them to Buffers.
  */
 export type RowKey = string;
 
@@ -49,8 +49,8 @@ export interface Range {
   readonly lte?: RowKey;
   readonly reverse?: boolean;
   /**
-   * Most entries to return. The result also ends with the entry by which keys and values reach
-   * `bytesMax`, so it exceeds that by less than one entry.
+   * The maximum number of entries. The result also ends with the entry by which keys and values
+   * reach `bytesMax`, so it exceeds that by less than one entry.
    */
   readonly limit: number;
   readonly bytesMax: number;
@@ -102,7 +102,7 @@ export interface StateRestore {
   abandon(done: () => void): void;
 }
 
-/** Most views of one store that may be open at a time. */
+/** The maximum number of open views of one store. */
 export const VIEWS_MAX = 8;
 
 /**
@@ -121,7 +121,7 @@ export interface StateStore {
 
   /**
    * Like `getMany`, when the first `bytes` bytes of each value are enough: a longer value may be
-   * cut there, and then takes no more memory than that.
+   * truncated, and then takes no more memory than that.
    */
   getHeads(
     keys: readonly RowKey[],
@@ -150,7 +150,7 @@ export interface StateStore {
   /**
    * Starts to replace the whole content. Until `finish` or `abandon` is done, reads, scans and
    * views use the old content, and `write` and another `beginRestore` throw; `beginRestore` throws
-   * while a write is in flight. An unfinished restore is removed at the next opening.
+   * while a write is in flight. An unfinished restore is removed when the store is next opened.
    */
   beginRestore(done: (restore: StateRestore) => void): void;
 
@@ -170,8 +170,8 @@ export const NOTHING_APPLIED: Applied = Object.freeze({
 });
 
 /**
- * The beginning of a value, for `getHeads`. A cut value is a copy, so that it does not keep the
- * whole one in memory.
+ * The first bytes of a value, for `getHeads`. A truncated value is a copy, so that it does not keep
+ * the whole one in memory.
  */
 export function headOf<T extends Buffer | undefined>(value: T, bytesMax: number): T | Buffer {
   return value === undefined || value.length <= bytesMax ? value : Buffer.from(value.subarray(0, bytesMax));

@@ -1,12 +1,6 @@
 /**
- * Opens everything that a node keeps in its data directory, in the order in which each part vouches
- * for the next: identity, log, watermark, state. What a node sees of log and state is made of these
- * layers, from the inside out:
- *
- * - log: `log/files/` keeps it; `markedLogStore` has the watermark follow its end and its promises.
- * - state: an engine keeps it (`engine/`); `openDatabase` checks what the engine gives; the disk
- *   state store makes rows of it, and restores; `openSoundState` makes anew what is damaged; the
- *   buffered state store gathers writes, and keeps rows in memory.
+ * Opens a node's data directory in the order identity, log, watermark, state: each part is checked
+ * against the ones before. `docs/storage.md` lists the layers of log and state in order.
  */
 
 import path from 'node:path';
@@ -30,13 +24,13 @@ import type { StateStore } from './state-store.js';
 import { openWatermarkFile } from './log/watermark-file.js';
 
 export interface StorageOptions {
-  /** The directory. It is to be released once everything in it is closed. */
+  /** The locked directory. The caller releases it after closing the stores. */
   readonly claim: Claim;
   readonly nodeId: string;
   readonly clusterName: string;
-  /** How much of the newest entries `log.recovered.tail` may hold, counted by `entryBytes`. */
+  /** Bound of `log.recovered.tail`, as `entryBytes` counts it. */
   readonly tailBytesMax: number;
-  /** Of rows of the state that were read or written lately, kept in memory. */
+  /** Size of the row cache. */
   readonly cacheBytes: number;
   /** As in `DiskStateStoreOptions`. */
   readonly writeBufferBytes?: number;
@@ -46,31 +40,31 @@ export interface StorageOptions {
 
 export interface Storage {
   readonly identity: Identity;
-  /** Its hard state is the later of what log and watermark know. */
+  /** The hard state is that of the log or the watermark, whichever is newer. */
   readonly log: { readonly store: LogStore; readonly recovered: RecoveredLog };
   /**
-   * Empties `log.recovered.tail`. To be called once the core has it, which lets go of entries as
-   * others come; here they would stay for good.
+   * Empties `log.recovered.tail`. Call it once the core has the entries; otherwise they would stay
+   * in memory after the core has evicted them.
    */
   readonly forgetTail: () => void;
   readonly state: StateStore;
-  /** Of that state. */
+  /** Counts the rows of `state` that are read and written. */
   readonly rows: RowCounter;
-  /** Why the state begins empty, when it was damaged; undefined otherwise. */
+  /** The damage for which the state was set aside; undefined if it is intact. */
   readonly stateRemoved: string | undefined;
   /**
-   * In one line: this start has begun the state anew, since another engine wrote the one there was,
-   * or the engine is not the one that is asked for.
+   * One line, if this start rebuilds the state because another engine wrote it, or if the engine is
+   * not the configured one.
    */
   readonly engineWarning: string | undefined;
-  /** That one, which stays until the one in use is whole. */
+  /** The other engine's state, which is kept until the current one is complete. */
   readonly formerState: FormerState | undefined;
-  /** For when the state is whole again: removes what it took the place of. */
+  /** Call it once the state is complete again: removes the states that it replaces. */
   readonly removeFormerStates: () => Promise<void>;
-  /** Whether the log is all that its node has promised. */
+  /** Whether the log still holds everything that the node has acknowledged. */
   readonly assessment: Assessment;
   readonly logSize: () => LogSize;
-  /** What the engine says now of each database that is open. */
+  /** The engine's current statistics for each open database. */
   readonly properties: () => readonly EngineProperties[];
 }
 
@@ -80,27 +74,24 @@ export interface FormerState {
 }
 
 /**
- * Long enough that rows which change all the time are written once for many changes; a crash makes
- * so much be applied again.
+ * Large enough that frequently changed rows are written once for many changes. After a crash, this
+ * much is applied again from the log.
  */
 const BUFFER = Object.freeze({
   pendingBytesMax: 16 * 1024 * 1024,
   pendingRowsMax: 16_384,
   delayMs: 200,
-  // The memory of a longer batch is new each time: LevelDB takes three times as long to gather it.
+  // A larger batch needs fresh memory each time, and LevelDB takes three times as long to build it.
   flushBytes: 1024 * 1024,
   flushRows: 4096,
   flushLongBytes: 8 * 1024 * 1024,
   isLikelyRead: isKeyRow,
 });
 
-/** Releases that can't read values in files refuse a directory of this format. */
+/** Releases that can't read blobs refuse a directory of this format. */
 const FILED_SINCE_FORMAT = 2;
 
-/**
- * @throws StorageError, `part` of which says what it is about. What was opened until then is closed
- *   again.
- */
+/** @throws StorageError with the affected `part`, after closing whatever was opened */
 export async function openStorage(options: StorageOptions): Promise<Storage> {
   const { claim, nodeId, clusterName } = options;
   const { engine, properties } = withProperties(claim.engine);
@@ -171,7 +162,7 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
   });
   const rows = new BufferedStateStore(state, {
     ...BUFFER,
-    // Others write long values like all rows.
+    // Without blob files, large values are written like any other row.
     ...(!isPlain && { flushLongBytes: BUFFER.flushBytes }),
     cacheBytes,
     failed: failure.signal,
@@ -193,8 +184,8 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
 }
 
 /**
- * What is damaged in a running node is made anew from its snapshots, or by the others, once it
- * starts again.
+ * Damage found by a running node is recoverable: its next start rebuilds the part from snapshots or
+ * from other nodes.
  */
 function fatalIn(part: StoragePart, { fatal }: StorageOptions): Fatal {
   return ({ fault, message, cause }) => {

@@ -14,10 +14,10 @@ export interface Mark {
   readonly last: Position;
 }
 
-/** The mark of a new node. */
+/** The watermark of a new node. */
 export const FIRST_MARK: Mark = Object.freeze({ term: 0, vote: undefined, last: ORIGIN });
 
-/** Most time that `last` may lag behind, not counting one write. */
+/** The longest time by which `last` may lag, not counting one write. */
 export const MARK_LAG_MS_MAX = 100;
 
 /**
@@ -31,10 +31,10 @@ export type RecoveredMark =
 
 export interface Watermark {
   /**
-   * Makes the mark durable, then calls `done` asynchronously. Must not be called again before that.
+   * Makes `mark` durable, then calls `done` asynchronously. Must not be called again before that.
    */
   promise(mark: Mark, done: () => void): void;
-  /** Records the log's new end. Written in the background, only the newest one. */
+  /** Records the log's new end. Only the newest position is written, in the background. */
   advance(last: Position): void;
   /** Writes the last position passed to `advance`. Any later call throws. */
   close(): Promise<void>;

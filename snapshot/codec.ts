@@ -1,4 +1,4 @@
-/** The port for compression. Its results are checked again. */
+/** The interface for compression. Callers verify its results. */
 export interface Codec {
   /** Stored in the file; 0: no compression. */
   readonly id: number;

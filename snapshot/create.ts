@@ -39,7 +39,7 @@ export interface CreationProgress {
 }
 
 /**
- * Holds one block in memory at a time, or one longer row. Rejects with a SnapshotError, and then
+ * Holds one block in memory at a time, or one larger row. Rejects with a SnapshotError, and then
  * leaves no file.
  */
 export async function createSnapshot(options: CreateOptions): Promise<SnapshotFile> {
@@ -63,7 +63,7 @@ function reading<T>({ cancelled }: CreateOptions, read: (done: (result: T) => vo
 async function write(options: CreateOptions, view: StateView, writer: SnapshotWriter): Promise<SnapshotFile> {
   const { state, codec, clusterId, nodeId, createdAtMs, room, rest, progress } = options;
   const { applied } = view;
-  // Read behind the view, so that it is no older than what the view has.
+  // Read after the view was opened, so the format is at least that of the view.
   const [format] = await reading<readonly (Buffer | undefined)[]>(options, (done) =>
     state.getMany([FORMAT_ROW], done),
   );

@@ -65,7 +65,7 @@ export class SnapshotDecoder {
   readonly #hash = createHash('sha256');
   /** The offset of what is parsed next. */
   #offset = 0;
-  /** Bytes from there on that were read already. */
+  /** Bytes from `#offset` on that were already read. */
   #held: Buffer = Buffer.alloc(0);
   #blocks = 0;
   /** The file is known to be intact up to here: the end of the header, or of the last block. */
@@ -98,7 +98,7 @@ export class SnapshotDecoder {
     const digest = this.#hash.digest('hex');
     if ((await this.#take(DIGEST_BYTES)).toString('hex') !== digest)
       throw damagedAt(offset, 'the digest of the file does not match');
-    if (this.#offset < this.#source.bytes) throw damagedAt(this.#offset, 'there is something behind its end');
+    if (this.#offset < this.#source.bytes) throw damagedAt(this.#offset, 'data follows its end');
     return { kind: 'end', totals, digest };
   }
 
@@ -141,7 +141,7 @@ interface FrameHeader {
 
 function checkPrefix(prefix: Buffer): void {
   if (!prefix.subarray(0, MAGIC.length).equals(MAGIC))
-    throw damagedAt(0, 'it does not begin as a snapshot does');
+    throw damagedAt(0, 'it does not start with the magic bytes of a snapshot');
   const version = prefix.readUInt32BE(MAGIC.length);
   if (version < OLDEST_VERSION || version > NEWEST_VERSION) {
     const message = `the snapshot is of format version ${version}; this version of quorumkv reads ${OLDEST_VERSION} to ${NEWEST_VERSION}`;
@@ -149,7 +149,7 @@ function checkPrefix(prefix: Buffer): void {
   }
 }
 
-/** By kind, the longest payload. */
+/** The maximum payload size of each kind of frame. */
 const BYTES_MAX: Readonly<Record<number, number>> = {
   [FRAME_KINDS.header]: HEADER_BYTES_MAX,
   [FRAME_KINDS.plainBlock]: BLOCK_BYTES_MAX,
@@ -157,7 +157,7 @@ const BYTES_MAX: Readonly<Record<number, number>> = {
   [FRAME_KINDS.footer]: FOOTER_BYTES,
 };
 
-/** @param end the offset behind it */
+/** @param end the offset after the frame header */
 function decodeFrameHeader(head: Buffer, end: number, isFirst: boolean): FrameHeader {
   const offset = end - FRAME_HEADER_BYTES;
   if (crc32(head.subarray(0, 9)) !== head.readUInt32BE(9)) {
@@ -171,7 +171,7 @@ function decodeFrameHeader(head: Buffer, end: number, isFirst: boolean): FrameHe
     Math.max(rawBytes, storedBytes) <= (BYTES_MAX[kind] ?? -1) &&
     (rawBytes === storedBytes || kind === FRAME_KINDS.compressedBlock);
   if (!belongs) {
-    const frame = `a frame of kind ${kind} with ${storedBytes} bytes, ${rawBytes} unpacked,`;
+    const frame = `a frame of kind ${kind} with ${storedBytes} bytes, ${rawBytes} uncompressed,`;
     throw damagedAt(offset, `${frame} does not belong there`);
   }
   return { offset, kind, rawBytes, storedBytes, crc: head.readUInt32BE(13) };

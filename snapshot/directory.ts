@@ -1,6 +1,6 @@
 /**
- * The port for the directory of a node's snapshots: only functions of a file system. Operations on
- * the same file are requested one after the other. Failures are SnapshotErrors.
+ * The interface of a node's snapshot directory: plain file operations. Operations on the same file
+ * are requested one after the other. Failures are SnapshotErrors.
  */
 
 export interface FileEntry {
@@ -10,9 +10,7 @@ export interface FileEntry {
 
 export interface SnapshotDirectory {
   list(): Promise<readonly FileEntry[]>;
-  /**
-   * Appends to a file, which is created if necessary. The Buffer must not be changed meanwhile.
-   */
+  /** Appends to a file, which is created if necessary. The Buffer must not be changed meanwhile. */
   append(name: string, data: Buffer): Promise<void>;
   /** Makes appended data durable; not necessarily the file's name. */
   sync(name: string): Promise<void>;
@@ -23,7 +21,7 @@ export interface SnapshotDirectory {
   remove(name: string): Promise<void>;
   /** Returns up to `bytes` from `offset` on. */
   read(name: string, offset: number, bytes: number): Promise<Buffer>;
-  /** Of the file system. */
+  /** The free space of the file system. */
   freeBytes(): Promise<number>;
   /** Waits for pending operations; nothing may be called afterwards. */
   close(): Promise<void>;

@@ -7,8 +7,8 @@ export type SnapshotFault = 'damaged' | 'unsupported' | 'full' | 'io' | 'cancell
 
 /**
  * The only error with which operations on snapshots reject. It is reported, and the node continues:
- * unlike with the stores of log and state, nothing was promised that depends on a snapshot. The
- * message is one line with the cause and its position.
+ * unlike with the stores of log and state, no acknowledgement depends on a snapshot. The message is
+ * one line with the cause and its position.
  */
 export class SnapshotError extends Error {
   override readonly name = 'SnapshotError';

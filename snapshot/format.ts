@@ -32,11 +32,11 @@ export const FOOTER_BYTES = 24;
 /** The size at which a block ends: it is processed within 1 ms, so as not to delay other work. */
 export const BLOCK_BYTES = 64 * 1024;
 /**
- * The longest block, raw or stored: a row may have the longest value that can be configured (64
+ * The largest block, raw or stored: a row may have the largest value that can be configured (64
  * MiB), and its key.
  */
 export const BLOCK_BYTES_MAX = 66 * 1024 * 1024;
-/** The longest header; it contains a configuration. */
+/** The largest header; it contains a configuration. */
 export const HEADER_BYTES_MAX = 1024 * 1024;
 
 /** Part of the format: numbers must not be reused. */
@@ -98,7 +98,7 @@ export class SnapshotEncoder {
     return Buffer.concat([prefix, this.#frame(FRAME_KINDS.header, payload.length, payload)]);
   }
 
-  /** @param compressed `raw`; undefined: it is stored uncompressed */
+  /** @param compressed the compressed form of `raw`; undefined stores it uncompressed */
   block({ raw, rows, bytes }: EncodedRows, compressed?: Buffer): Buffer {
     this.#totals.rows += rows;
     this.#totals.bytes += bytes;

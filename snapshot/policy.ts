@@ -16,7 +16,7 @@ export interface Growth {
   /** The applied index now, and at the last snapshot. */
   readonly appliedIndex: Index;
   readonly lastSnapshotIndex: Index;
-  /** Space on the disk is short. */
+  /** Whether disk space is low. */
   readonly isDiskShort: boolean;
 }
 
@@ -25,7 +25,9 @@ export interface Growth {
  * §5.1.2; a fifth of all written data is then snapshots.
  */
 const GROWTH_FACTOR = 4;
-/** The same on a short disk, where the log has to be truncated for deleted keys to free space. */
+/**
+ * The factor when disk space is low: the log has to be truncated for deleted keys to free space.
+ */
 const GROWTH_FACTOR_SHORT = 1;
 /** The log exceeds the state by no more than this, since a node reads all of it at its start. */
 const GROWTH_BYTES_MAX = 2 * 1024 ** 3;
@@ -72,7 +74,7 @@ export interface Follower {
   readonly index: Index;
   /** Size of the log that it lacks. */
   readonly bytesBehind: number;
-  /** It has answered recently. */
+  /** Whether it has responded recently. */
   readonly answers: boolean;
 }
 

@@ -42,7 +42,7 @@ export async function readSnapshot(options: ReadOptions): Promise<ReadSnapshot> 
   const decoder = new SnapshotDecoder(source);
   const header = await decoder.header();
   if (header.codec !== 0 && header.codec !== codec.id) {
-    const message = `the snapshot is compressed by method ${header.codec}, which is not known here`;
+    const message = `the snapshot is compressed by method ${header.codec}, which this version does not support`;
     throw new SnapshotError('unsupported', message);
   }
   const found = { rows: 0, bytes: 0 };
@@ -77,7 +77,7 @@ function checkIdentity(
   const { position } = expected;
   if (digest === expected.digest && index === position.index && term === position.term) return;
   const found = `it is of index ${index}, term ${term}, digest ${digest}`;
-  throw new SnapshotError('damaged', `the snapshot is not the one its name says: ${found}`, { offset: 0 });
+  throw new SnapshotError('damaged', `the snapshot does not match its name: ${found}`, { offset: 0 });
 }
 
 async function unpack({ offset, data, compressed, rawBytes }: Block, codec: Codec): Promise<Buffer> {
@@ -85,7 +85,7 @@ async function unpack({ offset, data, compressed, rawBytes }: Block, codec: Code
   const raw = await codec.decompress(data, rawBytes).catch((error: unknown) => {
     throw damagedAt(offset, snapshotErrorOf(error).message, error);
   });
-  if (raw.length !== rawBytes) throw damagedAt(offset, 'a block unpacks to another length');
+  if (raw.length !== rawBytes) throw damagedAt(offset, 'a block decompresses to the wrong length');
   return raw;
 }
 

@@ -8,8 +8,8 @@ import { SnapshotError } from './errors.js';
 import { readSnapshot, type ReadOptions, type ReadSnapshot } from './read.js';
 
 /**
- * The file is read twice, and `progress` begins again. `cancelled` cancels the restore until the
- * new state replaces the old one.
+ * The file is read twice, and `progress` restarts for the second pass. `cancelled` cancels the
+ * restore until the new state replaces the old one.
  */
 export interface RestoreOptions extends Omit<ReadOptions, 'rows'> {
   readonly state: Pick<StateStore, 'beginRestore'>;

@@ -99,12 +99,15 @@ export class SnapshotStore {
    * with the last pin. Rejects if there is none.
    */
   async remove(id: SnapshotId): Promise<void> {
-    if (!this.#files.delete(id)) throw new SnapshotError('io', `the snapshot ${id} is not there`);
+    if (!this.#files.delete(id)) throw new SnapshotError('io', `the snapshot ${id} does not exist`);
     if (this.#pins.has(id)) this.#doomed.add(id);
     else await this.#directory.remove(id + COMPLETE);
   }
 
-  /** Keeps the file until the result is called; pins are counted. Undefined if there is none. */
+  /**
+   * Keeps the file until the returned function is called; pins are counted. Undefined if there is
+   * none.
+   */
   pin(id: SnapshotId): (() => void) | undefined {
     if (!this.#files.has(id)) return undefined;
     const pins = this.#pins.get(id) ?? new Set();
@@ -132,7 +135,7 @@ export class SnapshotStore {
     return this.#receive({ name: `${snapshotId(offer)}.${offer.totalBytes}${INCOMING}`, bytes: 0, offer });
   }
 
-  /** Of their file system. */
+  /** The free space of the file system. */
   freeBytes(): Promise<number> {
     return this.#directory.freeBytes();
   }
@@ -218,7 +221,7 @@ export class SnapshotWriter {
   }
 }
 
-/** A transfer that was started. It survives restarts, so its data is verified before it goes on. */
+/** A transfer that was started. It survives restarts, so its data is verified before it resumes. */
 export class IncomingSnapshot extends SnapshotWriter {
   readonly offer: IncomingOffer;
 

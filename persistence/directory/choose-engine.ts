@@ -50,7 +50,7 @@ export async function chooseEngine(
   throw first ?? new Error('there is no storage engine');
 }
 
-/** The preferred one first. */
+/** All engines, in order of preference for this directory. */
 async function enginesFor(dataDir: string): Promise<readonly EngineName[]> {
   const recorded = await recordedEngine(dataDir);
   if (recorded === undefined) return ENGINE_NAMES;
@@ -68,7 +68,7 @@ export function stateFolder(engine: EngineName, recorded: string): string {
   return engine === recorded ? 'state' : `state.${engine}`;
 }
 
-/** Those that exist. */
+/** The state folders that exist. */
 export async function stateFolders(dataDir: string): Promise<readonly string[]> {
   const folders = ['state', ...ENGINE_NAMES.map((name) => `state.${name}`)];
   return (await readdir(dataDir)).filter((name) => folders.includes(name));

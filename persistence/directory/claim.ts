@@ -1,7 +1,7 @@
 /**
- * Keeps other processes off a data directory. Node.js has no lock for files, the engines have: so
- * an empty database, `lock`, is opened before anything else is looked at, and closed after
- * everything else. Whoever has it may take what doesn't check for damage, and put it right.
+ * Locks a data directory against other processes. Node.js has no file locks, but the engines do: an
+ * empty database, `lock`, is opened before anything else and closed after everything else. The
+ * holder of the lock may therefore treat any failed check as damage, and repair it.
  */
 
 import { readdir, rm } from 'node:fs/promises';
@@ -12,33 +12,33 @@ import type { Engine, EngineDatabase } from '../engine/engine.js';
 import { makeDirectory } from '../files.js';
 import { isInUse, openError } from '../errors.js';
 
-/** The database in which there is nothing. */
+/** The directory of the empty database. */
 export const LOCK_DIRECTORY = 'lock';
 /**
- * The file that is locked. Locks belong to the file, not to its name, so it is never made anew; and
- * one that this process opens beside the engine would take the lock along when it is closed.
+ * The file that the engine locks. A lock belongs to the inode, not to the name, so the file is
+ * never recreated. Nor is it opened here: closing any descriptor of it would release the lock.
  */
 const LOCK_FILE = 'LOCK';
-/** Nothing is ever written to it. */
+/** Minimal, since the database stays empty. */
 const SETTINGS = Object.freeze({ compression: false, cacheBytes: 64 * 1024, writeBufferBytes: 64 * 1024 });
 
-/** A database that nobody refers to is closed by the garbage collector. */
+/** Keeps the databases referenced: the garbage collector would close them otherwise. */
 const held = new Set<EngineDatabase>();
 
-/** A data directory that is this process's alone. */
+/** A data directory that this process has locked. */
 export interface Claim extends ChosenEngine {
   readonly dataDir: string;
-  /** Absent: what is in it is readable. */
+  /** Absent: the directory is not encrypted. */
   readonly encryption?: Encryption | undefined;
   /** To be called once everything in the directory is closed. */
   release(): Promise<void>;
 }
 
 /**
- * Makes the directory when it is missing.
+ * Creates the directory if it is missing.
  *
  * @throws EngineUnavailableError before anything is touched; StorageError `unusable` for a
- *   directory in use or out of reach; `write` when the disk fails
+ * directory that is in use or inaccessible; `write` when the disk fails
  */
 export async function claimDirectory(
   dataDir: string,
@@ -69,13 +69,12 @@ async function lock(engine: Engine, directory: string): Promise<EngineDatabase> 
     return await engine.open({ directory, ...SETTINGS });
   } catch (error) {
     if (isInUse(error)) throw error;
-    // An engine locks first, so nobody has it. Of another engine, or damaged, there is nothing in
-    // it to lose.
+    // An engine takes the lock first, so no other process holds it. The database is damaged or
+    // belongs to another engine; it is empty, so it can be recreated.
     for (const name of await readdir(directory))
       if (name !== LOCK_FILE) await rm(path.join(directory, name), { recursive: true, force: true });
     return engine.open({ directory, ...SETTINGS }).catch((again: unknown) => {
-      // Where the lock can't be had at all, RocksDB takes its own first try for somebody who has
-      // it.
+      // If locking can't work at all, RocksDB mistakes its own first attempt for another holder.
       throw isInUse(again) ? error : again;
     });
   }

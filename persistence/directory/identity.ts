@@ -1,8 +1,8 @@
 /**
- * Whose data directory this is. The small file `identity.json` in it keeps a node off the data of
- * another node, another cluster or a newer format, and holds the incarnation: made at random with
- * the directory, so that a wiped disk under a known name differs from the one that made promises
- * (see `Member.incarnation`).
+ * The owner of a data directory. `identity.json` keeps a node from using the data of another node,
+ * another cluster or a newer format. It also holds the incarnation, a random id created with the
+ * directory, which tells a wiped disk from the one that voted under the same node id (see
+ * `Member.incarnation`).
  */
 
 import { randomUUID } from 'node:crypto';
@@ -17,20 +17,20 @@ import { StorageError, openError } from '../errors.js';
 import { errorCode, ifExists, jsonOf, makeDirectory, replaceFile, replaceFileSync } from '../files.js';
 
 /**
- * Of a directory whose state has the first format (`kv/state-format.ts`); each later format of the
- * state has the next number. It is raised as well when the log changes its layout.
+ * The version of a directory whose state has format 1 (`kv/state-format.ts`); each later format has
+ * the next number. A change to the layout of the log raises it as well.
  */
 const OLDEST_VERSION = 3;
 const NEWEST_VERSION = OLDEST_VERSION + STATE_FORMAT - 1;
 /** Added if the directory is encrypted, so that earlier releases refuse it as a newer one. */
 const ENCRYPTED = 100;
 const FILE = 'identity.json';
-/** What a node keeps beside the file; without the file nobody knows whose it is. */
+/** If any of these exists without the file, its owner is unknown. */
 const DATA = ['log', 'state', 'snapshots', 'watermark.0', 'watermark.1'];
 
 const identitySchema = z.strictObject({
   formatVersion: z.int().min(OLDEST_VERSION).max(NEWEST_VERSION),
-  /** The one whose state lies in `state` (`choose-engine.ts`). */
+  /** The engine whose state is in the folder `state` (`choose-engine.ts`). */
   engine: z.string(),
   clusterName: z.string(),
   /** Null until the node has learnt the id of its cluster. */
@@ -39,35 +39,35 @@ const identitySchema = z.strictObject({
   incarnation: z.string().min(1),
 });
 /**
- * Without it, a node whose cluster or incarnation was damaged would wait for ever to be known under
- * another one.
+ * Without a checksum, a node with a damaged cluster id or incarnation would wait forever to be
+ * accepted under the wrong one.
  */
 const storedSchema = identitySchema.extend({ checksum: z.int() });
-/** Read before anything else: what follows may look different in another format. */
+/** Parsed first, since the other fields may differ between formats. */
 const versionSchema = z.looseObject({ formatVersion: z.int() });
 
 export interface Identity extends Readonly<z.infer<typeof identitySchema>> {
-  /** Log, state and snapshots are (`encryption/`). Absent: they are not. */
+  /** Whether log, state and snapshots are encrypted (`encryption/`). Default: false. */
   readonly isEncrypted?: boolean;
 }
 
-/** What the configuration says. */
+/** The identity according to the configuration. */
 export interface ExpectedIdentity {
   readonly nodeId: string;
   readonly clusterName: string;
-  /** Of a directory that is made now. */
+  /** Recorded if the directory is new. */
   readonly engine: EngineName;
-  /** There is a key for the directory. Absent: there is none. */
+  /** Whether there is a data key for the directory. Default: false. */
   readonly isEncrypted?: boolean;
 }
 
 /**
- * Reads the identity of a data directory, or makes one when the directory is missing or holds no
- * data yet. No other process may do so at once.
+ * Reads the identity of a data directory, or creates one if the directory is missing or holds no
+ * data yet. The caller must hold the directory's lock.
  *
  * @throws StorageError `unusable` for a directory of another node, cluster or newer format, for
- *   data without an identity, and for a directory out of reach; `damaged` for a file that cannot be
- *   understood; `write` when the disk fails.
+ * data without an identity, and for an inaccessible directory; `damaged` for a file that cannot be
+ * parsed; `write` when the disk fails.
  */
 export async function openIdentity(dataDir: string, expected: ExpectedIdentity): Promise<Identity> {
   const file = path.join(dataDir, FILE);
@@ -80,8 +80,8 @@ export async function openIdentity(dataDir: string, expected: ExpectedIdentity):
 }
 
 /**
- * The engine that the file names; undefined where there is none, or none that can be read, as
- * `openIdentity` will say.
+ * The engine that the file names. Undefined if the file is missing or unreadable, which
+ * `openIdentity` reports later.
  */
 export async function recordedEngine(dataDir: string): Promise<string | undefined> {
   try {
@@ -92,9 +92,9 @@ export async function recordedEngine(dataDir: string): Promise<string | undefine
 }
 
 /**
- * Writes down, durably, which cluster the directory belongs to from now on.
+ * Durably records the cluster that the directory belongs to.
  *
- * @param identity without a cluster id, it replaces whatever the directory belonged to
+ * @param identity if it has no cluster id, the stored one is overwritten
  * @throws StorageError `unusable` when it belongs to another one; `write` when the disk fails.
  */
 export async function recordClusterId(
@@ -121,7 +121,7 @@ export async function recordClusterId(
   }
 }
 
-/** Of the state in the directory, at most. */
+/** The newest format that the state in the directory may have. */
 export function stateFormatOf({ formatVersion }: Identity): number {
   return formatVersion - OLDEST_VERSION + 1;
 }
@@ -133,12 +133,12 @@ export function recordStateFormat(dataDir: string, stateFormat: number): void {
   replaceFileSync(file, format({ ...identity, formatVersion: OLDEST_VERSION + stateFormat - 1 }));
 }
 
-/** Writes it into a directory, durably. */
+/** Writes the identity file durably. */
 export function writeIdentity(directory: string, identity: Identity): Promise<void> {
   return replaceFile(path.join(directory, FILE), format(identity));
 }
 
-/** Gives the text of the new file. */
+/** Returns the text of the new file. */
 async function create(dataDir: string, file: string, expected: ExpectedIdentity): Promise<string> {
   await makeDirectory(dataDir);
   const names = await readdir(dataDir);
@@ -204,12 +204,12 @@ function parse(file: string, text: string): Identity {
   }
   const { checksum, ...rest } = stored.data;
   const identity = { ...rest, ...(isEncrypted && { isEncrypted }) };
-  if (checksum !== checksumOf(identity)) throw damaged(file, 'its checksum is that of something else');
+  if (checksum !== checksumOf(identity)) throw damaged(file, 'its checksum does not match');
   return identity;
 }
 
 function damaged(file: string, what: string, cause?: unknown): StorageError {
-  const remedy = 'restore it from a backup, or give the data up with --rejoin';
+  const remedy = 'restore it from a backup, or discard the data with --rejoin';
   return new StorageError('damaged', `${file} is damaged: ${what}; ${remedy}`, cause);
 }
 

@@ -1,7 +1,7 @@
 /**
- * Puts the content of a data directory aside whose promises can't be trusted, so that the node
- * starts with an empty one and rejoins. Nothing is deleted. A note says, until the cluster has
- * taken the node in, that it must not begin a cluster of its own.
+ * Sets aside the content of a data directory whose votes and log can't be trusted, so that the node
+ * starts empty and rejoins. Nothing is deleted. Until the cluster has added the node again, a
+ * marker file keeps it from bootstrapping a cluster of its own.
  */
 
 import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
@@ -15,20 +15,20 @@ import { errorCode, ifExists, replaceFile, syncDirectory } from '../files.js';
 const NOTE = 'rejoin.json';
 const FOLDER = 'set-aside';
 /**
- * The lock is held meanwhile. The history of events goes on, and is there before a move that was
- * cut off is finished: in its way would be what was moved of it before. What is new is encrypted
- * with the same key.
+ * Not moved: the lock, which is being held; the event history, which is reopened before an
+ * interrupted move is finished, and would then collide with its moved copy; and the data key, which
+ * also encrypts the new content.
  */
 const STAYS: readonly string[] = [NOTE, LOCK_DIRECTORY, 'events', 'lost+found', ...DATA_KEY_FILES];
 
 const noteSchema = z.strictObject({
-  /** Where everything goes. */
+  /** The folder that the content is moved to. */
   folder: z.string(),
-  /** RPC addresses of members, as the old data knew them. */
+  /** RPC addresses of the members, according to the old data. */
   places: z.array(z.string()),
 });
 
-/** Returns the folder in which everything is from now on. */
+/** Returns the folder that the content was moved to. */
 export async function setAside(dataDir: string, places: readonly string[]): Promise<string> {
   const before = await readdir(dataDir);
   let number = 1;
@@ -51,8 +51,8 @@ async function moveAll(dataDir: string, folder: string): Promise<void> {
 }
 
 /**
- * Where to ask when the node has to rejoin; undefined when it has not. A move that was cut off,
- * which leaves data without its identity, is finished first.
+ * The addresses to contact if the node has to rejoin; undefined otherwise. First finishes an
+ * interrupted move, which may have left data without its identity.
  */
 export async function pendingRejoin(dataDir: string): Promise<readonly string[] | undefined> {
   let text: string;
@@ -65,7 +65,7 @@ export async function pendingRejoin(dataDir: string): Promise<readonly string[] 
   const { folder, places } = parse(path.join(dataDir, NOTE), text);
   const there = await readdir(dataDir);
   const moved = await ifExists(readdir(path.join(dataDir, folder)));
-  // Everything new has an identity of its own.
+  // After a complete move, both the old and the new content have an identity.
   const isCutOff = !(there.includes('identity.json') && moved?.includes('identity.json') === true);
   if (isCutOff && there.length > 0) {
     await mkdir(path.join(dataDir, folder), { recursive: true });
@@ -74,7 +74,7 @@ export async function pendingRejoin(dataDir: string): Promise<readonly string[] 
   return places;
 }
 
-/** @throws StorageError `damaged`. Without the note the node might begin a cluster of its own. */
+/** @throws StorageError `damaged`. Ignoring the file might bootstrap a second cluster. */
 function parse(file: string, text: string): z.infer<typeof noteSchema> {
   try {
     return noteSchema.parse(JSON.parse(text));
@@ -84,7 +84,7 @@ function parse(file: string, text: string): z.infer<typeof noteSchema> {
   }
 }
 
-/** The cluster has taken the node in. */
+/** Call it once the cluster has added the node. */
 export async function endRejoin(dataDir: string): Promise<void> {
   await rm(path.join(dataDir, NOTE), { force: true });
   await syncDirectory(dataDir);

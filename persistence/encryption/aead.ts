@@ -1,6 +1,6 @@
 /**
- * AES-256-GCM. The result is `[nonce: 12][ciphertext][tag: 16]`. The place of the data is
- * authenticated too, so that data that was moved elsewhere does not decrypt.
+ * AES-256-GCM. The result is `[nonce: 12][ciphertext][tag: 16]`. A `context` that names the data
+ * and its position is authenticated too, so that data that was moved elsewhere does not decrypt.
  */
 
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
@@ -12,7 +12,7 @@ export const TAG_BYTES = 16;
 /** Added by encryption. */
 export const SEAL_BYTES = NONCE_BYTES + TAG_BYTES;
 
-/** Where the ciphertext lies in a result, which is as long as the plain text. */
+/** Offset of the ciphertext in a result. It is as long as the plaintext. */
 export const SEALED_TEXT_AT = NONCE_BYTES;
 
 /** The rest of a nonce is a counter. */
@@ -20,14 +20,14 @@ const NONCE_PREFIX_BYTES = 8;
 const NONCES_PER_PREFIX = 2 ** 32;
 
 export interface Aead {
-  /** @param place what the data is, and its position */
+  /** @param context what the data is, and its position */
   seal(place: string, plain: Uint8Array): Buffer;
   /**
-   * Makes `sealed` what `seal` returns, without a copy. It has the plain text at `SEALED_TEXT_AT`,
-   * and `TAG_BYTES` behind it.
+   * Like `seal`, without a copy. `sealed` must hold the plaintext at `CIPHERTEXT_AT`, followed by
+   * `TAG_BYTES` of free space.
    */
   sealInPlace(place: string, sealed: Buffer): void;
-  /** Undefined if the data was not sealed with this key for this place. */
+  /** Undefined if the data was not sealed with this key and context. */
   open(place: string, sealed: Uint8Array): Buffer | undefined;
 }
 
@@ -70,7 +70,7 @@ export function createAead(key: Uint8Array): Aead {
   };
 }
 
-/** Unique to what was sealed. */
+/** The authentication tag, which identifies a sealed message. */
 export function tagOf(sealed: Uint8Array): Uint8Array {
   return sealed.subarray(sealed.length - TAG_BYTES);
 }

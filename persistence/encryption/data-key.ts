@@ -17,7 +17,7 @@ export const DATA_KEY_FILES = ['datakey.0', 'datakey.1'] as const;
 const PLACE = 'data key';
 
 const fileSchema = z.strictObject({
-  /** Of the master key. */
+  /** The id of the master key. */
   keyId: z.string(),
   sealed: z.base64(),
 });
@@ -68,7 +68,7 @@ export function newDataKey(): Buffer {
   return randomBytes(KEY_BYTES);
 }
 
-/** One file after the other, so that one of them is always intact. */
+/** Writes one file after the other, so that one of them is always intact. */
 export async function writeDataKey(dataDir: string, key: Uint8Array, masterKey: WrappingKey): Promise<void> {
   await makeDirectory(dataDir);
   for (const name of DATA_KEY_FILES) {
@@ -86,7 +86,7 @@ export async function copyDataKey(from: string, to: string): Promise<void> {
   }
 }
 
-/** For another cipher: a key must be used with one only. */
+/** Derives a key for another cipher, since a key must only be used with one. */
 export function derivedKey(key: Uint8Array, purpose: string): Buffer {
   return createHmac('sha256', key).update(purpose).digest();
 }

@@ -18,11 +18,11 @@ import { draftPages, linkOf, openPage, rowsIn, sealPage, valueIn, type PageLink 
 import { reusedMemory } from '../reused-memory.js';
 import { rowIterator } from './row-iterator.js';
 
-/** Of all pages, whose numbers are safe integers. */
+/** Covers all pages, since their numbers are safe integers. */
 const ALL_PAGES = { gte: pageKey(0), lt: Buffer.of(0xff), reverse: false, limit: -1 };
 /** Per read at the start; processed within a millisecond or two. */
 const OPEN_READ_BYTES = 256 * 1024;
-/** Of the engine itself; decrypted pages are cached instead. */
+/** The engine's block cache is minimal: decrypted pages are cached instead. */
 const INNER_CACHE_BYTES = 64 * 1024;
 
 export function encryptedEngine(engine: Engine, aead: Aead): Engine {
@@ -69,7 +69,7 @@ async function readPages(inner: EngineDatabase, aead: Aead): Promise<{ table: Pa
     await iterator.end();
   }
   if (link !== undefined && link.first !== table.first)
-    throw damaged('the state', `page ${link.first} of it is missing, or there is an older one`);
+    throw damaged('the state', `its first page, ${link.first}, is missing, or an older page is present`);
   return { table, end };
 }
 

@@ -29,7 +29,7 @@ export class Encryption {
     return this.#masterKey;
   }
 
-  /** For the directory that will replace this one. */
+  /** Stores the wrapped data key in the directory that will replace this one. */
   writeKeyTo(directory: string): Promise<void> {
     return writeDataKey(directory, this.#key, this.#masterKey);
   }
@@ -40,7 +40,7 @@ export class Encryption {
     this.#masterKey = masterKey;
   }
 
-  /** The result is a line of text, too. */
+  /** Encrypts a line of text into another line of text. */
   sealLine(text: string): string {
     return this.aead.seal('line', Buffer.from(text, 'utf8')).toString('base64');
   }

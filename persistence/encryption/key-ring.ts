@@ -13,9 +13,9 @@ export interface WrappingKey {
 
 /** The configured master keys. */
 export interface KeyRing {
-  /** Encrypts. Undefined: new data is not encrypted. */
+  /** The key that encrypts. Undefined: new data is not encrypted. */
   readonly current: WrappingKey | undefined;
-  /** All of them decrypt, including the current one. */
+  /** The keys that may decrypt, including the current one. */
   readonly all: readonly WrappingKey[];
 }
 

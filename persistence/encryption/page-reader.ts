@@ -7,7 +7,7 @@ import { openPage } from './pages.js';
 
 const KEY_BYTES = 8;
 
-/** Sorts by number. */
+/** Big-endian, so that pages sort by number. */
 export function pageKey(number: number): Buffer {
   const key = Buffer.allocUnsafe(KEY_BYTES);
   key.writeBigUInt64BE(BigInt(number));
@@ -22,7 +22,7 @@ export class PageReader {
   readonly #inner: Pick<EngineDatabase, 'getMany'>;
   readonly #aead: Aead;
   readonly #cacheBytes: number;
-  /** The most recently used one is the last. */
+  /** In LRU order: the most recently used page comes last. */
   readonly #cached = new Map<Page, Buffer>();
   #bytes = 0;
 
@@ -35,7 +35,7 @@ export class PageReader {
   /**
    * Returns the decrypted pages as of the call.
    *
-   * @param isLast they are not needed afterwards, and not cached
+   * @param isLast the pages are not needed again, so they are not cached
    */
   async read(pages: Iterable<Page>, isLast = false): Promise<ReadonlyMap<Page, Buffer>> {
     const plain = new Map<Page, Buffer>();

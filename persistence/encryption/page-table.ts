@@ -16,7 +16,7 @@ export interface Page {
 /** A consistent view of the rows, in the order of their names. */
 export interface TableView {
   readonly rows: Pick<btree.default<RowName, Page>, 'entries' | 'entriesReversed'>;
-  /** Until then, the pages that it refers to are kept. */
+  /** The pages that the view refers to are kept until it is closed. */
   close(): void;
 }
 
@@ -55,7 +55,7 @@ export class PageTable {
     };
     for (const [name, isThere] of rows) {
       if (isThere) {
-        // One search instead of two for a row that is there already.
+        // One search instead of two for a row that already exists.
         if (this.#index.editRange(name, name, true, replace) === 0) this.#index.set(name, page);
         this.#count(page, 1);
         continue;
@@ -80,8 +80,8 @@ export class PageTable {
   }
 
   /**
-   * The oldest pages, whose current rows are to be written again. They are twice as long as what
-   * was just written, so that outdated rows never take more space than current ones.
+   * The oldest pages, whose current rows are to be written again. They add up to twice the size of
+   * the last write, so that outdated rows never take more space than current ones.
    */
   toClean(writtenBytes: number): readonly Page[] {
     const pages: Page[] = [];
@@ -95,7 +95,7 @@ export class PageTable {
     return pages;
   }
 
-  /** For the oldest pages, when they have no current rows left. */
+  /** Call it for the oldest pages, once they have no current rows left. */
   retire(pages: readonly Page[]): void {
     this.#retirements += 1;
     for (const page of pages) {

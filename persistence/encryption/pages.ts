@@ -9,7 +9,7 @@ import { SEALED_TEXT_AT, SEAL_BYTES, TAG_BYTES, type Aead } from './aead.js';
 import type { ReusedMemory } from '../reused-memory.js';
 
 /**
- * A longer row gets its own page. Encrypting a KiB takes 0.7 µs in pages of this size, 1.8 in pages
+ * A larger row gets its own page. Encrypting a KiB takes 0.7 µs in pages of this size, 1.8 in pages
  * of 4 KiB, and 25 row by row.
  */
 const PAGE_BYTES = 16 * 1024;
@@ -27,7 +27,7 @@ export type PageRows = readonly (readonly [name: RowName, isThere: boolean])[];
 /** A page that is not encrypted yet, and has no number. */
 export interface PageDraft {
   readonly rows: PageRows;
-  /** Of the plain text. */
+  /** Size of the plaintext. */
   readonly bytes: number;
   /** See `Aead.sealInPlace`. */
   readonly sealed: Buffer;
@@ -37,11 +37,11 @@ export interface PageDraft {
 export interface PageLink {
   /** The number of the oldest page. */
   readonly first: number;
-  /** Of the previous page. */
+  /** The authentication tag of the previous page. */
   readonly tag: Uint8Array;
 }
 
-/** Copies the rows into the memory. */
+/** Divides the operations into pages, and copies their rows into `memory`. */
 export function draftPages(operations: readonly Operation[], memory: ReusedMemory): PageDraft[] {
   const pages = divided(operations);
   const all = memory(pages.reduce((sum, { bytes }) => sum + bytes + SEAL_BYTES, 0));
@@ -134,7 +134,7 @@ interface RowPlace {
   readonly isThere: boolean;
 }
 
-/** Where the row that begins at `at` lies. */
+/** The offsets of the row that starts at `at`. */
 function rowAt(page: Buffer, at: number): RowPlace {
   const keyAt = at + ROW_HEADER_BYTES;
   const valueAt = keyAt + page.readUInt32BE(at);
@@ -143,7 +143,7 @@ function rowAt(page: Buffer, at: number): RowPlace {
   return { keyAt, valueAt, end: isThere ? valueAt + valueBytes : valueAt, isThere };
 }
 
-/** All rows that were written in a page, in order; without a value: it was deleted. */
+/** All rows that were written in a page, in order. A deleted row has no value. */
 export function rowsIn(page: Buffer): (readonly [name: RowName, value: Buffer | undefined])[] {
   const rows: (readonly [RowName, Buffer | undefined])[] = [];
   for (let at = HEADER_BYTES; at < page.length;) {
@@ -154,13 +154,13 @@ export function rowsIn(page: Buffer): (readonly [name: RowName, value: Buffer | 
   return rows;
 }
 
-/** A copy of a row that the page has; of several of that name, the last one counts. */
+/** Returns a copy of a row's value. If the page has several versions, the last one wins. */
 export function valueIn(page: Buffer, name: RowName): Buffer | undefined {
   let found: Buffer | undefined;
   const lastByte = name.charCodeAt(name.length - 1);
   for (let at = HEADER_BYTES; at < page.length;) {
     const { keyAt, valueAt, end } = rowAt(page, at);
-    // Most keys of the same length differ in the last byte, which takes no call to compare.
+    // Most keys of the same length differ in the last byte, which is cheap to compare.
     const isAlike = valueAt - keyAt === name.length && page[valueAt - 1] === lastByte;
     if (isAlike && page.toString('latin1', keyAt, valueAt) === name) found = page.subarray(valueAt, end);
     at = end;

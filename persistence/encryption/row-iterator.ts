@@ -1,6 +1,6 @@
 /**
- * Iterates over the rows of a view. Neighbouring rows lie in different pages, so a long iteration
- * reads ahead further and further, and each page once for all rows that it needs of it.
+ * Iterates over the rows of a view. Adjacent rows are in different pages, so a long iteration
+ * doubles its read-ahead, and reads each page once for all the rows it needs from it.
  */
 
 import { setImmediate } from 'node:timers/promises';
@@ -9,7 +9,7 @@ import type { PageReader } from './page-reader.js';
 import type { Page, TableView } from './page-table.js';
 import { valueIn, type RowName } from './pages.js';
 
-/** Rows read ahead at most. */
+/** Bound of the read-ahead. */
 const READ_AHEAD_BYTES_MAX = 4 * 1024 * 1024;
 /** Decrypted in one turn of the event loop, which takes less than a millisecond. */
 const PAGES_A_TURN = 16;

@@ -8,13 +8,14 @@ import { CHAINED_FROM, SYNC_OPERATIONS, chained, type Engine, type EngineDatabas
 
 type Level = ClassicLevel<Buffer, Buffer>;
 
-/** Most rows that one call of the engine returns; fewer when `readAheadBytes` is reached first. */
+/** Maximum rows per call of the engine; fewer when `readAheadBytes` is reached first. */
 const ROWS_AT_ONCE = 1000;
 /** LevelDB's default of 2 MiB makes 500 files per gigabyte, and it keeps at most 1,000 open. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 /**
- * A read through the thread pool costs ten times the CPU time of a direct one from memory. Where
- * the disk is slow, the pool reads what is left after this time, so that the event loop goes on.
+ * A read through the thread pool costs ten times the CPU time of a direct one from memory. On a
+ * slow disk, the keys that are left after this time are read in the pool, so that the event loop is
+ * not blocked.
  */
 const DIRECT_READS_MS_MAX = 2;
 /** A key that no store uses. */
@@ -64,7 +65,7 @@ function adapt(level: Level): EngineDatabase {
 }
 
 async function getMany(level: Level, keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
-  // One key needs no common view.
+  // A single key needs no snapshot.
   const snapshot = keys.length > 1 ? level.snapshot() : undefined;
   try {
     const values: (Buffer | undefined)[] = [];

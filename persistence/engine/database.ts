@@ -1,7 +1,7 @@
 /**
  * A database of a storage engine that does not rely on the engine's own checks: its files are
  * verified before the engine opens them, and the rows of an iteration must be in order. Values are
- * sealed records (`records.ts`).
+ * checksummed records (`records.ts`).
  * RocksDB can acknowledge and then lose synced writes after an ENOSPC. So a store must not use the
  * database any more once one of its methods has rejected.
  */
@@ -58,7 +58,7 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
       async close(then) {
         await sums.stop();
         await engine.close();
-        // Checksums are optional: missing ones are created after the next opening.
+        // Checksums are optional: missing ones are created when it is next opened.
         if (then !== 'removed') await sums.finish().catch(() => undefined);
       },
     };

@@ -54,7 +54,7 @@ export function isAtWork(databases: readonly EngineProperties[]): boolean {
 
 /**
  * Waits until the engine is idle. If the process exits while a thread of the engine is writing, it
- * ends with an abort in place of its exit code.
+ * ends with an abort instead of its exit code.
  * @param pause blocks for this many ms. Nothing else may run meanwhile: after a failure nothing may
  * be acknowledged.
  */

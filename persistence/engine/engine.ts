@@ -19,7 +19,7 @@ export interface RowRange {
   readonly gte: Buffer;
   readonly lt: Buffer;
   readonly reverse: boolean;
-  /** Most rows to return; an int32, -1 for all. */
+  /** The maximum number of rows; an int32, -1 for all. */
   readonly limit: number;
   /** Bytes to read ahead per call; at least one row is read. */
   readonly readAheadBytes: number;
@@ -67,8 +67,8 @@ export interface EngineOptions {
 export interface Engine {
   readonly name: EngineName;
   /**
-   * Its files show the rows as they are, so long values may lie in files beside them. Absent: they
-   * must not, as where the rows are encrypted.
+   * Whether large values may be stored in blob files beside the database. Absent for an encrypted
+   * engine, since blob files are not encrypted.
    */
   readonly isPlain?: true;
   /**
@@ -82,7 +82,7 @@ export interface Engine {
 export const SYNC_OPERATIONS: readonly Operation[] = [{ type: 'del', key: Buffer.alloc(1) }];
 
 /**
- * Shorter batches, which include those of long values, are passed as an array: the garbage
+ * Batches with fewer operations, such as those of large values, are passed as an array: the garbage
  * collector frees the memory of a chained batch only later.
  */
 export const CHAINED_FROM = 8;

@@ -22,7 +22,7 @@ const FILE = 'tables.sums';
 /** Takes about a second at start; the rest is verified while the node runs. */
 const OPEN_BYTES_MAX = 1024 ** 3;
 const CHUNK_BYTES = 1024 ** 2;
-/** New files are summed at shutdown, up to this size, so that a shutdown is not delayed further. */
+/** At most this much of new files is checksummed at shutdown, so as not to delay it. */
 const CLOSE_BYTES_MAX = 256 * 1024 ** 2;
 /** Interval at which files written by the running engine get a checksum. */
 const FOLLOW_MS = 30_000;
@@ -81,8 +81,8 @@ export class TableSums {
   }
 
   /**
-   * Must be called once the engine has opened the database. Sums files without a checksum, now and
-   * at intervals.
+   * Must be called once the engine has opened the database. Computes missing checksums, now and at
+   * intervals.
    */
   start(failed: (error: unknown) => void): void {
     const follow = (): void => {
@@ -97,7 +97,7 @@ export class TableSums {
     this.#timer = setInterval(follow, FOLLOW_MS).unref();
   }
 
-  /** Cancels the work in progress and stops summing. */
+  /** Cancels the work in progress and stops the timer. */
   async stop(): Promise<void> {
     this.#phase = 'stopping';
     clearInterval(this.#timer);
@@ -105,8 +105,8 @@ export class TableSums {
   }
 
   /**
-   * Must be called after `stop`, once the engine has closed the database. Sums new files. Checksums
-   * that were not verified yet are kept for the next start.
+   * Must be called after `stop`, once the engine has closed the database. Checksums new files.
+   * Checksums that were not verified yet are kept for the next start.
    */
   finish(): Promise<void> {
     this.#phase = 'closed';
@@ -161,7 +161,8 @@ async function tableFiles(directory: string): Promise<string[]> {
 }
 
 /**
- * Sums a file and compares it with its checksum, if it has one. Changes nothing when cancelled.
+ * Computes the checksum of a file, and compares it with the stored one, if any. Changes nothing
+ * when cancelled.
  * @throws StorageError `damaged`
  */
 async function sumUp(
@@ -180,7 +181,7 @@ async function sumUp(
 /** @param found undefined for a deleted file, which the engine does not need, or reports missing */
 function check(directory: string, name: string, sum: Sum, found: Sum | undefined): void {
   if (found !== undefined && (found.bytes !== sum.bytes || found.crc !== sum.crc))
-    throw new StorageError('damaged', `${directory} is damaged: ${name} is not what was written`);
+    throw new StorageError('damaged', `${directory} is damaged: ${name} does not match its checksum`);
 }
 
 interface Reading {

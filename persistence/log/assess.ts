@@ -6,12 +6,12 @@ import type { RecoveredLog } from '../log-store.js';
 import { endsBefore, FIRST_MARK, type Mark, type RecoveredMark } from '../watermark.js';
 
 /**
- * - `whole`: the log holds everything that the node promised, except at most the last
+ * - `whole`: the log holds everything that the node acknowledged, except at most the last
  * `MARK_LAG_MS_MAX`.
  * - `damaged`: it does not. The node must not campaign, and may only vote for a candidate whose
  * last entry is at or above `mark.last`, until its own log reaches that. With `mark` undefined,
- * nothing is known about its promises: it is treated like a wiped disk. `what` describes the damage
- * to the user.
+ * its votes and acknowledgements are unknown: it is treated like a wiped disk. `what` describes the
+ * damage to the user.
  */
 export type Assessment =
   | { readonly kind: 'whole' }
@@ -22,7 +22,7 @@ export function assess(log: RecoveredLog, recovered: RecoveredMark): Assessment 
     return { kind: 'whole' };
   if (recovered.kind !== 'found') {
     const why = recovered.kind === 'none' ? 'the watermark is missing' : recovered.why;
-    const what = `${why}, so that nobody knows whether the log has lost its end`;
+    const what = `${why}, so it is unknown whether the log has lost its end`;
     return { kind: 'damaged', what, mark: undefined };
   }
   const what = whatIsMissing(log, recovered.mark);
@@ -30,8 +30,8 @@ export function assess(log: RecoveredLog, recovered: RecoveredMark): Assessment 
 }
 
 /**
- * Combines the promises in log and mark: a term or a vote never goes back. The commit index is the
- * log's.
+ * Takes term and vote from the log or the watermark, whichever is newer: neither may go back. The
+ * commit index is the log's.
  */
 export function laterPromise(log: RecoveredLog, recovered: RecoveredMark): HardState | undefined {
   const { hardState } = log;
@@ -52,7 +52,7 @@ function whatIsMissing(log: RecoveredLog, mark: Mark): string | undefined {
   }
   if (!isBehind(log.hardState, mark)) return undefined;
   const { term, vote } = log.hardState ?? FIRST_MARK;
-  return `the log knows of ${promiseText(term, vote)}, but the node promised ${promiseText(mark.term, mark.vote)}`;
+  return `the log has ${promiseText(term, vote)}, but the watermark has ${promiseText(mark.term, mark.vote)}`;
 }
 
 function entryText({ index, term }: Position): string {

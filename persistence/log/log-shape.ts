@@ -109,7 +109,7 @@ export function compactedShape(shape: LogShape, base: Position): LogShape {
   const { index, term } = base;
   if (index <= shape.base.index || termAt(shape, index) !== term) {
     throw new Error(
-      `the log of ${shape.base.index + 1} to ${shape.lastIndex} cannot begin behind entry ${index} of term ${term}`,
+      `the log of ${shape.base.index + 1} to ${shape.lastIndex} cannot start after entry ${index} of term ${term}`,
     );
   }
   const terms = new TermRuns(index === shape.lastIndex ? [] : shape.termRuns);
@@ -161,7 +161,7 @@ export function withCommittedBase(shape: LogShape): LogShape {
 export function checkRead(shape: LogShape, from: Index, to: Index): void {
   if (from <= shape.base.index || from > to || to > shape.lastIndex) {
     throw new Error(
-      `entries ${from} to ${to} were asked of a log of ${shape.base.index + 1} to ${shape.lastIndex}`,
+      `entries ${from} to ${to} were requested from a log of ${shape.base.index + 1} to ${shape.lastIndex}`,
     );
   }
 }

@@ -1,6 +1,6 @@
 /**
- * A log store that keeps the watermark up to date, so that a log that ends before its mark is known
- * to have lost entries.
+ * A log store that keeps the watermark up to date, so that a log that ends before it is known to
+ * have lost entries.
  */
 
 import type { HardState, Position } from '../../raft/entry.js';
@@ -12,12 +12,12 @@ import { endsBefore, FIRST_MARK, type Mark, type RecoveredMark, type Watermark }
 /**
  * `append` is done when its term and vote are durable in the log and then in the watermark; only
  * then may a message that depends on them be sent. Closing it closes both.
- * When a leader replaces entries and the log becomes shorter (§5.3), the mark is lowered before the
- * append is done. A crash in between leaves a mark above an intact log: the node is then more
- * careful than necessary until its leader has sent more.
- * A mark above the end of the log at opening stays until the log reaches it: the loss must not be
- * forgotten by the next restart.
- * The first append or reset writes the promise even if it has not changed (`isRenewed`).
+ * When a leader replaces entries and the log becomes shorter (§5.3), the watermark is lowered
+ * before the append is done. A crash in between leaves it above an intact log: the node is then
+ * more careful than necessary until its leader has sent more.
+ * A watermark that starts out above the end of the log stays until the log reaches it: the loss
+ * must not be forgotten by the next restart.
+ * The first append or reset writes term and vote even if they have not changed (`isRenewed`).
  * @param found the watermark as found, if there was one
  */
 export function markedLogStore(
@@ -31,8 +31,8 @@ export function markedLogStore(
   let lost = found.kind === 'found' && endsBefore(end, found.mark.last) ? found.mark.last : undefined;
   let mark: Mark = { ...promiseOf(laterPromise(recovered, found)), last: lost ?? end };
   /**
-   * Whether the promise was written since the start. After a crash, log and watermark may differ,
-   * or not be on disk yet.
+   * Whether term and vote were written since the start. After a crash, log and watermark may
+   * differ, or not be on disk yet.
    */
   let isRenewed = false;
   const lastOf = (position: Position): Position => {

@@ -1,7 +1,7 @@
 /**
  * The watermark on disk: two files of one record each, `watermark.0` and `watermark.1`, overwritten
  * in turn. A torn write or a flipped bit destroys one of them; the other still has the previous
- * mark. A promise is written to both before it counts, so no single fault can lose it.
+ * record. A term or vote is written to both before it counts, so no single fault can lose it.
  */
 
 import { constants } from 'node:fs';
@@ -26,12 +26,12 @@ const ADVANCE_MS = MARK_LAG_MS_MAX / 2;
 export interface WatermarkFileOptions {
   /** The data directory; created when it is missing. */
   readonly directory: string;
-  /** The incarnation of the node. The mark of another one is ignored. */
+  /** The incarnation of the node. The watermark of another one is ignored. */
   readonly owner: string;
   readonly fatal: Fatal;
 }
 
-/** A mark and its sequence number. */
+/** The record in one of the two files. */
 interface Slot {
   readonly mark: Mark;
   readonly sequence: number;
@@ -62,7 +62,7 @@ export async function openWatermarkFile(
   }
 }
 
-/** The mark, or why there is none. */
+/** The record, or why there is none. */
 async function readSlot(file: string, owner: string): Promise<Slot | 'missing' | 'damaged'> {
   const bytes = await readSmallFile(file);
   if (bytes === undefined) return 'missing';
@@ -122,7 +122,7 @@ class WatermarkFile implements Watermark {
   readonly #lifecycle: Lifecycle;
   readonly #key: Buffer;
   readonly #files: readonly FileHandle[];
-  /** The mark to be written; `#sequence` is that of the last write that was started. */
+  /** The watermark to be written; `#sequence` is that of the last write that was started. */
   #mark: Mark;
   #sequence: number;
   #timer: NodeJS.Timeout | undefined;
@@ -167,7 +167,7 @@ class WatermarkFile implements Watermark {
     this.#lifecycle.runInBackground(() => this.#write());
   }
 
-  /** Writes the newest mark over the older of the two on disk. */
+  /** Overwrites the older of the two files with the newest watermark. */
   #write(): Promise<void> {
     this.#writing = this.#writing.then(() => orWriteError('writing', this.#writeNext()));
     return this.#writing;

@@ -32,7 +32,7 @@ const CACHE_BYTES = 16 * 1024 * 1024;
 const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
 /**
  * The rows of a restore are written in batches of this size: an engine blocks the event loop while
- * it gathers many rows, and each batch of long values creates a file, and syncs it.
+ * it builds a large batch, and each batch of blobs creates and syncs a file.
  */
 const RESTORE_SHORT_BYTES = 64 * 1024;
 const RESTORE_LONG_BYTES = 8 * 1024 * 1024;
@@ -42,12 +42,12 @@ export interface DiskStateStoreOptions {
   /** Created when it is missing. */
   readonly directory: string;
   readonly fatal: Fatal;
-  /** Default: new values are not put into files. Those that are there are read in any case. */
+  /** Default: no new blobs are written. Existing ones are always readable. */
   readonly filed?: FiledValuesOptions;
   /**
-   * Size of the memtable, by default 32 MiB. LevelDB merges a table file into the next level once
-   * some hundred reads have looked into it in vain. One of random keys overlaps with all others, so
-   * each full memtable costs writing the whole state anew.
+   * Size of the memtable, by default 32 MiB. LevelDB compacts a table file into the next level
+   * after a few hundred reads have missed in it. A file of random keys overlaps all others, so each
+   * full memtable causes the whole state to be rewritten.
    */
   readonly writeBufferBytes?: number | undefined;
 }
@@ -102,7 +102,7 @@ class DiskStateStore implements StateStore {
   readonly #lifecycle: Lifecycle;
   #number: number;
   #current: Generation;
-  /** All that are open. */
+  /** All open generations. */
   readonly #generations: Set<Generation>;
   readonly #views = new Set<Cursor>();
   /** Applied position of the last write, done or not. */
@@ -139,7 +139,8 @@ class DiskStateStore implements StateStore {
   readonly scan: StateStore['scan'] = (range, done) => {
     const applied = this.#appliedRequested;
     this.#read(async (database) => {
-      // So that it is certain what the view includes. Later writes start after this one is done.
+      // Waits for the write in flight, so that the view matches `applied`. Later writes start after
+      // this one is done.
       if (this.#writing !== undefined) await this.#writing;
       return { ...(await scanRows(database, range)), applied };
     }, done);

@@ -10,7 +10,7 @@ import type { StateStore } from '../state-store.js';
 type Rows = readonly (readonly [row: string, record: Buffer, ...rest: unknown[]])[];
 
 /**
- * @param format the recorded one
+ * @param format the format that is recorded so far
  * @param record records a later format durably, or throws
  */
 export function formatMarkingStore(

@@ -2,7 +2,7 @@
  * The databases of a state are in directories named by a number, `000001` and up; the highest one
  * is valid. New content is built in `.part` and renamed once it is complete and synced, which
  * replaces the old content atomically. Lower numbers or a `.part` that a crash leaves behind are
- * removed at the next opening.
+ * removed at the next start.
  */
 
 import { readdir, rename, rm } from 'node:fs/promises';
@@ -16,7 +16,7 @@ const PART = '.part';
 const NAME = /^\d{6,15}(\.part)?$/;
 
 export interface Generations {
-  /** The valid one; 1 when there is none yet. */
+  /** The current generation; 1 when there is none yet. */
   readonly current: number;
   /**
    * Names in the directory that are to be removed. No other process uses them: the data directory
@@ -42,7 +42,7 @@ export async function findGenerations(root: string): Promise<Generations> {
     const remedy = 'move it away, or give this node a raft.dataDir of its own';
     throw new StorageError(
       'unusable',
-      `${root} holds ${foreign}, which is no state of this version: ${remedy}`,
+      `${root} contains ${foreign}, which is not a state of this version: ${remedy}`,
     );
   }
   const numbers = names.filter((name) => !name.endsWith(PART)).map(Number);
@@ -51,13 +51,13 @@ export async function findGenerations(root: string): Promise<Generations> {
   return { current, leftovers: names.filter((name) => name !== directory) };
 }
 
-/** Removes directories below `root`; what a failure leaves is found again at the next opening. */
+/** Removes directories below `root`; what a failure leaves is found again at the next start. */
 export async function removeAll(root: string, names: readonly string[]): Promise<void> {
   for (const name of names) await rm(path.join(root, name), { recursive: true, force: true });
   if (names.length > 0) await syncDirectory(root);
 }
 
-/** Makes `generation` the valid one. It must be complete and its database closed. */
+/** Makes `generation` the current one. It must be complete and its database closed. */
 export async function putInPlace(root: string, generation: number): Promise<void> {
   await syncDirectory(partDirectory(root, generation));
   await rename(partDirectory(root, generation), generationDirectory(root, generation));

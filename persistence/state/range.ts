@@ -44,7 +44,7 @@ export class Page {
   }
 }
 
-/** Only the position, of what may have more fields. */
+/** Copies index and term, without any other fields. */
 export function positionOf({ index, term }: Position): Position {
   return { index, term };
 }

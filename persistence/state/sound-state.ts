@@ -33,7 +33,7 @@ export async function openSoundState({ dataDir, folder, open }: SoundStateOption
   const mark = readStateMark(dataDir);
   if (mark?.kind === 'disputed') throw disputed(dataDir, folder, mark.what);
   if (mark !== undefined && mark.kind !== 'suspect') {
-    // The mark is removed last, so that a crash in between repeats this.
+    // The marker is removed last, so that a crash in between repeats this.
     if (mark.kind === 'diverged') {
       await orWriteError('removing the snapshots of a damaged state', remove(dataDir, 'snapshots'));
       await removeOtherStates(dataDir, folder);
@@ -62,7 +62,7 @@ async function removeOtherStates(dataDir: string, folder: string): Promise<void>
   for (const other of await stateFolders(dataDir)) if (other !== folder) await remove(dataDir, other);
 }
 
-/** Keeps only one, so that a disk holds the state twice at most. */
+/** Keeps only one damaged state, so that the disk holds at most two copies. */
 async function setAside(dataDir: string, folder: string): Promise<void> {
   const move = async (): Promise<void> => {
     await remove(dataDir, SET_ASIDE);

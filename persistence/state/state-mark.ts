@@ -1,6 +1,6 @@
 /**
- * A small file beside the state which marks it as unusable. Damage may be found long after the
- * state was opened, when the affected row is read; the next start has to know about it.
+ * A marker file that flags the state as unusable. Damage may be found long after the state was
+ * opened, when the affected row is read; the next start has to know about it.
  * - `damaged`: some data differs from what was written.
  * - `diverged`: the state is intact, but differs from that of the majority; its snapshots may, too.
  * - `suspect`: committed entries up to `index` could not be applied, because of the state or of the
@@ -38,8 +38,8 @@ export function markState(dataDir: string, mark: StateMark): void {
 }
 
 /**
- * Undefined when there is none. If the mark itself is damaged, the state is discarded, but not the
- * snapshots, which may be all that is left of the data.
+ * Undefined when there is none. If the marker itself is damaged, the state is discarded, but not
+ * the snapshots, which may be all that is left of the data.
  */
 export function readStateMark(dataDir: string): StateMark | undefined {
   const file = path.join(dataDir, STATE_MARK_FILE);

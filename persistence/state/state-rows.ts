@@ -1,6 +1,6 @@
 /**
- * The records of a state's database: a sealed one per row, and one for the applied position, which
- * is part of every batch.
+ * The records of a state's database: a checksummed one per row, and one for the applied position,
+ * which is part of every batch.
  */
 
 import { isValueRow } from '../../kv/rows.js';
@@ -22,12 +22,12 @@ const ROW_PREFIX = 0x72; // 'r'
 /** The first key after all rows. */
 const ROWS_END = Buffer.of(ROW_PREFIX + 1);
 
-/** Values of this length may lie in files: the engine has done with shorter ones sooner. */
+/** Values of at least this size may be stored as blobs; the engine is faster for smaller ones. */
 export const LONG_BYTES = 4096;
 
 /**
- * `sum`: the start of a sealed record, whose long value is not copied behind it. Measured: a write
- * of 512 KiB takes 2.5 ms of CPU instead of 2.9.
+ * With `checksum`, the record is in two parts, so that a large value is not copied. Measured: a
+ * write of 512 KiB takes 2.5 ms of CPU instead of 2.9.
  */
 export type RowOperation = Operation & { readonly sum?: Buffer };
 
@@ -68,7 +68,7 @@ function toEngineRange(range: Range): RowRange {
   };
 }
 
-/** Opens a view of everything: the applied position, which sorts before the rows, and these. */
+/** Opens a view of everything: the applied position, which sorts first, then the rows. */
 export function viewOf(database: Database): Cursor {
   const readAheadBytes = READ_AHEAD_BYTES;
   return database.rows({ gte: APPLIED_KEY, lt: ROWS_END, reverse: false, limit: -1, readAheadBytes });
@@ -99,7 +99,7 @@ export async function rowsIn(view: Cursor, bytesMax: number): Promise<readonly S
 }
 
 function toStateRow([key, record]: FoundRow): StateRow {
-  if (!isRowKey(key)) throw damaged(`the record ${key.toString('hex')}`, 'no record has such a key');
+  if (!isRowKey(key)) throw damaged(`the record ${key.toString('hex')}`, 'its key is of no known kind');
   return [key.toString('latin1', 1), decodeRow(key, record)];
 }
 
@@ -127,12 +127,12 @@ export function putApplied(applied: Applied): Operation {
   return { type: 'put', key: APPLIED_KEY, value: encodeApplied(APPLIED_KEY, applied) };
 }
 
-/** True for a row of the state, whatever its caller's key. */
+/** True for any row, as opposed to the applied position. */
 export function isRowKey(key: Buffer): boolean {
   return key[0] === ROW_PREFIX;
 }
 
-/** True for a row that has a long value, by the first character of its caller's key. */
+/** True for a row of the table of large values, which the first character of its key identifies. */
 export function isValueKey(key: Buffer): boolean {
   return isRowKey(key) && isValueRow(String.fromCharCode(key[1] ?? 0));
 }

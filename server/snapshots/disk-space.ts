@@ -19,10 +19,10 @@ export const SHORT_DISK_SHARE = 1 / 8;
 const LEFT_BYTES_MIN = 8 * 1024 * 1024;
 
 /**
- * The result checks whether there is space for a new snapshot, and then whether it may grow
- * further; older ones are removed if necessary. Half of the reserve stays free for the log and the
- * state, or twice the size of the last snapshot if that is less: on a full disk, a snapshot is what
- * allows the log to be truncated.
+ * Returns a function that checks whether there is space for a new snapshot, and on later calls
+ * whether it may grow further; older ones are removed if necessary. Half of the reserve stays free
+ * for the log and the state, or twice the size of the last snapshot if that is less: on a full
+ * disk, a snapshot is what allows the log to be truncated.
  *
  * @param freeBytes `limits.freeBytes`
  */
@@ -30,15 +30,15 @@ export function spaceFor(store: SnapshotStore, freeBytes: number): () => Promise
   const last = store.list().at(-1)?.bytes;
   const leftBytes = Math.min(freeBytes / 2, Math.max(2 * (last ?? Infinity), LEFT_BYTES_MIN));
   /**
-   * It will probably be as large as the last one. That is reason enough to remove older ones, but
-   * not to skip it.
+   * The new snapshot will probably be as large as the last one. That is reason enough to remove
+   * older ones, but not to skip it.
    */
   let expectedBytes = last ?? 0;
   return async () => {
     const nowFreeBytes = await makeRoom(store, leftBytes + expectedBytes);
     expectedBytes = 0;
     if (nowFreeBytes >= leftBytes) return;
-    const lack = `less than ${leftBytes} bytes are free on its disk, and the log grows until there is one: make room there`;
+    const lack = `less than ${leftBytes} bytes are free on the disk, and the log grows until a snapshot fits: free up space there`;
     throw new SnapshotError('full', lack);
   };
 }
@@ -55,7 +55,7 @@ export async function spaceForState(
   const wantedBytes = Math.min(2 * bytes, totals.bytes);
   const freeBytes = await makeRoom(store, wantedBytes);
   if (freeBytes >= wantedBytes) return;
-  const lack = `the state takes some ${wantedBytes} bytes, and ${freeBytes} are free on its disk: make room there`;
+  const lack = `the state needs about ${wantedBytes} bytes, but only ${freeBytes} are free on the disk: free up space there`;
   throw new SnapshotError('full', lack);
 }
 

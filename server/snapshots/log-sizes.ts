@@ -17,7 +17,7 @@ interface Mark {
  */
 const MARKS_MAX = 1024;
 
-/** Assumes that bytes are distributed evenly between two marks. */
+/** Assumes that bytes are distributed evenly between two samples. */
 export class LogSizes {
   /** Invariant: never empty; increasing in both. */
   #marks: Mark[];
@@ -28,7 +28,9 @@ export class LogSizes {
     if (last > base) this.#marks.push({ index: last, bytes });
   }
 
-  /** Adds entries of this size, up to `index`; those up to the latest mark are included already. */
+  /**
+   * Adds entries of this size, up to `index`; those up to the latest sample are included already.
+   */
   add(index: Index, bytes: number): void {
     const newest = this.#newest;
     if (index <= newest.index) return;
@@ -36,7 +38,7 @@ export class LogSizes {
     if (this.#marks.length > MARKS_MAX) this.#marks = this.#marks.filter((_, at) => at % 2 === 0);
   }
 
-  /** A log that starts after `index`, without known entries. */
+  /** Starts over with an empty log after `index`. */
   reset(index: Index): void {
     this.#marks = [{ index, bytes: 0 }];
   }

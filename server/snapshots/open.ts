@@ -78,13 +78,13 @@ export function snapshotsOf(
       events: {
         made({ id, position, bytes }, durationMs) {
           made(durationMs, bytes);
-          logger.info({ event: 'snapshot-made', id, ...position, bytes, durationMs }, 'made a snapshot');
+          logger.info({ event: 'snapshot-made', id, ...position, bytes, durationMs }, 'created a snapshot');
         },
         sending: (to, { id, bytes }) =>
-          logger.info({ event: 'snapshot-sent', to, id, bytes }, 'sends a snapshot'),
+          logger.info({ event: 'snapshot-sent', to, id, bytes }, 'sending a snapshot'),
         sent: (to, result) =>
           result.type === 'received'
-            ? logger.info({ to }, 'a snapshot has arrived')
+            ? logger.info({ to }, 'the follower has installed the snapshot')
             : logger.warn({ to, result }, 'a snapshot could not be sent'),
         received: ({ id, bytes }) =>
           logger.info({ event: 'snapshot-received', id, bytes }, 'received a snapshot'),

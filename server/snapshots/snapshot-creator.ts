@@ -16,7 +16,7 @@ const INTERVAL_SPREAD = 0.5;
 
 /** Checks to skip after a snapshot was cancelled for lack of space: it may have written much. */
 const FULL_INTERVALS = 10;
-/** The longest pause: a piece that took longer was delayed by something else. */
+/** The longest pause: a block that took longer was delayed by something else. */
 const REST_MS_MAX = 20;
 
 export class SnapshotCreator {
@@ -24,7 +24,7 @@ export class SnapshotCreator {
   readonly #host: SnapshotHost;
   readonly #sizes: LogSizes;
   #creation: Promise<SnapshotFile> | undefined;
-  /** Ends the pause between two blocks of it. */
+  /** Ends the pause between two blocks of the snapshot that is being created. */
   #resume: () => void = () => undefined;
   /** Snapshots that are being sent to followers, which continue with the log after them. */
   readonly #sent = new Set<{ readonly index: Index }>();
@@ -67,7 +67,10 @@ export class SnapshotCreator {
     if (!isFirst) void this.#look();
   }
 
-  /** On a short disk, the log is also truncated without a new snapshot, which needs more writes. */
+  /**
+   * When disk space is low, the log is also truncated without a new snapshot, which needs more
+   * writes.
+   */
   async #look(): Promise<void> {
     const { store, creator } = this.#parts;
     const { freeBytes = 0 } = creator;
@@ -81,8 +84,8 @@ export class SnapshotCreator {
   }
 
   /**
-   * Random, so that nodes that started together do not create their snapshots at the same time
-   * (thesis §5.1.2).
+   * A random factor for the interval, so that nodes that started together do not create their
+   * snapshots at the same time (thesis §5.1.2).
    */
   #share(): number {
     const { random } = this.#host.state.options;
@@ -136,7 +139,7 @@ export class SnapshotCreator {
       const isFull = error.fault === 'full';
       if (isFull && this.progress !== undefined) this.#nextLookMs += FULL_INTERVALS * intervalMs;
       if (error.fault !== 'cancelled' && !(isFull && this.#lacksRoom))
-        events.failed('a snapshot could not be made', error);
+        events.failed('a snapshot could not be created', error);
       this.#lacksRoom ||= isFull;
       throw error;
     } finally {
@@ -145,8 +148,8 @@ export class SnapshotCreator {
   }
 
   /**
-   * Limits a long task to half of a core: to be called after each piece, the result pauses for as
-   * long as that took.
+   * Limits a long task to half of a core: the returned function is called after each block, and
+   * pauses for as long as the block took.
    */
   #atHalfLoad(): () => Promise<void> {
     const { clock } = this.#host;
@@ -162,8 +165,8 @@ export class SnapshotCreator {
   }
 
   /**
-   * Keeps the file, and the log after it, until the result is called. Undefined if the file is
-   * gone.
+   * Keeps the file, and the log after it, until the returned function is called. Undefined if the
+   * file is gone.
    */
   pinForFollower({ id, position: { index } }: SnapshotFile): (() => void) | undefined {
     const unpin = this.#parts.store.pin(id);
@@ -217,7 +220,7 @@ export class SnapshotCreator {
   }
 
   /**
-   * Only up to what is durable in the state, since the rest has to be applied again after a crash.
+   * Compacts only up to what is durable in the state: a crash means that the rest is applied again.
    */
   async #compact(): Promise<void> {
     if (this.#compacting || this.#compactionIndex(Infinity) === undefined) return;

@@ -38,7 +38,7 @@ export interface SnapshotsParts {
   readonly store: SnapshotStore;
   readonly codec: Codec;
   readonly creator: CreatorOptions;
-  /** Of each transfer. One that was cancelled is started again if it is still needed. */
+  /** Options of each transfer. A cancelled one is restarted if it is still needed. */
   readonly senders: Pick<SenderOptions, 'chunkBytes' | 'windowChunks' | 'resendMs' | 'giveUpMs'>;
   /** Shared by all transfers. */
   readonly throttle: Throttle;
@@ -76,7 +76,7 @@ export interface NodeSnapshots {
 export interface SnapshotHost {
   readonly state: Readonly<RaftState>;
   readonly clock: Pick<Clock, 'nowMs' | 'after'>;
-  /** Passes an action to the core, and handles its results. None once the node has stopped. */
+  /** Passes an action to the core, and handles its results. Undefined once the node has stopped. */
   drive<T>(action: (core: SnapshotCore) => T): T | undefined;
   /**
    * Compacts the log up to what a durable snapshot and the durable state include. Calls `done` when

@@ -68,7 +68,7 @@ export class SnapshotSenders {
     return this.#running.get(to)?.sender.progress();
   }
 
-  /** The core may start another transfer. */
+  /** Reports the end of a transfer to the core, which may start another one. */
   #coreEnds(to: NodeId): void {
     this.#host.drive((core) => core.snapshotTransferEnded(to));
   }

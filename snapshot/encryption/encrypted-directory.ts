@@ -20,7 +20,7 @@ import {
 
 export interface DirectoryKeys {
   readonly data: WrappingKey;
-  /** For names alone, of `KEY_BYTES`. */
+  /** A key of `KEY_BYTES` that only encrypts file names. */
   readonly names: Uint8Array;
 }
 

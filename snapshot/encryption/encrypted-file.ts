@@ -64,7 +64,7 @@ export class BlockSealer {
     return this.#blocks * PLAIN_BLOCK_BYTES + this.rest.length;
   }
 
-  /** What is to be written once this data follows: complete blocks. */
+  /** Adds data, and returns the encrypted blocks that it completes. */
   push(data: Buffer): Buffer {
     const sealed = [this.#header];
     this.#header = EMPTY;
@@ -82,7 +82,7 @@ export class BlockSealer {
   }
 }
 
-/** The length of the snapshot in a file, of which the digest is not counted. */
+/** The plaintext size of an encrypted file; `fileBytes` excludes a backup's digest. */
 export function plainBytesIn(fileBytes: number): number {
   const sealed = Math.max(0, fileBytes - FILE_HEADER_BYTES);
   const whole = Math.floor(sealed / SEALED_BLOCK_BYTES);

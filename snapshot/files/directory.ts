@@ -47,7 +47,7 @@ export async function openSnapshotDirectory(directory: string): Promise<Snapshot
       run(`${name} cannot be written`, async () => (await handleOf(name)).writeFile(data)),
     sync: (name) => run(`${name} cannot be synced`, async () => (await handleOf(name)).sync()),
     truncate: (name, bytes) =>
-      run(`${name} cannot be cut`, async () => {
+      run(`${name} cannot be truncated`, async () => {
         await close(name);
         await truncate(fileOf(name), bytes);
       }),

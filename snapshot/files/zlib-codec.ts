@@ -14,7 +14,7 @@ const LEVEL = 1;
  */
 const SAMPLE_BYTES = 4096;
 const WORTHWHILE_RATIO = 0.7;
-/** Most memory that is taken before the length of a block has proved true. */
+/** Bound of the memory that is allocated before a block's claimed length is confirmed. */
 const CHUNK_BYTES_MAX = 1024 * 1024;
 
 const deflateAsync = promisify(deflateRaw);
@@ -32,13 +32,14 @@ export const ZLIB_CODEC: Codec = {
   async decompress(block, bytesMax) {
     // 0 would mean "unlimited".
     const maxOutputLength = Math.max(1, bytesMax);
-    // Each chunk is a trip through the thread pool: in one, a block takes half of the CPU time.
+    // Each chunk is a trip through the thread pool: with a single chunk, a block takes half of the
+    // CPU time.
     const chunkSize = Math.min(CHUNK_BYTES_MAX, Math.max(constants.Z_MIN_CHUNK, bytesMax + 1));
     try {
       return await inflateAsync(block, { maxOutputLength, chunkSize });
     } catch (error) {
       const { message } = error as Error;
-      throw new SnapshotError('damaged', `a block does not unpack: ${message}`, { cause: error });
+      throw new SnapshotError('damaged', `a block cannot be decompressed: ${message}`, { cause: error });
     }
   },
 };

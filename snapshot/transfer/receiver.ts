@@ -16,11 +16,11 @@ import { readSnapshot, type SnapshotProgress } from '../read.js';
 import type { IncomingOffer, IncomingSnapshot, SnapshotStore } from '../store.js';
 
 /**
- * Requests that wait for the one before them; further ones are answered with `wanted`, as if they
- * had been lost.
+ * Requests that wait for the one before them; further ones are answered with the expected offset,
+ * as if they had been lost.
  */
 export const REQUESTS_WAITING_MAX = 16;
-/** The longest accepted chunk. */
+/** The largest accepted chunk. */
 export const CHUNK_BYTES_MAX = 8 * 1024 * 1024;
 
 export interface ReceiverOptions {

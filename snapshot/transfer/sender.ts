@@ -45,7 +45,7 @@ export interface SenderOptions {
   readonly throttle: Throttle;
   /** `snapshots.chunkBytes`. */
   readonly chunkBytes: number;
-  /** Unanswered chunks. */
+  /** The maximum number of unanswered chunks. */
   readonly windowChunks: number;
   /** Messages are sent again after this time without an answer. */
   readonly resendMs: number;

@@ -1,4 +1,4 @@
-/** What every storage engine must do; the stores build on no more than this. */
+/** The contract of every storage engine; the stores rely on nothing else. */
 
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -14,7 +14,7 @@ const HOLDER = path.join(import.meta.dirname, 'engine-holder.js');
 export interface EngineContract {
   readonly engine: Engine;
   readonly inTemporaryDirectory: (body: (directory: string) => Promise<void>) => Promise<void>;
-  /** By this key, in hex; absent: its rows are readable. */
+  /** The encryption key, in hex; absent: not encrypted. */
   readonly key?: string;
 }
 
@@ -43,7 +43,7 @@ export async function valuesIn(
   return values.map((value) => value?.toString());
 }
 
-/** Begins at once; the rows are read one by one, `between` each. */
+/** Starts at once, and calls `between` after each read. */
 export async function rowsIn(
   database: EngineDatabase,
   range: Partial<RowRange> = {},
@@ -214,7 +214,7 @@ export function engineContract(test: TestFn, contract: EngineContract): void {
   test(name('a failed write is reported to its caller'), (t) =>
     inTemporaryDirectory(async (directory) => {
       const database = await openOn(engine, directory);
-      // What is open stays writable; the first new file is the downfall.
+      // Open files stay writable; the first new file fails.
       await rm(directory, { recursive: true });
       const big = 'x'.repeat(256 * 1024);
       const writes = async (): Promise<void> => {

@@ -1,4 +1,4 @@
-/** What every log store must do when its beginning is cut off or its content replaced. */
+/** The contract of a log store for compaction and reset. */
 
 import type { TestFn } from 'ava';
 import { entryBytes } from '../../raft/entry.js';
@@ -27,7 +27,7 @@ export function logCompactionContract(
       await appended(first.store, { entries, hardState: hardState(2, 'node1', 4000) });
       await compacted(first.store, { index: 2500, term: 1 });
       await compacted(first.store, { index: 3000, term: 1 });
-      t.throws(() => first.store.read(3000, 3001, ALL, () => t.fail()), { message: /were asked/ });
+      t.throws(() => first.store.read(3000, 3001, ALL, () => t.fail()), { message: /were requested/ });
       t.deepEqual(plain(await readOf(first.store, 3001, 3002)), plain(entriesOf(3001, 3002, 2)));
       await first.store.close();
       for (let i = 0; i < 2; i += 1) {
@@ -80,7 +80,7 @@ export function logCompactionContract(
       // 96 is being replaced, and 101 is not durable.
       for (const index of [96, 101]) {
         t.throws(() => store.compact(behind({ index, term: 1 }), () => t.fail()), {
-          message: /cannot begin behind/,
+          message: /cannot start after/,
         });
       }
       const compacting = compacted(store, { index: 90, term: 1 });
@@ -138,7 +138,7 @@ export function logCompactionContract(
         message: /being reset/,
       });
       await resetting;
-      t.throws(() => first.store.read(11, 11, ALL, () => t.fail()), { message: /were asked/ });
+      t.throws(() => first.store.read(11, 11, ALL, () => t.fail()), { message: /were requested/ });
       await first.store.close();
       const second = await harness.open(ALL);
       t.deepEqual(second.recovered, {
@@ -151,7 +151,7 @@ export function logCompactionContract(
         tail: [],
       });
       await appended(second.store, { entries: entriesOf(11, 12, 5) });
-      // Far behind the end: there is nothing between the two.
+      // Far beyond the end, with no entries in between.
       await reset(second.store, { index: 9_000_000_000, term: 5 });
       await appended(second.store, { entries: [entry(9_000_000_001, 5)] });
       await second.store.close();
@@ -175,7 +175,7 @@ export function logCompactionContract(
         { index: 6, term: 1 },
         { index: 10, term: 2 },
       ]) {
-        t.throws(() => first.store.compact(behind(base), () => t.fail()), { message: /cannot begin behind/ });
+        t.throws(() => first.store.compact(behind(base), () => t.fail()), { message: /cannot start after/ });
       }
       for (const [base, message] of [
         [{ index: 4, term: 2 }, /base goes/],

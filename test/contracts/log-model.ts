@@ -1,4 +1,4 @@
-/** The log in the plainest way, and random histories of it. */
+/** A simple model of the log, and random histories of it. */
 
 import fc from 'fast-check';
 import type { LogBatch, RecoveredLog } from '../../persistence/log-store.js';
@@ -9,14 +9,14 @@ import { entryBytes } from '../../raft/entry.js';
 
 const ALL = Number.MAX_SAFE_INTEGER;
 
-/** Who the members are at a base; of no interest to most tests. */
+/** Adds a configuration to a base; most tests don't care which. */
 export const MEMBERS: Configuration = { clusterId: 'c1', members: [] };
 
 export function behind(base: Position): Snapshot {
   return { ...base, configuration: MEMBERS, configurationIndex: 1 };
 }
 
-/** What is written, in the plainest way. */
+/** The expected content of a log. */
 export interface Model {
   base: Position;
   entries: Entry[];
@@ -37,10 +37,7 @@ export function compactionOf(model: Model, drawn: number): Position | undefined 
   return model.base;
 }
 
-/**
- * A base that the log may be reset to: before its end or behind it, but not before what is
- * committed.
- */
+/** A base that the log may be reset to: before or after its end, but not below the commit index. */
 export function resetOf(model: Model, drawn: number): Position | undefined {
   const { hardState: old } = model;
   if (old === undefined) return undefined;
@@ -51,7 +48,7 @@ export function resetOf(model: Model, drawn: number): Position | undefined {
   return model.base;
 }
 
-/** What a recovered log is to say of its members, and of its size. */
+/** The configurations and size that a recovered log must report. */
 export function recoveredOf(model: Model): Pick<RecoveredLog, 'bytes' | 'configurations'> {
   const { index, configuration, configurationIndex } = behind(model.base);
   const configurations: ConfigurationAt[] = index === 0 ? [] : [{ index: configurationIndex, configuration }];
@@ -85,7 +82,7 @@ export function firstWithin(entries: readonly Entry[], bytesMax: number): Entry[
   return end === -1 ? [...entries] : entries.slice(0, end);
 }
 
-/** Something that happens to a log. */
+/** An operation on a log. */
 export type Step =
   | {
       readonly do: 'append';
@@ -136,7 +133,7 @@ export const step: fc.Arbitrary<Step> = fc.oneof(
   },
 );
 
-/** Makes a legal batch of what was drawn, and applies it to the model. */
+/** Builds a valid batch from the generated step, and applies it to the model. */
 export function batchFor(model: Model, drawn: Step & { do: 'append' }): LogBatch {
   const commit = model.hardState?.commit ?? 0;
   const kept = Math.max(commit - model.base.index, model.entries.length - drawn.back, 0);

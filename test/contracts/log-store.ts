@@ -1,4 +1,4 @@
-/** What every log store must do, whatever it is made of. */
+/** The contract of every log store. */
 
 import type { TestFn } from 'ava';
 import fc from 'fast-check';
@@ -20,9 +20,9 @@ import {
   tailOf,
 } from './log-model.js';
 
-/** One place to store to, through any number of restarts. */
+/** Storage that survives any number of restarts. */
 export interface LogHarness {
-  /** After the store before it was closed. */
+  /** The previous store must be closed first. */
   open(tailBytesMax: number): Promise<{ store: LogStore; recovered: RecoveredLog }>;
   dispose(): Promise<void>;
 }
@@ -240,7 +240,7 @@ export function logStoreContract(test: TestFn, name: string, contract: LogContra
       ];
       for (const [batch, message] of breaches)
         t.throws(() => first.store.append(batch, () => t.fail()), { message });
-      // The one that replaces committed entries.
+      // Would replace committed entries.
       t.throws(() => first.store.append({ entries: [entry(1, 4)] }, () => t.fail()), {
         message: /commit index/,
       });
@@ -250,7 +250,7 @@ export function logStoreContract(test: TestFn, name: string, contract: LogContra
         [6, 6],
         [3, 2],
       ] as const) {
-        t.throws(() => first.store.read(from, to, ALL, () => t.fail()), { message: /were asked/ });
+        t.throws(() => first.store.read(from, to, ALL, () => t.fail()), { message: /were requested/ });
       }
       await first.store.close();
       const { store, recovered } = await harness.open(ALL);
@@ -266,7 +266,7 @@ export function logStoreContract(test: TestFn, name: string, contract: LogContra
       t.throws(() => store.append({ entries: entriesOf(2, 2, 1) }, () => t.fail()), {
         message: /before the last one/,
       });
-      t.throws(() => store.read(1, 1, ALL, () => t.fail()), { message: /were asked/ });
+      t.throws(() => store.read(1, 1, ALL, () => t.fail()), { message: /were requested/ });
       await done;
       t.is((await readOf(store, 1, 1)).length, 1);
       await store.close();

@@ -1,4 +1,4 @@
-/** What a store of snapshots must do on every directory. */
+/** The contract of the snapshot store, on any directory. */
 
 import type { TestFn } from 'ava';
 import type { SnapshotDirectory } from '../../snapshot/directory.js';
@@ -8,11 +8,11 @@ import { snapshotId } from '../../snapshot/identity.js';
 import type { IncomingOffer } from '../../snapshot/store.js';
 import { SYNC_BYTES, openSnapshotStore } from '../../snapshot/store.js';
 
-/** One place for snapshots, through any number of restarts. */
+/** A directory that survives any number of restarts. */
 export interface DirectoryHarness {
-  /** After the one before it was closed. */
+  /** The previous store must be closed first. */
   open(): Promise<SnapshotDirectory>;
-  /** The names there. */
+  /** The file names in the directory. */
   names(): Promise<readonly string[]>;
   dispose(): Promise<void>;
 }
@@ -103,7 +103,7 @@ export function snapshotStoreContract(
       const first = store.pin(id)!;
       const second = store.pin(id)!;
       first();
-      // Once is once.
+      // Releasing a pin twice counts once.
       first();
       t.true(store.isPinned(id));
       await store.remove(id);
@@ -183,7 +183,7 @@ export function snapshotStoreContract(
       await store.close();
     }));
 
-  test(`${name}: long files, and failures as errors`, (t) =>
+  test(`${name}: large files, and failures as errors`, (t) =>
     withHarness(async (harness) => {
       const store = await openSnapshotStore(await harness.open());
       const writer = store.create();

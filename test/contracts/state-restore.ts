@@ -1,4 +1,4 @@
-/** What every state store must do with views, `persist` and restores. */
+/** The contract of a state store for views, `persist` and restores. */
 
 import type { TestFn } from 'ava';
 import type {
@@ -170,7 +170,7 @@ export function stateRestoreContract(
       t.deepEqual(await contentOf(first), ['a=new', 'c=new', 'd=new']);
       t.deepEqual((await scanOf(first)).applied, { index: 90, term: 4 });
       t.deepEqual(await persisted(first), { index: 90, term: 4 });
-      // One that was opened before is of the old content to its end.
+      // A view that was opened earlier keeps the old content.
       t.is(view.applied.index, 5);
       t.deepEqual(text(await nextOf(view)), ['a=old', 'b=old']);
       await closed(view);
@@ -197,7 +197,7 @@ export function stateRestoreContract(
       const store = await harness.open();
       t.is(store.recovered.index, 6);
       t.deepEqual(await contentOf(store), ['a=old', 'c=old']);
-      // What the unfinished one held does not turn up in the next one.
+      // Rows of the unfinished restore do not appear in the next one.
       const third = await restoreOf(store);
       await finished(third, appliedAt(2));
       t.deepEqual(await contentOf(store), []);

@@ -1,13 +1,13 @@
-/** What every state store must do, whatever it is made of. */
+/** The contract of every state store. */
 
 import type { TestFn } from 'ava';
 import fc from 'fast-check';
 import type { Applied, Range, Scan, StateBatch, StateStore } from '../../persistence/state-store.js';
 import { NOTHING_APPLIED } from '../../persistence/state-store.js';
 
-/** One place to store to, through any number of restarts. */
+/** Storage that survives any number of restarts. */
 export interface StateHarness {
-  /** After the store before it was closed. */
+  /** The previous store must be closed first. */
   open(): Promise<StateStore>;
   dispose(): Promise<void>;
 }
@@ -57,7 +57,7 @@ function hexOfKey(key: string): string {
   return Buffer.from(key, 'latin1').toString('hex');
 }
 
-/** Keys and values in hex, the order of which is that of the bytes. */
+/** Keys and values in hex, which sorts like the bytes. */
 type Model = Map<string, string>;
 
 function scanModel(model: Model, range: Range): { entries: [string, string][]; more: boolean } {
@@ -93,7 +93,7 @@ function hexOf(scan: Scan): { entries: [string, string][]; more: boolean } {
 }
 
 /**
- * Few different ones, so that they meet: empty, prefixes of each other, both ends of the byte
+ * Few distinct keys, so that they collide: empty, prefixes of each other, both ends of the byte
  * range, letters of metadata.
  */
 const key = fc
@@ -269,7 +269,7 @@ export function stateStoreContract(test: TestFn, name: string, contract: StateCo
       await store.close();
     }));
 
-  test(`${name}: heads are the beginnings of values, cached or not`, (t) =>
+  test(`${name}: heads are the first bytes of values, cached or not`, (t) =>
     withHarness(async (harness) => {
       const store = await harness.open();
       await written(store, batchOf(1, { a: 'abcdef', b: 'ab', k: 'abcdef' }));
@@ -317,7 +317,7 @@ export function stateStoreContract(test: TestFn, name: string, contract: StateCo
         if (buffer !== undefined) held.push({ buffer, text: buffer.toString('latin1') });
       };
       for (let index = 1; index <= 20; index += 1) {
-        // The same lengths, so that what is in one's place might take its memory, too.
+        // The same lengths, so that a new value could reuse the memory of the old one.
         const puts = keys.map((each): [string, Buffer] => [
           each,
           Buffer.from(`${index}`.padStart(3 + (index % 2))),

@@ -1,13 +1,13 @@
-/** What every watermark must do, whatever it is made of. */
+/** The contract of every watermark store. */
 
 import type { TestFn } from 'ava';
 import type { Mark, RecoveredMark, Watermark } from '../../persistence/watermark.js';
 import { FIRST_MARK } from '../../persistence/watermark.js';
 import type { Position } from '../../raft/entry.js';
 
-/** One place to store to, through any number of restarts. */
+/** Storage that survives any number of restarts. */
 export interface WatermarkHarness {
-  /** After the one before it was closed, or is left behind as by a crash. */
+  /** The previous store must be closed first, or abandoned as in a crash. */
   readonly open: () => Promise<{ watermark: Watermark; recovered: RecoveredMark }>;
   /** Resolves when the last position passed to `advance` must have been written. */
   readonly lag: () => Promise<void>;
@@ -55,7 +55,7 @@ export function watermarkContract(
       await second.watermark.close();
     }));
 
-  test(`${name}: a completed promise survives without a clean shutdown`, (t) =>
+  test(`${name}: a completed write survives without a clean shutdown`, (t) =>
     withHarness(async ({ open }) => {
       const left: Watermark[] = [];
       const votes = [undefined, 'node1', 'ノード', 'x'.repeat(64)];
@@ -84,7 +84,7 @@ export function watermarkContract(
       await Promise.all([first, second, third].map(({ watermark }) => watermark.close()));
     }));
 
-  test(`${name}: a promise completes asynchronously, and in order with the end of the log`, (t) =>
+  test(`${name}: a write completes asynchronously, and in order with the end of the log`, (t) =>
     withHarness(async ({ open }) => {
       const { watermark } = await open();
       watermark.advance({ term: 1, index: 5 });

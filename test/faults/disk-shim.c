@@ -1,10 +1,13 @@
 /*
- * Stands between a process and its disk (LD_PRELOAD): lets writes and syncs fail as it is told, and notes what was synced, so that
- * a test can take away the rest, as a power cut would. See disk-shim.ts.
+ * Intercepts the disk calls of a process (LD_PRELOAD): injects failures into writes and syncs, and
+ * records what was synced, so that a test can discard the rest, as a power cut would. See
+ * disk-shim.ts.
  *
- * DISK_SHIM names a directory. `rule` in it, while there is one, is one line `<write|sync> <errno> <part of the path>`, for a write also with HANG. `journal` is appended to:
- * `synced <inode> <bytes>` for each sync that succeeded, `failed <write|sync> <path>` for each call that was let fail. A write to a file that was opened
- * with O_DSYNC is both: a sync that fails has written nothing, and one that succeeds is noted when the file has grown.
+ * DISK_SHIM names a directory. Its optional file `rule` has one line, `<write|sync> <errno> <part
+ * of the path>`; for a write the errno may be HANG. `journal` gets a line `synced <inode> <bytes>`
+ * for each successful sync, and `failed <write|sync> <path>` for each injected failure. A write to
+ * a file opened with O_DSYNC counts as both: if the sync fails, nothing is written; if it succeeds,
+ * it is recorded when the file has grown.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -20,7 +23,7 @@
 #include <unistd.h>
 
 #define FILES_MAX 4096
-/* In the place of an errno: the call never returns. */
+/* Instead of an errno: the call never returns. */
 #define HANG 9999
 
 static struct { ino_t inode; off_t bytes; } synced[FILES_MAX];
@@ -92,7 +95,7 @@ static int sync_by(const char *name, int fd) {
   int isFile = getenv("DISK_SHIM") != NULL && fstat(fd, &before) == 0 && S_ISREG(before.st_mode);
   int error = isFile ? ruled("sync", fd, path, sizeof path) : 0;
   if (error != 0) {
-    /* What a kernel could not write it forgets: the pages count as clean from then on. */
+    /* The kernel drops pages that it failed to write: they count as clean. */
     pthread_mutex_lock(&lock);
     off_t kept = bytes_synced(before.st_ino);
     pthread_mutex_unlock(&lock);

@@ -1,6 +1,6 @@
 /**
  * A disk that fails on demand, and one that loses what was not synced, for real processes;
- * `disk-shim.c` is the part between them and the kernel.
+ * `disk-shim.c` intercepts their system calls.
  */
 
 import { execFileSync } from 'node:child_process';
@@ -25,13 +25,13 @@ const SOURCE = path.resolve('test/faults/disk-shim.c');
 
 export interface DiskRule {
   readonly call: 'write' | 'sync';
-  /** `hang`, of a write: the call never returns. */
+  /** `hang`, only for writes: the call never returns. */
   readonly error: 'EIO' | 'ENOSPC' | 'hang';
-  /** Of which files: their paths have this in them. */
+  /** Applies to files whose path contains this. */
   readonly part: string;
 }
 
-/** Undefined where there is nothing to compile it with, or nothing that would load it. */
+/** Returns the library's path; undefined without a C compiler, or outside Linux. */
 export function compileShim(folder: string): string | undefined {
   const library = path.join(folder, 'disk-shim.so');
   if (process.platform !== 'linux') return undefined;
@@ -61,7 +61,7 @@ export class ShimmedDisk {
     return { LD_PRELOAD: this.#library, DISK_SHIM: this.#directory };
   }
 
-  /** From now on, until `heal`. */
+  /** Applies the rule until `heal` is called. */
   fail({ call, error, part }: DiskRule): void {
     const aside = path.join(this.#directory, 'rule.tmp');
     const code = error === 'hang' ? HANG : constants.errno[error];
@@ -74,16 +74,14 @@ export class ShimmedDisk {
     rmSync(path.join(this.#directory, 'journal'), { force: true });
   }
 
-  /** The paths of the files on which a call was let fail, one for each call. */
+  /** The file path of each injected failure. */
   failures(): readonly string[] {
     return this.#journal().flatMap((line) => /^failed \w+ (.*)$/.exec(line)?.slice(1) ?? []);
   }
 
   /**
-   * Takes away what was not synced from the files of a process that is gone: the ends of files.
-   * That directories keep the names that they have, and that a file which was written in place has
-   * its new content, is what a journaling file system does; a torn write in place is tried
-   * elsewhere.
+   * Truncates the files of an exited process to their synced length. Directory entries and in-place
+   * writes are kept, as on a journaling file system; torn in-place writes are tested elsewhere.
    */
   cutPower(dataDir: string): { readonly files: number; readonly bytes: number } {
     const synced = new Map<string, number>();

@@ -18,7 +18,7 @@ export function memoryWatermarkDisk(): MemoryWatermarkDisk {
 export interface MemoryWatermarkOptions {
   readonly disk: MemoryWatermarkDisk;
   /**
-   * Runs a task later, never synchronously; the tasks run in order. A promise is on the "disk" once
+   * Runs a task later, never synchronously; the tasks run in order. A write is on the "disk" once
    * its task has run.
    */
   readonly defer: (task: () => void) => void;

@@ -22,7 +22,7 @@ const log = await openLogFiles(path.join(dataDir, 'log'), {
   owner: 'node1',
   tailBytesMax: 0,
   fatal: unexpected,
-  // So that it is often killed while it begins another file.
+  // So that it is often killed while it starts a new file.
   segmentBytes: 2000,
 });
 const state = await openDiskStateStore({
@@ -38,7 +38,7 @@ async function writeLog(): Promise<void> {
   let term = (log.recovered.hardState?.term ?? 0) + 1;
   let base = log.recovered.base.index;
   const compaction = { running: false };
-  /** Beside the appends. */
+  /** Runs concurrently with the appends. */
   const compactTo = async (index: number): Promise<void> => {
     compaction.running = true;
     const [entry] = await readOf(log.store, index, index);

@@ -20,7 +20,7 @@ const WRITER = path.join(import.meta.dirname, 'crash-writer.js');
 
 interface Writer {
   readonly child: ChildProcess;
-  /** Its lines, until `enough` says so. */
+  /** Collects its output until `enough` returns true. */
   linesUntil(enough: (line: string) => boolean): Promise<readonly string[]>;
   kill(): Promise<void>;
 }
@@ -78,8 +78,8 @@ onEachEngine(test, (engine) => {
         t.true(index > before);
         const options = { owner: 'node1', tailBytesMax: ALL, fatal: unexpected };
         const { store, recovered } = await openLogFiles(path.join(dataDir, 'log'), options);
-        // What was not done when it was killed may be there or not. A replacement may have taken
-        // one entry at most.
+        // A write in flight at the kill may be present or not. A replacement may have removed at
+        // most one entry.
         t.true(recovered.lastIndex >= index);
         t.true((recovered.hardState?.term ?? 0) >= term);
         t.is(recovered.hardState?.vote, `node${(recovered.hardState?.term ?? 0) % 3}`);
@@ -151,8 +151,8 @@ onEachEngine(test, (engine) => {
         deletes: [],
       });
       await written(store, batchAt(1));
-      // Files that are open stay writable; the first new one that is to be made, the engine's or
-      // that of the sums, is the downfall.
+      // Open files stay writable; the first new file fails, whether the engine's or that of the
+      // checksums.
       await rm(directory, { recursive: true, maxRetries: 20, retryDelay: 10 });
       await new Promise<void>((resolve, reject) => {
         const write = (index: number): void => {
@@ -164,8 +164,8 @@ onEachEngine(test, (engine) => {
             if (errors.length > 0) callbacksAfter += 1;
             write(index + 1);
           });
-          // Asked for beside every write: what is still under way when that one fails must not come
-          // back either.
+          // A read runs beside every write: one that is in flight when the write fails must not
+          // call back either.
           store.getMany(['row1'], () => {
             if (errors.length > 0) callbacksAfter += 1;
           });

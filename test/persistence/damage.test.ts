@@ -54,7 +54,7 @@ function flip(engine: Engine, directory: string, key: Buffer, where: number): Pr
   );
 }
 
-/** Where the first database of a state lies. */
+/** The directory of a state's first database. */
 function rowsOf(directory: string): string {
   return path.join(directory, '000001');
 }
@@ -65,7 +65,7 @@ async function filledState(engine: Engine, directory: string): Promise<void> {
   await store.close();
 }
 
-/** What a damaged store does instead of answering. */
+/** The error that a damaged store reports instead of answering. */
 async function failureOf(
   engine: Engine,
   directory: string,
@@ -86,7 +86,7 @@ async function failureOf(
     throw new Error('it answered');
   });
   await Promise.race([failed, answered]);
-  // Anything more would come before the store is closed.
+  // Any further callback would come before the store is closed.
   await store.close();
   const [error, ...more] = errors;
   if (error === undefined || more.length > 0) throw new Error(`${errors.length} errors`);
@@ -115,7 +115,7 @@ onEachEngine(test, (engine) => {
             (store) => scanOf(store),
             (store) => scanOf(store, { reverse: true, limit: 2, bytesMax: 1000 }),
             async (store) => nextOf(await viewOf(store)),
-            // Each of these finds it; it is reported once all the same.
+            // Each of these finds it; it is still reported only once.
             (store) => Promise.all([scanOf(store), scanOf(store), valuesOf(store, ['b'])]),
           ];
           for (const use of uses) {
@@ -123,7 +123,7 @@ onEachEngine(test, (engine) => {
             t.is(error.fault, 'damaged');
             t.regex(error.message, /the row 62 is damaged/);
           }
-          // What is sound can still be read.
+          // Intact rows can still be read.
           const store = await openDiskStateStore({ engine, directory, fatal: unexpected });
           t.deepEqual(await valuesOf(store, ['a']), [Buffer.from('one')]);
           await store.close();

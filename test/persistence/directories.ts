@@ -1,4 +1,4 @@
-/** Directories for tests, gone afterwards whatever happens. */
+/** Temporary directories that are always removed afterwards. */
 
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -26,7 +26,7 @@ export async function inTemporaryDirectory(body: (directory: string) => Promise<
   }
 }
 
-/** For stores that are not expected to fail: it brings the test down. */
+/** For stores that are not expected to fail: fails the test. */
 export function unexpected(error: Error): never {
   throw error;
 }

@@ -35,7 +35,7 @@ export function onEachEngine(test: TestFn, register: (engine: Engine) => void): 
   }
 }
 
-/** Undefined where it can't be loaded. */
+/** Undefined if it can't be loaded. */
 export function engineNamed(name: EngineName): Engine | undefined {
   return loaded.find((engine) => !(engine instanceof Error) && engine.name === name) as Engine | undefined;
 }

@@ -13,9 +13,7 @@ import { closed, openOn } from './test-data.js';
 const DISK_MIB = 12;
 const DATA = Buffer.alloc(16 * 1024, 'x');
 
-/**
- * A file system of its own, full long before the disk is; undefined where the machine forbids it.
- */
+/** Mounts a small file system; undefined if the machine does not allow it. */
 async function smallDisk(): Promise<
   { readonly path: string; readonly remove: () => Promise<void> } | undefined
 > {
@@ -49,7 +47,7 @@ const WRITES: Readonly<Record<'log' | 'state', Write>> = {
     state.write({ applied: appliedAt(index), puts: [[`row${index}`, DATA]], deletes: [] }, done),
 };
 
-/** Writes until the store gives up; how many writes were done before and after that. */
+/** Writes until the store fails, and counts the writes that completed before and after that. */
 async function writeUntilFull(
   directory: string,
   storage: (fatal: (error: StorageError) => void) => Promise<OpenedStorage>,
@@ -68,7 +66,7 @@ async function writeUntilFull(
     write(opened, done + 1, () => {
       if (errors.length > 0) doneAfter += 1;
       else done += 1;
-      // Space that comes back at once must not bring the store back.
+      // Freeing space right away must not revive the store.
       if (errors.length === 0) next();
     });
   next();

@@ -12,7 +12,7 @@ import { restoreOf } from '../contracts/state-restore.js';
 import { appliedAt } from '../contracts/state-store.js';
 import { unexpected } from './directories.js';
 
-/** Compresses badly, so that what the engine gathers is as large as what is written. */
+/** Compresses badly, so that the memtable grows by what is written. */
 const VALUE_BYTES = 256 * 1024;
 
 const [directory = '', engine = '', way = '', batches = ''] = process.argv.slice(2);
@@ -35,7 +35,7 @@ if (way === 'restore') {
 } else {
   for (const [at, puts] of all.entries())
     await new Promise<void>((done) => state.write({ applied: appliedAt(at + 1), puts, deletes: [] }, done));
-  // What refers to a file may be on disk sooner than anybody asks for it.
+  // A reference to a blob may reach the disk before any sync.
   if (way === 'files') end();
   else state.persist(end);
 }

@@ -14,8 +14,8 @@ const WRITER = path.join(import.meta.dirname, 'persist-writer.js');
 const BATCHES = [32, 33];
 const WAYS = ['write', 'restore'];
 
-/** The power cut takes nothing of the engine's files, and as much as it may of the others. */
-test('a row never refers to a file that a power cut has taken', (t) =>
+/** The power cut loses nothing of the engine's files, and all unsynced data of the blob files. */
+test('a row never refers to a file that a power cut has lost', (t) =>
   inTemporaryDirectory(async (parent) => {
     const library = compileShim(parent);
     if (library === undefined) {

@@ -22,7 +22,7 @@ test('the newest entries are freed once the core has them', async (t) => {
   await closed(first);
   const second = await openOn(dataDir, 'classic-level');
   const newest = newestOf(second);
-  // What was looked at lives until the end of the turn.
+  // The target of a WeakRef lives until the end of the turn.
   await new Promise(setImmediate);
   collectGarbage();
   t.not(newest.deref(), undefined);

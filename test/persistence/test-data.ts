@@ -59,7 +59,7 @@ async function applyTo(storage: Storage, index: number): Promise<void> {
   await written(storage.state, { applied: appliedAt(index), puts, deletes });
 }
 
-/** @param reopen makes table files of what else would stay in the write-ahead logs. */
+/** @param reopen makes table files of what would otherwise stay in the write-ahead logs. */
 export async function fill(dataDir: string, engine: EngineName, reopen: boolean): Promise<void> {
   let storage = await openOn(dataDir, engine);
   for (let index = 1; index <= (2 * KEYS) / PER_BATCH; index += 1) {
@@ -142,14 +142,14 @@ export async function rowsAfter(dataDir: string, engine: EngineName, applied: nu
   return rows;
 }
 
-/** A fault of one file, by three numbers that are drawn. */
+/** A randomly generated fault of one file. */
 export interface Fault {
   readonly file: number;
   readonly where: number;
   readonly cut: boolean;
 }
 
-/** Copies `from` to `to` and damages one of its files; says which, and how. */
+/** Copies `from` to `to` and damages one of its files; returns a description. */
 export async function damagedCopy(from: string, to: string, fault: Fault): Promise<string> {
   await rm(to, { recursive: true, force: true });
   await cp(from, to, { recursive: true });

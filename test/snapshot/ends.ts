@@ -1,4 +1,4 @@
-/** Two ends of a transfer, in simulated time. */
+/** Sender and receiver of a transfer, in simulated time. */
 
 import type { SnapshotFile } from '../../snapshot/identity.js';
 import type { MemorySnapshotDisk } from '../memory/snapshot-directory.js';
@@ -12,7 +12,7 @@ import { PLAIN, bytesOf, madeOf, rowsOf, stateOf, storeInMemory } from './sample
 
 export const CHUNK_BYTES = 4096;
 
-/** Time and everything that happens in it; nothing real runs. */
+/** A simulated clock and its task queue. */
 export class Scene {
   nowMs = 0;
   #tasks: { atMs: number; order: number; task: () => void }[] = [];
@@ -40,7 +40,7 @@ export class Scene {
   }
 }
 
-/** Opens what is on a disk; never resolves when the process has died by then. */
+/** Opens the store on a disk; never resolves if the process dies first. */
 export function opening(
   scene: Scene,
   disk: MemorySnapshotDisk,
@@ -53,7 +53,7 @@ export function opening(
   return openSnapshotStore(openMemorySnapshotDirectory({ disk, defer }));
 }
 
-/** The same, at once. Not to be called by what happens in the scene. */
+/** Opens it and advances the clock. Must not be called from a scheduled task. */
 export async function openIn(scene: Scene, disk: MemorySnapshotDisk): Promise<SnapshotStore> {
   const opened = opening(scene, disk, () => true);
   await scene.run(scene.nowMs + 5);

@@ -89,7 +89,7 @@ for (const [name, codec] of [
       t.truthy(await errorIn(bytes.subarray(0, length), codec));
     }
     t.truthy(await errorIn(Buffer.concat([bytes, Buffer.of(0)]), codec));
-    // Behind what is read at a time.
+    // Beyond the size of one read.
     t.truthy(await errorIn(Buffer.concat([bytes, Buffer.alloc(400_000)]), codec));
   });
 }

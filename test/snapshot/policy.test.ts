@@ -19,7 +19,7 @@ test('a snapshot is due when the log has grown by four times the state, if that 
   t.false(isSnapshotDue({ ...GROWTH, stateBytes: 100, logBytes: 1023 }));
 });
 
-test('on a short disk a snapshot is due when the log has grown by the size of the state', (t) => {
+test('with little disk space a snapshot is due when the log has grown by the size of the state', (t) => {
   t.false(isSnapshotDue({ ...GROWTH, isDiskShort: true, stateBytes: 2000, logBytes: 1999 }));
   t.true(isSnapshotDue({ ...GROWTH, isDiskShort: true, stateBytes: 2000, logBytes: 2000 }));
 });

@@ -29,7 +29,7 @@ import {
   storeInMemory,
 } from './samples.js';
 
-/** What came of it, or how it failed. */
+/** The result of a restore, or its error. */
 function restored(
   state: StateStore,
   source: SnapshotSource,
@@ -164,7 +164,7 @@ test('an intact snapshot with the name of another one is refused', async (t) => 
   const state = await stateOf([]);
   const source = sourceOf(await bytesOf(store, one));
   const outcome = await restored(state, source, two, PLAIN);
-  t.true(outcome instanceof SnapshotError && /not the one its name says/.test(outcome.message));
+  t.true(outcome instanceof SnapshotError && /does not match its name/.test(outcome.message));
   const later = { ...one, position: { ...one.position, index: one.position.index + 1 } };
   t.is(faultOf(await restored(state, source, later, PLAIN)), 'damaged');
   t.is(faultOf(await restored(state, source, one, PLAIN)), undefined);
@@ -213,7 +213,7 @@ test('a state that is closed while a snapshot of it is created is not read any m
     const create = (): SnapshotWriter => {
       const writer = store.create();
       const append = writer.append.bind(writer);
-      // In the middle of a write, as a stop comes.
+      // In the middle of a write, as in a shutdown.
       writer.append = async (data) => {
         await append(data);
         left -= 1;

@@ -1,6 +1,6 @@
 /**
- * One end against the other, over a line that loses, doubles, delays and damages what is sent,
- * through restarts at any point.
+ * Sender and receiver, over a network that loses, duplicates, delays and damages messages, with
+ * restarts at any point.
  */
 
 import { crc32 } from 'node:zlib';
@@ -33,7 +33,7 @@ const PLAIN_FILES = { codec: PLAIN, failed: () => undefined };
 
 interface Line {
   /**
-   * What happens to each message, in turn: 0 lost, 1 doubled, 2 damaged, 3 late, else delivered.
+   * What happens to each message, in turn: 0 lost, 1 duplicated, 2 damaged, 3 late, else delivered.
    */
   readonly fates: readonly number[];
   /** The receiver crashes after these numbers of messages. */
@@ -45,7 +45,7 @@ const line: fc.Arbitrary<Line> = fc.record({
   crashes: fc.uniqueArray(fc.integer({ min: 1, max: 60 }), { maxLength: 4 }),
 });
 
-/** One whole transfer over such a line; what the receiver has in the end. */
+/** One whole transfer over such a network; returns what the receiver ends up with. */
 async function transferOver({
   fates,
   crashes,
@@ -84,7 +84,7 @@ async function transferOver({
       return;
     }
     const own = life;
-    // A process that is not up yet hears nothing.
+    // A process that is not up yet receives nothing.
     if (receiver === undefined) return;
     void receiver.take(chunk, TERM).then((answer) => {
       if (own === life) answered(answer);
@@ -143,7 +143,7 @@ test('data received before a restart is not sent again', async (t) => {
   const incoming = first.beginIncoming(offer);
   const half = Math.floor(bytes.length / 2);
   await incoming.append(bytes.subarray(0, half));
-  // What a crash left behind it is garbage.
+  // What the crash left after it is garbage.
   await incoming.append(Buffer.alloc(50_000));
   const received: SnapshotFile[] = [];
   const store = await storeInMemory(disk);
@@ -161,7 +161,7 @@ function refused(refusal: SnapshotRefusal): ReceiverAnswer {
   return { offset: 0, refusal };
 }
 
-/** As a follower sends it that installs what it has received. */
+/** The response of a follower that installs what it has received. */
 function sentBack({ id: snapshotId }: Pick<SnapshotFile, 'id'>, answer: ReceiverAnswer): SenderAnswer {
   return answer === 'received' ? { snapshotId, offset: 0, index: 1 } : { snapshotId, index: 0, ...answer };
 }
@@ -292,7 +292,7 @@ test("a receiver that can't write reports it", async (t) => {
   t.regex(failures[0]!, /no space/);
 });
 
-test("the bandwidth limit is respected, and its delays don't count as silence", async (t) => {
+test("the bandwidth limit is respected, and its delays don't cause a resend", async (t) => {
   const both = await ends();
   const { scene, file } = both;
   const disk = memorySnapshotDisk();

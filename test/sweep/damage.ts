@@ -1,4 +1,4 @@
-/** Faults of single files: a bit that flips, an end that is missing. */
+/** Faults of single files: a flipped bit, or a truncation. */
 
 import { readFileSync, readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -10,14 +10,14 @@ export interface Damage {
   readonly kind: FaultKind;
   /** Relative to the data directory. */
   readonly file: string;
-  /** The file's name without its number: all like it are one row of the table. */
+  /** The file's name without its number: files of one group share a row of the table. */
   readonly group: string;
   readonly at: number;
   /** Puts the file back as it was. */
   readonly undo: () => void;
 }
 
-/** Every file that has a byte to lose. */
+/** All files that are not empty. */
 export function filesIn(dataDir: string): readonly { readonly name: string; readonly bytes: number }[] {
   const found: { name: string; bytes: number }[] = [];
   for (const name of readdirSync(dataDir, { recursive: true, encoding: 'utf8' }).sort()) {
@@ -29,8 +29,8 @@ export function filesIn(dataDir: string): readonly { readonly name: string; read
 }
 
 /**
- * Every second fault falls on a kind of file, whatever its size; the others fall on a byte of all
- * there are.
+ * With `byKind`, every kind of file is equally likely to be hit, whatever its size; otherwise every
+ * byte is.
  */
 export function damageOne(dataDir: string, kind: FaultKind, byKind: boolean, random: Random): Damage {
   const files = filesIn(dataDir);
@@ -68,7 +68,7 @@ function ofAllBytes(files: Files, random: Random): Place {
 }
 
 function groupOf(name: string): string {
-  // Nothing is ever in there.
+  // The lock database is always empty.
   if (name.startsWith('lock/')) return 'lock/*';
   return name
     .replace(/[\da-f-]{8,}\.(snap|part|incoming)/, '*.$1')

@@ -1,7 +1,7 @@
 /**
- * The node whose disk is damaged, in a process that starts and stops it many times: what a start
- * costs is mostly Node.js itself. Everything else is as in `server/kv-server.ts`; where that would
- * end the process, this one does.
+ * The node whose disk is damaged, in a process that starts and stops it many times: most of the
+ * cost of a start is Node.js itself. Everything else is as in `server/kv-server.ts`; where that
+ * would end the process, this one does.
  */
 
 import { Writable } from 'node:stream';

@@ -19,7 +19,7 @@ export class HostedNode {
     this.#configFile = configFile;
   }
 
-  /** What it logged since it was started last. */
+  /** What it logged since its last start. */
   get lines(): readonly string[] {
     return this.#lines;
   }
@@ -42,7 +42,7 @@ export class HostedNode {
   }
 
   /**
-   * In order, as by SIGTERM. To be waited for by `isDown`. If the node has ended by itself,
+   * A graceful stop, as by SIGTERM; poll `isDown` to wait for it. If the node has ended by itself,
    * `ending` says why.
    */
   stop(): void {
@@ -96,7 +96,7 @@ export class HostedNode {
         this.#ending = word;
         return;
       case 'ended':
-        // Down once the process is.
+        // It counts as down once the process has exited.
         this.#ending = word;
         return;
     }

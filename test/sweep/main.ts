@@ -21,11 +21,11 @@ interface Options {
 
 const options = new Command('sweep')
   .description(
-    "Flips bits in, and cuts off, the files of a stopped node's data directory, one at a time: it repairs itself or refuses, and nothing that is read is wrong.",
+    'Flips bits in the files of a stopped node and truncates them, one at a time. The node must repair itself or refuse to start, and no read may be wrong.',
   )
   .option('--flips <n>', 'bits to flip', count, 200)
-  .option('--cuts <n>', 'files to cut off', count, 200)
-  .option('--seed <n>', 'of what is drawn', count, Math.floor(Date.now() / 1000))
+  .option('--cuts <n>', 'files to truncate', count, 200)
+  .option('--seed <n>', 'seed of the random faults', count, Math.floor(Date.now() / 1000))
   .option('--engine <name>', 'storage.engine of the cluster', 'classic-level')
   .option('--encrypted', 'with storage.encryption; no file may show a key or value', false)
   .parse()

@@ -1,7 +1,7 @@
 /**
- * Damages one file after the other of a node that is stopped, starts it again in its cluster, and
- * holds everything that any node then answers against what was acknowledged. Each time the node has
- * to repair itself or to refuse; a fault of the product rejects.
+ * Damages one file of a stopped node at a time, restarts it in its cluster, and compares every
+ * node's answers with what was acknowledged. The node must repair itself or refuse to start;
+ * anything else rejects.
  */
 
 import { rmSync, readdirSync } from 'node:fs';
@@ -17,7 +17,7 @@ import type { Ending } from './hosted-node.js';
 import { HostedNode } from './hosted-node.js';
 import { PREFIX, Truth, listing } from './truth.js';
 
-/** Also on a busy machine. */
+/** Long enough for a busy machine. */
 const TIMEOUT_MS = 120_000;
 const KEYS = 150;
 const GETS = 25;
@@ -43,14 +43,14 @@ export interface SweepOptions {
 
 /**
  * - `no effect`: the damaged part was not needed, or was repaired silently.
- * - `state made anew`: from the node's own snapshots and log, or from the leader.
- * - `log filled up`: its lost end came from the other nodes.
+ * - `state rebuilt`: from the node's own snapshots and log, or from the leader.
+ * - `log repaired`: its lost end came from the other nodes.
  * - `rejoined`: the node has discarded its data, and joined as a new member.
  * - `refused`: exit code 2 and one line; the restored file works again.
  */
-export type SweepOutcome = 'no effect' | 'state made anew' | 'log filled up' | 'rejoined' | 'refused';
+export type SweepOutcome = 'no effect' | 'state rebuilt' | 'log repaired' | 'rejoined' | 'refused';
 
-/** Of each kind of file, how often what came of a fault in it. */
+/** The count of each outcome, by kind of file. */
 export type SweepTable = ReadonlyMap<string, ReadonlyMap<SweepOutcome, number>>;
 
 export interface SweepReport {
@@ -201,7 +201,7 @@ class Run {
 
   /**
    * Waits until it answers with everything that was acknowledged (true), or is down (false). Until
-   * then nothing that it says may be wrong.
+   * then none of its answers may be wrong.
    */
   #serves(): Promise<boolean> {
     const { http } = this.#cluster;
@@ -232,8 +232,8 @@ class Run {
   }
 
   /**
-   * Everything, as every node has it. False if the node ended meanwhile: damage to a value that
-   * only the history needs is found when its file is compacted.
+   * Checks all keys on every node. False if the node ended meanwhile: damage to a value that only
+   * the history needs is found when its file is compacted.
    */
   async #check(): Promise<boolean> {
     const { http, ids } = this.#cluster;
@@ -241,7 +241,7 @@ class Run {
     for (const id of ids) {
       const url = this.#cluster.url(id);
       for (const consistency of ['linearizable', 'stale'] as const) {
-        // A busy machine may cost the leader its place meanwhile.
+        // A busy machine may cause a leader change meanwhile.
         const answer = await this.#waitFor(`${id} answers a ${consistency} listing`, async () => {
           if (this.#node.isDown) return 'down';
           const one = await listing(http, url, consistency, TIMEOUT_MS);
@@ -265,7 +265,7 @@ class Run {
     return true;
   }
 
-  /** Of all nodes: what the damaged one had to write anew came from the others. */
+  /** Checks all nodes, since the damaged one was repaired from the others. */
   #holdsNoPlainText(): void {
     const files = this.#cluster.ids.flatMap((id) => filesBelow(this.#cluster.dataDir(id)));
     const [shown] = filesWith([PREFIX, MARK], files);
@@ -281,7 +281,7 @@ class Run {
     for (let at = 0; at < count; at += 1) await this.#write(`${PREFIX}${this.#random.whole(0, KEYS - 1)}`);
   }
 
-  /** Short values, long ones, and now and then a deletion; through a node that is not damaged. */
+  /** Small values, large ones, and now and then a deletion; through a node that is not damaged. */
   async #write(key: string): Promise<void> {
     this.#writes += 1;
     const { http } = this.#cluster;
@@ -316,7 +316,7 @@ class Run {
 function outcomeOf(lines: readonly string[]): SweepOutcome {
   const said = (text: string): boolean => lines.some((line) => line.includes(text));
   if (said('is set aside; delete it')) return 'rejoined';
-  if (said('it is made anew')) return 'state made anew';
-  if (said('is filled up')) return 'log filled up';
+  if (said('it is made anew')) return 'state rebuilt';
+  if (said('is filled up')) return 'log repaired';
   return 'no effect';
 }

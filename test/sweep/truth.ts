@@ -71,7 +71,7 @@ function told(
   return `${JSON.stringify(version.value?.slice(0, 40))} of revision ${String(version.revision)}`;
 }
 
-/** All of it in one page, so that it is of one revision. */
+/** Lists all keys in one page, so that they are of one revision. */
 export function listing(
   http: HttpClient,
   url: string,

@@ -32,7 +32,8 @@ export interface DraftRecord {
 }
 
 /**
- * Encoded records without their headers, which are filled in once their place in the file is known.
+ * Encoded records without their headers, which are filled in once their offset in the file is
+ * known.
  */
 export interface Draft {
   readonly bytes: Buffer;
@@ -40,7 +41,7 @@ export interface Draft {
 }
 
 /**
- * Returns an encoder. Its drafts hold copies; each reuses the memory of the one before.
+ * Returns an encoder. It copies the entries, and each result reuses the memory of the one before.
  * @param recordBytes a record is closed once its entries reach this size, because a record is read
  * and verified as a whole
  * @param aead absent: the entries are not encrypted

@@ -10,8 +10,8 @@ import { KINDS, recordAt } from './record.js';
 import { segmentName, type LogFiles } from './segments.js';
 
 /**
- * Most bytes of adjacent extents to read at once; verifying them takes a millisecond or two of one
- * turn of the event loop.
+ * Bound of one read of adjacent extents; verifying them takes a millisecond or two of one turn of
+ * the event loop.
  */
 const READ_BYTES_MAX = 512 * 1024;
 
@@ -39,7 +39,7 @@ async function* readExtents(
   }
 }
 
-/** Returns them as they are stored. @param bytes of the file, from the start of the extent */
+/** Does not decrypt. @param bytes the file's content from the start of the extent */
 function entriesOf({ owner }: LogFiles, extent: Extent, bytes: Buffer): readonly Entry[] {
   const { segment, at, first, last } = extent;
   const name = segmentName(segment);
@@ -51,10 +51,7 @@ function entriesOf({ owner }: LogFiles, extent: Extent, bytes: Buffer): readonly
   for (let start = 0; start < extent.end - at;) {
     const found = recordAt(bytes, start);
     if (found?.owner !== owner || found.segment !== segment) {
-      throw new StorageError(
-        'damaged',
-        `${name} is damaged: its record at byte ${at + start} does not check`,
-      );
+      throw new StorageError('damaged', `${name} is damaged: the record at byte ${at + start} is invalid`);
     }
     if (found.kind !== KINDS.header) eachEntry(bytes, decodeBatchHead(bytes, start), found.end, put);
     start = found.end;

@@ -67,7 +67,7 @@ export class LogContents {
 
   /**
    * First index of the newest entries that take at most `bytesMax`, as `entryBytes` counts it; one
-   * above the last entry when even that one is too long.
+   * above the last entry when even that one is too large.
    */
   tailFrom(bytesMax: number): Index {
     let from = this.#bytes.length;
@@ -83,13 +83,13 @@ function configurationOf(index: Index, data: Buffer): Configuration {
   try {
     return decodeConfiguration(data);
   } catch (error) {
-    throw damaged(`log entry ${index}`, 'it names no members', error);
+    throw damaged(`log entry ${index}`, 'its configuration cannot be read', error);
   }
 }
 
 /**
- * The lengths of many entries, four bytes each, outside V8's heap: an array of numbers takes twice
- * as much of the heap, and ends the process at a few hundred million.
+ * The sizes of many entries, four bytes each, outside V8's heap: an array of numbers takes twice as
+ * much of the heap, and ends the process at a few hundred million.
  */
 export class Sizes {
   #values = new Uint32Array(1024);
@@ -99,7 +99,7 @@ export class Sizes {
     return this.#length;
   }
 
-  /** 0 where there is none. */
+  /** 0 beyond the end. */
   at(place: number): number {
     return place < this.#length ? (this.#values[place] ?? 0) : 0;
   }

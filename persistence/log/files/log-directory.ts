@@ -17,7 +17,7 @@ import {
   withFile,
 } from '../../files.js';
 
-/** Most zeros to append after a write. */
+/** Bound of the zero padding after a write. */
 export const ZEROS_MAX = 256 * 1024;
 /** Never written to, so it takes no physical memory. */
 const ZEROS = Buffer.alloc(ZEROS_MAX);

@@ -22,7 +22,7 @@ import { LogWriter, type Written } from './log-writer.js';
 
 /** Compaction frees disk space in units of this size. */
 const SEGMENT_BYTES = 8 * 1024 * 1024;
-/** Minimum, unless an entry is longer. */
+/** A minimum, unless entries are larger than a record. */
 const RECORDS_PER_SEGMENT = 64;
 
 export interface LogFilesOptions {
@@ -33,7 +33,7 @@ export interface LogFilesOptions {
   readonly fatal: Fatal;
   /** Encrypts the entries. Absent: they are not encrypted. */
   readonly aead?: Aead | undefined;
-  /** A file that has reached it is complete. Default: 8 MiB. */
+  /** A new file is started at this size. Default: 8 MiB. */
   readonly segmentBytes?: number;
 }
 
@@ -213,7 +213,7 @@ class FilesLogStore implements LogStore {
     this.#removeUnused();
   }
 
-  /** Deletes the oldest files. Those that are left are deleted after the next opening. */
+  /** Deletes the oldest files. What a shutdown leaves is deleted after the next start. */
   #removeUnused(): void {
     if (this.#isRemoving) return;
     this.#isRemoving = true;

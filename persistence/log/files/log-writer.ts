@@ -13,7 +13,10 @@ import { segmentName, type LogFiles, type Segment } from './segments.js';
  */
 const STEP_BYTES_MIN = 4 * 1024;
 const STEP_BYTES_MAX = ZEROS_MAX;
-/** After a write that is longer than the steps: room for short ones, which often follow it. */
+/**
+ * The step after a write that exceeds the largest one: space for the small writes that often
+ * follow.
+ */
 const ROOM_BYTES = 64 * 1024;
 
 /** Where a write starts. */

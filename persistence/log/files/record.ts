@@ -60,7 +60,7 @@ export function seal(
   bytes.writeUInt32BE(crc32(bytes.subarray(start + AT.length, end)), start);
 }
 
-/** The record at `start`, whatever place it claims; undefined when it is damaged. */
+/** The record at `start`, whichever owner and segment it names; undefined when it is damaged. */
 export function recordAt(bytes: Buffer, start: number): Found | undefined {
   if (start + HEADER_BYTES > bytes.length) return undefined;
   const end = start + bytes.readUInt32BE(start + AT.length);

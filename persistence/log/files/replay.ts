@@ -1,7 +1,7 @@
 /**
  * Rebuilds the log from its files, write by write. A write torn by a crash is dropped, and removed
- * from disk before anything is written in its place, so that none of it can reappear. Any other
- * damage is an error.
+ * from disk before anything is written over it, so that none of it can reappear. Any other damage
+ * is an error.
  */
 
 import { setImmediate } from 'node:timers/promises';
@@ -160,7 +160,7 @@ function gap(segment: number, at: number): StorageError {
   const name = segmentName(segment);
   return new StorageError(
     'damaged',
-    `${name} is damaged: it does not check at byte ${at}, which no crash explains`,
+    `${name} is damaged: the data at byte ${at} is invalid, and not a torn write`,
   );
 }
 

@@ -33,7 +33,7 @@ const headerSchema = z.strictObject({
   hardState: z.strictObject({ term: number, vote: z.string().optional(), commit: number }).optional(),
 });
 
-/** Allocates its own memory. */
+/** Unlike a batch, the result has memory of its own. */
 export function draftSegmentHeader({ base, last, hardState }: SegmentHeader): Draft {
   const stored: z.infer<typeof headerSchema> = {
     base: base && {

@@ -1,13 +1,13 @@
 /**
- * A database whose long values lie in files beside it: there a value is written once, where an
- * engine writes it into its log, into a table, and again with each merge of tables. In its place,
- * the database has a reference.
+ * A database that keeps large values in blob files, like RocksDB's BlobDB, and only a reference in
+ * the row. A blob is written once, whereas an engine writes a value to its write-ahead log, to a
+ * table file, and again with each compaction.
  *
  * Measured: a value of 512 KiB takes 0.8 ms of CPU, and 10 with LevelDB alone.
  *
- * A file is synced before a row refers to it, so that a power cut, which takes the newest rows of
- * the database, never leaves one without its value. It is removed once the database was synced
- * without a row that refers to it, and nobody reads what was there before.
+ * A file is synced before a row refers to it, so a power cut, which loses the newest rows, never
+ * leaves a row without its blob. A file is removed once no synced row refers to it and all earlier
+ * reads are done.
  */
 
 import path from 'node:path';
@@ -17,18 +17,18 @@ import { unseal } from '../../records.js';
 import { LONG_BYTES, isValueKey, type RowOperation } from '../state-rows.js';
 import { ValueFiles, decodeReference, encodeReference, type Place } from './blob-files.js';
 
-/** So few are not worth a look for what is still needed of them. */
+/** With fewer files, garbage collection is not worthwhile. */
 const FILES_MIN = 16;
-/** With so many to be removed, the database is synced for it. */
+/** With this many obsolete files, the database is synced so that they can be removed. */
 const LEFT_MAX = 16;
 const FOLDER = 'values';
 
 type Put = RowOperation & { readonly type: 'put' };
 
 export interface FiledValuesOptions {
-  /** Whether new values go into files, now: earlier releases can't read these. */
+  /** Whether new values are written as blobs at present; earlier releases can't read them. */
   readonly isOn: () => boolean;
-  /** Whether the row of this key may have a long value. Default: `isValueKey`. */
+  /** Whether the row of this key may be stored as a blob. Default: `isValueKey`. */
   readonly isValue?: (key: Buffer) => boolean;
   /** Default: `LONG_BYTES`. */
   readonly longBytes?: number;
@@ -37,8 +37,8 @@ export interface FiledValuesOptions {
 }
 
 /**
- * @param directory that of the database
- * @param fail called when something fails that nobody waits for
+ * @param directory the database's directory
+ * @param fail called when background work fails
  */
 export async function filedValues(
   database: Database,
@@ -50,7 +50,7 @@ export async function filedValues(
   return new FiledValues(database, files, numbers, options, fail);
 }
 
-/** A file that is mostly out of date, and what is still needed of it. */
+/** A file that is mostly garbage, and its live rows. */
 interface Outdated {
   readonly file: number;
   readonly rows: readonly Put[];
@@ -63,20 +63,20 @@ class FiledValues implements Database {
   readonly #fail: (error: unknown) => void;
   /** Files that rows refer to, oldest first. */
   readonly #numbers: number[];
-  /** Which of them is looked at next. */
+  /** Round-robin index into `#numbers` for garbage collection. */
   #next = 0;
-  /** So many files may be mostly out of date: one for each that is written, or was deleted. */
+  /** Files to check for garbage: one per write, and one per file's worth of deleted rows. */
   #looksDue = 0;
   /** Rows in the file that was written last. */
   #rowsAFile = 1;
   /** The last write; each waits for the one before. */
   #writing: Promise<void> = Promise.resolve();
   #writes = 0;
-  /** What is being read: files that it may need are kept until it is over. */
+  /** Reads in progress; the files that they may need are kept until they are done. */
   readonly #reads = new Set<Promise<unknown>>();
-  /** Files that no row refers to any more, but the database was not synced since. */
+  /** Files that no row refers to any more; they are removed after the next sync. */
   #left: { readonly file: number; readonly reads: readonly Promise<unknown>[] }[] = [];
-  /** What nobody waits for, one after the other. */
+  /** Background work, one task at a time. */
   #background: Promise<void> = Promise.resolve();
   #isClosed = false;
 
@@ -141,7 +141,7 @@ class FiledValues implements Database {
     }
     if (outdated !== undefined) this.#leave(outdated.file);
     this.#writes -= 1;
-    // After many deletions, so that they free the disk though nothing else is written.
+    // Continues in the background, so that deletions free space even if nothing else is written.
     if (this.#isLookDue())
       setImmediate(() => {
         if (this.#writes === 0) this.#runInBackground(() => this.write([]));
@@ -152,7 +152,7 @@ class FiledValues implements Database {
     return this.#looksDue >= 1 && this.#numbers.length >= this.#options.filesMin;
   }
 
-  /** Undefined if more than half of the next file is still needed. */
+  /** Checks the next file for garbage; undefined if more than half of it is live. */
   async #lookAtNext(operations: readonly Operation[]): Promise<Outdated | undefined> {
     this.#looksDue -= 1;
     this.#next = (this.#next + 1) % this.#numbers.length;
@@ -186,7 +186,7 @@ class FiledValues implements Database {
     const left = this.#left;
     this.#left = [];
     await this.#database.sync();
-    // What is not removed before the end is found by the next opening.
+    // Files that are left at shutdown are collected again after the next start.
     for (const { file, reads } of left)
       void Promise.allSettled(reads).then(() => this.#runInBackground(() => this.#files.remove(file)));
   }
@@ -227,7 +227,7 @@ class FiledValues implements Database {
     return place === undefined ? record : this.#files.read(place);
   }
 
-  /** Undefined for a record that is no reference. */
+  /** Undefined if the record is not a reference. */
   #referenceIn(key: Buffer, record: Buffer | undefined): Place | undefined {
     if (record === undefined || !this.#options.isValue(key)) return undefined;
     return decodeReference(key, record);

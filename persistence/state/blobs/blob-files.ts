@@ -1,7 +1,7 @@
 /**
- * Files of long records. Each is written once, as a whole, and never changed. It begins with an
- * index, which says what may still be needed of it: `[bytes of the index: 4][its CRC-32: 4][the
- * index: JSON]`, then the records, one behind the other.
+ * Blob files. Each is written once, as a whole, and never changed. It starts with an index of its
+ * keys, for garbage collection: `[index length: 4][its CRC-32: 4][index: JSON]`. The records follow
+ * back to back.
  */
 
 import { constants } from 'node:fs';
@@ -21,14 +21,14 @@ import {
 import { orWriteError } from '../../errors.js';
 import { damaged, readSafeInteger, seal, unseal, writeSafeInteger } from '../../records.js';
 
-/** A row as the engine has it: `sum`, if there is one, and `value` are a sealed record. */
+/** A row to store: `checksum`, if present, and `value` together form its record. */
 export interface FiledRow {
   readonly key: Buffer;
   readonly sum?: Buffer;
   readonly value: Buffer;
 }
 
-/** Where a record lies. */
+/** The location of a record. */
 export interface Place {
   readonly file: number;
   readonly at: number;
@@ -41,16 +41,16 @@ export interface FiledPlace {
 }
 
 const HEADER_BYTES = 8;
-/** A longer one is damaged. */
+/** A larger index counts as damaged. */
 const INDEX_BYTES_MAX = 64 * 1024 * 1024;
 /** Opening and closing a file takes twice the time of reading 64 KiB of it. */
 const OPEN_MAX = 64;
 const DIGITS = 8;
 const NAME = /^\d{8,15}\.values$/;
-/** Behind the name of a file until all of it is on disk. */
+/** The suffix of a file until all of it is on disk. */
 const PART = '.part';
 
-/** Of each record, in order: its key (latin1), and its length. */
+/** The key (latin1) and length of each record, in order. */
 const indexSchema = z.array(z.tuple([z.string(), z.int()]));
 
 interface OpenFile {
@@ -61,7 +61,7 @@ interface OpenFile {
 export class ValueFiles {
   readonly #directory: string;
   #newest: number;
-  /** By number, the one read last at the end. Bound: `OPEN_MAX`, and what is being read. */
+  /** By number, in LRU order. At most `OPEN_MAX`, plus the files that are being read. */
   readonly #open = new Map<number, OpenFile>();
 
   private constructor(directory: string, newest: number) {
@@ -69,7 +69,10 @@ export class ValueFiles {
     this.#newest = newest;
   }
 
-  /** With the numbers of those there are, in order. Removes what a crash left half-written. */
+  /**
+   * Also returns the numbers of the existing files, in order. Removes what a crash left
+   * half-written.
+   */
   static async open(directory: string): Promise<{ files: ValueFiles; numbers: number[] }> {
     const names = (await ifExists(readdir(directory))) ?? [];
     for (const name of names) if (name.endsWith(PART)) await rm(path.join(directory, name));
@@ -79,7 +82,7 @@ export class ValueFiles {
   }
 
   /**
-   * Writes the next file, durably. Not to be called again before.
+   * Writes the next file durably. One call at a time.
    *
    * @throws StorageError `write`
    */
@@ -116,7 +119,7 @@ export class ValueFiles {
     await syncDirectory(this.#directory);
   }
 
-  /** The record, unchecked: zeros are in the place of what is missing. */
+  /** Returns the record unverified. Missing bytes are zeros. */
   read({ file, at, bytes }: Place): Promise<Buffer> {
     return this.#reading(file, (handle) => bytesAt(handle, at, bytes));
   }
@@ -150,12 +153,12 @@ export class ValueFiles {
     await handle?.close();
   }
 
-  /** Nothing may be read any more. */
+  /** No read may follow. */
   async close(): Promise<void> {
     await Promise.all([...this.#open.keys()].map((file) => this.#close(file)));
   }
 
-  /** What was written into a file, in order. @throws StorageError `damaged` */
+  /** The records of a file, in order. @throws StorageError `damaged` */
   index(file: number): Promise<readonly FiledPlace[]> {
     const name = this.#fileOf(file);
     return this.#reading(file, async (handle) => {
@@ -163,7 +166,8 @@ export class ValueFiles {
       if ((await handle.stat()).size === 0) return [];
       const header = await bytesAt(handle, 0, HEADER_BYTES);
       const index = await bytesAt(handle, HEADER_BYTES, Math.min(header.readUInt32BE(0), INDEX_BYTES_MAX));
-      if (crc32(index) !== header.readUInt32BE(4)) throw damaged(name, 'its index does not check');
+      if (crc32(index) !== header.readUInt32BE(4))
+        throw damaged(name, 'the checksum of its index does not match');
       let at = HEADER_BYTES + index.length;
       return indexSchema.parse(JSON.parse(index.toString())).map(([key, bytes]) => {
         at += bytes;
@@ -187,13 +191,13 @@ async function bytesAt(handle: FileHandle, at: number, count: number): Promise<B
   return bytes.fill(0, await readFully(handle, bytes, at));
 }
 
-/** Number of the file (8), where the record begins (8), its length (4). */
+/** `[file number: 8][offset: 8][length: 4]` */
 const REFERENCE_BYTES = 20;
 const SEALED_REFERENCE_BYTES = 4 + REFERENCE_BYTES;
-/** In the checksum of a reference: no other record of its length passes for one. */
+/** Part of a reference's checksum, so that no other record of that length is mistaken for one. */
 const REFERENCE = Buffer.from('reference');
 
-/** What the database has in place of a value in a file. */
+/** The record that the database stores instead of a blob. */
 export function encodeReference(key: Buffer, { file, at, bytes }: Place): Buffer {
   const reference = Buffer.allocUnsafe(REFERENCE_BYTES);
   writeSafeInteger(reference, file, 0);
@@ -202,7 +206,7 @@ export function encodeReference(key: Buffer, { file, at, bytes }: Place): Buffer
   return seal(Buffer.concat([REFERENCE, key]), reference);
 }
 
-/** Undefined for a record that is none. */
+/** Undefined if the record is not a reference. */
 export function decodeReference(key: Buffer, record: Buffer): Place | undefined {
   if (record.length !== SEALED_REFERENCE_BYTES) return undefined;
   const what = 'a reference';

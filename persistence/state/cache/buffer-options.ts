@@ -12,14 +12,14 @@ export interface BufferOptions {
   /** Longest time before rows are handed to the store. */
   readonly delayMs: number;
   /**
-   * From this many bytes of rows, or that many rows, on they are written without waiting for
-   * `delayMs`, as soon as the store's current write is done.
+   * At this many pending bytes, or that many rows, they are written without waiting for `delayMs`,
+   * as soon as the store's current write is done.
    */
   readonly flushBytes: number;
   readonly flushRows: number;
   /**
-   * Rows with long values count apart, up to this size: each write of such rows is a file, which
-   * costs two commits of the file system's journal. Default: `flushBytes`.
+   * The same threshold for blobs, which are counted separately: each write of blobs creates a file,
+   * which costs two commits of the file system's journal. Default: `flushBytes`.
    */
   readonly flushLongBytes?: number;
   /** Size of the row cache. */

@@ -1,9 +1,9 @@
 /**
  * A write-behind state store: writes are done once they are in memory, and reach the underlying
- * store in order, batched, a moment later. No promise of the node depends on that: the state is not
+ * store in order, batched, a moment later. Durability does not depend on that: the state is not
  * synced anyway, and what a crash loses is applied again from the log, since the applied position
- * is written along. Calls that need durability or a view wait until everything before them is
- * written.
+ * is written with the rows. Calls that need durability or a view wait until everything before them
+ * is written.
  * Rows that were read recently are cached, so that reading them needs no call to the engine; rows
  * that were only written are not, since most of them are never read. Buffers are not copied: nobody
  * changes one that was written or read (`state-store.ts`).
@@ -26,7 +26,10 @@ import type {
 } from '../../state-store.js';
 import { REAL_TIMERS, type BufferOptions, type Timers } from './buffer-options.js';
 
-/** Handing rows over takes some ms of this thread, so whoever wrote them is answered first. */
+/**
+ * A flush blocks the event loop for a few ms, so the clients that wrote the rows are answered
+ * first.
+ */
 const ANSWER_MS = 1;
 
 /** Shows whether a store is in use. */
@@ -69,7 +72,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
   #cancelFlush: (() => void) | undefined;
   /** Whether it is due after `ANSWER_MS` rather than `delayMs`. */
   #isFlushSoon = false;
-  /** What to run once the rows of this number are written. Bounded by the calls in flight. */
+  /** Callbacks that wait for the flush with this number. Bounded by the calls in flight. */
   #afterFlush: { readonly number: number; readonly next: () => void }[] = [];
   /**
    * Tables without a row in the store, so that scans of them need no read: the leader looks for

@@ -14,7 +14,7 @@ export class PendingRows {
   readonly rows = new Map<RowKey, Buffer | null>();
   /** Size of the keys and values in `rows`. */
   bytes = 0;
-  /** How much of it are rows with long values. */
+  /** The share of `bytes` that is in blobs. */
   longBytes = 0;
   /** Undefined when there is nothing to write. */
   applied: Applied | undefined;

@@ -33,11 +33,11 @@ const DROPPED = -2;
 
 /** Determines the largest number of buckets: one per row of this size. */
 const BYTES_PER_BUCKET = 128;
-/** At least this many rows must fit: longer ones are not cached. */
+/** At least this many rows must fit: larger ones are not cached. */
 const ROWS_MIN = 16;
 /**
- * The copy of a row of this size is returned again until the garbage collector has freed it.
- * Measured, with the check of `long-values.ts` that it spares: a read of 512 KiB takes 0.40 ms of
+ * From this size on, reads share one copy of a row until the garbage collector frees it.
+ * Measured, with the check of `long-values.ts` that it saves: a read of 512 KiB takes 0.40 ms of
  * CPU instead of 0.61.
  */
 const SHARED_BYTES_MIN = 16 * 1024;
@@ -54,9 +54,9 @@ export class RowCache {
   #buckets: Int32Array;
   /** Buckets in use. */
   #bucketCount = 1;
-  /** The bits of a hash that tell as many buckets apart, or up to twice as many. */
+  /** The bits of a hash that address the buckets in use, rounded up to a power of two. */
   #hashMask = 0;
-  /** The last copy of a long row. */
+  /** The shared copies of large rows. */
   readonly #copies = new Map<Place, WeakRef<Buffer>>();
 
   // The rows of the current round are from the beginning to before `#newEnd`, where the next one
@@ -73,7 +73,9 @@ export class RowCache {
     this.#buckets = new Int32Array(2 ** Math.ceil(Math.log2(Math.max(1, bytesMax / BYTES_PER_BUCKET))));
   }
 
-  /** Its first `bytesMax` bytes, which nobody changes; undefined: nothing is known of the row. */
+  /**
+   * The first `bytesMax` bytes of a row, which must not be changed; undefined if it is not cached.
+   */
   get(key: RowKey, bytesMax = Infinity): CachedRow | undefined {
     const hash = hashOf(key);
     const place = this.#find(key, hash);
@@ -111,7 +113,7 @@ export class RowCache {
   }
 
   clear(): void {
-    // New memory is zeros that take none, however many buckets there are.
+    // Cheaper than filling: a new array takes no physical memory until it is written.
     this.#buckets = new Int32Array(this.#buckets.length);
     this.#bucketCount = 1;
     this.#hashMask = 0;
@@ -121,7 +123,7 @@ export class RowCache {
     this.#oldEnd = BEGINNING;
   }
 
-  /** @param place current position of the row */
+  /** @param address current position of the row */
   #put(place: Place, key: RowKey, hash: number, row: CachedRow): boolean {
     if (place === NOWHERE) {
       this.#add(key, hash, row);
@@ -166,7 +168,7 @@ export class RowCache {
     this.#fill(place, row);
   }
 
-  /** Moves to it the rows of the one bucket from which the hashes of the new one come. */
+  /** Splits one bucket, and rehashes its rows between it and the new one. */
   #addBucket(): void {
     const added = this.#bucketCount;
     if (added > this.#hashMask) this.#hashMask = 2 * this.#hashMask + 1;

@@ -1,4 +1,4 @@
-/** What becomes of a data directory whose engine can't be loaded any more, or is changed. */
+/** What happens to a data directory whose engine can't be loaded any more, or is changed. */
 
 import { readdir } from 'node:fs/promises';
 import test from 'ava';
@@ -94,7 +94,7 @@ test('if its engine does not load, a new state starts beside the old one, with t
     t.is(unfinished.formerState?.engine, 'rocksdb');
     await closed(unfinished);
 
-    // Where the engine loads again before the new state is whole, nothing was lost.
+    // If the engine loads again before the new state is complete, nothing is lost.
     const back = await opened(dataDir, 'auto', BOTH);
     t.is(back.claim.engine.name, 'rocksdb');
     t.deepEqual((await valuesOf(back.state, ['a'])).map(String), ['a1']);

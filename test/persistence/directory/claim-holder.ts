@@ -1,4 +1,6 @@
-/** A process that claims a data directory and keeps nothing of the claim, until it is killed. */
+/**
+ * A process that claims a data directory without keeping a reference, and runs until it is killed.
+ */
 
 import { setTimeout } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';

@@ -72,7 +72,7 @@ onEachEngine(test, (engine) => {
     }));
 });
 
-test('a new directory can be read by its user alone; its parents are created as usual', (t) =>
+test('a new directory is accessible only to its owner; its parents are created as usual', (t) =>
   inTemporaryDirectory(async (directory) => {
     const parent = path.join(directory, 'data');
     const dataDir = path.join(parent, 'node1');

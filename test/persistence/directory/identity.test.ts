@@ -34,7 +34,7 @@ test('a new directory gets an identity, and keeps it', (t) =>
     });
     t.regex(made.incarnation, /^[0-9a-f-]{36}$/);
     t.deepEqual(await openIdentity(dataDir, NODE1), made);
-    // It says whose the folder `state` is, whatever the state lies in by now.
+    // It names the engine of the folder `state`, whichever engine is in use now.
     t.deepEqual(await openIdentity(dataDir, { ...NODE1, engine: 'classic-level' }), made);
     t.deepEqual(await readdir(dataDir), ['identity.json']);
     const other = await openIdentity(path.join(parent, 'data', 'node2'), { ...NODE1, nodeId: 'node2' });

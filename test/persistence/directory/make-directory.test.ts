@@ -3,7 +3,7 @@ import test from 'ava';
 import { makeDirectory } from '../../../persistence/files.js';
 import { inTemporaryDirectory } from '../directories.js';
 
-test('nodes that start together make the folder of their data directories together', (t) =>
+test('nodes can create the common parent of their data directories concurrently', (t) =>
   inTemporaryDirectory(async (parent) => {
     const start = (round: number): Promise<unknown> =>
       Promise.all(['n1', 'n2', 'n3'].map((id) => makeDirectory(path.join(parent, `data${round}`, id))));

@@ -49,7 +49,7 @@ async function written(disk: Disk, rounds: number): Promise<void> {
   await database.close();
 }
 
-test('a page that was changed, exchanged, removed or put back is found when it is opened', async (t) => {
+test('a page that was changed, swapped, removed or rolled back is detected at the start', async (t) => {
   const disk: Disk = new Map();
   await written(disk, 2);
   const before = new Map(disk);
@@ -71,10 +71,10 @@ test('a page that was changed, exchanged, removed or put back is found when it i
         changed.set(page, flipped);
       }, /does not decrypt/);
     await refused((changed) => changed.set(page, disk.get(pages[(at + 1) % 12]!)!), /does not decrypt/);
-    // What is missing at the end alone is what a crash takes: the log brings it back.
+    // Pages missing only at the end are what a crash loses: the log restores them.
     if (at < 11) await refused((changed) => changed.delete(page), /does not follow|is missing/);
   }
-  // Pages of another time, under the same numbers.
+  // Pages from an earlier history, under the same numbers.
   await written(before, 1);
   for (const page of pages.slice(6, 9))
     await refused((changed) => changed.set(page, before.get(page)!), /does not follow/);
@@ -82,7 +82,7 @@ test('a page that was changed, exchanged, removed or put back is found when it i
   await t.throwsAsync(openOn(other, ''), { message: /does not decrypt/ });
 });
 
-test('what is out of date is removed, while views keep what they see', async (t) => {
+test('outdated pages are removed, except those that open views need', async (t) => {
   const disk: Disk = new Map();
   const database = await open(disk);
   const value = (round: number): string => `${round}`.padEnd(10_000);

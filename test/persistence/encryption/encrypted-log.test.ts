@@ -29,7 +29,7 @@ async function storedEntries(disk: SimulatedDisk): Promise<readonly Entry[]> {
   return recovered.tail;
 }
 
-test('entries are encrypted, each for its place; one from another place or time ends the node', async (t) => {
+test('encrypted entries are bound to index and term; a misplaced one is fatal', async (t) => {
   const disk = simulatedDisk();
   const first = await open(disk);
   const members: Entry = {

@@ -46,7 +46,7 @@ test("an engine that can't be queried delays the exit only briefly", (t) => {
   t.is(pausedMs, 100);
 });
 
-/** The names are RocksDB's; a typing error there would be silence. */
+/** The names are RocksDB's; a typo in one would go unnoticed. */
 test('RocksDB reports its work while it is filled', async (t) => {
   const rocksdb = engineNamed('rocksdb');
   if (rocksdb === undefined) {

@@ -1,4 +1,4 @@
-/** What is sealed checks, however its parts lie in memory. */
+/** A record's checksum does not depend on how its parts are laid out in memory. */
 
 import { crc32 } from 'node:zlib';
 import test from 'ava';
@@ -11,8 +11,8 @@ import { temporaryDirectory, unexpected } from '../directories.js';
 const KEY = Buffer.from('key');
 
 /**
- * Nothing, in every way: some of these have no memory at all, of which `crc32` says 0 in place of
- * the sum so far.
+ * Empty arrays of every kind. For those without memory, `crc32` returns 0 instead of the running
+ * checksum.
  */
 const EMPTY: Readonly<Record<string, () => Uint8Array>> = {
   fresh: () => new Uint8Array(0),
@@ -38,7 +38,7 @@ for (const [name, empty] of Object.entries(EMPTY)) {
   });
 }
 
-/** Written down here once more, since what lies on disks was sealed by it. */
+/** An independent copy of the formula, since existing data depends on it. */
 test("property: the checksum covers the key's length, the key and the body, in any number of parts", (t) => {
   const bytes = fc.uint8Array({ maxLength: 30 });
   fc.assert(

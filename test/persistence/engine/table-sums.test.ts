@@ -20,7 +20,7 @@ async function written(directory: string, name: string, text: string): Promise<v
   await writeFile(path.join(directory, name), text);
 }
 
-/** One life of a database that leaves these files behind. */
+/** Simulates one run of a database that leaves these files behind. */
 async function live(
   directory: string,
   change: () => Promise<void> = () => Promise.resolve(),
@@ -62,7 +62,7 @@ test('a table file that has changed since the shutdown is refused', async (t) =>
       await damaged(directory, name);
       const error = await t.throwsAsync(checkTables(directory), { instanceOf: StorageError });
       t.is(error.fault, 'damaged');
-      t.is(error.message, `${directory} is damaged: ${name} is not what was written`);
+      t.is(error.message, `${directory} is damaged: ${name} does not match its checksum`);
     });
   }
 });
@@ -71,9 +71,9 @@ test('a shorter one, or that of another file, is refused as well', (t) =>
   inTemporaryDirectory(async (directory) => {
     await live(directory, () => fillAll(directory));
     await written(directory, NAMES[0]!, 'the rows');
-    await t.throwsAsync(checkTables(directory), { message: /000004\.sst is not what was written/ });
+    await t.throwsAsync(checkTables(directory), { message: /000004\.sst does not match its checksum/ });
     await written(directory, NAMES[0]!, await readFile(path.join(directory, NAMES[1]!), 'utf8'));
-    await t.throwsAsync(checkTables(directory), { message: /000004\.sst is not what was written/ });
+    await t.throwsAsync(checkTables(directory), { message: /000004\.sst does not match its checksum/ });
   }));
 
 test('a file that the engine replaces under the same number gets a new checksum', (t) =>
@@ -95,11 +95,11 @@ test('files beyond the limit of a start are verified afterwards', (t) =>
     await damaged(directory, NAMES[2]!);
     const sums = await checkTables(directory, 20_000);
     const error = await new Promise((resolve) => sums.start(resolve));
-    t.regex(String(error), /000012\.sst is not what was written/);
+    t.regex(String(error), /000012\.sst does not match its checksum/);
     await sums.stop();
-    // What it was to be is still known.
+    // The expected checksum is kept.
     await sums.finish();
-    await t.throwsAsync(checkTables(directory), { message: /000012\.sst is not what was written/ });
+    await t.throwsAsync(checkTables(directory), { message: /000012\.sst does not match its checksum/ });
   }));
 
 test('a shutdown leaves unverified files to the next start', (t) =>
@@ -107,7 +107,7 @@ test('a shutdown leaves unverified files to the next start', (t) =>
     await live(directory, () => fillAll(directory));
     const text = await readFile(path.join(directory, 'tables.sums'), 'utf8');
     await damaged(directory, NAMES[2]!);
-    // Whatever reads that file, throws.
+    // Any read of that file throws.
     const sums = await checkTables(directory, 0);
     sums.start(fail);
     const stopped = sums.stop();
@@ -117,12 +117,12 @@ test('a shutdown leaves unverified files to the next start', (t) =>
     const after = await readFile(path.join(directory, 'tables.sums'), 'utf8');
     for (const name of NAMES) t.deepEqual(sumOf(after, name), sumOf(text, name));
     t.regex(after, /000020\.sst/);
-    await t.throwsAsync(checkTables(directory), { message: /000012\.sst is not what was written/ });
+    await t.throwsAsync(checkTables(directory), { message: /000012\.sst does not match its checksum/ });
   }));
 
-test('a shutdown cancels the reading of a long file', (t) =>
+test('a shutdown cancels the reading of a large file', (t) =>
   inTemporaryDirectory(async (directory) => {
-    // Sparse, and minutes long.
+    // Sparse; reading it would take minutes.
     const file = path.join(directory, NAMES[0]!);
     await writeFile(file, '');
     await truncate(file, 256 * 1024 ** 3);
@@ -148,14 +148,14 @@ onLinux('a table file that cannot be read back is damaged', (t) =>
 );
 
 onEachEngine(test, (engine) => {
-  test(`${engine.name}: closing sums new files, unless they are removed next`, async (t) => {
+  test(`${engine.name}: closing checksums new files, unless they are removed next`, async (t) => {
     for (const then of [undefined, 'removed'] as const) {
       await inTemporaryDirectory(async (directory) => {
         const first = await opened(engine, directory);
         const row = { type: 'put', key: Buffer.from('k'), value: Buffer.from('v') } as const;
         await first.write([row]);
         await first.close();
-        // What was in the write-ahead log, the engine makes a table file of when it opens.
+        // On opening, the engine turns the write-ahead log into a table file.
         await (await opened(engine, directory)).close(then);
         const sums = await readFile(path.join(directory, 'tables.sums'), 'utf8');
         t.is(/\.(sst|ldb)/.test(sums), then === undefined, sums);
@@ -172,9 +172,9 @@ test('a manifest may grow and be deleted, but its beginning must not change', (t
     await live(directory, () => written(directory, name, `${text} and 15`));
     for (const spoiled of [text, `${text} and 1`, `${text} and 16`, `X${text.slice(1)} and 15`]) {
       await written(directory, name, spoiled);
-      await t.throwsAsync(checkTables(directory), { message: /MANIFEST-000005 is not what was written/ });
+      await t.throwsAsync(checkTables(directory), { message: /MANIFEST-000005 does not match its checksum/ });
     }
-    // What a process added that was killed then.
+    // Appended by a process that was then killed.
     await written(directory, name, `${text} and 15, and 18`);
     await t.notThrowsAsync(checkTables(directory));
     await live(directory, async () => {
@@ -205,7 +205,7 @@ test('a killed process leaves no checksum of an incomplete file', (t) =>
     await written(directory, '000020.sst', 'half');
     sums.start(fail);
     await new Promise(setImmediate);
-    // It is left behind as it is.
+    // Abandoned without a shutdown.
     await written(directory, '000020.sst', 'half and whole');
     await t.notThrowsAsync(checkTables(directory));
     await sums.stop();

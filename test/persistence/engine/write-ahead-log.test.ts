@@ -11,7 +11,7 @@ const BATCHES = 40;
 const VALUE_BYTES = 3000;
 const HEADER_BYTES = 7;
 
-/** Batches that fill several blocks, in a write-ahead log that no table file has taken over. */
+/** Batches that fill several blocks, in a write-ahead log that was not flushed to a table file. */
 async function filled(engine: Engine, directory: string): Promise<string> {
   const database = await openOn(engine, directory);
   for (let i = 0; i < BATCHES; i += 1) {
@@ -51,7 +51,7 @@ onEachEngine(test, (engine) => {
         await writeFile(file, whole.subarray(0, length));
         t.is(await findGap(directory), undefined, `cut at ${length}`);
       }
-      // The last write, as a crash may leave it: there in part, or its length but not its bytes.
+      // The last write, as a crash may leave it: partial, or with its length but not its bytes.
       const tail = whole.indexOf(keyOf(BATCHES - 1)) + 100;
       await writeFile(file, Buffer.concat([whole.subarray(0, tail), Buffer.alloc(whole.length - tail)]));
       t.is(await findGap(directory), undefined);

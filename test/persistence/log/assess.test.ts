@@ -23,7 +23,7 @@ function found(...mark: Parameters<typeof markOf>): RecoveredMark {
   return { kind: 'found', mark: markOf(...mark) };
 }
 
-test('a log at or above its mark, with its votes, is complete', (t) => {
+test('a log at or above its watermark, with its votes, is complete', (t) => {
   const whole: [RecoveredLog, RecoveredMark][] = [
     [EMPTY, { kind: 'none' }],
     [EMPTY, { kind: 'found', mark: FIRST_MARK }],
@@ -57,7 +57,7 @@ const DAMAGED: [string, RecoveredLog, RecoveredMark, RegExp][] = [
     'an earlier term',
     logOf([2, 9], hardState(2, 'n1')),
     found(3, undefined, [2, 9]),
-    /^the log knows of term 2 with a vote for n1, but the node promised term 3 without a vote$/,
+    /^the log has term 2 with a vote for n1, but the watermark has term 3 without a vote$/,
   ],
   [
     'no vote',
@@ -76,7 +76,7 @@ for (const [name, log, mark, what] of DAMAGED) {
     if (assessment.kind !== 'damaged' || mark.kind !== 'found') return;
     t.deepEqual(assessment.mark, mark.mark);
     t.regex(assessment.what, what);
-    // Never back, whichever of the two knows more.
+    // Term and vote never go back, whichever of the two is newer.
     const promise = laterPromise(log, mark);
     t.true((promise?.term ?? 0) >= Math.max(log.hardState?.term ?? 0, mark.mark.term));
     if (promise?.term === mark.mark.term && mark.mark.vote !== undefined) t.is(promise.vote, mark.mark.vote);
@@ -84,7 +84,7 @@ for (const [name, log, mark, what] of DAMAGED) {
   });
 }
 
-test('a log without a readable mark is in an unknown state', (t) => {
+test('a log without a readable watermark is in an unknown state', (t) => {
   const log = logOf([2, 9], hardState(2, 'n1'));
   t.like(assess(log, { kind: 'none' }), { kind: 'damaged', mark: undefined });
   t.like(assess(log, { kind: 'lost', why: 'the files are damaged' }), { kind: 'damaged', mark: undefined });

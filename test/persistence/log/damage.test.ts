@@ -23,16 +23,13 @@ function open({ directory }: SimulatedDisk, owner = 'node1'): Promise<OpenedLog>
   return openLogIn(directory, { owner, tailBytesMax: ALL, fatal: unexpected, segmentBytes: 700 });
 }
 
-/** What is on the disk, and the log that it is. */
+/** The files on disk, and the log that they hold. */
 interface Whole {
   readonly files: Files;
   readonly log: RecoveredLog;
 }
 
-/**
- * Three files or more, with entries that were replaced, behind a base that lies in the first of
- * them.
- */
+/** Three files or more, with entries that were replaced, and a base in the first file. */
 async function wholeLog(owner = 'node1'): Promise<Whole> {
   const disk = simulatedDisk();
   const { store } = await open(disk, owner);
@@ -58,7 +55,7 @@ async function wholeOf(disk: SimulatedDisk, owner?: string): Promise<Whole> {
   return { files, log: recovered };
 }
 
-/** What counts of a log that begins behind `base` or before it. */
+/** The entries after `base`, and the hard state, for comparison. */
 function kept({ tail, hardState: promise }: RecoveredLog, base: number): unknown {
   return {
     entries: plain(tail.filter(({ index }) => index > base)),
@@ -69,7 +66,7 @@ function kept({ tail, hardState: promise }: RecoveredLog, base: number): unknown
 
 type Outcome = 'refused' | 'shorter' | 'whole';
 
-/** Opens what is left of a log, and holds it against what it was. */
+/** Opens what is left of a log, and compares it with the original. */
 async function outcomeOf(t: ExecutionContext, whole: Whole, left: Files, what: string): Promise<Outcome> {
   const disk = simulatedDisk(left);
   let opened: OpenedLog;
@@ -102,7 +99,7 @@ function changed(files: Files, name: string, change: (bytes: Buffer) => Buffer):
   );
 }
 
-/** Every byte that was written, and some of the zeros behind. */
+/** Every byte that was written, and some of the zeros after them. */
 function placesIn(bytes: Buffer): number[] {
   const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
   const places = Array.from({ length: bytes.length }, (_, at) => at);
@@ -154,7 +151,7 @@ test('missing files are detected, whichever they are', async (t) => {
   for (let missing = 1; missing < 2 ** names.length; missing += 1) {
     const left = new Map([...whole.files].filter(([name]) => (missing & (1 << names.indexOf(name))) === 0));
     const outcome = await outcomeOf(t, whole, left, `without ${missing.toString(2)}`);
-    // A log may lose its end, as long as what is left knows where it begins.
+    // A log may lose its end, as long as the rest still has its base.
     const isBeginning = [...left.keys()].sort().every((name, i) => name === names[i]);
     t.not(outcome, 'whole', `without ${missing.toString(2)}`);
     if (!isBeginning) t.is(outcome, 'refused', `without ${missing.toString(2)}`);
@@ -186,7 +183,7 @@ test('zeroed ranges are detected, wherever they are', async (t) => {
 test('an old version of a file is harmless, or refused', async (t) => {
   const disk = simulatedDisk();
   const { store } = await open(disk);
-  /** As each file was at any time. */
+  /** Every version of each file. */
   const old: [string, Buffer][] = [];
   for (let first = 1; first < 60; first += 3) {
     await appended(store, {

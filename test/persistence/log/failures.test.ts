@@ -1,4 +1,4 @@
-/** The first operation of the disk that fails is the last one that counts. */
+/** The first failed disk operation is final. */
 
 import { writeFile } from 'node:fs/promises';
 import test from 'ava';
@@ -11,7 +11,7 @@ import { behind } from '../../contracts/log-model.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { simulatedDisk } from './simulated-disk.js';
 
-/** Appends, reads, and compacts, all beside each other, for as long as something comes back. */
+/** Appends, reads and compacts concurrently, for as long as the store calls back. */
 function use(store: LogStore, completed: (last: number) => void): void {
   const append = (last: number): void => {
     const batch = { entries: entriesOf(last + 1, last + 3, 1), hardState: hardState(1, 'node1', last) };

@@ -1,4 +1,4 @@
-/** How many files a log has, and how long they are. */
+/** The number and size of a log's files. */
 
 import { readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
@@ -66,7 +66,7 @@ test('a compaction deletes unused files, but none that is being read', (t) =>
     await store.close();
   }));
 
-test('files left by a compaction are deleted after the next opening', (t) =>
+test('files left by a compaction are deleted after the next start', (t) =>
   inTemporaryDirectory(async (directory) => {
     const first = await open(directory, 1000);
     await fill(first.store, 300);

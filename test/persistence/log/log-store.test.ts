@@ -20,7 +20,7 @@ const memory: LogContract = {
 logStoreContract(test, 'memory', memory);
 logCompactionContract(test, 'memory', memory);
 
-/** The size that a node has, and one with which every test needs several files. */
+/** The default segment size, and one with which every test needs several files. */
 for (const segmentBytes of [8 * 1024 * 1024, 1000]) {
   const contract: LogContract = {
     runs: 50,

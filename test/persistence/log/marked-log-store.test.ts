@@ -43,8 +43,8 @@ logStoreContract(test, 'marked', {
 });
 
 /**
- * Appends of several leaders: `back` entries go, some of whose places may be taken by entries of an
- * earlier term.
+ * Appends of several leaders: `back` entries are overwritten, possibly by entries of an earlier
+ * term.
  */
 const append = fc.record({
   back: fc.nat(3),
@@ -100,10 +100,9 @@ test('after a crash at any point, the log counts as complete, and completed vote
           task();
           if (lags.next().value) lagging.shift()?.();
         }
-        // The crash: what is still queued is gone. Both disks are as they are.
+        // The crash: queued tasks are lost, and both disks stay as they are.
         const after = open({ ...machine, defer: setImmediate, lag: setImmediate });
-        // A warning too many there is only where an end that is lower was just written, and is not
-        // done.
+        // A false alarm is only allowed while an append that shortens the log is in flight.
         if (!endsBefore(endOf(after.recovered), endDone)) {
           t.deepEqual(assess(after.recovered, after.mark), { kind: 'whole' });
         }
@@ -130,7 +129,7 @@ test('the first append writes the vote to log or watermark, whichever lacks it',
   await appended(open(machine).store, { entries: [], hardState: hardState(5, 'n2') });
   t.like(machine.mark.mark, { term: 5, vote: 'n2', last: { index: 2, term: 4 } });
   t.like(before, { term: 4 });
-  // The disk has lost it again, and the log goes on all the same.
+  // The disk has lost it again, and the log continues anyway.
   machine.log.hardState = hardState(4);
   const { store, recovered, mark } = open(machine);
   const promise = laterPromise(recovered, mark);

@@ -1,7 +1,4 @@
-/**
- * A log that begins its next file: until that one counts, the file before it stays, however little
- * is in it.
- */
+/** While a log starts its next file, the previous one must be kept, however little it holds. */
 
 import test from 'ava';
 import { openLogIn } from '../../../persistence/log/files/log-files.js';
@@ -15,16 +12,16 @@ import { simulatedDisk } from './simulated-disk.js';
 const OPTIONS = { owner: 'n1', tailBytesMax: ALL, fatal: unexpected, segmentBytes: 700 };
 
 interface Run {
-  /** Before the reset; how much of its file they leave depends on the length of the last one. */
+  /** Entries before the reset; the size of the last one decides how full the file is. */
   readonly entries: number;
   readonly lastBytes: number;
-  /** That the disk carries out behind the reset. */
+  /** Disk operations that complete after the reset. */
   readonly operations: number;
   readonly ending: Ending;
 }
 
 /**
- * What is found after a process ended while it began the next file, and deleted those before the
+ * What is recovered if the process ends while it starts the next file and deletes those before the
  * reset.
  */
 async function foundAfter({ entries, lastBytes, operations, ending }: Run): Promise<RecoveredLog[]> {

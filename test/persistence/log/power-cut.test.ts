@@ -49,12 +49,12 @@ function summaryOf(model: Model): unknown {
   return { ...shape, ...recoveredOf(model), tail: plain(entries) };
 }
 
-/** What a log may be once something has begun, and until it is done. */
+/** The valid contents of a log while an operation is in flight. */
 type Possible = readonly [Model, ...Model[]];
 
 /**
- * Begins what was drawn. `models` are those that come of it, in order; `done` when the last one
- * counts.
+ * Starts a generated step. `models` are its possible results, in order; `done` resolves once the
+ * last one is durable.
  */
 function begin(
   store: LogStore,
@@ -74,7 +74,7 @@ function begin(
       const base = compactionOf(model, drawn.to);
       if (base === undefined) return nothing;
       const compacting = compacted(store, base);
-      // Beside an append, which waits for its turn.
+      // Concurrent with an append, which waits for its turn.
       const appending = { ...model };
       const batch = batchFor(appending, { ...APPEND, sizes: [drawn.to % 200] });
       return { done: Promise.all([compacting, appended(store, batch)]), models: [model, appending] };
@@ -91,7 +91,7 @@ function begin(
 
 const APPEND = { do: 'append', back: 0, terms: [0], type: 'command', vote: undefined, commit: 1 } as const;
 
-/** Opens the log and does what was drawn, until the process ends. */
+/** Opens the log and runs the generated steps until the process ends. */
 async function liveOn(
   open: Open,
   disk: SimulatedDisk,
@@ -146,7 +146,7 @@ test('after repeated power failures, a log has the content before or after the l
   t.true(torn > RUNS / 10, `only ${torn} times there was something under way`);
 });
 
-/** Numbers that look random, from a seed. */
+/** A seeded pseudo-random generator. */
 function drawing(seed: number): Draw {
   let state = seed;
   return (below) => {

@@ -1,7 +1,6 @@
 /**
- * A directory in memory that fails once, is left by a process that is killed, or loses power. What
- * was not on disk by then is seen by the next process, but lost with the power, be it all of it or
- * in part.
+ * An in-memory directory that simulates an I/O error, a killed process, or a power cut. Unsynced
+ * data survives a kill; a power cut loses all or part of it.
  */
 
 import type { LogDirectory, LogFile } from '../../../persistence/log/files/log-directory.js';
@@ -12,20 +11,20 @@ const SECTOR_BYTES = 512;
 interface File {
   /** As processes see it. */
   bytes: Buffer;
-  /** By their place, the sectors that are not on disk, and what is there instead. */
+  /** The unsynced sectors by offset, with the old content that is still on disk. */
   readonly unsynced: Map<number, Buffer>;
   /** The length on disk. */
   length: number;
-  /** On disk, where the file was cut off and that is not. */
+  /** The content on disk, while a truncation is not synced. */
   uncut: Buffer | undefined;
 }
 
-/** Gives 0 up to `below`, itself excluded. */
+/** Returns a random integer from 0 to `below - 1`. */
 export type Draw = (below: number) => number;
 
 export interface SimulatedDisk {
   readonly directory: LogDirectory;
-  /** What there is now, by name. Changing a Buffer changes the file. */
+  /** The current files, by name. Changing a Buffer changes the file. */
   readonly files: ReadonlyMap<string, { readonly bytes: Buffer }>;
   /** Lets one operation fail, after this number of successful ones. */
   failIn(operations: number): void;
@@ -49,22 +48,22 @@ function fileOf(bytes: Buffer): File {
 }
 
 /**
- * What a name has stood for since it was synced last; the first one is on disk, the last one is
- * what processes see.
+ * The files that each name has referred to since the last sync; the first one is on disk, the last
+ * one is what processes see.
  */
 type Names = Map<string, (File | undefined)[]>;
 
 function diskOf(names: Names): SimulatedDisk {
-  /** What was under way when the process stopped. */
+  /** The operations that were in flight when the process stopped. */
   const halfway: ((draw: Draw) => void)[] = [];
   let left = Infinity;
   let leftToFailure = Infinity;
   let report: () => void = () => undefined;
   const stopped = new Promise<void>((resolve) => (report = resolve));
 
-  /** @param part what there may be of it when the process stops meanwhile */
+  /** @param part its partial effect, if the process stops meanwhile */
   const operation = async <T>(work: () => T, part: (draw: Draw) => void = () => undefined): Promise<T> => {
-    // Others go on between.
+    // Lets other operations interleave.
     await new Promise(setImmediate);
     if (left <= 0) {
       halfway.push(part);
@@ -76,7 +75,7 @@ function diskOf(names: Names): SimulatedDisk {
     if (leftToFailure === -1) throw new Error('EIO: i/o error');
     return work();
   };
-  /** That it is under way may be enough. */
+  /** An operation that may take effect even if the process stops before it completes. */
   const maybe = <T>(work: () => T, part: () => unknown = work): Promise<T> =>
     operation(work, (draw) => {
       if (draw(2) === 0) part();
@@ -153,7 +152,7 @@ function diskOf(names: Names): SimulatedDisk {
   };
 }
 
-/** In memory alone. */
+/** Writes to the page cache only. */
 function overwrite(file: File, bytes: Buffer, at: number): void {
   const end = at + bytes.length;
   const before = file.bytes;
@@ -172,7 +171,7 @@ function cut(file: File, bytes: number): void {
   file.bytes = Buffer.from(file.bytes.subarray(0, bytes));
 }
 
-/** What was written from `from` to `to` is on disk, and how long the file is. */
+/** Makes the range `from`..`to` and the file's length durable. */
 function sync(file: File, from: number, to: number): void {
   for (const sector of file.unsynced.keys())
     if (sector < to && sector + SECTOR_BYTES > from) file.unsynced.delete(sector);
@@ -184,6 +183,6 @@ function whatIsOnDisk({ bytes, unsynced, length, uncut }: File, draw: Draw): Buf
   if (uncut !== undefined && draw(2) === 0) return uncut;
   const found = Buffer.from(bytes);
   for (const [sector, old] of unsynced) if (draw(2) === 0) old.copy(found.subarray(sector));
-  // Of a new length nothing, all, or something between.
+  // A file's growth may be lost completely, partly, or not at all.
   return draw(3) === 0 ? found.subarray(0, length + draw(Math.max(0, found.length - length) + 1)) : found;
 }

@@ -26,13 +26,13 @@ watermarkContract(test, 'watermark file', async () => {
   const { path: directory, remove } = await temporaryDirectory();
   return {
     open: () => openWatermarkFile({ directory, owner: 'me', fatal: unexpected }),
-    // What the port promises, and the time of a write on a busy machine.
+    // The documented lag, plus the time of a write on a busy machine.
     lag: () => delay(MARK_LAG_MS_MAX + 200),
     dispose: remove,
   };
 });
 
-/** Leaves a mark that was promised, and says what is then found after `befalls`. */
+/** Persists a watermark, calls `tamper`, and returns what is recovered. */
 async function foundAfter(
   directory: string,
   befalls: (files: readonly string[]) => Promise<unknown>,
@@ -70,7 +70,7 @@ test('a vote survives damage to either of the two files', async (t) => {
       inTemporaryDirectory(async (directory) => {
         const found = { kind: 'found', mark: PROMISED };
         t.deepEqual(await foundAfter(directory, (files) => befall(files[which]!)), found);
-        // It was put right, so that the other file may be next.
+        // It was repaired, so the other file may be damaged next.
         const again = await openWatermarkFile({ directory, owner: 'me', fatal: unexpected });
         t.deepEqual(again.recovered, found);
         await again.watermark.close();
@@ -86,7 +86,7 @@ test('a vote survives damage to either of the two files', async (t) => {
 
 // Reading it fails with EIO, as reading a bad sector does.
 const onLinux = process.platform === 'linux' ? test : test.skip;
-onLinux('a promise outlives a file that cannot be read', (t) =>
+onLinux('a vote survives a file that cannot be read', (t) =>
   inTemporaryDirectory(async (directory) => {
     const unreadable = async (file = ''): Promise<void> => {
       await rm(file);
@@ -94,7 +94,7 @@ onLinux('a promise outlives a file that cannot be read', (t) =>
     };
     const found = { kind: 'found', mark: PROMISED };
     t.deepEqual(await foundAfter(directory, ([one]) => unreadable(one)), found);
-    // It was put right.
+    // It was repaired.
     await unreadable(path.join(directory, 'watermark.1'));
     const again = await openWatermarkFile({ directory, owner: 'me', fatal: unexpected });
     t.deepEqual(again.recovered, found);
@@ -102,7 +102,7 @@ onLinux('a promise outlives a file that cannot be read', (t) =>
   }),
 );
 
-test('with both damaged, the mark is lost; with both missing, there is none', async (t) => {
+test('with both damaged, the watermark is lost; with both missing, there is none', async (t) => {
   const lost = async (
     befalls: (files: readonly string[]) => Promise<unknown>,
     owner?: string,
@@ -127,7 +127,7 @@ test('with both damaged, the mark is lost; with both missing, there is none', as
   });
 });
 
-test('a failed write is fatal once, and the promise never completes', (t) =>
+test('a failed write is fatal once, and never completes', (t) =>
   inTemporaryDirectory(async (directory) => {
     const errors: StorageError[] = [];
     let report: () => void = () => undefined;

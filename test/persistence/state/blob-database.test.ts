@@ -1,4 +1,4 @@
-/** A state whose values are in files keeps the contract of any other. */
+/** A state with blob files has the same contract as any other. */
 
 import { readdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -33,10 +33,10 @@ const contract: StateContract = {
     };
   },
 };
-stateStoreContract(test, 'values in files', contract);
-stateRestoreContract(test, 'values in files', contract);
+stateStoreContract(test, 'blob files', contract);
+stateRestoreContract(test, 'blob files', contract);
 
-test('deleted values free the disk, though nothing else is written', async (t) => {
+test('deleted blobs free disk space, even if nothing else is written', async (t) => {
   const { path: directory, remove } = await temporaryDirectory();
   const state = await openDiskStateStore({
     engine: anyEngine,
@@ -60,7 +60,7 @@ test('deleted values free the disk, though nothing else is written', async (t) =
   await remove();
 });
 
-test('values in files are read by whoever opens the state', async (t) => {
+test('blobs are readable even if writing them is off', async (t) => {
   const { path: directory, remove } = await temporaryDirectory();
   const options = { engine: anyEngine, directory, fatal: unexpected };
   const value = 'long'.repeat(2000);
@@ -83,7 +83,7 @@ test('values in files are read by whoever opens the state', async (t) => {
   await remove();
 });
 
-test('a restore puts long values into few files', async (t) => {
+test('a restore puts blobs into few files', async (t) => {
   const { path: directory, remove } = await temporaryDirectory();
   const options = { engine: anyEngine, directory, fatal: unexpected };
   const state = await openDiskStateStore({ ...options, filed: { isOn: () => true } });
@@ -97,7 +97,7 @@ test('a restore puts long values into few files', async (t) => {
   await remove();
 });
 
-test('what a kill left of a file of values is no damage', async (t) => {
+test('a blob file that a kill left incomplete is not damage', async (t) => {
   const { path: directory, remove } = await temporaryDirectory();
   const options = { engine: anyEngine, directory, fatal: unexpected, filed };
   const first = await openDiskStateStore(options);
@@ -107,7 +107,7 @@ test('what a kill left of a file of values is no damage', async (t) => {
   writeFileSync(path.join(files, '00000002.values'), '');
   writeFileSync(path.join(files, '00000003.values.part'), 'half');
   const second = await openDiskStateStore(options);
-  // Each write looks at one of the files.
+  // Each write checks one of the files for garbage.
   for (let at = 2; at <= 6; at += 1) await written(second, batchOf(at, { a: `value ${at}` }));
   t.deepEqual((await valuesOf(second, ['a'])).map(String), ['value 6']);
   await second.close();

@@ -21,13 +21,13 @@ const OPTIONS = {
 
 interface Watched {
   readonly store: StateStore & RowCounter;
-  /** What reached the store under it: one text an operation. */
+  /** The operations that reached the underlying store, as text. */
   readonly reached: readonly string[];
   /** The keys that were read from there. */
   readonly asked: readonly string[];
   /** Scans that reached it. */
   readonly scanned: () => number;
-  /** Writes what waits, unless it is to wait for longer than this. */
+  /** Fires the flush timer, unless its delay is longer than this. */
   readonly flush: (withinMs?: number) => void;
 }
 
@@ -81,7 +81,7 @@ function watched(
   };
 }
 
-/** Of V8's heap, where an object comes that was alive at two collections of new ones. */
+/** The size of V8's old space, which holds objects that survived two scavenges. */
 function oldBytes(): number {
   return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'old_space')?.space_used_size ?? 0;
 }
@@ -131,7 +131,7 @@ test('many rows are written soon, however short they are', async (t) => {
   await store.close();
 });
 
-test('long values wait for others, and are then written together', async (t) => {
+test('blobs wait for others, and are then written together', async (t) => {
   const options = { pendingBytesMax: 100_000, flushLongBytes: 10_000 };
   const { store, reached, flush } = watched(0, setImmediate, options);
   const long = 'x'.repeat(4096);
@@ -223,7 +223,7 @@ test('a row marked as new that is added and deleted is never written, even if it
   t.deepEqual(reached, []);
   await written(store, isNew(3));
   flush();
-  // It is on its way: from now on it must be deleted where it goes.
+  // It is being flushed, so a deletion must now reach the store.
   await written(store, batchOf(4, {}, ['r']));
   await written(store, isNew(5));
   await written(store, batchOf(6, {}, ['r']));
@@ -244,7 +244,7 @@ test('a row that is likely to be read is cached when it is written', async (t) =
 
 const id = fc.constantFrom('a', 'b', 'c', 'd');
 
-/** All rows that begin with it. */
+/** All rows that start with this letter. */
 function tableOf(letter: string): Range {
   return { ...EVERYTHING, gte: letter, lt: String.fromCharCode(letter.charCodeAt(0) + 1) };
 }
@@ -273,8 +273,7 @@ const step = fc.oneof(
 );
 
 /**
- * Whatever the store under it is just doing: its reads and writes go on only where the history says
- * so, and in any order.
+ * The underlying store's reads and writes only complete where the history says so, in any order.
  */
 test('reads and the final content match those of an unbuffered store', async (t) => {
   await fc.assert(
@@ -289,7 +288,7 @@ test('reads and the final content match those of an unbuffered store', async (t)
         const reads: Promise<void>[] = [];
         let writing: Promise<void> | undefined;
         let index = 0;
-        /** Until `work` is over, everything goes on. */
+        /** Completes all operations until `work` is done. */
         const finish = async (work: Promise<unknown>): Promise<void> => {
           const progress = { over: false };
           const over = (): void => void (progress.over = true);
@@ -311,7 +310,7 @@ test('reads and the final content match those of an unbuffered store', async (t)
               Object.fromEntries(drawn.puts.map((key) => [key, value])),
               drawn.deletes,
             );
-            // Only ever of a row that there is not, as a writer has read.
+            // Only set for a row that does not exist, as a writer would have read.
             const isNew = (key: string): boolean => drawn.saysNew && !model.has(key);
             const puts = batch.puts.map(([key, row]) => [key, row, isNew(key)] as const);
             writing = written(store, { ...batch, puts });

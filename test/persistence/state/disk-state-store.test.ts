@@ -1,5 +1,6 @@
 /**
- * Apart from the other stores, since `scripts/checks/test-nodes.mjs` runs it under every Node.js.
+ * Separate from the other stores, since `scripts/checks/test-nodes.mjs` runs it under every
+ * Node.js.
  */
 
 import { setFlagsFromString } from 'node:v8';

@@ -1,4 +1,4 @@
-/** What is on the disk of a state behind a restore, and after a crash at any point of it. */
+/** A state's directory after a restore, and after a crash at any point of it. */
 
 import { cp, mkdir, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
@@ -22,10 +22,10 @@ async function contentOf(directory: string): Promise<string[]> {
 }
 
 function t0(holds: boolean): void {
-  if (!holds) throw new Error('the scan is of another position than the state');
+  if (!holds) throw new Error('the scan has a different applied position than the state');
 }
 
-/** A state with old content, and what a restore makes of a copy. */
+/** A state with old content, and a copy of it after a restore. */
 async function oldAndNew(root: string): Promise<{ old: string; replaced: string }> {
   const old = path.join(root, 'old');
   const first = await openDiskStateStore({ engine, directory: old, fatal: unexpected });
@@ -101,7 +101,7 @@ test('a directory with other content is refused, and not changed', (t) =>
       openDiskStateStore({ engine, directory: replaced, fatal: unexpected }),
       {
         instanceOf: StorageError,
-        message: /no state of this version/,
+        message: /not a state of this version/,
       },
     );
     t.is(error.fault, 'unusable');

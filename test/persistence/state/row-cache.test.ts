@@ -49,7 +49,7 @@ test('returned values do not change when the row is written again', (t) => {
   t.is(cache.get('a')?.toString(), 'behind');
 });
 
-test('a long row is copied once for several reads, until it is written again', (t) => {
+test('a large row is copied once for several reads, until it is written again', (t) => {
   const cache = new RowCache(1_000_000);
   cache.keep('a', Buffer.alloc(50_000, 1));
   const first = cache.get('a');
@@ -70,7 +70,7 @@ test('overwritten rows take no more memory; the oldest rows are dropped', (t) =>
   t.true(cache.get('k99') !== undefined);
 });
 
-test('each of many rows is found again, until newer ones take its place', (t) => {
+test('each of many rows is found again, until newer ones evict it', (t) => {
   const rowOf = (at: number): Buffer => Buffer.from(String(at));
   const cache = new RowCache(400_000);
   const found = (count: number): number[] =>

@@ -66,7 +66,7 @@ onEachEngine(test, (engine) => {
   });
 });
 
-test('with a damaged mark the state is rebuilt, from the snapshots', async (t) => {
+test('with a damaged marker the state is rebuilt, from the snapshots', async (t) => {
   const { path: dataDir, remove } = await temporaryDirectory();
   t.teardown(remove);
   await closed(await openOn(dataDir, 'classic-level'));
@@ -81,7 +81,7 @@ test('with a damaged mark the state is rebuilt, from the snapshots', async (t) =
 
 const onLinux = process.platform === 'linux' ? test : test.skip;
 
-onLinux('a mark that cannot be written leaves what there was', async (t) => {
+onLinux('a marker that cannot be written leaves the previous one', async (t) => {
   const { path: dataDir, remove } = await temporaryDirectory();
   t.teardown(remove);
   const before = { kind: 'suspect', what: 'applying failed', index: 7 } as const;
@@ -92,7 +92,7 @@ onLinux('a mark that cannot be written leaves what there was', async (t) => {
 });
 
 // Reading it fails with EIO, as reading a bad sector does.
-onLinux('a state with a sector that cannot be read is made anew', async (t) => {
+onLinux('a state with a sector that cannot be read is rebuilt', async (t) => {
   const { path: dataDir, remove } = await temporaryDirectory();
   t.teardown(remove);
   const first = await openOn(dataDir, 'classic-level');

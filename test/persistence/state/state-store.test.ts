@@ -19,7 +19,7 @@ const memory: StateContract = {
 stateStoreContract(test, 'memory', memory);
 stateRestoreContract(test, 'memory', memory);
 
-/** So little room that every path is taken: writes that wait, rows that are forgotten. */
+/** Limits so small that every path is taken: writes wait, and rows are evicted. */
 const tight = {
   pendingBytesMax: 64,
   pendingRowsMax: 10,

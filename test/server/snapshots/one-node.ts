@@ -1,7 +1,4 @@
-/**
- * Everything that a node does about snapshots, without the node: its core and its log are what a
- * test says.
- */
+/** A node's snapshot functions without the node: the test stands in for its core and log. */
 
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { InstallSnapshot, InstallSnapshotResponse } from '../../../raft/messages.js';
@@ -22,15 +19,15 @@ export interface OneNode {
   readonly snapshots: Snapshots;
   readonly store: SnapshotStore;
   readonly disk: MemorySnapshotDisk;
-  /** What was said of failures. */
+  /** The reported failures. */
   readonly failures: readonly string[];
   /** The receivers whose transfers were reported to the core as ended. */
   readonly ended: readonly string[];
-  /** Up to where the log was compacted. */
+  /** The indexes that the log was compacted to. */
   readonly compacted: readonly number[];
   /** The state is durable up to here at most. */
   durableIndex: number;
-  /** The state gets to `index`, with this much more log; default: 10 bytes. */
+  /** Advances the state to `index`, and the log by `logBytes`; default: 10 bytes. */
   apply(index: number, logBytes?: number): Promise<void>;
   /** Applies `index`, and takes a snapshot. */
   take(index: number): Promise<SnapshotFile>;

@@ -1,4 +1,4 @@
-/** Snapshots leave the last of the disk to log and state. */
+/** Snapshots leave the last free disk space to the log and the state. */
 
 import test from 'ava';
 import { spaceForState } from '../../../server/snapshots/disk-space.js';
@@ -18,8 +18,8 @@ test('without space for a new snapshot, older ones are removed, except those in 
   for (const index of [2, 3, 4, 5]) await node.take(index);
   const [first, , , newest] = node.store.list();
   node.store.pin(first!.id);
-  // It will take as much as the last one, and leaves half of the reserve. Without one of them there
-  // is room.
+  // It is expected to be as large as the last one, and must leave half of the reserve. Removing one
+  // of them frees enough.
   const { bytes } = newest!;
   node.disk.capacityBytes = usedBytes(node) + FREE_BYTES / 2 + 0.5 * bytes;
   await node.take(6);
@@ -35,9 +35,9 @@ test('without space for a new snapshot, older ones are removed, except those in 
   }
   t.false(node.store.list().some(({ id }) => id === newest!.id));
   t.deepEqual([...node.disk.files.keys()], [`${first!.id}.snap`, `${node.store.list().at(-1)!.id}.snap`]);
-  // Told once, with what to do.
+  // Reported once, with the remedy.
   t.is(node.failures.length, 1);
-  t.regex(node.failures[0]!, /bytes are free.*make room/);
+  t.regex(node.failures[0]!, /bytes are free.*free up space/);
 
   node.disk.capacityBytes = Infinity;
   await node.take(9);
@@ -68,7 +68,7 @@ test('a state without space beside the present one is not restored; older snapsh
   t.deepEqual(node.store.list(), [newest]);
 });
 
-test('a short disk keeps less of the log, and has snapshots made for it', async (t) => {
+test('with little disk space, less of the log is kept and snapshots are due sooner', async (t) => {
   const node = await oneNode({ freeBytes: FREE_BYTES, trailingLogBytes: 80 });
   for (let index = 2; index <= 12; index += 1) await node.take(index);
   let nowMs = 0;

@@ -1,4 +1,4 @@
-/** When nodes make their snapshots by themselves. */
+/** Automatic snapshots, and the compaction that follows them. */
 
 import test from 'ava';
 import { RARE_SNAPSHOTS } from '../memory-snapshots.js';
@@ -16,7 +16,7 @@ test('stopping ends the pause between two blocks, and leaves no file', async (t)
   t.is(node.disk.files.size, 0);
 });
 
-/** Up to where a snapshot at index 10, after entries of 10 bytes, has the log compacted. */
+/** The indexes that the log is compacted to by a snapshot at index 10, with entries of 10 bytes. */
 async function compactedBy(trailingLogBytes: number, durableIndex = Infinity): Promise<readonly number[]> {
   const node = await oneNode({ trailingLogBytes });
   node.durableIndex = durableIndex;

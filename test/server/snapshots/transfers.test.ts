@@ -1,4 +1,4 @@
-/** Transfers that begin again, or are not needed any more. */
+/** Transfers that restart, or are not needed any more. */
 
 import { crc32 } from 'node:zlib';
 import test from 'ava';
@@ -21,7 +21,7 @@ test('a member that is wiped during a transfer gets another snapshot, without in
   t.is(node.snapshots.progress('n2'), undefined);
 });
 
-test('a transfer is cancelled once the log has brought the state as far', async (t) => {
+test('a transfer is cancelled once the log has brought the state to the same index', async (t) => {
   const other = await oneNode();
   const made = await other.take(20);
   const { id: snapshotId, bytes: bytesTotal, position: snapshot } = made;
