@@ -41,17 +41,17 @@ export class Lifecycle {
     if (this.#hasFailed) return;
     const running = work();
     this.#inFlight += 1;
-    const over = (then: () => void): void => {
+    const finish = (then: () => void): void => {
       this.#inFlight -= 1;
       if (!this.#hasFailed) then();
       if (this.#inFlight === 0) this.#idle?.();
     };
     running.then(
       // An exception of `done` must surface as an uncaught one.
-      (result) => process.nextTick(over, () => done(result)),
+      (result) => process.nextTick(finish, () => done(result)),
       (error: unknown) => {
         this.fail(error);
-        over(() => undefined);
+        finish(() => undefined);
       },
     );
   }

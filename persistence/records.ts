@@ -19,36 +19,36 @@ const UINT32_VALUES = 2 ** 32;
 const APPLIED_HEADER_BYTES = 3 * UINT64_BYTES;
 
 /** Continues a checksum. An empty array is skipped: `crc32` returns 0 for one without memory. */
-export function addTo(sum: number, bytes: Uint8Array): number {
-  return bytes.length === 0 ? sum : crc32(bytes, sum);
+export function addTo(checksum: number, bytes: Uint8Array): number {
+  return bytes.length === 0 ? checksum : crc32(bytes, checksum);
 }
 
 /** Starts with the key's length, so that moving bytes between key and body changes the checksum. */
-function keySum(key: Uint8Array): number {
+function keyChecksum(key: Uint8Array): number {
   return addTo(key.length, key);
 }
 
 /** Returns a copy of the parts with their checksum in front. */
-export function seal(key: Uint8Array, ...parts: readonly Uint8Array[]): Buffer {
+export function withChecksum(key: Uint8Array, ...parts: readonly Uint8Array[]): Buffer {
   let length = CRC_BYTES;
   for (const part of parts) length += part.length;
   const record = Buffer.allocUnsafe(length);
   let at = CRC_BYTES;
-  let sum = keySum(key);
+  let checksum = keyChecksum(key);
   for (const part of parts) {
     record.set(part, at);
     at += part.length;
-    sum = addTo(sum, part);
+    checksum = addTo(checksum, part);
   }
-  record.writeUInt32BE(sum, 0);
+  record.writeUInt32BE(checksum, 0);
   return record;
 }
 
 /** Only the prefix that `withChecksum` would add, for a body that is too large to copy. */
-export function sumOf(key: Uint8Array, body: Uint8Array): Buffer {
-  const sum = Buffer.allocUnsafe(CRC_BYTES);
-  sum.writeUInt32BE(addTo(keySum(key), body), 0);
-  return sum;
+export function checksumOf(key: Uint8Array, body: Uint8Array): Buffer {
+  const checksum = Buffer.allocUnsafe(CRC_BYTES);
+  checksum.writeUInt32BE(addTo(keyChecksum(key), body), 0);
+  return checksum;
 }
 
 /**
@@ -56,11 +56,11 @@ export function sumOf(key: Uint8Array, body: Uint8Array): Buffer {
  * @param what name of the record in error messages, or a function that returns it
  * @throws StorageError `damaged`
  */
-export function unseal(what: string | (() => string), key: Uint8Array, record: Buffer): Buffer {
+export function verifyChecksum(what: string | (() => string), key: Uint8Array, record: Buffer): Buffer {
   const name = (): string => (typeof what === 'string' ? what : what());
   if (record.length < CRC_BYTES) throw damaged(name(), `only ${record.length} bytes are left of it`);
   const body = record.subarray(CRC_BYTES);
-  if (record.readUInt32BE(0) !== addTo(keySum(key), body))
+  if (record.readUInt32BE(0) !== addTo(keyChecksum(key), body))
     throw damaged(name(), 'its checksum does not match');
   return body;
 }
@@ -92,13 +92,13 @@ export function encodeApplied(key: Uint8Array, applied: Applied): Buffer {
   writeSafeInteger(header, applied.term, UINT64_BYTES);
   writeSafeInteger(header, applied.configurationIndex, 2 * UINT64_BYTES);
   const json = applied.configuration === undefined ? '' : JSON.stringify(applied.configuration);
-  return seal(key, header, Buffer.from(json, 'utf8'));
+  return withChecksum(key, header, Buffer.from(json, 'utf8'));
 }
 
 /** @throws StorageError `damaged` */
 export function decodeApplied(key: Uint8Array, record: Buffer): Applied {
   const what = 'the record of the applied position';
-  const body = unseal(what, key, record);
+  const body = verifyChecksum(what, key, record);
   if (body.length < APPLIED_HEADER_BYTES) throw damaged(what, 'it is too short');
   return {
     index: readSafeInteger(what, body, 0),

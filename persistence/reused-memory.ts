@@ -4,16 +4,16 @@
  */
 
 /** Larger requests get a buffer of their own. */
-const KEPT_BYTES_MAX = 8 * 1024 * 1024;
+const REUSED_BYTES_MAX = 8 * 1024 * 1024;
 
 export type ReusedMemory = (bytes: number) => Buffer;
 
 /** Each call returns the same memory, so the previous result must not be in use any more. */
 export function reusedMemory(): ReusedMemory {
-  let kept = Buffer.alloc(0);
+  let buffer = Buffer.alloc(0);
   return (bytes) => {
-    if (bytes > KEPT_BYTES_MAX) return Buffer.allocUnsafeSlow(bytes);
-    if (bytes > kept.length) kept = Buffer.allocUnsafeSlow(2 ** Math.ceil(Math.log2(bytes)));
-    return kept.subarray(0, bytes);
+    if (bytes > REUSED_BYTES_MAX) return Buffer.allocUnsafeSlow(bytes);
+    if (bytes > buffer.length) buffer = Buffer.allocUnsafeSlow(2 ** Math.ceil(Math.log2(bytes)));
+    return buffer.subarray(0, bytes);
   };
 }

@@ -16,9 +16,9 @@ import type { LogStore, RecoveredLog } from './log-store.js';
 import { markedLogStore } from './log/marked-log-store.js';
 import { BufferedStateStore, type RowCounter } from './state/cache/buffered-state-store.js';
 import { openDiskStateStore } from './state/disk-state-store.js';
-import { formatMarkingStore } from './state/format-mark.js';
+import { withFormatTracking } from './state/format-tracking.js';
 import { stateFolder, stateFolders } from './directory/choose-engine.js';
-import { openSoundState, removeFormerStates } from './state/sound-state.js';
+import { openOrResetState, removeFormerStates } from './state/open-state.js';
 import { markState } from './state/state-mark.js';
 import type { StateStore } from './state-store.js';
 import { openWatermarkFile } from './log/watermark-file.js';
@@ -84,12 +84,12 @@ const BUFFER = Object.freeze({
   // A larger batch needs fresh memory each time, and LevelDB takes three times as long to build it.
   flushBytes: 1024 * 1024,
   flushRows: 4096,
-  flushLongBytes: 8 * 1024 * 1024,
+  flushBlobBytes: 8 * 1024 * 1024,
   isLikelyRead: isKeyRow,
 });
 
 /** Releases that can't read blobs refuse a directory of this format. */
-const FILED_SINCE_FORMAT = 2;
+const BLOBS_SINCE_FORMAT = 2;
 
 /** @throws StorageError with the affected `part`, after closing whatever was opened */
 export async function openStorage(options: StorageOptions): Promise<Storage> {
@@ -116,8 +116,8 @@ async function openLog(options: StorageOptions, { incarnation: owner }: Identity
   const { dataDir: directory, encryption } = claim;
   const fatal = fatalIn('log', options);
   const logOptions = { owner, tailBytesMax, fatal, aead: encryption?.aead };
-  const opening = openLogFiles(path.join(directory, 'log'), logOptions);
-  const { store, recovered, size } = await inPart('log', opening);
+  const logDirectory = path.join(directory, 'log');
+  const { store, recovered, size } = await inPart('log', openLogFiles(logDirectory, logOptions));
   try {
     const watermark = openWatermarkFile({ directory, owner, fatal: fatalIn('watermark', options) });
     const { watermark: file, recovered: mark } = await inPart('watermark', watermark);
@@ -151,19 +151,19 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
   const folder = folderOf(engine.name);
   const folders = await stateFolders(dataDir);
   const former = ENGINE_NAMES.find((name) => name !== engine.name && folders.includes(folderOf(name)));
-  const isBegunAnew = former !== undefined && !folders.includes(folder);
-  const isPlain = claim.engine.isPlain === true;
+  const isRebuilt = former !== undefined && !folders.includes(folder);
+  const supportsBlobs = claim.engine.supportsBlobs === true;
   let stateFormat = stateFormatOf(identity);
-  const filed = { isOn: () => isPlain && stateFormat >= FILED_SINCE_FORMAT };
-  const { state, removed } = await openSoundState({
+  const blobs = { isEnabled: () => supportsBlobs && stateFormat >= BLOBS_SINCE_FORMAT };
+  const { state, removed } = await openOrResetState({
     dataDir,
     folder,
-    open: (directory) => openDiskStateStore({ engine, directory, fatal, filed, writeBufferBytes }),
+    open: (directory) => openDiskStateStore({ engine, directory, fatal, blobs, writeBufferBytes }),
   });
   const rows = new BufferedStateStore(state, {
     ...BUFFER,
     // Without blob files, large values are written like any other row.
-    ...(!isPlain && { flushLongBytes: BUFFER.flushBytes }),
+    ...(!supportsBlobs && { flushBlobBytes: BUFFER.flushBytes }),
     cacheBytes,
     failed: failure.signal,
   });
@@ -172,10 +172,10 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
     stateFormat = format;
   };
   return {
-    state: formatMarkingStore(rows, stateFormat, record, fatal),
+    state: withFormatTracking(rows, stateFormat, record, fatal),
     rows,
     stateRemoved: removed,
-    engineWarning: isBegunAnew
+    engineWarning: isRebuilt
       ? `${reason}: the state is made anew with ${engine.name}, from snapshots, log and other nodes`
       : unavailable && `${unavailable}: ${engine.name} keeps the state`,
     formerState: former && { engine: former, directory: path.join(dataDir, folderOf(former)) },
@@ -198,9 +198,9 @@ function fatalIn(part: StoragePart, { fatal }: StorageOptions): Fatal {
   };
 }
 
-async function inPart<T>(part: StoragePart, opening: Promise<T>): Promise<T> {
+async function inPart<T>(part: StoragePart, work: Promise<T>): Promise<T> {
   try {
-    return await opening;
+    return await work;
   } catch (error) {
     throw error instanceof StorageError ? error.of(part) : error;
   }

@@ -7,33 +7,33 @@
 import type { NodeId } from '../membership/configuration.js';
 import { ORIGIN, type Position, type Term } from '../raft/entry.js';
 
-export interface Mark {
+export interface Watermark {
   readonly term: Term;
   readonly vote: NodeId | undefined;
-  /** The last entry of the durable log, at most `MARK_LAG_MS_MAX` old. */
+  /** The last entry of the durable log, at most `WATERMARK_LAG_MS_MAX` old. */
   readonly last: Position;
 }
 
 /** The watermark of a new node. */
-export const FIRST_MARK: Mark = Object.freeze({ term: 0, vote: undefined, last: ORIGIN });
+export const INITIAL_WATERMARK: Watermark = Object.freeze({ term: 0, vote: undefined, last: ORIGIN });
 
 /** The longest time by which `last` may lag, not counting one write. */
-export const MARK_LAG_MS_MAX = 100;
+export const WATERMARK_LAG_MS_MAX = 100;
 
 /**
- * - `none`: there was none; it now is `FIRST_MARK`.
+ * - `none`: there was none; it now is `INITIAL_WATERMARK`.
  * - `lost`: there was one, but it can't be read.
  */
-export type RecoveredMark =
+export type RecoveredWatermark =
   | { readonly kind: 'none' }
-  | { readonly kind: 'found'; readonly mark: Mark }
+  | { readonly kind: 'found'; readonly mark: Watermark }
   | { readonly kind: 'lost'; readonly why: string };
 
-export interface Watermark {
+export interface WatermarkStore {
   /**
    * Makes `mark` durable, then calls `done` asynchronously. Must not be called again before that.
    */
-  promise(mark: Mark, done: () => void): void;
+  persist(mark: Watermark, done: () => void): void;
   /** Records the log's new end. Only the newest position is written, in the background. */
   advance(last: Position): void;
   /** Writes the last position passed to `advance`. Any later call throws. */

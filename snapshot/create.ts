@@ -17,12 +17,12 @@ export interface CreateOptions {
   /** The wall clock, for information. */
   readonly createdAtMs: number;
   /** Pauses after each block. */
-  readonly rest?: () => Promise<void>;
+  readonly pause?: () => Promise<void>;
   /**
    * Checks the disk space at the start and while the file grows; cancels the snapshot if it
    * rejects.
    */
-  readonly room?: () => Promise<void>;
+  readonly checkSpace?: () => Promise<void>;
   /** Called after each block. */
   readonly progress?: (progress: CreationProgress) => void;
   /** Must be true before the state is closed: then nothing is read from it any more. */
@@ -30,7 +30,7 @@ export interface CreateOptions {
 }
 
 /** The interval of checks of the disk space. */
-const ROOM_BYTES = 4 * 1024 * 1024;
+const SPACE_CHECK_BYTES = 4 * 1024 * 1024;
 
 export interface CreationProgress {
   /** Size of the rows so far. */
@@ -43,7 +43,7 @@ export interface CreationProgress {
  * leaves no file.
  */
 export async function createSnapshot(options: CreateOptions): Promise<SnapshotFile> {
-  const view = await reading<StateView>(options, (done) => options.state.openView(done));
+  const view = await readUnlessCancelled<StateView>(options, (done) => options.state.openView(done));
   const writer = options.store.create();
   try {
     return await write(options, view, writer);
@@ -55,35 +55,40 @@ export async function createSnapshot(options: CreateOptions): Promise<SnapshotFi
   }
 }
 
-function reading<T>({ cancelled }: CreateOptions, read: (done: (result: T) => void) => void): Promise<T> {
+function readUnlessCancelled<T>(
+  { cancelled }: CreateOptions,
+  read: (done: (result: T) => void) => void,
+): Promise<T> {
   if (cancelled?.() !== true) return new Promise(read);
   return Promise.reject(new SnapshotError('cancelled', 'the snapshot was cancelled'));
 }
 
 async function write(options: CreateOptions, view: StateView, writer: SnapshotWriter): Promise<SnapshotFile> {
-  const { state, codec, clusterId, nodeId, createdAtMs, room, rest, progress } = options;
+  const { state, codec, clusterId, nodeId, createdAtMs, checkSpace, pause, progress } = options;
   const { applied } = view;
   // Read after the view was opened, so the format is at least that of the view.
-  const [format] = await reading<readonly (Buffer | undefined)[]>(options, (done) =>
+  const [format] = await readUnlessCancelled<readonly (Buffer | undefined)[]>(options, (done) =>
     state.getMany([FORMAT_ROW], done),
   );
   const encoder = new SnapshotEncoder(decodeFormat(format));
-  await room?.();
+  await checkSpace?.();
   await writer.append(encoder.header({ clusterId, nodeId, createdAtMs, applied, codec: codec.id }));
   let stateBytes = 0;
   let checkedBytes = 0;
   for (;;) {
-    if (writer.bytes >= checkedBytes + ROOM_BYTES) {
+    if (writer.bytes >= checkedBytes + SPACE_CHECK_BYTES) {
       checkedBytes = writer.bytes;
-      await room?.();
+      await checkSpace?.();
     }
     progress?.({ stateBytes, fileBytes: writer.bytes });
-    const rows = await reading<readonly StateRow[]>(options, (done) => view.next(BLOCK_BYTES, done));
+    const rows = await readUnlessCancelled<readonly StateRow[]>(options, (done) =>
+      view.next(BLOCK_BYTES, done),
+    );
     if (rows.length === 0) break;
     const block = encodeRows(rows);
     await writer.append(encoder.block(block, await codec.compress(block.raw)));
     stateBytes += block.bytes;
-    await rest?.();
+    await pause?.();
   }
   const { data, digest } = encoder.footer();
   await writer.append(data);

@@ -13,7 +13,7 @@ import type { StateRow } from '../persistence/state-store.js';
 import { SnapshotError } from './errors.js';
 import type { SnapshotHeader, SnapshotTotals } from './format.js';
 import {
-  APPLIED_SEAL,
+  APPLIED_CHECKSUM_KEY,
   BLOCK_BYTES_MAX,
   DIGEST_BYTES,
   FOOTER,
@@ -66,10 +66,10 @@ export class SnapshotDecoder {
   /** The offset of what is parsed next. */
   #offset = 0;
   /** Bytes from `#offset` on that were already read. */
-  #held: Buffer = Buffer.alloc(0);
+  #buffered: Buffer = Buffer.alloc(0);
   #blocks = 0;
   /** The file is known to be intact up to here: the end of the header, or of the last block. */
-  soundBytes = 0;
+  intactBytes = 0;
 
   constructor(source: SnapshotSource) {
     this.#source = source;
@@ -77,9 +77,9 @@ export class SnapshotDecoder {
 
   /** To be called first, and once. */
   async header(): Promise<SnapshotHeader> {
-    checkPrefix(await this.#hashed(PREFIX_BYTES));
+    checkPrefix(await this.#takeAndHash(PREFIX_BYTES));
     const { payload, offset } = await this.#frame(true);
-    this.soundBytes = this.#offset;
+    this.intactBytes = this.#offset;
     return decodeHeader(payload, offset);
   }
 
@@ -88,7 +88,7 @@ export class SnapshotDecoder {
     const { kind, rawBytes, payload, offset } = await this.#frame(false);
     if (kind === FRAME_KINDS.footer) return this.#end(decodeFooter(payload, offset, this.#blocks));
     this.#blocks += 1;
-    this.soundBytes = this.#offset;
+    this.intactBytes = this.#offset;
     const compressed = kind === FRAME_KINDS.compressedBlock;
     return { kind: 'block', offset, data: payload, compressed, rawBytes };
   }
@@ -103,29 +103,29 @@ export class SnapshotDecoder {
   }
 
   async #frame(isFirst: boolean): Promise<FrameHeader & { readonly payload: Buffer }> {
-    const header = decodeFrameHeader(await this.#hashed(FRAME_HEADER_BYTES), this.#offset, isFirst);
-    const payload = await this.#hashed(header.storedBytes);
+    const header = decodeFrameHeader(await this.#takeAndHash(FRAME_HEADER_BYTES), this.#offset, isFirst);
+    const payload = await this.#takeAndHash(header.storedBytes);
     if (crc32(payload) !== header.crc)
       throw damagedAt(header.offset, 'the checksum of a frame does not match');
     return { ...header, payload };
   }
 
-  async #hashed(bytes: number): Promise<Buffer> {
+  async #takeAndHash(bytes: number): Promise<Buffer> {
     const data = await this.#take(bytes);
     this.#hash.update(data);
     return data;
   }
 
   async #take(bytes: number): Promise<Buffer> {
-    while (this.#held.length < bytes) {
-      const from = this.#offset + this.#held.length;
-      const missing = Math.max(READ_BYTES, bytes - this.#held.length);
+    while (this.#buffered.length < bytes) {
+      const from = this.#offset + this.#buffered.length;
+      const missing = Math.max(READ_BYTES, bytes - this.#buffered.length);
       const read = await this.#source.read(from, Math.min(missing, this.#source.bytes - from));
       if (read.length === 0) throw damagedAt(from, 'its end is missing');
-      this.#held = Buffer.concat([this.#held, read]);
+      this.#buffered = Buffer.concat([this.#buffered, read]);
     }
-    const taken = this.#held.subarray(0, bytes);
-    this.#held = this.#held.subarray(bytes);
+    const taken = this.#buffered.subarray(0, bytes);
+    this.#buffered = this.#buffered.subarray(bytes);
     this.#offset += bytes;
     return taken;
   }
@@ -166,11 +166,11 @@ function decodeFrameHeader(head: Buffer, end: number, isFirst: boolean): FrameHe
   const kind = head.readUInt8(0);
   const rawBytes = head.readUInt32BE(1);
   const storedBytes = head.readUInt32BE(5);
-  const belongs =
+  const isValid =
     isFirst === (kind === FRAME_KINDS.header) &&
     Math.max(rawBytes, storedBytes) <= (BYTES_MAX[kind] ?? -1) &&
     (rawBytes === storedBytes || kind === FRAME_KINDS.compressedBlock);
-  if (!belongs) {
+  if (!isValid) {
     const frame = `a frame of kind ${kind} with ${storedBytes} bytes, ${rawBytes} uncompressed,`;
     throw damagedAt(offset, `${frame} does not belong there`);
   }
@@ -178,21 +178,21 @@ function decodeFrameHeader(head: Buffer, end: number, isFirst: boolean): FrameHe
 }
 
 function decodeHeader(payload: Buffer, offset: number): SnapshotHeader {
-  return parsed('header', offset, () => {
+  return parseOrDamaged('header', offset, () => {
     const cursor = new Cursor(payload, 0);
     const header = HEADER.read(cursor);
-    return { ...header, applied: decodeApplied(APPLIED_SEAL, cursor.bytes(cursor.left)) };
+    return { ...header, applied: decodeApplied(APPLIED_CHECKSUM_KEY, cursor.bytes(cursor.left)) };
   });
 }
 
 function decodeFooter(payload: Buffer, offset: number, blocks: number): SnapshotTotals {
-  const totals = parsed('footer', offset, () => decode(FOOTER, payload));
+  const totals = parseOrDamaged('footer', offset, () => decode(FOOTER, payload));
   if (totals.blocks !== blocks) throw damagedAt(offset, `it has ${blocks} blocks, not ${totals.blocks}`);
   return totals;
 }
 
 /** A payload may be wrong although its checksum matches. */
-function parsed<T>(what: string, offset: number, parse: () => T): T {
+function parseOrDamaged<T>(what: string, offset: number, parse: () => T): T {
   try {
     return parse();
   } catch (error) {

@@ -71,7 +71,7 @@ export const HEADER: Field<Omit<SnapshotHeader, 'applied'>> = struct({
 export const FOOTER: Field<SnapshotTotals> = struct({ rows: INTEGER, bytes: INTEGER, blocks: INTEGER });
 
 /** The key under which the applied position is checksummed in the header. */
-export const APPLIED_SEAL = Buffer.from('snapshot');
+export const APPLIED_CHECKSUM_KEY = Buffer.from('snapshot');
 
 /** The methods must be called in the order of the file. */
 export class SnapshotEncoder {
@@ -93,7 +93,7 @@ export class SnapshotEncoder {
     const createdAtMs = Math.max(0, Math.floor(header.createdAtMs));
     const payload = Buffer.concat([
       encode(HEADER, { ...header, createdAtMs }),
-      encodeApplied(APPLIED_SEAL, header.applied),
+      encodeApplied(APPLIED_CHECKSUM_KEY, header.applied),
     ]);
     return Buffer.concat([prefix, this.#frame(FRAME_KINDS.header, payload.length, payload)]);
   }

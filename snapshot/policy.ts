@@ -17,7 +17,7 @@ export interface Growth {
   readonly appliedIndex: Index;
   readonly lastSnapshotIndex: Index;
   /** Whether disk space is low. */
-  readonly isDiskShort: boolean;
+  readonly isDiskLow: boolean;
 }
 
 /**
@@ -28,7 +28,7 @@ const GROWTH_FACTOR = 4;
 /**
  * The factor when disk space is low: the log has to be truncated for deleted keys to free space.
  */
-const GROWTH_FACTOR_SHORT = 1;
+const GROWTH_FACTOR_LOW_DISK = 1;
 /** The log exceeds the state by no more than this, since a node reads all of it at its start. */
 const GROWTH_BYTES_MAX = 2 * 1024 ** 3;
 
@@ -38,8 +38,8 @@ const GROWTH_BYTES_MAX = 2 * 1024 ** 3;
  * data, for any size and threshold.
  */
 export function isSnapshotDue(growth: Growth): boolean {
-  const { thresholdBytes, stateBytes, isDiskShort } = growth;
-  const factor = isDiskShort ? GROWTH_FACTOR_SHORT : GROWTH_FACTOR;
+  const { thresholdBytes, stateBytes, isDiskLow } = growth;
+  const factor = isDiskLow ? GROWTH_FACTOR_LOW_DISK : GROWTH_FACTOR;
   const due = Math.max(thresholdBytes, Math.min(factor * stateBytes, stateBytes + GROWTH_BYTES_MAX));
   return growth.appliedIndex > growth.lastSnapshotIndex && growth.logBytes >= due;
 }
@@ -66,7 +66,7 @@ export function snapshotsToRemove(
  * For members that are catching up, the log is kept up to this multiple of `raft.trailingLog`;
  * those that lag more get a snapshot.
  */
-export const HELD_LOGS_MAX = 8;
+export const TRAILING_LOGS_MAX = 8;
 
 /** A member that receives the leader's log. */
 export interface Follower {
@@ -75,7 +75,7 @@ export interface Follower {
   /** Size of the log that it lacks. */
   readonly bytesBehind: number;
   /** Whether it has responded recently. */
-  readonly answers: boolean;
+  readonly isResponsive: boolean;
 }
 
 /**
@@ -83,13 +83,14 @@ export interface Follower {
  * require a whole snapshot for each, and then another, if restoring takes longer than the interval
  * of snapshots.
  */
-export function heldIndexes(
+export function retainedIndexes(
   followers: readonly Follower[],
   baseIndex: Index,
   trailingLogBytes: number,
 ): readonly Index[] {
-  const bytesMax = HELD_LOGS_MAX * trailingLogBytes;
+  const bytesMax = TRAILING_LOGS_MAX * trailingLogBytes;
   return followers
-    .filter(({ index, bytesBehind, answers }) => answers && index >= baseIndex && bytesBehind <= bytesMax)
+    .filter(({ isResponsive }) => isResponsive)
+    .filter(({ index, bytesBehind }) => index >= baseIndex && bytesBehind <= bytesMax)
     .map(({ index }) => index);
 }

@@ -47,10 +47,10 @@ export async function readSnapshot(options: ReadOptions): Promise<ReadSnapshot> 
   }
   const found = { rows: 0, bytes: 0 };
   let previous: string | undefined;
-  let piece = await decoder.next();
-  for (; piece.kind === 'block'; piece = await decoder.next()) {
-    const { offset } = piece;
-    const rows = decodeRows(await unpack(piece, codec), offset);
+  let frame = await decoder.next();
+  for (; frame.kind === 'block'; frame = await decoder.next()) {
+    const { offset } = frame;
+    const rows = decodeRows(await decompress(frame, codec), offset);
     for (const [key, value] of rows) {
       if (previous !== undefined && previous >= key)
         throw damagedAt(offset, `its rows are out of order at ${Buffer.from(key, 'latin1').toString('hex')}`);
@@ -59,10 +59,10 @@ export async function readSnapshot(options: ReadOptions): Promise<ReadSnapshot> 
       found.bytes += key.length + value.length;
     }
     if (options.cancelled?.() === true) throw new SnapshotError('cancelled', 'reading was cancelled');
-    options.progress?.({ bytes: decoder.soundBytes, totalBytes: source.bytes });
+    options.progress?.({ bytes: decoder.intactBytes, totalBytes: source.bytes });
     await options.rows?.(rows);
   }
-  const { totals, digest } = piece;
+  const { totals, digest } = frame;
   if (found.rows !== totals.rows || found.bytes !== totals.bytes)
     throw damagedAt(0, `it holds ${found.rows} rows, not ${totals.rows}`);
   if (identity !== undefined) checkIdentity(header, digest, identity);
@@ -80,7 +80,7 @@ function checkIdentity(
   throw new SnapshotError('damaged', `the snapshot does not match its name: ${found}`, { offset: 0 });
 }
 
-async function unpack({ offset, data, compressed, rawBytes }: Block, codec: Codec): Promise<Buffer> {
+async function decompress({ offset, data, compressed, rawBytes }: Block, codec: Codec): Promise<Buffer> {
   if (!compressed) return data;
   const raw = await codec.decompress(data, rawBytes).catch((error: unknown) => {
     throw damagedAt(offset, snapshotErrorOf(error).message, error);

@@ -14,7 +14,7 @@ import { readSnapshot, type ReadOptions, type ReadSnapshot } from './read.js';
 export interface RestoreOptions extends Omit<ReadOptions, 'rows'> {
   readonly state: Pick<StateStore, 'beginRestore'>;
   /** Called after verification, before the state is changed; cancels the restore if it rejects. */
-  readonly room?: (verified: ReadSnapshot) => Promise<void>;
+  readonly checkSpace?: (verified: ReadSnapshot) => Promise<void>;
 }
 
 /**
@@ -22,13 +22,13 @@ export interface RestoreOptions extends Omit<ReadOptions, 'rows'> {
  * settles.
  */
 export async function restoreSnapshot(options: RestoreOptions): Promise<ReadSnapshot> {
-  const { state, room } = options;
+  const { state, checkSpace } = options;
   const isCancelled = (): boolean => options.cancelled?.() === true;
   const checkCancelled = (): void => {
     if (isCancelled()) throw new SnapshotError('cancelled', 'the restore was cancelled');
   };
   const verified = await readSnapshot(options);
-  await room?.(verified);
+  await checkSpace?.(verified);
   checkCancelled();
   const restore = await new Promise<StateRestore>((resolve) => state.beginRestore(resolve));
   try {

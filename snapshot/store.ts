@@ -10,7 +10,7 @@ import type { SnapshotFile, SnapshotId, SnapshotIdentity } from './identity.js';
 import { parseSnapshotId, snapshotId } from './identity.js';
 
 const COMPLETE = '.snap';
-const ASIDE = '.part';
+const PARTIAL = '.part';
 const INCOMING = '.incoming';
 
 /**
@@ -32,8 +32,8 @@ export async function openSnapshotStore(directory: SnapshotDirectory): Promise<S
   const unfinished = listed.flatMap(incomingOf).toSorted((a, b) => (a.name < b.name ? -1 : 1));
   const kept = unfinished.at(-1);
   for (const { name } of listed) {
-    const isLeft = name.endsWith(ASIDE) || (name.endsWith(INCOMING) && name !== kept?.name);
-    if (isLeft) await directory.remove(name);
+    const isLeftover = name.endsWith(PARTIAL) || (name.endsWith(INCOMING) && name !== kept?.name);
+    if (isLeftover) await directory.remove(name);
   }
   return new SnapshotStore(directory, listed.flatMap(completeOf), kept);
 }
@@ -57,14 +57,14 @@ function incomingOf({ name, bytes }: FileEntry): Unfinished[] {
 }
 
 /** Called when a file is complete, or removed. */
-type Over = (complete: SnapshotFile | undefined) => void;
+type OnEnd = (complete: SnapshotFile | undefined) => void;
 
 export class SnapshotStore {
   readonly #directory: SnapshotDirectory;
   readonly #files: Map<SnapshotId, SnapshotFile>;
   readonly #pins = new Map<SnapshotId, Set<symbol>>();
   /** Removed snapshots that are still pinned. */
-  readonly #doomed = new Set<SnapshotId>();
+  readonly #removeWhenUnpinned = new Set<SnapshotId>();
   #created = 0;
   #incoming: IncomingSnapshot | undefined;
 
@@ -87,7 +87,8 @@ export class SnapshotStore {
 
   create(): SnapshotWriter {
     this.#created += 1;
-    return new SnapshotWriter(this.#directory, { name: `${this.#created}${ASIDE}`, bytes: 0 }, this.#written);
+    const name = `${this.#created}${PARTIAL}`;
+    return new SnapshotWriter(this.#directory, { name, bytes: 0 }, this.#written);
   }
 
   read(id: SnapshotId, offset: number, bytes: number): Promise<Buffer> {
@@ -100,7 +101,7 @@ export class SnapshotStore {
    */
   async remove(id: SnapshotId): Promise<void> {
     if (!this.#files.delete(id)) throw new SnapshotError('io', `the snapshot ${id} does not exist`);
-    if (this.#pins.has(id)) this.#doomed.add(id);
+    if (this.#pins.has(id)) this.#removeWhenUnpinned.add(id);
     else await this.#directory.remove(id + COMPLETE);
   }
 
@@ -116,7 +117,8 @@ export class SnapshotStore {
     return () => {
       if (!pins.delete(pin) || pins.size > 0) return;
       this.#pins.delete(id);
-      if (this.#doomed.delete(id)) void this.#directory.remove(id + COMPLETE).catch(snapshotErrorOf);
+      if (this.#removeWhenUnpinned.delete(id))
+        void this.#directory.remove(id + COMPLETE).catch(snapshotErrorOf);
     };
   }
 
@@ -153,11 +155,11 @@ export class SnapshotStore {
     return this.#incoming;
   }
 
-  readonly #written: Over = (file) => {
+  readonly #written: OnEnd = (file) => {
     if (file === undefined) return;
     this.#files.set(file.id, file);
     // The same snapshot was created or received again, and has replaced the file.
-    this.#doomed.delete(file.id);
+    this.#removeWhenUnpinned.delete(file.id);
   };
 }
 
@@ -168,15 +170,15 @@ export class SnapshotStore {
 export class SnapshotWriter {
   readonly #directory: SnapshotDirectory;
   readonly #name: string;
-  readonly #over: Over;
+  readonly #onEnd: OnEnd;
   #bytes: number;
   #unsynced = 0;
 
-  constructor(directory: SnapshotDirectory, { name, bytes }: FileEntry, over: Over) {
+  constructor(directory: SnapshotDirectory, { name, bytes }: FileEntry, onEnd: OnEnd) {
     this.#directory = directory;
     this.#name = name;
     this.#bytes = bytes;
-    this.#over = over;
+    this.#onEnd = onEnd;
   }
 
   /** Size so far. */
@@ -207,7 +209,7 @@ export class SnapshotWriter {
     const file = { id: snapshotId({ position, digest }), bytes: this.#bytes, position, digest };
     await this.#directory.sync(this.#name);
     await this.#directory.rename(this.#name, file.id + COMPLETE);
-    this.#over(file);
+    this.#onEnd(file);
     return file;
   }
 
@@ -216,7 +218,7 @@ export class SnapshotWriter {
     try {
       await this.#directory.remove(this.#name);
     } finally {
-      this.#over(undefined);
+      this.#onEnd(undefined);
     }
   }
 }
@@ -225,8 +227,8 @@ export class SnapshotWriter {
 export class IncomingSnapshot extends SnapshotWriter {
   readonly offer: IncomingOffer;
 
-  constructor(directory: SnapshotDirectory, file: Unfinished, over: Over) {
-    super(directory, file, over);
+  constructor(directory: SnapshotDirectory, file: Unfinished, onEnd: OnEnd) {
+    super(directory, file, onEnd);
     this.offer = file.offer;
   }
 }

@@ -11,7 +11,7 @@ import { ifExists, jsonOf, syncDirectory, withFile } from '../files.js';
 
 const FILE = 'birthmark.json';
 
-const markSchema = z.strictObject({
+const stampSchema = z.strictObject({
   inode: z.string(),
   /** Null where the file system does not report it. */
   bornNs: z.string().nullable(),
@@ -20,13 +20,13 @@ const markSchema = z.strictObject({
 /** True for a copy. The first call in a directory writes the file. */
 export async function isCopy(dataDir: string): Promise<boolean> {
   const file = path.join(dataDir, FILE);
-  const mark = await readMark(file);
-  if (mark === undefined) {
+  const stamp = await readStamp(file);
+  if (stamp === undefined) {
     await markAsOriginal(dataDir);
     return false;
   }
   const { ino, birthtimeNs } = await stat(file, { bigint: true });
-  return mark.inode !== String(ino) || (mark.bornNs !== null && mark.bornNs !== String(birthtimeNs));
+  return stamp.inode !== String(ino) || (stamp.bornNs !== null && stamp.bornNs !== String(birthtimeNs));
 }
 
 /** Marks this directory as an original from now on. */
@@ -34,25 +34,25 @@ export async function markAsOriginal(dataDir: string): Promise<void> {
   await withFile(path.join(dataDir, FILE), 'w', async (handle) => {
     const before = await handle.stat({ bigint: true });
     const inode = String(before.ino);
-    const { bytesWritten } = await handle.write(markText(inode, String(before.birthtimeNs)), 0);
+    const { bytesWritten } = await handle.write(stampText(inode, String(before.birthtimeNs)), 0);
     await handle.sync();
     const after = await handle.stat({ bigint: true });
     // Some file systems report the time of the last change as the birth time.
     if (before.birthtimeNs === 0n || after.birthtimeNs !== before.birthtimeNs) {
       await handle.truncate(0);
-      await handle.write(markText(inode, null), 0);
+      await handle.write(stampText(inode, null), 0);
       await handle.sync();
     } else if (bytesWritten === 0) throw new Error(`${FILE} can't be written`);
   });
   await syncDirectory(dataDir);
 }
 
-function markText(inode: string, bornNs: string | null): string {
+function stampText(inode: string, bornNs: string | null): string {
   return `${JSON.stringify({ inode, bornNs })}\n`;
 }
 
 /** Undefined when the file is missing or incomplete. */
-async function readMark(file: string): Promise<z.infer<typeof markSchema> | undefined> {
+async function readStamp(file: string): Promise<z.infer<typeof stampSchema> | undefined> {
   const text = await ifExists(readFile(file, 'utf8'));
-  return markSchema.safeParse(jsonOf(text ?? '')).data;
+  return stampSchema.safeParse(jsonOf(text ?? '')).data;
 }

@@ -56,8 +56,8 @@ async function enginesFor(dataDir: string): Promise<readonly EngineName[]> {
   if (recorded === undefined) return ENGINE_NAMES;
   const names = [...new Set([...ENGINE_NAMES.filter((name) => name === recorded), ...ENGINE_NAMES])];
   const folders = await stateFolders(dataDir);
-  const isThere = (name: EngineName): boolean => folders.includes(stateFolder(name, recorded));
-  return [...names.filter(isThere), ...names.filter((name) => !isThere(name))];
+  const isPresent = (name: EngineName): boolean => folders.includes(stateFolder(name, recorded));
+  return [...names.filter(isPresent), ...names.filter((name) => !isPresent(name))];
 }
 
 /**

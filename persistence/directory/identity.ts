@@ -229,7 +229,7 @@ function check(file: string, identity: Identity, expected: ExpectedIdentity): Id
   if (identity.isEncrypted === true && expected.isEncrypted !== true) {
     throw new StorageError(
       'unusable',
-      `${file} says that the directory is encrypted, but there is no datakey.0 or datakey.1 beside it: put one of them back, or give this node an empty raft.dataDir`,
+      `${file} marks the directory as encrypted, but there is no datakey.0 or datakey.1 beside it: put one of them back, or give this node an empty raft.dataDir`,
     );
   }
   return identity;

@@ -12,16 +12,16 @@ import { StorageError } from '../errors.js';
 import { DATA_KEY_FILES, copyDataKey } from '../encryption/data-key.js';
 import { errorCode, ifExists, replaceFile, syncDirectory } from '../files.js';
 
-const NOTE = 'rejoin.json';
+const MARKER_FILE = 'rejoin.json';
 const FOLDER = 'set-aside';
 /**
  * Not moved: the lock, which is being held; the event history, which is reopened before an
  * interrupted move is finished, and would then collide with its moved copy; and the data key, which
  * also encrypts the new content.
  */
-const STAYS: readonly string[] = [NOTE, LOCK_DIRECTORY, 'events', 'lost+found', ...DATA_KEY_FILES];
+const NOT_MOVED: readonly string[] = [MARKER_FILE, LOCK_DIRECTORY, 'events', 'lost+found', ...DATA_KEY_FILES];
 
-const noteSchema = z.strictObject({
+const markerSchema = z.strictObject({
   /** The folder that the content is moved to. */
   folder: z.string(),
   /** RPC addresses of the members, according to the old data. */
@@ -34,7 +34,7 @@ export async function setAside(dataDir: string, places: readonly string[]): Prom
   let number = 1;
   while (before.includes(`${FOLDER}-${number}`)) number += 1;
   const folder = `${FOLDER}-${number}`;
-  await replaceFile(path.join(dataDir, NOTE), JSON.stringify({ folder, places }));
+  await replaceFile(path.join(dataDir, MARKER_FILE), JSON.stringify({ folder, places }));
   await mkdir(path.join(dataDir, folder));
   await moveAll(dataDir, folder);
   return path.join(dataDir, folder);
@@ -43,7 +43,7 @@ export async function setAside(dataDir: string, places: readonly string[]): Prom
 async function moveAll(dataDir: string, folder: string): Promise<void> {
   await copyDataKey(dataDir, path.join(dataDir, folder));
   for (const name of await readdir(dataDir)) {
-    if (STAYS.includes(name) || name.startsWith(`${FOLDER}-`)) continue;
+    if (NOT_MOVED.includes(name) || name.startsWith(`${FOLDER}-`)) continue;
     await rename(path.join(dataDir, name), path.join(dataDir, folder, name));
   }
   await syncDirectory(path.join(dataDir, folder));
@@ -57,17 +57,17 @@ async function moveAll(dataDir: string, folder: string): Promise<void> {
 export async function pendingRejoin(dataDir: string): Promise<readonly string[] | undefined> {
   let text: string;
   try {
-    text = await readFile(path.join(dataDir, NOTE), 'utf8');
+    text = await readFile(path.join(dataDir, MARKER_FILE), 'utf8');
   } catch (error) {
     if (errorCode(error) === 'ENOENT' || errorCode(error) === 'ENOTDIR') return undefined;
     throw error;
   }
-  const { folder, places } = parse(path.join(dataDir, NOTE), text);
-  const there = await readdir(dataDir);
+  const { folder, places } = parse(path.join(dataDir, MARKER_FILE), text);
+  const names = await readdir(dataDir);
   const moved = await ifExists(readdir(path.join(dataDir, folder)));
   // After a complete move, both the old and the new content have an identity.
-  const isCutOff = !(there.includes('identity.json') && moved?.includes('identity.json') === true);
-  if (isCutOff && there.length > 0) {
+  const isInterrupted = !(names.includes('identity.json') && moved?.includes('identity.json') === true);
+  if (isInterrupted) {
     await mkdir(path.join(dataDir, folder), { recursive: true });
     await moveAll(dataDir, folder);
   }
@@ -75,9 +75,9 @@ export async function pendingRejoin(dataDir: string): Promise<readonly string[] 
 }
 
 /** @throws StorageError `damaged`. Ignoring the file might bootstrap a second cluster. */
-function parse(file: string, text: string): z.infer<typeof noteSchema> {
+function parse(file: string, text: string): z.infer<typeof markerSchema> {
   try {
-    return noteSchema.parse(JSON.parse(text));
+    return markerSchema.parse(JSON.parse(text));
   } catch (error) {
     const remedy = 'give this node an empty raft.dataDir, and it rejoins its cluster';
     throw new StorageError('damaged', `${file} is damaged: ${remedy}`, error);
@@ -86,6 +86,6 @@ function parse(file: string, text: string): z.infer<typeof noteSchema> {
 
 /** Call it once the cluster has added the node. */
 export async function endRejoin(dataDir: string): Promise<void> {
-  await rm(path.join(dataDir, NOTE), { force: true });
+  await rm(path.join(dataDir, MARKER_FILE), { force: true });
   await syncDirectory(dataDir);
 }

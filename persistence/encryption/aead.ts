@@ -13,7 +13,7 @@ export const TAG_BYTES = 16;
 export const SEAL_BYTES = NONCE_BYTES + TAG_BYTES;
 
 /** Offset of the ciphertext in a result. It is as long as the plaintext. */
-export const SEALED_TEXT_AT = NONCE_BYTES;
+export const CIPHERTEXT_AT = NONCE_BYTES;
 
 /** The rest of a nonce is a counter. */
 const NONCE_PREFIX_BYTES = 8;
@@ -21,24 +21,24 @@ const NONCES_PER_PREFIX = 2 ** 32;
 
 export interface Aead {
   /** @param context what the data is, and its position */
-  seal(place: string, plain: Uint8Array): Buffer;
+  seal(context: string, plain: Uint8Array): Buffer;
   /**
    * Like `seal`, without a copy. `sealed` must hold the plaintext at `CIPHERTEXT_AT`, followed by
    * `TAG_BYTES` of free space.
    */
-  sealInPlace(place: string, sealed: Buffer): void;
+  sealInPlace(context: string, sealed: Buffer): void;
   /** Undefined if the data was not sealed with this key and context. */
-  open(place: string, sealed: Uint8Array): Buffer | undefined;
+  open(context: string, sealed: Uint8Array): Buffer | undefined;
 }
 
 /** @param key of `KEY_BYTES` */
 export function createAead(key: Uint8Array): Aead {
   const nextNonce = nonces();
-  const sealInPlace: Aead['sealInPlace'] = (place, sealed) => {
+  const sealInPlace: Aead['sealInPlace'] = (context, sealed) => {
     const tagAt = sealed.length - TAG_BYTES;
     const nonce = nextNonce();
     const cipher = createCipheriv(CIPHER, key, nonce);
-    cipher.setAAD(Buffer.from(place, 'utf8'));
+    cipher.setAAD(Buffer.from(context, 'utf8'));
     sealed.set(nonce, 0);
     sealed.set(cipher.update(sealed.subarray(NONCE_BYTES, tagAt)), NONCE_BYTES);
     cipher.final();
@@ -46,18 +46,18 @@ export function createAead(key: Uint8Array): Aead {
   };
   return {
     sealInPlace,
-    seal(place, plain) {
+    seal(context, plain) {
       const sealed = Buffer.allocUnsafeSlow(plain.length + SEAL_BYTES);
       sealed.set(plain, NONCE_BYTES);
-      sealInPlace(place, sealed);
+      sealInPlace(context, sealed);
       return sealed;
     },
-    open(place, sealed) {
+    open(context, sealed) {
       const tagAt = sealed.length - TAG_BYTES;
       if (tagAt < NONCE_BYTES) return undefined;
       const nonce = sealed.subarray(0, NONCE_BYTES);
       const decipher = createDecipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
-      decipher.setAAD(Buffer.from(place, 'utf8'));
+      decipher.setAAD(Buffer.from(context, 'utf8'));
       decipher.setAuthTag(sealed.subarray(tagAt));
       const plain = decipher.update(sealed.subarray(NONCE_BYTES, tagAt));
       try {

@@ -14,7 +14,7 @@ import { KEY_BYTES } from './aead.js';
 import type { WrappingKey, KeyRing } from './key-ring.js';
 
 export const DATA_KEY_FILES = ['datakey.0', 'datakey.1'] as const;
-const PLACE = 'data key';
+const CONTEXT = 'data key';
 
 const fileSchema = z.strictObject({
   /** The id of the master key. */
@@ -22,7 +22,7 @@ const fileSchema = z.strictObject({
   sealed: z.base64(),
 });
 
-export interface FoundDataKey {
+export interface StoredDataKey {
   readonly key: Buffer;
   /** Both files are intact, and use the current master key. */
   readonly isCurrent: boolean;
@@ -36,7 +36,7 @@ export interface FoundDataKey {
 export async function readDataKey(
   dataDir: string,
   keys: KeyRing | undefined,
-): Promise<FoundDataKey | undefined> {
+): Promise<StoredDataKey | undefined> {
   const files = await Promise.all(DATA_KEY_FILES.map((name) => readSmallFile(path.join(dataDir, name))));
   if (files.every((file) => file === undefined)) return undefined;
   const wanted = new Set<string>();
@@ -46,15 +46,15 @@ export async function readDataKey(
     const { keyId, sealed } = parsed.data;
     wanted.add(keyId);
     const given = keys?.all.find(({ id }) => id === keyId);
-    const key = given?.aead.open(PLACE, Buffer.from(sealed, 'base64'));
+    const key = given?.aead.open(CONTEXT, Buffer.from(sealed, 'base64'));
     return key && { key, isCurrent: given === keys?.current };
   });
   const key = found.find((one) => one !== undefined)?.key;
   if (key !== undefined) return { key, isCurrent: found.every((one) => one?.isCurrent === true) };
-  throw new StorageError('unusable', whyNone(dataDir, [...wanted], keys));
+  throw new StorageError('unusable', describeMissingKey(dataDir, [...wanted], keys));
 }
 
-function whyNone(dataDir: string, wanted: readonly string[], keys: KeyRing | undefined): string {
+function describeMissingKey(dataDir: string, wanted: readonly string[], keys: KeyRing | undefined): string {
   const given = keys?.all.map(({ id }) => id) ?? [];
   if (wanted.length === 0 || wanted.some((id) => given.includes(id))) {
     const files = DATA_KEY_FILES.join(' and ');
@@ -74,7 +74,7 @@ export async function writeDataKey(dataDir: string, key: Uint8Array, masterKey: 
   for (const name of DATA_KEY_FILES) {
     const file: z.infer<typeof fileSchema> = {
       keyId: masterKey.id,
-      sealed: masterKey.aead.seal(PLACE, key).toString('base64'),
+      sealed: masterKey.aead.seal(CONTEXT, key).toString('base64'),
     };
     await replaceFile(path.join(dataDir, name), `${JSON.stringify(file)}\n`);
   }

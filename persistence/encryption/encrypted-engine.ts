@@ -32,7 +32,7 @@ export function encryptedEngine(engine: Engine, aead: Aead): Engine {
       const inner = await engine.open({ ...options, compression: false, cacheBytes: INNER_CACHE_BYTES });
       try {
         const { table, end } = await readPages(inner, aead);
-        return openOn(inner, aead, new PageReader(inner, aead, options.cacheBytes), table, end);
+        return encryptedDatabase(inner, aead, new PageReader(inner, aead, options.cacheBytes), table, end);
       } catch (error) {
         await inner.close();
         throw error;
@@ -42,15 +42,15 @@ export function encryptedEngine(engine: Engine, aead: Aead): Engine {
 }
 
 /** The newest page. */
-interface End {
+interface LastPage {
   readonly number: number;
   readonly tag: Uint8Array;
 }
 
 /** @throws StorageError `damaged` */
-async function readPages(inner: EngineDatabase, aead: Aead): Promise<{ table: PageTable; end: End }> {
+async function readPages(inner: EngineDatabase, aead: Aead): Promise<{ table: PageTable; end: LastPage }> {
   const table = new PageTable();
-  let end: End = { number: 0, tag: new Uint8Array(TAG_BYTES) };
+  let end: LastPage = { number: 0, tag: new Uint8Array(TAG_BYTES) };
   let link: PageLink | undefined;
   const iterator = inner.iterator({ ...ALL_PAGES, readAheadBytes: OPEN_READ_BYTES });
   try {
@@ -73,12 +73,12 @@ async function readPages(inner: EngineDatabase, aead: Aead): Promise<{ table: Pa
   return { table, end };
 }
 
-function openOn(
+function encryptedDatabase(
   inner: EngineDatabase,
   aead: Aead,
   reader: PageReader,
   table: PageTable,
-  newest: End,
+  newest: LastPage,
 ): EngineDatabase {
   let end = newest;
   let writtenBytes = 0;
@@ -86,8 +86,8 @@ function openOn(
   const memory = reusedMemory();
 
   /** The current rows of pages that are to be removed. */
-  const rowsToKeep = async (pages: readonly Page[]): Promise<readonly Operation[]> => {
-    const kept: Operation[] = [];
+  const liveRows = async (pages: readonly Page[]): Promise<readonly Operation[]> => {
+    const rows: Operation[] = [];
     const plain = await reader.read(
       pages.filter(({ live }) => live > 0),
       true,
@@ -95,14 +95,14 @@ function openOn(
     for (const [page, text] of plain)
       for (const [name, value] of rowsIn(text))
         if (value !== undefined && table.pageOf(name) === page)
-          kept.push({ type: 'put', key: Buffer.from(name, 'latin1'), value });
-    return kept;
+          rows.push({ type: 'put', key: Buffer.from(name, 'latin1'), value });
+    return rows;
   };
   return {
     async batch(operations) {
-      const cleaned = table.toClean(writtenBytes);
+      const cleaned = table.pagesToClean(writtenBytes);
       // Before the batch, which may contain newer versions of the same rows.
-      const drafts = draftPages([...(await rowsToKeep(cleaned)), ...operations], memory);
+      const drafts = draftPages([...(await liveRows(cleaned)), ...operations], memory);
       // Only with a new page, which records the new first page.
       const unused = drafts.length > 0 ? table.takeUnused() : [];
       const first = table.first ?? end.number + 1;

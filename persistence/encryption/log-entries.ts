@@ -5,7 +5,7 @@
 
 import type { Entry } from '../../raft/entry.js';
 import { damaged } from '../records.js';
-import { SEALED_TEXT_AT, SEAL_BYTES, type Aead } from './aead.js';
+import { CIPHERTEXT_AT, SEAL_BYTES, type Aead } from './aead.js';
 
 /** Writes the payload of an entry as it is stored, and returns its end. */
 export function writePayload(bytes: Buffer, at: number, entry: Entry, aead: Aead | undefined): number {
@@ -15,19 +15,19 @@ export function writePayload(bytes: Buffer, at: number, entry: Entry, aead: Aead
     return at + data.length;
   }
   const end = at + data.length + SEAL_BYTES;
-  bytes.set(data, at + SEALED_TEXT_AT);
-  aead.sealInPlace(placeOf(entry), bytes.subarray(at, end));
+  bytes.set(data, at + CIPHERTEXT_AT);
+  aead.sealInPlace(contextOf(entry), bytes.subarray(at, end));
   return end;
 }
 
 /** @param stored an entry with its payload as it is stored. @throws StorageError `damaged` */
 export function readPayload(stored: Entry, aead: Aead | undefined): Entry {
   if (aead === undefined || stored.type === 'configuration') return stored;
-  const data = aead.open(placeOf(stored), stored.data);
+  const data = aead.open(contextOf(stored), stored.data);
   if (data === undefined) throw damaged(`log entry ${stored.index}`, 'it does not decrypt');
   return { ...stored, data };
 }
 
-function placeOf({ index, term, type }: Entry): string {
+function contextOf({ index, term, type }: Entry): string {
   return `log ${index} ${term} ${type}`;
 }

@@ -35,16 +35,16 @@ export class PageReader {
   /**
    * Returns the decrypted pages as of the call.
    *
-   * @param isLast the pages are not needed again, so they are not cached
+   * @param skipCache the pages are not needed again, so they are not cached
    */
-  async read(pages: Iterable<Page>, isLast = false): Promise<ReadonlyMap<Page, Buffer>> {
+  async read(pages: Iterable<Page>, skipCache = false): Promise<ReadonlyMap<Page, Buffer>> {
     const plain = new Map<Page, Buffer>();
     const missing: Page[] = [];
     for (const page of new Set(pages)) {
       const cached = this.#cached.get(page);
       if (cached === undefined) missing.push(page);
       else {
-        this.#keep(page, cached);
+        this.#cache(page, cached);
         plain.set(page, cached);
       }
     }
@@ -53,12 +53,12 @@ export class PageReader {
     for (const [at, page] of missing.entries()) {
       const opened = openPage(this.#aead, page.number, sealed[at]);
       plain.set(page, opened);
-      if (!isLast) this.#keep(page, opened);
+      if (!skipCache) this.#cache(page, opened);
     }
     return plain;
   }
 
-  #keep(page: Page, plain: Buffer): void {
+  #cache(page: Page, plain: Buffer): void {
     if (this.#cached.delete(page)) this.#bytes -= page.bytes;
     this.#cached.set(page, plain);
     this.#bytes += page.bytes;

@@ -53,8 +53,8 @@ export class PageTable {
       this.#count(before, -1);
       return { value: page };
     };
-    for (const [name, isThere] of rows) {
-      if (isThere) {
+    for (const [name, isPresent] of rows) {
+      if (isPresent) {
         // One search instead of two for a row that already exists.
         if (this.#index.editRange(name, name, true, replace) === 0) this.#index.set(name, page);
         this.#count(page, 1);
@@ -83,7 +83,7 @@ export class PageTable {
    * The oldest pages, whose current rows are to be written again. They add up to twice the size of
    * the last write, so that outdated rows never take more space than current ones.
    */
-  toClean(writtenBytes: number): readonly Page[] {
+  pagesToClean(writtenBytes: number): readonly Page[] {
     const pages: Page[] = [];
     if (this.#bytes - this.#liveBytes < Math.max(this.#liveBytes, GARBAGE_BYTES_MIN)) return pages;
     let bytes = 0;

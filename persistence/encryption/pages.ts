@@ -5,7 +5,7 @@
 
 import type { Operation } from '../engine/engine.js';
 import { damaged, readSafeInteger, writeSafeInteger } from '../records.js';
-import { SEALED_TEXT_AT, SEAL_BYTES, TAG_BYTES, type Aead } from './aead.js';
+import { CIPHERTEXT_AT, SEAL_BYTES, TAG_BYTES, type Aead } from './aead.js';
 import type { ReusedMemory } from '../reused-memory.js';
 
 /**
@@ -22,7 +22,7 @@ const DELETED = 0xffffffff;
 export type RowName = string;
 
 /** In the order in which they were written; false: deleted. */
-export type PageRows = readonly (readonly [name: RowName, isThere: boolean])[];
+export type PageRows = readonly (readonly [name: RowName, isPresent: boolean])[];
 
 /** A page that is not encrypted yet, and has no number. */
 export interface PageDraft {
@@ -43,7 +43,7 @@ export interface PageLink {
 
 /** Divides the operations into pages, and copies their rows into `memory`. */
 export function draftPages(operations: readonly Operation[], memory: ReusedMemory): PageDraft[] {
-  const pages = divided(operations);
+  const pages = splitIntoPages(operations);
   const all = memory(pages.reduce((sum, { bytes }) => sum + bytes + SEAL_BYTES, 0));
   let end = 0;
   return pages.map((page) => {
@@ -58,7 +58,7 @@ interface PageOperations {
   readonly bytes: number;
 }
 
-function divided(operations: readonly Operation[]): PageOperations[] {
+function splitIntoPages(operations: readonly Operation[]): PageOperations[] {
   const pages: PageOperations[] = [];
   let from = 0;
   let bytes = HEADER_BYTES;
@@ -85,22 +85,22 @@ function draftPage({ operations, bytes }: PageOperations, sealed: Buffer): PageD
   let at = HEADER_BYTES;
   const rows = operations.map((operation): [RowName, boolean] => {
     const { key } = operation;
-    const isThere = operation.type === 'put';
+    const isPresent = operation.type === 'put';
     plain.writeUInt32BE(key.length, at);
-    plain.writeUInt32BE(isThere ? operation.value.length : DELETED, at + 4);
+    plain.writeUInt32BE(isPresent ? operation.value.length : DELETED, at + 4);
     plain.set(key, at + ROW_HEADER_BYTES);
     at += ROW_HEADER_BYTES + key.length;
-    if (isThere) {
+    if (isPresent) {
       plain.set(operation.value, at);
       at += operation.value.length;
     }
-    return [key.toString('latin1'), isThere];
+    return [key.toString('latin1'), isPresent];
   });
   return { rows, bytes, sealed };
 }
 
 function plainIn(sealed: Buffer): Buffer {
-  return sealed.subarray(SEALED_TEXT_AT, sealed.length - TAG_BYTES);
+  return sealed.subarray(CIPHERTEXT_AT, sealed.length - TAG_BYTES);
 }
 
 /** Encrypts it in place. */
@@ -108,18 +108,18 @@ export function sealPage(aead: Aead, number: number, link: PageLink, { sealed }:
   const plain = plainIn(sealed);
   writeSafeInteger(plain, link.first, 0);
   plain.set(link.tag, 8);
-  aead.sealInPlace(placeOf(number), sealed);
+  aead.sealInPlace(contextOf(number), sealed);
 }
 
 /** @throws StorageError `damaged` */
 export function openPage(aead: Aead, number: number, sealed: Buffer | undefined): Buffer {
-  const plain = sealed && aead.open(placeOf(number), sealed);
+  const plain = sealed && aead.open(contextOf(number), sealed);
   if (plain === undefined)
     throw damaged(`page ${number} of the state`, sealed ? 'it does not decrypt' : 'it is missing');
   return plain;
 }
 
-function placeOf(number: number): string {
+function contextOf(number: number): string {
   return `page ${number}`;
 }
 
@@ -127,28 +127,28 @@ export function linkOf(page: Buffer): PageLink {
   return { first: readSafeInteger('a page of the state', page, 0), tag: page.subarray(8, HEADER_BYTES) };
 }
 
-interface RowPlace {
+interface RowOffsets {
   readonly keyAt: number;
   readonly valueAt: number;
   readonly end: number;
-  readonly isThere: boolean;
+  readonly isPresent: boolean;
 }
 
 /** The offsets of the row that starts at `at`. */
-function rowAt(page: Buffer, at: number): RowPlace {
+function rowAt(page: Buffer, at: number): RowOffsets {
   const keyAt = at + ROW_HEADER_BYTES;
   const valueAt = keyAt + page.readUInt32BE(at);
   const valueBytes = page.readUInt32BE(at + 4);
-  const isThere = valueBytes !== DELETED;
-  return { keyAt, valueAt, end: isThere ? valueAt + valueBytes : valueAt, isThere };
+  const isPresent = valueBytes !== DELETED;
+  return { keyAt, valueAt, end: isPresent ? valueAt + valueBytes : valueAt, isPresent };
 }
 
 /** All rows that were written in a page, in order. A deleted row has no value. */
 export function rowsIn(page: Buffer): (readonly [name: RowName, value: Buffer | undefined])[] {
   const rows: (readonly [RowName, Buffer | undefined])[] = [];
   for (let at = HEADER_BYTES; at < page.length;) {
-    const { keyAt, valueAt, end, isThere } = rowAt(page, at);
-    rows.push([page.toString('latin1', keyAt, valueAt), isThere ? page.subarray(valueAt, end) : undefined]);
+    const { keyAt, valueAt, end, isPresent } = rowAt(page, at);
+    rows.push([page.toString('latin1', keyAt, valueAt), isPresent ? page.subarray(valueAt, end) : undefined]);
     at = end;
   }
   return rows;
@@ -161,8 +161,8 @@ export function valueIn(page: Buffer, name: RowName): Buffer | undefined {
   for (let at = HEADER_BYTES; at < page.length;) {
     const { keyAt, valueAt, end } = rowAt(page, at);
     // Most keys of the same length differ in the last byte, which is cheap to compare.
-    const isAlike = valueAt - keyAt === name.length && page[valueAt - 1] === lastByte;
-    if (isAlike && page.toString('latin1', keyAt, valueAt) === name) found = page.subarray(valueAt, end);
+    const mayMatch = valueAt - keyAt === name.length && page[valueAt - 1] === lastByte;
+    if (mayMatch && page.toString('latin1', keyAt, valueAt) === name) found = page.subarray(valueAt, end);
     at = end;
   }
   return found && Buffer.from(found);

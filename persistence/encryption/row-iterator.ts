@@ -4,7 +4,7 @@
  */
 
 import { setImmediate } from 'node:timers/promises';
-import type { FoundRow, RowIterator, RowRange } from '../engine/engine.js';
+import type { EngineRow, RowIterator, RowRange } from '../engine/engine.js';
 import type { PageReader } from './page-reader.js';
 import type { Page, TableView } from './page-table.js';
 import { valueIn, type RowName } from './pages.js';
@@ -12,31 +12,31 @@ import { valueIn, type RowName } from './pages.js';
 /** Bound of the read-ahead. */
 const READ_AHEAD_BYTES_MAX = 4 * 1024 * 1024;
 /** Decrypted in one turn of the event loop, which takes less than a millisecond. */
-const PAGES_A_TURN = 16;
+const PAGES_PER_TURN = 16;
 
-type Place = readonly [name: RowName, page: Page];
+type IndexEntry = readonly [name: RowName, page: Page];
 
 export function rowIterator(view: TableView, range: RowRange, reader: PageReader): RowIterator {
-  const places = placesIn(view, range);
+  const entries = entriesIn(view, range);
   let bytesAhead = range.readAheadBytes;
-  let rows: readonly FoundRow[] = [];
+  let rows: readonly EngineRow[] = [];
   let at = 0;
   let reading: Promise<unknown> = Promise.resolve();
 
-  const next = async (): Promise<readonly FoundRow[]> => {
+  const next = async (): Promise<readonly EngineRow[]> => {
     if (at === rows.length) {
-      rows = await readRows(reader, take(places, bytesAhead));
+      rows = await readRows(reader, take(entries, bytesAhead));
       at = 0;
       bytesAhead = Math.max(bytesAhead, Math.min(2 * bytesAhead, READ_AHEAD_BYTES_MAX));
     } else await setImmediate();
-    const passed: FoundRow[] = [];
+    const batch: EngineRow[] = [];
     for (let bytes = 0; bytes < range.readAheadBytes; at += 1) {
       const row = rows[at];
       if (row === undefined) break;
-      passed.push(row);
+      batch.push(row);
       bytes += row[0].length + row[1].length;
     }
-    return passed;
+    return batch;
   };
   return {
     next() {
@@ -52,20 +52,20 @@ export function rowIterator(view: TableView, range: RowRange, reader: PageReader
   };
 }
 
-async function readRows(reader: PageReader, places: readonly Place[]): Promise<readonly FoundRow[]> {
-  const rows = new Array<FoundRow>(places.length);
-  const placesOf = new Map<Page, number[]>();
-  for (const [at, [, page]] of places.entries()) {
-    const others = placesOf.get(page);
-    if (others === undefined) placesOf.set(page, [at]);
+async function readRows(reader: PageReader, entries: readonly IndexEntry[]): Promise<readonly EngineRow[]> {
+  const rows = new Array<EngineRow>(entries.length);
+  const rowsByPage = new Map<Page, number[]>();
+  for (const [at, [, page]] of entries.entries()) {
+    const others = rowsByPage.get(page);
+    if (others === undefined) rowsByPage.set(page, [at]);
     else others.push(at);
   }
-  const pages = [...placesOf.keys()];
-  for (let from = 0; from < pages.length; from += PAGES_A_TURN) {
+  const pages = [...rowsByPage.keys()];
+  for (let from = 0; from < pages.length; from += PAGES_PER_TURN) {
     if (from > 0) await setImmediate();
-    for (const [page, text] of await reader.read(pages.slice(from, from + PAGES_A_TURN)))
-      for (const at of placesOf.get(page) ?? []) {
-        const [name] = places[at] ?? [''];
+    for (const [page, text] of await reader.read(pages.slice(from, from + PAGES_PER_TURN)))
+      for (const at of rowsByPage.get(page) ?? []) {
+        const [name] = entries[at] ?? [''];
         rows[at] = [Buffer.from(name, 'latin1'), valueIn(text, name) ?? Buffer.alloc(0)];
       }
   }
@@ -73,10 +73,10 @@ async function readRows(reader: PageReader, places: readonly Place[]): Promise<r
 }
 
 /** Takes at least one, unless there are none left. */
-function take(places: Iterator<Place, void>, bytesMax: number): Place[] {
-  const taken: Place[] = [];
+function take(entries: Iterator<IndexEntry, void>, bytesMax: number): IndexEntry[] {
+  const taken: IndexEntry[] = [];
   for (let bytes = 0; bytes < bytesMax || taken.length === 0;) {
-    const next = places.next();
+    const next = entries.next();
     if (next.done === true) break;
     taken.push(next.value);
     const [, page] = next.value;
@@ -85,7 +85,7 @@ function take(places: Iterator<Place, void>, bytesMax: number): Place[] {
   return taken;
 }
 
-function* placesIn({ rows }: TableView, { gte, lt, reverse, limit }: RowRange): Generator<Place, void> {
+function* entriesIn({ rows }: TableView, { gte, lt, reverse, limit }: RowRange): Generator<IndexEntry, void> {
   const [first, end] = [gte.toString('latin1'), lt.toString('latin1')];
   let count = 0;
   for (const [name, page] of reverse ? rows.entriesReversed(end, undefined, true) : rows.entries(first)) {

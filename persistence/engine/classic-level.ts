@@ -4,12 +4,18 @@
  */
 
 import { ClassicLevel } from 'classic-level';
-import { CHAINED_FROM, SYNC_OPERATIONS, chained, type Engine, type EngineDatabase } from './engine.js';
+import {
+  CHAINED_OPERATIONS_MIN,
+  SYNC_OPERATIONS,
+  addOperations,
+  type Engine,
+  type EngineDatabase,
+} from './engine.js';
 
 type Level = ClassicLevel<Buffer, Buffer>;
 
 /** Maximum rows per call of the engine; fewer when `readAheadBytes` is reached first. */
-const ROWS_AT_ONCE = 1000;
+const ROWS_PER_READ_MAX = 1000;
 /** LevelDB's default of 2 MiB makes 500 files per gigabyte, and it keeps at most 1,000 open. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024;
 /**
@@ -23,7 +29,7 @@ const NO_ROW = Buffer.alloc(1);
 
 export const classicLevelEngine: Engine = {
   name: 'classic-level',
-  isPlain: true,
+  supportsBlobs: true,
   async open(options) {
     const level: Level = new ClassicLevel(options.directory, {
       keyEncoding: 'buffer',
@@ -47,14 +53,14 @@ export const classicLevelEngine: Engine = {
 function adapt(level: Level): EngineDatabase {
   return {
     batch: (operations) =>
-      operations.length < CHAINED_FROM
+      operations.length < CHAINED_OPERATIONS_MIN
         ? level.batch([...operations])
-        : chained(level.batch(), operations).write(),
+        : addOperations(level.batch(), operations).write(),
     sync: () => sync(level),
     getMany: (keys) => getMany(level, keys),
     iterator({ readAheadBytes, ...range }) {
       const iterator = level.iterator({ ...range, highWaterMarkBytes: readAheadBytes });
-      return { next: () => iterator.nextv(ROWS_AT_ONCE), end: () => iterator.close() };
+      return { next: () => iterator.nextv(ROWS_PER_READ_MAX), end: () => iterator.close() };
     },
     properties: () => ({
       approximate_memory_usage: Number(level.getProperty('leveldb.approximate-memory-usage')),

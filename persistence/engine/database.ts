@@ -7,11 +7,11 @@
  */
 
 import { readdir } from 'node:fs/promises';
-import type { Engine, EngineDatabase, EngineOptions, FoundRow, RowRange } from './engine.js';
+import type { Engine, EngineDatabase, EngineOptions, EngineRow, RowRange } from './engine.js';
 import { oneLine, openError, StorageError, writeError, orWriteError, type Fatal } from '../errors.js';
 import { makeDirectory } from '../files.js';
-import { checkTables } from './table-sums.js';
-import { cutGap } from './write-ahead-log.js';
+import { checkTables } from './table-checksums.js';
+import { truncateAtGap } from './write-ahead-log.js';
 
 export interface Database extends Pick<EngineDatabase, 'getMany' | 'sync'> {
   write: EngineDatabase['batch'];
@@ -26,7 +26,7 @@ export interface Database extends Pick<EngineDatabase, 'getMany' | 'sync'> {
 
 export interface Cursor {
   /** Returns the next row; undefined at the end. Must not be called again before that. */
-  next(): Promise<FoundRow | undefined>;
+  next(): Promise<EngineRow | undefined>;
   /** Must be called once. */
   end(): Promise<void>;
 }
@@ -45,21 +45,21 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
   try {
     await makeDirectory(directory);
     exists = await checkFiles(directory);
-    await cutGap(directory);
-    const sums = await checkTables(directory);
+    await truncateAtGap(directory);
+    const checksums = await checkTables(directory);
     const engine = await options.engine.open(options);
     // Files that can't be verified must not be used.
-    sums.start((error) => options.fatal(writeError('checking the table files', error)));
+    checksums.start((error) => options.fatal(writeError('checking the table files', error)));
     return {
       write: (operations) => orWriteError('writing', engine.batch(operations)),
       getMany: (keys) => engine.getMany(keys),
       rows: (range) => cursorOn(engine, range),
       sync: () => orWriteError('syncing', engine.sync()),
       async close(then) {
-        await sums.stop();
+        await checksums.stop();
         await engine.close();
         // Checksums are optional: missing ones are created when it is next opened.
-        if (then !== 'removed') await sums.finish().catch(() => undefined);
+        if (then !== 'removed') await checksums.finish().catch(() => undefined);
       },
     };
   } catch (error) {
@@ -89,7 +89,7 @@ function cursorOn(engine: EngineDatabase, range: RowRange): Cursor {
   // When positioned backwards, the binding loses errors of its seek and reports an empty range. So
   // an empty result is confirmed by a forward iteration, which reports errors.
   const probe = range.reverse ? engine.iterator({ ...range, reverse: false, limit: 1 }) : undefined;
-  let rows: readonly FoundRow[] = [];
+  let rows: readonly EngineRow[] = [];
   let at = 0;
   let previous: Buffer | undefined;
   return {

@@ -45,7 +45,7 @@ const STEP_MS = 10;
  * Whether a thread of the engine is writing a table file. False for an engine that does not report
  * it.
  */
-export function isAtWork(databases: readonly EngineProperties[]): boolean {
+export function isEngineBusy(databases: readonly EngineProperties[]): boolean {
   return databases.some(
     ({ num_running_flushes: flushes = 0, num_running_compactions: compactions = 0 }) =>
       flushes + compactions > 0,
@@ -67,7 +67,7 @@ export function awaitIdleEngine(
     pause(STEP_MS);
     quietMs += STEP_MS;
     try {
-      if (isAtWork(properties())) quietMs = 0;
+      if (isEngineBusy(properties())) quietMs = 0;
     } catch {
       // When the failure was thrown in a callback of the engine, the engine can't be queried before
       // that callback returns, which it never does; then only the pause remains.

@@ -25,12 +25,12 @@ export interface RowRange {
   readonly readAheadBytes: number;
 }
 
-export type FoundRow = readonly [key: Buffer, value: Buffer];
+export type EngineRow = readonly [key: Buffer, value: Buffer];
 
 /** One iteration over the rows as of its start. */
 export interface RowIterator {
   /** Returns the next rows as copies; none at the end. Must not be called again before that. */
-  next(): Promise<readonly FoundRow[]>;
+  next(): Promise<readonly EngineRow[]>;
   /** Must be called once: until then the engine keeps every old version of every row. */
   end(): Promise<void>;
 }
@@ -70,7 +70,7 @@ export interface Engine {
    * Whether large values may be stored in blob files beside the database. Absent for an encrypted
    * engine, since blob files are not encrypted.
    */
-  readonly isPlain?: true;
+  readonly supportsBlobs?: true;
   /**
    * Creates the database when it is missing. Rejects with the engine's own message, `Corruption: …`
    * or `IO error: …`.
@@ -85,7 +85,7 @@ export const SYNC_OPERATIONS: readonly Operation[] = [{ type: 'del', key: Buffer
  * Batches with fewer operations, such as those of large values, are passed as an array: the garbage
  * collector frees the memory of a chained batch only later.
  */
-export const CHAINED_FROM = 8;
+export const CHAINED_OPERATIONS_MIN = 8;
 
 interface ChainedBatch {
   put(key: Buffer, value: Buffer): unknown;
@@ -93,7 +93,10 @@ interface ChainedBatch {
 }
 
 /** Adds the operations. Takes a third of the CPU time of an array, whose elements are copied. */
-export function chained<Batch extends ChainedBatch>(batch: Batch, operations: readonly Operation[]): Batch {
+export function addOperations<Batch extends ChainedBatch>(
+  batch: Batch,
+  operations: readonly Operation[],
+): Batch {
   for (const operation of operations) {
     if (operation.type === 'put') batch.put(operation.key, operation.value);
     else batch.del(operation.key);

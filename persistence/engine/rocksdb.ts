@@ -4,7 +4,13 @@
  */
 
 import rocksdb from 'rocksdb';
-import { CHAINED_FROM, SYNC_OPERATIONS, chained, type Engine, type EngineDatabase } from './engine.js';
+import {
+  CHAINED_OPERATIONS_MIN,
+  SYNC_OPERATIONS,
+  addOperations,
+  type Engine,
+  type EngineDatabase,
+} from './engine.js';
 
 /** RocksDB's own names; all values are numbers. */
 const PROPERTIES = [
@@ -24,11 +30,11 @@ const UNSYNCED = { sync: false };
 
 export const rocksdbEngine: Engine = {
   name: 'rocksdb',
-  isPlain: true,
+  supportsBlobs: true,
   async open({ directory, compression, cacheBytes, writeBufferBytes }) {
     const database = rocksdb(directory);
     const sizes = { cacheSize: cacheBytes, writeBufferSize: writeBufferBytes };
-    await called((done) => database.open({ createIfMissing: true, compression, ...sizes }, done));
+    await fromCallback((done) => database.open({ createIfMissing: true, compression, ...sizes }, done));
     return adapt(database);
   },
 };
@@ -36,22 +42,22 @@ export const rocksdbEngine: Engine = {
 function adapt(database: rocksdb.RocksDB): EngineDatabase {
   return {
     batch: (operations) =>
-      called((done) => {
-        if (operations.length < CHAINED_FROM) database.batch(operations, UNSYNCED, done);
-        else chained(database.batch(), operations).write(UNSYNCED, done);
+      fromCallback((done) => {
+        if (operations.length < CHAINED_OPERATIONS_MIN) database.batch(operations, UNSYNCED, done);
+        else addOperations(database.batch(), operations).write(UNSYNCED, done);
       }),
     // Syncs every write-ahead log, not only the newest.
-    sync: () => called((done) => database.batch(SYNC_OPERATIONS, { sync: true }, done)),
-    getMany: (keys) => called((done) => database.getMany(keys, done)),
+    sync: () => fromCallback((done) => database.batch(SYNC_OPERATIONS, { sync: true }, done)),
+    getMany: (keys) => fromCallback((done) => database.getMany(keys, done)),
     iterator({ readAheadBytes, ...range }) {
       const iterator = database.iterator({ ...range, highWaterMark: readAheadBytes });
       return {
         // The binding has read ahead, and returns row by row.
         next: () =>
-          called((done) =>
+          fromCallback((done) =>
             iterator.next((error, key, value) => done(error, key && value ? [[key, value]] : [])),
           ),
-        end: () => called((done) => iterator.end(done)),
+        end: () => fromCallback((done) => iterator.end(done)),
       };
     },
     properties: () =>
@@ -61,11 +67,13 @@ function adapt(database: rocksdb.RocksDB): EngineDatabase {
           return text === '' ? [] : [[name.replaceAll('-', '_'), Number(text)]];
         }),
       ),
-    close: () => called((done) => database.close(done)),
+    close: () => fromCallback((done) => database.close(done)),
   };
 }
 
-function called<T = void>(call: (done: (error?: Error | null, result?: T) => void) => void): Promise<T> {
+function fromCallback<T = void>(
+  call: (done: (error?: Error | null, result?: T) => void) => void,
+): Promise<T> {
   return new Promise((resolve, reject) =>
     call((error, result) => {
       if (error) reject(error);

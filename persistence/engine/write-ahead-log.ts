@@ -45,7 +45,7 @@ export async function findGap(directory: string): Promise<Gap | undefined> {
     const offset = await firstFault(bytes);
     if (offset === undefined) continue;
     torn ??= { file, offset };
-    if (hasRecordBehind(bytes, offset)) return torn;
+    if (hasRecordAfter(bytes, offset)) return torn;
   }
   return undefined;
 }
@@ -54,7 +54,7 @@ export async function findGap(directory: string): Promise<Gap | undefined> {
  * Truncates the log at the first damaged record, so that what remains is the content as of one
  * moment. No other process may have the directory open.
  */
-export async function cutGap(directory: string): Promise<void> {
+export async function truncateAtGap(directory: string): Promise<void> {
   const gap = await findGap(directory);
   if (gap === undefined) return;
   const files = await logFiles(directory);
@@ -108,11 +108,11 @@ function fragmentEnd(bytes: Buffer, at: number, blockEnd: number): number | unde
  * or in a later block. Not every byte is tried, since a client's value could contain what looks
  * like a record.
  */
-function hasRecordBehind(bytes: Buffer, fault: number): boolean {
+function hasRecordAfter(bytes: Buffer, fault: number): boolean {
   const block = fault - (fault % BLOCK_BYTES);
   if (fault + HEADER_BYTES <= bytes.length) {
     const end = fault + HEADER_BYTES + bytes.readUInt16LE(fault + 4);
-    if (beginsIn(bytes, end, block + BLOCK_BYTES)) return true;
+    if (startsRecord(bytes, end, block + BLOCK_BYTES)) return true;
   }
   return hasRecord(bytes, block + BLOCK_BYTES);
 }
@@ -120,13 +120,13 @@ function hasRecordBehind(bytes: Buffer, fault: number): boolean {
 /** Whether a record starts in one of the blocks from `from` on. */
 function hasRecord(bytes: Buffer, from: number): boolean {
   for (let at = from; at < bytes.length; at += BLOCK_BYTES) {
-    if (beginsIn(bytes, at, at + BLOCK_BYTES)) return true;
+    if (startsRecord(bytes, at, at + BLOCK_BYTES)) return true;
   }
   return false;
 }
 
 /** Whether one of the intact fragments from `from` on starts a record. */
-function beginsIn(bytes: Buffer, from: number, blockEnd: number): boolean {
+function startsRecord(bytes: Buffer, from: number, blockEnd: number): boolean {
   const end = Math.min(bytes.length, blockEnd);
   for (let at: number | undefined = from; at !== undefined && at < end; at = fragmentEnd(bytes, at, end)) {
     const type = bytes[at + 6];

@@ -3,11 +3,11 @@
 import type { HardState, Position } from '../../raft/entry.js';
 import { endOf } from './log-shape.js';
 import type { RecoveredLog } from '../log-store.js';
-import { endsBefore, FIRST_MARK, type Mark, type RecoveredMark } from '../watermark.js';
+import { endsBefore, INITIAL_WATERMARK, type Watermark, type RecoveredWatermark } from '../watermark.js';
 
 /**
  * - `whole`: the log holds everything that the node acknowledged, except at most the last
- * `MARK_LAG_MS_MAX`.
+ * `WATERMARK_LAG_MS_MAX`.
  * - `damaged`: it does not. The node must not campaign, and may only vote for a candidate whose
  * last entry is at or above `mark.last`, until its own log reaches that. With `mark` undefined,
  * its votes and acknowledgements are unknown: it is treated like a wiped disk. `what` describes the
@@ -15,9 +15,9 @@ import { endsBefore, FIRST_MARK, type Mark, type RecoveredMark } from '../waterm
  */
 export type Assessment =
   | { readonly kind: 'whole' }
-  | { readonly kind: 'damaged'; readonly what: string; readonly mark: Mark | undefined };
+  | { readonly kind: 'damaged'; readonly what: string; readonly mark: Watermark | undefined };
 
-export function assess(log: RecoveredLog, recovered: RecoveredMark): Assessment {
+export function assess(log: RecoveredLog, recovered: RecoveredWatermark): Assessment {
   if (recovered.kind === 'none' && log.hardState === undefined && log.lastIndex === 0)
     return { kind: 'whole' };
   if (recovered.kind !== 'found') {
@@ -33,32 +33,32 @@ export function assess(log: RecoveredLog, recovered: RecoveredMark): Assessment 
  * Takes term and vote from the log or the watermark, whichever is newer: neither may go back. The
  * commit index is the log's.
  */
-export function laterPromise(log: RecoveredLog, recovered: RecoveredMark): HardState | undefined {
+export function laterPromise(log: RecoveredLog, recovered: RecoveredWatermark): HardState | undefined {
   const { hardState } = log;
   if (recovered.kind !== 'found' || !isBehind(hardState, recovered.mark)) return hardState;
   const { term, vote } = recovered.mark;
   return { term, vote, commit: hardState?.commit ?? log.base.index };
 }
 
-function isBehind(hardState: HardState | undefined, mark: Mark): boolean {
-  const { term, vote } = hardState ?? FIRST_MARK;
+function isBehind(hardState: HardState | undefined, mark: Watermark): boolean {
+  const { term, vote } = hardState ?? INITIAL_WATERMARK;
   return term < mark.term || (term === mark.term && mark.vote !== undefined && vote !== mark.vote);
 }
 
-function whatIsMissing(log: RecoveredLog, mark: Mark): string | undefined {
+function whatIsMissing(log: RecoveredLog, mark: Watermark): string | undefined {
   const end = endOf(log);
   if (endsBefore(end, mark.last)) {
     return `the log ends with ${entryText(end)}, but ${entryText(mark.last)} was durable in it`;
   }
   if (!isBehind(log.hardState, mark)) return undefined;
-  const { term, vote } = log.hardState ?? FIRST_MARK;
-  return `the log has ${promiseText(term, vote)}, but the watermark has ${promiseText(mark.term, mark.vote)}`;
+  const { term, vote } = log.hardState ?? INITIAL_WATERMARK;
+  return `the log has ${voteText(term, vote)}, but the watermark has ${voteText(mark.term, mark.vote)}`;
 }
 
 function entryText({ index, term }: Position): string {
   return index === 0 ? 'no entry' : `entry ${index} of term ${term}`;
 }
 
-function promiseText(term: number, vote: string | undefined): string {
+function voteText(term: number, vote: string | undefined): string {
   return `term ${term} ${vote === undefined ? 'without a vote' : `with a vote for ${vote}`}`;
 }

@@ -7,7 +7,13 @@ import type { HardState, Position } from '../../raft/entry.js';
 import { laterPromise } from './assess.js';
 import { endOf } from './log-shape.js';
 import type { LogStore, RecoveredLog } from '../log-store.js';
-import { endsBefore, FIRST_MARK, type Mark, type RecoveredMark, type Watermark } from '../watermark.js';
+import {
+  endsBefore,
+  INITIAL_WATERMARK,
+  type Watermark,
+  type RecoveredWatermark,
+  type WatermarkStore,
+} from '../watermark.js';
 
 /**
  * `append` is done when its term and vote are durable in the log and then in the watermark; only
@@ -17,24 +23,24 @@ import { endsBefore, FIRST_MARK, type Mark, type RecoveredMark, type Watermark }
  * more careful than necessary until its leader has sent more.
  * A watermark that starts out above the end of the log stays until the log reaches it: the loss
  * must not be forgotten by the next restart.
- * The first append or reset writes term and vote even if they have not changed (`isRenewed`).
+ * The first append or reset writes term and vote even if they have not changed (`isRewritten`).
  * @param found the watermark as found, if there was one
  */
 export function markedLogStore(
   store: LogStore,
   recovered: RecoveredLog,
-  watermark: Watermark,
-  found: RecoveredMark,
+  watermark: WatermarkStore,
+  found: RecoveredWatermark,
 ): LogStore {
   const end = endOf(recovered);
   /** Where the log ended before it lost entries. */
   let lost = found.kind === 'found' && endsBefore(end, found.mark.last) ? found.mark.last : undefined;
-  let mark: Mark = { ...promiseOf(laterPromise(recovered, found)), last: lost ?? end };
+  let mark: Watermark = { ...termAndVoteOf(laterPromise(recovered, found)), last: lost ?? end };
   /**
    * Whether term and vote were written since the start. After a crash, log and watermark may
    * differ, or not be on disk yet.
    */
-  let isRenewed = false;
+  let isRewritten = false;
   const lastOf = (position: Position): Position => {
     if (lost === undefined || !endsBefore(position, lost)) {
       lost = undefined;
@@ -43,16 +49,16 @@ export function markedLogStore(
     return lost;
   };
 
-  const follow = (now: Mark, done: () => void): void => {
+  const update = (next: Watermark, done: () => void): void => {
     const before = mark;
-    mark = now;
-    const isLess = endsBefore(now.last, before.last);
-    if (!isRenewed || isLess || now.term !== before.term || now.vote !== before.vote) {
-      isRenewed = true;
-      watermark.promise(now, done);
+    mark = next;
+    const isShorter = endsBefore(next.last, before.last);
+    if (!isRewritten || isShorter || next.term !== before.term || next.vote !== before.vote) {
+      isRewritten = true;
+      watermark.persist(next, done);
       return;
     }
-    if (endsBefore(before.last, now.last)) watermark.advance(now.last);
+    if (endsBefore(before.last, next.last)) watermark.advance(next.last);
     done();
   };
   return {
@@ -60,14 +66,14 @@ export function markedLogStore(
     append(batch, done) {
       const entry = batch.entries.at(-1);
       const last = entry === undefined ? mark.last : lastOf({ index: entry.index, term: entry.term });
-      const promise = batch.hardState === undefined ? mark : promiseOf(batch.hardState);
-      store.append(batch, () => follow({ term: promise.term, vote: promise.vote, last }, done));
+      const voted = batch.hardState === undefined ? mark : termAndVoteOf(batch.hardState);
+      store.append(batch, () => update({ term: voted.term, vote: voted.vote, last }, done));
     },
     reset(base, hardState, done) {
-      const promise = hardState === undefined ? mark : promiseOf(hardState);
+      const voted = hardState === undefined ? mark : termAndVoteOf(hardState);
       const { index, term } = base;
-      const now = { term: promise.term, vote: promise.vote, last: lastOf({ index, term }) };
-      store.reset(base, hardState, () => follow(now, done));
+      const next = { term: voted.term, vote: voted.vote, last: lastOf({ index, term }) };
+      store.reset(base, hardState, () => update(next, done));
     },
     async close() {
       await store.close();
@@ -76,7 +82,7 @@ export function markedLogStore(
   };
 }
 
-function promiseOf(hardState: HardState | undefined): Pick<Mark, 'term' | 'vote'> {
-  const { term, vote } = hardState ?? FIRST_MARK;
+function termAndVoteOf(hardState: HardState | undefined): Pick<Watermark, 'term' | 'vote'> {
+  const { term, vote } = hardState ?? INITIAL_WATERMARK;
   return { term, vote };
 }

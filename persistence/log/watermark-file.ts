@@ -11,8 +11,21 @@ import type { Position } from '../../raft/entry.js';
 import { StorageError, openError, orWriteError, type Fatal } from '../errors.js';
 import { DSYNC, makeDirectory, readSmallFile, replaceFile } from '../files.js';
 import { Lifecycle } from '../lifecycle.js';
-import { CRC_BYTES, damaged, readSafeInteger, seal, unseal, writeSafeInteger } from '../records.js';
-import { FIRST_MARK, MARK_LAG_MS_MAX, type Mark, type RecoveredMark, type Watermark } from '../watermark.js';
+import {
+  CRC_BYTES,
+  damaged,
+  readSafeInteger,
+  withChecksum,
+  verifyChecksum,
+  writeSafeInteger,
+} from '../records.js';
+import {
+  INITIAL_WATERMARK,
+  WATERMARK_LAG_MS_MAX,
+  type Watermark,
+  type RecoveredWatermark,
+  type WatermarkStore,
+} from '../watermark.js';
 
 const FILES = ['watermark.0', 'watermark.1'] as const;
 /** Fits every record, and is not larger than a sector, which disks write atomically. */
@@ -20,8 +33,8 @@ const FILE_BYTES = 512;
 /** Offsets in a record. The vote comes last, after its length, so that padding may follow. */
 const AT = Object.freeze({ sequence: 0, term: 8, lastIndex: 16, lastTerm: 24, hasVote: 32, voteBytes: 33 });
 const HEADER_BYTES = 34;
-/** The rest of `MARK_LAG_MS_MAX` allows for the previous write, which may be in progress. */
-const ADVANCE_MS = MARK_LAG_MS_MAX / 2;
+/** The rest of `WATERMARK_LAG_MS_MAX` allows for the previous write, which may be in progress. */
+const ADVANCE_MS = WATERMARK_LAG_MS_MAX / 2;
 
 export interface WatermarkFileOptions {
   /** The data directory; created when it is missing. */
@@ -33,21 +46,21 @@ export interface WatermarkFileOptions {
 
 /** The record in one of the two files. */
 interface Slot {
-  readonly mark: Mark;
+  readonly mark: Watermark;
   readonly sequence: number;
 }
 
 /** @throws StorageError `unusable` when the files are inaccessible, `write` when the disk fails. */
 export async function openWatermarkFile(
   options: WatermarkFileOptions,
-): Promise<{ watermark: Watermark; recovered: RecoveredMark }> {
+): Promise<{ watermark: WatermarkStore; recovered: RecoveredWatermark }> {
   const { directory, owner } = options;
   try {
     await makeDirectory(directory);
     const paths = FILES.map((name) => path.join(directory, name));
     const found = await Promise.all(paths.map((file) => readSlot(file, owner)));
     const recovered = recoveredOf(paths, found);
-    const newest = newestOf(found) ?? { mark: FIRST_MARK, sequence: 0 };
+    const newest = newestOf(found) ?? { mark: INITIAL_WATERMARK, sequence: 0 };
     for (const [i, file] of paths.entries()) {
       // Missing or damaged files are repaired at once, so that the next fault again affects only
       // one of them; and atomically, so that a damaged file is known to have been complete once.
@@ -82,7 +95,7 @@ function newestOf(slots: ReadonlyArray<Slot | string>): Slot | undefined {
   return newest;
 }
 
-function recoveredOf(paths: readonly string[], slots: readonly (Slot | string)[]): RecoveredMark {
+function recoveredOf(paths: readonly string[], slots: readonly (Slot | string)[]): RecoveredWatermark {
   const newest = newestOf(slots);
   if (newest !== undefined) return { kind: 'found', mark: newest.mark };
   if (slots.every((slot) => slot === 'missing')) return { kind: 'none' };
@@ -103,7 +116,7 @@ function encodeSlot(key: Uint8Array, { mark, sequence }: Slot): Buffer {
   writeSafeInteger(header, mark.last.term, AT.lastTerm);
   header.writeUInt8(mark.vote === undefined ? 0 : 1, AT.hasVote);
   header.writeUInt8(vote.length, AT.voteBytes);
-  return Buffer.concat([seal(key, header, vote)], FILE_BYTES);
+  return Buffer.concat([withChecksum(key, header, vote)], FILE_BYTES);
 }
 
 /** @throws StorageError `damaged` */
@@ -111,19 +124,19 @@ function decodeSlot(key: Uint8Array, bytes: Buffer): Slot {
   const what = 'the watermark';
   if (bytes.length < CRC_BYTES + HEADER_BYTES) throw damaged(what, 'it is too short');
   const end = CRC_BYTES + HEADER_BYTES + bytes.readUInt8(CRC_BYTES + AT.voteBytes);
-  const body = unseal(what, key, bytes.subarray(0, end));
+  const body = verifyChecksum(what, key, bytes.subarray(0, end));
   const read = (offset: number): number => readSafeInteger(what, body, offset);
   const vote = body.readUInt8(AT.hasVote) === 1 ? body.toString('utf8', HEADER_BYTES) : undefined;
   const last = { index: read(AT.lastIndex), term: read(AT.lastTerm) };
   return { mark: { term: read(AT.term), vote, last }, sequence: read(AT.sequence) };
 }
 
-class WatermarkFile implements Watermark {
+class WatermarkFile implements WatermarkStore {
   readonly #lifecycle: Lifecycle;
   readonly #key: Buffer;
   readonly #files: readonly FileHandle[];
   /** The watermark to be written; `#sequence` is that of the last write that was started. */
-  #mark: Mark;
+  #mark: Watermark;
   #sequence: number;
   #timer: NodeJS.Timeout | undefined;
   /** The last write; each waits for the one before. */
@@ -138,7 +151,7 @@ class WatermarkFile implements Watermark {
     this.#sequence = sequence;
   }
 
-  promise(mark: Mark, done: () => void): void {
+  persist(mark: Watermark, done: () => void): void {
     this.#lifecycle.run(() => {
       this.#mark = mark;
       void this.#write();

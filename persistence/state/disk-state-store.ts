@@ -13,10 +13,16 @@ import { checkApplied, positionOf } from './range.js';
 import type { Applied, StateRestore, StateStore } from '../state-store.js';
 import { openDatabase, type Cursor, type Database } from '../engine/database.js';
 import type { Engine, Operation } from '../engine/engine.js';
-import { filedValues, type FiledValuesOptions } from './blobs/blob-database.js';
-import { findGenerations, generationDirectory, partDirectory, putInPlace, removeAll } from './generations.js';
+import { openBlobDatabase, type BlobOptions } from './blobs/blob-database.js';
 import {
-  LONG_BYTES,
+  findGenerations,
+  generationDirectory,
+  partDirectory,
+  promoteGeneration,
+  removeAll,
+} from './generations.js';
+import {
+  BLOB_BYTES_MIN,
   appliedIn,
   operationsOf,
   putApplied,
@@ -34,8 +40,8 @@ const WRITE_BUFFER_BYTES = 32 * 1024 * 1024;
  * The rows of a restore are written in batches of this size: an engine blocks the event loop while
  * it builds a large batch, and each batch of blobs creates and syncs a file.
  */
-const RESTORE_SHORT_BYTES = 64 * 1024;
-const RESTORE_LONG_BYTES = 8 * 1024 * 1024;
+const RESTORE_ROW_BYTES = 64 * 1024;
+const RESTORE_BLOB_BYTES = 8 * 1024 * 1024;
 
 export interface DiskStateStoreOptions {
   readonly engine: Engine;
@@ -43,7 +49,7 @@ export interface DiskStateStoreOptions {
   readonly directory: string;
   readonly fatal: Fatal;
   /** Default: no new blobs are written. Existing ones are always readable. */
-  readonly filed?: FiledValuesOptions;
+  readonly blobs?: BlobOptions;
   /**
    * Size of the memtable, by default 32 MiB. LevelDB compacts a table file into the next level
    * after a few hundred reads have missed in it. A file of random keys overlaps all others, so each
@@ -88,12 +94,13 @@ export async function openDiskStateStore(options: DiskStateStoreOptions): Promis
 
 async function openGeneration(
   directory: string,
-  { engine, filed = { isOn: () => false }, writeBufferBytes = WRITE_BUFFER_BYTES }: DiskStateStoreOptions,
+  options: DiskStateStoreOptions,
   { fail }: Lifecycle,
 ): Promise<Generation> {
+  const { engine, blobs = { isEnabled: () => false }, writeBufferBytes = WRITE_BUFFER_BYTES } = options;
   const sizes = { cacheBytes: CACHE_BYTES, writeBufferBytes };
   const database = await openDatabase({ engine, directory, compression: true, ...sizes, fatal: fail });
-  return { directory, database: await filedValues(database, directory, filed, fail), uses: 0 };
+  return { directory, database: await openBlobDatabase(database, directory, blobs, fail), uses: 0 };
 }
 
 class DiskStateStore implements StateStore {
@@ -258,24 +265,24 @@ class DiskStateStore implements StateStore {
 
   #restore(part: Generation): StateRestore {
     let operations: Operation[] = [];
-    let shortBytes = 0;
-    let longBytes = 0;
+    let rowBytes = 0;
+    let blobBytes = 0;
     const flush = (...last: readonly Operation[]): Promise<void> => {
       const batch = [...operations, ...last];
       operations = [];
-      shortBytes = 0;
-      longBytes = 0;
+      rowBytes = 0;
+      blobBytes = 0;
       return part.database.write(batch);
     };
     return {
       write: (rows, done) => {
         for (const [key, value] of rows) {
           operations.push(putRow([key, value]));
-          if (value.length < LONG_BYTES) shortBytes += key.length + value.length;
-          else longBytes += value.length;
+          if (value.length < BLOB_BYTES_MIN) rowBytes += key.length + value.length;
+          else blobBytes += value.length;
         }
         this.#lifecycle.run(async () => {
-          if (shortBytes >= RESTORE_SHORT_BYTES || longBytes >= RESTORE_LONG_BYTES) await flush();
+          if (rowBytes >= RESTORE_ROW_BYTES || blobBytes >= RESTORE_BLOB_BYTES) await flush();
         }, done);
       },
       finish: (applied, done) =>
@@ -296,7 +303,7 @@ class DiskStateStore implements StateStore {
     const { directory } = this.#options;
     this.#generations.delete(part);
     await part.database.close();
-    await orWriteError('restoring', putInPlace(directory, this.#number + 1));
+    await orWriteError('restoring', promoteGeneration(directory, this.#number + 1));
     const next = await this.#open(generationDirectory(directory, this.#number + 1));
     const replaced = this.#current;
     this.#current = next;

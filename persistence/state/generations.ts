@@ -58,7 +58,7 @@ export async function removeAll(root: string, names: readonly string[]): Promise
 }
 
 /** Makes `generation` the current one. It must be complete and its database closed. */
-export async function putInPlace(root: string, generation: number): Promise<void> {
+export async function promoteGeneration(root: string, generation: number): Promise<void> {
   await syncDirectory(partDirectory(root, generation));
   await rename(partDirectory(root, generation), generationDirectory(root, generation));
   await syncDirectory(root);

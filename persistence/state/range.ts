@@ -21,7 +21,7 @@ function nextKey(key: RowKey): RowKey {
 }
 
 /** Collects the entries of a scan up to `limit` or `bytesMax`. */
-export class Page {
+export class ScanPage {
   readonly entries: StateRow[] = [];
   /** Whether the range has more. */
   more = false;

@@ -15,13 +15,13 @@ import { z } from 'zod';
 import { StorageError } from '../errors.js';
 import { errorCode, jsonOf, replaceFileSync, syncDirectory } from '../files.js';
 
-const STATE_MARK_FILE = 'state.unusable';
+const MARKER_FILE = 'state.unusable';
 
-const markSchema = z.union([
+const markerSchema = z.union([
   z.object({ kind: z.enum(['damaged', 'diverged', 'disputed']), what: z.string() }),
   z.object({ kind: z.literal('suspect'), what: z.string(), index: z.int() }),
 ]);
-export type StateMark = z.infer<typeof markSchema>;
+export type StateMark = z.infer<typeof markerSchema>;
 
 const UNREADABLE: StateMark = { kind: 'damaged', what: 'it was found to be unusable' };
 
@@ -29,9 +29,9 @@ const UNREADABLE: StateMark = { kind: 'damaged', what: 'it was found to be unusa
  * Synchronous, since the process exits afterwards. If it can't be written, the next start finds the
  * fault again. The file is replaced atomically, since its whole content is needed.
  */
-export function markState(dataDir: string, mark: StateMark): void {
+export function markState(dataDir: string, marker: StateMark): void {
   try {
-    replaceFileSync(path.join(dataDir, STATE_MARK_FILE), `${JSON.stringify(mark)}\n`);
+    replaceFileSync(path.join(dataDir, MARKER_FILE), `${JSON.stringify(marker)}\n`);
   } catch {
     // The disk has failed as well; the process exits anyway.
   }
@@ -42,9 +42,9 @@ export function markState(dataDir: string, mark: StateMark): void {
  * the snapshots, which may be all that is left of the data.
  */
 export function readStateMark(dataDir: string): StateMark | undefined {
-  const file = path.join(dataDir, STATE_MARK_FILE);
+  const file = path.join(dataDir, MARKER_FILE);
   try {
-    const parsed = markSchema.safeParse(jsonOf(readFileSync(file, 'utf8')));
+    const parsed = markerSchema.safeParse(jsonOf(readFileSync(file, 'utf8')));
     return parsed.success ? parsed.data : UNREADABLE;
   } catch (error) {
     if (errorCode(error) === 'ENOENT') return undefined;
@@ -54,6 +54,6 @@ export function readStateMark(dataDir: string): StateMark | undefined {
 }
 
 export async function removeStateMark(dataDir: string): Promise<void> {
-  await rm(path.join(dataDir, STATE_MARK_FILE), { force: true });
+  await rm(path.join(dataDir, MARKER_FILE), { force: true });
   await syncDirectory(dataDir);
 }

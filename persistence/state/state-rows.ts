@@ -4,12 +4,19 @@
  */
 
 import { isValueRow } from '../../kv/rows.js';
-import { Page, boundsOf } from './range.js';
-import { damaged, decodeApplied, encodeApplied, seal, sumOf, unseal } from '../records.js';
+import { ScanPage, boundsOf } from './range.js';
+import {
+  damaged,
+  decodeApplied,
+  encodeApplied,
+  withChecksum,
+  checksumOf,
+  verifyChecksum,
+} from '../records.js';
 import type { Applied, Range, RowKey, Scan, StateBatch, StateRow } from '../state-store.js';
 import { NOTHING_APPLIED } from '../state-store.js';
 import type { Cursor, Database } from '../engine/database.js';
-import type { FoundRow, Operation, RowRange } from '../engine/engine.js';
+import type { EngineRow, Operation, RowRange } from '../engine/engine.js';
 
 /** Rows read ahead are processed in one turn of the event loop, in less than a millisecond. */
 const READ_AHEAD_BYTES = 64 * 1024;
@@ -23,13 +30,13 @@ const ROW_PREFIX = 0x72; // 'r'
 const ROWS_END = Buffer.of(ROW_PREFIX + 1);
 
 /** Values of at least this size may be stored as blobs; the engine is faster for smaller ones. */
-export const LONG_BYTES = 4096;
+export const BLOB_BYTES_MIN = 4096;
 
 /**
  * With `checksum`, the record is in two parts, so that a large value is not copied. Measured: a
  * write of 512 KiB takes 2.5 ms of CPU instead of 2.9.
  */
-export type RowOperation = Operation & { readonly sum?: Buffer };
+export type RowOperation = Operation & { readonly checksum?: Buffer };
 
 export async function readRows(
   database: Database,
@@ -45,7 +52,7 @@ export async function readRows(
 
 /** Returns the verified rows of a range. */
 export async function scanRows(database: Database, range: Range): Promise<Pick<Scan, 'entries' | 'more'>> {
-  const found = new Page(range);
+  const found = new ScanPage(range);
   const cursor = database.rows(toEngineRange(range));
   try {
     for (let row = await cursor.next(); row !== undefined; row = await cursor.next())
@@ -98,21 +105,21 @@ export async function rowsIn(view: Cursor, bytesMax: number): Promise<readonly S
   return rows;
 }
 
-function toStateRow([key, record]: FoundRow): StateRow {
+function toStateRow([key, record]: EngineRow): StateRow {
   if (!isRowKey(key)) throw damaged(`the record ${key.toString('hex')}`, 'its key is of no known kind');
   return [key.toString('latin1', 1), decodeRow(key, record)];
 }
 
 function decodeRow(key: Buffer, record: Buffer): Buffer {
-  return unseal(() => `the row ${key.toString('hex', 1)}`, key, record);
+  return verifyChecksum(() => `the row ${key.toString('hex', 1)}`, key, record);
 }
 
 export function operationsOf({ deletes, puts, applied }: StateBatch): RowOperation[] {
   const operations = deletes.map((userKey): RowOperation => ({ type: 'del', key: rowKey(userKey) }));
   for (const [userKey, value] of puts) {
     const key = rowKey(userKey);
-    const isLong = value.length >= LONG_BYTES;
-    operations.push(isLong ? { type: 'put', key, value, sum: sumOf(key, value) } : putRow([userKey, value]));
+    if (value.length < BLOB_BYTES_MIN) operations.push({ type: 'put', key, value: withChecksum(key, value) });
+    else operations.push({ type: 'put', key, value, checksum: checksumOf(key, value) });
   }
   operations.push(putApplied(applied));
   return operations;
@@ -120,7 +127,7 @@ export function operationsOf({ deletes, puts, applied }: StateBatch): RowOperati
 
 export function putRow([userKey, value]: StateRow): Operation {
   const key = rowKey(userKey);
-  return { type: 'put', key, value: seal(key, value) };
+  return { type: 'put', key, value: withChecksum(key, value) };
 }
 
 export function putApplied(applied: Applied): Operation {

@@ -16,7 +16,7 @@ import type { SnapshotStore } from '../../snapshot/store.js';
 export const SHORT_DISK_SHARE = 1 / 8;
 
 /** More than a snapshot grows between two checks. */
-const LEFT_BYTES_MIN = 8 * 1024 * 1024;
+const RESERVE_BYTES_MIN = 8 * 1024 * 1024;
 
 /**
  * Returns a function that checks whether there is space for a new snapshot, and on later calls
@@ -26,20 +26,20 @@ const LEFT_BYTES_MIN = 8 * 1024 * 1024;
  *
  * @param freeBytes `limits.freeBytes`
  */
-export function spaceFor(store: SnapshotStore, freeBytes: number): () => Promise<void> {
+export function spaceCheck(store: SnapshotStore, freeBytes: number): () => Promise<void> {
   const last = store.list().at(-1)?.bytes;
-  const leftBytes = Math.min(freeBytes / 2, Math.max(2 * (last ?? Infinity), LEFT_BYTES_MIN));
+  const reserveBytes = Math.min(freeBytes / 2, Math.max(2 * (last ?? Infinity), RESERVE_BYTES_MIN));
   /**
    * The new snapshot will probably be as large as the last one. That is reason enough to remove
    * older ones, but not to skip it.
    */
   let expectedBytes = last ?? 0;
   return async () => {
-    const nowFreeBytes = await makeRoom(store, leftBytes + expectedBytes);
+    const nowFreeBytes = await freeUpSpace(store, reserveBytes + expectedBytes);
     expectedBytes = 0;
-    if (nowFreeBytes >= leftBytes) return;
-    const lack = `less than ${leftBytes} bytes are free on the disk, and the log grows until a snapshot fits: free up space there`;
-    throw new SnapshotError('full', lack);
+    if (nowFreeBytes >= reserveBytes) return;
+    const message = `less than ${reserveBytes} bytes are free on the disk, and the log grows until a snapshot fits: free up space there`;
+    throw new SnapshotError('full', message);
   };
 }
 
@@ -48,19 +48,19 @@ export function spaceFor(store: SnapshotStore, freeBytes: number): () => Promise
  * the new one is complete; older snapshots are removed if necessary. The engine also compresses
  * rows, but hardly by more than half.
  */
-export async function spaceForState(
+export async function checkSpaceForState(
   store: SnapshotStore,
   { bytes, totals }: Pick<ReadSnapshot, 'bytes' | 'totals'>,
 ): Promise<void> {
   const wantedBytes = Math.min(2 * bytes, totals.bytes);
-  const freeBytes = await makeRoom(store, wantedBytes);
+  const freeBytes = await freeUpSpace(store, wantedBytes);
   if (freeBytes >= wantedBytes) return;
-  const lack = `the state needs about ${wantedBytes} bytes, but only ${freeBytes} are free on the disk: free up space there`;
-  throw new SnapshotError('full', lack);
+  const message = `the state needs about ${wantedBytes} bytes, but only ${freeBytes} are free on the disk: free up space there`;
+  throw new SnapshotError('full', message);
 }
 
 /** Removes the oldest snapshots until this much is free, or none is left that may go. */
-async function makeRoom(store: SnapshotStore, wantedBytes: number): Promise<number> {
+async function freeUpSpace(store: SnapshotStore, wantedBytes: number): Promise<number> {
   for (;;) {
     const free = await store.freeBytes().catch(snapshotErrorOf);
     // If the free space is unknown, writing will show it.

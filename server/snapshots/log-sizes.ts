@@ -5,7 +5,7 @@
 
 import type { Index } from '../../raft/entry.js';
 
-interface Mark {
+interface Sample {
   readonly index: Index;
   /** Size of the log up to `index`, from an arbitrary start. */
   readonly bytes: number;
@@ -15,17 +15,17 @@ interface Mark {
  * Beyond this many samples, every second one is dropped, which makes estimates less precise. Even,
  * so that the newest one is kept.
  */
-const MARKS_MAX = 1024;
+const SAMPLES_MAX = 1024;
 
 /** Assumes that bytes are distributed evenly between two samples. */
 export class LogSizes {
   /** Invariant: never empty; increasing in both. */
-  #marks: Mark[];
+  #samples: Sample[];
 
   /** A log of `bytes` from after `base` to `last`. */
   constructor(base: Index, last: Index, bytes: number) {
-    this.#marks = [{ index: base, bytes: 0 }];
-    if (last > base) this.#marks.push({ index: last, bytes });
+    this.#samples = [{ index: base, bytes: 0 }];
+    if (last > base) this.#samples.push({ index: last, bytes });
   }
 
   /**
@@ -34,39 +34,40 @@ export class LogSizes {
   add(index: Index, bytes: number): void {
     const newest = this.#newest;
     if (index <= newest.index) return;
-    this.#marks.push({ index, bytes: newest.bytes + bytes });
-    if (this.#marks.length > MARKS_MAX) this.#marks = this.#marks.filter((_, at) => at % 2 === 0);
+    this.#samples.push({ index, bytes: newest.bytes + bytes });
+    if (this.#samples.length > SAMPLES_MAX) this.#samples = this.#samples.filter((_, at) => at % 2 === 0);
   }
 
   /** Starts over with an empty log after `index`. */
   reset(index: Index): void {
-    this.#marks = [{ index, bytes: 0 }];
+    this.#samples = [{ index, bytes: 0 }];
   }
 
   /** The log starts after `index` now. */
   removeBefore(index: Index): void {
-    while ((this.#marks[1]?.index ?? Infinity) <= index) this.#marks.shift();
+    while ((this.#samples[1]?.index ?? Infinity) <= index) this.#samples.shift();
   }
 
   /** Size of the entries after `from`, up to `to`. */
   between(from: Index, to: Index): number {
-    return Math.max(0, this.#markAt('index', to).bytes - this.#markAt('index', from).bytes);
+    return Math.max(0, this.#sampleAt('index', to).bytes - this.#sampleAt('index', from).bytes);
   }
 
   /** The largest index with at least `bytes` of entries after it, up to `end`; as far as known. */
-  indexBehind(end: Index, bytes: number): Index {
-    return Math.min(end, Math.floor(this.#markAt('bytes', this.#markAt('index', end).bytes - bytes).index));
+  indexBefore(end: Index, bytes: number): Index {
+    const { index } = this.#sampleAt('bytes', this.#sampleAt('index', end).bytes - bytes);
+    return Math.min(end, Math.floor(index));
   }
 
-  get #newest(): Mark {
-    return this.#marks.at(-1) ?? { index: 0, bytes: 0 };
+  get #newest(): Sample {
+    return this.#samples.at(-1) ?? { index: 0, bytes: 0 };
   }
 
   /** Where the log reaches this index or size; its start or end if that is beyond. */
-  #markAt(field: keyof Mark, value: number): Mark {
-    const after = this.#marks.findIndex((mark) => mark[field] > value);
-    const high = this.#marks[after] ?? this.#newest;
-    const low = this.#marks[after - 1] ?? high;
+  #sampleAt(field: keyof Sample, value: number): Sample {
+    const after = this.#samples.findIndex((sample) => sample[field] > value);
+    const high = this.#samples[after] ?? this.#newest;
+    const low = this.#samples[after - 1] ?? high;
     if (low === high) return high;
     const share = (value - low[field]) / (high[field] - low[field]);
     return {

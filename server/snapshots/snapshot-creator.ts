@@ -5,9 +5,9 @@ import { isSilent } from '../../raft/reads.js';
 import { createSnapshot, type CreationProgress } from '../../snapshot/create.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import type { SnapshotFile } from '../../snapshot/identity.js';
-import { heldIndexes, isSnapshotDue, snapshotsToRemove } from '../../snapshot/policy.js';
+import { retainedIndexes, isSnapshotDue, snapshotsToRemove } from '../../snapshot/policy.js';
 import { readSnapshot, sourceOf } from '../../snapshot/read.js';
-import { SHORT_DISK_SHARE, spaceFor } from './disk-space.js';
+import { SHORT_DISK_SHARE, spaceCheck } from './disk-space.js';
 import { LogSizes } from './log-sizes.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
@@ -17,7 +17,7 @@ const INTERVAL_SPREAD = 0.5;
 /** Checks to skip after a snapshot was cancelled for lack of space: it may have written much. */
 const FULL_INTERVALS = 10;
 /** The longest pause: a block that took longer was delayed by something else. */
-const REST_MS_MAX = 20;
+const PAUSE_MS_MAX = 20;
 
 export class SnapshotCreator {
   readonly #parts: SnapshotsParts;
@@ -27,14 +27,14 @@ export class SnapshotCreator {
   /** Ends the pause between two blocks of the snapshot that is being created. */
   #resume: () => void = () => undefined;
   /** Snapshots that are being sent to followers, which continue with the log after them. */
-  readonly #sent = new Set<{ readonly index: Index }>();
+  readonly #transfers = new Set<{ readonly index: Index }>();
   /** The last one was cancelled for lack of space, which was logged. */
-  #lacksRoom = false;
+  #lacksSpace = false;
   /** Less than `CreatorOptions.freeBytes` was free at the last check. */
-  #isDiskShort = false;
+  #isDiskLow = false;
   #compacting = false;
   #stopped = false;
-  #nextLookMs = -Infinity;
+  #nextCheckMs = -Infinity;
   progress: CreationProgress | undefined;
   /** Size of the state in the last snapshot created here; its file may be much smaller. */
   #stateBytes: number | undefined;
@@ -61,33 +61,33 @@ export class SnapshotCreator {
   }
 
   tick(nowMs: number): void {
-    if (nowMs < this.#nextLookMs) return;
-    const isFirst = this.#nextLookMs === -Infinity;
-    this.#nextLookMs = nowMs + this.#parts.creator.intervalMs * this.#share();
-    if (!isFirst) void this.#look();
+    if (nowMs < this.#nextCheckMs) return;
+    const isFirst = this.#nextCheckMs === -Infinity;
+    this.#nextCheckMs = nowMs + this.#parts.creator.intervalMs * this.#jitter();
+    if (!isFirst) void this.#check();
   }
 
   /**
    * When disk space is low, the log is also truncated without a new snapshot, which needs more
    * writes.
    */
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { store, creator } = this.#parts;
     const { freeBytes = 0 } = creator;
     if (freeBytes > 0) {
       const free = await store.freeBytes().catch(snapshotErrorOf);
-      this.#isDiskShort = typeof free === 'number' && free < freeBytes;
+      this.#isDiskLow = typeof free === 'number' && free < freeBytes;
     }
     if (this.#stopped) return;
     if (this.#isDue()) await this.take().catch(snapshotErrorOf);
-    else if (this.#isDiskShort) this.cleanUp();
+    else if (this.#isDiskLow) this.cleanUp();
   }
 
   /**
    * A random factor for the interval, so that nodes that started together do not create their
    * snapshots at the same time (thesis §5.1.2).
    */
-  #share(): number {
+  #jitter(): number {
     const { random } = this.#host.state.options;
     return 1 - INTERVAL_SPREAD / 2 + random() * INTERVAL_SPREAD;
   }
@@ -124,23 +124,23 @@ export class SnapshotCreator {
         clusterId: configuration.clusterId,
         nodeId,
         createdAtMs,
-        rest: this.#atHalfLoad(),
-        ...(freeBytes > 0 && { room: spaceFor(store, freeBytes) }),
+        pause: this.#halfLoadPause(),
+        ...(freeBytes > 0 && { checkSpace: spaceCheck(store, freeBytes) }),
         progress: (progress) => (this.progress = progress),
         cancelled: () => this.#stopped,
       });
       this.#stateBytes = this.progress?.stateBytes;
-      this.#lacksRoom = false;
+      this.#lacksSpace = false;
       events.made(file, wallMs() - createdAtMs);
       this.cleanUp();
       return file;
     } catch (thrown) {
       const error = snapshotErrorOf(thrown);
       const isFull = error.fault === 'full';
-      if (isFull && this.progress !== undefined) this.#nextLookMs += FULL_INTERVALS * intervalMs;
-      if (error.fault !== 'cancelled' && !(isFull && this.#lacksRoom))
+      if (isFull && this.progress !== undefined) this.#nextCheckMs += FULL_INTERVALS * intervalMs;
+      if (error.fault !== 'cancelled' && !(isFull && this.#lacksSpace))
         events.failed('a snapshot could not be created', error);
-      this.#lacksRoom ||= isFull;
+      this.#lacksSpace ||= isFull;
       throw error;
     } finally {
       this.progress = undefined;
@@ -151,14 +151,14 @@ export class SnapshotCreator {
    * Limits a long task to half of a core: the returned function is called after each block, and
    * pauses for as long as the block took.
    */
-  #atHalfLoad(): () => Promise<void> {
+  #halfLoadPause(): () => Promise<void> {
     const { clock } = this.#host;
     let startMs = clock.nowMs();
     return async () => {
       const tookMs = clock.nowMs() - startMs;
       await new Promise<void>((resolve) => {
         this.#resume = resolve;
-        clock.after(Math.min(tookMs, REST_MS_MAX), resolve);
+        clock.after(Math.min(tookMs, PAUSE_MS_MAX), resolve);
       });
       startMs = clock.nowMs();
     };
@@ -171,10 +171,10 @@ export class SnapshotCreator {
   pinForFollower({ id, position: { index } }: SnapshotFile): (() => void) | undefined {
     const unpin = this.#parts.store.pin(id);
     if (unpin === undefined) return undefined;
-    const sent = { index };
-    this.#sent.add(sent);
+    const transfer = { index };
+    this.#transfers.add(transfer);
     return () => {
-      this.#sent.delete(sent);
+      this.#transfers.delete(transfer);
       unpin();
     };
   }
@@ -215,7 +215,7 @@ export class SnapshotCreator {
       thresholdBytes: this.#parts.creator.thresholdBytes,
       appliedIndex: log.applied,
       lastSnapshotIndex,
-      isDiskShort: this.#isDiskShort,
+      isDiskLow: this.#isDiskLow,
     });
   }
 
@@ -240,26 +240,26 @@ export class SnapshotCreator {
     const { log, installing } = this.#host.state;
     const snapshotIndex = this.newest()?.position.index;
     if (log.lacksState || installing !== undefined || snapshotIndex === undefined) return undefined;
-    const trailingBytes = trailingLogBytes * (this.#isDiskShort ? SHORT_DISK_SHARE : 1);
+    const trailingBytes = trailingLogBytes * (this.#isDiskLow ? SHORT_DISK_SHARE : 1);
     const index = Math.min(
-      this.#sizes.indexBehind(snapshotIndex, trailingBytes),
+      this.#sizes.indexBefore(snapshotIndex, trailingBytes),
       // A snapshot that was received but not installed may be ahead of the applied index.
       Math.min(durableIndex, log.applied),
-      ...[...this.#sent].map((sent) => sent.index),
-      ...this.#catchingUp(),
+      ...[...this.#transfers].map((transfer) => transfer.index),
+      ...this.#followerIndexes(),
     );
     return index > log.base.index ? index : undefined;
   }
 
-  #catchingUp(): readonly Index[] {
+  #followerIndexes(): readonly Index[] {
     const { state } = this.#host;
     const { current, log } = state;
     if (current.role !== 'leader') return [];
     const members = [...current.progress].map(([id, { match }]) => ({
       index: match,
       bytesBehind: this.#sizes.between(match, log.applied),
-      answers: !isSilent(state, current, id),
+      isResponsive: !isSilent(state, current, id),
     }));
-    return heldIndexes(members, log.base.index, this.#parts.creator.trailingLogBytes);
+    return retainedIndexes(members, log.base.index, this.#parts.creator.trailingLogBytes);
   }
 }

@@ -12,7 +12,7 @@ import type { SnapshotId } from '../../snapshot/identity.js';
 import { sourceOf, type SnapshotProgress } from '../../snapshot/read.js';
 import { SnapshotReceiver } from '../../snapshot/transfer/receiver.js';
 import { restoreSnapshot } from '../../snapshot/restore.js';
-import { spaceForState } from './disk-space.js';
+import { checkSpaceForState } from './disk-space.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
 export class SnapshotInstaller {
@@ -87,7 +87,7 @@ export class SnapshotInstaller {
       identity: file,
       progress: (progress) => (this.restoring = progress),
       cancelled: () => this.#stopped,
-      room: (verified) => spaceForState(store, verified),
+      checkSpace: (verified) => checkSpaceForState(store, verified),
     }).catch(snapshotErrorOf);
     unpin?.();
     this.restoring = undefined;

@@ -13,7 +13,7 @@ import { SnapshotSender, type SendResult } from '../../snapshot/transfer/sender.
 import type { SnapshotCreator } from './snapshot-creator.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
-interface Running {
+interface Transfer {
   readonly term: Term;
   readonly sender: SnapshotSender;
 }
@@ -22,7 +22,7 @@ export class SnapshotSenders {
   readonly #parts: SnapshotsParts;
   readonly #host: SnapshotHost;
   readonly #creator: SnapshotCreator;
-  readonly #running = new Map<NodeId, Running>();
+  readonly #transfers = new Map<NodeId, Transfer>();
   #stopped = false;
 
   constructor(parts: SnapshotsParts, host: SnapshotHost, creator: SnapshotCreator) {
@@ -33,7 +33,7 @@ export class SnapshotSenders {
 
   async begin({ to, atLeast }: SnapshotTransfer): Promise<void> {
     const { term } = this.#host.state;
-    this.#replace(to);
+    this.#cancel(to);
     const newest = this.#creator.newest();
     if (newest !== undefined && newest.position.index >= atLeast) {
       this.#send(to, newest, term);
@@ -44,16 +44,16 @@ export class SnapshotSenders {
     const made = await this.#creator.take().catch(snapshotErrorOf);
     if (!this.#leads(term)) return;
     if (!(made instanceof SnapshotError) && made.position.index >= atLeast) this.#send(to, made, term);
-    else this.#coreEnds(to);
+    else this.#reportEnd(to);
   }
 
   answered(message: InstallSnapshotResponse): void {
-    const running = this.#running.get(message.from);
-    if (running?.term === this.#host.state.term) running.sender.answered(message);
+    const transfer = this.#transfers.get(message.from);
+    if (transfer?.term === this.#host.state.term) transfer.sender.answered(message);
   }
 
   tick(): void {
-    for (const { term, sender } of this.#running.values()) {
+    for (const { term, sender } of this.#transfers.values()) {
       if (this.#leads(term)) sender.tick();
       else sender.cancel();
     }
@@ -61,15 +61,15 @@ export class SnapshotSenders {
 
   stop(): void {
     this.#stopped = true;
-    for (const { sender } of this.#running.values()) sender.cancel();
+    for (const { sender } of this.#transfers.values()) sender.cancel();
   }
 
   progress(to: NodeId): SnapshotProgress | undefined {
-    return this.#running.get(to)?.sender.progress();
+    return this.#transfers.get(to)?.sender.progress();
   }
 
   /** Reports the end of a transfer to the core, which may start another one. */
-  #coreEnds(to: NodeId): void {
+  #reportEnd(to: NodeId): void {
     this.#host.drive((core) => core.snapshotTransferEnded(to));
   }
 
@@ -82,18 +82,18 @@ export class SnapshotSenders {
    * A member that was wiped and has returned needs a new transfer. The core does not need to know
    * about the end of the old one.
    */
-  #replace(to: NodeId): void {
-    const before = this.#running.get(to);
-    this.#running.delete(to);
+  #cancel(to: NodeId): void {
+    const before = this.#transfers.get(to);
+    this.#transfers.delete(to);
     before?.sender.cancel();
   }
 
   #send(to: NodeId, file: SnapshotFile, term: Term): void {
     const { store, throttle, senders, events } = this.#parts;
     const unpin = this.#creator.pinForFollower(file);
-    this.#replace(to);
+    this.#cancel(to);
     if (unpin === undefined) {
-      this.#coreEnds(to);
+      this.#reportEnd(to);
       return;
     }
     events.sending(to, file);
@@ -108,16 +108,16 @@ export class SnapshotSenders {
       },
       done: (result) => {
         unpin();
-        const isCurrent = this.#running.get(to)?.sender === sender;
-        if (isCurrent) this.#running.delete(to);
+        const isCurrent = this.#transfers.get(to)?.sender === sender;
+        if (isCurrent) this.#transfers.delete(to);
         events.sent(to, result);
         void this.#removeIfDamaged(file, result).then(() => {
-          if (isCurrent && !this.#running.has(to) && this.#leads(term)) this.#coreEnds(to);
+          if (isCurrent && !this.#transfers.has(to) && this.#leads(term)) this.#reportEnd(to);
           this.#creator.cleanUp();
         });
       },
     });
-    this.#running.set(to, { term, sender });
+    this.#transfers.set(to, { term, sender });
   }
 
   async #removeIfDamaged(file: SnapshotFile, result: SendResult): Promise<void> {

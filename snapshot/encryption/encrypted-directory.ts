@@ -28,7 +28,7 @@ export class EncryptedDirectory implements SnapshotDirectory {
   readonly #inner: SnapshotDirectory;
   readonly #keys: DirectoryKeys;
   /** Files that are being written. */
-  readonly #growing = new Map<string, BlockSealer>();
+  readonly #sealers = new Map<string, BlockSealer>();
   /** Keys of complete files that were read. */
   readonly #opened = new Map<string, Aead>();
 
@@ -41,18 +41,18 @@ export class EncryptedDirectory implements SnapshotDirectory {
     const files = await this.#inner.list();
     return files.map(({ name: sealed, bytes }) => {
       const name = withDigest(sealed, createDecipheriv, this.#keys.names);
-      return { name, bytes: this.#growing.get(name)?.plainBytes ?? plainBytesIn(bytes) };
+      return { name, bytes: this.#sealers.get(name)?.plainBytes ?? plainBytesIn(bytes) };
     });
   }
 
   async append(name: string, data: Buffer): Promise<void> {
-    const sealer = this.#growing.get(name) ?? beginFile(this.#keys.data);
-    this.#growing.set(name, sealer);
+    const sealer = this.#sealers.get(name) ?? beginFile(this.#keys.data);
+    this.#sealers.set(name, sealer);
     await this.#write(name, sealer.push(data));
   }
 
   sync(name: string): Promise<void> {
-    return this.#inner.sync(this.#sealed(name));
+    return this.#inner.sync(this.#storedName(name));
   }
 
   async truncate(name: string, bytes: number): Promise<void> {
@@ -60,35 +60,35 @@ export class EncryptedDirectory implements SnapshotDirectory {
     const blocks = Math.floor(bytes / PLAIN_BLOCK_BYTES);
     const rest = await this.read(name, blocks * PLAIN_BLOCK_BYTES, bytes % PLAIN_BLOCK_BYTES);
     const end = file === undefined ? 0 : FILE_HEADER_BYTES + blocks * SEALED_BLOCK_BYTES;
-    await this.#inner.truncate(this.#sealed(name), end);
+    await this.#inner.truncate(this.#storedName(name), end);
     this.#forget(name);
-    if (file !== undefined) this.#growing.set(name, new BlockSealer(file, blocks, rest));
+    if (file !== undefined) this.#sealers.set(name, new BlockSealer(file, blocks, rest));
   }
 
   async rename(from: string, to: string): Promise<void> {
     await this.#writeRest(from);
-    await this.#inner.rename(this.#sealed(from), this.#sealed(to));
+    await this.#inner.rename(this.#storedName(from), this.#storedName(to));
     this.#forget(from);
     this.#forget(to);
   }
 
   remove(name: string): Promise<void> {
     this.#forget(name);
-    return this.#inner.remove(this.#sealed(name));
+    return this.#inner.remove(this.#storedName(name));
   }
 
   async read(name: string, offset: number, bytes: number): Promise<Buffer> {
     const file = await this.#open(name);
     if (file === undefined) return Buffer.alloc(0);
     const read = (from: number, count: number): Promise<Buffer> =>
-      this.#inner.read(this.#sealed(name), from, count);
-    const growing = this.#growing.get(name);
-    if (growing === undefined) return readPlain(read, file, offset, bytes);
-    const end = growing.plainBytes - growing.rest.length;
+      this.#inner.read(this.#storedName(name), from, count);
+    const sealer = this.#sealers.get(name);
+    if (sealer === undefined) return readPlain(read, file, offset, bytes);
+    const end = sealer.plainBytes - sealer.rest.length;
     const onDisk = Math.max(0, Math.min(bytes, end - offset));
     const plain = await readPlain(read, file, offset, onDisk);
     if (plain.length < onDisk) return plain;
-    const inMemory = growing.rest.subarray(Math.max(0, offset - end), Math.max(0, offset + bytes - end));
+    const inMemory = sealer.rest.subarray(Math.max(0, offset - end), Math.max(0, offset + bytes - end));
     return Buffer.concat([plain, inMemory]);
   }
 
@@ -98,37 +98,37 @@ export class EncryptedDirectory implements SnapshotDirectory {
 
   async close(): Promise<void> {
     // So that a transfer can continue after a restart.
-    await Promise.allSettled([...this.#growing.keys()].map((name) => this.#writeRest(name)));
+    await Promise.allSettled([...this.#sealers.keys()].map((name) => this.#writeRest(name)));
     await this.#inner.close();
   }
 
   async #writeRest(name: string): Promise<void> {
-    const rest = this.#growing.get(name)?.end();
+    const rest = this.#sealers.get(name)?.end();
     if (rest === undefined || rest.length === 0) return;
     await this.#write(name, rest);
     await this.sync(name);
   }
 
   async #write(name: string, data: Buffer): Promise<void> {
-    if (data.length > 0) await this.#inner.append(this.#sealed(name), data);
+    if (data.length > 0) await this.#inner.append(this.#storedName(name), data);
   }
 
   /** Undefined if the header is damaged: then the file counts as empty. */
   async #open(name: string): Promise<Aead | undefined> {
-    const known = this.#growing.get(name)?.file ?? this.#opened.get(name);
+    const known = this.#sealers.get(name)?.file ?? this.#opened.get(name);
     if (known !== undefined) return known;
-    const header = await this.#inner.read(this.#sealed(name), 0, FILE_HEADER_BYTES);
+    const header = await this.#inner.read(this.#storedName(name), 0, FILE_HEADER_BYTES);
     const file = openFile(header, this.#keys.data);
     if (file !== undefined) this.#opened.set(name, file);
     return file;
   }
 
   #forget(name: string): void {
-    this.#growing.delete(name);
+    this.#sealers.delete(name);
     this.#opened.delete(name);
   }
 
-  #sealed(name: string): string {
+  #storedName(name: string): string {
     return withDigest(name, createCipheriv, this.#keys.names);
   }
 }

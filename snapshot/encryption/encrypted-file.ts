@@ -16,7 +16,7 @@ const KEY_AT = PREFIX_BYTES + ID_BYTES;
 export const FILE_HEADER_BYTES = KEY_AT + KEY_BYTES + SEAL_BYTES;
 export const PLAIN_BLOCK_BYTES = 64 * 1024;
 export const SEALED_BLOCK_BYTES = PLAIN_BLOCK_BYTES + SEAL_BYTES;
-const KEY_PLACE = 'key of a snapshot';
+const KEY_CONTEXT = 'key of a snapshot';
 const EMPTY: Buffer = Buffer.alloc(0);
 
 /** Encrypts a new file. */
@@ -24,7 +24,7 @@ export function beginFile({ id, aead }: WrappingKey): BlockSealer {
   const key = randomBytes(KEY_BYTES);
   const version = Buffer.alloc(PREFIX_BYTES - MAGIC.length);
   version.writeUInt32BE(VERSION);
-  const header = Buffer.concat([MAGIC, version, Buffer.from(id, 'hex'), aead.seal(KEY_PLACE, key)]);
+  const header = Buffer.concat([MAGIC, version, Buffer.from(id, 'hex'), aead.seal(KEY_CONTEXT, key)]);
   return new BlockSealer(createAead(key), 0, EMPTY, header);
 }
 
@@ -39,7 +39,7 @@ export function keyIdOf(header: Buffer): string | undefined {
 
 /** Undefined if the header is damaged, or belongs to another key. */
 export function openFile(header: Buffer, { aead }: WrappingKey): Aead | undefined {
-  const key = keyIdOf(header) === undefined ? undefined : aead.open(KEY_PLACE, header.subarray(KEY_AT));
+  const key = keyIdOf(header) === undefined ? undefined : aead.open(KEY_CONTEXT, header.subarray(KEY_AT));
   return key && createAead(key);
 }
 

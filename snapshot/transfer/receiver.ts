@@ -71,8 +71,8 @@ export class SnapshotReceiver {
    * @param term of the leader that sends it
    */
   async take(chunk: SnapshotChunk, term: Term): Promise<ReceiverAnswer> {
-    if (this.#pending > REQUESTS_WAITING_MAX) return this.#wanted(chunk.snapshotId);
-    return this.#inTurn(() =>
+    if (this.#pending > REQUESTS_WAITING_MAX) return this.#expectedOffset(chunk.snapshotId);
+    return this.#enqueue(() =>
       chunk.data.length === 0 ? this.#takeOffer(chunk, term) : this.#takeChunk(chunk),
     );
   }
@@ -81,23 +81,23 @@ export class SnapshotReceiver {
    * Drops an unfinished transfer up to `through`, when the node has reached that index without it.
    */
   discard(through: Index): Promise<void> {
-    return this.#inTurn(async () => {
-      const left = this.#options.store.incoming();
+    return this.#enqueue(async () => {
+      const unfinished = this.#options.store.incoming();
       // A transfer that has started since then may be needed.
-      if (left === undefined || left.offer.position.index > through) return;
+      if (unfinished === undefined || unfinished.offer.position.index > through) return;
       this.#transfer = undefined;
-      await left.abandon().catch(snapshotErrorOf);
+      await unfinished.abandon().catch(snapshotErrorOf);
     });
   }
 
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+  #enqueue<T>(work: () => Promise<T>): Promise<T> {
     this.#pending += 1;
     const result = this.#last.then(work).finally(() => (this.#pending -= 1));
     this.#last = result;
     return result;
   }
 
-  #wanted(id: SnapshotId): ChunkAnswer {
+  #expectedOffset(id: SnapshotId): ChunkAnswer {
     const transfer = this.#transfer;
     return transfer?.id === id ? { offset: transfer.incoming.bytes } : refused('unknown');
   }
@@ -117,7 +117,7 @@ export class SnapshotReceiver {
     const current = this.#transfer;
     if (current?.id === id && current.incoming.offer.totalBytes === totalBytes) {
       this.#transfer = { ...current, term: Math.max(term, current.term) };
-      return this.#wanted(id);
+      return this.#expectedOffset(id);
     }
     // A delayed offer of an old leader, or of an older snapshot, must not replace a current
     // transfer.
@@ -129,7 +129,7 @@ export class SnapshotReceiver {
     this.#transfer = undefined;
     try {
       this.#transfer = { id, incoming: await this.#begin({ ...identity, totalBytes }), term };
-      return this.#wanted(id);
+      return this.#expectedOffset(id);
     } catch (error) {
       this.#options.failed(snapshotErrorOf(error));
       return refused('failed');
@@ -141,26 +141,29 @@ export class SnapshotReceiver {
    */
   async #begin(offer: IncomingOffer): Promise<IncomingSnapshot> {
     const { store } = this.#options;
-    const left = store.incoming();
-    if (left?.offer.totalBytes === offer.totalBytes && snapshotId(left.offer) === snapshotId(offer)) {
-      await left.truncate(await soundBytesOf(left));
-      return left;
+    const unfinished = store.incoming();
+    if (
+      unfinished?.offer.totalBytes === offer.totalBytes &&
+      snapshotId(unfinished.offer) === snapshotId(offer)
+    ) {
+      await unfinished.truncate(await intactBytesOf(unfinished));
+      return unfinished;
     }
-    await left?.abandon();
+    await unfinished?.abandon();
     return store.beginIncoming(offer);
   }
 
   async #takeChunk({ snapshotId: id, offset, data, checksum }: SnapshotChunk): Promise<ReceiverAnswer> {
     const transfer = this.#transfer;
-    if (transfer?.id !== id || transfer.incoming.bytes !== offset) return this.#wanted(id);
+    if (transfer?.id !== id || transfer.incoming.bytes !== offset) return this.#expectedOffset(id);
     const { incoming } = transfer;
     const { totalBytes } = incoming.offer;
     if (data.length > CHUNK_BYTES_MAX || offset + data.length > totalBytes) return refused('malformed');
     // Damaged in transit: requests it again.
-    if (crc32(data) !== checksum) return this.#wanted(id);
+    if (crc32(data) !== checksum) return this.#expectedOffset(id);
     try {
       await incoming.append(Buffer.from(data.buffer, data.byteOffset, data.length));
-      if (incoming.bytes < totalBytes) return this.#wanted(id);
+      if (incoming.bytes < totalBytes) return this.#expectedOffset(id);
       await readSnapshot({ source: incoming, codec: this.#options.codec, identity: incoming.offer });
       const file = await incoming.finish(incoming.offer);
       this.#transfer = undefined;
@@ -185,7 +188,7 @@ function refused(refusal: SnapshotRefusal): ChunkAnswer {
  * The size of the intact frames at the start of the file. Anything may follow them after a crash.
  * The end of the snapshot is requested again, so that the transfer is completed as usual.
  */
-async function soundBytesOf(incoming: IncomingSnapshot): Promise<number> {
+async function intactBytesOf(incoming: IncomingSnapshot): Promise<number> {
   const decoder = new SnapshotDecoder(incoming);
   try {
     await decoder.header();
@@ -193,5 +196,5 @@ async function soundBytesOf(incoming: IncomingSnapshot): Promise<number> {
   } catch (error) {
     if (snapshotErrorOf(error).fault === 'io') throw error;
   }
-  return decoder.soundBytes;
+  return decoder.intactBytes;
 }

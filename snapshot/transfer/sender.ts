@@ -74,13 +74,13 @@ export type SenderAnswer = Pick<InstallSnapshotResponse, 'snapshotId' | 'offset'
 export class SnapshotSender {
   readonly #options: SenderOptions;
   /** The offset that the receiver needs next; undefined before its first answer. */
-  #wanted: number | undefined;
-  /** The offset up to which chunks were sent. Invariant: not below `#wanted`. */
+  #nextOffset: number | undefined;
+  /** The offset up to which chunks were sent. Invariant: not below `#nextOffset`. */
   #sent = 0;
-  /** The maximum of `#wanted`, so that repeated chunks do not count as progress. */
+  /** The maximum of `#nextOffset`, so that repeated chunks do not count as progress. */
   #furthest = 0;
   #reading = false;
-  #over = false;
+  #isDone = false;
   /** When something was last sent or answered. */
   #activeMs: number;
   #progressMs: number;
@@ -94,7 +94,7 @@ export class SnapshotSender {
 
   /** To be called every few milliseconds; everything is sent by this function and `answered`. */
   tick(): void {
-    if (this.#over) return;
+    if (this.#isDone) return;
     const nowMs = this.#options.nowMs();
     if (nowMs - this.#progressMs >= this.#options.giveUpMs) {
       this.#end({ type: 'stalled' });
@@ -103,7 +103,7 @@ export class SnapshotSender {
     // The offer, a full window of chunks, or the answers were lost.
     const silent = nowMs - this.#activeMs >= this.#options.resendMs;
     if (silent && !this.#reading) {
-      this.#wanted = undefined;
+      this.#nextOffset = undefined;
       this.#offer();
     }
     void this.#fill();
@@ -111,14 +111,14 @@ export class SnapshotSender {
 
   answered({ snapshotId, offset, refusal, index }: SenderAnswer): void {
     const { file } = this.#options;
-    if (this.#over || snapshotId !== file.id) return;
+    if (this.#isDone || snapshotId !== file.id) return;
     // The transfer is complete only when the follower has installed the snapshot.
     if (index > 0) {
-      this.#wanted = file.bytes;
+      this.#nextOffset = file.bytes;
       this.#end({ type: 'received' });
-    } else if (refusal === undefined) this.#takeWanted(offset);
+    } else if (refusal === undefined) this.#acknowledge(offset);
     // The receiver has restarted, or dropped a damaged file. Other refusals end this transfer.
-    else if (refusal === 'unknown') this.#wanted = undefined;
+    else if (refusal === 'unknown') this.#nextOffset = undefined;
     else this.#end({ type: 'refused', reason: refusal });
   }
 
@@ -128,17 +128,17 @@ export class SnapshotSender {
 
   /** How much the receiver has. */
   progress(): SnapshotProgress {
-    return { bytes: this.#wanted ?? this.#furthest, totalBytes: this.#options.file.bytes };
+    return { bytes: this.#nextOffset ?? this.#furthest, totalBytes: this.#options.file.bytes };
   }
 
-  #takeWanted(offset: number): void {
+  #acknowledge(offset: number): void {
     if (!Number.isSafeInteger(offset) || offset < 0 || offset > this.#options.file.bytes) return;
     // The receiver has the whole file, and verifies and installs it, which takes time in proportion
     // to its size. The log after it must be kept until then.
     if (offset === this.#options.file.bytes) this.#progressMs = this.#options.nowMs();
-    const before = this.#wanted;
+    const before = this.#nextOffset;
     if (before === undefined || offset > before) {
-      this.#wanted = offset;
+      this.#nextOffset = offset;
       this.#activeMs = this.#options.nowMs();
       if (before === undefined || offset > this.#sent) this.#sent = offset;
     }
@@ -157,7 +157,7 @@ export class SnapshotSender {
   }
 
   #sendData(offset: number, data: Buffer): void {
-    if (this.#over) return;
+    if (this.#isDone) return;
     const { file, send } = this.#options;
     this.#activeMs = this.#options.nowMs();
     send({ snapshotId: file.id, bytesTotal: file.bytes, offset, data, checksum: crc32(data) });
@@ -166,10 +166,10 @@ export class SnapshotSender {
   /** Reads and sends chunks as long as the window and the throttle allow it. */
   async #fill(): Promise<void> {
     const { file, store, chunkBytes, windowChunks, throttle } = this.#options;
-    while (!this.#over && !this.#reading && this.#wanted !== undefined) {
+    while (!this.#isDone && !this.#reading && this.#nextOffset !== undefined) {
       const offset = this.#sent;
       const bytes = Math.min(chunkBytes, file.bytes - offset);
-      if (bytes <= 0 || offset + bytes > this.#wanted + windowChunks * chunkBytes) return;
+      if (bytes <= 0 || offset + bytes > this.#nextOffset + windowChunks * chunkBytes) return;
       if (!throttle.take(bytes, this.#options.nowMs())) {
         // The throttle is the reason for waiting, not the receiver.
         this.#activeMs = this.#options.nowMs();
@@ -192,8 +192,8 @@ export class SnapshotSender {
   }
 
   #end(result: SendResult): void {
-    if (this.#over) return;
-    this.#over = true;
+    if (this.#isDone) return;
+    this.#isDone = true;
     this.#options.done(result);
   }
 }

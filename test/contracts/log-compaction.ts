@@ -3,7 +3,7 @@
 import type { TestFn } from 'ava';
 import { entryBytes } from '../../raft/entry.js';
 import { ALL, appended, compacted, entriesOf, entry, hardState, plain, readOf, reset } from './log-store.js';
-import { MEMBERS, behind } from './log-model.js';
+import { MEMBERS, baseAt } from './log-model.js';
 import type { LogContract, LogHarness } from './log-store.js';
 
 export function logCompactionContract(
@@ -79,17 +79,17 @@ export function logCompactionContract(
       const appending = appended(store, { entries: entriesOf(95, 110, 2), hardState: hardState(2) });
       // 96 is being replaced, and 101 is not durable.
       for (const index of [96, 101]) {
-        t.throws(() => store.compact(behind({ index, term: 1 }), () => t.fail()), {
+        t.throws(() => store.compact(baseAt({ index, term: 1 }), () => t.fail()), {
           message: /cannot start after/,
         });
       }
       const compacting = compacted(store, { index: 90, term: 1 });
       // Not durable yet: it can still be read.
       const reading = readOf(store, 1, 90);
-      t.throws(() => store.compact(behind({ index: 92, term: 1 }), () => t.fail()), {
+      t.throws(() => store.compact(baseAt({ index: 92, term: 1 }), () => t.fail()), {
         message: /before the last one/,
       });
-      t.throws(() => store.reset(behind({ index: 200, term: 1 }), undefined, () => t.fail()), {
+      t.throws(() => store.reset(baseAt({ index: 200, term: 1 }), undefined, () => t.fail()), {
         message: /in flight/,
       });
       await Promise.all([appending, compacting]);
@@ -134,7 +134,7 @@ export function logCompactionContract(
       t.throws(() => first.store.append({ entries: entriesOf(21, 21, 5) }, () => t.fail()), {
         message: /being reset/,
       });
-      t.throws(() => first.store.compact(behind({ index: 3, term: 2 }), () => t.fail()), {
+      t.throws(() => first.store.compact(baseAt({ index: 3, term: 2 }), () => t.fail()), {
         message: /being reset/,
       });
       await resetting;
@@ -164,7 +164,7 @@ export function logCompactionContract(
   test(`${name}: an invalid base is refused, and nothing changes`, (t) =>
     withHarness(async (harness) => {
       const first = await harness.open(ALL);
-      t.throws(() => first.store.reset(behind({ index: 3, term: 1 }), undefined, () => t.fail()), {
+      t.throws(() => first.store.reset(baseAt({ index: 3, term: 1 }), undefined, () => t.fail()), {
         message: /term, none/,
       });
       await appended(first.store, { entries: entriesOf(1, 9, 2), hardState: hardState(2, undefined, 8) });
@@ -175,7 +175,7 @@ export function logCompactionContract(
         { index: 6, term: 1 },
         { index: 10, term: 2 },
       ]) {
-        t.throws(() => first.store.compact(behind(base), () => t.fail()), { message: /cannot start after/ });
+        t.throws(() => first.store.compact(baseAt(base), () => t.fail()), { message: /cannot start after/ });
       }
       for (const [base, message] of [
         [{ index: 4, term: 2 }, /base goes/],
@@ -183,7 +183,7 @@ export function logCompactionContract(
         [{ index: 12, term: 3 }, /below that of its base/],
         [{ index: 7, term: 2 }, /are committed/],
       ] as const) {
-        t.throws(() => first.store.reset(behind(base), undefined, () => t.fail()), { message });
+        t.throws(() => first.store.reset(baseAt(base), undefined, () => t.fail()), { message });
       }
       await first.store.close();
       const { store, recovered } = await harness.open(ALL);

@@ -12,7 +12,7 @@ const ALL = Number.MAX_SAFE_INTEGER;
 /** Adds a configuration to a base; most tests don't care which. */
 export const MEMBERS: Configuration = { clusterId: 'c1', members: [] };
 
-export function behind(base: Position): Snapshot {
+export function baseAt(base: Position): Snapshot {
   return { ...base, configuration: MEMBERS, configurationIndex: 1 };
 }
 
@@ -50,7 +50,7 @@ export function resetOf(model: Model, drawn: number): Position | undefined {
 
 /** The configurations and size that a recovered log must report. */
 export function recoveredOf(model: Model): Pick<RecoveredLog, 'bytes' | 'configurations'> {
-  const { index, configuration, configurationIndex } = behind(model.base);
+  const { index, configuration, configurationIndex } = baseAt(model.base);
   const configurations: ConfigurationAt[] = index === 0 ? [] : [{ index: configurationIndex, configuration }];
   for (const entry of model.entries) {
     if (entry.type !== 'configuration') continue;

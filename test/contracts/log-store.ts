@@ -9,7 +9,7 @@ import { ORIGIN } from '../../raft/entry.js';
 import type { Model } from './log-model.js';
 import {
   batchFor,
-  behind,
+  baseAt,
   compactionOf,
   firstWithin,
   lastIndexOf,
@@ -62,11 +62,11 @@ export function plain(entries: readonly Entry[]): unknown[] {
 }
 
 export function compacted(store: LogStore, base: Position): Promise<void> {
-  return new Promise((resolve) => store.compact(behind(base), resolve));
+  return new Promise((resolve) => store.compact(baseAt(base), resolve));
 }
 
 export function reset(store: LogStore, base: Position): Promise<void> {
-  return new Promise((resolve) => store.reset(behind(base), undefined, resolve));
+  return new Promise((resolve) => store.reset(baseAt(base), undefined, resolve));
 }
 
 /** Runs the suite on one implementation. */

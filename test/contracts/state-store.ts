@@ -273,7 +273,7 @@ export function stateStoreContract(test: TestFn, name: string, contract: StateCo
     withHarness(async (harness) => {
       const store = await harness.open();
       await written(store, batchOf(1, { a: 'abcdef', b: 'ab', k: 'abcdef' }));
-      const look = async (): Promise<void> => {
+      const check = async (): Promise<void> => {
         const asked = ['a', 'missing', 'b', 'k'];
         const heads = await new Promise<ReadonlyArray<Buffer | undefined>>((resolve) =>
           store.getHeads(asked, 3, resolve),
@@ -284,10 +284,10 @@ export function stateStoreContract(test: TestFn, name: string, contract: StateCo
         );
         t.deepEqual((await valuesOf(store, asked)).map(String), ['abcdef', 'undefined', 'ab', 'abcdef']);
       };
-      await look();
+      await check();
       await new Promise<void>((done) => store.persist(() => done()));
-      await look();
-      await look();
+      await check();
+      await check();
       await store.close();
     }));
 

@@ -1,28 +1,28 @@
 /** The contract of every watermark store. */
 
 import type { TestFn } from 'ava';
-import type { Mark, RecoveredMark, Watermark } from '../../persistence/watermark.js';
-import { FIRST_MARK } from '../../persistence/watermark.js';
+import type { Watermark, RecoveredWatermark, WatermarkStore } from '../../persistence/watermark.js';
+import { INITIAL_WATERMARK } from '../../persistence/watermark.js';
 import type { Position } from '../../raft/entry.js';
 
 /** Storage that survives any number of restarts. */
 export interface WatermarkHarness {
   /** The previous store must be closed first, or abandoned as in a crash. */
-  readonly open: () => Promise<{ watermark: Watermark; recovered: RecoveredMark }>;
+  readonly open: () => Promise<{ watermark: WatermarkStore; recovered: RecoveredWatermark }>;
   /** Resolves when the last position passed to `advance` must have been written. */
   readonly lag: () => Promise<void>;
   readonly dispose: () => Promise<void>;
 }
 
-export function promised(watermark: Watermark, mark: Mark): Promise<void> {
-  return new Promise((resolve) => watermark.promise(mark, resolve));
+export function persisted(watermark: WatermarkStore, mark: Watermark): Promise<void> {
+  return new Promise((resolve) => watermark.persist(mark, resolve));
 }
 
-export function markOf(
+export function watermarkOf(
   term: number,
   vote: string | undefined,
   last: readonly [term: number, index: number],
-): Mark {
+): Watermark {
   return { term, vote, last: positionOf(last) };
 }
 
@@ -51,19 +51,19 @@ export function watermarkContract(
       t.deepEqual(first.recovered, { kind: 'none' });
       await first.watermark.close();
       const second = await open();
-      t.deepEqual(second.recovered, { kind: 'found', mark: FIRST_MARK });
+      t.deepEqual(second.recovered, { kind: 'found', mark: INITIAL_WATERMARK });
       await second.watermark.close();
     }));
 
   test(`${name}: a completed write survives without a clean shutdown`, (t) =>
     withHarness(async ({ open }) => {
-      const left: Watermark[] = [];
+      const left: WatermarkStore[] = [];
       const votes = [undefined, 'node1', 'ノード', 'x'.repeat(64)];
       for (const [i, vote] of votes.entries()) {
         const { watermark, recovered } = await open();
         left.push(watermark);
-        if (i > 0) t.deepEqual(recovered, { kind: 'found', mark: markOf(i, votes[i - 1], [i, 10 - i]) });
-        await promised(watermark, markOf(i + 1, vote, [i + 1, 9 - i]));
+        if (i > 0) t.deepEqual(recovered, { kind: 'found', mark: watermarkOf(i, votes[i - 1], [i, 10 - i]) });
+        await persisted(watermark, watermarkOf(i + 1, vote, [i + 1, 9 - i]));
       }
       await Promise.all(left.map((each) => each.close()));
     }));
@@ -71,16 +71,16 @@ export function watermarkContract(
   test(`${name}: the end of the log follows within the lag, only the newest`, (t) =>
     withHarness(async ({ open, lag }) => {
       const first = await open();
-      await promised(first.watermark, markOf(3, 'node2', [3, 1]));
+      await persisted(first.watermark, watermarkOf(3, 'node2', [3, 1]));
       for (let index = 2; index <= 500; index += 1) first.watermark.advance({ term: 3, index });
       await lag();
       const second = await open();
-      t.deepEqual(second.recovered, { kind: 'found', mark: markOf(3, 'node2', [3, 500]) });
+      t.deepEqual(second.recovered, { kind: 'found', mark: watermarkOf(3, 'node2', [3, 500]) });
       // It may go down as well.
       second.watermark.advance({ term: 3, index: 7 });
       await lag();
       const third = await open();
-      t.deepEqual(third.recovered, { kind: 'found', mark: markOf(3, 'node2', [3, 7]) });
+      t.deepEqual(third.recovered, { kind: 'found', mark: watermarkOf(3, 'node2', [3, 7]) });
       await Promise.all([first, second, third].map(({ watermark }) => watermark.close()));
     }));
 
@@ -90,7 +90,7 @@ export function watermarkContract(
       watermark.advance({ term: 1, index: 5 });
       let within = true;
       const promise = new Promise<void>((resolve) =>
-        watermark.promise(markOf(2, undefined, [1, 6]), () => {
+        watermark.persist(watermarkOf(2, undefined, [1, 6]), () => {
           t.false(within);
           resolve();
         }),
@@ -100,7 +100,7 @@ export function watermarkContract(
       await promise;
       await watermark.close();
       const { watermark: next, recovered } = await open();
-      t.deepEqual(recovered, { kind: 'found', mark: markOf(2, undefined, [1, 7]) });
+      t.deepEqual(recovered, { kind: 'found', mark: watermarkOf(2, undefined, [1, 7]) });
       await next.close();
     }));
 
@@ -108,14 +108,14 @@ export function watermarkContract(
     withHarness(async ({ open }) => {
       const { watermark } = await open();
       const order: string[] = [];
-      watermark.promise(markOf(1, 'node1', [0, 0]), () => order.push('promise'));
+      watermark.persist(watermarkOf(1, 'node1', [0, 0]), () => order.push('promise'));
       const closing = watermark.close().then(() => order.push('close'));
       t.throws(() => watermark.advance({ term: 1, index: 1 }), { message: /closed/ });
-      t.throws(() => watermark.promise(FIRST_MARK, () => t.fail()), { message: /closed/ });
+      t.throws(() => watermark.persist(INITIAL_WATERMARK, () => t.fail()), { message: /closed/ });
       await closing;
       t.deepEqual(order, ['promise', 'close']);
       const { watermark: next, recovered } = await open();
-      t.deepEqual(recovered, { kind: 'found', mark: markOf(1, 'node1', [0, 0]) });
+      t.deepEqual(recovered, { kind: 'found', mark: watermarkOf(1, 'node1', [0, 0]) });
       await next.close();
     }));
 }

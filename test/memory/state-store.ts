@@ -2,7 +2,7 @@
  * An in-memory state store with the contract of the one on disk. Completions as in `log-store.ts`.
  */
 
-import { Page, boundsOf, checkApplied } from '../../persistence/state/range.js';
+import { ScanPage, boundsOf, checkApplied } from '../../persistence/state/range.js';
 import type {
   Applied,
   Range,
@@ -184,7 +184,7 @@ function scan(disk: MemoryStateDisk, range: Range): Scan {
   const start = position(disk.rows, from);
   const rows = disk.rows.slice(start, end === undefined ? undefined : position(disk.rows, end));
   if (range.reverse === true) rows.reverse();
-  const found = new Page(range);
+  const found = new ScanPage(range);
   for (const row of rows) {
     if (!found.take(copyOf(row))) break;
   }

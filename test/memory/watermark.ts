@@ -2,13 +2,13 @@
  * An in-memory watermark with the contract of the one on disk. Completions as in `log-store.ts`.
  */
 
-import type { Mark, RecoveredMark, Watermark } from '../../persistence/watermark.js';
-import { FIRST_MARK } from '../../persistence/watermark.js';
+import type { Watermark, RecoveredWatermark, WatermarkStore } from '../../persistence/watermark.js';
+import { INITIAL_WATERMARK } from '../../persistence/watermark.js';
 import { inFlightGate } from './gate.js';
 
 /** Survives a restart. Only the watermark that has it open may change it. */
 export interface MemoryWatermarkDisk {
-  mark: Mark | undefined;
+  mark: Watermark | undefined;
 }
 
 export function memoryWatermarkDisk(): MemoryWatermarkDisk {
@@ -23,31 +23,32 @@ export interface MemoryWatermarkOptions {
    */
   readonly defer: (task: () => void) => void;
   /**
-   * The same for `advance`: at most `MARK_LAG_MS_MAX` later. Only one such task waits at a time.
+   * The same for `advance`: at most `WATERMARK_LAG_MS_MAX` later. Only one such task waits at a
+   * time.
    */
   readonly lag: (task: () => void) => void;
 }
 
 export function openMemoryWatermark(options: MemoryWatermarkOptions): {
-  watermark: Watermark;
-  recovered: RecoveredMark;
+  watermark: WatermarkStore;
+  recovered: RecoveredWatermark;
 } {
   const { disk } = options;
-  const recovered: RecoveredMark =
+  const recovered: RecoveredWatermark =
     disk.mark === undefined ? { kind: 'none' } : { kind: 'found', mark: disk.mark };
   const gate = inFlightGate('watermark', options.defer);
-  let mark = disk.mark ?? FIRST_MARK;
+  let mark = disk.mark ?? INITIAL_WATERMARK;
   disk.mark = mark;
   let lagging = false;
   let closed = false;
 
-  const watermark: Watermark = {
-    promise(promised, done) {
+  const watermark: WatermarkStore = {
+    persist(next, done) {
       gate.run(() => {
         disk.mark = mark;
         done();
       });
-      mark = promised;
+      mark = next;
     },
     advance(last) {
       if (closed) throw new Error('the watermark store is closed');

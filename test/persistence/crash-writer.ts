@@ -31,7 +31,7 @@ const state = await openDiskStateStore({
   fatal: unexpected,
 });
 
-const say = (line: string): void => void writeSync(1, `${line}\n`);
+const print = (line: string): void => void writeSync(1, `${line}\n`);
 
 async function writeLog(): Promise<void> {
   let last = log.recovered.lastIndex;
@@ -46,7 +46,7 @@ async function writeLog(): Promise<void> {
     await compacted(log.store, { index, term: entry.term });
     base = index;
     compaction.running = false;
-    say(`base ${index}`);
+    print(`base ${index}`);
   };
   for (;;) {
     if (!compaction.running && last > base + 15) void compactTo(last - 8);
@@ -57,14 +57,14 @@ async function writeLog(): Promise<void> {
     const entries = entriesOf(first, first + 2, term);
     await appended(log.store, { entries, hardState: { term, vote: `node${term % 3}`, commit: first - 1 } });
     last = first + 2;
-    say(`log ${last} ${term}`);
+    print(`log ${last} ${term}`);
   }
 }
 
 async function writeState(): Promise<void> {
   for (let index = state.recovered.index + 1; ; index += 1) {
     await written(state, batchOf(index, { [`row${index}`]: String(index), last: String(index) }));
-    say(`state ${index}`);
+    print(`state ${index}`);
     if (index % 10 === 0 && !keepsState) await replaceState();
   }
 }
@@ -79,8 +79,8 @@ async function replaceState(): Promise<void> {
   }
   await closed(view);
   await finished(restore, view.applied);
-  say('restored');
+  print('restored');
 }
 
-say('ready');
+print('ready');
 await Promise.all([writeLog(), writeState()]);

@@ -83,7 +83,7 @@ onEachEngine(test, (engine) => {
       async (t) => {
         const disk = await smallDisk();
         if (disk === undefined) {
-          t.pass('this machine lets nobody mount a small file system');
+          t.pass('this machine does not allow mounting a small file system');
           return;
         }
         try {

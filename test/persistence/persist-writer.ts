@@ -22,7 +22,7 @@ const state = await openDiskStateStore({
   fatal: unexpected,
   // The test chooses its numbers of batches around this size.
   writeBufferBytes: 16 * 1024 * 1024,
-  ...(way === 'files' && { filed: { isValue: isRowKey, isOn: () => true } }),
+  ...(way === 'files' && { blobs: { isValue: isRowKey, isEnabled: () => true } }),
 });
 const end = (): void => void process.kill(process.pid, 'SIGKILL');
 const all = Array.from({ length: Number(batches) }, (_, at) =>

@@ -30,8 +30,8 @@ test('a row never refers to a file that a power cut has lost', (t) =>
     });
     await once(child, 'exit');
     disk.cutPower(path.join(directory, '000001', 'values'));
-    const filed = { isValue: isRowKey, isOn: () => true };
-    const state = await openDiskStateStore({ engine: anyEngine, directory, fatal: unexpected, filed });
+    const blobs = { isValue: isRowKey, isEnabled: () => true };
+    const state = await openDiskStateStore({ engine: anyEngine, directory, fatal: unexpected, blobs });
     t.is(state.recovered.index, 8);
     const rows = Array.from({ length: 8 }, (_, at) => `row${at + 1}`);
     const values = await valuesOf(state, rows);

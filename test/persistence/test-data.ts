@@ -84,7 +84,7 @@ export async function fill(dataDir: string, engine: EngineName, reopen: boolean)
  * What a node sees. `applied` may be lower than it was: what is missing is applied again from the
  * log.
  */
-export interface Sight {
+export interface Contents {
   readonly log: string;
   readonly applied: number;
   readonly rows: string;
@@ -92,13 +92,13 @@ export interface Sight {
   readonly backwards: string;
 }
 
-export type Look =
+export type Inspection =
   | { readonly kind: 'refused' | 'failed'; readonly error: unknown }
-  | { readonly kind: 'forgetful' }
-  | { readonly kind: 'sound'; readonly sight: Sight };
+  | { readonly kind: 'incomplete' }
+  | { readonly kind: 'intact'; readonly contents: Contents };
 
 /** Opens the directory, reads everything in every way, and closes it. */
-export async function look(dataDir: string, engine: EngineName): Promise<Look> {
+export async function inspect(dataDir: string, engine: EngineName): Promise<Inspection> {
   const errors: StorageError[] = [];
   let report: () => void = () => undefined;
   const failed = new Promise<undefined>((resolve) => (report = () => resolve(undefined)));
@@ -111,13 +111,13 @@ export async function look(dataDir: string, engine: EngineName): Promise<Look> {
   } catch (error) {
     return { kind: 'refused', error };
   }
-  const sight = await Promise.race([sightOf(storage), failed]);
+  const contents = await Promise.race([contentsOf(storage), failed]);
   await closed(storage);
-  if (errors.length > 0 || sight === undefined) return { kind: 'failed', error: errors[0] };
-  return storage.assessment.kind === 'damaged' ? { kind: 'forgetful' } : { kind: 'sound', sight };
+  if (errors.length > 0 || contents === undefined) return { kind: 'failed', error: errors[0] };
+  return storage.assessment.kind === 'damaged' ? { kind: 'incomplete' } : { kind: 'intact', contents };
 }
 
-async function sightOf({ log, state }: Storage): Promise<Sight> {
+async function contentsOf({ log, state }: Storage): Promise<Contents> {
   const everything = { limit: ALL, bytesMax: ALL };
   const text = (rows: ReadonlyArray<readonly [string, Buffer | undefined]>): string =>
     rows.flatMap(([key, value]) => (value === undefined ? [] : [`${key}=${value.toString()}`])).join();
@@ -137,7 +137,7 @@ async function sightOf({ log, state }: Storage): Promise<Sight> {
 export async function rowsAfter(dataDir: string, engine: EngineName, applied: number): Promise<string> {
   const storage = await openOn(dataDir, engine);
   for (let index = 1; index <= applied; index += 1) await applyTo(storage, index);
-  const { rows } = await sightOf(storage);
+  const { rows } = await contentsOf(storage);
   await closed(storage);
   return rows;
 }

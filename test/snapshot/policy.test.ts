@@ -1,10 +1,15 @@
 import test from 'ava';
-import { HELD_LOGS_MAX, heldIndexes, isSnapshotDue, snapshotsToRemove } from '../../snapshot/policy.js';
+import {
+  TRAILING_LOGS_MAX,
+  retainedIndexes,
+  isSnapshotDue,
+  snapshotsToRemove,
+} from '../../snapshot/policy.js';
 import { snapshotId } from '../../snapshot/identity.js';
 import type { SnapshotFile } from '../../snapshot/identity.js';
 
 const GROWTH = {
-  ...{ thresholdBytes: 1024, stateBytes: 0, isDiskShort: false },
+  ...{ thresholdBytes: 1024, stateBytes: 0, isDiskLow: false },
   ...{ appliedIndex: 10, lastSnapshotIndex: 0 },
 };
 
@@ -20,8 +25,8 @@ test('a snapshot is due when the log has grown by four times the state, if that 
 });
 
 test('with little disk space a snapshot is due when the log has grown by the size of the state', (t) => {
-  t.false(isSnapshotDue({ ...GROWTH, isDiskShort: true, stateBytes: 2000, logBytes: 1999 }));
-  t.true(isSnapshotDue({ ...GROWTH, isDiskShort: true, stateBytes: 2000, logBytes: 2000 }));
+  t.false(isSnapshotDue({ ...GROWTH, isDiskLow: true, stateBytes: 2000, logBytes: 1999 }));
+  t.true(isSnapshotDue({ ...GROWTH, isDiskLow: true, stateBytes: 2000, logBytes: 2000 }));
 });
 
 test('however large the state, the log grows by at most 2 GiB more than that', (t) => {
@@ -54,9 +59,9 @@ test('the oldest snapshots are removed, but not the newest or a pinned one', (t)
 });
 
 test('the log is kept for a reachable follower that needs it, and for no other', (t) => {
-  const follower = { index: 50, bytesBehind: 300, answers: true };
-  t.deepEqual(heldIndexes([follower], 20, 100), [50]);
-  t.deepEqual(heldIndexes([{ ...follower, answers: false }], 20, 100), []);
-  t.deepEqual(heldIndexes([follower], 51, 100), []);
-  t.deepEqual(heldIndexes([{ ...follower, bytesBehind: HELD_LOGS_MAX * 100 + 1 }], 20, 100), []);
+  const follower = { index: 50, bytesBehind: 300, isResponsive: true };
+  t.deepEqual(retainedIndexes([follower], 20, 100), [50]);
+  t.deepEqual(retainedIndexes([{ ...follower, isResponsive: false }], 20, 100), []);
+  t.deepEqual(retainedIndexes([follower], 51, 100), []);
+  t.deepEqual(retainedIndexes([{ ...follower, bytesBehind: TRAILING_LOGS_MAX * 100 + 1 }], 20, 100), []);
 });

@@ -21,7 +21,7 @@ import {
   APPLIED,
   PLAIN,
   bytesOf,
-  madeOf,
+  snapshotOf,
   rowsOf,
   sample,
   sourceOf,
@@ -63,7 +63,7 @@ test('a restored state equals the original, on real disks, during writes', (t) =
     await written(first, { applied: APPLIED, puts: rows, deletes: [] });
     const store = await openSnapshotStore(await openSnapshotDirectory(path.join(root, 'snapshots')));
     let index = APPLIED.index;
-    const making = { on: true };
+    const creation = { on: true };
     const progress: number[] = [];
     const made = createSnapshot({
       ...MADE,
@@ -71,8 +71,8 @@ test('a restored state equals the original, on real disks, during writes', (t) =
       store,
       codec: ZLIB_CODEC,
       progress: ({ stateBytes }) => progress.push(stateBytes),
-    }).finally(() => (making.on = false));
-    while (making.on) {
+    }).finally(() => (creation.on = false));
+    while (creation.on) {
       index += 1;
       await written(first, {
         ...batchOf(index, { key0000001: 'later', [`new${index}`]: '' }),
@@ -108,7 +108,7 @@ test('a restored state equals the original, on real disks, during writes', (t) =
 
 test('an empty state', async (t) => {
   const store = await storeInMemory();
-  const file = await madeOf(await stateOf([], NOTHING_APPLIED), store, PLAIN);
+  const file = await snapshotOf(await stateOf([], NOTHING_APPLIED), store, PLAIN);
   const state = await stateOf(rowsOf(3, 3));
   t.is(faultOf(await restored(state, sourceOf(await bytesOf(store, file)), file, PLAIN)), undefined);
   t.deepEqual(await contentOf(state), { rows: [], applied: NOTHING_APPLIED });
@@ -119,7 +119,7 @@ test('a damaged snapshot changes nothing, wherever it is damaged', async (t) => 
   const state = await stateOf(rowsOf(2, 2));
   const before = await contentOf(state);
   let begun = 0;
-  const watched: StateStore = {
+  const spy: StateStore = {
     ...state,
     beginRestore: (done) => {
       begun += 1;
@@ -130,7 +130,7 @@ test('a damaged snapshot changes nothing, wherever it is damaged', async (t) => 
     const flipped = Buffer.from(bytes);
     const at = Math.floor((i / 40) * bytes.length);
     flipped.writeUInt8(flipped.readUInt8(at) ^ 0x10, at);
-    t.true((await restored(watched, sourceOf(flipped))) instanceof SnapshotError);
+    t.true((await restored(spy, sourceOf(flipped))) instanceof SnapshotError);
   }
   t.is(begun, 0);
   t.deepEqual(await contentOf(state), before);
@@ -159,8 +159,8 @@ test('a snapshot that is damaged between the two passes is abandoned', async (t)
 
 test('an intact snapshot with the name of another one is refused', async (t) => {
   const store = await storeInMemory();
-  const one = await madeOf(await stateOf(rowsOf(5, 5)), store, PLAIN);
-  const two = await madeOf(await stateOf(rowsOf(6, 5)), store, PLAIN);
+  const one = await snapshotOf(await stateOf(rowsOf(5, 5)), store, PLAIN);
+  const two = await snapshotOf(await stateOf(rowsOf(6, 5)), store, PLAIN);
   const state = await stateOf([]);
   const source = sourceOf(await bytesOf(store, one));
   const outcome = await restored(state, source, two, PLAIN);
@@ -175,18 +175,18 @@ test('creating and restoring can be cancelled, and leave nothing behind', async 
   const store = await storeInMemory(disk);
   const state = await stateOf(rowsOf(3000, 100));
   let isCancelled = false;
-  const making = createSnapshot({
+  const creation = createSnapshot({
     ...{ ...MADE, state, store },
     progress: () => (isCancelled = true),
     cancelled: () => isCancelled,
   });
-  await t.throwsAsync(making, { instanceOf: SnapshotError, message: /cancelled/ });
+  await t.throwsAsync(creation, { instanceOf: SnapshotError, message: /cancelled/ });
   t.is(disk.files.size, 0);
   const bytes = await sample(rowsOf(3000, 100), PLAIN);
   const other = await stateOf(rowsOf(1, 1));
-  for (const looksMax of [2, 12]) {
-    let looks = 0;
-    const cancelled = (): boolean => (looks += 1) > looksMax;
+  for (const checksMax of [2, 12]) {
+    let checks = 0;
+    const cancelled = (): boolean => (checks += 1) > checksMax;
     const restoring = restoreSnapshot({ state: other, source: sourceOf(bytes), codec: PLAIN, cancelled });
     await t.throwsAsync(restoring, { instanceOf: SnapshotError, message: /cancelled/ });
   }
@@ -195,13 +195,13 @@ test('creating and restoring can be cancelled, and leave nothing behind', async 
 
 test('creating pauses after each block', async (t) => {
   const state = await stateOf(rowsOf(3000, 100));
-  let rested = 0;
-  const rest = (): Promise<void> => {
-    rested += 1;
+  let pauses = 0;
+  const pause = (): Promise<void> => {
+    pauses += 1;
     return new Promise((resolve) => setImmediate(resolve));
   };
-  await createSnapshot({ ...MADE, state, store: await storeInMemory(), rest });
-  t.true(rested > 4);
+  await createSnapshot({ ...MADE, state, store: await storeInMemory(), pause });
+  t.true(pauses > 4);
 });
 
 test('a state that is closed while a snapshot of it is created is not read any more', async (t) => {
@@ -221,8 +221,8 @@ test('a state that is closed while a snapshot of it is created is not read any m
       };
       return writer;
     };
-    const making = createSnapshot({ ...MADE, state, store: { create }, cancelled: () => left <= 0 });
-    const fault = faultOf(await making.catch(snapshotErrorOf));
+    const creation = createSnapshot({ ...MADE, state, store: { create }, cancelled: () => left <= 0 });
+    const fault = faultOf(await creation.catch(snapshotErrorOf));
     t.true(fault === undefined || fault === 'cancelled');
     t.is(disk.files.size, fault === undefined ? 1 : 0);
   }
@@ -235,10 +235,10 @@ test("a snapshot that can't be written is reported and removed, and the next one
   const progress = ({ fileBytes }: { readonly fileBytes: number }): void => {
     if (fileBytes > 100_000) disk.writeFault = 'no space left on device';
   };
-  const making = createSnapshot({ ...MADE, state, store, progress });
-  await t.throwsAsync(making, { instanceOf: SnapshotError, message: /no space/ });
+  const creation = createSnapshot({ ...MADE, state, store, progress });
+  await t.throwsAsync(creation, { instanceOf: SnapshotError, message: /no space/ });
   t.is(disk.files.size, 0);
   disk.writeFault = undefined;
-  const file = await madeOf(state, store, PLAIN);
+  const file = await snapshotOf(state, store, PLAIN);
   t.deepEqual(store.list(), [file]);
 });

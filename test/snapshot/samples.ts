@@ -42,7 +42,7 @@ export function storeInMemory(disk = memorySnapshotDisk()): Promise<SnapshotStor
   return openSnapshotStore(openMemorySnapshotDirectory({ disk, defer }));
 }
 
-export function madeOf(state: StateStore, store: SnapshotStore, codec: Codec): Promise<SnapshotFile> {
+export function snapshotOf(state: StateStore, store: SnapshotStore, codec: Codec): Promise<SnapshotFile> {
   return createSnapshot({
     ...{ state, store, codec },
     ...{ clusterId: 'c1', nodeId: 'n1', createdAtMs: 1_700_000_000_000 },
@@ -66,5 +66,5 @@ export function sourceOf(bytes: Buffer): SnapshotSource {
 /** The bytes of a snapshot. */
 export async function sample(rows: readonly StateRow[], codec: Codec): Promise<Buffer> {
   const store = await storeInMemory();
-  return bytesOf(store, await madeOf(await stateOf(rows), store, codec));
+  return bytesOf(store, await snapshotOf(await stateOf(rows), store, codec));
 }

@@ -25,7 +25,7 @@ import {
   type SnapshotSender,
 } from '../../snapshot/transfer/sender.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
-import { CHUNK_BYTES, ends, openIn, opening, prepared, senderOf } from './ends.js';
+import { CHUNK_BYTES, ends, openIn, opening, prepared, senderOf } from './transfer-setup.js';
 import { PLAIN, bytesOf, rowsOf, sample, storeInMemory } from './samples.js';
 
 const TERM = 1;
@@ -51,7 +51,7 @@ async function transferOver({
   crashes,
 }: Line): Promise<{ result: SendResult | undefined; data: Buffer | undefined }> {
   const both = await ends();
-  const { scene, file } = both;
+  const { scheduler, file } = both;
   const disk = memorySnapshotDisk();
   let life = 0;
   let receiver: SnapshotReceiver | undefined;
@@ -59,7 +59,7 @@ async function transferOver({
     life += 1;
     const own = life;
     receiver = undefined;
-    void opening(scene, disk, () => own === life).then((store) => {
+    void opening(scheduler, disk, () => own === life).then((store) => {
       receiver = new SnapshotReceiver({ store, ...PLAIN_FILES, received: () => undefined });
     });
   };
@@ -74,7 +74,7 @@ async function transferOver({
   };
   const answered = (answer: ReceiverAnswer): void => {
     const what = fate();
-    if (what !== 0) scene.after(what === 3 ? 120 : 2, () => sender.answered(sentBack(file, answer)));
+    if (what !== 0) scheduler.after(what === 3 ? 120 : 2, () => sender.answered(sentBack(file, answer)));
   };
   const arrive = (chunk: SnapshotChunk): void => {
     messages += 1;
@@ -94,15 +94,15 @@ async function transferOver({
     const what = fate();
     if (what === 0) return;
     const sent = what === 2 && !isOffer(chunk) ? { ...chunk, checksum: chunk.checksum ^ 1 } : chunk;
-    scene.after(what === 3 ? 150 : 2, () => arrive(sent));
-    if (what === 1) scene.after(7, () => arrive(sent));
+    scheduler.after(what === 3 ? 150 : 2, () => arrive(sent));
+    if (what === 1) scheduler.after(7, () => arrive(sent));
   };
   const sender: SnapshotSender = senderOf(both, {
     send,
     giveUpMs: 60_000,
     done: (each) => (result = each),
   });
-  for (let i = 0; i < 1000 && result === undefined; i += 1) await scene.run(scene.nowMs + 100);
+  for (let i = 0; i < 1000 && result === undefined; i += 1) await scheduler.run(scheduler.nowMs + 100);
   return { result, data: disk.files.get(`${file.id}.snap`)?.data };
 }
 
@@ -294,15 +294,15 @@ test("a receiver that can't write reports it", async (t) => {
 
 test("the bandwidth limit is respected, and its delays don't cause a resend", async (t) => {
   const both = await ends();
-  const { scene, file } = both;
+  const { scheduler, file } = both;
   const disk = memorySnapshotDisk();
   const receiver = new SnapshotReceiver({
-    store: await openIn(scene, disk),
+    store: await openIn(scheduler, disk),
     ...PLAIN_FILES,
     received: () => undefined,
   });
   const bytesPerSecond = 20_000;
-  const start = scene.nowMs;
+  const start = scheduler.nowMs;
   let sentBytes = 0;
   let offers = 0;
   let result: SendResult | undefined;
@@ -312,20 +312,20 @@ test("the bandwidth limit is respected, and its delays don't cause a resend", as
       if (isOffer(chunk)) offers += 1;
       else {
         sentBytes += chunk.data.length;
-        t.true(sentBytes <= 2 * CHUNK_BYTES + ((scene.nowMs - start) * bytesPerSecond) / 1000);
+        t.true(sentBytes <= 2 * CHUNK_BYTES + ((scheduler.nowMs - start) * bytesPerSecond) / 1000);
       }
-      scene.after(
+      scheduler.after(
         1,
         () => void receiver.take(chunk, TERM).then((answer) => sender.answered(sentBack(file, answer))),
       );
     },
     done: (each) => (result = each),
   });
-  while (result === undefined && scene.nowMs < start + 60_000) await scene.run(scene.nowMs + 10);
+  while (result === undefined && scheduler.nowMs < start + 60_000) await scheduler.run(scheduler.nowMs + 10);
   t.deepEqual(result, { type: 'received' });
   t.is(offers, 1);
   t.is(sentBytes, file.bytes);
-  t.true(scene.nowMs - start >= ((file.bytes - 2 * CHUNK_BYTES) / bytesPerSecond) * 1000);
+  t.true(scheduler.nowMs - start >= ((file.bytes - 2 * CHUNK_BYTES) / bytesPerSecond) * 1000);
   t.deepEqual(sender.progress(), { bytes: file.bytes, totalBytes: file.bytes });
 });
 
@@ -336,15 +336,15 @@ test('a receiver that reports that it is installing is waited for; a silent one 
   const sender: SnapshotSender = senderOf(installing, {
     send: ({ snapshotId }) => {
       const has = { snapshotId, offset: installing.file.bytes, index: 0 };
-      if (!isSilent) installing.scene.after(2, () => sender.answered(has));
+      if (!isSilent) installing.scheduler.after(2, () => sender.answered(has));
     },
     giveUpMs: 500,
     done: (result) => void results.push(result),
   });
-  await installing.scene.run(installing.scene.nowMs + 20_000);
+  await installing.scheduler.run(installing.scheduler.nowMs + 20_000);
   t.deepEqual(results, []);
   isSilent = true;
-  await installing.scene.run(installing.scene.nowMs + 600);
+  await installing.scheduler.run(installing.scheduler.nowMs + 600);
   t.deepEqual(results, [{ type: 'stalled' }]);
 });
 
@@ -354,9 +354,9 @@ test("a transfer without progress is cancelled; one that is refused or can't be 
   const done = (result: SendResult): void => void results.push(result);
   let offers = 0;
   senderOf(silent, { send: () => (offers += 1), giveUpMs: 500, done });
-  await silent.scene.run(silent.scene.nowMs + 495);
+  await silent.scheduler.run(silent.scheduler.nowMs + 495);
   t.deepEqual(results, []);
-  await silent.scene.run(silent.scene.nowMs + 20);
+  await silent.scheduler.run(silent.scheduler.nowMs + 20);
   t.deepEqual(results, [{ type: 'stalled' }]);
   t.true(offers >= 9 && offers <= 11);
 
@@ -368,11 +368,11 @@ test("a transfer without progress is cancelled; one that is refused or can't be 
 
   const unreadable = await ends();
   const gone = senderOf(
-    { ...unreadable, from: await openIn(unreadable.scene, memorySnapshotDisk()) },
+    { ...unreadable, from: await openIn(unreadable.scheduler, memorySnapshotDisk()) },
     { done },
   );
   gone.answered(sentBack(unreadable.file, { offset: 0 }));
-  await unreadable.scene.run(unreadable.scene.nowMs + 10);
+  await unreadable.scheduler.run(unreadable.scheduler.nowMs + 10);
   t.is(results[2]?.type, 'unreadable');
 
   const cancelled = senderOf(await ends(), { done });
@@ -381,7 +381,7 @@ test("a transfer without progress is cancelled; one that is refused or can't be 
   t.deepEqual(results.slice(3), [{ type: 'cancelled' }]);
 });
 
-test('a snapshot whose file has lost its end is reported, instead of sent for ever', async (t) => {
+test('a snapshot whose file has lost its end is reported, instead of sent forever', async (t) => {
   const both = await ends();
   const results: SendResult[] = [];
   const from = {
@@ -390,7 +390,7 @@ test('a snapshot whose file has lost its end is reported, instead of sent for ev
   };
   const sender = senderOf(both, { store: from, done: (result) => void results.push(result) });
   sender.answered(sentBack(both.file, { offset: 8192 }));
-  await both.scene.run(both.scene.nowMs + 10);
+  await both.scheduler.run(both.scheduler.nowMs + 10);
   t.like(results, [{ type: 'unreadable', error: { fault: 'damaged' } }]);
 });
 
@@ -402,6 +402,6 @@ test('invalid answers have no effect', async (t) => {
     sender.answered(sentBack(both.file, { offset }));
   }
   sender.answered(sentBack({ id: 'another' }, { offset: 0 }));
-  await both.scene.run(both.scene.nowMs + 20);
+  await both.scheduler.run(both.scheduler.nowMs + 20);
   t.is(chunks, 0);
 });

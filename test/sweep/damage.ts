@@ -47,18 +47,18 @@ export function damageOne(dataDir: string, kind: FaultKind, byKind: boolean, ran
 }
 
 type Files = ReturnType<typeof filesIn>;
-interface Place {
+interface Target {
   readonly name: string;
   readonly at: number;
 }
 
-function ofAnyKind(files: Files, random: Random): Place {
+function ofAnyKind(files: Files, random: Random): Target {
   const group = random.pick([...new Set(files.map(({ name }) => groupOf(name)))].sort());
   const { name, bytes } = random.pick(files.filter((file) => groupOf(file.name) === group));
   return { name, at: random.whole(0, bytes - 1) };
 }
 
-function ofAllBytes(files: Files, random: Random): Place {
+function ofAllBytes(files: Files, random: Random): Target {
   let at = random.whole(0, files.reduce((sum, { bytes }) => sum + bytes, 0) - 1);
   for (const { name, bytes } of files) {
     if (at < bytes) return { name, at };

@@ -11,31 +11,31 @@ import { StorageError } from '../../persistence/errors.js';
 import type { RunningServer } from '../../server/startup/stages/run.js';
 import { startServer } from '../../server/startup/start.js';
 
-export type HostOrder = { readonly do: 'start'; readonly configFile: string } | { readonly do: 'stop' };
+export type HostCommand = { readonly do: 'start'; readonly configFile: string } | { readonly do: 'stop' };
 
-export type HostWord =
+export type HostEvent =
   | { readonly is: 'started' | 'stopped' }
   | { readonly is: 'refused' | 'ended'; readonly fault: string; readonly message: string }
   | { readonly is: 'log'; readonly line: string };
 
-function say(word: HostWord, then: () => void = () => undefined): void {
-  if (process.connected) process.send?.(word, then);
+function send(event: HostEvent, then: () => void = () => undefined): void {
+  if (process.connected) process.send?.(event, then);
 }
 
 const lines = new Writable({
   write(chunk, _encoding, done) {
-    say({ is: 'log', line: String(chunk) });
+    send({ is: 'log', line: String(chunk) });
     done();
   },
 });
 
-function wordOf(is: 'refused' | 'ended', error: unknown): HostWord {
+function eventOf(is: 'refused' | 'ended', error: unknown): HostEvent {
   const fault = error instanceof StorageError ? error.fault : 'bug';
   return { is, fault, message: error instanceof Error ? error.message : String(error) };
 }
 
 function end(error: unknown): void {
-  say(wordOf('ended', error), () => process.exit(1));
+  send(eventOf('ended', error), () => process.exit(1));
 }
 
 let running: RunningServer | undefined;
@@ -51,19 +51,22 @@ async function start(configFile: string): Promise<void> {
       ...{ config, logger, signal, version: '0.0.0', rejoin: false },
       ...{ fatal: end, departed },
     });
-    say({ is: 'started' });
+    send({ is: 'started' });
   } catch (error) {
-    say(wordOf('refused', error));
+    send(eventOf('refused', error));
   }
 }
 
 async function stop(): Promise<void> {
   await running?.stop();
   running = undefined;
-  say({ is: 'stopped' });
+  send({ is: 'stopped' });
 }
 
 process.on('uncaughtException', end);
 process.on('unhandledRejection', end);
 process.on('disconnect', () => process.exit(0));
-process.on('message', (order: HostOrder) => void (order.do === 'start' ? start(order.configFile) : stop()));
+process.on(
+  'message',
+  (command: HostCommand) => void (command.do === 'start' ? start(command.configFile) : stop()),
+);

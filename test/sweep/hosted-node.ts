@@ -4,9 +4,9 @@ import type { ChildProcess } from 'node:child_process';
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
-import type { HostOrder, HostWord } from './host.js';
+import type { HostCommand, HostEvent } from './host.js';
 
-export type Ending = HostWord & { readonly is: 'refused' | 'ended' };
+export type Ending = HostEvent & { readonly is: 'refused' | 'ended' };
 
 export class HostedNode {
   readonly #configFile: string;
@@ -38,7 +38,7 @@ export class HostedNode {
     this.#ending = undefined;
     this.#state = 'starting';
     this.#child ??= this.#fork();
-    this.#order({ do: 'start', configFile: this.#configFile });
+    this.#send({ do: 'start', configFile: this.#configFile });
   }
 
   /**
@@ -48,7 +48,7 @@ export class HostedNode {
   stop(): void {
     if (this.isDown) return;
     this.#state = 'stopping';
-    this.#order({ do: 'stop' });
+    this.#send({ do: 'stop' });
   }
 
   /** As by `kill -9`. */
@@ -62,15 +62,15 @@ export class HostedNode {
     await once(child, 'exit');
   }
 
-  #order(order: HostOrder): void {
-    this.#child?.send(order);
+  #send(command: HostCommand): void {
+    this.#child?.send(command);
   }
 
   #fork(): ChildProcess {
     const child = fork(path.join(import.meta.dirname, 'host.js'), {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     });
-    child.on('message', (word: HostWord) => this.#hear(word));
+    child.on('message', (event: HostEvent) => this.#onEvent(event));
     child.on('exit', (code, signal) => {
       this.#child = undefined;
       this.#state = 'down';
@@ -80,10 +80,10 @@ export class HostedNode {
     return child;
   }
 
-  #hear(word: HostWord): void {
-    switch (word.is) {
+  #onEvent(event: HostEvent): void {
+    switch (event.is) {
       case 'log':
-        this.#lines.push(word.line);
+        this.#lines.push(event.line);
         return;
       case 'started':
         this.#state = 'up';
@@ -93,11 +93,11 @@ export class HostedNode {
         return;
       case 'refused':
         this.#state = 'down';
-        this.#ending = word;
+        this.#ending = event;
         return;
       case 'ended':
         // It counts as down once the process has exited.
-        this.#ending = word;
+        this.#ending = event;
         return;
     }
   }

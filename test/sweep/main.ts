@@ -45,7 +45,7 @@ try {
   const report = await sweep({
     ...options,
     isEncrypted: options.encrypted,
-    tell: (line) => console.log(line),
+    report: (line) => console.log(line),
   });
   console.log(tableOf(report.table));
   for (const [outcome, times] of Object.entries(report.outcomes).sort()) console.log(`${outcome}: ${times}`);

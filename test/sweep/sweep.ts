@@ -28,7 +28,7 @@ const GETS = 25;
 const STARTS_MAX = 3;
 const VICTIM = 'n3';
 /** In every value, as `PREFIX` is in every key. */
-const MARK = 'swept/';
+const VALUE_MARKER = 'swept/';
 
 export interface SweepOptions {
   readonly flips: number;
@@ -38,7 +38,7 @@ export interface SweepOptions {
   readonly engine?: string;
   /** Default: false. */
   readonly isEncrypted?: boolean;
-  readonly tell: (line: string) => void;
+  readonly report: (line: string) => void;
 }
 
 /**
@@ -105,7 +105,7 @@ class Run {
     await this.#cluster.ready(undefined, TIMEOUT_MS);
     await this.#serves();
     for (let at = 0; at < KEYS; at += 1) await this.#write(`${PREFIX}${at}`);
-    const { flips, cuts, tell } = this.#options;
+    const { flips, cuts, report } = this.#options;
     const kinds: FaultKind[] = [
       ...Array.from({ length: flips }, (): FaultKind => 'flip'),
       ...Array.from({ length: cuts }, (): FaultKind => 'cut'),
@@ -118,7 +118,7 @@ class Run {
       this.#table.set(damage.group, row);
       const name = `${kind}: ${outcome}`;
       outcomes[name] = (outcomes[name] ?? 0) + 1;
-      tell(`${at + 1} of ${kinds.length}: ${damage.file} ${kind} at ${damage.at}: ${outcome}`);
+      report(`${at + 1} of ${kinds.length}: ${damage.file} ${kind} at ${damage.at}: ${outcome}`);
     }
     return { table: this.#table, outcomes, earlyReads: this.#earlyReads };
   }
@@ -148,8 +148,10 @@ class Run {
       const what = error instanceof Error ? error.message : String(error);
       const lines = this.#node.lines.slice(-10).join('');
       const { ending } = this.#node;
-      const said = ending === undefined ? '' : ` (${ending.is}, ${ending.fault}: ${ending.message})`;
-      throw new Error(`${damage.file} ${kind} at ${damage.at}: ${what}${said}\n${lines}`, { cause: error });
+      const reported = ending === undefined ? '' : ` (${ending.is}, ${ending.fault}: ${ending.message})`;
+      throw new Error(`${damage.file} ${kind} at ${damage.at}: ${what}${reported}\n${lines}`, {
+        cause: error,
+      });
     }
   }
 
@@ -210,7 +212,7 @@ class Run {
       if (this.#node.isDown) return 'down';
       const stale = await listing(http, url, 'stale', 10_000);
       if (stale.status !== 200) return undefined;
-      this.#hold(stale, 'a stale listing while it starts');
+      this.#verify(stale, 'a stale listing while it starts');
       this.#earlyReads += 1;
       if (Number(stale.body['revision']) < this.#truth.newest) return undefined;
       const { status } = await http.call(url, 'GET', '/readyz', undefined, 10_000);
@@ -237,7 +239,7 @@ class Run {
    */
   async #check(): Promise<boolean> {
     const { http, ids } = this.#cluster;
-    if (this.#options.isEncrypted === true) this.#holdsNoPlainText();
+    if (this.#options.isEncrypted === true) this.#checkNoPlainText();
     for (const id of ids) {
       const url = this.#cluster.url(id);
       for (const consistency of ['linearizable', 'stale'] as const) {
@@ -248,7 +250,7 @@ class Run {
           return one.status === 200 && one;
         });
         if (answer === 'down') return false;
-        this.#hold(answer, `a ${consistency} listing of ${id}`);
+        this.#verify(answer, `a ${consistency} listing of ${id}`);
       }
     }
     const keys = Array.from({ length: GETS }, () => this.#random.pick(this.#truth.keys));
@@ -266,13 +268,13 @@ class Run {
   }
 
   /** Checks all nodes, since the damaged one was repaired from the others. */
-  #holdsNoPlainText(): void {
+  #checkNoPlainText(): void {
     const files = this.#cluster.ids.flatMap((id) => filesBelow(this.#cluster.dataDir(id)));
-    const [shown] = filesWith([PREFIX, MARK], files);
+    const [shown] = filesWith([PREFIX, VALUE_MARKER], files);
     if (shown !== undefined) throw new Error(`a key or value can be read in ${shown}`);
   }
 
-  #hold(answer: Parameters<Truth['faultOf']>[0], what: string): void {
+  #verify(answer: Parameters<Truth['faultOf']>[0], what: string): void {
     const fault = this.#truth.faultOf(answer);
     if (fault !== undefined) throw new Error(`${what}: ${fault}`);
   }
@@ -286,8 +288,8 @@ class Run {
     this.#writes += 1;
     const { http } = this.#cluster;
     const url = this.#cluster.url(this.#writes % 2 === 0 ? 'n1' : 'n2');
-    const isThere = this.#truth.valueAt(key, this.#truth.newest) !== undefined;
-    const value = isThere && this.#random.chance(0.15) ? undefined : this.#value();
+    const isPresent = this.#truth.valueAt(key, this.#truth.newest) !== undefined;
+    const value = isPresent && this.#random.chance(0.15) ? undefined : this.#value();
     const [method, route, body] =
       value === undefined
         ? (['DELETE', `/delete?key=${encodeURIComponent(key)}`, undefined] as const)
@@ -305,7 +307,7 @@ class Run {
 
   #value(): string {
     const bytes = this.#random.chance(0.03) ? 40_000 : this.#random.whole(15, 600);
-    return `${this.#writes}:${MARK}`.padEnd(bytes, this.#random.next().toString(36).slice(2));
+    return `${this.#writes}:${VALUE_MARKER}`.padEnd(bytes, this.#random.next().toString(36).slice(2));
   }
 
   #waitFor<T>(what: string, probe: () => T | Promise<T>): Promise<NonNullable<Exclude<T, false>>> {
@@ -314,9 +316,9 @@ class Run {
 }
 
 function outcomeOf(lines: readonly string[]): SweepOutcome {
-  const said = (text: string): boolean => lines.some((line) => line.includes(text));
-  if (said('is set aside; delete it')) return 'rejoined';
-  if (said('it is made anew')) return 'state rebuilt';
-  if (said('is filled up')) return 'log repaired';
+  const reported = (text: string): boolean => lines.some((line) => line.includes(text));
+  if (reported('is set aside; delete it')) return 'rejoined';
+  if (reported('it is made anew')) return 'state rebuilt';
+  if (reported('is filled up')) return 'log repaired';
   return 'no effect';
 }

@@ -50,7 +50,7 @@ export class Truth {
         entry?.value === wanted?.value &&
         (wanted === undefined || entry?.revision === String(wanted.revision));
       if (isRight) continue;
-      return `at revision ${revision}, ${key} is ${told(entry)}, not ${told(wanted)}`;
+      return `at revision ${revision}, ${key} is ${describe(entry)}, not ${describe(wanted)}`;
     }
     const [extra] = found.keys();
     return extra === undefined
@@ -64,7 +64,7 @@ interface Listing {
   readonly revision: string;
 }
 
-function told(
+function describe(
   version: { readonly value?: string | undefined; readonly revision: unknown } | undefined,
 ): string {
   if (version === undefined) return 'missing';

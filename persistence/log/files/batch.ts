@@ -22,7 +22,7 @@ const NO_VOTE = 0xffff;
 /** By the number that is stored on disk, which must never change its meaning. */
 const TYPES: readonly (EntryType | undefined)[] = [undefined, 'command', 'noop', 'configuration'];
 
-export interface DraftRecord {
+export interface EncodedRecord {
   readonly start: number;
   readonly end: number;
   readonly kind: Kind;
@@ -35,9 +35,9 @@ export interface DraftRecord {
  * Encoded records without their headers, which are filled in once their offset in the file is
  * known.
  */
-export interface Draft {
+export interface EncodedWrite {
   readonly bytes: Buffer;
-  readonly records: readonly DraftRecord[];
+  readonly records: readonly EncodedRecord[];
 }
 
 /**
@@ -46,7 +46,7 @@ export interface Draft {
  * and verified as a whole
  * @param aead absent: the entries are not encrypted
  */
-export function batchDrafter(recordBytes: number, aead?: Aead): (batch: LogBatch) => Draft {
+export function batchEncoder(recordBytes: number, aead?: Aead): (batch: LogBatch) => EncodedWrite {
   const memory = reusedMemory();
   return (batch) => {
     const vote = Buffer.from(batch.hardState?.vote ?? '', 'utf8');
@@ -69,8 +69,8 @@ function writeRecords(
   vote: Buffer,
   recordBytes: number,
   aead: Aead | undefined,
-): DraftRecord[] {
-  const records: DraftRecord[] = [];
+): EncodedRecord[] {
+  const records: EncodedRecord[] = [];
   let next = 0;
   let start = 0;
   do {
@@ -79,8 +79,8 @@ function writeRecords(
     const head = start + HEADER_BYTES;
     let at = head + BATCH_HEAD_BYTES;
     // Only the first record carries it: all records of a write are read together.
-    const promise = from === 0 ? hardState : undefined;
-    if (promise !== undefined) at = writeHardState(bytes, at, promise, vote);
+    const included = from === 0 ? hardState : undefined;
+    if (included !== undefined) at = writeHardState(bytes, at, included, vote);
     const entriesAt = at;
     for (; next < entries.length && at - entriesAt < recordBytes; next += 1) {
       const entry = entries[next];
@@ -88,7 +88,7 @@ function writeRecords(
     }
     writeSafeInteger(bytes, first, head);
     bytes.writeUInt32BE(next - from, head + 8);
-    bytes.writeUInt8(promise === undefined ? 0 : 1, head + 12);
+    bytes.writeUInt8(included === undefined ? 0 : 1, head + 12);
     const kind = next < entries.length ? KINDS.part : KINDS.batch;
     records.push({ start, end: at, kind, first, last: first + next - from - 1 });
     start = at;
@@ -151,7 +151,7 @@ export type VisitEntry = (index: Index, term: Term, type: EntryType, from: numbe
  * Visits the entries of a verified record, which ends at `end`.
  * @throws StorageError `damaged`
  */
-export function eachEntry(
+export function forEachEntry(
   bytes: Buffer,
   { first, last, entriesAt }: Pick<BatchHead, 'first' | 'last' | 'entriesAt'>,
   end: number,

@@ -4,10 +4,10 @@ import type { Entry, Index } from '../../../raft/entry.js';
 import { StorageError } from '../../errors.js';
 import { readPayload } from '../../encryption/log-entries.js';
 import { damaged } from '../../records.js';
-import { decodeBatchHead, eachEntry, type VisitEntry } from './batch.js';
+import { decodeBatchHead, forEachEntry, type VisitEntry } from './batch.js';
 import type { Extent } from './extents.js';
 import { KINDS, recordAt } from './record.js';
-import { segmentName, type LogFiles } from './segments.js';
+import { segmentName, type LogContext } from './segments.js';
 
 /**
  * Bound of one read of adjacent extents; verifying them takes a millisecond or two of one turn of
@@ -21,7 +21,7 @@ const READ_BYTES_MAX = 512 * 1024;
  * @throws StorageError `damaged`
  */
 async function* readExtents(
-  files: LogFiles,
+  files: LogContext,
   extents: readonly Extent[],
   bytesMax: number,
 ): AsyncGenerator<readonly Entry[]> {
@@ -33,14 +33,14 @@ async function* readExtents(
     while (extents[until]?.segment === segment && (extents[until]?.end ?? Infinity) <= limit) until += 1;
     const run = extents.slice(next, until);
     const bytes = Buffer.allocUnsafeSlow((run.at(-1) ?? first).end - at);
-    const there = await files.directory.read(segmentName(segment), at, bytes);
-    for (const extent of run) yield entriesOf(files, extent, bytes.subarray(extent.at - at, there));
+    const bytesRead = await files.directory.read(segmentName(segment), at, bytes);
+    for (const extent of run) yield entriesOf(files, extent, bytes.subarray(extent.at - at, bytesRead));
     next = until;
   }
 }
 
 /** Does not decrypt. @param bytes the file's content from the start of the extent */
-function entriesOf({ owner }: LogFiles, extent: Extent, bytes: Buffer): readonly Entry[] {
+function entriesOf({ owner }: LogContext, extent: Extent, bytes: Buffer): readonly Entry[] {
   const { segment, at, first, last } = extent;
   const name = segmentName(segment);
   const entries: Entry[] = [];
@@ -53,7 +53,7 @@ function entriesOf({ owner }: LogFiles, extent: Extent, bytes: Buffer): readonly
     if (found?.owner !== owner || found.segment !== segment) {
       throw new StorageError('damaged', `${name} is damaged: the record at byte ${at + start} is invalid`);
     }
-    if (found.kind !== KINDS.header) eachEntry(bytes, decodeBatchHead(bytes, start), found.end, put);
+    if (found.kind !== KINDS.header) forEachEntry(bytes, decodeBatchHead(bytes, start), found.end, put);
     start = found.end;
   }
   for (let index = first; index <= last; index += 1) {
@@ -64,14 +64,14 @@ function entriesOf({ owner }: LogFiles, extent: Extent, bytes: Buffer): readonly
 
 /** @param extents those that hold entries `from`..`to`. See `LogStore.read`. */
 export async function readEntries(
-  files: LogFiles,
+  files: LogContext,
   extents: readonly Extent[],
   { from, to, bytesMax }: { readonly from: Index; readonly to: Index; readonly bytesMax: number },
 ): Promise<readonly Entry[]> {
   const entries: Entry[] = [];
   let bytes = 0;
-  for await (const some of readExtents(files, extents, bytesMax)) {
-    for (const entry of some) {
+  for await (const extentEntries of readExtents(files, extents, bytesMax)) {
+    for (const entry of extentEntries) {
       if (entry.index < from) continue;
       bytes += entry.data.length;
       if (entry.index > to || (bytes > bytesMax && entries.length > 0)) return entries;

@@ -100,8 +100,8 @@ export class Sizes {
   }
 
   /** 0 beyond the end. */
-  at(place: number): number {
-    return place < this.#length ? (this.#values[place] ?? 0) : 0;
+  at(position: number): number {
+    return position < this.#length ? (this.#values[position] ?? 0) : 0;
   }
 
   sum(): number {

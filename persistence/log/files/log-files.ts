@@ -11,14 +11,14 @@ import { LogLedger } from '../log-ledger.js';
 import { checkRead, type LogShape } from '../log-shape.js';
 import type { LogStore, RecoveredLog } from '../../log-store.js';
 import type { Aead } from '../../encryption/aead.js';
-import { batchDrafter, type Draft } from './batch.js';
+import { batchEncoder, type EncodedWrite } from './batch.js';
 import { openLogDirectory, type LogDirectory, type LogFile } from './log-directory.js';
 import type { Extent, Extents } from './extents.js';
 import { readEntries } from './entry-reader.js';
 import { recover, replay, type Replayed } from './replay.js';
-import { segmentName, type LogFiles, type Segment } from './segments.js';
-import { draftSegmentHeader, type SegmentHeader } from './segment-header.js';
-import { LogWriter, type Written } from './log-writer.js';
+import { segmentName, type LogContext, type Segment } from './segments.js';
+import { encodeSegmentHeader, type SegmentHeader } from './segment-header.js';
+import { SegmentWriter, type WritePosition } from './segment-writer.js';
 
 /** Compaction frees disk space in units of this size. */
 const SEGMENT_BYTES = 8 * 1024 * 1024;
@@ -110,13 +110,13 @@ async function reopen(
 }
 
 class FilesLogStore implements LogStore {
-  readonly #files: LogFiles;
+  readonly #files: LogContext;
   readonly #lifecycle: Lifecycle;
   readonly #ledger: LogLedger;
   readonly #segments: Segment[];
   readonly #extents: Extents;
-  readonly #writer: LogWriter;
-  readonly #draft: ReturnType<typeof batchDrafter>;
+  readonly #writer: SegmentWriter;
+  readonly #encode: ReturnType<typeof batchEncoder>;
   /** The last write; each waits for the one before. */
   #writing: Promise<void> = Promise.resolve();
   /** Extents being read: their files must not be deleted. */
@@ -126,7 +126,7 @@ class FilesLogStore implements LogStore {
   #closing: Promise<void> | undefined;
 
   constructor(
-    files: LogFiles,
+    files: LogContext,
     replayed: Replayed,
     recovered: LogShape,
     file: LogFile | undefined,
@@ -138,27 +138,27 @@ class FilesLogStore implements LogStore {
     this.#segments = replayed.segments;
     this.#extents = replayed.extents;
     this.#base = replayed.header.base;
-    this.#draft = batchDrafter(files.segmentBytes / RECORDS_PER_SEGMENT, files.aead);
-    this.#writer = new LogWriter(files, replayed, file, () => this.#header({}));
+    this.#encode = batchEncoder(files.segmentBytes / RECORDS_PER_SEGMENT, files.aead);
+    this.#writer = new SegmentWriter(files, replayed, file, () => this.#header({}));
     this.#removeUnused();
   }
 
   readonly append: LogStore['append'] = (batch, done) => {
     const complete = this.#ledger.append(batch);
-    const draft = this.#draft(batch);
-    const written = ({ segment, at }: Written): void => {
-      for (const { start, end, first, last } of draft.records)
+    const encoded = this.#encode(batch);
+    const written = ({ segment, at }: WritePosition): void => {
+      for (const { start, end, first, last } of encoded.records)
         if (first <= last) this.#extents.put({ segment, at: at + start, end: at + end, first, last });
       complete();
     };
-    this.#write(() => draft, written, done);
+    this.#write(() => encoded, written, done);
   };
 
   readonly compact: LogStore['compact'] = (base, done) => {
     const complete = this.#ledger.compact(base);
     const written = (): void => {
       complete();
-      this.#begins(base, Infinity);
+      this.#setBase(base, Infinity);
     };
     this.#write(() => this.#header({ base }), written, done);
   };
@@ -167,7 +167,7 @@ class FilesLogStore implements LogStore {
     const { hardState, complete } = this.#ledger.reset(base, given);
     const written = (): void => {
       complete();
-      this.#begins(base, base.index);
+      this.#setBase(base, base.index);
     };
     this.#write(() => this.#header({ base, last: base.index, hardState }), written, done);
   };
@@ -191,23 +191,23 @@ class FilesLogStore implements LogStore {
     return this.#closing;
   };
 
-  /** @param draft called when the write's turn has come */
-  #write(draft: () => Draft, complete: (written: Written) => void, done: () => void): void {
+  /** @param encode called when the write's turn has come */
+  #write(encode: () => EncodedWrite, complete: (written: WritePosition) => void, done: () => void): void {
     this.#lifecycle.run(() => {
       this.#writing = this.#writing.then(async () =>
-        complete(await orWriteError('writing', this.#writer.write(draft()))),
+        complete(await orWriteError('writing', this.#writer.write(encode()))),
       );
       return this.#writing;
     }, done);
   }
 
   /** The log's header as of now, with the given changes. */
-  #header(change: Partial<SegmentHeader>): Draft {
+  #header(change: Partial<SegmentHeader>): EncodedWrite {
     const { lastIndex: last, hardState } = this.#ledger.shape;
-    return draftSegmentHeader({ base: this.#base, last, hardState, ...change });
+    return encodeSegmentHeader({ base: this.#base, last, hardState, ...change });
   }
 
-  #begins(base: Snapshot, last: Index): void {
+  #setBase(base: Snapshot, last: Index): void {
     this.#base = base;
     this.#extents.keep(base.index, last);
     this.#removeUnused();

@@ -28,14 +28,14 @@ export const HEADER_BYTES = 23;
 const AT = Object.freeze({ length: 4, owner: 8, segment: 12, write: 16, kind: 22 });
 
 /** Identifies where the records of a file belong. */
-export interface Place {
+export interface SegmentId {
   /** A 32-bit digest. */
   readonly owner: number;
   readonly segment: number;
 }
 
 /** A verified record. */
-export interface Found extends Place {
+export interface VerifiedRecord extends SegmentId {
   readonly start: number;
   readonly write: number;
   readonly kind: number;
@@ -44,11 +44,11 @@ export interface Found extends Place {
 }
 
 /** Writes the header of the record at `start` to `end`. */
-export function seal(
+export function writeRecordHeader(
   bytes: Buffer,
   start: number,
   end: number,
-  { owner, segment }: Place,
+  { owner, segment }: SegmentId,
   write: number,
   kind: Kind,
 ): void {
@@ -61,7 +61,7 @@ export function seal(
 }
 
 /** The record at `start`, whichever owner and segment it names; undefined when it is damaged. */
-export function recordAt(bytes: Buffer, start: number): Found | undefined {
+export function recordAt(bytes: Buffer, start: number): VerifiedRecord | undefined {
   if (start + HEADER_BYTES > bytes.length) return undefined;
   const end = start + bytes.readUInt32BE(start + AT.length);
   if (end < start + HEADER_BYTES || end > bytes.length) return undefined;
@@ -80,13 +80,13 @@ export function recordAt(bytes: Buffer, start: number): Found | undefined {
 export function hasLaterRecord(
   bytes: Buffer,
   from: number,
-  { owner, segment }: Place,
+  { owner, segment }: SegmentId,
   write: number,
 ): boolean {
-  const belongs = Buffer.alloc(AT.write - AT.owner);
-  belongs.writeUInt32BE(owner, 0);
-  belongs.writeUInt32BE(segment, AT.segment - AT.owner);
-  for (let at = bytes.indexOf(belongs, from); at !== -1; at = bytes.indexOf(belongs, at + 1)) {
+  const pattern = Buffer.alloc(AT.write - AT.owner);
+  pattern.writeUInt32BE(owner, 0);
+  pattern.writeUInt32BE(segment, AT.segment - AT.owner);
+  for (let at = bytes.indexOf(pattern, from); at !== -1; at = bytes.indexOf(pattern, at + 1)) {
     const found = at < AT.owner ? undefined : recordAt(bytes, at - AT.owner);
     if (found !== undefined && found.write > write) return true;
   }

@@ -7,12 +7,19 @@
 import { setImmediate } from 'node:timers/promises';
 import { ORIGIN } from '../../../raft/entry.js';
 import { StorageError } from '../../errors.js';
-import { decodeBatchHead, eachEntry } from './batch.js';
+import { decodeBatchHead, forEachEntry } from './batch.js';
 import { LogContents } from './log-contents.js';
 import type { LogDirectory } from './log-directory.js';
 import { Extents } from './extents.js';
-import { hasLaterRecord, HEADER_BYTES, KINDS, recordAt, type Found, type Place } from './record.js';
-import { segmentName, segmentsIn, type LogFiles, type Segment } from './segments.js';
+import {
+  hasLaterRecord,
+  HEADER_BYTES,
+  KINDS,
+  recordAt,
+  type VerifiedRecord,
+  type SegmentId,
+} from './record.js';
+import { segmentName, segmentsIn, type LogContext, type Segment } from './segments.js';
 import { decodeSegmentHeader, type SegmentHeader } from './segment-header.js';
 import { hardStateFault, withCommittedBase } from '../log-shape.js';
 import type { RecoveredLog } from '../../log-store.js';
@@ -41,7 +48,7 @@ export interface Replayed {
 }
 
 /** @throws StorageError `damaged` names the file and offset; then nothing was changed */
-export async function replay({ directory, owner, segmentBytes }: LogFiles): Promise<Replayed> {
+export async function replay({ directory, owner, segmentBytes }: LogContext): Promise<Replayed> {
   const segments = await segmentsIn(directory);
   // Compaction deletes file by file, and after a crash any deleted file may reappear: only the
   // files after the last gap are valid.
@@ -58,18 +65,18 @@ export async function replay({ directory, owner, segmentBytes }: LogFiles): Prom
   const load = fileLoader(directory);
   let torn: number | undefined;
   for (const segment of segments.slice(Math.max(0, from))) {
-    const place = { owner, segment: segment.number };
+    const id = { owner, segment: segment.number };
     const bytes = await load(segment);
-    const soundEnd = await replaySegment(bytes, place, log);
-    if (soundEnd > 0) log.end = soundEnd;
-    if (soundEnd > 0 && isZero(bytes, soundEnd)) continue;
+    const intactEnd = await replaySegment(bytes, id, log);
+    if (intactEnd > 0) log.end = intactEnd;
+    if (intactEnd > 0 && isZero(bytes, intactEnd)) continue;
     // A crash only tears the last write. If that was to start a new file, either an earlier file
     // exists, or the log never had one.
     const isFirst = log.writes === undefined && segment.number > 1;
     const isLast = segment === segments.at(-1);
-    if (isFirst || !isLast || hasLaterRecord(bytes, soundEnd, place, (log.writes ?? 0) + 1))
-      throw gap(segment.number, soundEnd);
-    torn = soundEnd;
+    if (isFirst || !isLast || hasLaterRecord(bytes, intactEnd, id, (log.writes ?? 0) + 1))
+      throw invalidData(segment.number, intactEnd);
+    torn = intactEnd;
   }
   checkComplete(log, segments[from]?.number);
   if (torn !== undefined) await removeEnd(directory, segments, torn);
@@ -86,13 +93,13 @@ function fileLoader(directory: LogDirectory): (segment: Segment) => Promise<Buff
 }
 
 /** Returns the offset of the first incomplete write. */
-async function replaySegment(bytes: Buffer, place: Place, log: Replayed): Promise<number> {
-  const records: Found[] = [];
+async function replaySegment(bytes: Buffer, id: SegmentId, log: Replayed): Promise<number> {
+  const records: VerifiedRecord[] = [];
   let at = 0;
   let turnEnd = TURN_BYTES;
   for (;;) {
     records.length = 0;
-    if (!findWrite(bytes, at, place, log.writes, records)) return at;
+    if (!findWrite(bytes, at, id, log.writes, records)) return at;
     log.lastWriteAt = at;
     for (const record of records) {
       replayRecord(bytes, record, log);
@@ -109,9 +116,9 @@ async function replaySegment(bytes: Buffer, place: Place, log: Replayed): Promis
 function findWrite(
   bytes: Buffer,
   start: number,
-  { owner, segment }: Place,
+  { owner, segment }: SegmentId,
   writesBefore: number | undefined,
-  records: Found[],
+  records: VerifiedRecord[],
 ): boolean {
   let found = recordAt(bytes, start);
   const write = writesBefore === undefined ? found?.write : writesBefore + 1;
@@ -127,7 +134,7 @@ function findWrite(
   return false;
 }
 
-function replayRecord(bytes: Buffer, { segment, start, end, kind }: Found, log: Replayed): void {
+function replayRecord(bytes: Buffer, { segment, start, end, kind }: VerifiedRecord, log: Replayed): void {
   if (kind === KINDS.header) {
     log.header = decodeSegmentHeader(bytes.subarray(start + HEADER_BYTES, end));
     const { base, last } = log.header;
@@ -144,7 +151,7 @@ function replayRecord(bytes: Buffer, { segment, start, end, kind }: Found, log: 
   };
   if (last < first) return;
   if (first <= header.last) contents.keep(0, first - 1);
-  eachEntry(bytes, head, end, (index, term, type, from, to) => {
+  forEachEntry(bytes, head, end, (index, term, type, from, to) => {
     contents.add(index, term, to - from);
     if (type === 'configuration') contents.addConfiguration(index, bytes.subarray(from, to));
   });
@@ -156,7 +163,7 @@ function isZero(bytes: Buffer, from: number): boolean {
   return true;
 }
 
-function gap(segment: number, at: number): StorageError {
+function invalidData(segment: number, at: number): StorageError {
   const name = segmentName(segment);
   return new StorageError(
     'damaged',
@@ -190,7 +197,7 @@ async function removeEnd(directory: LogDirectory, segments: Segment[], end: numb
  * @throws StorageError `damaged`
  */
 export async function recover(
-  files: LogFiles,
+  files: LogContext,
   { header, extents, contents }: Replayed,
   tailBytesMax: number,
 ): Promise<RecoveredLog> {

@@ -7,7 +7,7 @@ import { z } from 'zod';
 import { decodeConfiguration, encodeConfiguration } from '../../../membership/configuration.js';
 import type { HardState, Index, Snapshot } from '../../../raft/entry.js';
 import { damaged } from '../../records.js';
-import type { Draft } from './batch.js';
+import type { EncodedWrite } from './batch.js';
 import { HEADER_BYTES, KINDS } from './record.js';
 
 export interface SegmentHeader {
@@ -34,7 +34,7 @@ const headerSchema = z.strictObject({
 });
 
 /** Unlike a batch, the result has memory of its own. */
-export function draftSegmentHeader({ base, last, hardState }: SegmentHeader): Draft {
+export function encodeSegmentHeader({ base, last, hardState }: SegmentHeader): EncodedWrite {
   const stored: z.infer<typeof headerSchema> = {
     base: base && {
       index: base.index,

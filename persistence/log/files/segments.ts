@@ -7,7 +7,7 @@ const DIGITS = 8;
 const NAME = /^(\d{8,10})\.log$/;
 
 /** Location and format parameters of a log. */
-export interface LogFiles {
+export interface LogContext {
   readonly directory: LogDirectory;
   /** Identifies the node that the log belongs to; see `record.ts`. */
   readonly owner: number;

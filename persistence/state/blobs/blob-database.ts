@@ -13,25 +13,25 @@
 import path from 'node:path';
 import type { Cursor, Database } from '../../engine/database.js';
 import type { Operation, RowRange } from '../../engine/engine.js';
-import { unseal } from '../../records.js';
-import { LONG_BYTES, isValueKey, type RowOperation } from '../state-rows.js';
-import { ValueFiles, decodeReference, encodeReference, type Place } from './blob-files.js';
+import { verifyChecksum } from '../../records.js';
+import { BLOB_BYTES_MIN, isValueKey, type RowOperation } from '../state-rows.js';
+import { BlobFiles, decodeReference, encodeReference, type BlobLocation } from './blob-files.js';
 
 /** With fewer files, garbage collection is not worthwhile. */
 const FILES_MIN = 16;
 /** With this many obsolete files, the database is synced so that they can be removed. */
-const LEFT_MAX = 16;
+const OBSOLETE_FILES_MAX = 16;
 const FOLDER = 'values';
 
 type Put = RowOperation & { readonly type: 'put' };
 
-export interface FiledValuesOptions {
+export interface BlobOptions {
   /** Whether new values are written as blobs at present; earlier releases can't read them. */
-  readonly isOn: () => boolean;
+  readonly isEnabled: () => boolean;
   /** Whether the row of this key may be stored as a blob. Default: `isValueKey`. */
   readonly isValue?: (key: Buffer) => boolean;
-  /** Default: `LONG_BYTES`. */
-  readonly longBytes?: number;
+  /** Default: `BLOB_BYTES_MIN`. */
+  readonly bytesMin?: number;
   /** Default: `FILES_MIN`. */
   readonly filesMin?: number;
 }
@@ -40,57 +40,57 @@ export interface FiledValuesOptions {
  * @param directory the database's directory
  * @param fail called when background work fails
  */
-export async function filedValues(
+export async function openBlobDatabase(
   database: Database,
   directory: string,
-  options: FiledValuesOptions,
+  options: BlobOptions,
   fail: (error: unknown) => void,
 ): Promise<Database> {
-  const { files, numbers } = await ValueFiles.open(path.join(directory, FOLDER));
-  return new FiledValues(database, files, numbers, options, fail);
+  const { files, numbers } = await BlobFiles.open(path.join(directory, FOLDER));
+  return new BlobDatabase(database, files, numbers, options, fail);
 }
 
 /** A file that is mostly garbage, and its live rows. */
-interface Outdated {
+interface GarbageFile {
   readonly file: number;
   readonly rows: readonly Put[];
 }
 
-class FiledValues implements Database {
+class BlobDatabase implements Database {
   readonly #database: Database;
-  readonly #files: ValueFiles;
-  readonly #options: Required<FiledValuesOptions>;
+  readonly #files: BlobFiles;
+  readonly #options: Required<BlobOptions>;
   readonly #fail: (error: unknown) => void;
   /** Files that rows refer to, oldest first. */
   readonly #numbers: number[];
   /** Round-robin index into `#numbers` for garbage collection. */
   #next = 0;
   /** Files to check for garbage: one per write, and one per file's worth of deleted rows. */
-  #looksDue = 0;
+  #checksDue = 0;
   /** Rows in the file that was written last. */
-  #rowsAFile = 1;
+  #rowsPerFile = 1;
   /** The last write; each waits for the one before. */
   #writing: Promise<void> = Promise.resolve();
   #writes = 0;
   /** Reads in progress; the files that they may need are kept until they are done. */
   readonly #reads = new Set<Promise<unknown>>();
   /** Files that no row refers to any more; they are removed after the next sync. */
-  #left: { readonly file: number; readonly reads: readonly Promise<unknown>[] }[] = [];
+  #obsolete: { readonly file: number; readonly reads: readonly Promise<unknown>[] }[] = [];
   /** Background work, one task at a time. */
   #background: Promise<void> = Promise.resolve();
   #isClosed = false;
 
   constructor(
     database: Database,
-    files: ValueFiles,
+    files: BlobFiles,
     numbers: number[],
-    options: FiledValuesOptions,
+    options: BlobOptions,
     fail: (error: unknown) => void,
   ) {
     this.#database = database;
     this.#files = files;
     this.#numbers = numbers;
-    this.#options = { isValue: isValueKey, longBytes: LONG_BYTES, filesMin: FILES_MIN, ...options };
+    this.#options = { isValue: isValueKey, bytesMin: BLOB_BYTES_MIN, filesMin: FILES_MIN, ...options };
     this.#fail = fail;
   }
 
@@ -114,47 +114,52 @@ class FiledValues implements Database {
   }
 
   async #write(operations: readonly RowOperation[]): Promise<void> {
-    const { isValue, isOn, longBytes } = this.#options;
-    const values = operations.filter(({ key }) => isValue(key));
+    const values = operations.filter(({ key }) => this.#options.isValue(key));
     if (values.length > 0) {
       const deleted = values.filter(({ type }) => type === 'del').length;
-      this.#looksDue = Math.min(this.#numbers.length, this.#looksDue + 1 + deleted / this.#rowsAFile);
+      this.#checksDue = Math.min(this.#numbers.length, this.#checksDue + 1 + deleted / this.#rowsPerFile);
     }
-    const outdated = this.#isLookDue() ? await this.#lookAtNext(operations) : undefined;
-    const all = [...(outdated?.rows ?? []), ...operations];
-    const long = all.filter(
-      (one): one is Put => one.type === 'put' && isValue(one.key) && one.value.length >= longBytes && isOn(),
+    const garbage = this.#isCheckDue() ? await this.#checkNextFile(operations) : undefined;
+    const all = [...(garbage?.rows ?? []), ...operations];
+    const blobs = all.filter((operation) => this.#isBlob(operation));
+    const locations = blobs.length === 0 ? [] : await this.#files.write(blobs);
+    const references = new Map<Operation, BlobLocation | undefined>(
+      blobs.map((row, i) => [row, locations[i]]),
     );
-    const places = long.length === 0 ? [] : await this.#files.write(long);
-    const references = new Map<Operation, Place | undefined>(long.map((one, at) => [one, places[at]]));
-    const written = all.map((one): Operation => {
-      const place = references.get(one);
-      return place === undefined
-        ? joined(one)
-        : { type: 'put', key: one.key, value: encodeReference(one.key, place) };
+    const written = all.map((operation): Operation => {
+      const location = references.get(operation);
+      return location === undefined
+        ? joinChecksum(operation)
+        : { type: 'put', key: operation.key, value: encodeReference(operation.key, location) };
     });
     if (written.length > 0) await this.#database.write(written);
-    const [place] = places;
-    if (place !== undefined) {
-      this.#numbers.push(place.file);
-      if (operations.length > 0) this.#rowsAFile = places.length;
+    const [location] = locations;
+    if (location !== undefined) {
+      this.#numbers.push(location.file);
+      if (operations.length > 0) this.#rowsPerFile = locations.length;
     }
-    if (outdated !== undefined) this.#leave(outdated.file);
+    if (garbage !== undefined) this.#markObsolete(garbage.file);
     this.#writes -= 1;
     // Continues in the background, so that deletions free space even if nothing else is written.
-    if (this.#isLookDue())
+    if (this.#isCheckDue())
       setImmediate(() => {
         if (this.#writes === 0) this.#runInBackground(() => this.write([]));
       });
   }
 
-  #isLookDue(): boolean {
-    return this.#looksDue >= 1 && this.#numbers.length >= this.#options.filesMin;
+  #isBlob(operation: RowOperation): operation is Put {
+    const { isValue, isEnabled, bytesMin } = this.#options;
+    if (operation.type === 'del') return false;
+    return isValue(operation.key) && operation.value.length >= bytesMin && isEnabled();
+  }
+
+  #isCheckDue(): boolean {
+    return this.#checksDue >= 1 && this.#numbers.length >= this.#options.filesMin;
   }
 
   /** Checks the next file for garbage; undefined if more than half of it is live. */
-  async #lookAtNext(operations: readonly Operation[]): Promise<Outdated | undefined> {
-    this.#looksDue -= 1;
+  async #checkNextFile(operations: readonly Operation[]): Promise<GarbageFile | undefined> {
+    this.#checksDue -= 1;
     this.#next = (this.#next + 1) % this.#numbers.length;
     const file = this.#numbers[this.#next];
     if (file === undefined) return undefined;
@@ -162,32 +167,32 @@ class FiledValues implements Database {
     const all = await this.#files.index(file);
     const others = all.filter(({ key }) => !written.has(key.toString('latin1')));
     const records = await this.#database.getMany(others.map(({ key }) => key));
-    const needed = others.filter(({ key, place }, at) => {
+    const live = others.filter(({ key, location }, at) => {
       const found = this.#referenceIn(key, records[at]);
-      return found?.file === file && found.at === place.at;
+      return found?.file === file && found.at === location.at;
     });
-    if (2 * bytesOf(needed) > bytesOf(all)) return undefined;
+    if (2 * bytesOf(live) > bytesOf(all)) return undefined;
     const rows: Put[] = [];
-    for (const { key, place } of needed) {
-      const value = await this.#files.read(place);
-      unseal(() => `the value ${key.toString('hex', 1)}`, key, value);
+    for (const { key, location } of live) {
+      const value = await this.#files.read(location);
+      verifyChecksum(() => `the value ${key.toString('hex', 1)}`, key, value);
       rows.push({ type: 'put', key, value });
     }
     return { file, rows };
   }
 
-  #leave(file: number): void {
+  #markObsolete(file: number): void {
     this.#numbers.splice(this.#numbers.indexOf(file), 1);
-    this.#left.push({ file, reads: [...this.#reads] });
-    if (this.#left.length >= LEFT_MAX) this.#runInBackground(() => this.sync());
+    this.#obsolete.push({ file, reads: [...this.#reads] });
+    if (this.#obsolete.length >= OBSOLETE_FILES_MAX) this.#runInBackground(() => this.sync());
   }
 
   async sync(): Promise<void> {
-    const left = this.#left;
-    this.#left = [];
+    const obsolete = this.#obsolete;
+    this.#obsolete = [];
     await this.#database.sync();
     // Files that are left at shutdown are collected again after the next start.
-    for (const { file, reads } of left)
+    for (const { file, reads } of obsolete)
       void Promise.allSettled(reads).then(() => this.#runInBackground(() => this.#files.remove(file)));
   }
 
@@ -203,8 +208,8 @@ class FiledValues implements Database {
   }
 
   rows(range: RowRange): Cursor {
-    let over = (): void => undefined;
-    const reading = new Promise<void>((resolve) => (over = resolve));
+    let endRead = (): void => undefined;
+    const reading = new Promise<void>((resolve) => (endRead = resolve));
     this.#reads.add(reading);
     const cursor = this.#database.rows(range);
     return {
@@ -217,29 +222,29 @@ class FiledValues implements Database {
       end: async () => {
         await cursor.end();
         this.#reads.delete(reading);
-        over();
+        endRead();
       },
     };
   }
 
   async #valueOf(key: Buffer, record: Buffer | undefined): Promise<Buffer | undefined> {
-    const place = this.#referenceIn(key, record);
-    return place === undefined ? record : this.#files.read(place);
+    const location = this.#referenceIn(key, record);
+    return location === undefined ? record : this.#files.read(location);
   }
 
   /** Undefined if the record is not a reference. */
-  #referenceIn(key: Buffer, record: Buffer | undefined): Place | undefined {
+  #referenceIn(key: Buffer, record: Buffer | undefined): BlobLocation | undefined {
     if (record === undefined || !this.#options.isValue(key)) return undefined;
     return decodeReference(key, record);
   }
 }
 
-function joined(operation: RowOperation): Operation {
-  if (operation.type === 'del' || operation.sum === undefined) return operation;
-  const { key, value, sum } = operation;
-  return { type: 'put', key, value: Buffer.concat([sum, value]) };
+function joinChecksum(operation: RowOperation): Operation {
+  if (operation.type === 'del' || operation.checksum === undefined) return operation;
+  const { key, value, checksum } = operation;
+  return { type: 'put', key, value: Buffer.concat([checksum, value]) };
 }
 
-function bytesOf(entries: readonly { readonly place: Place }[]): number {
-  return entries.reduce((sum, { place }) => sum + place.bytes, 0);
+function bytesOf(entries: readonly { readonly location: BlobLocation }[]): number {
+  return entries.reduce((sum, { location }) => sum + location.bytes, 0);
 }

@@ -19,25 +19,32 @@ import {
   withFile,
 } from '../../files.js';
 import { orWriteError } from '../../errors.js';
-import { damaged, readSafeInteger, seal, unseal, writeSafeInteger } from '../../records.js';
+import {
+  CRC_BYTES,
+  damaged,
+  readSafeInteger,
+  withChecksum,
+  verifyChecksum,
+  writeSafeInteger,
+} from '../../records.js';
 
 /** A row to store: `checksum`, if present, and `value` together form its record. */
-export interface FiledRow {
+export interface BlobRow {
   readonly key: Buffer;
-  readonly sum?: Buffer;
+  readonly checksum?: Buffer;
   readonly value: Buffer;
 }
 
 /** The location of a record. */
-export interface Place {
+export interface BlobLocation {
   readonly file: number;
   readonly at: number;
   readonly bytes: number;
 }
 
-export interface FiledPlace {
+export interface BlobIndexEntry {
   readonly key: Buffer;
-  readonly place: Place;
+  readonly location: BlobLocation;
 }
 
 const HEADER_BYTES = 8;
@@ -58,7 +65,7 @@ interface OpenFile {
   reads: number;
 }
 
-export class ValueFiles {
+export class BlobFiles {
   readonly #directory: string;
   #newest: number;
   /** By number, in LRU order. At most `OPEN_MAX`, plus the files that are being read. */
@@ -73,12 +80,12 @@ export class ValueFiles {
    * Also returns the numbers of the existing files, in order. Removes what a crash left
    * half-written.
    */
-  static async open(directory: string): Promise<{ files: ValueFiles; numbers: number[] }> {
+  static async open(directory: string): Promise<{ files: BlobFiles; numbers: number[] }> {
     const names = (await ifExists(readdir(directory))) ?? [];
     for (const name of names) if (name.endsWith(PART)) await rm(path.join(directory, name));
     const numbers = names.filter((name) => NAME.test(name)).map((name) => parseInt(name, 10));
     numbers.sort((a, b) => a - b);
-    return { files: new ValueFiles(directory, numbers.at(-1) ?? 0), numbers };
+    return { files: new BlobFiles(directory, numbers.at(-1) ?? 0), numbers };
   }
 
   /**
@@ -86,8 +93,8 @@ export class ValueFiles {
    *
    * @throws StorageError `write`
    */
-  async write(rows: readonly FiledRow[]): Promise<readonly Place[]> {
-    const lengths = rows.map(({ sum, value }) => (sum?.length ?? 0) + value.length);
+  async write(rows: readonly BlobRow[]): Promise<readonly BlobLocation[]> {
+    const lengths = rows.map(({ checksum, value }) => (checksum?.length ?? 0) + value.length);
     const index = Buffer.from(
       JSON.stringify(rows.map(({ key }, row) => [key.toString('latin1'), lengths[row]])),
     );
@@ -95,11 +102,11 @@ export class ValueFiles {
     header.writeUInt32BE(index.length, 0);
     header.writeUInt32BE(crc32(index), 4);
     const file = this.#newest + 1;
-    const records = rows.flatMap(({ sum, value }) => (sum ? [sum, value] : [value]));
+    const records = rows.flatMap(({ checksum, value }) => (checksum ? [checksum, value] : [value]));
     await orWriteError('writing', this.#writeFile(file, [header, index, ...records]));
     this.#newest = file;
     let at = HEADER_BYTES + index.length;
-    return lengths.map((bytes): Place => {
+    return lengths.map((bytes): BlobLocation => {
       at += bytes;
       return { file, at: at - bytes, bytes };
     });
@@ -120,11 +127,11 @@ export class ValueFiles {
   }
 
   /** Returns the record unverified. Missing bytes are zeros. */
-  read({ file, at, bytes }: Place): Promise<Buffer> {
-    return this.#reading(file, (handle) => bytesAt(handle, at, bytes));
+  read({ file, at, bytes }: BlobLocation): Promise<Buffer> {
+    return this.#withHandle(file, (handle) => bytesAt(handle, at, bytes));
   }
 
-  async #reading<T>(file: number, read: (handle: FileHandle) => Promise<T>): Promise<T> {
+  async #withHandle<T>(file: number, read: (handle: FileHandle) => Promise<T>): Promise<T> {
     const opened = this.#open.get(file) ?? { handle: open(this.#fileOf(file), 'r'), reads: 0 };
     this.#open.delete(file);
     this.#open.set(file, opened);
@@ -159,9 +166,9 @@ export class ValueFiles {
   }
 
   /** The records of a file, in order. @throws StorageError `damaged` */
-  index(file: number): Promise<readonly FiledPlace[]> {
+  index(file: number): Promise<readonly BlobIndexEntry[]> {
     const name = this.#fileOf(file);
-    return this.#reading(file, async (handle) => {
+    return this.#withHandle(file, async (handle) => {
       // Releases that wrote in place left an empty file if they were killed just then.
       if ((await handle.stat()).size === 0) return [];
       const header = await bytesAt(handle, 0, HEADER_BYTES);
@@ -171,7 +178,7 @@ export class ValueFiles {
       let at = HEADER_BYTES + index.length;
       return indexSchema.parse(JSON.parse(index.toString())).map(([key, bytes]) => {
         at += bytes;
-        return { key: Buffer.from(key, 'latin1'), place: { file, at: at - bytes, bytes } };
+        return { key: Buffer.from(key, 'latin1'), location: { file, at: at - bytes, bytes } };
       });
     });
   }
@@ -193,25 +200,25 @@ async function bytesAt(handle: FileHandle, at: number, count: number): Promise<B
 
 /** `[file number: 8][offset: 8][length: 4]` */
 const REFERENCE_BYTES = 20;
-const SEALED_REFERENCE_BYTES = 4 + REFERENCE_BYTES;
+const REFERENCE_RECORD_BYTES = CRC_BYTES + REFERENCE_BYTES;
 /** Part of a reference's checksum, so that no other record of that length is mistaken for one. */
 const REFERENCE = Buffer.from('reference');
 
 /** The record that the database stores instead of a blob. */
-export function encodeReference(key: Buffer, { file, at, bytes }: Place): Buffer {
+export function encodeReference(key: Buffer, { file, at, bytes }: BlobLocation): Buffer {
   const reference = Buffer.allocUnsafe(REFERENCE_BYTES);
   writeSafeInteger(reference, file, 0);
   writeSafeInteger(reference, at, 8);
   reference.writeUInt32BE(bytes, 16);
-  return seal(Buffer.concat([REFERENCE, key]), reference);
+  return withChecksum(Buffer.concat([REFERENCE, key]), reference);
 }
 
 /** Undefined if the record is not a reference. */
-export function decodeReference(key: Buffer, record: Buffer): Place | undefined {
-  if (record.length !== SEALED_REFERENCE_BYTES) return undefined;
+export function decodeReference(key: Buffer, record: Buffer): BlobLocation | undefined {
+  if (record.length !== REFERENCE_RECORD_BYTES) return undefined;
   const what = 'a reference';
   try {
-    const reference = unseal(what, Buffer.concat([REFERENCE, key]), record);
+    const reference = verifyChecksum(what, Buffer.concat([REFERENCE, key]), record);
     return {
       file: readSafeInteger(what, reference, 0),
       at: readSafeInteger(what, reference, 8),

@@ -21,7 +21,7 @@ export interface BufferOptions {
    * The same threshold for blobs, which are counted separately: each write of blobs creates a file,
    * which costs two commits of the file system's journal. Default: `flushBytes`.
    */
-  readonly flushLongBytes?: number;
+  readonly flushBlobBytes?: number;
   /** Size of the row cache. */
   readonly cacheBytes: number;
   /**

@@ -30,7 +30,7 @@ import { REAL_TIMERS, type BufferOptions, type Timers } from './buffer-options.j
  * A flush blocks the event loop for a few ms, so the clients that wrote the rows are answered
  * first.
  */
-const ANSWER_MS = 1;
+const FLUSH_SOON_MS = 1;
 
 /** Shows whether a store is in use. */
 export interface RowCounter {
@@ -70,7 +70,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
   /** Rows that the store is writing. */
   #flushing: PendingRows | undefined;
   #cancelFlush: (() => void) | undefined;
-  /** Whether it is due after `ANSWER_MS` rather than `delayMs`. */
+  /** Whether it is due after `FLUSH_SOON_MS` rather than `delayMs`. */
   #isFlushSoon = false;
   /** Callbacks that wait for the flush with this number. Bounded by the calls in flight. */
   #afterFlush: { readonly number: number; readonly next: () => void }[] = [];
@@ -121,7 +121,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
     this.#rowsUsed += keys.length;
     const values = new Array<Buffer | undefined>(keys.length);
     const missing: RowKey[] = [];
-    const places: number[] = [];
+    const positions: number[] = [];
     for (const [at, key] of keys.entries()) {
       let row = this.#cache.get(key, bytesMax);
       if (row === undefined) row = this.#unwrittenRow(key);
@@ -130,7 +130,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
         continue;
       }
       missing.push(key);
-      places.push(at);
+      positions.push(at);
     }
     if (missing.length === 0) {
       this.#timers.soon(() => {
@@ -140,7 +140,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
     }
     const version = this.#storeVersion;
     this.#store.getMany(missing, (found) => {
-      for (const [at, place] of places.entries()) values[place] = headOf(found[at], bytesMax);
+      for (const [at, position] of positions.entries()) values[position] = headOf(found[at], bytesMax);
       // If the store has changed meanwhile, or is about to, the values may be outdated and are not
       // cached.
       if (version === this.#storeVersion && !this.#replacing) {
@@ -214,13 +214,13 @@ export class BufferedStateStore implements StateStore, RowCounter {
   }
 
   #flushWhenDue(): void {
-    const { flushBytes, flushRows, flushLongBytes = flushBytes, delayMs } = this.#options;
-    const { bytes, longBytes, rows } = this.#pending;
-    const isSoon = bytes - longBytes >= flushBytes || longBytes >= flushLongBytes || rows.size >= flushRows;
+    const { flushBytes, flushRows, flushBlobBytes = flushBytes, delayMs } = this.#options;
+    const { bytes, blobBytes, rows } = this.#pending;
+    const isSoon = bytes - blobBytes >= flushBytes || blobBytes >= flushBlobBytes || rows.size >= flushRows;
     if (this.#cancelFlush !== undefined && (this.#isFlushSoon || !isSoon)) return;
     this.#cancelFlush?.();
     this.#isFlushSoon = isSoon;
-    this.#cancelFlush = this.#timers.after(isSoon ? ANSWER_MS : delayMs, () => this.#flush());
+    this.#cancelFlush = this.#timers.after(isSoon ? FLUSH_SOON_MS : delayMs, () => this.#flush());
   }
 
   #flush(): void {
@@ -252,8 +252,8 @@ export class BufferedStateStore implements StateStore, RowCounter {
     this.#flushing = undefined;
     // Before the next write starts, so that a restore finds none in flight.
     const waiting = this.#afterFlush;
-    this.#afterFlush = waiting.filter((one) => one.number > number);
-    for (const one of waiting) if (one.number <= number) one.next();
+    this.#afterFlush = waiting.filter((waiter) => waiter.number > number);
+    for (const waiter of waiting) if (waiter.number <= number) waiter.next();
     if (this.#pending.applied === undefined) return;
     if (this.#afterFlush.length > 0 || this.#isBlocked) this.#flush();
     else this.#flushWhenDue();
@@ -288,10 +288,10 @@ export class BufferedStateStore implements StateStore, RowCounter {
     }
     const version = this.#storeVersion;
     this.#store.scan(range, (found) => {
-      const isNothing = found.entries.length === 0 && !found.more;
+      const isEmpty = found.entries.length === 0 && !found.more;
       // Rows written meanwhile may be in the range but not in this view.
       const isUnchanged = version === this.#storeVersion && this.#flushing === undefined && !this.#restoring;
-      if (isNothing && isUnchanged && table !== undefined && isWhole(range, table))
+      if (isEmpty && isUnchanged && table !== undefined && isWhole(range, table))
         this.#emptyTables.add(table);
       done({ ...found, applied });
     });
@@ -301,10 +301,10 @@ export class BufferedStateStore implements StateStore, RowCounter {
     this.#checkOpen();
     if (this.#views >= VIEWS_MAX) throw new Error(`${VIEWS_MAX} views of the state are open already`);
     this.#views += 1;
-    this.#whenWritten(() => this.#store.openView((view) => done(this.#counted(view))));
+    this.#whenWritten(() => this.#store.openView((view) => done(this.#trackView(view))));
   };
 
-  #counted(view: StateView): StateView {
+  #trackView(view: StateView): StateView {
     return {
       ...view,
       close: (done) =>
@@ -331,10 +331,10 @@ export class BufferedStateStore implements StateStore, RowCounter {
       throw new Error(`beginRestore was called during a ${this.#writing ? 'write' : 'restore'}`);
     }
     this.#restoring = true;
-    this.#whenWritten(() => this.#store.beginRestore((restore) => done(this.#watched(restore))));
+    this.#whenWritten(() => this.#store.beginRestore((restore) => done(this.#trackRestore(restore))));
   };
 
-  #watched(restore: StateRestore): StateRestore {
+  #trackRestore(restore: StateRestore): StateRestore {
     return {
       ...restore,
       finish: (applied, done) => {

@@ -4,7 +4,7 @@
  */
 
 import { boundsOf } from '../range.js';
-import { LONG_BYTES } from '../state-rows.js';
+import { BLOB_BYTES_MIN } from '../state-rows.js';
 import type { Applied, Range, RowKey } from '../../state-store.js';
 
 export class PendingRows {
@@ -15,7 +15,7 @@ export class PendingRows {
   /** Size of the keys and values in `rows`. */
   bytes = 0;
   /** The share of `bytes` that is in blobs. */
-  longBytes = 0;
+  blobBytes = 0;
   /** Undefined when there is nothing to write. */
   applied: Applied | undefined;
   /** First characters of the rows, deleted ones included: each table has its own. */
@@ -54,7 +54,7 @@ export class PendingRows {
     if (value === undefined) return;
     const valueBytes = value?.length ?? 0;
     this.bytes += sign * (key.length + valueBytes);
-    if (valueBytes >= LONG_BYTES) this.longBytes += sign * (key.length + valueBytes);
+    if (valueBytes >= BLOB_BYTES_MIN) this.blobBytes += sign * (key.length + valueBytes);
   }
 
   /** False when certainly no row here is in the range. */

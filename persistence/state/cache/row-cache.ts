@@ -11,9 +11,9 @@ import { headOf, type RowKey } from '../../state-store.js';
 type CachedRow = Buffer | null;
 
 /** Position of a row, in words of four bytes. */
-type Place = number;
-const NOWHERE: Place = 0;
-const BEGINNING: Place = 1;
+type Address = number;
+const NO_ADDRESS: Address = 0;
+const FIRST_ADDRESS: Address = 1;
 
 /**
  * Offsets of the words at the start of each row; key and value follow. `NEXT` is the position of
@@ -57,14 +57,14 @@ export class RowCache {
   /** The bits of a hash that address the buckets in use, rounded up to a power of two. */
   #hashMask = 0;
   /** The shared copies of large rows. */
-  readonly #copies = new Map<Place, WeakRef<Buffer>>();
+  readonly #copies = new Map<Address, WeakRef<Buffer>>();
 
   // The rows of the current round are from the beginning to before `#newEnd`, where the next one
   // goes. They are followed by the rest of the previous round, from `#oldStart` to before
   // `#oldEnd`, which is overwritten row by row.
-  #newEnd = BEGINNING;
-  #oldStart = BEGINNING;
-  #oldEnd = BEGINNING;
+  #newEnd = FIRST_ADDRESS;
+  #oldStart = FIRST_ADDRESS;
+  #oldEnd = FIRST_ADDRESS;
 
   /** @param bytesMax size of the rows; the hash table takes 3 % more. 0 disables the cache. */
   constructor(bytesMax: number) {
@@ -78,13 +78,13 @@ export class RowCache {
    */
   get(key: RowKey, bytesMax = Infinity): CachedRow | undefined {
     const hash = hashOf(key);
-    const place = this.#find(key, hash);
-    if (place === NOWHERE) return undefined;
-    const isOld = place >= this.#oldStart && place < this.#oldEnd;
-    if (!isOld) return this.#rowAt(place, bytesMax);
+    const address = this.#find(key, hash);
+    if (address === NO_ADDRESS) return undefined;
+    const isOld = address >= this.#oldStart && address < this.#oldEnd;
+    if (!isOld) return this.#rowAt(address, bytesMax);
     // Moves the row to the front before it is overwritten.
-    const row = this.#rowAt(place, Infinity);
-    this.#drop(place);
+    const row = this.#rowAt(address, Infinity);
+    this.#drop(address);
     this.#add(key, hash, row);
     return row === null ? null : headOf(row, bytesMax);
   }
@@ -103,12 +103,12 @@ export class RowCache {
   /** Like `keep` for a row that is less likely to be read: it only updates what is cached. */
   update(key: RowKey, row: CachedRow): boolean {
     const hash = hashOf(key);
-    const place = this.#find(key, hash);
-    if (place === NOWHERE) return false;
-    const wasMissing = this.#isMissingAt(place);
+    const address = this.#find(key, hash);
+    if (address === NO_ADDRESS) return false;
+    const wasMissing = this.#isMissingAt(address);
     // A row that was just created or deleted is unlikely to be read again.
-    if (row !== null && !wasMissing) this.#put(place, key, hash, row);
-    else if (row !== null || !wasMissing) this.#drop(place);
+    if (row !== null && !wasMissing) this.#put(address, key, hash, row);
+    else if (row !== null || !wasMissing) this.#drop(address);
     return wasMissing;
   }
 
@@ -118,37 +118,37 @@ export class RowCache {
     this.#bucketCount = 1;
     this.#hashMask = 0;
     this.#copies.clear();
-    this.#newEnd = BEGINNING;
-    this.#oldStart = BEGINNING;
-    this.#oldEnd = BEGINNING;
+    this.#newEnd = FIRST_ADDRESS;
+    this.#oldStart = FIRST_ADDRESS;
+    this.#oldEnd = FIRST_ADDRESS;
   }
 
   /** @param address current position of the row */
-  #put(place: Place, key: RowKey, hash: number, row: CachedRow): boolean {
-    if (place === NOWHERE) {
+  #put(address: Address, key: RowKey, hash: number, row: CachedRow): boolean {
+    if (address === NO_ADDRESS) {
       this.#add(key, hash, row);
       return false;
     }
-    const wasMissing = this.#isMissingAt(place);
-    if (wordsFor(key, row) <= this.#word(place + SIZE_WORDS)) {
-      this.#fill(place, row);
+    const wasMissing = this.#isMissingAt(address);
+    if (wordsFor(key, row) <= this.#word(address + SIZE_WORDS)) {
+      this.#fill(address, row);
     } else {
-      this.#drop(place);
+      this.#drop(address);
       this.#add(key, hash, row);
     }
     return wasMissing;
   }
 
-  #find(key: RowKey, hash: number): Place {
-    let place = this.#word(this.#bucketOf(hash), this.#buckets);
-    while (place !== NOWHERE && !(this.#word(place + HASH) === hash && this.#hasKey(place, key)))
-      place = this.#word(place + NEXT);
-    return place;
+  #find(key: RowKey, hash: number): Address {
+    let address = this.#word(this.#bucketOf(hash), this.#buckets);
+    while (address !== NO_ADDRESS && !(this.#word(address + HASH) === hash && this.#hasKey(address, key)))
+      address = this.#word(address + NEXT);
+    return address;
   }
 
-  #hasKey(place: Place, key: RowKey): boolean {
-    if (this.#word(place + KEY_BYTES) !== key.length) return false;
-    const start = keyStart(place);
+  #hasKey(address: Address, key: RowKey): boolean {
+    if (this.#word(address + KEY_BYTES) !== key.length) return false;
+    const start = keyStart(address);
     for (let at = 0; at < key.length; at += 1)
       if (this.#bytes[start + at] !== key.charCodeAt(at)) return false;
     return true;
@@ -157,93 +157,93 @@ export class RowCache {
   #add(key: RowKey, hash: number, row: CachedRow): void {
     const sizeWords = wordsFor(key, row);
     if (sizeWords * ROWS_MIN > this.#words.length) return;
-    const place = this.#reserve(sizeWords);
+    const address = this.#reserve(sizeWords);
     if (this.#bucketCount < this.#buckets.length) this.#addBucket();
-    this.#putInBucket(place, hash);
-    this.#words[place + HASH] = hash;
-    this.#words[place + SIZE_WORDS] = sizeWords;
-    this.#words[place + KEY_BYTES] = key.length;
-    const start = keyStart(place);
+    this.#putInBucket(address, hash);
+    this.#words[address + HASH] = hash;
+    this.#words[address + SIZE_WORDS] = sizeWords;
+    this.#words[address + KEY_BYTES] = key.length;
+    const start = keyStart(address);
     for (let at = 0; at < key.length; at += 1) this.#bytes[start + at] = key.charCodeAt(at);
-    this.#fill(place, row);
+    this.#fill(address, row);
   }
 
   /** Splits one bucket, and rehashes its rows between it and the new one. */
   #addBucket(): void {
     const added = this.#bucketCount;
     if (added > this.#hashMask) this.#hashMask = 2 * this.#hashMask + 1;
-    const divided = this.#bucketOf(added);
+    const split = this.#bucketOf(added);
     this.#bucketCount += 1;
-    let place = this.#word(divided, this.#buckets);
-    this.#buckets[divided] = NOWHERE;
-    while (place !== NOWHERE) {
-      const next = this.#word(place + NEXT);
-      this.#putInBucket(place, this.#word(place + HASH));
-      place = next;
+    let address = this.#word(split, this.#buckets);
+    this.#buckets[split] = NO_ADDRESS;
+    while (address !== NO_ADDRESS) {
+      const next = this.#word(address + NEXT);
+      this.#putInBucket(address, this.#word(address + HASH));
+      address = next;
     }
   }
 
-  #putInBucket(place: Place, hash: number): void {
+  #putInBucket(address: Address, hash: number): void {
     const bucket = this.#bucketOf(hash);
-    this.#words[place + NEXT] = this.#word(bucket, this.#buckets);
-    this.#buckets[bucket] = place;
+    this.#words[address + NEXT] = this.#word(bucket, this.#buckets);
+    this.#buckets[bucket] = address;
   }
 
-  #reserve(sizeWords: number): Place {
+  #reserve(sizeWords: number): Address {
     if (this.#newEnd + sizeWords > this.#words.length) {
       while (this.#oldStart < this.#oldEnd) this.#evictOldest();
-      this.#oldStart = BEGINNING;
+      this.#oldStart = FIRST_ADDRESS;
       this.#oldEnd = this.#newEnd;
-      this.#newEnd = BEGINNING;
+      this.#newEnd = FIRST_ADDRESS;
     }
-    const place = this.#newEnd;
+    const address = this.#newEnd;
     this.#newEnd += sizeWords;
     while (this.#oldStart < this.#oldEnd && this.#oldStart < this.#newEnd) this.#evictOldest();
-    return place;
+    return address;
   }
 
   #evictOldest(): void {
-    const place = this.#oldStart;
-    if (this.#word(place + VALUE_BYTES) !== DROPPED) this.#drop(place);
-    this.#oldStart += this.#word(place + SIZE_WORDS);
+    const address = this.#oldStart;
+    if (this.#word(address + VALUE_BYTES) !== DROPPED) this.#drop(address);
+    this.#oldStart += this.#word(address + SIZE_WORDS);
   }
 
   /** Removes a row from its bucket; its memory is reused when it is overwritten. */
-  #drop(place: Place): void {
-    const bucket = this.#bucketOf(this.#word(place + HASH));
-    const next = this.#word(place + NEXT);
-    this.#words[place + VALUE_BYTES] = DROPPED;
-    this.#copies.delete(place);
+  #drop(address: Address): void {
+    const bucket = this.#bucketOf(this.#word(address + HASH));
+    const next = this.#word(address + NEXT);
+    this.#words[address + VALUE_BYTES] = DROPPED;
+    this.#copies.delete(address);
     let before = this.#word(bucket, this.#buckets);
-    if (before === place) {
+    if (before === address) {
       this.#buckets[bucket] = next;
       return;
     }
-    while (this.#word(before + NEXT) !== place) before = this.#word(before + NEXT);
+    while (this.#word(before + NEXT) !== address) before = this.#word(before + NEXT);
     this.#words[before + NEXT] = next;
   }
 
-  #fill(place: Place, row: CachedRow): void {
-    this.#words[place + VALUE_BYTES] = row?.length ?? MISSING;
-    this.#copies.delete(place);
-    if (row !== null) this.#bytes.set(row, keyStart(place) + this.#word(place + KEY_BYTES));
+  #fill(address: Address, row: CachedRow): void {
+    this.#words[address + VALUE_BYTES] = row?.length ?? MISSING;
+    this.#copies.delete(address);
+    if (row !== null) this.#bytes.set(row, keyStart(address) + this.#word(address + KEY_BYTES));
   }
 
-  #rowAt(place: Place, bytesMax: number): CachedRow {
-    const valueBytes = this.#word(place + VALUE_BYTES);
+  #rowAt(address: Address, bytesMax: number): CachedRow {
+    const valueBytes = this.#word(address + VALUE_BYTES);
     if (valueBytes === MISSING) return null;
     const isShared = valueBytes >= SHARED_BYTES_MIN && valueBytes <= bytesMax;
-    const copy = isShared ? this.#copies.get(place)?.deref() : undefined;
+    const copy = isShared ? this.#copies.get(address)?.deref() : undefined;
     if (copy !== undefined) return copy;
-    const start = keyStart(place) + this.#word(place + KEY_BYTES);
+    const start = keyStart(address) + this.#word(address + KEY_BYTES);
     const row = Buffer.allocUnsafe(Math.min(valueBytes, bytesMax));
     this.#bytes.copy(row, 0, start, start + row.length);
-    if (isShared) this.#copies.set(place, new WeakRef(row));
+    if (isShared) this.#copies.set(address, new WeakRef(row));
     return row;
   }
 
-  #isMissingAt(place: Place): boolean {
-    return place !== NOWHERE && this.#word(place + VALUE_BYTES) === MISSING;
+  #isMissingAt(address: Address): boolean {
+    return address !== NO_ADDRESS && this.#word(address + VALUE_BYTES) === MISSING;
   }
 
   #bucketOf(hash: number): number {
@@ -263,8 +263,8 @@ function wordsFor(key: RowKey, row: CachedRow): number {
 }
 
 /** Offset of the first byte of its key. */
-function keyStart(place: Place): number {
-  return 4 * (place + HEADER_WORDS);
+function keyStart(address: Address): number {
+  return 4 * (address + HEADER_WORDS);
 }
 
 /** FNV-1a, the upper half folded into the lower one, which selects the bucket. */

@@ -77,7 +77,7 @@ test('a new directory is accessible only to its owner; its parents are created a
     const parent = path.join(directory, 'data');
     const dataDir = path.join(parent, 'node1');
     await (await claimDirectory(dataDir, 'auto')).release();
-    const modeOf = async (place: string): Promise<number> => (await stat(place)).mode & 0o777;
+    const modeOf = async (directory: string): Promise<number> => (await stat(directory)).mode & 0o777;
     t.is(await modeOf(dataDir), 0o700);
     const usual = path.join(directory, 'usual');
     await mkdir(usual);

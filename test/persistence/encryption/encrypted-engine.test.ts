@@ -8,7 +8,7 @@ import { ALL, del, openOn, put, rowsIn, valuesIn } from '../../contracts/engine.
 
 type Disk = Map<string, Buffer>;
 
-/** An engine that checks nothing, on a disk that anybody can change. */
+/** An engine that checks nothing, on a disk that the test can change. */
 function memoryEngine(disk: Disk, onRead: (rows: number) => void = () => undefined): Engine {
   const database: EngineDatabase = {
     async batch(operations) {
@@ -64,10 +64,10 @@ test('a page that was changed, swapped, removed or rolled back is detected at th
   };
   for (const [at, page] of pages.entries()) {
     const sealed = disk.get(page)!;
-    for (const place of [0, 13, sealed.length - 1])
+    for (const position of [0, 13, sealed.length - 1])
       await refused((changed) => {
         const flipped = Buffer.from(sealed);
-        flipped.writeUInt8(flipped.readUInt8(place) ^ 4, place);
+        flipped.writeUInt8(flipped.readUInt8(position) ^ 4, position);
         changed.set(page, flipped);
       }, /does not decrypt/);
     await refused((changed) => changed.set(page, disk.get(pages[(at + 1) % 12]!)!), /does not decrypt/);

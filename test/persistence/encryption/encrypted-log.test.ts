@@ -60,7 +60,7 @@ test('encrypted entries are bound to index and term; a misplaced one is fatal', 
   for (const { at, data } of wrong) {
     const changed = simulatedDisk();
     const writer = await open(changed, { aead: undefined });
-    const stored = right.map((one, place) => (place === at ? { ...one, data } : one));
+    const stored = right.map((one, position) => (position === at ? { ...one, data } : one));
     await appended(writer.store, { entries: stored, hardState: hardState(3) });
     await writer.store.close();
     await t.throwsAsync(open(changed, { tailBytesMax: 10_000 }), { message: /does not decrypt/ });

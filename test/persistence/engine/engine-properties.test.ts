@@ -2,11 +2,11 @@ import test from 'ava';
 import type { EngineDatabase, Operation } from '../../../persistence/engine/engine.js';
 import type { EngineProperties } from '../../../persistence/engine/engine-properties.js';
 import { withProperties } from '../../../persistence/engine/engine-properties.js';
-import { awaitIdleEngine, isAtWork } from '../../../persistence/engine/engine-properties.js';
+import { awaitIdleEngine, isEngineBusy } from '../../../persistence/engine/engine-properties.js';
 import { temporaryDirectory } from '../directories.js';
 import { engineNamed } from '../engines.js';
 
-const saying = (flushes: number, compactions: number): EngineProperties => ({
+const reporting = (flushes: number, compactions: number): EngineProperties => ({
   num_running_flushes: flushes,
   num_running_compactions: compactions,
 });
@@ -14,8 +14,8 @@ const saying = (flushes: number, compactions: number): EngineProperties => ({
 test('it waits until every database has been idle for a while', (t) => {
   let pausedMs = 0;
   const properties = (): EngineProperties[] => [
-    saying(pausedMs < 300 ? 1 : 0, 0),
-    saying(0, pausedMs >= 350 && pausedMs < 400 ? 2 : 0),
+    reporting(pausedMs < 300 ? 1 : 0, 0),
+    reporting(0, pausedMs >= 350 && pausedMs < 400 ? 2 : 0),
   ];
   awaitIdleEngine(properties, (ms) => (pausedMs += ms));
   t.is(pausedMs, 490);
@@ -29,7 +29,7 @@ test('it waits briefly for an engine without statistics, and not forever for a b
   );
   t.is(pausedMs, 100);
   awaitIdleEngine(
-    () => [saying(1, 0)],
+    () => [reporting(1, 0)],
     (ms) => (pausedMs += ms),
   );
   t.is(pausedMs, 5100);
@@ -57,7 +57,7 @@ test('RocksDB reports its work while it is filled', async (t) => {
   const { engine, properties } = withProperties(rocksdb);
   const options = { directory, compression: false, cacheBytes: 65_536, writeBufferBytes: 65_536 };
   const database: EngineDatabase = await engine.open(options);
-  t.false(isAtWork(properties()));
+  t.false(isEngineBusy(properties()));
   let seen = false;
   for (let at = 0; at < 5000 && !seen; at += 1) {
     const operations: Operation[] = Array.from({ length: 10 }, (_, i) => ({
@@ -66,7 +66,7 @@ test('RocksDB reports its work while it is filled', async (t) => {
       value: Buffer.alloc(2000, i),
     }));
     await database.batch(operations);
-    seen = isAtWork(properties());
+    seen = isEngineBusy(properties());
   }
   t.true(seen);
   await database.close();

@@ -3,7 +3,7 @@
 import { crc32 } from 'node:zlib';
 import test from 'ava';
 import fc from 'fast-check';
-import { seal, unseal } from '../../../persistence/records.js';
+import { withChecksum, verifyChecksum } from '../../../persistence/records.js';
 import { openLogFiles } from '../../../persistence/log/files/log-files.js';
 import { appended, hardState } from '../../contracts/log-store.js';
 import { temporaryDirectory, unexpected } from '../directories.js';
@@ -29,12 +29,12 @@ const EMPTY: Readonly<Record<string, () => Uint8Array>> = {
 for (const [name, empty] of Object.entries(EMPTY)) {
   test(`an empty part, ${name}, does not change the checksum`, (t) => {
     const header = Buffer.from('header');
-    t.deepEqual(seal(KEY, header, empty()), seal(KEY, header));
-    t.deepEqual(seal(KEY, empty(), header), seal(KEY, header));
-    t.deepEqual(seal(KEY, empty()), seal(KEY));
-    t.is(unseal('it', KEY, seal(KEY, header, empty())).toString(), 'header');
-    t.is(unseal('it', KEY, seal(KEY, empty())).length, 0);
-    t.is(unseal('it', empty(), seal(empty(), header)).toString(), 'header');
+    t.deepEqual(withChecksum(KEY, header, empty()), withChecksum(KEY, header));
+    t.deepEqual(withChecksum(KEY, empty(), header), withChecksum(KEY, header));
+    t.deepEqual(withChecksum(KEY, empty()), withChecksum(KEY));
+    t.is(verifyChecksum('it', KEY, withChecksum(KEY, header, empty())).toString(), 'header');
+    t.is(verifyChecksum('it', KEY, withChecksum(KEY, empty())).length, 0);
+    t.is(verifyChecksum('it', empty(), withChecksum(empty(), header)).toString(), 'header');
   });
 }
 
@@ -47,10 +47,10 @@ test("property: the checksum covers the key's length, the key and the body, in a
       fc.array(bytes, { maxLength: 5 }),
       (key, parts) => {
         const body = Buffer.concat(parts);
-        const record = seal(key, ...parts);
-        const sum = crc32(Buffer.concat([key, body]), key.length);
-        t.is(record.readUInt32BE(0), sum);
-        t.deepEqual(unseal('it', key, record), body);
+        const record = withChecksum(key, ...parts);
+        const checksum = crc32(Buffer.concat([key, body]), key.length);
+        t.is(record.readUInt32BE(0), checksum);
+        t.deepEqual(verifyChecksum('it', key, record), body);
       },
     ),
   );

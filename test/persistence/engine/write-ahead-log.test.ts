@@ -2,7 +2,7 @@ import { readFile, readdir, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import test from 'ava';
 import type { Engine } from '../../../persistence/engine/engine.js';
-import { cutGap, findGap } from '../../../persistence/engine/write-ahead-log.js';
+import { truncateAtGap, findGap } from '../../../persistence/engine/write-ahead-log.js';
 import { openOn, put, rowsIn } from '../../contracts/engine.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
@@ -31,7 +31,7 @@ async function change(file: string, edit: (bytes: Buffer) => Buffer): Promise<vo
 }
 
 /** Flips a bit in the value of a batch. */
-function spoil(file: string, batch: number): Promise<void> {
+function corrupt(file: string, batch: number): Promise<void> {
   return change(file, (bytes) => {
     const at = bytes.indexOf(keyOf(batch)) + 500;
     bytes.writeUInt8(bytes.readUInt8(at) ^ 1, at);
@@ -55,7 +55,7 @@ onEachEngine(test, (engine) => {
       const tail = whole.indexOf(keyOf(BATCHES - 1)) + 100;
       await writeFile(file, Buffer.concat([whole.subarray(0, tail), Buffer.alloc(whole.length - tail)]));
       t.is(await findGap(directory), undefined);
-      await spoil(file, BATCHES - 1);
+      await corrupt(file, BATCHES - 1);
       t.is(await findGap(directory), undefined);
     }),
   );
@@ -103,10 +103,10 @@ onEachEngine(test, (engine) => {
     inTemporaryDirectory(async (directory) => {
       const file = await filled(engine, directory);
       const { size } = await stat(file);
-      await cutGap(directory);
+      await truncateAtGap(directory);
       t.is((await stat(file)).size, size);
-      await spoil(file, 12);
-      await cutGap(directory);
+      await corrupt(file, 12);
+      await truncateAtGap(directory);
       t.true((await stat(file)).size < size);
       t.is(await findGap(directory), undefined);
       const database = await openOn(engine, directory);
@@ -121,9 +121,9 @@ onEachEngine(test, (engine) => {
       const file = await filled(engine, directory);
       const next = path.join(directory, '999999.log');
       await writeFile(next, await readFile(file));
-      await spoil(file, BATCHES - 1);
+      await corrupt(file, BATCHES - 1);
       t.is((await findGap(directory))?.file, path.basename(file));
-      await cutGap(directory);
+      await truncateAtGap(directory);
       t.false((await readdir(directory)).includes('999999.log'));
     }),
   );

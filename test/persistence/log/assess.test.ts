@@ -3,12 +3,12 @@ import type { Assessment } from '../../../persistence/log/assess.js';
 import { assess, laterPromise } from '../../../persistence/log/assess.js';
 import { endOf } from '../../../persistence/log/log-shape.js';
 import type { RecoveredLog } from '../../../persistence/log-store.js';
-import type { RecoveredMark } from '../../../persistence/watermark.js';
-import { FIRST_MARK } from '../../../persistence/watermark.js';
+import type { RecoveredWatermark } from '../../../persistence/watermark.js';
+import { INITIAL_WATERMARK } from '../../../persistence/watermark.js';
 import type { HardState } from '../../../raft/entry.js';
 import { ORIGIN } from '../../../raft/entry.js';
 import { hardState } from '../../contracts/log-store.js';
-import { markOf, positionOf } from '../../contracts/watermark.js';
+import { watermarkOf, positionOf } from '../../contracts/watermark.js';
 
 const REST = { configurations: [], bytes: 0, tail: [] };
 const EMPTY: RecoveredLog = { hardState: undefined, base: ORIGIN, termRuns: [], lastIndex: 0, ...REST };
@@ -19,14 +19,14 @@ function logOf(end: readonly [term: number, index: number], promise: HardState, 
   return { hardState: promise, base, termRuns, lastIndex: index, ...REST };
 }
 
-function found(...mark: Parameters<typeof markOf>): RecoveredMark {
-  return { kind: 'found', mark: markOf(...mark) };
+function found(...mark: Parameters<typeof watermarkOf>): RecoveredWatermark {
+  return { kind: 'found', mark: watermarkOf(...mark) };
 }
 
 test('a log at or above its watermark, with its votes, is complete', (t) => {
-  const whole: [RecoveredLog, RecoveredMark][] = [
+  const whole: [RecoveredLog, RecoveredWatermark][] = [
     [EMPTY, { kind: 'none' }],
-    [EMPTY, { kind: 'found', mark: FIRST_MARK }],
+    [EMPTY, { kind: 'found', mark: INITIAL_WATERMARK }],
     [logOf([2, 9], hardState(2, 'n1')), found(2, 'n1', [2, 9])],
     [logOf([2, 12], hardState(2, 'n1')), found(2, 'n1', [2, 9])],
     [logOf([3, 5], hardState(3, 'n2')), found(2, 'n1', [2, 9])],
@@ -39,7 +39,7 @@ test('a log at or above its watermark, with its votes, is complete', (t) => {
   }
 });
 
-const DAMAGED: [string, RecoveredLog, RecoveredMark, RegExp][] = [
+const DAMAGED: [string, RecoveredLog, RecoveredWatermark, RegExp][] = [
   [
     'fewer entries',
     logOf([2, 8], hardState(2, 'n1')),

@@ -100,10 +100,10 @@ function changed(files: Files, name: string, change: (bytes: Buffer) => Buffer):
 }
 
 /** Every byte that was written, and some of the zeros after them. */
-function placesIn(bytes: Buffer): number[] {
+function offsetsIn(bytes: Buffer): number[] {
   const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
-  const places = Array.from({ length: bytes.length }, (_, at) => at);
-  return places.filter((at) => at <= used || at % 101 === 0);
+  const offsets = Array.from({ length: bytes.length }, (_, at) => at);
+  return offsets.filter((at) => at <= used || at % 101 === 0);
 }
 
 test('a flipped bit in any byte is refused, or affects only unused data or the last write', async (t) => {
@@ -112,7 +112,7 @@ test('a flipped bit in any byte is refused, or affects only unused data or the l
   t.true(names.length >= 3);
   for (const [name, bytes] of whole.files) {
     const seen = new Set<Outcome>();
-    for (const at of placesIn(bytes)) {
+    for (const at of offsetsIn(bytes)) {
       const flipped = changed(whole.files, name, (copy) => {
         copy.writeUInt8(copy.readUInt8(at) ^ (1 << (at % 8)), at);
         return copy;
@@ -132,7 +132,7 @@ test('a file truncated anywhere is refused, or only the end of the log is lost',
   const newest = [...whole.files.keys()].sort().at(-1);
   for (const [name, bytes] of whole.files) {
     const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
-    for (const at of placesIn(bytes)) {
+    for (const at of offsetsIn(bytes)) {
       const outcome = await outcomeOf(
         t,
         whole,

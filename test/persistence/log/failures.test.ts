@@ -7,7 +7,7 @@ import type { LogFilesOptions } from '../../../persistence/log/files/log-files.j
 import { openLogFiles, openLogIn } from '../../../persistence/log/files/log-files.js';
 import type { LogStore } from '../../../persistence/log-store.js';
 import { ALL, entriesOf, hardState } from '../../contracts/log-store.js';
-import { behind } from '../../contracts/log-model.js';
+import { baseAt } from '../../contracts/log-model.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { simulatedDisk } from './simulated-disk.js';
 
@@ -20,7 +20,7 @@ function use(store: LogStore, completed: (last: number) => void): void {
       append(last + 3);
       store.read(last + 1, last + 3, ALL, () => completed(last + 3));
       if (last % 9 === 0 && last > 0)
-        store.compact(behind({ index: last, term: 1 }), () => completed(last + 3));
+        store.compact(baseAt({ index: last, term: 1 }), () => completed(last + 3));
     });
   };
   append(0);

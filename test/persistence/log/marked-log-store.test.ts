@@ -8,7 +8,7 @@ import type { MemoryLogDisk } from '../../memory/log-store.js';
 import { memoryLogDisk, openMemoryLogStore } from '../../memory/log-store.js';
 import type { MemoryWatermarkDisk } from '../../memory/watermark.js';
 import { memoryWatermarkDisk, openMemoryWatermark } from '../../memory/watermark.js';
-import type { RecoveredMark } from '../../../persistence/watermark.js';
+import type { RecoveredWatermark } from '../../../persistence/watermark.js';
 import { endsBefore } from '../../../persistence/watermark.js';
 import type { Position } from '../../../raft/entry.js';
 import { ORIGIN } from '../../../raft/entry.js';
@@ -24,7 +24,7 @@ interface Machine {
 function open(
   machine: Machine,
   tailBytesMax = 0,
-): { store: LogStore; recovered: RecoveredLog; mark: RecoveredMark } {
+): { store: LogStore; recovered: RecoveredLog; mark: RecoveredWatermark } {
   const { store, recovered } = openMemoryLogStore({ disk: machine.log, tailBytesMax, defer: machine.defer });
   const { watermark, recovered: mark } = openMemoryWatermark({ ...machine, disk: machine.mark });
   return { store: markedLogStore(store, recovered, watermark, mark), recovered, mark };
@@ -109,8 +109,8 @@ test('after a crash at any point, the log counts as complete, and completed vote
         t.true((machine.mark.mark?.term ?? 0) >= done.term);
         // A vote may be written but not reported yet, in a term without an earlier vote.
         const { mark } = machine.mark;
-        const isUntold = done.vote === undefined && begun.term === done.term && mark?.vote === begun.vote;
-        if (mark?.term === done.term && !isUntold) t.is(mark.vote, done.vote);
+        const isUnreported = done.vote === undefined && begun.term === done.term && mark?.vote === begun.vote;
+        if (mark?.term === done.term && !isUnreported) t.is(mark.vote, done.vote);
       },
     ),
     { numRuns: 500 },

@@ -55,7 +55,7 @@ type Names = Map<string, (File | undefined)[]>;
 
 function diskOf(names: Names): SimulatedDisk {
   /** The operations that were in flight when the process stopped. */
-  const halfway: ((draw: Draw) => void)[] = [];
+  const interrupted: ((draw: Draw) => void)[] = [];
   let left = Infinity;
   let leftToFailure = Infinity;
   let report: () => void = () => undefined;
@@ -66,7 +66,7 @@ function diskOf(names: Names): SimulatedDisk {
     // Lets other operations interleave.
     await new Promise(setImmediate);
     if (left <= 0) {
-      halfway.push(part);
+      interrupted.push(part);
       report();
       return new Promise(() => undefined);
     }
@@ -85,7 +85,7 @@ function diskOf(names: Names): SimulatedDisk {
     if (file === undefined) throw new Error(`ENOENT: ${name}`);
     return file;
   };
-  const stand = (name: string, file: File | undefined): void => {
+  const bind = (name: string, file: File | undefined): void => {
     names.set(name, [...(names.get(name) ?? [undefined]), file]);
   };
   const writing = (file: File): LogFile => ({
@@ -110,7 +110,7 @@ function diskOf(names: Names): SimulatedDisk {
     create: (name) =>
       maybe(() => {
         const file = fileOf(Buffer.alloc(0));
-        stand(name, file);
+        bind(name, file);
         return writing(file);
       }),
     open: (name) => operation(() => writing(find(name))),
@@ -123,7 +123,7 @@ function diskOf(names: Names): SimulatedDisk {
         },
         () => cut(find(name), bytes),
       ),
-    remove: (name) => maybe(() => stand(name, undefined)),
+    remove: (name) => maybe(() => bind(name, undefined)),
     sync: () =>
       operation(() => {
         for (const [name, all] of names) names.set(name, all.slice(-1));
@@ -140,7 +140,7 @@ function diskOf(names: Names): SimulatedDisk {
     failIn: (operations) => (leftToFailure = operations),
     stopIn: (operations) => (left = operations),
     after(ending, draw) {
-      for (const part of halfway) part(draw);
+      for (const part of interrupted) part(draw);
       if (ending === 'kill') return diskOf(new Map(names));
       const kept: Names = new Map();
       for (const [name, all] of names) {

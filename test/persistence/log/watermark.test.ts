@@ -5,10 +5,10 @@ import test from 'ava';
 import fc from 'fast-check';
 import { StorageError } from '../../../persistence/errors.js';
 import { memoryWatermarkDisk, openMemoryWatermark } from '../../memory/watermark.js';
-import type { RecoveredMark } from '../../../persistence/watermark.js';
-import { MARK_LAG_MS_MAX } from '../../../persistence/watermark.js';
+import type { RecoveredWatermark } from '../../../persistence/watermark.js';
+import { WATERMARK_LAG_MS_MAX } from '../../../persistence/watermark.js';
 import { openWatermarkFile } from '../../../persistence/log/watermark-file.js';
-import { markOf, promised, watermarkContract } from '../../contracts/watermark.js';
+import { watermarkOf, persisted, watermarkContract } from '../../contracts/watermark.js';
 import { inTemporaryDirectory, temporaryDirectory, unexpected } from '../directories.js';
 
 const defer = (task: () => void): void => void setImmediate(task);
@@ -27,7 +27,7 @@ watermarkContract(test, 'watermark file', async () => {
   return {
     open: () => openWatermarkFile({ directory, owner: 'me', fatal: unexpected }),
     // The documented lag, plus the time of a write on a busy machine.
-    lag: () => delay(MARK_LAG_MS_MAX + 200),
+    lag: () => delay(WATERMARK_LAG_MS_MAX + 200),
     dispose: remove,
   };
 });
@@ -35,20 +35,20 @@ watermarkContract(test, 'watermark file', async () => {
 /** Persists a watermark, calls `tamper`, and returns what is recovered. */
 async function foundAfter(
   directory: string,
-  befalls: (files: readonly string[]) => Promise<unknown>,
+  tamper: (files: readonly string[]) => Promise<unknown>,
   owner = 'me',
-): Promise<RecoveredMark> {
+): Promise<RecoveredWatermark> {
   const first = await openWatermarkFile({ directory, owner: 'me', fatal: unexpected });
-  await promised(first.watermark, markOf(1, 'node1', [1, 5]));
-  await promised(first.watermark, PROMISED);
+  await persisted(first.watermark, watermarkOf(1, 'node1', [1, 5]));
+  await persisted(first.watermark, PERSISTED);
   await first.watermark.close();
-  await befalls([path.join(directory, 'watermark.0'), path.join(directory, 'watermark.1')]);
+  await tamper([path.join(directory, 'watermark.0'), path.join(directory, 'watermark.1')]);
   const second = await openWatermarkFile({ directory, owner, fatal: unexpected });
   await second.watermark.close();
   return second.recovered;
 }
 
-const PROMISED = markOf(7, 'node2', [6, 40]);
+const PERSISTED = watermarkOf(7, 'node2', [6, 40]);
 
 async function flip(file: string, where: number): Promise<void> {
   const bytes = await readFile(file);
@@ -68,7 +68,7 @@ test('a vote survives damage to either of the two files', async (t) => {
   await fc.assert(
     fc.asyncProperty(fault, fc.constantFrom(0, 1), (befall, which) =>
       inTemporaryDirectory(async (directory) => {
-        const found = { kind: 'found', mark: PROMISED };
+        const found = { kind: 'found', mark: PERSISTED };
         t.deepEqual(await foundAfter(directory, (files) => befall(files[which]!)), found);
         // It was repaired, so the other file may be damaged next.
         const again = await openWatermarkFile({ directory, owner: 'me', fatal: unexpected });
@@ -92,7 +92,7 @@ onLinux('a vote survives a file that cannot be read', (t) =>
       await rm(file);
       await symlink('/proc/self/mem', file);
     };
-    const found = { kind: 'found', mark: PROMISED };
+    const found = { kind: 'found', mark: PERSISTED };
     t.deepEqual(await foundAfter(directory, ([one]) => unreadable(one)), found);
     // It was repaired.
     await unreadable(path.join(directory, 'watermark.1'));
@@ -104,11 +104,11 @@ onLinux('a vote survives a file that cannot be read', (t) =>
 
 test('with both damaged, the watermark is lost; with both missing, there is none', async (t) => {
   const lost = async (
-    befalls: (files: readonly string[]) => Promise<unknown>,
+    tamper: (files: readonly string[]) => Promise<unknown>,
     owner?: string,
   ): Promise<void> =>
     inTemporaryDirectory(async (directory) => {
-      const recovered = await foundAfter(directory, befalls, owner);
+      const recovered = await foundAfter(directory, tamper, owner);
       t.is(recovered.kind, 'lost');
       t.true(recovered.kind === 'lost' && recovered.why.includes(path.join(directory, 'watermark.0')));
     });
@@ -138,9 +138,9 @@ test('a failed write is fatal once, and never completes', (t) =>
     };
     const { watermark } = await openWatermarkFile({ directory, owner: 'me', fatal });
     // The record does not fit, so that nothing of it is written.
-    watermark.promise(markOf(1, 'x'.repeat(300), [0, 0]), () => t.fail());
+    watermark.persist(watermarkOf(1, 'x'.repeat(300), [0, 0]), () => t.fail());
     await failed;
-    watermark.promise(markOf(1, 'x', [0, 0]), () => t.fail());
+    watermark.persist(watermarkOf(1, 'x', [0, 0]), () => t.fail());
     await watermark.close();
     t.is(errors.length, 1);
     t.is(errors[0]?.fault, 'write');

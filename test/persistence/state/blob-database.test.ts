@@ -5,7 +5,7 @@ import path from 'node:path';
 import test from 'ava';
 import { openDiskStateStore } from '../../../persistence/state/disk-state-store.js';
 import { isRowKey } from '../../../persistence/state/state-rows.js';
-import type { FiledValuesOptions } from '../../../persistence/state/blobs/blob-database.js';
+import type { BlobOptions } from '../../../persistence/state/blobs/blob-database.js';
 import { finished, restoredRows, restoreOf, stateRestoreContract } from '../../contracts/state-restore.js';
 import type { StateContract } from '../../contracts/state-store.js';
 import {
@@ -21,14 +21,14 @@ import { temporaryDirectory, unexpected } from '../directories.js';
 import { anyEngine } from '../engines.js';
 
 /** Every row but the applied position is in a file, and files are rewritten all the time. */
-const filed: FiledValuesOptions = { isValue: isRowKey, isOn: () => true, longBytes: 0, filesMin: 1 };
+const blobs: BlobOptions = { isValue: isRowKey, isEnabled: () => true, bytesMin: 0, filesMin: 1 };
 
 const contract: StateContract = {
   runs: 25,
   harness: async () => {
     const { path: directory, remove } = await temporaryDirectory();
     return {
-      open: () => openDiskStateStore({ engine: anyEngine, directory, fatal: unexpected, filed }),
+      open: () => openDiskStateStore({ engine: anyEngine, directory, fatal: unexpected, blobs }),
       dispose: remove,
     };
   },
@@ -42,7 +42,7 @@ test('deleted blobs free disk space, even if nothing else is written', async (t)
     engine: anyEngine,
     directory,
     fatal: unexpected,
-    filed: { ...filed, filesMin: 3 },
+    blobs: { ...blobs, filesMin: 3 },
   });
   const files = (): number => readdirSync(path.join(directory, '000001/values')).length;
   const row = (at: number): string => `row${at}`;
@@ -64,7 +64,7 @@ test('blobs are readable even if writing them is off', async (t) => {
   const { path: directory, remove } = await temporaryDirectory();
   const options = { engine: anyEngine, directory, fatal: unexpected };
   const value = 'long'.repeat(2000);
-  const first = await openDiskStateStore({ ...options, filed: { isOn: () => true } });
+  const first = await openDiskStateStore({ ...options, blobs: { isEnabled: () => true } });
   await written(first, batchOf(1, { v1: value, k1: value }));
   await first.close();
   t.is(readdirSync(path.join(directory, '000001/values')).length, 1);
@@ -86,7 +86,7 @@ test('blobs are readable even if writing them is off', async (t) => {
 test('a restore puts blobs into few files', async (t) => {
   const { path: directory, remove } = await temporaryDirectory();
   const options = { engine: anyEngine, directory, fatal: unexpected };
-  const state = await openDiskStateStore({ ...options, filed: { isOn: () => true } });
+  const state = await openDiskStateStore({ ...options, blobs: { isEnabled: () => true } });
   const restore = await restoreOf(state);
   const value = 'long'.repeat(2000);
   for (let at = 100; at < 150; at += 1) await restoredRows(restore, { [`v${at}`]: value, [`k${at}`]: 's' });
@@ -99,7 +99,7 @@ test('a restore puts blobs into few files', async (t) => {
 
 test('a blob file that a kill left incomplete is not damage', async (t) => {
   const { path: directory, remove } = await temporaryDirectory();
-  const options = { engine: anyEngine, directory, fatal: unexpected, filed };
+  const options = { engine: anyEngine, directory, fatal: unexpected, blobs };
   const first = await openDiskStateStore(options);
   await written(first, batchOf(1, { a: 'value' }));
   await first.close();

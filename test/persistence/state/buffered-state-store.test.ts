@@ -19,7 +19,7 @@ const OPTIONS = {
   isLikelyRead: (id: string) => id === 'k' || id < 'c',
 };
 
-interface Watched {
+interface StoreSpy {
   readonly store: StateStore & RowCounter;
   /** The operations that reached the underlying store, as text. */
   readonly reached: readonly string[];
@@ -34,11 +34,11 @@ interface Watched {
 /**
  * `under` calls back when `step` is called, so that anything can happen while it reads or writes.
  */
-function watched(
+function spyOn(
   cacheBytes: number,
   defer: (task: () => void) => void,
   options: Partial<BufferOptions> = {},
-): Watched {
+): StoreSpy {
   const reached: string[] = [];
   const asked: string[] = [];
   let scans = 0;
@@ -87,7 +87,7 @@ function oldBytes(): number {
 }
 
 test.serial("objects of a write's caller can be collected once the write is done", async (t) => {
-  const { store } = watched(0, setImmediate);
+  const { store } = spyOn(0, setImmediate);
   let grownBytes = 0;
   let before = oldBytes();
   for (let index = 1; index <= 1500; index += 1) {
@@ -107,7 +107,7 @@ test.serial("objects of a write's caller can be collected once the write is done
 });
 
 test('a missing row that is added and deleted is never written', async (t) => {
-  const { store, reached } = watched(10_000, setImmediate);
+  const { store, reached } = spyOn(10_000, setImmediate);
   t.deepEqual(await valuesOf(store, ['r']), [undefined]);
   await written(store, batchOf(1, { r: '1', k: '1' }));
   t.is((await valuesOf(store, ['r']))[0]?.toString(), '1');
@@ -119,7 +119,7 @@ test('a missing row that is added and deleted is never written', async (t) => {
 });
 
 test('many rows are written soon, however short they are', async (t) => {
-  const { store, reached, flush } = watched(0, setImmediate);
+  const { store, reached, flush } = spyOn(0, setImmediate);
   for (let index = 1; index < OPTIONS.flushRows; index += 1)
     await written(store, batchOf(index, { [`r${index}`]: '' }));
   flush(1);
@@ -132,8 +132,8 @@ test('many rows are written soon, however short they are', async (t) => {
 });
 
 test('blobs wait for others, and are then written together', async (t) => {
-  const options = { pendingBytesMax: 100_000, flushLongBytes: 10_000 };
-  const { store, reached, flush } = watched(0, setImmediate, options);
+  const options = { pendingBytesMax: 100_000, flushBlobBytes: 10_000 };
+  const { store, reached, flush } = spyOn(0, setImmediate, options);
   const long = 'x'.repeat(4096);
   await written(store, batchOf(1, { r1: long }));
   await written(store, batchOf(2, { r1: long }));
@@ -148,7 +148,7 @@ test('blobs wait for others, and are then written together', async (t) => {
 
 test('a write waits if too many rows are pending, however short they are', async (t) => {
   const tasks: (() => void)[] = [];
-  const { store, flush } = watched(0, (task) => tasks.push(task));
+  const { store, flush } = spyOn(0, (task) => tasks.push(task));
   const done: number[] = [];
   const write = async (index: number, count: number): Promise<void> => {
     const puts = Object.fromEntries(Array.from({ length: count }, (_, at) => [`${index}/${at}`, '']));
@@ -166,7 +166,7 @@ test('a write waits if too many rows are pending, however short they are', async
 });
 
 test('pending rows are written before a scan that may include them, and before no other', async (t) => {
-  const { store, reached } = watched(0, setImmediate);
+  const { store, reached } = spyOn(0, setImmediate);
   await written(store, batchOf(1, { ka: '1', x: '1' }, ['m']));
   const { applied } = await scanOf(store, { ...EVERYTHING, gte: 'l', lt: 'm\0' });
   t.is(reached.length, 3, 'a deletion is one as well');
@@ -180,7 +180,7 @@ test('pending rows are written before a scan that may include them, and before n
 });
 
 test('an empty table is not read again before something is written to it', async (t) => {
-  const { store, scanned } = watched(0, setImmediate);
+  const { store, scanned } = spyOn(0, setImmediate);
   await written(store, batchOf(1, { k: '1' }));
   const due = { ...EVERYTHING, gte: 'x', lte: 'x9' };
   t.deepEqual((await scanOf(store, due)).entries, []);
@@ -203,7 +203,7 @@ test('an empty table is not read again before something is written to it', async
 });
 
 test('a row that may exist is deleted in the store', async (t) => {
-  const { store, reached } = watched(10_000, setImmediate);
+  const { store, reached } = spyOn(10_000, setImmediate);
   await written(store, batchOf(1, { r: '1' }));
   await written(store, batchOf(2, {}, ['r']));
   await scanOf(store);
@@ -212,7 +212,7 @@ test('a row that may exist is deleted in the store', async (t) => {
 });
 
 test('a row marked as new that is added and deleted is never written, even if it was not read', async (t) => {
-  const { store, reached, flush } = watched(10_000, setImmediate);
+  const { store, reached, flush } = spyOn(10_000, setImmediate);
   const isNew = (index: number): StateBatch => {
     const { puts, ...batch } = batchOf(index, { r: String(index) });
     return { ...batch, puts: puts.map(([key, value]) => [key, value, true] as const) };
@@ -233,7 +233,7 @@ test('a row marked as new that is added and deleted is never written, even if it
 });
 
 test('a row that is likely to be read is cached when it is written', async (t) => {
-  const { store, asked } = watched(10_000, setImmediate);
+  const { store, asked } = spyOn(10_000, setImmediate);
   await written(store, batchOf(1, { k: '1', z: '1' }));
   await scanOf(store);
   const found = await valuesOf(store, ['k', 'z']);
@@ -282,7 +282,7 @@ test('reads and the final content match those of an unbuffered store', async (t)
       fc.constantFrom(0, 600, 100_000),
       async (steps, cacheBytes) => {
         const tasks: (() => void)[] = [];
-        const { store, flush } = watched(cacheBytes, (task) => tasks.push(task));
+        const { store, flush } = spyOn(cacheBytes, (task) => tasks.push(task));
         const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
         const model = new Map<string, string>();
         const reads: Promise<void>[] = [];

@@ -14,14 +14,14 @@ async function contentOf(directory: string): Promise<string[]> {
   const store = await openDiskStateStore({ engine, directory, fatal: unexpected });
   try {
     const scan = await scanOf(store);
-    t0(scan.applied.index === store.recovered.index);
+    assertSamePosition(scan.applied.index === store.recovered.index);
     return scan.entries.map(([key, value]) => `${key}=${value.toString()}`);
   } finally {
     await store.close();
   }
 }
 
-function t0(holds: boolean): void {
+function assertSamePosition(holds: boolean): void {
   if (!holds) throw new Error('the scan has a different applied position than the state');
 }
 

@@ -29,9 +29,9 @@ const tight = {
   cacheBytes: 2000,
   isLikelyRead: (id: string) => id.length % 2 === 0,
 };
-const roomy = { ...tight, pendingBytesMax: 1024 * 1024, pendingRowsMax: 10_000, cacheBytes: 1024 * 1024 };
+const spacious = { ...tight, pendingBytesMax: 1024 * 1024, pendingRowsMax: 10_000, cacheBytes: 1024 * 1024 };
 
-for (const [name, options] of Object.entries({ tight, roomy })) {
+for (const [name, options] of Object.entries({ tight, spacious })) {
   const buffered: StateContract = {
     runs: 150,
     harness: () => {

@@ -42,7 +42,7 @@ const CALL = { to: 'n1', term: TERM, call: 1, round: 0 };
 
 /** A leader whose log holds everything from the first entry on. */
 export async function oneNode(
-  making: Partial<CreatorOptions> = {},
+  creator: Partial<CreatorOptions> = {},
   rows = rowsOf(10, 100),
   after: (task: () => void) => void = defer,
 ): Promise<OneNode> {
@@ -90,7 +90,7 @@ export async function oneNode(
       store,
       codec: PLAIN,
       throttle: new Throttle(1e9, 1e9),
-      creator: { ...RARE_SNAPSHOTS.creator, trailingLogBytes: 0, ...making },
+      creator: { ...RARE_SNAPSHOTS.creator, trailingLogBytes: 0, ...creator },
       senders: RARE_SNAPSHOTS.senders,
       wallMs: () => 0,
       log: { base: 0, last: 1, bytes: 10 },

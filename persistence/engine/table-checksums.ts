@@ -25,17 +25,17 @@ const CHUNK_BYTES = 1024 ** 2;
 /** At most this much of new files is checksummed at shutdown, so as not to delay it. */
 const CLOSE_BYTES_MAX = 256 * 1024 ** 2;
 /** Interval at which files written by the running engine get a checksum. */
-const FOLLOW_MS = 30_000;
+const UPDATE_INTERVAL_MS = 30_000;
 
-const sumSchema = z.object({ bytes: z.int(), crc: z.int() });
-const sumsSchema = z.object({ crc: z.number(), tables: z.record(z.string(), sumSchema) });
-type Sum = Readonly<z.infer<typeof sumSchema>>;
+const checksumSchema = z.object({ bytes: z.int(), crc: z.int() });
+const fileSchema = z.object({ crc: z.number(), tables: z.record(z.string(), checksumSchema) });
+type Checksum = Readonly<z.infer<typeof checksumSchema>>;
 
 interface Table {
   /** If size or time changes, the file was replaced under the same name. */
   readonly bytes: number;
   readonly mtimeMs: number;
-  sum: Sum | undefined;
+  checksum: Checksum | undefined;
   /** Whether the checksum was compared with the file, or computed from it, since the start. */
   isVerified: boolean;
 }
@@ -45,29 +45,30 @@ interface Table {
  * @throws StorageError `damaged` naming the first file that differs; a missing one is found by the
  * engine.
  */
-export async function checkTables(directory: string, openBytesMax = OPEN_BYTES_MAX): Promise<TableSums> {
-  const known = await readSums(path.join(directory, FILE));
-  for (const [name, sum] of known)
-    if (isManifest(name))
-      check(directory, name, sum, await read(path.join(directory, name), { end: sum.bytes }));
+export async function checkTables(directory: string, openBytesMax = OPEN_BYTES_MAX): Promise<TableChecksums> {
+  const known = await readChecksums(path.join(directory, FILE));
+  for (const [name, checksum] of known) {
+    if (!isManifest(name)) continue;
+    check(directory, name, checksum, await checksumFile(path.join(directory, name), { end: checksum.bytes }));
+  }
   const tables = new Map<string, Table>();
   let bytes = 0;
   for (const name of await tableFiles(directory)) {
-    const version = await ifExists(stat(path.join(directory, name)));
-    if (version === undefined) continue;
-    const sum = known.get(name);
-    const table = { bytes: version.size, mtimeMs: version.mtimeMs, sum, isVerified: false };
+    const stats = await ifExists(stat(path.join(directory, name)));
+    if (stats === undefined) continue;
+    const checksum = known.get(name);
+    const table = { bytes: stats.size, mtimeMs: stats.mtimeMs, checksum, isVerified: false };
     tables.set(name, table);
-    bytes += sum?.bytes ?? 0;
-    if (sum !== undefined && bytes <= openBytesMax) await sumUp(directory, name, table);
+    bytes += checksum?.bytes ?? 0;
+    if (checksum !== undefined && bytes <= openBytesMax) await verifyTable(directory, name, table);
   }
-  return new TableSums(directory, tables, textOf(known));
+  return new TableChecksums(directory, tables, textOf(known));
 }
 
-export class TableSums {
+export class TableChecksums {
   readonly #directory: string;
   readonly #tables: Map<string, Table>;
-  #manifests: ReadonlyMap<string, Sum> = new Map();
+  #manifests: ReadonlyMap<string, Checksum> = new Map();
   /** The checksums as they are on disk. */
   #stored: string;
   #timer: NodeJS.Timeout | undefined;
@@ -85,16 +86,16 @@ export class TableSums {
    * intervals.
    */
   start(failed: (error: unknown) => void): void {
-    const follow = (): void => {
+    const update = (): void => {
       this.#running = this.#running
-        .then(() => this.#follow())
+        .then(() => this.#update())
         .catch((error: unknown) => {
           // The next pass retries.
           if (!lacksDescriptors(error)) failed(error);
         });
     };
-    follow();
-    this.#timer = setInterval(follow, FOLLOW_MS).unref();
+    update();
+    this.#timer = setInterval(update, UPDATE_INTERVAL_MS).unref();
   }
 
   /** Cancels the work in progress and stops the timer. */
@@ -110,44 +111,46 @@ export class TableSums {
    */
   finish(): Promise<void> {
     this.#phase = 'closed';
-    return this.#follow();
+    return this.#update();
   }
 
   readonly #isStopping = (): boolean => this.#phase === 'stopping';
 
-  async #follow(): Promise<void> {
+  async #update(): Promise<void> {
     const isClosed = this.#phase === 'closed';
     let bytesLeft = isClosed ? CLOSE_BYTES_MAX : Infinity;
     const names = await tableFiles(this.#directory);
     for (const name of this.#tables.keys()) if (!names.includes(name)) this.#tables.delete(name);
     for (const name of names) {
       if (this.#isStopping()) return;
-      const version = await ifExists(stat(path.join(this.#directory, name)));
-      if (version === undefined) continue;
-      const { size: bytes, mtimeMs } = version;
+      const stats = await ifExists(stat(path.join(this.#directory, name)));
+      if (stats === undefined) continue;
+      const { size: bytes, mtimeMs } = stats;
       const before = this.#tables.get(name);
       // The engines write each file in one go: one that is the same in the next pass is complete.
       const isComplete = before?.bytes === bytes && before.mtimeMs === mtimeMs;
-      const table = isComplete ? before : { bytes, mtimeMs, sum: undefined, isVerified: false };
+      const table = isComplete ? before : { bytes, mtimeMs, checksum: undefined, isVerified: false };
       this.#tables.set(name, table);
-      const isLeft = isClosed ? table.sum !== undefined || bytes > bytesLeft : !isComplete;
-      if (table.isVerified || isLeft) continue;
+      const isSkipped = isClosed ? table.checksum !== undefined || bytes > bytesLeft : !isComplete;
+      if (table.isVerified || isSkipped) continue;
       bytesLeft -= bytes;
-      await sumUp(this.#directory, name, table, this.#isStopping);
+      await verifyTable(this.#directory, name, table, this.#isStopping);
     }
     if (!this.#isStopping()) await this.#store();
   }
 
   async #store(): Promise<void> {
-    const sums = new Map<string, Sum>();
-    for (const [name, { sum }] of this.#tables) if (sum !== undefined) sums.set(name, sum);
-    const manifests = new Map<string, Sum>();
+    const checksums = new Map<string, Checksum>();
+    for (const [name, { checksum }] of this.#tables)
+      if (checksum !== undefined) checksums.set(name, checksum);
+    const manifests = new Map<string, Checksum>();
     for (const name of (await readdir(this.#directory)).filter(isManifest)) {
-      const sum = await read(path.join(this.#directory, name), { after: this.#manifests.get(name) });
-      if (sum !== undefined && sum.bytes > 0) manifests.set(name, sum);
+      const after = this.#manifests.get(name);
+      const checksum = await checksumFile(path.join(this.#directory, name), { after });
+      if (checksum !== undefined && checksum.bytes > 0) manifests.set(name, checksum);
     }
     this.#manifests = manifests;
-    const text = textOf(new Map([...sums, ...manifests]));
+    const text = textOf(new Map([...checksums, ...manifests]));
     if (text === this.#stored) return;
     await replaceFile(path.join(this.#directory, FILE), text);
     this.#stored = text;
@@ -165,28 +168,28 @@ async function tableFiles(directory: string): Promise<string[]> {
  * when cancelled.
  * @throws StorageError `damaged`
  */
-async function sumUp(
+async function verifyTable(
   directory: string,
   name: string,
   table: Table,
   isCancelled?: () => boolean,
 ): Promise<void> {
-  const found = await read(path.join(directory, name), { isCancelled });
+  const found = await checksumFile(path.join(directory, name), { isCancelled });
   if (found === undefined) return;
-  if (table.sum !== undefined) check(directory, name, table.sum, found);
-  table.sum = found;
+  if (table.checksum !== undefined) check(directory, name, table.checksum, found);
+  table.checksum = found;
   table.isVerified = true;
 }
 
 /** @param found undefined for a deleted file, which the engine does not need, or reports missing */
-function check(directory: string, name: string, sum: Sum, found: Sum | undefined): void {
-  if (found !== undefined && (found.bytes !== sum.bytes || found.crc !== sum.crc))
+function check(directory: string, name: string, checksum: Checksum, found: Checksum | undefined): void {
+  if (found !== undefined && (found.bytes !== checksum.bytes || found.crc !== checksum.crc))
     throw new StorageError('damaged', `${directory} is damaged: ${name} does not match its checksum`);
 }
 
-interface Reading {
+interface ReadOptions {
   /** The checksum of the beginning, which is not read again. */
-  readonly after?: Sum | undefined;
+  readonly after?: Checksum | undefined;
   readonly end?: number;
   /** Polled after each chunk. */
   readonly isCancelled?: (() => boolean) | undefined;
@@ -196,10 +199,10 @@ interface Reading {
  * Undefined when it is cancelled, or when the file is gone: the engine deletes files it has merged.
  * @throws StorageError `damaged` when the file can't be read
  */
-async function read(
+async function checksumFile(
   file: string,
-  { after = { bytes: 0, crc: 0 }, end = Infinity, isCancelled = () => false }: Reading,
-): Promise<Sum | undefined> {
+  { after = { bytes: 0, crc: 0 }, end = Infinity, isCancelled = () => false }: ReadOptions,
+): Promise<Checksum | undefined> {
   let { bytes, crc } = after;
   try {
     const options = { start: bytes, end: end - 1, highWaterMark: CHUNK_BYTES };
@@ -216,13 +219,13 @@ async function read(
 }
 
 /** If the checksums are missing or damaged themselves, every file is treated as new. */
-async function readSums(file: string): Promise<ReadonlyMap<string, Sum>> {
-  const { data } = sumsSchema.safeParse(jsonOf((await readSmallFile(file))?.toString() ?? ''));
+async function readChecksums(file: string): Promise<ReadonlyMap<string, Checksum>> {
+  const { data } = fileSchema.safeParse(jsonOf((await readSmallFile(file))?.toString() ?? ''));
   const isIntact = data !== undefined && crc32(JSON.stringify(data.tables)) === data.crc;
   return new Map(isIntact ? Object.entries(data.tables) : []);
 }
 
-function textOf(sums: ReadonlyMap<string, Sum>): string {
-  const tables = Object.fromEntries(sums);
+function textOf(checksums: ReadonlyMap<string, Checksum>): string {
+  const tables = Object.fromEntries(checksums);
   return `${JSON.stringify({ crc: crc32(JSON.stringify(tables)), tables })}\n`;
 }

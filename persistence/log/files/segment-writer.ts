@@ -1,10 +1,10 @@
 /** Writes to the newest segment file, and starts the next file when that one is full. */
 
-import type { Draft } from './batch.js';
+import type { EncodedWrite } from './batch.js';
 import { ZEROS_MAX, type LogFile } from './log-directory.js';
-import { seal } from './record.js';
+import { writeRecordHeader } from './record.js';
 import type { Replayed } from './replay.js';
-import { segmentName, type LogFiles, type Segment } from './segments.js';
+import { segmentName, type LogContext, type Segment } from './segments.js';
 
 /**
  * A file is extended in steps: its size is doubled, within these bounds. So most writes go to
@@ -17,19 +17,19 @@ const STEP_BYTES_MAX = ZEROS_MAX;
  * The step after a write that exceeds the largest one: space for the small writes that often
  * follow.
  */
-const ROOM_BYTES = 64 * 1024;
+const STEP_BYTES_AFTER_LARGE = 64 * 1024;
 
 /** Where a write starts. */
-export interface Written {
+export interface WritePosition {
   readonly segment: number;
   readonly at: number;
 }
 
-export class LogWriter {
-  readonly #files: LogFiles;
+export class SegmentWriter {
+  readonly #files: LogContext;
   /** Existing files; the last one is written to. New ones are added. */
   readonly #segments: Segment[];
-  readonly #head: () => Draft;
+  readonly #head: () => EncodedWrite;
   #file: LogFile | undefined;
   #end: number;
   #writes: number;
@@ -40,10 +40,10 @@ export class LogWriter {
    * @param head header of a new file: the log as of the last completed write
    */
   constructor(
-    files: LogFiles,
+    files: LogContext,
     { segments, end, writes }: Pick<Replayed, 'segments' | 'end' | 'writes'>,
     file: LogFile | undefined,
-    head: () => Draft,
+    head: () => EncodedWrite,
   ) {
     this.#files = files;
     this.#segments = segments;
@@ -63,9 +63,9 @@ export class LogWriter {
   }
 
   /** Returns when all of it is on disk. One write at a time. */
-  async write(draft: Draft): Promise<Written> {
+  async write(encoded: EncodedWrite): Promise<WritePosition> {
     if (this.#file === undefined || this.#end >= this.#files.segmentBytes) await this.#beginSegment();
-    return this.#put(draft);
+    return this.#put(encoded);
   }
 
   async close(): Promise<void> {
@@ -90,16 +90,16 @@ export class LogWriter {
     this.#newest = number;
   }
 
-  async #put({ bytes, records }: Draft): Promise<Written> {
+  async #put({ bytes, records }: EncodedWrite): Promise<WritePosition> {
     const segment = this.#segments.at(-1);
     if (segment === undefined || this.#file === undefined) throw new Error('there is no file to write to');
-    const place = { owner: this.#files.owner, segment: segment.number };
+    const id = { owner: this.#files.owner, segment: segment.number };
     const at = this.#end;
     this.#writes += 1;
-    for (const { start, end, kind } of records) seal(bytes, start, end, place, this.#writes, kind);
+    for (const { start, end, kind } of records) writeRecordHeader(bytes, start, end, id, this.#writes, kind);
     const end = at + bytes.length;
-    const stepMax = bytes.length < STEP_BYTES_MAX ? STEP_BYTES_MAX : ROOM_BYTES;
-    const zeros = end > segment.bytes ? zerosBehind(end, segment.bytes, stepMax) : 0;
+    const stepMax = bytes.length < STEP_BYTES_MAX ? STEP_BYTES_MAX : STEP_BYTES_AFTER_LARGE;
+    const zeros = end > segment.bytes ? paddingAfter(end, segment.bytes, stepMax) : 0;
     await this.#file.write(bytes, zeros, at);
     this.#end = end;
     segment.bytes = Math.max(segment.bytes, end + zeros);
@@ -108,7 +108,7 @@ export class LogWriter {
 }
 
 /** @param bytes previous size of the file */
-function zerosBehind(end: number, bytes: number, stepMax: number): number {
+function paddingAfter(end: number, bytes: number, stepMax: number): number {
   const step = Math.min(stepMax, Math.max(STEP_BYTES_MIN, 2 ** Math.floor(Math.log2(bytes))));
   return (step - (end % step)) % step;
 }

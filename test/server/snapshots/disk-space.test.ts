@@ -1,7 +1,7 @@
 /** Snapshots leave the last free disk space to the log and the state. */
 
 import test from 'ava';
-import { spaceForState } from '../../../server/snapshots/disk-space.js';
+import { checkSpaceForState } from '../../../server/snapshots/disk-space.js';
 import { SnapshotError } from '../../../snapshot/errors.js';
 import { defer, rowsOf } from '../../snapshot/samples.js';
 import type { OneNode } from './one-node.js';
@@ -58,12 +58,12 @@ test('a state without space beside the present one is not restored; older snapsh
   const [older, newest] = node.store.list();
   const { bytes } = newest!;
   const totals = { rows: 10, bytes: 1.5 * bytes, blocks: 1 };
-  const room = () => spaceForState(node.store, { bytes, totals });
+  const checked = () => checkSpaceForState(node.store, { bytes, totals });
   node.disk.capacityBytes = usedBytes(node) + bytes;
-  await room();
+  await checked();
   t.deepEqual(node.store.list(), [newest], `${older!.id} was in the way`);
   node.disk.capacityBytes = usedBytes(node) + bytes;
-  const error = await t.throwsAsync(room, { instanceOf: SnapshotError });
+  const error = await t.throwsAsync(checked, { instanceOf: SnapshotError });
   t.is(error.fault, 'full');
   t.deepEqual(node.store.list(), [newest]);
 });
@@ -72,19 +72,19 @@ test('with little disk space, less of the log is kept and snapshots are due soon
   const node = await oneNode({ freeBytes: FREE_BYTES, trailingLogBytes: 80 });
   for (let index = 2; index <= 12; index += 1) await node.take(index);
   let nowMs = 0;
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     node.snapshots.tick((nowMs += 100_000));
     for (let turn = 0; turn < 20; turn += 1) await new Promise<void>(defer);
   };
-  await look();
+  await check();
   t.is(node.compacted.at(-1), 4);
   await node.apply(13);
   await node.apply(14, 2000);
-  await look();
+  await check();
   t.is(node.store.list().at(-1)!.position.index, 12);
 
   node.disk.capacityBytes = usedBytes(node) + 0.9 * FREE_BYTES;
-  await look();
+  await check();
   t.is(node.store.list().at(-1)!.position.index, 14);
   t.is(node.compacted.at(-1), 13);
 });

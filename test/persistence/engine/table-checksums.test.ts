@@ -5,8 +5,8 @@ import type { Database } from '../../../persistence/engine/database.js';
 import { openDatabase } from '../../../persistence/engine/database.js';
 import type { Engine } from '../../../persistence/engine/engine.js';
 import { StorageError } from '../../../persistence/errors.js';
-import type { TableSums } from '../../../persistence/engine/table-sums.js';
-import { checkTables } from '../../../persistence/engine/table-sums.js';
+import type { TableChecksums } from '../../../persistence/engine/table-checksums.js';
+import { checkTables } from '../../../persistence/engine/table-checksums.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
 
@@ -25,13 +25,13 @@ async function live(
   directory: string,
   change: () => Promise<void> = () => Promise.resolve(),
   openBytesMax?: number,
-): Promise<TableSums> {
-  const sums = await checkTables(directory, openBytesMax);
+): Promise<TableChecksums> {
+  const checksums = await checkTables(directory, openBytesMax);
   await change();
-  sums.start(fail);
-  await sums.stop();
-  await sums.finish();
-  return sums;
+  checksums.start(fail);
+  await checksums.stop();
+  await checksums.finish();
+  return checksums;
 }
 
 const fillAll = async (directory: string): Promise<void> => {
@@ -50,7 +50,7 @@ async function damaged(directory: string, name: string): Promise<void> {
   await writeFile(file, bytes);
 }
 
-function sumOf(text: string, name: string): unknown {
+function checksumOf(text: string, name: string): unknown {
   return (JSON.parse(text) as { readonly tables: Readonly<Record<string, unknown>> }).tables[name];
 }
 
@@ -93,12 +93,12 @@ test('files beyond the limit of a start are verified afterwards', (t) =>
   inTemporaryDirectory(async (directory) => {
     await live(directory, () => fillAll(directory));
     await damaged(directory, NAMES[2]!);
-    const sums = await checkTables(directory, 20_000);
-    const error = await new Promise((resolve) => sums.start(resolve));
+    const checksums = await checkTables(directory, 20_000);
+    const error = await new Promise((resolve) => checksums.start(resolve));
     t.regex(String(error), /000012\.sst does not match its checksum/);
-    await sums.stop();
+    await checksums.stop();
     // The expected checksum is kept.
-    await sums.finish();
+    await checksums.finish();
     await t.throwsAsync(checkTables(directory), { message: /000012\.sst does not match its checksum/ });
   }));
 
@@ -108,14 +108,14 @@ test('a shutdown leaves unverified files to the next start', (t) =>
     const text = await readFile(path.join(directory, 'tables.sums'), 'utf8');
     await damaged(directory, NAMES[2]!);
     // Any read of that file throws.
-    const sums = await checkTables(directory, 0);
-    sums.start(fail);
-    const stopped = sums.stop();
+    const checksums = await checkTables(directory, 0);
+    checksums.start(fail);
+    const stopped = checksums.stop();
     await written(directory, '000020.sst', 'new');
     await stopped;
-    await sums.finish();
+    await checksums.finish();
     const after = await readFile(path.join(directory, 'tables.sums'), 'utf8');
-    for (const name of NAMES) t.deepEqual(sumOf(after, name), sumOf(text, name));
+    for (const name of NAMES) t.deepEqual(checksumOf(after, name), checksumOf(text, name));
     t.regex(after, /000020\.sst/);
     await t.throwsAsync(checkTables(directory), { message: /000012\.sst does not match its checksum/ });
   }));
@@ -126,11 +126,11 @@ test('a shutdown cancels the reading of a large file', (t) =>
     const file = path.join(directory, NAMES[0]!);
     await writeFile(file, '');
     await truncate(file, 256 * 1024 ** 3);
-    const sums = await checkTables(directory);
-    sums.start(fail);
+    const checksums = await checkTables(directory);
+    checksums.start(fail);
     await new Promise(setImmediate);
-    await sums.stop();
-    await sums.finish();
+    await checksums.stop();
+    await checksums.finish();
     t.false((await readdir(directory)).includes('tables.sums'));
   }));
 
@@ -157,8 +157,8 @@ onEachEngine(test, (engine) => {
         await first.close();
         // On opening, the engine turns the write-ahead log into a table file.
         await (await opened(engine, directory)).close(then);
-        const sums = await readFile(path.join(directory, 'tables.sums'), 'utf8');
-        t.is(/\.(sst|ldb)/.test(sums), then === undefined, sums);
+        const checksums = await readFile(path.join(directory, 'tables.sums'), 'utf8');
+        t.is(/\.(sst|ldb)/.test(checksums), then === undefined, checksums);
       });
     }
   });
@@ -201,22 +201,22 @@ test('damaged or missing checksums are ignored and recreated', (t) =>
 test('a killed process leaves no checksum of an incomplete file', (t) =>
   inTemporaryDirectory(async (directory) => {
     await live(directory, () => fillAll(directory));
-    const sums = await checkTables(directory);
+    const checksums = await checkTables(directory);
     await written(directory, '000020.sst', 'half');
-    sums.start(fail);
+    checksums.start(fail);
     await new Promise(setImmediate);
     // Abandoned without a shutdown.
     await written(directory, '000020.sst', 'half and whole');
     await t.notThrowsAsync(checkTables(directory));
-    await sums.stop();
+    await checksums.stop();
   }));
 
 test('a failure to write the checksums is reported', (t) =>
   inTemporaryDirectory(async (directory) => {
-    const sums = await checkTables(directory);
+    const checksums = await checkTables(directory);
     await written(directory, 'MANIFEST-000001', 'what the engine has');
     await mkdir(path.join(directory, 'tables.sums.tmp'));
-    const error = await new Promise((resolve) => sums.start(resolve));
+    const error = await new Promise((resolve) => checksums.start(resolve));
     t.like(error, { code: 'EISDIR' });
-    await sums.stop();
+    await checksums.stop();
   }));

@@ -13,7 +13,7 @@ type Rows = readonly (readonly [row: string, record: Buffer, ...rest: unknown[]]
  * @param format the format that is recorded so far
  * @param record records a later format durably, or throws
  */
-export function formatMarkingStore(
+export function withFormatTracking(
   store: StateStore,
   format: number,
   record: (format: number) => void,

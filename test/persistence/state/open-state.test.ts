@@ -14,7 +14,7 @@ import test from 'ava';
 import type { StorageError } from '../../../persistence/errors.js';
 import { rowKey } from '../../../persistence/state/state-rows.js';
 import { markState, readStateMark } from '../../../persistence/state/state-mark.js';
-import { removeFormerStates } from '../../../persistence/state/sound-state.js';
+import { removeFormerStates } from '../../../persistence/state/open-state.js';
 import { appliedAt, valuesOf, written } from '../../contracts/state-store.js';
 import { temporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
@@ -112,10 +112,10 @@ test("a state that requires an operator's decision is refused, and not changed",
   const { path: dataDir, remove } = await temporaryDirectory();
   t.teardown(remove);
   markState(dataDir, { kind: 'disputed', what: 'the states of the nodes differ' });
-  const mark = path.join(dataDir, 'state.unusable');
-  const before = readFileSync(mark);
+  const marker = path.join(dataDir, 'state.unusable');
+  const before = readFileSync(marker);
   await t.throwsAsync(openOn(dataDir, 'classic-level'), {
     message: /the states of the nodes differ: decide/,
   });
-  t.deepEqual(readFileSync(mark), before);
+  t.deepEqual(readFileSync(marker), before);
 });

@@ -8,12 +8,12 @@ import { SnapshotSender, Throttle } from '../../snapshot/transfer/sender.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
 import { settle } from '../simulation/world.js';
-import { PLAIN, bytesOf, madeOf, rowsOf, stateOf, storeInMemory } from './samples.js';
+import { PLAIN, bytesOf, snapshotOf, rowsOf, stateOf, storeInMemory } from './samples.js';
 
 export const CHUNK_BYTES = 4096;
 
 /** A simulated clock and its task queue. */
-export class Scene {
+export class Scheduler {
   nowMs = 0;
   #tasks: { atMs: number; order: number; task: () => void }[] = [];
   #order = 0;
@@ -42,21 +42,21 @@ export class Scene {
 
 /** Opens the store on a disk; never resolves if the process dies first. */
 export function opening(
-  scene: Scene,
+  scheduler: Scheduler,
   disk: MemorySnapshotDisk,
   alive: () => boolean,
 ): Promise<SnapshotStore> {
   const defer = (task: () => void): void =>
-    scene.defer(() => {
+    scheduler.defer(() => {
       if (alive()) task();
     });
   return openSnapshotStore(openMemorySnapshotDirectory({ disk, defer }));
 }
 
 /** Opens it and advances the clock. Must not be called from a scheduled task. */
-export async function openIn(scene: Scene, disk: MemorySnapshotDisk): Promise<SnapshotStore> {
-  const opened = opening(scene, disk, () => true);
-  await scene.run(scene.nowMs + 5);
+export async function openIn(scheduler: Scheduler, disk: MemorySnapshotDisk): Promise<SnapshotStore> {
+  const opened = opening(scheduler, disk, () => true);
+  await scheduler.run(scheduler.nowMs + 5);
   return opened;
 }
 
@@ -64,23 +64,23 @@ export async function openIn(scene: Scene, disk: MemorySnapshotDisk): Promise<Sn
 export const prepared = (async () => {
   const disk = memorySnapshotDisk();
   const store = await storeInMemory(disk);
-  const file = await madeOf(await stateOf(rowsOf(900, 100)), store, PLAIN);
+  const file = await snapshotOf(await stateOf(rowsOf(900, 100)), store, PLAIN);
   return { disk, file, bytes: await bytesOf(store, file) };
 })();
 
 export interface Ends {
-  readonly scene: Scene;
+  readonly scheduler: Scheduler;
   readonly from: SnapshotStore;
   readonly file: SnapshotFile;
 }
 
 export async function ends(): Promise<Ends> {
   const { disk, file } = await prepared;
-  const scene = new Scene();
-  return { scene, from: await openIn(scene, disk), file };
+  const scheduler = new Scheduler();
+  return { scheduler, from: await openIn(scheduler, disk), file };
 }
 
-export function senderOf({ scene, from, file }: Ends, options: Partial<SenderOptions>): SnapshotSender {
+export function senderOf({ scheduler, from, file }: Ends, options: Partial<SenderOptions>): SnapshotSender {
   const sender = new SnapshotSender({
     file,
     store: from,
@@ -90,13 +90,13 @@ export function senderOf({ scene, from, file }: Ends, options: Partial<SenderOpt
     windowChunks: 3,
     resendMs: 50,
     giveUpMs: 5000,
-    nowMs: () => scene.nowMs,
+    nowMs: () => scheduler.nowMs,
     done: () => undefined,
     ...options,
   });
   const tick = (): void => {
     sender.tick();
-    scene.after(5, tick);
+    scheduler.after(5, tick);
   };
   tick();
   return sender;

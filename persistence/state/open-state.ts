@@ -14,7 +14,7 @@ import type { StateStore } from '../state-store.js';
 
 const SET_ASIDE = 'state.damaged';
 
-export interface SoundStateOptions {
+export interface OpenStateOptions {
   readonly dataDir: string;
   /** Folder of the state below the data directory. */
   readonly folder: string;
@@ -28,20 +28,20 @@ export interface OpenedState {
 }
 
 /** @throws StorageError, also for a state that needs an operator's decision */
-export async function openSoundState({ dataDir, folder, open }: SoundStateOptions): Promise<OpenedState> {
+export async function openOrResetState({ dataDir, folder, open }: OpenStateOptions): Promise<OpenedState> {
   const directory = path.join(dataDir, folder);
-  const mark = readStateMark(dataDir);
-  if (mark?.kind === 'disputed') throw disputed(dataDir, folder, mark.what);
-  if (mark !== undefined && mark.kind !== 'suspect') {
+  const marker = readStateMark(dataDir);
+  if (marker?.kind === 'disputed') throw disputed(dataDir, folder, marker.what);
+  if (marker !== undefined && marker.kind !== 'suspect') {
     // The marker is removed last, so that a crash in between repeats this.
-    if (mark.kind === 'diverged') {
+    if (marker.kind === 'diverged') {
       await orWriteError('removing the snapshots of a damaged state', remove(dataDir, 'snapshots'));
       await removeOtherStates(dataDir, folder);
     }
     await setAside(dataDir, folder);
     const state = await open(directory);
     await removeStateMark(dataDir);
-    return { state, removed: mark.what };
+    return { state, removed: marker.what };
   }
   try {
     return { state: await open(directory), removed: undefined };
