@@ -64,18 +64,22 @@ export function isInUse(error: unknown): boolean {
   return IN_USE.test(oneLine(error));
 }
 
+/** The error for a damaged file or record. */
+export function damaged(what: string, how: string, cause?: unknown): StorageError {
+  return new StorageError('damaged', `${what} is damaged: ${how}`, cause);
+}
+
 /** For errors of reading a file: an unreadable sector counts as damage; others stay as they are. */
 export function readError(file: string, error: unknown): unknown {
   if (errorCode(error) !== 'EIO') return error;
-  return new StorageError('damaged', `${file} is damaged: ${oneLine(error)}`, error);
+  return damaged(file, oneLine(error), error);
 }
 
 /** Classifies an error from opening `directory`. A `StorageError` is returned unchanged. */
 export function openError(directory: string, error: unknown): StorageError {
   if (error instanceof StorageError) return error;
   const reason = oneLine(error);
-  if (reason.startsWith('Corruption'))
-    return new StorageError('damaged', `${directory} is damaged: ${reason}`, error);
+  if (reason.startsWith('Corruption')) return damaged(directory, reason, error);
   if (isInUse(error)) {
     const remedy = 'stop that process, or give this node a raft.dataDir of its own';
     return new StorageError('unusable', `${directory} is in use by a running process: ${remedy}`, error);

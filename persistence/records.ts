@@ -8,7 +8,7 @@
 
 import { crc32 } from 'node:zlib';
 import { decodeConfiguration, type Configuration } from '../membership/configuration.js';
-import { StorageError } from './errors.js';
+import { damaged } from './errors.js';
 import type { Applied } from './state-store.js';
 
 export const CRC_BYTES = 4;
@@ -65,11 +65,6 @@ export function verifyChecksum(what: string | (() => string), key: Uint8Array, r
   return body;
 }
 
-/** Builds the error for a damaged record. */
-export function damaged(what: string, how: string, cause?: unknown): StorageError {
-  return new StorageError('damaged', `${what} is damaged: ${how}`, cause);
-}
-
 /** @throws StorageError `damaged` for a number that is not a safe integer */
 export function readSafeInteger(what: string, body: Buffer, offset: number): number {
   const number = body.readUInt32BE(offset) * UINT32_VALUES + body.readUInt32BE(offset + 4);
@@ -100,19 +95,20 @@ export function decodeApplied(key: Uint8Array, record: Buffer): Applied {
   const what = 'the record of the applied position';
   const body = verifyChecksum(what, key, record);
   if (body.length < APPLIED_HEADER_BYTES) throw damaged(what, 'it is too short');
+  const json = body.subarray(APPLIED_HEADER_BYTES);
   return {
     index: readSafeInteger(what, body, 0),
     term: readSafeInteger(what, body, UINT64_BYTES),
-    configuration: configurationIn(what, body.subarray(APPLIED_HEADER_BYTES)),
+    configuration: json.length === 0 ? undefined : readConfiguration(what, json),
     configurationIndex: readSafeInteger(what, body, 2 * UINT64_BYTES),
   };
 }
 
-function configurationIn(what: string, bytes: Uint8Array): Configuration | undefined {
-  if (bytes.length === 0) return undefined;
+/** @throws StorageError `damaged` */
+export function readConfiguration(what: string, bytes: Uint8Array): Configuration {
   try {
     return decodeConfiguration(bytes);
   } catch (error) {
-    throw damaged(what, 'the configuration in it cannot be read', error);
+    throw damaged(what, 'its configuration cannot be read', error);
   }
 }

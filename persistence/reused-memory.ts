@@ -3,16 +3,16 @@
  * page makes V8 run full garbage collections twice as often.
  */
 
-/** Larger requests get a buffer of their own. */
-const REUSED_BYTES_MAX = 8 * 1024 * 1024;
-
 export type ReusedMemory = (bytes: number) => Buffer;
 
-/** Each call returns the same memory, so the previous result must not be in use any more. */
-export function reusedMemory(): ReusedMemory {
+/**
+ * Each call returns the same memory, so the previous result must not be in use any more.
+ * @param bytesMax larger requests get a buffer of their own
+ */
+export function reusedMemory(bytesMax = 8 * 1024 * 1024): ReusedMemory {
   let buffer = Buffer.alloc(0);
   return (bytes) => {
-    if (bytes > REUSED_BYTES_MAX) return Buffer.allocUnsafeSlow(bytes);
+    if (bytes > bytesMax) return Buffer.allocUnsafeSlow(bytes);
     if (bytes > buffer.length) buffer = Buffer.allocUnsafeSlow(2 ** Math.ceil(Math.log2(bytes)));
     return buffer.subarray(0, bytes);
   };

@@ -188,13 +188,10 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
  * from other nodes.
  */
 function fatalIn(part: StoragePart, { fatal }: StorageOptions): Fatal {
-  return ({ fault, message, cause }) => {
-    const remedy = 'start the node again, and it repairs what it can';
-    fatal(
-      fault === 'damaged'
-        ? new StorageError('recoverable', `${message}; ${remedy}`, cause, part)
-        : new StorageError(fault, message, cause, part),
-    );
+  const remedy = 'start the node again, and it repairs what it can';
+  return (error) => {
+    if (error.fault !== 'damaged') fatal(error.of(part));
+    else fatal(new StorageError('recoverable', `${error.message}; ${remedy}`, error.cause, part));
   };
 }
 

@@ -26,8 +26,7 @@ export function snapshotId({ position, digest }: SnapshotIdentity): SnapshotId {
 
 /** Undefined for an invalid id. */
 export function parseSnapshotId(id: string): SnapshotIdentity | undefined {
-  const match = ID.exec(id);
-  const [, index, term, digest] = match ?? [];
+  const [, index, term, digest] = ID.exec(id) ?? [];
   if (index === undefined || term === undefined || digest === undefined) return undefined;
   const position = { index: Number(index), term: Number(term) };
   if (!Number.isSafeInteger(position.index) || !Number.isSafeInteger(position.term)) return undefined;

@@ -198,8 +198,7 @@ function parse(file: string, text: string): Identity {
   const stored = storedSchema.safeParse(found === undefined ? json : { ...found, formatVersion: version });
   if (!stored.success) {
     const issue = stored.error.issues[0];
-    const where = issue?.path.join('.') ?? '';
-    const what = `${where === '' ? '' : `${where}: `}${issue?.message ?? 'it is not an identity'}`;
+    const what = [issue?.path.join('.'), issue?.message].filter(Boolean).join(': ');
     throw damaged(file, what, stored.error);
   }
   const { checksum, ...rest } = stored.data;

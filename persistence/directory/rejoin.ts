@@ -8,7 +8,7 @@ import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { z } from 'zod';
 import { LOCK_DIRECTORY } from './claim.js';
-import { StorageError } from '../errors.js';
+import { damaged } from '../errors.js';
 import { DATA_KEY_FILES, copyDataKey } from '../encryption/data-key.js';
 import { errorCode, ifExists, replaceFile, syncDirectory } from '../files.js';
 
@@ -80,7 +80,7 @@ function parse(file: string, text: string): z.infer<typeof markerSchema> {
     return markerSchema.parse(JSON.parse(text));
   } catch (error) {
     const remedy = 'give this node an empty raft.dataDir, and it rejoins its cluster';
-    throw new StorageError('damaged', `${file} is damaged: ${remedy}`, error);
+    throw damaged(file, remedy, error);
   }
 }
 

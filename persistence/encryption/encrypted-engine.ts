@@ -10,7 +10,7 @@
  */
 
 import type { Engine, EngineDatabase, Operation } from '../engine/engine.js';
-import { damaged } from '../records.js';
+import { damaged } from '../errors.js';
 import { TAG_BYTES, tagOf, type Aead } from './aead.js';
 import { PageReader, numberOf, pageKey } from './page-reader.js';
 import { PageTable, type Page } from './page-table.js';

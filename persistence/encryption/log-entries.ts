@@ -4,7 +4,7 @@
  */
 
 import type { Entry } from '../../raft/entry.js';
-import { damaged } from '../records.js';
+import { damaged } from '../errors.js';
 import { CIPHERTEXT_AT, SEAL_BYTES, type Aead } from './aead.js';
 
 /** Writes the payload of an entry as it is stored, and returns its end. */

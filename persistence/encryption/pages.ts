@@ -4,7 +4,8 @@
  */
 
 import type { Operation } from '../engine/engine.js';
-import { damaged, readSafeInteger, writeSafeInteger } from '../records.js';
+import { damaged } from '../errors.js';
+import { readSafeInteger, writeSafeInteger } from '../records.js';
 import { CIPHERTEXT_AT, SEAL_BYTES, TAG_BYTES, type Aead } from './aead.js';
 import type { ReusedMemory } from '../reused-memory.js';
 

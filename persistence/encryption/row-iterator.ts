@@ -54,20 +54,18 @@ export function rowIterator(view: TableView, range: RowRange, reader: PageReader
 
 async function readRows(reader: PageReader, entries: readonly IndexEntry[]): Promise<readonly EngineRow[]> {
   const rows = new Array<EngineRow>(entries.length);
-  const rowsByPage = new Map<Page, number[]>();
-  for (const [at, [, page]] of entries.entries()) {
+  const rowsByPage = new Map<Page, [at: number, name: RowName][]>();
+  for (const [at, [name, page]] of entries.entries()) {
     const others = rowsByPage.get(page);
-    if (others === undefined) rowsByPage.set(page, [at]);
-    else others.push(at);
+    if (others === undefined) rowsByPage.set(page, [[at, name]]);
+    else others.push([at, name]);
   }
   const pages = [...rowsByPage.keys()];
   for (let from = 0; from < pages.length; from += PAGES_PER_TURN) {
     if (from > 0) await setImmediate();
     for (const [page, text] of await reader.read(pages.slice(from, from + PAGES_PER_TURN)))
-      for (const at of rowsByPage.get(page) ?? []) {
-        const [name] = entries[at] ?? [''];
+      for (const [at, name] of rowsByPage.get(page) ?? [])
         rows[at] = [Buffer.from(name, 'latin1'), valueIn(text, name) ?? Buffer.alloc(0)];
-      }
   }
   return rows;
 }

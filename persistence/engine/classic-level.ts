@@ -4,13 +4,8 @@
  */
 
 import { ClassicLevel } from 'classic-level';
-import {
-  CHAINED_OPERATIONS_MIN,
-  SYNC_OPERATIONS,
-  addOperations,
-  type Engine,
-  type EngineDatabase,
-} from './engine.js';
+import { CHAINED_OPERATIONS_MIN, SYNC_OPERATIONS, addOperations } from './engine.js';
+import type { Engine, EngineDatabase } from './engine.js';
 
 type Level = ClassicLevel<Buffer, Buffer>;
 

@@ -8,7 +8,8 @@
 
 import { readdir } from 'node:fs/promises';
 import type { Engine, EngineDatabase, EngineOptions, EngineRow, RowRange } from './engine.js';
-import { oneLine, openError, StorageError, writeError, orWriteError, type Fatal } from '../errors.js';
+import { damaged, oneLine, openError, StorageError, writeError, orWriteError } from '../errors.js';
+import type { Fatal } from '../errors.js';
 import { makeDirectory } from '../files.js';
 import { checkTables } from './table-checksums.js';
 import { truncateAtGap } from './write-ahead-log.js';
@@ -65,7 +66,7 @@ export async function openDatabase(options: DatabaseOptions): Promise<Database> 
   } catch (error) {
     // LevelDB follows a damaged CURRENT to a missing file.
     if (exists && !(error instanceof StorageError) && /no such file/i.test(oneLine(error)))
-      throw new StorageError('damaged', `${directory} is damaged: ${oneLine(error)}`, error);
+      throw damaged(directory, oneLine(error), error);
     throw openError(directory, error);
   }
 }
@@ -78,9 +79,7 @@ async function checkFiles(directory: string): Promise<boolean> {
   const names = await readdir(directory);
   if (names.includes('CURRENT')) return true;
   const data = names.find((name) => /\.(sst|ldb|log)$/.test(name));
-  if (data !== undefined) {
-    throw new StorageError('damaged', `${directory} is damaged: the file CURRENT is missing beside ${data}`);
-  }
+  if (data !== undefined) throw damaged(directory, `the file CURRENT is missing beside ${data}`);
   return false;
 }
 

@@ -4,13 +4,8 @@
  */
 
 import rocksdb from 'rocksdb';
-import {
-  CHAINED_OPERATIONS_MIN,
-  SYNC_OPERATIONS,
-  addOperations,
-  type Engine,
-  type EngineDatabase,
-} from './engine.js';
+import { CHAINED_OPERATIONS_MIN, SYNC_OPERATIONS, addOperations } from './engine.js';
+import type { Engine, EngineDatabase } from './engine.js';
 
 /** RocksDB's own names; all values are numbers. */
 const PROPERTIES = [

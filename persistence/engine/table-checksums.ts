@@ -15,7 +15,7 @@ import { readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import { crc32 } from 'node:zlib';
 import { z } from 'zod';
-import { StorageError, readError } from '../errors.js';
+import { damaged, readError } from '../errors.js';
 import { errorCode, ifExists, jsonOf, lacksDescriptors, readSmallFile, replaceFile } from '../files.js';
 
 const FILE = 'tables.sums';
@@ -184,7 +184,7 @@ async function verifyTable(
 /** @param found undefined for a deleted file, which the engine does not need, or reports missing */
 function check(directory: string, name: string, checksum: Checksum, found: Checksum | undefined): void {
   if (found !== undefined && (found.bytes !== checksum.bytes || found.crc !== checksum.crc))
-    throw new StorageError('damaged', `${directory} is damaged: ${name} does not match its checksum`);
+    throw damaged(directory, `${name} does not match its checksum`);
 }
 
 interface ReadOptions {

@@ -9,13 +9,14 @@ import { compactedShape, resetShape, shapeAfter, type LogShape } from './log-sha
 import type { LogBatch } from '../log-store.js';
 
 /** Must be called once the operation is durable. */
-export type Complete = () => void;
+type Complete = () => void;
+type Operation = 'append' | 'compact' | 'reset';
 
 export class LogLedger {
   #durable: LogShape;
   /** The log once everything in flight is durable. */
   #next: LogShape;
-  readonly #inFlight = new Set<'append' | 'compact' | 'reset'>();
+  readonly #inFlight = new Set<Operation>();
 
   constructor(recovered: LogShape) {
     this.#durable = recovered;
@@ -48,12 +49,12 @@ export class LogLedger {
     return { hardState: after.hardState, complete: this.#begin('reset', after) };
   }
 
-  #check(what: 'append' | 'compact' | 'reset'): void {
+  #check(what: Operation): void {
     if (this.#inFlight.has('reset')) throw new Error('the log is being reset');
     if (this.#inFlight.has(what)) throw new Error(`${what} was called before the last one was done`);
   }
 
-  #begin(what: 'append' | 'compact' | 'reset', after: LogShape): Complete {
+  #begin(what: Operation, after: LogShape): Complete {
     this.#next = after;
     this.#inFlight.add(what);
     return () => {

@@ -7,13 +7,8 @@ import type { HardState, Position } from '../../raft/entry.js';
 import { laterPromise } from './assess.js';
 import { endOf } from './log-shape.js';
 import type { LogStore, RecoveredLog } from '../log-store.js';
-import {
-  endsBefore,
-  INITIAL_WATERMARK,
-  type Watermark,
-  type RecoveredWatermark,
-  type WatermarkStore,
-} from '../watermark.js';
+import { endsBefore, INITIAL_WATERMARK } from '../watermark.js';
+import type { Watermark, RecoveredWatermark, WatermarkStore } from '../watermark.js';
 
 /**
  * `append` is done when its term and vote are durable in the log and then in the watermark; only

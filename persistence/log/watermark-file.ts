@@ -8,24 +8,12 @@ import { constants } from 'node:fs';
 import { open, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
 import type { Position } from '../../raft/entry.js';
-import { StorageError, openError, orWriteError, type Fatal } from '../errors.js';
+import { damaged, StorageError, openError, orWriteError, type Fatal } from '../errors.js';
 import { DSYNC, makeDirectory, readSmallFile, replaceFile } from '../files.js';
 import { Lifecycle } from '../lifecycle.js';
-import {
-  CRC_BYTES,
-  damaged,
-  readSafeInteger,
-  withChecksum,
-  verifyChecksum,
-  writeSafeInteger,
-} from '../records.js';
-import {
-  INITIAL_WATERMARK,
-  WATERMARK_LAG_MS_MAX,
-  type Watermark,
-  type RecoveredWatermark,
-  type WatermarkStore,
-} from '../watermark.js';
+import { CRC_BYTES, readSafeInteger, withChecksum, verifyChecksum, writeSafeInteger } from '../records.js';
+import { INITIAL_WATERMARK, WATERMARK_LAG_MS_MAX } from '../watermark.js';
+import type { Watermark, RecoveredWatermark, WatermarkStore } from '../watermark.js';
 
 const FILES = ['watermark.0', 'watermark.1'] as const;
 /** Fits every record, and is not larger than a sector, which disks write atomically. */

@@ -5,14 +5,8 @@
 
 import { isValueRow } from '../../kv/rows.js';
 import { ScanPage, boundsOf } from './range.js';
-import {
-  damaged,
-  decodeApplied,
-  encodeApplied,
-  withChecksum,
-  checksumOf,
-  verifyChecksum,
-} from '../records.js';
+import { damaged } from '../errors.js';
+import { decodeApplied, encodeApplied, withChecksum, checksumOf, verifyChecksum } from '../records.js';
 import type { Applied, Range, RowKey, Scan, StateBatch, StateRow } from '../state-store.js';
 import { NOTHING_APPLIED } from '../state-store.js';
 import type { Cursor, Database } from '../engine/database.js';

@@ -4,7 +4,7 @@ import path from 'node:path';
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
 import type { Claim } from '../../persistence/directory/claim.js';
-import { StorageError } from '../../persistence/errors.js';
+import { oneLine, StorageError } from '../../persistence/errors.js';
 import { EncryptedDirectory } from '../../snapshot/encryption/encrypted-directory.js';
 import { openSnapshotDirectory } from '../../snapshot/files/directory.js';
 import { ZLIB_CODEC } from '../../snapshot/files/zlib-codec.js';
@@ -29,8 +29,7 @@ export async function openSnapshots({ dataDir, encryption }: Claim): Promise<Sna
     const files = encryption === undefined ? plain : new EncryptedDirectory(plain, encryption.snapshots);
     return await openSnapshotStore(files);
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new StorageError('unusable', `${directory} can't be used for snapshots: ${why}`, error);
+    throw new StorageError('unusable', `${directory} can't be used for snapshots: ${oneLine(error)}`, error);
   }
 }
 

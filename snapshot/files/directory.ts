@@ -2,6 +2,7 @@
 
 import { open, readdir, rename, rm, stat, statfs, truncate, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
+import { oneLine } from '../../persistence/errors.js';
 import { makeDirectory, readFully, syncDirectory, withFile } from '../../persistence/files.js';
 import type { FileEntry, SnapshotDirectory } from '../directory.js';
 import { SnapshotError } from '../errors.js';
@@ -24,8 +25,7 @@ export async function openSnapshotDirectory(directory: string): Promise<Snapshot
     try {
       return await running;
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
-      throw new SnapshotError('io', `${directory}: ${what}: ${reason}`, { cause: error });
+      throw new SnapshotError('io', `${directory}: ${what}: ${oneLine(error)}`, { cause: error });
     } finally {
       inFlight.delete(running);
     }

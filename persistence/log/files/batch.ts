@@ -7,7 +7,8 @@
 
 import type { Entry, EntryType, HardState, Index, Term } from '../../../raft/entry.js';
 import type { LogBatch } from '../../log-store.js';
-import { damaged, readSafeInteger, writeSafeInteger } from '../../records.js';
+import { damaged } from '../../errors.js';
+import { readSafeInteger, writeSafeInteger } from '../../records.js';
 import { reusedMemory } from '../../reused-memory.js';
 import { SEAL_BYTES, type Aead } from '../../encryption/aead.js';
 import { writePayload } from '../../encryption/log-entries.js';

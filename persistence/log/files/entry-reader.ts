@@ -1,9 +1,8 @@
 /** Reads entries back and verifies the records they are in. */
 
 import type { Entry, Index } from '../../../raft/entry.js';
-import { StorageError } from '../../errors.js';
 import { readPayload } from '../../encryption/log-entries.js';
-import { damaged } from '../../records.js';
+import { damaged } from '../../errors.js';
 import { decodeBatchHead, forEachEntry, type VisitEntry } from './batch.js';
 import type { Extent } from './extents.js';
 import { KINDS, recordAt } from './record.js';
@@ -50,9 +49,8 @@ function entriesOf({ owner }: LogContext, extent: Extent, bytes: Buffer): readon
   };
   for (let start = 0; start < extent.end - at;) {
     const found = recordAt(bytes, start);
-    if (found?.owner !== owner || found.segment !== segment) {
-      throw new StorageError('damaged', `${name} is damaged: the record at byte ${at + start} is invalid`);
-    }
+    if (found?.owner !== owner || found.segment !== segment)
+      throw damaged(name, `the record at byte ${at + start} is invalid`);
     if (found.kind !== KINDS.header) forEachEntry(bytes, decodeBatchHead(bytes, start), found.end, put);
     start = found.end;
   }

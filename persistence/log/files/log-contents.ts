@@ -3,12 +3,12 @@
  * few that change the members.
  */
 
-import { decodeConfiguration, type Configuration } from '../../../membership/configuration.js';
 import type { ConfigurationAt, Index, Position, Term } from '../../../raft/entry.js';
 import { ENTRY_OVERHEAD_BYTES } from '../../../raft/entry.js';
 import { TermRuns } from '../../../raft/log/term-runs.js';
 import type { RecoveredLog } from '../../log-store.js';
-import { damaged } from '../../records.js';
+import { damaged } from '../../errors.js';
+import { readConfiguration } from '../../records.js';
 
 export class LogContents {
   #first: Index = 1;
@@ -33,7 +33,7 @@ export class LogContents {
 
   /** @throws StorageError `damaged` */
   addConfiguration(index: Index, data: Buffer): void {
-    this.#configurations.push({ index, configuration: configurationOf(index, data) });
+    this.#configurations.push({ index, configuration: readConfiguration(`log entry ${index}`, data) });
   }
 
   /** Removes the entries up to `base` and those above `last`. */
@@ -76,14 +76,6 @@ export class LogContents {
       if (left < 0) break;
     }
     return this.#first + from;
-  }
-}
-
-function configurationOf(index: Index, data: Buffer): Configuration {
-  try {
-    return decodeConfiguration(data);
-  } catch (error) {
-    throw damaged(`log entry ${index}`, 'its configuration cannot be read', error);
   }
 }
 

@@ -6,24 +6,18 @@
 
 import { setImmediate } from 'node:timers/promises';
 import { ORIGIN } from '../../../raft/entry.js';
-import { StorageError } from '../../errors.js';
+import { damaged, StorageError } from '../../errors.js';
 import { decodeBatchHead, forEachEntry } from './batch.js';
 import { LogContents } from './log-contents.js';
 import type { LogDirectory } from './log-directory.js';
 import { Extents } from './extents.js';
-import {
-  hasLaterRecord,
-  HEADER_BYTES,
-  KINDS,
-  recordAt,
-  type VerifiedRecord,
-  type SegmentId,
-} from './record.js';
+import { hasLaterRecord, HEADER_BYTES, KINDS, recordAt } from './record.js';
+import type { VerifiedRecord, SegmentId } from './record.js';
 import { segmentName, segmentsIn, type LogContext, type Segment } from './segments.js';
 import { decodeSegmentHeader, type SegmentHeader } from './segment-header.js';
 import { hardStateFault, withCommittedBase } from '../log-shape.js';
 import type { RecoveredLog } from '../../log-store.js';
-import { damaged } from '../../records.js';
+import { reusedMemory } from '../../reused-memory.js';
 import { readEntries } from './entry-reader.js';
 
 /** Verified per turn of the event loop, about a millisecond. */
@@ -62,11 +56,12 @@ export async function replay({ directory, owner, segmentBytes }: LogContext): Pr
     end: 0,
     writes: undefined,
   };
-  const load = fileLoader(directory);
+  const memory = reusedMemory(Infinity);
   let torn: number | undefined;
   for (const segment of segments.slice(Math.max(0, from))) {
     const id = { owner, segment: segment.number };
-    const bytes = await load(segment);
+    const buffer = memory(segment.bytes);
+    const bytes = buffer.subarray(0, await directory.read(segmentName(segment.number), 0, buffer));
     const intactEnd = await replaySegment(bytes, id, log);
     if (intactEnd > 0) log.end = intactEnd;
     if (intactEnd > 0 && isZero(bytes, intactEnd)) continue;
@@ -75,21 +70,12 @@ export async function replay({ directory, owner, segmentBytes }: LogContext): Pr
     const isFirst = log.writes === undefined && segment.number > 1;
     const isLast = segment === segments.at(-1);
     if (isFirst || !isLast || hasLaterRecord(bytes, intactEnd, id, (log.writes ?? 0) + 1))
-      throw invalidData(segment.number, intactEnd);
+      throw damaged(segmentName(segment.number), `invalid data at byte ${intactEnd}, not a torn write`);
     torn = intactEnd;
   }
   checkComplete(log, segments[from]?.number);
   if (torn !== undefined) await removeEnd(directory, segments, torn);
   return log;
-}
-
-/** Loads whole files, each into the memory of the one before. */
-function fileLoader(directory: LogDirectory): (segment: Segment) => Promise<Buffer> {
-  let memory = Buffer.alloc(0);
-  return async ({ number, bytes }) => {
-    if (memory.length < bytes) memory = Buffer.allocUnsafeSlow(bytes);
-    return memory.subarray(0, await directory.read(segmentName(number), 0, memory.subarray(0, bytes)));
-  };
 }
 
 /** Returns the offset of the first incomplete write. */
@@ -124,10 +110,8 @@ function findWrite(
   const write = writesBefore === undefined ? found?.write : writesBefore + 1;
   for (; found !== undefined; found = recordAt(bytes, found.end)) {
     const isMisplaced = found.owner !== owner || found.segment !== segment || found.write !== write;
-    if (isMisplaced || (found.start === 0 && found.kind !== KINDS.header)) {
-      const what = `${segmentName(segment)} is damaged`;
-      throw new StorageError('damaged', `${what}: the record at byte ${found.start} belongs elsewhere`);
-    }
+    if (isMisplaced || (found.start === 0 && found.kind !== KINDS.header))
+      throw damaged(segmentName(segment), `the record at byte ${found.start} belongs elsewhere`);
     records.push(found);
     if (found.kind !== KINDS.part) return true;
   }
@@ -161,14 +145,6 @@ function replayRecord(bytes: Buffer, { segment, start, end, kind }: VerifiedReco
 function isZero(bytes: Buffer, from: number): boolean {
   for (let at = from; at < bytes.length; at += 1) if (bytes[at] !== 0) return false;
   return true;
-}
-
-function invalidData(segment: number, at: number): StorageError {
-  const name = segmentName(segment);
-  return new StorageError(
-    'damaged',
-    `${name} is damaged: the data at byte ${at} is invalid, and not a torn write`,
-  );
 }
 
 /** @param first the number of the first valid file */

@@ -6,7 +6,7 @@
 import { z } from 'zod';
 import { decodeConfiguration, encodeConfiguration } from '../../../membership/configuration.js';
 import type { HardState, Index, Snapshot } from '../../../raft/entry.js';
-import { damaged } from '../../records.js';
+import { damaged } from '../../errors.js';
 import type { EncodedWrite } from './batch.js';
 import { HEADER_BYTES, KINDS } from './record.js';
 

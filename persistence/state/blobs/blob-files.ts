@@ -18,15 +18,8 @@ import {
   syncDirectory,
   withFile,
 } from '../../files.js';
-import { orWriteError } from '../../errors.js';
-import {
-  CRC_BYTES,
-  damaged,
-  readSafeInteger,
-  withChecksum,
-  verifyChecksum,
-  writeSafeInteger,
-} from '../../records.js';
+import { damaged, orWriteError } from '../../errors.js';
+import { CRC_BYTES, readSafeInteger, withChecksum, verifyChecksum, writeSafeInteger } from '../../records.js';
 
 /** A row to store: `checksum`, if present, and `value` together form its record. */
 export interface BlobRow {

@@ -66,7 +66,7 @@ const DAMAGED: [string, RecoveredLog, RecoveredWatermark, RegExp][] = [
     /term 3 without a vote, but .* with a vote for n2/,
   ],
   ['another vote', logOf([2, 9], hardState(3, 'n1')), found(3, 'n2', [2, 9]), /for n1, but .* for n2/],
-  ['no promise', EMPTY, found(1, undefined, [0, 0]), /knows of term 0 without a vote, but/],
+  ['no hard state', EMPTY, found(1, undefined, [0, 0]), /has term 0 without a vote, but/],
 ];
 
 for (const [name, log, mark, what] of DAMAGED) {
