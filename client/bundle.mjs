@@ -11,7 +11,7 @@ const COMMON = {
   logLevel: 'warn',
 };
 
-/** @param {import('rolldown').BuildOptions[]} bundles all of them go to the folder `dir` */
+/** @param {import('rolldown').BuildOptions[]} bundles all are written to `dir` */
 export async function bundle(dir, bundles) {
   const results = [];
   for (const { output, resolve, ...options } of bundles) {

@@ -49,10 +49,10 @@ import { watch } from './operations/watch.js';
  * connections open: create one and share it. Every call that fails rejects with a `KVError`.
  *
  * Calls are retried within their time limit. A write is applied only once, however often it is
- * sent: each has a number in a session of this client (thesis §6.3). The first write opens the
- * session, which expires after some time without writes (10 minutes by default); the next write
- * opens another one. An error whose `outcome` is `unknown` says that time ran out, or the session
- * expired, before a write that was sent was confirmed.
+ * sent: each has a sequence number in a session of this client (thesis §6.3). The first write opens
+ * the session, which expires after some time without writes (10 minutes by default); the next write
+ * opens another one. If the `outcome` of an error is `unknown`, the write was sent, but the call
+ * timed out or the session expired before it was confirmed.
  *
  * @example
  * ```ts
@@ -70,7 +70,7 @@ export class KVClient<V = string> implements AsyncDisposable {
   readonly cluster: Cluster;
   /** Users, roles and tokens. */
   readonly auth: Auth;
-  /** Single operations on leases; `lease` also keeps one alive. */
+  /** Low-level lease operations. `lease()` creates a lease and also keeps it alive. */
   readonly leases: Leases;
   readonly #namespace: Namespace<V>;
 
@@ -79,7 +79,7 @@ export class KVClient<V = string> implements AsyncDisposable {
    *
    * @param endpoints one or more nodes (`http://host:port` or `host:port`), or an object of
    * options. Values other than strings need the option `codec`.
-   * @param options the other options, if `endpoints` are only the nodes.
+   * @param options the other options, if the first argument is not an object of options.
    * @throws {InvalidArgumentError} names the invalid option.
    */
   constructor(
@@ -110,8 +110,8 @@ export class KVClient<V = string> implements AsyncDisposable {
   }
 
   /**
-   * Reads several keys, in their order; undefined for those that do not exist. They share round
-   * trips (up to 256 keys each), but each is a read of its own: writes may happen in between.
+   * Reads several keys, and returns their values in the same order; undefined for missing keys. Up
+   * to 256 keys share a round trip, but each is a separate read, so writes may happen in between.
    */
   async getMany(keys: readonly string[], options: ReadOptions = {}): Promise<(V | undefined)[]> {
     checkKeys(keys);
@@ -143,8 +143,8 @@ export class KVClient<V = string> implements AsyncDisposable {
   }
 
   /**
-   * Deletes all keys with a prefix, atomically; resolves with their number. In a namespace the
-   * prefix may be empty, which deletes all of its keys.
+   * Atomically deletes all keys with a prefix, and resolves with the number of deleted keys. In a
+   * namespace the prefix may be empty, which deletes all of its keys.
    */
   async deletePrefix(prefix: string, options?: CallOptions): Promise<number> {
     const inside = this.#namespace.prefix;
@@ -155,9 +155,9 @@ export class KVClient<V = string> implements AsyncDisposable {
   }
 
   /**
-   * Lists entries in the byte order of their keys, page by page. Each page is a read of its own, so
-   * that concurrent writes may or may not be included. `timeoutMs` applies to each page. A `stale`
-   * listing stays on one node while that answers. With `keysOnly`, no values are fetched.
+   * Lists entries in the byte order of their keys, page by page. Each page is a separate read, so
+   * concurrent writes may or may not be included. `timeoutMs` applies to each page. A `stale`
+   * listing stays on one node as long as it responds. With `keysOnly`, no values are fetched.
    */
   list(options: KeysOnlyOptions): AsyncIterableIterator<KVKey>;
   list(options?: ListOptions): AsyncIterableIterator<KVEntry<V>>;
@@ -166,9 +166,9 @@ export class KVClient<V = string> implements AsyncDisposable {
   }
 
   /**
-   * Compares keys, and carries out `then` or `else`, all at one moment. Reads up to 4 MiB of
-   * entries; 16 KiB if it contains sets or deletes, which are applied only once, however often it
-   * is sent.
+   * Atomically compares keys, and runs the operations of `then` or `else`. A transaction may read
+   * up to 4 MiB of entries, or 16 KiB if it contains sets or deletes. These are applied only once,
+   * even if the transaction is retried.
    */
   async transaction(transaction: Transaction<V>, options?: CallOptions): Promise<TransactionResult<V>> {
     return transact(this.#namespace, transaction, options);
@@ -181,9 +181,9 @@ export class KVClient<V = string> implements AsyncDisposable {
 
   /**
    * Watches a key, or all keys with a prefix, from `fromRevision` on. Without it, the watch starts
-   * with the changes after its first read has reached a node, so that it may miss a write that
+   * with the changes after its first read has reached a node, so it may miss a write that
    * immediately follows this call. It survives the loss of nodes and leaders without missing or
-   * repeating an event. Events that you have not read yet wait in the server, which keeps a bounded
+   * repeating an event. Events that you have not read yet wait on the server, which keeps a bounded
    * history. Break out of the loop to end the watch, or abort its signal.
    *
    * @throws {CompactedError} `fromRevision`, or the next event, is no longer in the server's
@@ -197,8 +197,8 @@ export class KVClient<V = string> implements AsyncDisposable {
   }
 
   /**
-   * Acquires a lock: a key that only this call has set. It is kept alive until it is released, and
-   * expires if the holder disappears. Waits while another client holds it.
+   * Acquires a lock, and waits while another client holds it. The lock is a key that is kept alive
+   * until it is released, and expires if its holder disappears.
    *
    * @throws {ConflictError} another client held it for all of `waitMs`.
    */
@@ -206,7 +206,7 @@ export class KVClient<V = string> implements AsyncDisposable {
     return acquire(this.#namespace, key, options);
   }
 
-  /** The election of a leader among the clients that campaign for this key. */
+  /** Returns the leader election among the clients that campaign for this key. */
   election(key: string): Election<V> {
     return createElection(this.#namespace, key);
   }
@@ -220,8 +220,8 @@ export class KVClient<V = string> implements AsyncDisposable {
   }
 
   /**
-   * A client for the keys with this prefix, which its calls and results leave out. It shares
-   * connections and session with this client.
+   * Returns a client that adds this prefix to the keys it sends, and removes it from those it
+   * returns. It shares the connections and the session of this client.
    *
    * @throws {InvalidArgumentError} the prefix is empty, or too long for a key.
    */
@@ -240,7 +240,7 @@ export class KVClient<V = string> implements AsyncDisposable {
     return Promise.resolve();
   }
 
-  /** As `close`, for `await using`. */
+  /** Calls `close`, for `await using`. */
   async [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }

@@ -5,13 +5,12 @@ import { invalidArgument } from './errors.js';
 /** Converts values of type `V` to the bytes that are stored, and back. */
 export interface Codec<V> {
   /**
-   * The bytes of a value; a string stands for its UTF-8 bytes. If it throws, the call is refused,
-   * and nothing is sent.
+   * Encodes a value; a string is stored as UTF-8. If it throws, the call rejects, and nothing is
+   * sent.
    */
   encode(value: V): string | Uint8Array;
   /**
-   * The value of these bytes. If it throws, the read rejects with an `InternalError`
-   * (`bad-response`).
+   * Decodes stored bytes. If it throws, the read rejects with an `InternalError` (`bad-response`).
    */
   decode(bytes: Uint8Array): V;
 }
@@ -59,13 +58,13 @@ const bytes: Codec<Uint8Array> = {
 interface Codecs {
   /** Strings, stored as UTF-8. The default. Reading a value that is not UTF-8 rejects. */
   readonly string: Codec<string>;
-  /** Raw bytes. Also writes a `Buffer`, but always reads a plain `Uint8Array`. */
+  /** Raw bytes. Also accepts a `Buffer`, but always returns a plain `Uint8Array`. */
   readonly bytes: Codec<Uint8Array>;
-  /** Any JSON value, stored as JSON text. The type `V` of what is read is not checked. */
+  /** Any JSON value, stored as JSON text. Decoded values are not checked against the type `V`. */
   readonly json: <V = unknown>() => Codec<V>;
 }
 
-/** The codecs of this package. */
+/** The built-in codecs. */
 export const codecs: Codecs = Object.freeze({
   string: Object.freeze(string),
   bytes: Object.freeze(bytes),

@@ -4,7 +4,7 @@ import type { ErrorCode, Outcome } from '../api/errors.js';
 
 /**
  * Codes of errors in the client itself: `invalid-argument` (nothing was sent), `unavailable` (no
- * connection, or it broke), `bad-response` (not an answer of this protocol), `aborted` (by your
+ * connection, or it broke), `bad-response` (not a valid quorumkv response), `aborted` (by your
  * signal), `closed` (after `close()`).
  */
 export type ClientErrorCode = 'invalid-argument' | 'unavailable' | 'bad-response' | 'aborted' | 'closed';
@@ -25,7 +25,7 @@ export interface KVErrorDetails {
   readonly cause?: unknown;
 }
 
-/** Every failed call rejects with a `KVError`, mostly with one of its subclasses. */
+/** Every failed call rejects with a `KVError`, usually with one of its subclasses. */
 export class KVError extends Error {
   override readonly name: string = 'KVError';
   /** The kind of error, stable across versions. */
@@ -37,7 +37,7 @@ export class KVError extends Error {
    * be, because at least one attempt had no clear result. Always `not-applied` for a read.
    */
   readonly outcome: Outcome;
-  /** The id of the last request, which the server logs; undefined if no server answered. */
+  /** The id of the last request, which the server logs; undefined if no server responded. */
   readonly requestId: string | undefined;
 
   constructor(details: KVErrorDetails) {
@@ -66,7 +66,7 @@ export class ConflictError extends KVError {
   override readonly name = 'ConflictError';
   /**
    * The current revision of the key; null if it does not exist; undefined if the server did not
-   * say.
+   * report it.
    */
   readonly currentRevision: string | null | undefined;
 
@@ -76,9 +76,7 @@ export class ConflictError extends KVError {
   }
 }
 
-/**
- * No answer in time: the call's `timeoutMs` is over, or the server gave up waiting for the commit.
- */
+/** The call's `timeoutMs` has elapsed, or the server gave up waiting for the commit. */
 export class TimeoutError extends KVError {
   override readonly name = 'TimeoutError';
 }
@@ -119,7 +117,7 @@ export class TooLargeError extends KVError {
 /** The revision is no longer in the server's history: read the keys again, and watch from there. */
 export class CompactedError extends KVError {
   override readonly name = 'CompactedError';
-  /** The oldest revision that is available; undefined if the server did not say. */
+  /** The oldest available revision; undefined if the server did not report it. */
   readonly oldestRevision: string | undefined;
 
   constructor(details: KVErrorDetails) {
@@ -129,7 +127,7 @@ export class CompactedError extends KVError {
 }
 
 /**
- * The session that protects the write from being applied twice has expired. With the `outcome`
+ * The session that protects the write from being applied twice has expired. If the `outcome` is
  * `unknown`, an earlier attempt may have been applied, but none will be from now on: read the key
  * to find out.
  */
@@ -149,7 +147,7 @@ export class InvalidArgumentError extends KVError {
   }
 }
 
-/** The server failed, or something else than a quorumkv server answered. */
+/** The server failed, or the response did not come from a quorumkv server. */
 export class InternalError extends KVError {
   override readonly name = 'InternalError';
 }
@@ -195,10 +193,10 @@ const CLASSES: Readonly<Record<KVErrorCode, ErrorClass>> = {
   ...all(AbortedError, ['aborted']),
 };
 
-/** Without them, the call has changed nothing, and is not to be repeated. */
+/** By default, an error is not `retryable`, and its `outcome` is `not-applied`. */
 export type ErrorDetails = Pick<KVErrorDetails, 'code' | 'message'> & Partial<KVErrorDetails>;
 
-/** Creates the subclass that belongs to the code. */
+/** Creates an error of the subclass for its code. */
 export function createError(details: ErrorDetails): KVError {
   return new CLASSES[details.code]({ retryable: false, outcome: 'not-applied', ...details });
 }

@@ -13,12 +13,12 @@ const PREFIX_DEFAULT = 'keyv/';
 /** Separates namespace and key if Keyv leaves that to the store. Keyv itself uses a colon. */
 const SEPARATOR = '\u001f';
 
-/** Keys that are deleted at a time if there are too many for one write. */
+/** How many keys `clear` deletes concurrently if there are too many for one write. */
 const CLEAR_KEYS = 256;
 
 /** Options of the store, in addition to those of the client. */
 export interface KeyvQuorumOptions extends Omit<KVClientOptions, 'codec'> {
-  /** The prefix of all keys; not empty. `clear` deletes nothing else. Default: `keyv/`. */
+  /** The prefix of all keys; must not be empty. `clear` deletes nothing else. Default: `keyv/`. */
   prefix?: string | undefined;
 }
 
@@ -52,8 +52,8 @@ export class KeyvQuorum extends EventEmitter {
 
   /**
    * @param endpoints one or more nodes, or an object of options.
-   * @param options the other options, if `endpoints` are only the nodes.
-   * @throws {InvalidArgumentError} names the option at fault.
+   * @param options the other options, if the first argument is not an object of options.
+   * @throws {InvalidArgumentError} names the invalid option.
    */
   constructor(
     endpoints: string | readonly string[] | KeyvQuorumOptions,
@@ -117,7 +117,7 @@ export class KeyvQuorum extends EventEmitter {
 
   /**
    * Stores several entries, and returns for each whether it was stored. They share round trips, but
-   * each is a write of its own.
+   * each is a separate write.
    */
   setMany(entries: KeyvQuorumEntry[]): Promise<boolean[]>;
   /** As declared by Keyv 5. */
@@ -224,17 +224,17 @@ export class KeyvQuorum extends EventEmitter {
   }
 }
 
-/** The prefixes of a namespace: as Keyv writes it, and as this store does. */
+/** The prefixes of a namespace: the one that Keyv adds, and the one that this store adds. */
 function prefixesOf(namespace: string | undefined): readonly string[] {
   return namespace === undefined ? [''] : [`${namespace}:`, namespace + SEPARATOR];
 }
 
-/** From this value on, a `ttl` is a date: as a duration, it would be 31 years. */
+/** A `ttl` of at least this value is a timestamp: as a duration, it would be 31 years. */
 const DATE_MS_MIN = 1e12;
 
 /**
- * Keyv checks the expiry itself as well, so a longer `ttl` may be cut to the longest that the
- * cluster accepts.
+ * Keyv checks the expiry itself as well, so a longer `ttl` can safely be capped at the cluster's
+ * maximum.
  */
 function expiryOf(ttl: unknown): { readonly ttlMs?: number } {
   if (ttl === undefined || ttl === null || ttl === 0) return {};

@@ -1,4 +1,4 @@
-/** The part of the keys that a client sees, and what all namespaces of a client share. */
+/** A client's view of the key space, and the state that all its namespaces share. */
 
 import type { Consistency } from '../api/types.js';
 import { Call, type Context } from './calls/call.js';
@@ -27,7 +27,7 @@ export class Namespace<V> implements KVClientOptions<V> {
   readonly context: Context;
   /** The prefix of every key; empty for the client itself. */
   readonly prefix: string;
-  /** Of this namespace and those around it. */
+  /** The close signals of this namespace and its ancestors. */
   readonly closed: readonly AbortSignal[];
   readonly #closing = new AbortController();
 
@@ -49,7 +49,7 @@ export class Namespace<V> implements KVClientOptions<V> {
     return options instanceof Namespace;
   }
 
-  /** The keys with this prefix. */
+  /** A nested namespace. */
   within(prefix: string): Namespace<V> {
     return new Namespace(this.settings, this.context, this.prefix + prefix, this.closed);
   }
@@ -59,7 +59,7 @@ export class Namespace<V> implements KVClientOptions<V> {
     return new Namespace({ ...this.settings, codec }, this.context, this.prefix, this.closed);
   }
 
-  /** Ends the calls of this namespace and those in it; for the client also its connections. */
+  /** Cancels the calls of this and all nested namespaces. The root also closes the connections. */
   close(): void {
     this.#closing.abort();
     this.context.calls.endClosed();

@@ -26,20 +26,21 @@ export interface CallOptions {
 export interface ReadOptions extends CallOptions {
   /**
    * How fresh the result must be. `linearizable`: it reflects every write that was acknowledged
-   * before the call. `lease`: the same as long as clocks run correctly, without asking a majority.
-   * `stale`: the current state of any node, at once. Default: the client's `consistency`.
+   * before the call. `lease`: the same as long as clocks are accurate, but without a round trip to
+   * a majority. `stale`: the local state of any node, without waiting. Default: the client's
+   * `consistency`.
    */
   consistency?: Consistency | undefined;
   /**
-   * Read what there was at this revision, as far back as the servers' history goes
-   * (`watch.previousValues`); before that, `CompactedError`. Default: read what there is.
+   * Read at this past revision. Rejects with a `CompactedError` if it is older than the servers'
+   * history (`watch.previousValues`). Default: the latest revision.
    */
   revision?: string | undefined;
 }
 
 /** Options of `getEntry`. */
 export interface EntryOptions extends ReadOptions {
-  /** Return `version`, `createRevision` and `lease`, too. Default: false. */
+  /** Also return `version`, `createRevision` and `lease`. Default: false. */
   verbose?: boolean | undefined;
 }
 
@@ -49,7 +50,10 @@ export interface SetOptions extends CallOptions {
   ttlMs?: number | undefined;
   /** The id of a lease: the key is deleted with it. See `KVClient.lease`. */
   lease?: string | undefined;
-  /** Set only if the key does not exist; otherwise `ConflictError`. Excludes `ifRevision`. */
+  /**
+   * Set only if the key does not exist; otherwise `ConflictError`. Can't be combined with
+   * `ifRevision`.
+   */
   ifAbsent?: boolean | undefined;
   /** Set only if the key has this revision; otherwise `ConflictError`. */
   ifRevision?: string | undefined;
@@ -65,7 +69,9 @@ export interface DeleteOptions extends CallOptions {
 export interface WatchOptions {
   /** The first revision to watch. Default: the one after the watch's first read. */
   fromRevision?: string | undefined;
-  /** Events have `previous`: the entry that the change replaced, if it is known. Default: false. */
+  /**
+   * Add `previous` to events: the entry that the change replaced, if it is known. Default: false.
+   */
   previous?: boolean | undefined;
   /** Ends the watch, which rejects with an `AbortedError`. */
   signal?: AbortSignalLike | undefined;
@@ -104,11 +110,11 @@ export interface ListOptions extends ReadOptions {
   start?: string | undefined;
   /** The end of the range (exclusive). */
   end?: string | undefined;
-  /** The number of entries, at most; a positive integer. Default: no limit. */
+  /** The maximum number of entries; a positive integer. Default: no limit. */
   limit?: number | undefined;
   /** In descending order. Default: false. */
   reverse?: boolean | undefined;
-  /** Continue after a page of `GET /kv`: its `cursor`. */
+  /** Continue a listing from the `cursor` that `GET /kv` returned. */
   cursor?: string | undefined;
 }
 
@@ -124,9 +130,12 @@ export interface KeysOnlyOptions extends ListOptions {
 export interface RetryOptions {
   /** Attempts per call, including the first one. Default: as many as fit into `timeoutMs`. */
   attemptsMax?: number | undefined;
-  /** The limit of the first wait, in milliseconds; doubled with each attempt. Default: 25. */
+  /**
+   * The maximum delay before the first retry, in milliseconds; doubled with each attempt. Default:
+   * 25.
+   */
   backoffBaseMs?: number | undefined;
-  /** The limit of every wait, in milliseconds. Default: 1,000. */
+  /** The maximum delay before any retry, in milliseconds. Default: 1,000. */
   backoffMaxMs?: number | undefined;
   /** The time limit of one attempt in milliseconds; then another node is tried. Default: 3,000. */
   attemptTimeoutMs?: number | undefined;
@@ -137,12 +146,12 @@ export interface AuthOptions {
   /**
    * A token of the server's `auth.clients`, sent with every request. A function is called before
    * each request, so that tokens can be replaced while the client is in use. If it throws, the call
-   * rejects with an `UnauthorizedError`; if it takes too long, the attempt has failed.
+   * rejects with an `UnauthorizedError`; if it takes too long, the attempt fails.
    */
   token: string | (() => string | Promise<string>);
 }
 
-/** TLS options; everything in PEM. */
+/** TLS options. Certificates and keys are in PEM format. */
 export interface TlsOptions {
   /** Trusted certificate authorities. Default: those of Node.js. */
   ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined;
@@ -153,8 +162,7 @@ export interface TlsOptions {
   /** The passphrase of `key`. */
   passphrase?: string | undefined;
   /**
-   * False: accepts any certificate, which does not protect from an attacker who impersonates a
-   * node. Default: true.
+   * If false, any certificate is accepted, so an attacker can impersonate a node. Default: true.
    */
   rejectUnauthorized?: boolean | undefined;
 }
@@ -177,8 +185,8 @@ export interface KVClientOptions<V = string> {
   /** Credentials. Default: none. */
   auth?: AuthOptions | undefined;
   /**
-   * For `https`; endpoints with `http://` stay unencrypted. Default: the authorities that Node.js
-   * trusts.
+   * TLS options for `https` endpoints; those with `http://` stay unencrypted. Default: the
+   * certificate authorities that Node.js trusts.
    */
   tls?: TlsOptions | undefined;
   /** Converts values to bytes and back. Default: `codecs.string`. */

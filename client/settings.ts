@@ -26,9 +26,7 @@ const OPTIONS = ['endpoints', 'timeoutMs', 'retry', 'auth', 'tls', 'codec', 'con
 const TLS_OPTIONS = ['ca', 'cert', 'key', 'passphrase', 'rejectUnauthorized'];
 const RETRY_OPTIONS = Object.keys(DEFAULTS.retry);
 
-/**
- * The options of a constructor that accepts them as one object, or the endpoints and then the rest.
- */
+/** Merges constructor arguments, which are either `(options)` or `(endpoints, otherOptions)`. */
 export function optionsOf<O extends Pick<KVClientOptions, 'endpoints'>>(
   argument: string | readonly string[] | O,
   rest: Omit<O, 'endpoints'> | undefined,
@@ -89,7 +87,9 @@ export const CALL_OPTIONS = Object.freeze({
   ],
 });
 
-/** Throws an `InvalidArgumentError` for unknown options, and a signal that is no `AbortSignal`. */
+/**
+ * Throws an `InvalidArgumentError` for unknown options, or a signal that is not an `AbortSignal`.
+ */
 export function checkOptions(kind: keyof typeof CALL_OPTIONS, options: object): void {
   refuseUnknown(options, CALL_OPTIONS[kind], '');
   const signal: unknown = 'signal' in options ? options.signal : undefined;
@@ -127,7 +127,7 @@ export function consistencyOf(value: unknown, fallback: Consistency): Consistenc
 /** The origin of an endpoint, with `scheme` as the default; undefined if it is invalid. */
 export function originOf(address: string, scheme: 'http' | 'https'): string | undefined {
   const text = address.includes('://') ? address : `${scheme}://${address}`;
-  // `URL` would take a port without a host for an IPv4 address.
+  // `URL` would mistake a bare port for an IPv4 address.
   if (!URL.canParse(text) || /:\/\/\d+\/?$/.test(text)) return undefined;
   const url = new URL(text);
   const isBare = url.href === `${url.origin}/`;

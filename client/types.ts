@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-/** Types of results, except entries' values and errors. */
+/** The public types of the client, except options and errors. */
 
 import type {
   AuthResponse,
@@ -47,7 +47,7 @@ export type Compare<V = string> = KeysOrRange & {
     | { readonly lease: string | null }
   );
 
-/** `previous`: returns the entries that the operation replaces. */
+/** An operation of a transaction. With `previous`, it returns the entries that it replaces. */
 export type TransactionOp<V = string> =
   | (KeysOrRange & { readonly op: 'get'; readonly limit?: number })
   | (KeysOrRange & { readonly op: 'delete'; readonly previous?: boolean })
@@ -61,7 +61,7 @@ export type TransactionOp<V = string> =
       readonly previous?: boolean;
     };
 
-/** `then` is carried out if all of `compares` hold, else `else`; either way atomically. */
+/** Atomically runs `then` if all of `compares` hold, and `else` otherwise. */
 export interface Transaction<V = string> {
   readonly compares?: readonly Compare<V>[];
   readonly then?: readonly TransactionOp<V>[];
@@ -73,8 +73,8 @@ export interface TransactionResult<V = string> {
   readonly succeeded: boolean;
   readonly revision: string;
   /**
-   * One for each operation that was carried out, in order: the number of keys that it found, and
-   * the entries that it returns.
+   * One for each operation that ran, in order: the number of keys that it found, and the entries
+   * that it returns.
    */
   readonly results: readonly { readonly count: number; readonly entries: readonly KVEntry<V>[] }[];
 }
@@ -112,7 +112,7 @@ export interface Atomic<V = string> {
   delete(key: string): this;
   /**
    * Sends the transaction, which is one entry of the log. A failed check is a result, not an error.
-   * Like every write, it is applied only once, however often it is sent.
+   * Like every write, it is applied only once, even if it is retried.
    */
   commit(options?: CallOptions): Promise<CommitResult>;
 }
@@ -128,8 +128,8 @@ export interface NewMember {
   /** The address for clients. */
   http: string;
   /**
-   * False: it stays a learner, which replicates the data without a vote. Default: true, as soon as
-   * it has caught up.
+   * If false, it stays a learner, which replicates the data but does not vote. Default: true; it
+   * becomes a voter once it has caught up.
    */
   voter?: boolean | undefined;
 }
@@ -151,7 +151,7 @@ export type SnapshotResult =
  */
 export interface Cluster {
   /**
-   * The status of the node that answers (the leader, if it is known), and of every member as seen
+   * The status of the node that responds (the leader, if it is known), and of every member as seen
    * by that node.
    */
   status(options?: CallOptions): Promise<ClusterStatusResponse>;
@@ -177,52 +177,55 @@ export interface Cluster {
   promote(id: string, options?: CallOptions): Promise<ChangeResult>;
   /** Transfers leadership to this voter. Default: to the one with the longest log. */
   transferLeadership(to?: string, options?: CallOptions): Promise<ChangeResult>;
-  /**
-   * The latest entries of the log, newest first. `limit`: their number, at most. Default: that of
-   * the server.
-   */
+  /** The latest entries of the log, newest first, up to `limit`. Default: the server's limit. */
   log(limit?: number, options?: CallOptions): Promise<readonly LogEntrySummary[]>;
-  /** Takes a snapshot on the leader (or on the node that answers, if no leader is known). */
+  /** Takes a snapshot on the leader (or on the node that responds, if no leader is known). */
   snapshot(options?: CallOptions): Promise<SnapshotResult>;
 }
 
-/** Who may do what. All of it takes a token with the rights `admin`. */
+/** Manages users, roles, tokens and quotas. Every call requires a token with `admin` rights. */
 export interface Auth {
+  /** All users and roles, and whether credentials are required. */
   status(options?: CallOptions): Promise<AuthResponse>;
   /**
-   * Whether all nodes ask for credentials.
+   * Sets whether all nodes require credentials.
    *
-   * @throws {ConflictError} there is no administrator yet, or nodes do not ask each other.
+   * @throws {ConflictError} there is no administrator yet, or the nodes do not authenticate each
+   * other.
    */
   require(required: boolean, options?: CallOptions): Promise<void>;
   /**
-   * Makes or changes a user.
+   * Creates or updates a user.
    *
    * @throws {ConflictError} there is no such role.
    */
   setUser(name: string, user: UserChange, options?: CallOptions): Promise<void>;
-  /** Deletes a user with all tokens. */
+  /** Deletes a user and all its tokens. */
   deleteUser(name: string, options?: CallOptions): Promise<void>;
-  /** Creates a token. No other call returns it. */
+  /** Creates a token for a user. It can't be retrieved later. */
   createToken(name: string, options?: CallOptions): Promise<TokenResponse>;
-  /** From then on every node refuses it; what is open for it ends. */
+  /** Revokes a token: the nodes refuse it from now on, and end its watches. */
   revokeToken(name: string, id: string, options?: CallOptions): Promise<void>;
-  /** Makes or changes a role: rights by prefix, of which the longest decides. */
+  /** Creates or updates a role. Its rules grant rights by prefix; the longest match wins. */
   setRole(name: string, role: RoleChange, options?: CallOptions): Promise<void>;
-  /** What may begin with a prefix, and what does. */
+  /** All quotas, with their limits and current usage. */
   quotas(options?: CallOptions): Promise<QuotasResponse['quotas']>;
   /**
-   * Limits the keys, or the bytes of keys and values, that begin with a prefix; without limits, the
-   * quota ends.
+   * Limits the number of keys with a prefix, or the total size of these keys and their values.
+   * Empty `limits` remove the quota.
    *
-   * @throws {ConflictError} too many keys begin with it to be counted.
+   * @throws {ConflictError} the prefix has too many keys to count them.
    */
   setQuota(
     prefix: string,
     limits: { readonly keysMax?: number; readonly bytesMax?: number },
     options?: CallOptions,
   ): Promise<void>;
-  /** @throws {ConflictError} somebody still has it. */
+  /**
+   * Deletes a role.
+   *
+   * @throws {ConflictError} a user still has the role.
+   */
   deleteRole(name: string, options?: CallOptions): Promise<void>;
 }
 
@@ -237,7 +240,7 @@ interface Change<V> {
   readonly revision: string;
   readonly n: number;
   readonly of: number;
-  /** What the change replaced, if the watch asked for it and it is known. */
+  /** The entry that the change replaced, if the watch has the option `previous` and it is known. */
   readonly previous?: KVEntry<V>;
 }
 
@@ -265,24 +268,27 @@ declare global {
 export interface Lease<V> extends AsyncDisposable {
   readonly id: string;
   readonly ttlMs: number;
-  /** Aborted when the lease is lost: its keys are deleted, or soon will be. Not by `revoke`. */
+  /**
+   * Aborted when the lease is lost: its keys are deleted, or soon will be. `revoke` does not abort
+   * it.
+   */
   readonly signal: AbortSignal;
-  /** Whether the lease certainly still exists, by the monotonic clock of this machine. */
+  /** Whether the lease certainly still exists, according to the local monotonic clock. */
   isAlive(): boolean;
-  /** As `KVClient.set`, for a key that is deleted with the lease. */
+  /** Like `KVClient.set`, for a key that is deleted with the lease. */
   set(key: string, value: V, options?: Omit<SetOptions, 'lease'>): Promise<{ revision: string }>;
-  /** Deletes the lease with its keys; resolves with their number. */
+  /** Deletes the lease and its keys; resolves with the number of deleted keys. */
   revoke(): Promise<number>;
-  /** As `revoke`. Ignores failures, since the lease then expires. */
+  /** Calls `revoke`, but ignores failures, since the lease expires anyway. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** The election of a leader among clients. */
+/** A leader election among clients. */
 export interface Election<V> {
   /**
-   * Resolves when this client leads, with `value` as what others see of it.
+   * Resolves once this client is the leader. Other clients then see `value` in `leader()`.
    *
-   * @throws {ConflictError} another client led for all of `waitMs`.
+   * @throws {ConflictError} another client was the leader for all of `waitMs`.
    */
   campaign(value: V, options?: CampaignOptions): Promise<Leadership>;
   /** The leader: its value, and the revision that is its fencing token. */
@@ -291,28 +297,29 @@ export interface Election<V> {
   observe(options?: Pick<WatchOptions, 'signal'>): AsyncIterableIterator<KVEntry<V> | undefined>;
 }
 
-/** Lasts until `resign`, or until it is lost. */
+/** This client's leadership, which lasts until it resigns or loses it. */
 export interface Leadership extends AsyncDisposable {
   /** The fencing token: larger for every later leader. See `Lock.token`. */
   readonly revision: string;
-  /** Aborted when the leadership is lost. Not by `resign`. */
+  /** Aborted when the leadership is lost. `resign` does not abort it. */
   readonly signal: AbortSignal;
-  /** Whether this client certainly still leads, by the monotonic clock of this machine. */
+  /** Whether this client is certainly still the leader, according to the local monotonic clock. */
   isLeader(): boolean;
-  /** Ends it at once, so that the next candidate leads. */
+  /** Gives up the leadership, so that the next candidate can take over at once. */
   resign(): Promise<void>;
-  /** As `resign`. Ignores failures, since the leadership then expires. */
+  /** Calls `resign`, but ignores failures, since the leadership expires anyway. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Single operations on leases. `KVClient.lease` also keeps one alive. */
+/** Low-level lease operations. `KVClient.lease` creates a lease and also keeps it alive. */
 export interface Leases {
-  /** Resolves with the id of a new lease. */
+  /** Creates a lease, and resolves with its id. */
   grant(ttlMs: number, options?: CallOptions): Promise<string>;
-  /** Restarts its time to live, and resolves with that. */
+  /** Renews a lease once, and resolves with its time to live in milliseconds. */
   keepAlive(id: string, options?: CallOptions): Promise<number>;
-  /** Deletes the lease with its keys; resolves with their number. */
+  /** Deletes the lease and its keys; resolves with the number of deleted keys. */
   revoke(id: string, options?: CallOptions): Promise<number>;
+  /** All leases. */
   list(options?: CallOptions): Promise<readonly LeaseResponse[]>;
   /** One lease, with its keys. */
   get(id: string, options?: CallOptions): Promise<LeaseResponse>;
@@ -330,13 +337,13 @@ export interface Lock extends AsyncDisposable {
   readonly token: string;
   /**
    * Aborted when the lock is lost: it could not be renewed in time, or another client has changed
-   * the key. Not aborted by `release`.
+   * the key. `release` does not abort it.
    */
   readonly signal: AbortSignal;
-  /** Whether the lock is certainly still held, by the monotonic clock of this machine. */
+  /** Whether the lock is certainly still held, according to the local monotonic clock. */
   isHeld(): boolean;
-  /** Releases the lock. False if it was lost before. */
+  /** Releases the lock. Resolves with false if it was already lost. */
   release(): Promise<boolean>;
-  /** Releases the lock. Ignores failures, since the lock then expires. */
+  /** Calls `release`, but ignores failures, since the lock expires anyway. */
   [Symbol.asyncDispose](): Promise<void>;
 }

@@ -14,7 +14,7 @@ import type { Sessions } from './session.js';
 const BATCH_OPS_MAX = 256;
 
 /**
- * Length of the keys and values of one batch, in characters or bytes. A longer value is sent alone.
+ * Length of the keys and values of one batch, in characters or bytes. A larger value is sent alone.
  */
 const BATCH_LENGTH_MAX = 256 << 10;
 
@@ -23,7 +23,7 @@ export interface BatchContext extends Channel {
 }
 
 export class Batch {
-  /** The node that its first call is to go to. */
+  /** The node that it is sent to, picked for its first call. */
   origin = '';
   /** The request body was created: from now on, a timeout is the node's fault. */
   isSent = false;
@@ -38,10 +38,11 @@ export class Batch {
    * overtaken by a later one on the same key.
    */
   #clientId: number | undefined;
-  /** Aborted when no call waits for the answer any more. */
+  /** Aborted when no call waits for the response any more. */
   #stop: AbortController | undefined;
   /**
-   * The first call has just failed on this node and has no better one, and neither have the others.
+   * The first call has just failed on this node, but there is no better one. Other calls that
+   * failed here may then join it.
    */
   #isLastChoice = false;
 
@@ -57,7 +58,10 @@ export class Batch {
     return this.size === BATCH_OPS_MAX;
   }
 
-  /** False if the call has to wait. The first one always fits, if it has a number. */
+  /**
+   * Returns false if the call has to wait. The first one always fits, unless it can't get a
+   * sequence number.
+   */
   add(call: PendingCall, nowMs: number): boolean {
     const { key, value, consistency } = call.pipelined;
     const length = key.length + value.length;
@@ -80,7 +84,10 @@ export class Batch {
     return true;
   }
 
-  /** False for a write that has no number of the batch's session (default: the open one). */
+  /**
+   * Returns false if a write can't get a sequence number in the batch's session (default: the open
+   * one).
+   */
   #reserveNumber(call: PendingCall): boolean {
     if (!call.isWrite) return true;
     call.sequence ??= this.#context.sessions.take(this.#clientId);
@@ -90,7 +97,7 @@ export class Batch {
     return false;
   }
 
-  /** A call no longer waits for the answer. `isLate`: because of its timeout. */
+  /** Called when a call stops waiting for the response. */
   leave(isLate: boolean): void {
     if (this.#calls.some(({ isWaiting }) => isWaiting)) return;
     // Timeouts of calls may be shorter than that of an attempt, so this may be the only sign that
@@ -118,7 +125,7 @@ export class Batch {
       headers: {},
       body: () => {
         this.isSent = true;
-        // Calls that left while `auth.token` was awaited have released their numbers.
+        // Calls that left while `auth.token` was awaited have released their sequence numbers.
         sent = this.#calls.filter(({ isWaiting }) => isWaiting);
         return packed(sent);
       },
@@ -156,8 +163,8 @@ export class Batch {
       if ('answer' in one || one.failure.code === 'revision-mismatch') return one;
       const { failure } = one;
       // The server refuses operations that follow a refused one on the same key, and limits the
-      // size of all values in an answer. Such calls may succeed alone. Retryable failures concern
-      // the node or the cluster, so every call.
+      // size of all values in a response. Such calls may succeed alone. Retryable failures concern
+      // the node or the cluster, and thus every call.
       const isBatchRefusal =
         failure.retryable !== true &&
         failure.outcome === 'not-applied' &&

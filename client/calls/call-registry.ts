@@ -12,10 +12,10 @@ type RegisteredCall = Pick<Call<unknown>, 'index' | 'deadlineMs' | 'expire' | 'e
  * pipelined write takes 40 % more CPU time (17 µs instead of 12).
  */
 export class CallRegistry {
-  /** Each at its `index`. */
+  /** Each call is stored at its `index`. */
   readonly #calls: RegisteredCall[] = [];
   #timer: NodeJS.Timeout | undefined;
-  /** When the timer fires. Invariant: not after the earliest deadline to come. */
+  /** When the timer fires. Invariant: not after the earliest pending deadline. */
   #timerMs = Infinity;
 
   get size(): number {

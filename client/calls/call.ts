@@ -1,4 +1,4 @@
-/** One call: sent to one node after the other until an answer, a final failure, or the deadline. */
+/** A call tries one node after another until it succeeds, fails for good, or times out. */
 
 import type { Outcome } from '../../api/errors.js';
 import { createError, KVError } from '../errors.js';
@@ -27,7 +27,7 @@ export interface Context extends BatchContext {
   readonly members: MemberSearch;
   readonly queues: Readonly<Record<Route, RequestQueue>>;
   readonly calls: CallRegistry;
-  /** By node: whether it gives no answer, while that is asked. */
+  /** The liveness probes in flight, by node. Each resolves with true if the node hangs. */
   readonly hangChecks: Map<string, Promise<boolean>>;
 }
 
@@ -38,28 +38,28 @@ export type PendingCall = Omit<Call<unknown>, 'pipelined'> & { readonly pipeline
 const CALLS_MAX = 65_536;
 
 /**
- * With less time left there is no further attempt: it would fail by its timeout, which says less
- * than the failure before it.
+ * No attempt is started with less time left: it would just time out, and hide the more useful error
+ * of the previous one.
  */
 const ATTEMPT_MIN_MS = 10;
 
 const now = () => performance.now();
 
 export class Call<T> implements Waiter {
-  /** Its place in the registry. */
+  /** Its position in the registry. */
   index = 0;
   readonly deadlineMs: number;
   readonly pipelined: PipelineOperation | undefined;
   readonly retryState: RetryState;
-  /** It is to be sent in a batch, or waits for the answer to one. */
+  /** It is waiting to be sent in a batch, or for the response to one. */
   isWaiting = false;
-  /** It was sent by its queue, in a batch or alone; undefined once that request is over. */
+  /** The batch that it was sent in, possibly alone; undefined once that request has ended. */
   batch: Batch | undefined = undefined;
   isSettled = false;
   /**
    * Present for a write that has been sent. Invariants: once the outcome of an attempt is unknown,
-   * all later ones use the same number; in a queue, a call with a number of the open session never
-   * waits for one without.
+   * all later ones use the same number; in a queue, a call that has a number of the open session
+   * never waits for a call that has none.
    */
   sequence: SequenceNumber | undefined = undefined;
   readonly #context: Context;
@@ -68,7 +68,7 @@ export class Call<T> implements Waiter {
   /** Ends the current attempt. */
   #settle: (result: AttemptResult<unknown>) => void = () => undefined;
   #isCancelled = false;
-  /** Aborts the request or the pause of this call alone. */
+  /** Aborts the request or the backoff of this call only. */
   #stop: AbortController | undefined = undefined;
 
   constructor(context: Context, operation: Operation<T>, limits: Limits) {
@@ -126,8 +126,8 @@ export class Call<T> implements Waiter {
   }
 
   /**
-   * Makes a write wait for a number. Not to be called while earlier calls on the same key wait:
-   * none might be left for them.
+   * Makes a write wait for a sequence number. Must not be called while earlier calls on the same
+   * key are waiting, since it might take the last free number.
    */
   waitForNumber(): void {
     this.isWaiting = false;
@@ -143,21 +143,21 @@ export class Call<T> implements Waiter {
     this.#send();
   }
 
-  /** Resolves when the request is over. */
+  /** Resolves when the request has ended. */
   async sendAlone(origin: string): Promise<void> {
     this.isWaiting = false;
     const session = this.sequence?.header();
     this.#settle(await attempt(this.#context, this.#operation, origin, this.#bounds(), session));
   }
 
-  /** Takes its part of the answer to its batch, unless it has left that. */
+  /** Receives its result from the response to its batch, unless it has stopped waiting. */
   receive(origin: string, interpreted: Interpreted): void {
     if (!this.isWaiting) return;
     this.isWaiting = false;
     this.#settle(resultOf(this.#operation, interpreted, origin));
   }
 
-  /** Its deadline has come. A request of its own has the same limit. */
+  /** Called at the deadline. A request that was sent alone times out by itself. */
   expire(): void {
     this.#leave(true);
   }
@@ -166,14 +166,14 @@ export class Call<T> implements Waiter {
     if (this.#isClosed) this.cancel();
   }
 
-  /** Its signal was aborted, or its client or namespace closed. */
+  /** Called when its signal is aborted, or its client or namespace is closed. */
   cancel(): void {
     this.#isCancelled = true;
     this.#leave(false);
     this.#stop?.abort();
   }
 
-  /** Ends the wait for a number, or for a batch. */
+  /** Stops waiting for a sequence number, or for a batch. */
   #leave(isLate: boolean): void {
     const ms = this.deadlineMs - this.retryState.attemptStartMs;
     const unnumbered = this.#context.sessions.leave(this, ms, isLate);
@@ -193,7 +193,7 @@ export class Call<T> implements Waiter {
     const { nodes, queues, sessions } = this.#context;
     const isPipelined = this.pipelined !== undefined;
     const lacksNumber = isWrite && !isUnguarded && !isRepeatable && this.sequence === undefined;
-    // The queue gives numbers to its calls when it sends them.
+    // The queue assigns sequence numbers to its calls when it sends them.
     if (lacksNumber && !isPipelined) sessions.wait(this);
     else if (lacksNumber && !sessions.isOpen) sessions.wait(this, () => this.#send());
     else if (isPipelined) {

@@ -9,7 +9,7 @@ import type { Limits } from '../transport/http.js';
 /** The same request as an operation of `POST /pipeline` (`api/pipeline-codec.ts`). */
 export interface PipelineOperation {
   readonly key: string;
-  /** Of a read. All reads of a pipeline have the same consistency. */
+  /** Only for reads. All reads of a pipeline have the same consistency. */
   readonly consistency: Consistency | undefined;
   /** `json` for operations that the other kinds can't express. */
   readonly kind: OpKind;
@@ -21,14 +21,17 @@ export interface PipelineOperation {
 
 /** The request of a call. */
 export interface Operation<T> {
-  /** Changes something: without an answer, its outcome is unknown. */
+  /** It changes something, so without a response its outcome is unknown. */
   readonly isWrite: boolean;
   /**
-   * A write without a session: it is repeated only if no earlier attempt can have been applied.
-   * Other writes have a number in a session, and are repeated after any failure.
+   * A write without a session: it is retried only if no earlier attempt can have been applied.
+   * Other writes have a sequence number in a session, and are retried after any failure.
    */
   readonly isUnguarded?: boolean;
-  /** A write without a session that is repeated after any failure, since that does no harm. */
+  /**
+   * A write without a session that is retried after any failure, since applying it twice is
+   * harmless.
+   */
   readonly isRepeatable?: boolean;
   readonly route: Route;
   /** The node to ask first. */
@@ -41,7 +44,7 @@ export interface Operation<T> {
   readonly statuses?: readonly number[];
   /** Present if the call may be sent in a batch. */
   readonly pipelined?: PipelineOperation | undefined;
-  /** Returns the result of the call; throws if the answer is not valid. */
+  /** Returns the result of the call; throws if the response is invalid. */
   read(answer: Answer, origin: string): T;
 }
 

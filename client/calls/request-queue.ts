@@ -1,8 +1,8 @@
 /**
  * Sends calls in batches. While fewer than `requestsMax` requests are pending, the calls of one
- * turn of the event loop are sent at once: a single one as a request of its own, several as `POST
- * /pipeline`. Further calls wait for an answer, and are then sent together. Each call fails, is
- * aborted and is retried on its own.
+ * turn of the event loop are sent at once: a single one as a plain request, several as
+ * `POST /pipeline`. Further calls wait for a response, and are then sent together. Each call fails,
+ * is aborted and is retried on its own.
  */
 
 import { Batch, type BatchContext } from './batch.js';
@@ -12,7 +12,7 @@ export class RequestQueue {
   readonly #context: BatchContext;
   readonly #requestsMax: number;
   readonly #isOrdered: boolean;
-  /** In the order in which they were made, until they are settled and their request is over. */
+  /** In call order. A call stays until it is settled and its request has ended. */
   #calls: PendingCall[] = [];
   #requests = 0;
   #isScheduled = false;
@@ -28,13 +28,13 @@ export class RequestQueue {
     this.#isOrdered = isOrdered;
   }
 
-  /** Sends the call once it waits for that, and no earlier call on its key is pending. */
+  /** Adds a call, which is sent once it `isWaiting` and no earlier call on its key is pending. */
   add(call: PendingCall): void {
     this.#calls.push(call);
   }
 
   /**
-   * To be called when a call begins to wait, or has ended. Flushes after this turn of the event
+   * Must be called when a call starts waiting, or has ended. Flushes after this turn of the event
    * loop has made all of its calls.
    */
   wake(): void {
@@ -52,7 +52,7 @@ export class RequestQueue {
       const batch = this.#nextBatch();
       if (batch.size === 0) return;
       this.#requests += 1;
-      // Callers that just got their answers make their next calls first, which then share the next
+      // Callers that just got their results make their next calls first, which then share the next
       // request.
       void batch.send().then(() =>
         setImmediate(() => {

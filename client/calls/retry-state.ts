@@ -7,7 +7,10 @@ import type { Nodes, NodeRequest } from '../transport/nodes.js';
 import type { Failure } from '../transport/response.js';
 import type { FailedAttempt, Operation } from './operation.js';
 
-/** How often one write gets a new session after one has expired. Once is normal after a pause. */
+/**
+ * How often one write gets a new session after one has expired. Once is normal after an idle
+ * period.
+ */
 const RENEWALS_MAX = 3;
 
 const NONE: ReadonlyMap<string, number> = new Map();
@@ -33,11 +36,11 @@ export class RetryState {
   #hops = 0;
   #renewals = 0;
   /**
-   * Not counted as attempts. Their number is limited: the first call on each key of a batch, and
-   * its first read, always get results of their own.
+   * Not counted as attempts. They can't go on forever: the first call on each key of a batch, and
+   * its first read, are never refused because of others.
    */
   #batchRefusals = 0;
-  /** The last failure that a node answered with, as opposed to no answer. */
+  /** The last error response, as opposed to a failure without a response. */
   #lastRefusal: Failure | undefined;
   /** The last failure to connect, with its cause, such as a certificate that is not trusted. */
   #lastDisconnect: Failure | undefined;
@@ -85,21 +88,21 @@ export class RetryState {
     this.#hops = failure.redirected === true ? this.#hops + 1 : 0;
     const backoff = this.#hops === 1 ? 0 : backoffMs(this.#retry, this.#attempts);
     const readyMs = now() + (failure.retryAfterMs ?? 0);
-    // For the leader, all nodes forward the call to the same one: no other would do better, and it
-    // may be down.
+    // All nodes forward such calls to the same leader, so another node would do no better, and may
+    // be down.
     const busy =
       this.#operation.route === 'leader' &&
       (failure.code === 'overloaded' || failure.code === 'rate-limited');
     this.#avoided = busy || failure.isBatchRefusal === true ? undefined : origin;
     if (origin !== undefined) this.#readyTimes = new Map(this.#readyTimes).set(origin, readyMs);
-    // Other refusals concern only the node that answered.
+    // Other refusals concern only the node that responded.
     const nextMs = busy ? readyMs : Math.max(now(), nodes.earliest(this.nodeRequest()));
     return (this.attemptStartMs = nextMs + backoff);
   }
 
   /**
-   * As `nextAttemptMs`, after the session has expired. In a new session the server can't recognise
-   * the write, so it is sent again only if no attempt can have been applied.
+   * Like `nextAttemptMs`, but after the session has expired. In a new session the server can't
+   * recognise the write, so it is sent again only if no attempt can have been applied.
    */
   nextSessionMs({ code }: Failure): number | undefined {
     if (code === 'session-conflict' || this.outcome === 'unknown') return undefined;
@@ -111,17 +114,17 @@ export class RetryState {
 
   /** The error that the call rejects with after this failure. */
   toError(failure: Failure): KVError {
-    // The session keeps the result of the write, so that every attempt gets this one.
+    // The session stores the result of the write, so every attempt would get this same one.
     const isResult = failure.code === 'revision-mismatch' && failure.outcome === 'not-applied';
     const outcome = isResult ? 'not-applied' : this.outcome;
     const ms = Math.round(now() - this.#startedMs);
     const tries = this.#attempts === 1 ? '' : `, after ${this.#attempts} attempts in ${ms} ms`;
-    // If other nodes are down, the last answer may explain why: that node may be waiting for its
-    // first peers, for example.
-    // The last attempt may have been cut short by the end of the call, which explains nothing.
+    // If other nodes are down, the last error response may explain why: that node may be waiting
+    // for its first peers, for example. And a timeout explains nothing if the call's deadline cut
+    // the last attempt short.
     const before = this.#lastRefusal ?? (failure.code === 'timeout' ? this.#lastDisconnect : undefined);
     const lastRefusal = failure.nodeFailed === true ? before : undefined;
-    // Which node was asked last is chance. If one answered that there is no leader, report that.
+    // Which node was tried last is arbitrary. If one reported that there is no leader, prefer that.
     const leaderless = failure.code === 'unavailable' && lacksLeader(lastRefusal) ? lastRefusal : undefined;
     const reported = leaderless ?? failure;
     const other = leaderless === undefined ? lastRefusal : failure;

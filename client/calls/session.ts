@@ -1,6 +1,6 @@
 /**
- * Client sessions (thesis §6.3): every write has a number in the session of its client, so that it
- * is applied once, however often and to whichever node it is sent.
+ * Client sessions (thesis §6.3): every write has a sequence number in its client's session, so it
+ * is applied only once, no matter how often it is sent or to which node.
  */
 
 import { SESSION_WINDOW } from '../../api/limits.js';
@@ -24,11 +24,11 @@ const OPEN: Operation<number> = {
   },
 };
 
-/** Waits for a number. */
+/** A write that waits for a sequence number. */
 export interface Waiter {
   /** Where to open a session. */
   nodeRequest(): NodeRequest;
-  /** With a number, or with the reason why there is no session. */
+  /** Called with a sequence number, or with the reason why there is no session. */
   enter(result: SequenceNumber | FailedAttempt): void;
 }
 
@@ -39,7 +39,7 @@ export class Sessions {
   /** The request for a session, which all waiters share. */
   #opening: { readonly origin: string; readonly stop: AbortController } | undefined;
   /**
-   * In order, with their `onOpen`. They have no timers or signals of their own, since they may be
+   * In order, with their `onOpen`. They have no timers or signals of their own, since there may be
    * thousands.
    */
   readonly #waiting = new Map<Waiter, (() => void) | undefined>();
@@ -60,8 +60,8 @@ export class Sessions {
   }
 
   /**
-   * Lets the waiter enter once a number is free; opens a session if there is none. `onOpen`: called
-   * instead, without a number, once there is a session.
+   * Passes the waiter a number once one is free; opens a session if there is none. With `onOpen`,
+   * no number is taken, and that is called instead as soon as a session is open.
    */
   wait(waiter: Waiter, onOpen?: () => void): void {
     this.#waiting.set(waiter, onOpen);
@@ -69,8 +69,8 @@ export class Sessions {
   }
 
   /**
-   * Ends such a wait, and returns its failure; undefined if it has ended before. `isLate`: the time
-   * of the waiter is over, after `ms`.
+   * Removes a waiter that has waited for `ms`, and returns its failure; undefined if it was not
+   * waiting any more.
    */
   leave(waiter: Waiter, ms: number, isLate: boolean): FailedAttempt | undefined {
     if (!this.#waiting.delete(waiter)) return undefined;
@@ -124,7 +124,7 @@ export class Sessions {
   }
 }
 
-/** Gives numbers to writes, in order. */
+/** Assigns sequence numbers to writes, in order. */
 class Session {
   readonly clientId: number;
   hasEnded = false;
@@ -141,7 +141,7 @@ class Session {
     this.#onChange = onChange;
   }
 
-  /** Undefined: none is free. */
+  /** Returns undefined if no number is free. */
   next(): SequenceNumber | undefined {
     if (this.hasEnded || this.#next === this.lowest + SESSION_WINDOW) return undefined;
     const number = this.#next;
@@ -156,14 +156,14 @@ class Session {
     this.#onChange();
   }
 
-  /** It has expired: later writes use another one. */
+  /** Called when the session has expired: later writes use another one. */
   end(): void {
     this.hasEnded = true;
     this.#onChange();
   }
 }
 
-/** The number of a write in its session. */
+/** The sequence number of a write in its session. */
 export class SequenceNumber {
   readonly session: Session;
   readonly number: number;

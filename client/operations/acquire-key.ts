@@ -8,7 +8,7 @@ import { duration } from '../settings.js';
 import { abortedWith, onAbort, sleep } from '../transport/signals.js';
 import { startOfWatch, watch } from './watch.js';
 
-/** The interval at which a held key is checked; longer while a watch reports its release. */
+/** How often a held key is polled; less often while a watch would report its release. */
 const POLL_MS_MIN = 25;
 const POLL_MS_MAX = 500;
 const POLL_MS_WATCHED = 5_000;
@@ -26,7 +26,7 @@ type Attempted<T> =
 
 interface Limits extends Pick<LockOptions, 'signal'> {
   readonly deadlineMs: number;
-  /** Of the error at the deadline. */
+  /** The message of the error at the deadline. */
   readonly message: string;
 }
 
@@ -52,7 +52,7 @@ export async function acquireKey<T>(
   }
 }
 
-/** 0: not at all. */
+/** Validates `waitMs`, which unlike other durations may be 0. */
 export function waitMsOf({ waitMs }: Pick<LockOptions, 'waitMs'>, fallback: number): number {
   return waitMs === 0 ? 0 : duration('waitMs', waitMs, fallback);
 }
@@ -81,8 +81,7 @@ function releaseOf(
           if (type === 'delete') wake.abort();
       } catch (error) {
         if (!(error instanceof CompactedError)) throw error;
-        // The holder has set the key so long ago that the history does not go back to it. It may
-        // have been deleted since.
+        // The key was set before the history begins, and may have been deleted since.
         from = await startOfWatch(namespace, { key }, limits);
         wake.abort();
       }

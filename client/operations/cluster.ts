@@ -16,7 +16,7 @@ import type { Answer } from '../transport/response.js';
 import type { ChangeResult, Cluster, NewMember, SnapshotResult } from '../types.js';
 import { bodyWith, fieldOf, filled } from './encoding.js';
 
-/** A change of the cluster itself, or of its users: it has no session. */
+/** Changes to the cluster or its users are sent without a session. */
 export const CHANGE = { isUnguarded: true, statuses: [200, 201, 202] };
 
 const ADDRESSES = ['id', 'raft', 'rpc', 'http'] as const;

@@ -1,4 +1,4 @@
-/** Elections: the leader is who has set the key, under a lease that it keeps alive. */
+/** Elections: the leader is the client that has set the key, under a lease that it keeps alive. */
 
 import { ConflictError, createError, KVError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
@@ -54,13 +54,13 @@ async function campaign<V>(
       if (lease.isAlive()) return { acquired: leadershipOf(namespace, key, lease, revision) };
     } catch (error) {
       if (!(error instanceof ConflictError)) {
-        // The key may be set all the same, and goes with its lease.
+        // The key may have been set anyway. Revoking the lease deletes it.
         await lease[Symbol.asyncDispose]();
         throw error;
       }
     }
     await lease[Symbol.asyncDispose]();
-    // Another client was faster: once it is known, it can be watched.
+    // Another client was faster. The next attempt reads its revision, and watches from there.
     return { currentRevision: undefined };
   });
 }
@@ -95,7 +95,7 @@ function leadershipOf<V>(
     async resign() {
       resigned.abort();
       await lease.revoke().catch((error: unknown) => {
-        // It was lost before, or the answer of an earlier attempt was.
+        // The lease was already lost, or revoked by an attempt whose response did not arrive.
         if (!(error instanceof KVError) || error.code !== 'lease-not-found') throw error;
       });
     },

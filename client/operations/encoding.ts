@@ -1,4 +1,4 @@
-/** Converts arguments to requests, and answers to results. */
+/** Converts arguments to requests, and responses to results. */
 
 import { keyFault } from '../../api/limits.js';
 import type { Consistency, SetRequest } from '../../api/types.js';
@@ -20,23 +20,23 @@ export function fullKey(prefix: string, key: unknown, field = 'key'): string {
   throw invalidArgument(field, `${field} ${fault}${where}`);
 }
 
-/** Which node can answer such a read alone. */
+/** The route to a node that can serve such a read without forwarding it. */
 export function routeOf(consistency: Consistency): Route {
   return consistency === 'stale' ? 'any' : 'leader';
 }
 
-/** The query parameter of such a read. */
+/** The query parameter for a consistency level; none for the default. */
 export function named(consistency: Consistency = 'linearizable'): { readonly consistency?: Consistency } {
   return consistency === 'linearizable' ? {} : { consistency };
 }
 
-/** Throws an `InvalidArgumentError` for anything but a string that is not empty. */
+/** Throws an `InvalidArgumentError` unless it is a non-empty string. */
 export function filled(field: string, value: unknown): string {
   if (typeof value === 'string' && value !== '') return value;
   throw invalidArgument(field, `${field} must be a string that is not empty`);
 }
 
-/** Throws an `InvalidArgumentError` for anything but an array. */
+/** Throws an `InvalidArgumentError` unless it is an array. */
 export function checkKeys(keys: unknown): void {
   if (!Array.isArray(keys)) throw invalidArgument('keys', 'keys must be an array of strings');
 }
@@ -48,7 +48,7 @@ export function checkRevision(revision: unknown, field = 'ifRevision', isRequire
   throw invalidArgument(field, `${field} must be a revision: a string of decimal digits`);
 }
 
-/** The fields of `POST /set` beside key and value. */
+/** The fields of `POST /set` other than key and value. */
 export type SetConditions = Pick<SetRequest, 'ttlMs' | 'lease' | 'ifAbsent' | 'ifRevision'>;
 
 /** Undefined without options, which is the usual case. Throws an `InvalidArgumentError`. */
@@ -79,13 +79,13 @@ export function innerKey(namespace: string, key: unknown): string {
   throw new Error('a key is missing, or it is not of this namespace');
 }
 
-/** The entry in an answer; throws if it is invalid. */
+/** The entry in a response; throws if it is invalid. */
 export function entryOf<V>({ codec, prefix }: Namespace<V>, body: unknown): KVEntry<V> {
   const { key, ...facts } = keyOf(prefix, body);
   return { key, value: decodedValue(codec, key, body as Answer), ...facts };
 }
 
-/** Decodes the value of an answer or event; throws a `KVError` that names the key. */
+/** Decodes the value in a response or event; throws a `KVError` that names the key. */
 export function decodedValue<V>(codec: Codec<V>, key: string, body: Answer): V {
   try {
     return codec.decode(bytesOf(body));

@@ -1,7 +1,7 @@
 /**
- * Keeps a lock or a lease alive, and tells how long it certainly exists. The time counts from
- * before the request was sent, so from before the server starts to count, and ends earlier by more
- * than clocks may differ.
+ * Keeps a lock or a lease alive, and tracks how long it is certain to exist. That time starts when
+ * the request is sent, which is before the server starts counting, and is shortened to allow for
+ * clock drift.
  */
 
 import { createError, invalidArgument, KVError } from '../errors.js';
@@ -14,11 +14,13 @@ const TTL_MS_DEFAULT = 10_000;
 const TTL_MS_MIN = 100;
 
 /**
- * The part of the time to live that is used: clock rates of two machines differ by less than 10 %,
- * as for lease reads.
+ * The fraction of the time to live that is relied on: clock rates of two machines differ by less
+ * than 10 %, as for lease reads.
  */
 const USED_SHARE = 0.9;
-/** Renewals begin when this part of the time is over, which leaves time for two more attempts. */
+/**
+ * Renewals begin after this fraction of the time to live, which leaves time for two more attempts.
+ */
 const RENEWAL_SHARE = 1 / 3;
 const RETRY_MS = 50;
 
@@ -42,7 +44,7 @@ export interface Held {
 export class Hold {
   readonly #held: Held;
   readonly #lost = new AbortController();
-  /** Aborted when it is no longer to be renewed. */
+  /** Aborted when renewals stop, for any reason. */
   readonly #over = new AbortController();
   readonly #renewals: Promise<void>;
   /** When the last successful request was sent. */
@@ -58,7 +60,7 @@ export class Hold {
     this.#renewals = this.#keepAlive();
   }
 
-  /** Aborted when it is lost, not by `end`. */
+  /** Aborted when it is lost, but not by `stop`. */
   get lost(): AbortSignal {
     return this.#lost.signal;
   }
@@ -69,7 +71,7 @@ export class Hold {
     return !this.#over.signal.aborted;
   }
 
-  /** Ends the renewals; resolves when none is pending any more. */
+  /** Stops renewing; resolves once no renewal is in flight. */
   end(): Promise<void> {
     this.#over.abort();
     return this.#renewals;
@@ -79,7 +81,7 @@ export class Hold {
     return this.#sinceMs + this.#held.ttlMs * USED_SHARE - now();
   }
 
-  /** Neither the pauses nor the limits of a renewal exceed the time that is left. */
+  /** Neither a delay nor the timeout of a renewal exceeds the remaining time. */
   async #keepAlive(): Promise<void> {
     const { ttlMs } = this.#held;
     const { signal } = this.#over;
@@ -114,7 +116,7 @@ export function ttlMsOf({ ttlMs: given }: { readonly ttlMs?: number | undefined 
   throw invalidArgument('ttlMs', `ttlMs must be a whole number of at least ${TTL_MS_MIN} milliseconds`);
 }
 
-/** Waits for a release whose failure does not matter, since everything then expires. */
+/** Awaits a release and ignores a `KVError`, since the lock or lease expires anyway. */
 export async function released(release: Promise<unknown>): Promise<void> {
   await release.catch((error: unknown) => {
     if (!(error instanceof KVError)) throw error;

@@ -23,12 +23,12 @@ import {
   type SetConditions,
 } from './encoding.js';
 
-/** Whether the answer to a read has an entry. */
+/** Whether the response to a read has an entry. */
 export function isFound({ code }: Answer): boolean {
   return code !== 'key-not-found';
 }
 
-/** The entry in the answer; undefined if there is no such key. */
+/** The entry in the response; undefined if there is no such key. */
 export function entryIn<V>(namespace: Namespace<V>, answer: Answer): KVEntry<V> | undefined {
   return isFound(answer) ? entryOf(namespace, answer) : undefined;
 }
@@ -105,7 +105,7 @@ const METHODS = { get: 'GET', set: 'POST', delete: 'DELETE' } as const;
 interface Details {
   readonly value?: string | Uint8Array;
   readonly consistency?: Consistency;
-  /** What only JSON and the query can express. */
+  /** Options that the binary pipeline format can't express. */
   readonly fields?: SetConditions | Readonly<Record<string, string>> | undefined;
 }
 

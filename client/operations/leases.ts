@@ -13,7 +13,7 @@ import { Hold, released, ttlMsOf } from './hold.js';
 import { setOperation } from './keys.js';
 
 export function createLeases(namespace: Namespace<unknown>): Leases {
-  /** Repeating such a call does no harm: a lease that nobody knows expires. */
+  /** Retrying these calls is harmless: a lease that is granted twice leaves one that expires. */
   const send = <T>(
     method: Operation<T>['method'],
     path: string,

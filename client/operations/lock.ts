@@ -16,12 +16,12 @@ import { deleteOperation, readEntry, setOperation } from './keys.js';
 /** Attempts to remove a lock whose renewal may have changed its revision. */
 const REMOVALS_MAX = 3;
 
-/** The longest time for which a client gives way to others after a release. */
+/** The longest time for which a client yields to others after a release. */
 const TURN_MS_MAX = 100;
 
 /**
- * When each key that a client has just released may be locked by it again. Others hear of the
- * release later than this client, which would keep them out by locking the key in a loop.
+ * When a client may lock each key again that it has just released. Others learn of the release
+ * later, so a client that locks in a loop would starve them.
  */
 const turns = new WeakMap<Context, Map<string, number>>();
 
@@ -49,13 +49,13 @@ export async function acquire(
     } catch (error) {
       if (error instanceof ConflictError)
         return { currentRevision: error.currentRevision ?? null, cause: error };
-      // The lock may be set without a holder. Others need not wait until it expires.
+      // The key may have been set anyway. Remove it, so others need not wait until it expires.
       if (error instanceof KVError && error.outcome === 'unknown') void lockKey.giveBack();
       throw error;
     }
     const lock = hold(lockKey, key, { name, ttlMs, sentMs, closed: namespace.closed });
     if (lock.isHeld()) return { acquired: lock };
-    // The answer took so long that the lock may have expired.
+    // The response took so long that the lock may have expired.
     const isGone = await lockKey.giveBack();
     if (now() < deadlineMs) return { currentRevision: undefined };
     throw createError({
@@ -102,15 +102,15 @@ function hold(lockKey: LockKey, key: string, held: Omit<Held, 'renew'>): Lock {
   });
 }
 
-/** Its calls are never sent in a batch: a lock must not wait for others. */
+/** The key of a lock. Its calls are never batched, so that they do not wait for other calls. */
 class LockKey {
-  /** Of its last known write by this lock. */
+  /** The revision of the last known write by this lock. */
   revision = '';
   readonly #namespace: Namespace<unknown>;
   readonly #texts: Namespace<string>;
   readonly #key: string;
   readonly #ttlMs: number;
-  /** The value, which no other lock has. */
+  /** The value of the key, unique to this lock. */
   readonly #owner = randomUUID();
 
   constructor(namespace: Namespace<unknown>, key: string, ttlMs: number) {
@@ -140,7 +140,7 @@ class LockKey {
     const sentMs = now();
     const operation = deleteOperation(this.#texts, this.#key, { ifRevision: this.revision }, false);
     const isRemoved = await this.#texts.call(operation, {});
-    // Others hear of the release within about the time that it took.
+    // Others learn of the release within about the time that it took.
     const untilMs = turns.get(context) ?? new Map<string, number>();
     turns.set(context, untilMs);
     for (const [other, ms] of untilMs) if (ms <= now()) untilMs.delete(other);

@@ -1,4 +1,4 @@
-/** Transactions: with checks, which are for writes alone, and with compares. */
+/** Transactions: `atomic()` with checks and writes, and `transaction()` with compares. */
 
 import { PATHS } from '../../api/paths.js';
 import { invalidArgument } from '../errors.js';
@@ -57,13 +57,15 @@ export async function transact<V>(
     return parts.map((part: unknown, at) => wirePart(namespace, part, `${name}.${at}`));
   };
   const body = { compares: partsOf('compares'), then: partsOf('then'), else: partsOf('else') };
-  // A session would keep the result, and so limit what is read.
+  // Read-only transactions use no session, which would store the result and so limit its size.
   const isWrite = [...body.then, ...body.else].some((part) => !('op' in part) || part.op !== 'get');
   const read = (answer: Answer) => resultOf(namespace, answer);
   return namespace.request({ isWrite, method: 'POST', path: PATHS.txn, body, read }, options);
 }
 
-/** As the server takes it, which checks everything else. */
+/**
+ * Encodes a compare or an operation. Only keys and values are validated; the server does the rest.
+ */
 function wirePart<V>(namespace: Namespace<V>, part: unknown, field: string): object {
   if (!isRecord(part)) throw invalidArgument(field, `${field} must be an object`);
   const { value, ...rest } = part;

@@ -27,7 +27,7 @@ import { checkRevision, decodedValue, entryOf, fullKey, innerKey, textOf } from 
 /** A connection without data for this long is dead: the server sends a comment every 15 s. */
 const KEEPALIVE_MS_MAX = 45_000;
 
-/** After this time without data, and again after as much, the node is asked whether it answers. */
+/** While no data arrives, the node's liveness is probed at this interval. */
 const CHECK_MS = 10_000;
 
 /** The longest `Retry-After` that is respected: a node may send a date, and clocks may be wrong. */
@@ -68,7 +68,7 @@ export function watch<V>(
   return endable(events(), () => returned.abort());
 }
 
-/** `return` calls `stop` first; that of a generator waits for its next event. */
+/** Makes `return()` call `stop` first. On its own, it would wait for the generator's next value. */
 export function endable<T>(
   generator: AsyncGenerator<T, void, undefined>,
   stop: () => void,
@@ -165,7 +165,7 @@ class Watch<V> {
       const { messages, feed } = reader();
       try {
         for await (const chunk of exchange.chunks) {
-          // Nothing is read while the caller handles events, which must not count as silence.
+          // Nothing is read while the caller handles events, so the keepalive must not expire.
           keepalive.pause();
           feed(chunk);
           for (const message of messages.splice(0)) {
@@ -200,9 +200,9 @@ class Watch<V> {
       if (isChange && revision === '') throw new Error('its id is missing');
       if (at.revision === this.#last.revision ? at.n <= this.#last.n : at.revision < this.#last.revision)
         return undefined;
-      // Without the progress, a watch without events would resume at a revision that is no longer
-      // in the history. If the client was too slow, the server says where to resume, and ends the
-      // stream.
+      // Without progress events, a watch without events would resume at a revision that is no
+      // longer in the history. If the client was too slow, the server reports where to resume, and
+      // ends the stream.
       if (isChange || event === 'progress' || event === 'cut-off') this.#last = at;
       if (!isChange) return undefined;
       const body: unknown = JSON.parse(data);
@@ -222,7 +222,7 @@ class Watch<V> {
   }
 }
 
-/** Whether the node gives no answer within `retry.attemptTimeoutMs`. Watches share the request. */
+/** Whether the node fails to respond within `retry.attemptTimeoutMs`. Watches share the request. */
 function isHanging({ hangChecks, retry, transport }: Context, origin: string): Promise<boolean> {
   const ask = async (): Promise<boolean> => {
     const exchange = await transport.exchange({
@@ -230,7 +230,8 @@ function isHanging({ hangChecks, retry, transport }: Context, origin: string): P
       ...{ remainingMs: retry.attemptTimeoutMs, phaseMs: retry.attemptTimeoutMs },
     });
     hangChecks.delete(origin);
-    // Connections are also refused at a limit. If the process has ended, the watch breaks anyway.
+    // A refused connection proves nothing: the node may be at its connection limit. If its process
+    // has exited, the watch breaks anyway.
     return exchange.kind === 'failed' && exchange.timedOutMs !== undefined;
   };
   const check = hangChecks.get(origin) ?? ask();
@@ -263,7 +264,7 @@ class KeepaliveTimer {
     this.#check = undefined;
   }
 
-  /** Restarts the time. */
+  /** Restarts both timers. */
   resume(): void {
     this.pause();
     this.#timer = setTimeout(() => this.#expire(KEEPALIVE_MS_MAX), KEEPALIVE_MS_MAX);

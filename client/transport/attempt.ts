@@ -33,8 +33,8 @@ export async function attempt<T>(
     signal,
     remainingMs,
     phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
-    // Changes of the members are not sent again, and the server needs the time to say what they
-    // wait for.
+    // Membership changes are not retried, and the server needs the time to report what they are
+    // waiting for.
     answerMs: operation.isUnguarded === true ? remainingMs : undefined,
   });
   const result = interpret(origin, statuses, exchange);
@@ -44,7 +44,7 @@ export async function attempt<T>(
   return resultOf(operation, result, origin);
 }
 
-/** The result of the call; a failure if the answer is invalid. */
+/** The result of the call; a failure if the response is invalid. */
 export function resultOf<T>(operation: Operation<T>, result: Interpreted, origin: string): AttemptResult<T> {
   if ('failure' in result) return { origin, failure: result.failure };
   try {

@@ -1,4 +1,4 @@
-/** One HTTP request over node:http: its connection, its limits, and the head of its answer. */
+/** One HTTP request over node:http: its connection, its limits, and the headers of its response. */
 
 import {
   Agent,
@@ -21,7 +21,7 @@ export const IDLE_MS_MAX = 4_000;
 export interface Message {
   readonly method: string;
   readonly url: string;
-  /** Sent unchanged, instead of that of the URL. */
+  /** Replaces the path of the URL, and is sent without normalisation. */
   readonly path?: string;
   readonly headers: OutgoingHttpHeaders;
   readonly body?: string | Buffer | undefined;
@@ -30,14 +30,14 @@ export interface Message {
 export interface Limits {
   /** The limit of the whole exchange, including the wait for a free connection. */
   readonly remainingMs: number;
-  /** The limit of connecting, and of the answer after that. */
+  /** The limit of connecting, and then again of the response. */
   readonly phaseMs: number;
-  /** The limit of the answer, instead of `phaseMs`. */
+  /** The limit of the response, instead of `phaseMs`. */
   readonly answerMs?: number | undefined;
   readonly signal: AbortSignalLike;
 }
 
-/** No answer, or not all of it. */
+/** No response, or an incomplete one. */
 export interface Failed {
   readonly kind: 'failed';
   /** False if nothing can have been sent, because there was no connection. */
@@ -47,7 +47,7 @@ export interface Failed {
   readonly cause: unknown;
 }
 
-/** Resolves with the head of the answer. */
+/** Resolves once the response headers have arrived. */
 export function send(
   agents: Agents,
   { url, path, method, headers, body }: Message,
@@ -96,7 +96,7 @@ function pem(text: string | Uint8Array | undefined): string | undefined {
   return text instanceof Uint8Array ? new TextDecoder().decode(text) : text;
 }
 
-/** The timeouts of one request, and whether bytes of it may have left. */
+/** The timeouts of one request, and whether any of it may have been sent. */
 export class Timeouts {
   readonly #limits: Limits;
   readonly #controller = new AbortController();
@@ -118,7 +118,7 @@ export class Timeouts {
   }
 
   /**
-   * Node.js holds a request back until its connection is up, so nothing leaves before `connect`.
+   * Node.js holds a request back until its connection is up, so nothing is sent before `connect`.
    */
   onSocket(socket: Socket): void {
     if (this.signal.aborted) return;

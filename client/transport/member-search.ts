@@ -1,7 +1,7 @@
 /**
  * Discovers the members of the cluster, so that the client keeps working when all nodes that it was
- * given have been replaced. It searches when an answer shows that the members have changed
- * (`KV-Members`), when a node fails, and regularly.
+ * given have been replaced. It refreshes the list when a response shows that the members have
+ * changed (`KV-Members`), when a node fails, and regularly.
  */
 
 import { PATHS } from '../../api/paths.js';
@@ -10,13 +10,13 @@ import { isRecord } from './response.js';
 import { sleep } from './signals.js';
 import type { AttemptResult, Operation } from '../calls/operation.js';
 
-/** The longest interval between two searches: an idle client gets no other information. */
+/** The longest interval between two refreshes: an idle client gets no other information. */
 const EVERY_MS = 10_000;
 
 /** The shortest interval. */
 const GAP_MS = 500;
 
-/** Nodes that are asked in one search, until one answers. */
+/** How many nodes one refresh tries, until one responds. */
 const NODES_MAX = 3;
 
 const MEMBERS: Operation<readonly string[]> = {
@@ -40,13 +40,16 @@ export class MemberSearch {
   #isPlanned = false;
   #lastMs = -Infinity;
 
-  /** Starts with the first answer with `KV-Members`: before that, only the endpoints are known. */
+  /**
+   * Starts with the first response that has `KV-Members`: before that, only the endpoints are
+   * known.
+   */
   constructor(channel: Channel) {
     this.#channel = channel;
     channel.nodes.onDoubt = () => void this.#plan();
   }
 
-  /** Stops the search for good. */
+  /** Stops refreshing for good. */
   stop(): void {
     this.#stopping.abort();
     clearInterval(this.#interval);
@@ -65,7 +68,7 @@ export class MemberSearch {
     if (isAnswered && nodes.isOutdated) void this.#plan();
   }
 
-  /** Ends when a client that was not closed is garbage-collected. */
+  /** The interval ends when a client that was never closed is garbage-collected. */
   #planRegularly(): NodeJS.Timeout {
     const held = new WeakRef(this);
     const interval = setInterval(() => {
@@ -76,11 +79,11 @@ export class MemberSearch {
     return interval;
   }
 
-  /** False if no node answered. */
+  /** Returns false if no node responded. */
   async #search(): Promise<boolean> {
     const { nodes } = this.#channel;
     this.#lastMs = performance.now();
-    // Changes that are reported from now on may be missing in the answer.
+    // Changes that are reported from now on may be missing from the response.
     const index = nodes.membersIndex;
     let avoided: string | undefined;
     for (let asked = 0; asked < NODES_MAX; asked += 1) {

@@ -8,23 +8,24 @@ export type Route = 'leader' | 'any';
 /** How long a failed node is avoided; doubled with each consecutive failure. */
 const PAUSE_MS = 1_000;
 
-/** The limit for an endpoint. */
+/** The longest pause for an endpoint. */
 const ENDPOINT_PAUSE_MS_MAX = 5_000;
 
 /**
- * The limit for any other node, or one that is no longer a member: it may be unreachable from here.
+ * The longest pause for any other node, or one that is no longer a member: it may be unreachable
+ * from here.
  */
 const OTHER_PAUSE_MS_MAX = 60_000;
 
-/** How long a node is avoided while it is being tried in the background. */
+/** How long a node is avoided while it is being probed in the background. */
 const TRIAL_MS_MAX = 5_000;
 
-/** The limit of nodes beside the endpoints; the oldest is dropped. */
+/** How many nodes are kept besides the endpoints; the oldest is dropped. */
 const OTHERS_MAX = 32;
 
 const now = () => performance.now();
 
-/** What an answer says about the cluster. */
+/** What a response reveals about the cluster. */
 export interface ClusterHints {
   /** The leader's `host:port`; null: there is none; undefined: not mentioned. */
   readonly leader?: string | null | undefined;
@@ -46,9 +47,9 @@ export interface NodeRequest {
 interface Node {
   readonly origin: string;
   readonly isEndpoint: boolean;
-  /** Whether it has answered since its last failure. Endpoints count as reachable at first. */
+  /** Whether it has responded since its last failure. Endpoints count as reachable at first. */
   isReachable: boolean;
-  /** The pause after the last failure; 0 after an answer. */
+  /** The pause after the last failure; 0 after a response. */
   pauseMs: number;
   pausedUntilMs: number;
   /** The number of its last pick on each route, so that nodes take turns. */
@@ -56,7 +57,7 @@ interface Node {
 }
 
 export class Nodes {
-  /** Called when the members may have changed, or when a member is to be tried. */
+  /** Called when the members may have changed, or when a member needs to be probed. */
   onDoubt: () => void = () => undefined;
   /** The index of the latest configuration that a node has mentioned; -1: none. */
   membersIndex = -1;
@@ -109,7 +110,7 @@ export class Nodes {
     return Math.min(...this.#all.map(({ origin }) => readyAt(origin)));
   }
 
-  /** Records an answer. `isServed`: the node did what was asked, itself or through the leader. */
+  /** Records a response. `isServed`: the node did what was asked, itself or through the leader. */
   answered(origin: string, hints: ClusterHints, isServed: boolean): void {
     const node = this.#add(origin);
     node.isReachable = true;
@@ -121,7 +122,7 @@ export class Nodes {
     if (typeof hints.leader === 'string' && isServed) this.#leader ??= origin;
   }
 
-  /** Records that `origin` has not answered, or is shutting down. */
+  /** Records that `origin` has not responded, or is shutting down. */
   failed(origin: string, hints: ClusterHints = {}): void {
     const node = this.#add(origin);
     if (this.#leader === origin) this.#leader = undefined;
@@ -143,8 +144,8 @@ export class Nodes {
   }
 
   /**
-   * Returns the nodes to try in the background, so that no call has to find out whether they can be
-   * reached. They are avoided meanwhile.
+   * Returns the nodes to probe in the background, so that no call has to find out whether they can
+   * be reached. They are avoided meanwhile.
    */
   takeUntried(): readonly string[] {
     const untried = this.#all.filter((node) => !node.isReachable && !this.#isPaused(node));
@@ -178,7 +179,7 @@ export class Nodes {
     return pausedUntilMs > now();
   }
 
-  /** Without `KV-Members` there is no search in the background, so calls have to try the nodes. */
+  /** Without `KV-Members` there are no probes in the background, so calls have to try the nodes. */
   #isTrusted({ isReachable }: Node): boolean {
     return isReachable || this.membersIndex < 0;
   }

@@ -1,6 +1,6 @@
 /**
- * Interprets the exchange of one attempt: an answer, or a failure with all that the decision about
- * a retry needs.
+ * Interprets the exchange of one attempt: a response body, or a failure with everything that is
+ * needed to decide on a retry.
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
@@ -15,7 +15,7 @@ import type { Exchange } from './transport.js';
 export interface Failure extends ErrorDetails {
   /** From `Retry-After`. */
   readonly retryAfterMs?: number | undefined;
-  /** The node gave no answer, or is shutting down: another one is to be tried next. */
+  /** The node did not respond, or is shutting down: try another one next. */
   readonly nodeFailed?: boolean;
   /** The node redirected the call to the leader (307). */
   readonly redirected?: boolean;
@@ -24,7 +24,7 @@ export interface Failure extends ErrorDetails {
 }
 
 /**
- * The body of an answer. Two problems are results, too: `key-not-found` of a read, and
+ * The body of a response. Two error responses also count as results: `key-not-found` of a read, and
  * `check-failed` of a transaction.
  */
 export type Answer = Readonly<Record<string, unknown>>;
@@ -50,7 +50,7 @@ export function interpret(
   return { failure, ...hints, ...(leader !== undefined && { leader }) };
 }
 
-/** What an answer says about the cluster. */
+/** What a response reveals about the cluster. */
 export function hintsOf(headers: IncomingHttpHeaders, body?: Answer): ClusterHints {
   const index = text(headers[HEADERS.members.toLowerCase()]) ?? '';
   // `KV-Leader: <id> <host:port>`
@@ -90,14 +90,14 @@ function isResult({ code, failed }: Answer): boolean {
   return code === 'key-not-found' || (code === 'check-failed' && Array.isArray(failed));
 }
 
-/** The failure for an answer with valid status and invalid content. */
+/** The failure for a response with a valid status and invalid content. */
 export function badResponse(message: string, cause?: unknown): Failure {
   return { code: 'bad-response', message, outcome: 'unknown', cause };
 }
 
-/** The failure for an answer, or a part of one, that was refused with this error. */
+/** The failure for a response, or a part of one, whose decoding threw this error. */
 export function unreadable(what: string, error: unknown): Failure {
-  // What a codec refuses is valid otherwise, and its error says which value it was.
+  // Only the codec failed, and its error already names the key.
   if (error instanceof KVError) return badResponse(error.message, error.cause);
   return badResponse(`${what} is invalid: ${messageOf(error)}`, error);
 }
@@ -131,8 +131,8 @@ function refusal(origin: string, status: number, headers: IncomingHttpHeaders, b
   const kind = isErrorCode(code) ? ERRORS[code] : undefined;
   const detail = text(body['detail']) ?? kind?.title ?? 'the answer is not one of a quorumkv node';
   const { retryable, currentRevision } = body;
-  // The server says `unknown` when a session has expired, because an earlier attempt may have been
-  // applied. The attempt that it answers was not.
+  // The server reports `unknown` when a session has expired, because an earlier attempt may have
+  // been applied. This attempt was not.
   const isNotApplied = code === 'session-expired' || body['outcome'] === 'not-applied';
   return {
     code,
@@ -149,7 +149,7 @@ function refusal(origin: string, status: number, headers: IncomingHttpHeaders, b
 }
 
 /**
- * The code of an answer without a problem document, from a proxy or from the parser of node:http.
+ * The code of a response without a problem document, from a proxy or from the parser of node:http.
  */
 function codeOfStatus(status: number): KVErrorCode {
   if (status === 413) return 'too-large';

@@ -55,12 +55,12 @@ export function abortedWith(signals: readonly (AbortSignalLike | undefined)[]): 
   return controller;
 }
 
-/** The value of a promise, or that waiting has ended before. */
+/** The value of a promise, unless the wait ended first. */
 export type TimedResult<T> = { readonly settled: true; readonly value: T } | { readonly settled: false };
 
 /**
- * Waits for a promise that never rejects, until `ms` have passed or the signal is aborted.
- * `isIdle`: does not keep the process alive.
+ * Waits for a promise that never rejects, until `ms` have passed or the signal is aborted. With
+ * `unref`, the timer does not keep the process alive.
  */
 export function within<T>(
   promise: Promise<T>,

@@ -48,12 +48,12 @@ interface NoToken extends Pick<Failed, 'timedOutMs' | 'cause'> {
 }
 
 /**
- * A request whose answer is an endless stream. `phaseMs` is the limit of getting a token, of
- * connecting, and of the headers of the answer.
+ * A request whose response is an endless stream. `phaseMs` is the limit of getting a token, of
+ * connecting, and of the response headers.
  */
 type StreamRequest = Pick<Request, 'url' | 'headers' | 'phaseMs' | 'signal'>;
 
-/** A stream of events (200), or any other answer as a whole. */
+/** A stream of events (200), or any other response, fully read. */
 export type StreamExchange =
   | Exchange
   | {
@@ -127,7 +127,7 @@ async function openStream(
       stream.destroy(new Error('the server switched to another protocol'));
     });
     const [{ statusCode: status, headers }] = (await once(stream, 'response')) as [PlainResponse];
-    // Any other answer with status 200 will never contain events.
+    // Any other response with status 200 will never contain events.
     if (status === 200 && headers['content-type']?.startsWith('text/event-stream') === true) {
       timeouts.clear();
       return { kind: 'streaming', headers, chunks: stream };
