@@ -5,12 +5,12 @@ import type { DeletePrefixResponse } from '../api/types.js';
 import { createAuth } from './operations/auth.js';
 import { createCluster } from './operations/cluster.js';
 import type { Codec } from './codec.js';
-import type { Answer } from './transport/response.js';
+import { fieldOf, type ResponseBody } from './transport/response.js';
 import { listEntries } from './operations/list.js';
 import { createElection } from './operations/election.js';
-import { createLeases, holdLease } from './operations/leases.js';
-import { acquire } from './operations/lock.js';
-import { deleteOperation, entryIn, getOperation, isFound, setOperation } from './operations/keys.js';
+import { createLeases, acquireLease } from './operations/leases.js';
+import { acquireLock } from './operations/lock.js';
+import { deleteOperation, entryIfFound, getOperation, isFound, setOperation } from './operations/keys.js';
 import { createAtomic, transact } from './operations/transaction.js';
 import type {
   CallOptions,
@@ -26,7 +26,7 @@ import type {
   WatchOptions,
 } from './options.js';
 import { optionsOf, settingsOf } from './settings.js';
-import { checkKeys, fieldOf, fullKey } from './operations/encoding.js';
+import { checkKeys, fullKey } from './operations/encoding.js';
 import type {
   Atomic,
   Auth,
@@ -101,12 +101,12 @@ export class KVClient<V = string> implements AsyncDisposable {
 
   /** Reads the value of a key; undefined if there is no such key. */
   get(key: string, options: ReadOptions = {}): Promise<V | undefined> {
-    return this.#read(key, options, (answer) => entryIn(this.#namespace, answer)?.value);
+    return this.#read(key, options, (body) => entryIfFound(this.#namespace, body)?.value);
   }
 
   /** Reads a key with its revision; undefined if there is no such key. */
   getEntry(key: string, options: EntryOptions = {}): Promise<KVEntry<V> | undefined> {
-    return this.#read(key, options, (answer) => entryIn(this.#namespace, answer));
+    return this.#read(key, options, (body) => entryIfFound(this.#namespace, body));
   }
 
   /**
@@ -115,7 +115,7 @@ export class KVClient<V = string> implements AsyncDisposable {
    */
   async getMany(keys: readonly string[], options: ReadOptions = {}): Promise<(V | undefined)[]> {
     checkKeys(keys);
-    const read = (answer: Answer) => entryIn(this.#namespace, answer)?.value;
+    const read = (body: ResponseBody) => entryIfFound(this.#namespace, body)?.value;
     return Promise.all(keys.map((key) => this.#read(key, options, read, true)));
   }
 
@@ -147,8 +147,9 @@ export class KVClient<V = string> implements AsyncDisposable {
    * namespace the prefix may be empty, which deletes all of its keys.
    */
   async deletePrefix(prefix: string, options?: CallOptions): Promise<number> {
-    const inside = this.#namespace.prefix;
-    const full = prefix === '' && inside !== '' ? inside : fullKey(inside, prefix, 'prefix');
+    const namespacePrefix = this.#namespace.prefix;
+    const full =
+      prefix === '' && namespacePrefix !== '' ? namespacePrefix : fullKey(namespacePrefix, prefix, 'prefix');
     const path = `${PATHS.kv}?${new URLSearchParams({ prefix: full }).toString()}`;
     const read = fieldOf<DeletePrefixResponse, 'deleted'>('deleted');
     return this.#namespace.request({ method: 'DELETE', path, read }, options);
@@ -190,10 +191,10 @@ export class KVClient<V = string> implements AsyncDisposable {
    * history.
    */
   watch(
-    what: { key: string } | { prefix: string },
+    target: { key: string } | { prefix: string },
     options: WatchOptions = {},
   ): AsyncIterableIterator<WatchEvent<V>> {
-    return watch(this.#namespace, what, options);
+    return watch(this.#namespace, target, options);
   }
 
   /**
@@ -203,7 +204,7 @@ export class KVClient<V = string> implements AsyncDisposable {
    * @throws {ConflictError} another client held it for all of `waitMs`.
    */
   async lock(key: string, options: LockOptions = {}): Promise<Lock> {
-    return acquire(this.#namespace, key, options);
+    return acquireLock(this.#namespace, key, options);
   }
 
   /** Returns the leader election among the clients that campaign for this key. */
@@ -216,7 +217,7 @@ export class KVClient<V = string> implements AsyncDisposable {
    * revoked, or expires because this client has disappeared.
    */
   async lease(options: LeaseOptions = {}): Promise<Lease<V>> {
-    return holdLease(this.#namespace, options);
+    return acquireLease(this.#namespace, options);
   }
 
   /**
@@ -227,7 +228,7 @@ export class KVClient<V = string> implements AsyncDisposable {
    */
   namespace(prefix: string): KVClient<V> {
     fullKey(this.#namespace.prefix, prefix, 'prefix');
-    return new KVClient(this.#namespace.within(prefix));
+    return new KVClient(this.#namespace.withPrefix(prefix));
   }
 
   /**
@@ -248,7 +249,7 @@ export class KVClient<V = string> implements AsyncDisposable {
   async #read<T>(
     key: string,
     options: EntryOptions,
-    read: (answer: Answer) => T,
+    read: (body: ResponseBody) => T,
     isPipelined?: boolean,
   ): Promise<T> {
     return this.#namespace.call(getOperation(this.#namespace, key, options, read, isPipelined), options);

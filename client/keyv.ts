@@ -14,7 +14,7 @@ const PREFIX_DEFAULT = 'keyv/';
 const SEPARATOR = '\u001f';
 
 /** How many keys `clear` deletes concurrently if there are too many for one write. */
-const CLEAR_KEYS = 256;
+const CLEAR_CONCURRENCY = 256;
 
 /** Options of the store, in addition to those of the client. */
 export interface KeyvQuorumOptions extends Omit<KVClientOptions, 'codec'> {
@@ -98,9 +98,9 @@ export class KeyvQuorum extends EventEmitter {
 
   /** Reads several entries in one round trip. */
   async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
-    const places = keys.map((key) => this.#placesOf(key));
-    const values = await this.#entries.getMany(places.flat());
-    return places.map(
+    const storedKeys = keys.map((key) => this.#storedKeysOf(key));
+    const values = await this.#entries.getMany(storedKeys.flat());
+    return storedKeys.map(
       ({ length }) => values.splice(0, length).find((value) => value !== undefined) as Value | undefined,
     );
   }
@@ -110,7 +110,7 @@ export class KeyvQuorum extends EventEmitter {
    * milliseconds since 1970.
    */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    const [place = key] = this.#placesOf(key);
+    const [place = key] = this.#storedKeysOf(key);
     await this.#entries.set(place, value, expiryOf(ttl));
     return true;
   }
@@ -138,7 +138,9 @@ export class KeyvQuorum extends EventEmitter {
 
   /** Deletes an entry. Resolves with true if it existed. */
   async delete(key: string): Promise<boolean> {
-    const deleted = await Promise.all(this.#placesOf(key).map((place) => this.#entries.delete(place)));
+    const deleted = await Promise.all(
+      this.#storedKeysOf(key).map((storedKey) => this.#entries.delete(storedKey)),
+    );
     return deleted.some(Boolean);
   }
 
@@ -201,7 +203,7 @@ export class KeyvQuorum extends EventEmitter {
    * The key of an entry, and other keys under which it may be stored. With `useKeyPrefix: false`,
    * Keyv 5 leaves the namespace to the store; quorumkv-client 0.1.0 ignored it.
    */
-  #placesOf(key: string): readonly string[] {
+  #storedKeysOf(key: string): readonly string[] {
     const { namespace } = this;
     if (namespace === undefined) return [key];
     const isPrefixed = [namespace, ...this.#otherNamespaces].some((name) => key.startsWith(`${name}:`));
@@ -219,7 +221,7 @@ export class KeyvQuorum extends EventEmitter {
     const keys: string[] = [];
     const remove = () => Promise.all(keys.splice(0).map((key) => this.#entries.delete(key)));
     for await (const { key } of this.#entries.list({ prefix, keysOnly: true }))
-      if (keys.push(key) === CLEAR_KEYS) await remove();
+      if (keys.push(key) === CLEAR_CONCURRENCY) await remove();
     await remove();
   }
 }
@@ -230,7 +232,7 @@ function prefixesOf(namespace: string | undefined): readonly string[] {
 }
 
 /** A `ttl` of at least this value is a timestamp: as a duration, it would be 31 years. */
-const DATE_MS_MIN = 1e12;
+const TIMESTAMP_MS_MIN = 1e12;
 
 /**
  * Keyv checks the expiry itself as well, so a longer `ttl` can safely be capped at the cluster's
@@ -241,6 +243,6 @@ function expiryOf(ttl: unknown): { readonly ttlMs?: number } {
   if (typeof ttl !== 'number' || Number.isNaN(ttl)) {
     throw invalidArgument('ttl', 'ttl must be a number of milliseconds');
   }
-  const leftMs = ttl >= DATE_MS_MIN ? ttl - Date.now() : ttl;
-  return { ttlMs: Math.min(Math.max(1, Math.ceil(leftMs)), TTL_MS_MAX) };
+  const remainingMs = ttl >= TIMESTAMP_MS_MIN ? ttl - Date.now() : ttl;
+  return { ttlMs: Math.min(Math.max(1, Math.ceil(remainingMs)), TTL_MS_MAX) };
 }

@@ -1,7 +1,7 @@
 /** A client's view of the key space, and the state that all its namespaces share. */
 
 import type { Consistency } from '../api/types.js';
-import { Call, type Context } from './calls/call.js';
+import { Call, type ClientContext } from './calls/call.js';
 import { CallRegistry } from './calls/call-registry.js';
 import type { Codec } from './codec.js';
 import { RequestQueue } from './calls/request-queue.js';
@@ -24,16 +24,16 @@ export class Namespace<V> implements KVClientOptions<V> {
   readonly endpoints: readonly string[];
   readonly settings: Settings<V>;
   readonly codec: Codec<V>;
-  readonly context: Context;
+  readonly context: ClientContext;
   /** The prefix of every key; empty for the client itself. */
   readonly prefix: string;
   /** The close signals of this namespace and its ancestors. */
   readonly closed: readonly AbortSignal[];
-  readonly #closing = new AbortController();
+  readonly #closeController = new AbortController();
 
   constructor(
     settings: Settings<V>,
-    context = contextOf(settings),
+    context = createContext(settings),
     prefix = '',
     closed: readonly AbortSignal[] = [],
   ) {
@@ -42,7 +42,7 @@ export class Namespace<V> implements KVClientOptions<V> {
     this.codec = settings.codec;
     this.context = context;
     this.prefix = prefix;
-    this.closed = [this.#closing.signal, ...closed];
+    this.closed = [this.#closeController.signal, ...closed];
   }
 
   static isNamespace<V>(options: string | readonly string[] | KVClientOptions<V>): options is Namespace<V> {
@@ -50,19 +50,19 @@ export class Namespace<V> implements KVClientOptions<V> {
   }
 
   /** A nested namespace. */
-  within(prefix: string): Namespace<V> {
+  withPrefix(prefix: string): Namespace<V> {
     return new Namespace(this.settings, this.context, this.prefix + prefix, this.closed);
   }
 
   /** The same keys with another codec. */
-  as<W>(codec: Codec<W>): Namespace<W> {
+  withCodec<W>(codec: Codec<W>): Namespace<W> {
     return new Namespace({ ...this.settings, codec }, this.context, this.prefix, this.closed);
   }
 
   /** Cancels the calls of this and all nested namespaces. The root also closes the connections. */
   close(): void {
-    this.#closing.abort();
-    this.context.calls.endClosed();
+    this.#closeController.abort();
+    this.context.calls.cancelClosed();
     if (this.closed.length > 1) return;
     this.context.members.stop();
     this.context.transport.destroy();
@@ -83,12 +83,12 @@ export class Namespace<V> implements KVClientOptions<V> {
     return this.call({ route: 'leader', isWrite: request.method !== 'GET', ...request }, options);
   }
 
-  levelOf({ consistency }: ReadOptions): Consistency {
+  consistencyFor({ consistency }: ReadOptions): Consistency {
     return consistencyOf(consistency, this.settings.consistency);
   }
 }
 
-function contextOf(settings: Settings<unknown>): Context {
+function createContext(settings: Settings<unknown>): ClientContext {
   const channel = {
     nodes: new Nodes(settings.endpoints),
     transport: createTransport(settings),
@@ -104,6 +104,6 @@ function contextOf(settings: Settings<unknown>): Context {
       any: new RequestQueue(shared, settings.endpoints.length, false),
     },
     calls: new CallRegistry(),
-    hangChecks: new Map(),
+    livenessProbes: new Map(),
   };
 }

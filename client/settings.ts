@@ -32,7 +32,7 @@ export function optionsOf<O extends Pick<KVClientOptions, 'endpoints'>>(
   rest: Omit<O, 'endpoints'> | undefined,
 ): O {
   if (!isEndpoints(argument) && rest === undefined) return argument;
-  if (!isEndpoints(argument) || (rest !== undefined && !isRest(rest)))
+  if (!isEndpoints(argument) || (rest !== undefined && !isOptionsWithoutEndpoints(rest)))
     throw invalidArgument(
       'options',
       'the options must be one object with endpoints, or an object without them after the endpoints',
@@ -40,15 +40,15 @@ export function optionsOf<O extends Pick<KVClientOptions, 'endpoints'>>(
   return { ...rest, endpoints: argument } as O;
 }
 
-function isRest(options: unknown): boolean {
+function isOptionsWithoutEndpoints(options: unknown): boolean {
   return typeof options === 'object' && options !== null && !('endpoints' in options);
 }
 
 /** Checks the options of a client and adds the defaults. Throws an `InvalidArgumentError`. */
 export function settingsOf<V>(options: KVClientOptions<V>) {
-  refuseUnknown(options, OPTIONS, '');
+  checkKnownOptions(options, OPTIONS, '');
   const retry = options.retry ?? {};
-  refuseUnknown(retry, RETRY_OPTIONS, 'retry.');
+  checkKnownOptions(retry, RETRY_OPTIONS, 'retry.');
   if (options.codec !== undefined) checkCodec(options.codec);
   const retryMs = (name: 'backoffBaseMs' | 'backoffMaxMs' | 'attemptTimeoutMs'): number =>
     duration(`retry.${name}`, retry[name], DEFAULTS.retry[name]);
@@ -71,27 +71,25 @@ export function settingsOf<V>(options: KVClientOptions<V>) {
 }
 
 const CALL_NAMES = ['signal', 'timeoutMs'];
+const READ_NAMES = [...CALL_NAMES, 'consistency', 'revision'];
 
-export const CALL_OPTIONS = Object.freeze({
+const CALL_OPTIONS = Object.freeze({
   plain: CALL_NAMES,
-  read: [...CALL_NAMES, 'consistency', 'verbose', 'revision'],
+  read: [...READ_NAMES, 'verbose'],
   set: [...CALL_NAMES, 'ttlMs', 'lease', 'ifAbsent', 'ifRevision'],
   lease: [...CALL_NAMES, 'ttlMs'],
   delete: [...CALL_NAMES, 'ifRevision'],
   atomicSet: ['ttlMs'],
   watch: ['signal', 'fromRevision', 'previous'],
   lock: [...CALL_NAMES, 'ttlMs', 'waitMs'],
-  list: [
-    ...CALL_NAMES,
-    ...['consistency', 'revision', 'prefix', 'start', 'end', 'limit', 'reverse', 'cursor', 'keysOnly'],
-  ],
+  list: [...READ_NAMES, 'prefix', 'start', 'end', 'limit', 'reverse', 'cursor', 'keysOnly'],
 });
 
 /**
  * Throws an `InvalidArgumentError` for unknown options, or a signal that is not an `AbortSignal`.
  */
 export function checkOptions(kind: keyof typeof CALL_OPTIONS, options: object): void {
-  refuseUnknown(options, CALL_OPTIONS[kind], '');
+  checkKnownOptions(options, CALL_OPTIONS[kind], '');
   const signal: unknown = 'signal' in options ? options.signal : undefined;
   if (signal === undefined) return;
   if (typeof signal !== 'object' || signal === null || !('addEventListener' in signal)) {
@@ -143,19 +141,19 @@ const TOKEN = /^[A-Za-z0-9._~+/-]{1,4096}=*$/;
 
 export function checkToken(token: unknown): string {
   if (typeof token === 'string' && TOKEN.test(token)) return token;
-  throw invalidArgument('auth.token', 'auth.token must be of letters, digits and ._~+/- (RFC 6750)');
+  throw invalidArgument('auth.token', 'auth.token may only contain letters, digits and ._~+/- (RFC 6750)');
 }
 
 function authOf(auth: unknown): AuthOptions | undefined {
   if (auth === undefined) return undefined;
-  refuseUnknown(auth, ['token'], 'auth.');
+  checkKnownOptions(auth, ['token'], 'auth.');
   const { token } = auth as Partial<AuthOptions>;
   return { token: typeof token === 'function' ? token : checkToken(token) };
 }
 
 function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {
   if (tls === undefined) return undefined;
-  refuseUnknown(tls, TLS_OPTIONS, 'tls.');
+  checkKnownOptions(tls, TLS_OPTIONS, 'tls.');
   if ((tls.cert === undefined) !== (tls.key === undefined)) {
     const [given, missing] = tls.cert === undefined ? ['tls.key', 'tls.cert'] : ['tls.cert', 'tls.key'];
     throw invalidArgument(given, `${given} needs ${missing}; give both, or none`);
@@ -168,17 +166,17 @@ function endpointsOf(value: unknown, scheme: 'http' | 'https'): readonly string[
   const endpoints = list.flatMap((item) =>
     typeof item === 'string' ? item.split(',').map((one) => one.trim()) : [item],
   );
-  const refusal = (fault: string) => invalidArgument('endpoints', `endpoints must ${fault}`);
+  const invalid = (requirement: string) => invalidArgument('endpoints', `endpoints must ${requirement}`);
   if (value === undefined || value === null || endpoints.length === 0)
-    throw refusal('name at least one node, such as http://localhost:8080');
+    throw invalid('name at least one node, such as http://localhost:8080');
   const origins = endpoints.map((endpoint) => {
     const origin = typeof endpoint === 'string' ? originOf(endpoint, scheme) : undefined;
     if (origin !== undefined) return origin;
     const form = 'http://host:port, https://host:port or host:port, without a path';
-    throw refusal(`be strings of the form ${form}, not ${JSON.stringify(endpoint)}`);
+    throw invalid(`be strings of the form ${form}, not ${JSON.stringify(endpoint)}`);
   });
   if (new Set(origins.map((origin) => origin.split(':', 1)[0])).size > 1)
-    throw refusal('be all http or all https: otherwise credentials would be sent unencrypted');
+    throw invalid('be all http or all https: otherwise credentials would be sent unencrypted');
   return [...new Set(origins)];
 }
 
@@ -192,7 +190,7 @@ function checkCodec(codec: { readonly encode: unknown; readonly decode: unknown 
 }
 
 // Plain JavaScript has no compiler that would find a misspelt option.
-export function refuseUnknown(options: unknown, known: readonly string[], path: string): void {
+export function checkKnownOptions(options: unknown, known: readonly string[], path: string): void {
   if (typeof options !== 'object' || options === null) {
     const name = path === '' ? 'the options' : path.slice(0, -1);
     const field = path === '' ? 'options' : name;

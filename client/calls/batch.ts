@@ -5,7 +5,7 @@ import { PATHS } from '../../api/paths.js';
 import type { Consistency } from '../../api/types.js';
 import { recordOutcome, type Channel } from '../transport/attempt.js';
 import type { ClusterHints } from '../transport/nodes.js';
-import { hintsOf, interpret, interpretResult, type Interpreted } from '../transport/response.js';
+import { hintsOf, interpret, interpretResult, type Interpretation } from '../transport/response.js';
 import type { Exchange } from '../transport/transport.js';
 import type { PendingCall } from './call.js';
 import type { Sessions } from './session.js';
@@ -44,7 +44,7 @@ export class Batch {
    * The first call has just failed on this node, but there is no better one. Other calls that
    * failed here may then join it.
    */
-  #isLastChoice = false;
+  #isLastResort = false;
 
   constructor(context: BatchContext) {
     this.#context = context;
@@ -66,15 +66,17 @@ export class Batch {
     const { key, value, consistency } = call.pipelined;
     const length = key.length + value.length;
     const isFirst = this.size === 0;
+    const isSameConsistency =
+      consistency === undefined || this.#consistency === undefined || consistency === this.#consistency;
     const fits =
       isFirst ||
       (this.#length + length <= BATCH_LENGTH_MAX &&
-        (consistency ?? this.#consistency) === (this.#consistency ?? consistency) &&
-        call.retryState.accepts(this.origin, nowMs, this.#isLastChoice));
+        isSameConsistency &&
+        call.retryState.accepts(this.origin, nowMs, this.#isLastResort));
     if (!fits || !this.#reserveNumber(call)) return false;
     if (isFirst) {
       this.origin = this.#context.nodes.pick(call.nodeRequest());
-      this.#isLastChoice = !call.retryState.accepts(this.origin, nowMs, false);
+      this.#isLastResort = !call.retryState.accepts(this.origin, nowMs, false);
     }
     call.batch = this;
     this.#calls.push(call);
@@ -98,11 +100,11 @@ export class Batch {
   }
 
   /** Called when a call stops waiting for the response. */
-  leave(isLate: boolean): void {
+  leave(isTimeout: boolean): void {
     if (this.#calls.some(({ isWaiting }) => isWaiting)) return;
     // Timeouts of calls may be shorter than that of an attempt, so this may be the only sign that
     // the node hangs.
-    if (isLate && this.isSent) this.#context.nodes.failed(this.origin);
+    if (isTimeout && this.isSent) this.#context.nodes.recordFailure(this.origin);
     this.#stop?.abort();
   }
 
@@ -127,7 +129,7 @@ export class Batch {
         this.isSent = true;
         // Calls that left while `auth.token` was awaited have released their sequence numbers.
         sent = this.#calls.filter(({ isWaiting }) => isWaiting);
-        return packed(sent);
+        return encodePipeline(sent);
       },
       signal,
       // Each call has a deadline of its own.
@@ -138,30 +140,33 @@ export class Batch {
   }
 
   #settle(sent: readonly PendingCall[], exchange: Exchange): void {
-    const isAnswered = exchange.kind === 'response' && exchange.status === 200;
-    const result: ClusterHints & Partial<Interpreted> = isAnswered
+    const isOk = exchange.kind === 'response' && exchange.status === 200;
+    const response: ClusterHints & Partial<Interpretation> = isOk
       ? hintsOf(exchange.headers)
       : interpret(this.origin, [], exchange);
     const { nodes } = this.#context;
-    if ('failure' in result) {
-      recordOutcome(nodes, this.origin, result, result.failure);
-      for (const call of this.#calls) call.receive(this.origin, { failure: result.failure });
+    if ('failure' in response) {
+      recordOutcome(nodes, this.origin, response, response.failure);
+      for (const call of this.#calls) call.receive(this.origin, { failure: response.failure });
       return;
     }
-    const answers = this.#answersOf(sent, (isAnswered && readResults(exchange.body)) || []);
-    const failures = answers.flatMap((one) => ('failure' in one ? [one.failure] : []));
-    const ofNode = failures.find(({ code, nodeFailed }) => nodeFailed === true || code === 'no-leader');
-    recordOutcome(nodes, this.origin, result, ofNode);
-    answers.forEach((one, at) => sent[at]?.receive(this.origin, one));
+    const results = this.#resultsOf(sent, (isOk && readResults(exchange.body)) || []);
+    const failures = results.flatMap((result) => ('failure' in result ? [result.failure] : []));
+    const nodeFailure = failures.find(({ code, nodeFailed }) => nodeFailed === true || code === 'no-leader');
+    recordOutcome(nodes, this.origin, response, nodeFailure);
+    results.forEach((result, index) => sent[index]?.receive(this.origin, result));
   }
 
-  #answersOf(sent: readonly PendingCall[], results: readonly PackedResult[]): readonly Interpreted[] {
+  #resultsOf(
+    sent: readonly PendingCall[],
+    packedResults: readonly PackedResult[],
+  ): readonly Interpretation[] {
     const failedKeys = new Set<string>();
-    return sent.map(({ isWrite, pipelined: { key } }, at) => {
-      const one = interpretResult(this.origin, key, results[at]);
+    return sent.map(({ isWrite, pipelined: { key } }, index) => {
+      const result = interpretResult(this.origin, key, packedResults[index]);
       // A failed condition is a result, and does not affect later calls on the key.
-      if ('answer' in one || one.failure.code === 'revision-mismatch') return one;
-      const { failure } = one;
+      if ('body' in result || result.failure.code === 'revision-mismatch') return result;
+      const { failure } = result;
       // The server refuses operations that follow a refused one on the same key, and limits the
       // size of all values in a response. Such calls may succeed alone. Retryable failures concern
       // the node or the cluster, and thus every call.
@@ -170,16 +175,16 @@ export class Batch {
         failure.outcome === 'not-applied' &&
         (failedKeys.has(key) || (!isWrite && failure.code === 'too-large'));
       failedKeys.add(key);
-      return isBatchRefusal ? { failure: { ...failure, retryable: true, isBatchRefusal } } : one;
+      return isBatchRefusal ? { failure: { ...failure, retryable: true, isBatchRefusal } } : result;
     });
   }
 }
 
 /** The body of `POST /pipeline`. */
-function packed(calls: readonly PendingCall[]): Buffer {
+function encodePipeline(calls: readonly PendingCall[]): Buffer {
   const writer = new PackedWriter();
-  const numbered = calls.find(({ sequence }) => sequence !== undefined);
-  const { clientId = 0, lowest = 0 } = numbered?.sequence?.session ?? {};
+  const firstWrite = calls.find(({ sequence }) => sequence !== undefined);
+  const { clientId = 0, lowest = 0 } = firstWrite?.sequence?.session ?? {};
   writer.session(clientId, lowest);
   for (const { pipelined, sequence } of calls) {
     const { kind, key, value } = pipelined;

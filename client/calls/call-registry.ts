@@ -1,8 +1,11 @@
 /** The pending calls of a client, and their deadlines. */
 
-import type { Call } from './call.js';
-
-type RegisteredCall = Pick<Call<unknown>, 'index' | 'deadlineMs' | 'expire' | 'endIfClosed'>;
+interface RegisteredCall {
+  index: number;
+  readonly deadlineMs: number;
+  expire(): void;
+  cancelIfClosed(): void;
+}
 
 /**
  * One timer serves all calls, since a timer each would cost more than everything else that a
@@ -37,8 +40,8 @@ export class CallRegistry {
     if (this.#calls.length === 0) this.#startTimer(Infinity);
   }
 
-  endClosed(): void {
-    for (const call of [...this.#calls]) call.endIfClosed();
+  cancelClosed(): void {
+    for (const call of [...this.#calls]) call.cancelIfClosed();
   }
 
   #startTimer(atMs: number): void {

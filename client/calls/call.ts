@@ -6,16 +6,22 @@ import type { AbortSignalLike } from '../options.js';
 import { attempt, resultOf } from '../transport/attempt.js';
 import type { MemberSearch } from '../transport/member-search.js';
 import type { NodeRequest, Route } from '../transport/nodes.js';
-import type { Interpreted } from '../transport/response.js';
+import type { Interpretation } from '../transport/response.js';
 import { onAbort, sleep } from '../transport/signals.js';
 import type { Batch, BatchContext } from './batch.js';
 import type { CallRegistry } from './call-registry.js';
-import type { AttemptResult, Bounds, FailedAttempt, Operation, PipelineOperation } from './operation.js';
+import type {
+  AttemptResult,
+  AttemptLimits,
+  FailedAttempt,
+  Operation,
+  PipelineOperation,
+} from './operation.js';
 import type { RequestQueue } from './request-queue.js';
 import { outcomeNote, RetryState } from './retry-state.js';
 import type { SequenceNumber, Waiter } from './session.js';
 
-interface Limits {
+interface CallLimits {
   readonly timeoutMs: number;
   readonly signal?: AbortSignalLike | undefined;
   /** Aborted when the client or the namespace is closed. */
@@ -23,12 +29,12 @@ interface Limits {
 }
 
 /** Shared by all calls of a client. */
-export interface Context extends BatchContext {
+export interface ClientContext extends BatchContext {
   readonly members: MemberSearch;
   readonly queues: Readonly<Record<Route, RequestQueue>>;
   readonly calls: CallRegistry;
   /** The liveness probes in flight, by node. Each resolves with true if the node hangs. */
-  readonly hangChecks: Map<string, Promise<boolean>>;
+  readonly livenessProbes: Map<string, Promise<boolean>>;
 }
 
 /** A call as its queue and its batch see it. */
@@ -62,16 +68,16 @@ export class Call<T> implements Waiter {
    * never waits for a call that has none.
    */
   sequence: SequenceNumber | undefined = undefined;
-  readonly #context: Context;
+  readonly #context: ClientContext;
   readonly #operation: Operation<T>;
-  readonly #limits: Limits;
+  readonly #limits: CallLimits;
   /** Ends the current attempt. */
   #settle: (result: AttemptResult<unknown>) => void = () => undefined;
   #isCancelled = false;
   /** Aborts the request or the backoff of this call only. */
   #stop: AbortController | undefined = undefined;
 
-  constructor(context: Context, operation: Operation<T>, limits: Limits) {
+  constructor(context: ClientContext, operation: Operation<T>, limits: CallLimits) {
     const startMs = now();
     this.deadlineMs = startMs + limits.timeoutMs;
     this.pipelined = operation.pipelined;
@@ -92,7 +98,7 @@ export class Call<T> implements Waiter {
     }
     if (signal?.aborted === true || this.#isClosed) throw this.#stopError();
     calls.add(this);
-    const ignore = signal && onAbort(signal, () => this.cancel());
+    const removeListener = signal && onAbort(signal, () => this.cancel());
     if (isPipelined(this)) queue.add(this);
     try {
       for (;;) {
@@ -101,13 +107,13 @@ export class Call<T> implements Waiter {
           this.#send();
         });
         if ('value' in result) return result.value as T;
-        await this.#pause(result);
+        await this.#backOff(result);
       }
     } finally {
       this.isSettled = true;
       calls.delete(this);
       this.sequence?.release();
-      ignore?.();
+      removeListener?.();
       // Later calls on the same key may be sent now.
       queue.wake();
     }
@@ -147,72 +153,72 @@ export class Call<T> implements Waiter {
   async sendAlone(origin: string): Promise<void> {
     this.isWaiting = false;
     const session = this.sequence?.header();
-    this.#settle(await attempt(this.#context, this.#operation, origin, this.#bounds(), session));
+    this.#settle(await attempt(this.#context, this.#operation, origin, this.#attemptLimits(), session));
   }
 
   /** Receives its result from the response to its batch, unless it has stopped waiting. */
-  receive(origin: string, interpreted: Interpreted): void {
+  receive(origin: string, result: Interpretation): void {
     if (!this.isWaiting) return;
     this.isWaiting = false;
-    this.#settle(resultOf(this.#operation, interpreted, origin));
+    this.#settle(resultOf(this.#operation, result, origin));
   }
 
   /** Called at the deadline. A request that was sent alone times out by itself. */
   expire(): void {
-    this.#leave(true);
+    this.#stopWaiting(true);
   }
 
-  endIfClosed(): void {
+  cancelIfClosed(): void {
     if (this.#isClosed) this.cancel();
   }
 
   /** Called when its signal is aborted, or its client or namespace is closed. */
   cancel(): void {
     this.#isCancelled = true;
-    this.#leave(false);
+    this.#stopWaiting(false);
     this.#stop?.abort();
   }
 
   /** Stops waiting for a sequence number, or for a batch. */
-  #leave(isLate: boolean): void {
+  #stopWaiting(isTimeout: boolean): void {
     const ms = this.deadlineMs - this.retryState.attemptStartMs;
-    const unnumbered = this.#context.sessions.leave(this, ms, isLate);
-    if (unnumbered !== undefined) this.#settle(unnumbered);
+    const sessionFailure = this.#context.sessions.leave(this, ms, isTimeout);
+    if (sessionFailure !== undefined) this.#settle(sessionFailure);
     if (!this.isWaiting) return;
     this.isWaiting = false;
     const origin = this.batch?.isSent === true ? this.batch.origin : undefined;
-    this.batch?.leave(isLate);
-    const what = origin === undefined ? 'it could not be sent' : `no answer from ${origin}`;
+    this.batch?.leave(isTimeout);
+    const what = origin === undefined ? 'it could not be sent' : `no response from ${origin}`;
     const message = `${what} within ${Math.round(ms)} ms`;
     const outcome = origin === undefined ? 'not-applied' : 'unknown';
     this.#settle({ origin, failure: { code: 'timeout', message, retryable: true, outcome } });
   }
 
   #send(): void {
-    const { isWrite, isUnguarded = false, isRepeatable = false, route } = this.#operation;
+    const { isWrite, isUnguarded = false, isIdempotent: isRepeatable = false, route } = this.#operation;
     const { nodes, queues, sessions } = this.#context;
-    const isPipelined = this.pipelined !== undefined;
+    const isBatched = this.pipelined !== undefined;
     const lacksNumber = isWrite && !isUnguarded && !isRepeatable && this.sequence === undefined;
     // The queue assigns sequence numbers to its calls when it sends them.
-    if (lacksNumber && !isPipelined) sessions.wait(this);
+    if (lacksNumber && !isBatched) sessions.wait(this);
     else if (lacksNumber && !sessions.isOpen) sessions.wait(this, () => this.#send());
-    else if (isPipelined) {
+    else if (isBatched) {
       this.isWaiting = true;
       queues[route].wake();
     } else void this.sendAlone(nodes.pick(this.nodeRequest()));
   }
 
-  #bounds(): Bounds {
+  #attemptLimits(): AttemptLimits {
     this.#stop ??= new AbortController();
     return { remainingMs: Math.max(0, this.deadlineMs - now()), signal: this.#stop.signal };
   }
 
   /** Waits until the next attempt is due. Throws the error of the call if there is none. */
-  async #pause(failed: FailedAttempt): Promise<void> {
+  async #backOff(failed: FailedAttempt): Promise<void> {
     this.retryState.failed(failed.failure);
     const nextMs = this.#isCancelled ? undefined : this.#nextAttemptMs(failed);
     const isInTime = nextMs !== undefined && nextMs + ATTEMPT_MIN_MS < this.deadlineMs;
-    if (isInTime) await sleep(nextMs - now(), this.#bounds().signal);
+    if (isInTime) await sleep(nextMs - now(), this.#attemptLimits().signal);
     if (this.#isCancelled) throw this.#stopError();
     // A busy event loop may have delayed the timer.
     if (!isInTime || now() >= this.deadlineMs) throw this.retryState.toError(failed.failure);
@@ -242,18 +248,18 @@ function isPipelined<T>(call: Call<T>): call is Call<T> & PendingCall {
 
 /** The error of an aborted call, or of one whose client was closed. */
 export function stopError(
-  { closed, signal }: Omit<Limits, 'timeoutMs'>,
+  { closed, signal }: Omit<CallLimits, 'timeoutMs'>,
   outcome: Outcome = 'not-applied',
 ): KVError {
-  const unconfirmed = outcomeNote(outcome);
+  const note = outcomeNote(outcome);
   if (closed.some(({ aborted }) => aborted))
-    return createError({ code: 'closed', message: `the client is closed${unconfirmed}`, outcome });
+    return createError({ code: 'closed', message: `the client is closed${note}`, outcome });
   const cause: unknown = signal?.reason;
   // The signal of a lock, a lease or a leadership that was lost.
   const why = cause instanceof KVError ? `: ${cause.message}` : '';
   return createError({
     code: 'aborted',
-    message: `the call was aborted${why}${unconfirmed}`,
+    message: `the call was aborted${why}${note}`,
     outcome,
     cause,
   });

@@ -2,7 +2,7 @@
 
 import type { OpKind } from '../../api/pipeline-codec.js';
 import type { Consistency } from '../../api/types.js';
-import type { Answer, Failure } from '../transport/response.js';
+import type { ResponseBody, Failure } from '../transport/response.js';
 import type { Route } from '../transport/nodes.js';
 import type { Limits } from '../transport/http.js';
 
@@ -32,7 +32,7 @@ export interface Operation<T> {
    * A write without a session that is retried after any failure, since applying it twice is
    * harmless.
    */
-  readonly isRepeatable?: boolean;
+  readonly isIdempotent?: boolean;
   readonly route: Route;
   /** The node to ask first. */
   readonly preferred?: string | undefined;
@@ -45,7 +45,7 @@ export interface Operation<T> {
   /** Present if the call may be sent in a batch. */
   readonly pipelined?: PipelineOperation | undefined;
   /** Returns the result of the call; throws if the response is invalid. */
-  read(answer: Answer, origin: string): T;
+  read(body: ResponseBody, origin: string): T;
 }
 
 export interface FailedAttempt {
@@ -56,4 +56,4 @@ export interface FailedAttempt {
 
 export type AttemptResult<T> = { readonly value: T } | FailedAttempt;
 
-export type Bounds = Pick<Limits, 'remainingMs' | 'signal'>;
+export type AttemptLimits = Pick<Limits, 'remainingMs' | 'signal'>;

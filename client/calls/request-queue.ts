@@ -67,12 +67,12 @@ export class RequestQueue {
   #nextBatch(): Batch {
     const batch = new Batch(this.#context);
     const nowMs = performance.now();
-    const held = new Set<string>();
+    const blockedKeys = new Set<string>();
     for (const call of this.#calls) {
       if (batch.isFull) break;
       const { key } = call.pipelined;
-      const isReady = call.isWaiting && call.batch === undefined && !held.has(key);
-      if ((!isReady || !batch.add(call, nowMs)) && this.#isOrdered) held.add(key);
+      const isReady = call.isWaiting && call.batch === undefined && !blockedKeys.has(key);
+      if ((!isReady || !batch.add(call, nowMs)) && this.#isOrdered) blockedKeys.add(key);
     }
     return batch;
   }

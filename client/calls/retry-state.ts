@@ -13,8 +13,6 @@ import type { FailedAttempt, Operation } from './operation.js';
  */
 const RENEWALS_MAX = 3;
 
-const NONE: ReadonlyMap<string, number> = new Map();
-
 const now = () => performance.now();
 
 type Target = Pick<Operation<unknown>, 'isWrite' | 'isUnguarded' | 'route' | 'preferred'>;
@@ -28,12 +26,12 @@ export class RetryState {
   readonly #retry: RetryPolicy;
   readonly #startedMs: number;
   /** When each node that sent `Retry-After` may be asked again. */
-  #readyTimes = NONE;
+  #readyTimes: Map<string, number> | undefined;
   /** The node of the last attempt, if another one is to be tried next. */
   #avoided: string | undefined;
   #attempts = 0;
   /** Consecutive redirects. */
-  #hops = 0;
+  #redirects = 0;
   #renewals = 0;
   /**
    * Not counted as attempts. They can't go on forever: the first call on each key of a batch, and
@@ -43,7 +41,7 @@ export class RetryState {
   /** The last error response, as opposed to a failure without a response. */
   #lastRefusal: Failure | undefined;
   /** The last failure to connect, with its cause, such as a certificate that is not trusted. */
-  #lastDisconnect: Failure | undefined;
+  #lastConnectionError: Failure | undefined;
 
   constructor(operation: Target, retry: RetryPolicy, startedMs: number) {
     this.#operation = operation;
@@ -61,18 +59,18 @@ export class RetryState {
    * Whether the next attempt may go to this node now. `isLastChoice`: even if the last one failed
    * there.
    */
-  accepts(origin: string, nowMs: number, isLastChoice: boolean): boolean {
-    return (isLastChoice || origin !== this.#avoided) && this.#readyAt(origin) <= nowMs;
+  accepts(origin: string, nowMs: number, isLastResort: boolean): boolean {
+    return (isLastResort || origin !== this.#avoided) && this.#readyAt(origin) <= nowMs;
   }
 
   #readyAt(origin: string): number {
-    return this.#readyTimes.get(origin) ?? 0;
+    return this.#readyTimes?.get(origin) ?? 0;
   }
 
   failed(failure: Failure): void {
     this.#attempts += 1;
     if (failure.nodeFailed !== true) this.#lastRefusal = failure;
-    if (failure.code === 'unavailable' && failure.cause !== undefined) this.#lastDisconnect = failure;
+    if (failure.code === 'unavailable' && failure.cause !== undefined) this.#lastConnectionError = failure;
     // Reads change nothing.
     if (failure.outcome === 'unknown' && this.#operation.isWrite) this.outcome = 'unknown';
   }
@@ -85,18 +83,18 @@ export class RetryState {
     if (failure.retryable !== true || counted >= this.#retry.attemptsMax) return undefined;
     // One redirect to the leader is normal, but two nodes that redirect to each other must not
     // cause a busy loop.
-    this.#hops = failure.redirected === true ? this.#hops + 1 : 0;
-    const backoff = this.#hops === 1 ? 0 : backoffMs(this.#retry, this.#attempts);
+    this.#redirects = failure.redirected === true ? this.#redirects + 1 : 0;
+    const backoff = this.#redirects === 1 ? 0 : backoffMs(this.#retry, this.#attempts);
     const readyMs = now() + (failure.retryAfterMs ?? 0);
     // All nodes forward such calls to the same leader, so another node would do no better, and may
     // be down.
-    const busy =
+    const isLeaderBusy =
       this.#operation.route === 'leader' &&
       (failure.code === 'overloaded' || failure.code === 'rate-limited');
-    this.#avoided = busy || failure.isBatchRefusal === true ? undefined : origin;
-    if (origin !== undefined) this.#readyTimes = new Map(this.#readyTimes).set(origin, readyMs);
+    this.#avoided = isLeaderBusy || failure.isBatchRefusal === true ? undefined : origin;
+    if (origin !== undefined) (this.#readyTimes ??= new Map()).set(origin, readyMs);
     // Other refusals concern only the node that responded.
-    const nextMs = busy ? readyMs : Math.max(now(), nodes.earliest(this.nodeRequest()));
+    const nextMs = isLeaderBusy ? readyMs : Math.max(now(), nodes.earliest(this.nodeRequest()));
     return (this.attemptStartMs = nextMs + backoff);
   }
 
@@ -122,8 +120,8 @@ export class RetryState {
     // If other nodes are down, the last error response may explain why: that node may be waiting
     // for its first peers, for example. And a timeout explains nothing if the call's deadline cut
     // the last attempt short.
-    const before = this.#lastRefusal ?? (failure.code === 'timeout' ? this.#lastDisconnect : undefined);
-    const lastRefusal = failure.nodeFailed === true ? before : undefined;
+    const earlier = this.#lastRefusal ?? (failure.code === 'timeout' ? this.#lastConnectionError : undefined);
+    const lastRefusal = failure.nodeFailed === true ? earlier : undefined;
     // Which node was tried last is arbitrary. If one reported that there is no leader, prefer that.
     const leaderless = failure.code === 'unavailable' && lacksLeader(lastRefusal) ? lastRefusal : undefined;
     const reported = leaderless ?? failure;
@@ -148,7 +146,7 @@ export function outcomeNote(outcome: Outcome): string {
  * The wait before the next attempt: exponential backoff with full jitter, so that clients that
  * failed together do not retry together (M. Brooker, "Exponential Backoff and Jitter", 2015).
  */
-export function backoffMs(policy: RetryPolicy, failedAttempts: number): number {
+function backoffMs(policy: RetryPolicy, failedAttempts: number): number {
   const bound = Math.min(policy.backoffMaxMs, policy.backoffBaseMs * 2 ** Math.min(failedAttempts - 1, 30));
   return Math.random() * bound;
 }

@@ -5,20 +5,20 @@
 
 import { SESSION_WINDOW } from '../../api/limits.js';
 import { PATHS } from '../../api/paths.js';
-import { textOf } from '../operations/encoding.js';
+import { stringField } from '../transport/response.js';
 import { attempt, type Channel } from '../transport/attempt.js';
 import type { NodeRequest } from '../transport/nodes.js';
 import type { FailedAttempt, Operation } from './operation.js';
 
 /** Opens a session. Not a write: if it is opened twice, the extra one expires. */
-const OPEN: Operation<number> = {
+const OPEN_SESSION: Operation<number> = {
   isWrite: false,
   route: 'leader',
   method: 'POST',
   path: PATHS.sessions,
   statuses: [201],
-  read: (answer) => {
-    const clientId = textOf(answer, 'clientId');
+  read: (body) => {
+    const clientId = stringField(body, 'clientId');
     if (/^\d{1,15}$/.test(clientId)) return Number(clientId);
     throw new Error('the field clientId is not a number');
   },
@@ -37,12 +37,12 @@ export class Sessions {
   readonly #channel: Channel;
   #session: Session | undefined;
   /** The request for a session, which all waiters share. */
-  #opening: { readonly origin: string; readonly stop: AbortController } | undefined;
+  #openRequest: { readonly origin: string; readonly stop: AbortController } | undefined;
   /**
    * In order, with their `onOpen`. They have no timers or signals of their own, since there may be
    * thousands.
    */
-  readonly #waiting = new Map<Waiter, (() => void) | undefined>();
+  readonly #waiters = new Map<Waiter, (() => void) | undefined>();
 
   constructor(channel: Channel) {
     this.#channel = channel;
@@ -54,7 +54,7 @@ export class Sessions {
 
   /** The next number, if one is free and nobody waits for it. `clientId`: only in this session. */
   take(clientId = this.#session?.clientId): SequenceNumber | undefined {
-    return this.#waiting.size === 0 && clientId === this.#session?.clientId
+    return this.#waiters.size === 0 && clientId === this.#session?.clientId
       ? this.#session?.next()
       : undefined;
   }
@@ -64,7 +64,7 @@ export class Sessions {
    * no number is taken, and that is called instead as soon as a session is open.
    */
   wait(waiter: Waiter, onOpen?: () => void): void {
-    this.#waiting.set(waiter, onOpen);
+    this.#waiters.set(waiter, onOpen);
     this.#serve();
   }
 
@@ -72,45 +72,45 @@ export class Sessions {
    * Removes a waiter that has waited for `ms`, and returns its failure; undefined if it was not
    * waiting any more.
    */
-  leave(waiter: Waiter, ms: number, isLate: boolean): FailedAttempt | undefined {
-    if (!this.#waiting.delete(waiter)) return undefined;
-    const opening = this.#opening;
+  leave(waiter: Waiter, ms: number, isTimeout: boolean): FailedAttempt | undefined {
+    if (!this.#waiters.delete(waiter)) return undefined;
+    const request = this.#openRequest;
     const time = `${Math.round(ms)} ms`;
     const message =
-      opening === undefined
+      request === undefined
         ? `${SESSION_WINDOW} writes have started since the oldest pending one, which has not settled within ${time}`
-        : `no session from ${opening.origin} within ${time}`;
-    if (opening !== undefined && isLate) this.#channel.nodes.failed(opening.origin);
-    if (this.#waiting.size === 0) {
-      this.#opening = undefined;
-      opening?.stop.abort();
+        : `no session from ${request.origin} within ${time}`;
+    if (request !== undefined && isTimeout) this.#channel.nodes.recordFailure(request.origin);
+    if (this.#waiters.size === 0) {
+      this.#openRequest = undefined;
+      request?.stop.abort();
     }
-    const nodeFailed = opening !== undefined;
-    return { origin: opening?.origin, failure: { code: 'timeout', message, retryable: true, nodeFailed } };
+    const nodeFailed = request !== undefined;
+    return { origin: request?.origin, failure: { code: 'timeout', message, retryable: true, nodeFailed } };
   }
 
   #serve(): void {
-    for (const [waiter, onOpen] of this.#waiting) {
+    for (const [waiter, onOpen] of this.#waiters) {
       const sequence = onOpen === undefined ? this.#session?.next() : undefined;
       if (!this.isOpen || (onOpen === undefined && sequence === undefined)) break;
-      this.#waiting.delete(waiter);
+      this.#waiters.delete(waiter);
       onOpen?.();
       if (sequence !== undefined) waiter.enter(sequence);
     }
-    const [first] = this.#waiting.keys();
-    if (first !== undefined && !this.isOpen && this.#opening === undefined)
+    const [first] = this.#waiters.keys();
+    if (first !== undefined && !this.isOpen && this.#openRequest === undefined)
       void this.#open(first.nodeRequest());
   }
 
   async #open(nodeRequest: NodeRequest): Promise<void> {
     const { nodes, retry } = this.#channel;
-    const opening = { origin: nodes.pick(nodeRequest), stop: new AbortController() };
-    this.#opening = opening;
-    const bounds = { remainingMs: retry.attemptTimeoutMs, signal: opening.stop.signal };
-    const opened = await attempt(this.#channel, OPEN, opening.origin, bounds);
+    const request = { origin: nodes.pick(nodeRequest), stop: new AbortController() };
+    this.#openRequest = request;
+    const limits = { remainingMs: retry.attemptTimeoutMs, signal: request.stop.signal };
+    const opened = await attempt(this.#channel, OPEN_SESSION, request.origin, limits);
     // Nobody waits for it any more.
-    if (this.#opening !== opening) return;
-    this.#opening = undefined;
+    if (this.#openRequest !== request) return;
+    this.#openRequest = undefined;
     if ('value' in opened) {
       this.#session = new Session(opened.value, () => this.#serve());
       this.#serve();
@@ -118,8 +118,8 @@ export class Sessions {
     }
     // No write was sent.
     const failed: FailedAttempt = { ...opened, failure: { ...opened.failure, outcome: 'not-applied' } };
-    const waiters = [...this.#waiting.keys()];
-    this.#waiting.clear();
+    const waiters = [...this.#waiters.keys()];
+    this.#waiters.clear();
     for (const waiter of waiters) waiter.enter(failed);
   }
 }

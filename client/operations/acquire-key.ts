@@ -5,18 +5,18 @@ import { CompactedError, createError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { LockOptions } from '../options.js';
 import { duration } from '../settings.js';
-import { abortedWith, onAbort, sleep } from '../transport/signals.js';
+import { linkedController, onAbort, sleep } from '../transport/signals.js';
 import { startOfWatch, watch } from './watch.js';
 
 /** How often a held key is polled; less often while a watch would report its release. */
 const POLL_MS_MIN = 25;
 const POLL_MS_MAX = 500;
-const POLL_MS_WATCHED = 5_000;
+const POLL_MS_WHILE_WATCHING = 5_000;
 
 const now = () => performance.now();
 
 /** What was acquired, or the revision of the key that another client has set. */
-type Attempted<T> =
+type AcquireResult<T> =
   | { readonly acquired: T }
   | {
       /** Null: the key is gone; undefined: not known, so it is tried again at once. */
@@ -24,7 +24,7 @@ type Attempted<T> =
       readonly cause?: unknown;
     };
 
-interface Limits extends Pick<LockOptions, 'signal'> {
+interface WaitLimits extends Pick<LockOptions, 'signal'> {
   readonly deadlineMs: number;
   /** The message of the error at the deadline. */
   readonly message: string;
@@ -33,10 +33,10 @@ interface Limits extends Pick<LockOptions, 'signal'> {
 export async function acquireKey<T>(
   namespace: Namespace<unknown>,
   key: string,
-  { deadlineMs, message, signal }: Limits,
-  attempt: () => Promise<Attempted<T>>,
+  { deadlineMs, message, signal }: WaitLimits,
+  attempt: () => Promise<AcquireResult<T>>,
 ): Promise<T> {
-  let release: ReturnType<typeof releaseOf> | undefined;
+  let watcher: ReturnType<typeof watchRelease> | undefined;
   try {
     for (;;) {
       const result = await attempt();
@@ -44,11 +44,11 @@ export async function acquireKey<T>(
       if (now() >= deadlineMs)
         throw createError({ code: 'revision-mismatch', message, retryable: true, ...result });
       if (result.currentRevision === undefined) continue;
-      release ??= releaseOf(namespace, key, result.currentRevision, signal);
-      await release.next(deadlineMs - now());
+      watcher ??= watchRelease(namespace, key, result.currentRevision, signal);
+      await watcher.wait(deadlineMs - now());
     }
   } finally {
-    release?.end();
+    watcher?.end();
   }
 }
 
@@ -58,13 +58,13 @@ export function waitMsOf({ waitMs }: Pick<LockOptions, 'waitMs'>, fallback: numb
 }
 
 /** Waits until the key is deleted: with a watch, or by polling if that fails. */
-function releaseOf(
+function watchRelease(
   namespace: Namespace<unknown>,
   key: string,
   currentRevision: string | null,
   signal: LockOptions['signal'],
 ) {
-  const stop = abortedWith([...namespace.closed, signal]);
+  const stop = linkedController([...namespace.closed, signal]);
   const limits = { signal: stop.signal };
   let isWatching = currentRevision !== null;
   let polls = 0;
@@ -73,7 +73,7 @@ function releaseOf(
 
   const follow = async (): Promise<void> => {
     // Only the deletion matters, so any codec will do.
-    const raw = namespace.as(codecs.bytes);
+    const raw = namespace.withCodec(codecs.bytes);
     let from = BigInt(currentRevision ?? 0) + 1n;
     for (;;) {
       try {
@@ -95,14 +95,14 @@ function releaseOf(
 
   return {
     /** Resolves when it is worth trying again, at the latest after `ms`. */
-    async next(ms: number): Promise<void> {
-      const longest = isWatching
-        ? POLL_MS_WATCHED
+    async wait(ms: number): Promise<void> {
+      const intervalMs = isWatching
+        ? POLL_MS_WHILE_WATCHING
         : Math.min(POLL_MS_MAX, POLL_MS_MIN * 2 ** Math.min(polls, 10));
       polls += 1;
       // Half of the interval is random, so that clients that wait for the same key do not all
       // retry at once.
-      await sleep(Math.min(longest * (0.5 + Math.random() / 2), ms), wake.signal);
+      await sleep(Math.min(intervalMs * (0.5 + Math.random() / 2), ms), wake.signal);
       if (!stop.signal.aborted) wake = new AbortController();
     },
     end: () => stop.abort(),

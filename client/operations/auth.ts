@@ -5,10 +5,11 @@ import type { AuthResponse, QuotasResponse, TokenResponse } from '../../api/type
 import type { Operation } from '../calls/operation.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
-import { refuseUnknown } from '../settings.js';
+import { checkKnownOptions } from '../settings.js';
 import type { Auth } from '../types.js';
-import { CHANGE } from './cluster.js';
-import { bodyWith, fieldOf, filled } from './encoding.js';
+import { ADMIN_WRITE } from './cluster.js';
+import { bodyWith, fieldOf } from '../transport/response.js';
+import { nonEmptyString } from './encoding.js';
 
 const USER_FIELDS = ['roles', 'grant', 'revoke', 'password', 'requestsPerSecond'];
 const ROLE_FIELDS = ['rules', 'grant', 'revoke'];
@@ -20,25 +21,26 @@ export function createAuth(namespace: Namespace<unknown>): Auth {
     path: string,
     options?: CallOptions,
     body?: unknown,
-  ): Promise<void> => namespace.request({ ...CHANGE, method, path, body, read: () => undefined }, options);
+  ): Promise<void> =>
+    namespace.request({ ...ADMIN_WRITE, method, path, body, read: () => undefined }, options);
   return Object.freeze<Auth>({
     status: (options) =>
       namespace.request({ method: 'GET', path: PATHS.auth, read: bodyWith<AuthResponse>('users') }, options),
     require: (required, options) => send('PATCH', PATHS.auth, options, { required }),
     setUser: async (name, user, options) => {
-      refuseUnknown(user, USER_FIELDS, 'user.');
+      checkKnownOptions(user, USER_FIELDS, 'user.');
       return send('PUT', pathOf('users', name), options, user);
     },
     deleteUser: async (name, options) => send('DELETE', pathOf('users', name), options),
     createToken: async (name, options) => {
       const path = `${pathOf('users', name)}/tokens`;
       const read = bodyWith<TokenResponse>('token');
-      return namespace.request({ ...CHANGE, method: 'POST', path, read }, options);
+      return namespace.request({ ...ADMIN_WRITE, method: 'POST', path, read }, options);
     },
     revokeToken: async (name, id, options) =>
       send('DELETE', `${pathOf('users', name)}/tokens/${encodeURIComponent(id)}`, options),
     setRole: async (name, role, options) => {
-      refuseUnknown(role, ROLE_FIELDS, 'role.');
+      checkKnownOptions(role, ROLE_FIELDS, 'role.');
       return send('PUT', pathOf('roles', name), options, role);
     },
     deleteRole: async (name, options) => send('DELETE', pathOf('roles', name), options),
@@ -47,12 +49,12 @@ export function createAuth(namespace: Namespace<unknown>): Auth {
       return namespace.request({ method: 'GET', path: QUOTAS, read }, options);
     },
     setQuota: async (prefix, limits, options) => {
-      refuseUnknown(limits, ['keysMax', 'bytesMax'], 'limits.');
+      checkKnownOptions(limits, ['keysMax', 'bytesMax'], 'limits.');
       return send('PUT', QUOTAS, options, { prefix, ...limits });
     },
   });
 }
 
 function pathOf(kind: 'users' | 'roles', name: unknown): string {
-  return `${PATHS.auth}/${kind}/${encodeURIComponent(filled('name', name))}`;
+  return `${PATHS.auth}/${kind}/${encodeURIComponent(nonEmptyString('name', name))}`;
 }

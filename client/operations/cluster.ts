@@ -11,15 +11,15 @@ import type {
 import type { Operation } from '../calls/operation.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
-import { count, refuseUnknown } from '../settings.js';
-import type { Answer } from '../transport/response.js';
+import { count, checkKnownOptions } from '../settings.js';
+import { bodyWith, fieldOf, type ResponseBody } from '../transport/response.js';
 import type { ChangeResult, Cluster, NewMember, SnapshotResult } from '../types.js';
-import { bodyWith, fieldOf, filled } from './encoding.js';
+import { nonEmptyString } from './encoding.js';
 
 /** Changes to the cluster or its users are sent without a session. */
-export const CHANGE = { isUnguarded: true, statuses: [200, 201, 202] };
+export const ADMIN_WRITE = { isUnguarded: true, statuses: [200, 201, 202] };
 
-const ADDRESSES = ['id', 'raft', 'rpc', 'http'] as const;
+const REQUIRED_FIELDS = ['id', 'raft', 'rpc', 'http'] as const;
 
 export function createCluster(namespace: Namespace<unknown>): Cluster {
   const get = <T>(path: string, read: Operation<T>['read'], options?: CallOptions): Promise<T> =>
@@ -29,7 +29,8 @@ export function createCluster(namespace: Namespace<unknown>): Cluster {
     path: string,
     options?: CallOptions,
     body?: unknown,
-  ): Promise<ChangeResult> => namespace.request({ ...CHANGE, method, path, body, read: changeOf }, options);
+  ): Promise<ChangeResult> =>
+    namespace.request({ ...ADMIN_WRITE, method, path, body, read: changeOf }, options);
   return Object.freeze<Cluster>({
     status: (options) => get(PATHS.clusterStatus, bodyWith<ClusterStatusResponse>('members'), options),
     members: (options) => get(PATHS.members, fieldOf<MembersReport, 'members'>('members'), options),
@@ -37,31 +38,31 @@ export function createCluster(namespace: Namespace<unknown>): Cluster {
     removeMember: async (id, options) => send('DELETE', memberPath(id), options),
     promote: async (id, options) => send('POST', `${memberPath(id)}/promote`, options),
     transferLeadership: async (to, options) =>
-      send('POST', PATHS.transfer, options, to === undefined ? {} : { to: filled('id', to) }),
+      send('POST', PATHS.transfer, options, to === undefined ? {} : { to: nonEmptyString('id', to) }),
     log: async (limit, options) => {
       const query = count('limit', limit) === undefined ? '' : `?limit=${String(limit)}`;
       return get(PATHS.clusterLog + query, fieldOf<LogResponse, 'entries'>('entries'), options);
     },
     snapshot: (options) =>
-      namespace.request({ ...CHANGE, method: 'POST', path: PATHS.snapshot, read: snapshotOf }, options),
+      namespace.request({ ...ADMIN_WRITE, method: 'POST', path: PATHS.snapshot, read: snapshotOf }, options),
   });
 }
 
 function memberOf(member: NewMember): NewMember {
-  refuseUnknown(member, [...ADDRESSES, 'voter'], 'member.');
-  for (const field of ADDRESSES) filled(`member.${field}`, member[field]);
+  checkKnownOptions(member, [...REQUIRED_FIELDS, 'voter'], 'member.');
+  for (const field of REQUIRED_FIELDS) nonEmptyString(`member.${field}`, member[field]);
   return member;
 }
 
 function memberPath(id: string): string {
-  return `${PATHS.members}/${encodeURIComponent(filled('id', id))}`;
+  return `${PATHS.members}/${encodeURIComponent(nonEmptyString('id', id))}`;
 }
 
 function changeOf({ waitingFor }: Partial<ChangeResponse>): ChangeResult {
   return waitingFor === undefined ? { done: true } : { done: false, waitingFor };
 }
 
-function snapshotOf(answer: Answer): SnapshotResult {
-  const change = changeOf(answer);
-  return change.done ? { done: true, snapshot: bodyWith<SnapshotResponse>('id')(answer) } : change;
+function snapshotOf(body: ResponseBody): SnapshotResult {
+  const change = changeOf(body);
+  return change.done ? { done: true, snapshot: bodyWith<SnapshotResponse>('id')(body) } : change;
 }

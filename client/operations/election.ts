@@ -8,8 +8,8 @@ import type { Election, Leadership, Lease } from '../types.js';
 import { acquireKey, waitMsOf } from './acquire-key.js';
 import { fullKey } from './encoding.js';
 import { readEntry } from './keys.js';
-import { holdLease } from './leases.js';
-import { endable, startOfWatch, watch } from './watch.js';
+import { acquireLease } from './leases.js';
+import { interruptible, startOfWatch, watch } from './watch.js';
 
 export function createElection<V>(namespace: Namespace<V>, key: string): Election<V> {
   fullKey(namespace.prefix, key);
@@ -29,7 +29,7 @@ export function createElection<V>(namespace: Namespace<V>, key: string): Electio
           yield event.type === 'put' ? { key, value: event.value, revision: event.revision } : undefined;
         }
       };
-      return endable(follow(), () => void changes?.return());
+      return interruptible(follow(), () => void changes?.return());
     },
   });
 }
@@ -48,7 +48,7 @@ async function campaign<V>(
   return acquireKey(namespace, key, { deadlineMs, message, signal }, async () => {
     const leader = await readEntry(namespace, key, limits);
     if (leader !== undefined) return { currentRevision: leader.revision };
-    const lease = await holdLease(namespace, { ttlMs, ...limits });
+    const lease = await acquireLease(namespace, { ttlMs, ...limits });
     try {
       const { revision } = await lease.set(key, value, { ifAbsent: true, ...limits });
       if (lease.isAlive()) return { acquired: leadershipOf(namespace, key, lease, revision) };
@@ -77,17 +77,13 @@ function leadershipOf<V>(
     const fromRevision = String(BigInt(revision) + 1n);
     const ended = AbortSignal.any([resigned.signal, lease.signal]);
     for await (const event of watch(namespace, { key }, { fromRevision, signal: ended })) {
-      const message = `the leadership of ${JSON.stringify(key)} is lost: somebody changed the key (${event.type})`;
+      const message = `the leadership of ${JSON.stringify(key)} is lost: another client changed the key (${event.type})`;
       deposed.abort(createError({ code: 'revision-mismatch', message, retryable: true }));
       return;
     }
   };
   // Without the watch, the lease still bounds the leadership.
   follow().catch(() => undefined);
-  const end = async (): Promise<void> => {
-    resigned.abort();
-    await lease[Symbol.asyncDispose]();
-  };
   return Object.freeze<Leadership>({
     revision,
     signal: AbortSignal.any([deposed.signal, lease.signal]),
@@ -99,6 +95,9 @@ function leadershipOf<V>(
         if (!(error instanceof KVError) || error.code !== 'lease-not-found') throw error;
       });
     },
-    [Symbol.asyncDispose]: end,
+    async [Symbol.asyncDispose]() {
+      resigned.abort();
+      await lease[Symbol.asyncDispose]();
+    },
   });
 }

@@ -8,7 +8,7 @@ import type { Namespace } from '../namespace.js';
 import type { SetOptions } from '../options.js';
 import { count, flag } from '../settings.js';
 import type { Route } from '../transport/nodes.js';
-import { isRecord, type Answer } from '../transport/response.js';
+import { isRecord, type ResponseBody } from '../transport/response.js';
 import type { KVEntry, KVKey } from '../types.js';
 
 /** The key as it is stored. Throws an `InvalidArgumentError` for an invalid key. */
@@ -26,14 +26,16 @@ export function routeOf(consistency: Consistency): Route {
 }
 
 /** The query parameter for a consistency level; none for the default. */
-export function named(consistency: Consistency = 'linearizable'): { readonly consistency?: Consistency } {
+export function consistencyQuery(consistency: Consistency = 'linearizable'): {
+  readonly consistency?: Consistency;
+} {
   return consistency === 'linearizable' ? {} : { consistency };
 }
 
 /** Throws an `InvalidArgumentError` unless it is a non-empty string. */
-export function filled(field: string, value: unknown): string {
+export function nonEmptyString(field: string, value: unknown): string {
   if (typeof value === 'string' && value !== '') return value;
-  throw invalidArgument(field, `${field} must be a string that is not empty`);
+  throw invalidArgument(field, `${field} must be a non-empty string`);
 }
 
 /** Throws an `InvalidArgumentError` unless it is an array. */
@@ -76,17 +78,17 @@ export function conditionsOf({ ttlMs, lease, ifAbsent, ifRevision }: SetOptions)
 /** The key without the namespace; throws if it is missing or not in the namespace. */
 export function innerKey(namespace: string, key: unknown): string {
   if (typeof key === 'string' && key.startsWith(namespace)) return key.slice(namespace.length);
-  throw new Error('a key is missing, or it is not of this namespace');
+  throw new Error('a key is missing, or outside this namespace');
 }
 
 /** The entry in a response; throws if it is invalid. */
 export function entryOf<V>({ codec, prefix }: Namespace<V>, body: unknown): KVEntry<V> {
   const { key, ...facts } = keyOf(prefix, body);
-  return { key, value: decodedValue(codec, key, body as Answer), ...facts };
+  return { key, value: decodeValue(codec, key, body as ResponseBody), ...facts };
 }
 
 /** Decodes the value in a response or event; throws a `KVError` that names the key. */
-export function decodedValue<V>(codec: Codec<V>, key: string, body: Answer): V {
+export function decodeValue<V>(codec: Codec<V>, key: string, body: ResponseBody): V {
   try {
     return codec.decode(bytesOf(body));
   } catch (cause) {
@@ -103,34 +105,11 @@ export function keyOf(namespace: string, body: unknown): KVKey {
   return { ...(entry as unknown as KVKey), key: innerKey(namespace, entry['key']) };
 }
 
-/** A string field of an answer to a write; throws if it is missing. */
-export function textOf(answer: Answer, field: string): string {
-  const value = answer[field];
-  if (typeof value !== 'string') throw new Error(`the field ${field} is missing`);
-  return value;
-}
-
-/**
- * Reads the body of an answer; throws if `field` is missing. Its type is that of the server: only
- * the fields that this package needs are checked.
- */
-export function bodyWith<Body>(field: keyof Body & string): (answer: Answer) => Body {
-  return (answer) => {
-    if (answer[field] !== undefined) return answer as Body;
-    throw new Error(`the field ${field} is missing`);
-  };
-}
-
-export function fieldOf<Body, Name extends keyof Body & string>(name: Name): (answer: Answer) => Body[Name] {
-  const read = bodyWith<Body>(name);
-  return (answer) => read(answer)[name];
-}
-
 /**
  * Encodes a value with the codec. Bytes are copied, since the caller may change them later. Throws
  * an `InvalidArgumentError`.
  */
-export function encode<V>(codec: Codec<V>, value: V): string | Uint8Array {
+export function encodeValue<V>(codec: Codec<V>, value: V): string | Uint8Array {
   let encoded: unknown;
   try {
     encoded = codec.encode(value);
@@ -154,7 +133,7 @@ export function wireValue(encoded: string | Uint8Array): { value: string } | { v
 }
 
 /** The bytes of a value in JSON, or in the binary form of a pipeline; throws if there is none. */
-function bytesOf({ value, valueBase64 }: Answer): Uint8Array {
+function bytesOf({ value, valueBase64 }: ResponseBody): Uint8Array {
   // A plain Uint8Array, since a `Buffer` behaves differently: its `slice` shares memory.
   if (typeof value === 'string') return new TextEncoder().encode(value);
   if (typeof valueBase64 === 'string') return new Uint8Array(Buffer.from(valueBase64, 'base64'));

@@ -8,29 +8,28 @@ import type { Namespace } from '../namespace.js';
 import type { CallOptions, DeleteOptions, EntryOptions, SetOptions } from '../options.js';
 import { checkOptions } from '../settings.js';
 import type { Route } from '../transport/nodes.js';
-import type { Answer } from '../transport/response.js';
+import { stringField, type ResponseBody } from '../transport/response.js';
 import type { KVEntry } from '../types.js';
 import {
   checkRevision,
   conditionsOf,
-  encode,
+  encodeValue,
   entryOf,
   fullKey,
-  named,
+  consistencyQuery,
   routeOf,
-  textOf,
   wireValue,
   type SetConditions,
 } from './encoding.js';
 
 /** Whether the response to a read has an entry. */
-export function isFound({ code }: Answer): boolean {
+export function isFound({ code }: ResponseBody): boolean {
   return code !== 'key-not-found';
 }
 
 /** The entry in the response; undefined if there is no such key. */
-export function entryIn<V>(namespace: Namespace<V>, answer: Answer): KVEntry<V> | undefined {
-  return isFound(answer) ? entryOf(namespace, answer) : undefined;
+export function entryIfFound<V>(namespace: Namespace<V>, body: ResponseBody): KVEntry<V> | undefined {
+  return isFound(body) ? entryOf(namespace, body) : undefined;
 }
 
 /** @param isPipelined the read may be sent in a batch */
@@ -45,7 +44,7 @@ export function getOperation<T>(
   const { verbose = false, revision } = options;
   checkRevision(revision, 'revision');
   const full = fullKey(namespace.prefix, key);
-  const consistency = namespace.levelOf(options);
+  const consistency = namespace.consistencyFor(options);
   if (!verbose && revision === undefined)
     return new KeyOperation('get', full, read, isPipelined, { consistency });
   const fields = { ...(verbose && { verbose: 'true' }), ...(revision !== undefined && { revision }) };
@@ -58,7 +57,7 @@ export async function readEntry<V>(
   key: string,
   options: CallOptions,
 ): Promise<KVEntry<V> | undefined> {
-  const read = (answer: Answer) => entryIn(namespace, answer);
+  const read = (body: ResponseBody) => entryIfFound(namespace, body);
   const linearizable = { ...options, consistency: 'linearizable' } as const;
   return namespace.call(getOperation(namespace, key, linearizable, read, false), options);
 }
@@ -76,12 +75,12 @@ export function setOperation<V>(
   const fields = conditionsOf(options);
   return new KeyOperation('set', full, revisionOf, isPipelined, {
     fields,
-    value: encode(namespace.codec, value),
+    value: encodeValue(namespace.codec, value),
   });
 }
 
-function revisionOf(answer: Answer): { revision: string } {
-  return { revision: textOf(answer, 'revision') };
+function revisionOf(body: ResponseBody): { revision: string } {
+  return { revision: stringField(body, 'revision') };
 }
 
 export function deleteOperation(
@@ -95,7 +94,7 @@ export function deleteOperation(
   const { ifRevision } = options;
   checkRevision(ifRevision);
   const fields = ifRevision === undefined ? undefined : { ifRevision };
-  return new KeyOperation('delete', full, (answer) => textOf(answer, 'status') === 'deleted', isPipelined, {
+  return new KeyOperation('delete', full, (body) => stringField(body, 'status') === 'deleted', isPipelined, {
     fields,
   });
 }
@@ -145,7 +144,10 @@ class KeyOperation<T> implements Operation<T>, PipelineOperation {
 
   get path(): string {
     if (this.#op === 'set') return PATHS.set;
-    const query = { key: this.key, ...named(this.consistency), ...this.#fields } as Record<string, string>;
+    const query = { key: this.key, ...consistencyQuery(this.consistency), ...this.#fields } as Record<
+      string,
+      string
+    >;
     return `${PATHS[this.#op]}?${new URLSearchParams(query).toString()}`;
   }
 

@@ -8,8 +8,8 @@ import type { Namespace } from '../namespace.js';
 import type { CallOptions, LeaseOptions } from '../options.js';
 import { checkOptions } from '../settings.js';
 import type { Lease, Leases } from '../types.js';
-import { bodyWith, fieldOf } from './encoding.js';
-import { Hold, released, ttlMsOf } from './hold.js';
+import { bodyWith, fieldOf } from '../transport/response.js';
+import { Renewer, ignoreKVError, ttlMsOf } from './renewer.js';
 import { setOperation } from './keys.js';
 
 export function createLeases(namespace: Namespace<unknown>): Leases {
@@ -19,9 +19,9 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
     path: string,
     read: Operation<T>['read'],
     options?: CallOptions,
-    more?: Partial<Operation<T>>,
+    overrides?: Partial<Operation<T>>,
   ): Promise<T> =>
-    namespace.request({ method, path, read, isWrite: false, isRepeatable: true, ...more }, options);
+    namespace.request({ method, path, read, isWrite: false, isIdempotent: true, ...overrides }, options);
   return Object.freeze<Leases>({
     grant: async (ttlMs, options) =>
       send('POST', PATHS.leases, fieldOf<LeaseResponse, 'id'>('id'), options, {
@@ -49,15 +49,18 @@ function pathOf(id: unknown): string {
 }
 
 /** Creates a lease, and keeps it alive until it is revoked or lost. */
-export async function holdLease<V>(namespace: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
+export async function acquireLease<V>(namespace: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
   checkOptions('lease', options);
   const ttlMs = ttlMsOf(options);
   const { signal, timeoutMs } = options;
   const leases = createLeases(namespace);
   const sentMs = performance.now();
   const id = await leases.grant(ttlMs, { signal, timeoutMs });
-  const hold = new Hold({
-    ...{ name: `the lease ${id}`, ttlMs, sentMs, closed: namespace.closed },
+  const renewer = new Renewer({
+    name: `the lease ${id}`,
+    ttlMs,
+    sentMs,
+    closed: namespace.closed,
     renew: (limits) =>
       leases.keepAlive(id, limits()).then(
         () => true,
@@ -66,14 +69,17 @@ export async function holdLease<V>(namespace: Namespace<V>, options: LeaseOption
       ),
   });
   const revoke = async (): Promise<number> => {
-    void hold.end();
+    void renewer.stop();
     return leases.revoke(id);
   };
   return {
-    ...{ id, ttlMs, signal: hold.lost, revoke },
-    isAlive: () => hold.isHeld(),
+    id,
+    ttlMs,
+    signal: renewer.lost,
+    revoke,
+    isAlive: () => renewer.isHeld(),
     set: async (key, value, setOptions = {}) =>
       namespace.call(setOperation(namespace, key, value, { ...setOptions, lease: id }), setOptions),
-    [Symbol.asyncDispose]: () => released(revoke()),
+    [Symbol.asyncDispose]: () => ignoreKVError(revoke()),
   };
 }

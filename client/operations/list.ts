@@ -7,7 +7,7 @@ import type { Namespace } from '../namespace.js';
 import type { ListOptions } from '../options.js';
 import { checkOptions, count, flag } from '../settings.js';
 import type { KVKey } from '../types.js';
-import { checkRevision, entryOf, fullKey, keyOf, named, routeOf } from './encoding.js';
+import { checkRevision, entryOf, fullKey, keyOf, consistencyQuery, routeOf } from './encoding.js';
 
 export async function* listEntries<V>(
   namespace: Namespace<V>,
@@ -16,10 +16,10 @@ export async function* listEntries<V>(
   checkOptions('list', options);
   const { prefix, start, end, revision, signal } = options;
   checkRevision(revision, 'revision');
-  const consistency = namespace.levelOf(options);
+  const consistency = namespace.consistencyFor(options);
   const isKeysOnly = flag('keysOnly', options.keysOnly, false);
   const query = new URLSearchParams({
-    ...named(consistency),
+    ...consistencyQuery(consistency),
     ...(namespace.prefix !== '' && { prefix: namespace.prefix }),
     ...(revision !== undefined && { revision }),
     ...(flag('reverse', options.reverse, false) && { reverse: 'true' }),
@@ -29,11 +29,11 @@ export async function* listEntries<V>(
     if (bound !== undefined && bound !== '') query.set(name, fullKey(namespace.prefix, bound, name));
   const read = (entry: unknown): KVKey =>
     isKeysOnly ? keyOf(namespace.prefix, entry) : entryOf(namespace, entry);
-  let left = count('limit', options.limit) ?? Infinity;
+  let remaining = count('limit', options.limit) ?? Infinity;
   let cursor: unknown = options.cursor ?? null;
   let preferred: string | undefined;
   do {
-    query.set('limit', String(Math.min(left, LIST_LIMIT_MAX)));
+    query.set('limit', String(Math.min(remaining, LIST_LIMIT_MAX)));
     if (typeof cursor === 'string') query.set('cursor', cursor);
     const entries: readonly KVKey[] = await namespace.call(
       {
@@ -42,12 +42,12 @@ export async function* listEntries<V>(
         route: routeOf(consistency),
         preferred,
         path: `${PATHS.kv}?${query.toString()}`,
-        read: (answer, origin) => {
-          if (!Array.isArray(answer['entries'])) throw new Error('the entries are missing');
-          ({ cursor } = answer);
+        read: (body, origin) => {
+          if (!Array.isArray(body['entries'])) throw new Error('the entries are missing');
+          ({ cursor } = body);
           if (cursor !== null && typeof cursor !== 'string') throw new Error('the cursor is missing');
           preferred = origin;
-          return answer['entries'].map(read);
+          return body['entries'].map(read);
         },
       },
       options,
@@ -56,6 +56,6 @@ export async function* listEntries<V>(
       if (signal?.aborted === true) throw stopError({ signal, closed: [] });
       yield entry;
     }
-    left -= entries.length;
-  } while (cursor !== null && left > 0);
+    remaining -= entries.length;
+  } while (cursor !== null && remaining > 0);
 }

@@ -1,7 +1,7 @@
 /** Locks: a key that only its holder has set, and that is kept alive while it is held. */
 
 import { randomUUID } from 'node:crypto';
-import type { Context } from '../calls/call.js';
+import type { ClientContext } from '../calls/call.js';
 import { codecs } from '../codec.js';
 import { ConflictError, createError, KVError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
@@ -10,24 +10,24 @@ import { checkOptions } from '../settings.js';
 import { sleep } from '../transport/signals.js';
 import type { Lock } from '../types.js';
 import { acquireKey, waitMsOf } from './acquire-key.js';
-import { type Held, Hold, released, ttlMsOf } from './hold.js';
+import { type Renewable, Renewer, ignoreKVError, ttlMsOf } from './renewer.js';
 import { deleteOperation, readEntry, setOperation } from './keys.js';
 
 /** Attempts to remove a lock whose renewal may have changed its revision. */
 const REMOVALS_MAX = 3;
 
 /** The longest time for which a client yields to others after a release. */
-const TURN_MS_MAX = 100;
+const COOLDOWN_MS_MAX = 100;
 
 /**
  * When a client may lock each key again that it has just released. Others learn of the release
  * later, so a client that locks in a loop would starve them.
  */
-const turns = new WeakMap<Context, Map<string, number>>();
+const cooldowns = new WeakMap<ClientContext, Map<string, number>>();
 
 const now = () => performance.now();
 
-export async function acquire(
+export async function acquireLock(
   namespace: Namespace<unknown>,
   key: string,
   options: LockOptions,
@@ -38,8 +38,8 @@ export async function acquire(
   const waitMs = waitMsOf(options, namespace.settings.timeoutMs);
   const lockKey = new LockKey(namespace, key, ttlMs);
   const deadlineMs = now() + waitMs;
-  const turnMs = (turns.get(namespace.context)?.get(namespace.prefix + key) ?? 0) - now();
-  if (turnMs > 0) await sleep(Math.min(turnMs, waitMs), signal ?? new AbortController().signal);
+  const cooldownMs = (cooldowns.get(namespace.context)?.get(namespace.prefix + key) ?? 0) - now();
+  if (cooldownMs > 0) await sleep(Math.min(cooldownMs, waitMs), signal ?? new AbortController().signal);
   const name = `the lock ${JSON.stringify(key)}`;
   const message = `${name} is held by another client, and was not released in time`;
   return acquireKey(namespace, key, { deadlineMs, message, signal }, async () => {
@@ -50,27 +50,27 @@ export async function acquire(
       if (error instanceof ConflictError)
         return { currentRevision: error.currentRevision ?? null, cause: error };
       // The key may have been set anyway. Remove it, so others need not wait until it expires.
-      if (error instanceof KVError && error.outcome === 'unknown') void lockKey.giveBack();
+      if (error instanceof KVError && error.outcome === 'unknown') void lockKey.tryRemove();
       throw error;
     }
-    const lock = hold(lockKey, key, { name, ttlMs, sentMs, closed: namespace.closed });
+    const lock = createLock(lockKey, key, { name, ttlMs, sentMs, closed: namespace.closed });
     if (lock.isHeld()) return { acquired: lock };
     // The response took so long that the lock may have expired.
-    const isGone = await lockKey.giveBack();
+    const isGone = await lockKey.tryRemove();
     if (now() < deadlineMs) return { currentRevision: undefined };
     throw createError({
       code: 'timeout',
-      message: `${name} was free, but each answer took longer than the lock lasts (ttlMs: ${ttlMs}); give it a longer ttlMs`,
+      message: `${name} was free, but each response took longer than the lock lasts (ttlMs: ${ttlMs}); give it a longer ttlMs`,
       retryable: true,
       outcome: isGone ? 'not-applied' : 'unknown',
     });
   });
 }
 
-function hold(lockKey: LockKey, key: string, held: Omit<Held, 'renew'>): Lock {
+function createLock(lockKey: LockKey, key: string, target: Omit<Renewable, 'renew'>): Lock {
   const token = lockKey.revision;
-  const holding = new Hold({
-    ...held,
+  const renewer = new Renewer({
+    ...target,
     async renew(limits) {
       try {
         await lockKey.write({ ifRevision: lockKey.revision }, limits());
@@ -83,9 +83,9 @@ function hold(lockKey: LockKey, key: string, held: Omit<Held, 'renew'>): Lock {
     },
   });
   const release = async (): Promise<boolean> => {
-    if (!holding.isHeld()) return false;
+    if (!renewer.isHeld()) return false;
     // A pending renewal would change the revision.
-    await holding.end();
+    await renewer.stop();
     for (let tries = 1; ; tries += 1) {
       try {
         return await lockKey.remove();
@@ -96,9 +96,12 @@ function hold(lockKey: LockKey, key: string, held: Omit<Held, 'renew'>): Lock {
     }
   };
   return Object.freeze<Lock>({
-    ...{ key, token, signal: holding.lost, release },
-    isHeld: () => holding.isHeld(),
-    [Symbol.asyncDispose]: () => released(release()),
+    key,
+    token,
+    signal: renewer.lost,
+    release,
+    isHeld: () => renewer.isHeld(),
+    [Symbol.asyncDispose]: () => ignoreKVError(release()),
   });
 }
 
@@ -107,7 +110,7 @@ class LockKey {
   /** The revision of the last known write by this lock. */
   revision = '';
   readonly #namespace: Namespace<unknown>;
-  readonly #texts: Namespace<string>;
+  readonly #strings: Namespace<string>;
   readonly #key: string;
   readonly #ttlMs: number;
   /** The value of the key, unique to this lock. */
@@ -115,20 +118,20 @@ class LockKey {
 
   constructor(namespace: Namespace<unknown>, key: string, ttlMs: number) {
     this.#namespace = namespace;
-    this.#texts = namespace.as(codecs.string);
+    this.#strings = namespace.withCodec(codecs.string);
     this.#key = key;
     this.#ttlMs = ttlMs;
   }
 
   async write(condition: { ifAbsent: true } | { ifRevision: string }, limits: CallOptions): Promise<void> {
     const options = { ...condition, ttlMs: this.#ttlMs };
-    const operation = setOperation(this.#texts, this.#key, this.#owner, options, false);
-    ({ revision: this.revision } = await this.#texts.call(operation, limits));
+    const operation = setOperation(this.#strings, this.#key, this.#owner, options, false);
+    ({ revision: this.revision } = await this.#strings.call(operation, limits));
   }
 
   /** Reads the current revision; false if the key is gone or belongs to another client. */
   async refresh(limits: CallOptions): Promise<boolean> {
-    const entry = await readEntry(this.#namespace.as(codecs.bytes), this.#key, limits);
+    const entry = await readEntry(this.#namespace.withCodec(codecs.bytes), this.#key, limits);
     if (entry === undefined || Buffer.from(entry.value).toString() !== this.#owner) return false;
     this.revision = entry.revision;
     return true;
@@ -138,18 +141,18 @@ class LockKey {
   async remove(): Promise<boolean> {
     const { context, prefix } = this.#namespace;
     const sentMs = now();
-    const operation = deleteOperation(this.#texts, this.#key, { ifRevision: this.revision }, false);
-    const isRemoved = await this.#texts.call(operation, {});
+    const operation = deleteOperation(this.#strings, this.#key, { ifRevision: this.revision }, false);
+    const isRemoved = await this.#strings.call(operation, {});
     // Others learn of the release within about the time that it took.
-    const untilMs = turns.get(context) ?? new Map<string, number>();
-    turns.set(context, untilMs);
+    const untilMs = cooldowns.get(context) ?? new Map<string, number>();
+    cooldowns.set(context, untilMs);
     for (const [other, ms] of untilMs) if (ms <= now()) untilMs.delete(other);
-    untilMs.set(prefix + this.#key, now() + Math.min(now() - sentMs, TURN_MS_MAX));
+    untilMs.set(prefix + this.#key, now() + Math.min(now() - sentMs, COOLDOWN_MS_MAX));
     return isRemoved;
   }
 
   /** Removes a lock that may have been set. False if it may still exist; then it expires. */
-  async giveBack(): Promise<boolean> {
+  async tryRemove(): Promise<boolean> {
     try {
       if (await this.refresh({})) await this.remove();
       return true;

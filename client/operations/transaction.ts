@@ -4,10 +4,10 @@ import { PATHS } from '../../api/paths.js';
 import { invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
-import { checkOptions, count, refuseUnknown } from '../settings.js';
-import { isRecord, type Answer } from '../transport/response.js';
+import { checkOptions, count, checkKnownOptions } from '../settings.js';
+import { isRecord, stringField, type ResponseBody } from '../transport/response.js';
 import type { Atomic, CommitResult, Transaction, TransactionResult } from '../types.js';
-import { checkRevision, encode, entryOf, fullKey, innerKey, textOf, wireValue } from './encoding.js';
+import { checkRevision, encodeValue, entryOf, fullKey, innerKey, wireValue } from './encoding.js';
 
 export function createAtomic<V>(namespace: Namespace<V>): Atomic<V> {
   const checks: { key: string; revision: string | null }[] = [];
@@ -23,7 +23,7 @@ export function createAtomic<V>(namespace: Namespace<V>): Atomic<V> {
       checkOptions('atomicSet', options);
       const full = fullKey(namespace.prefix, key);
       const ttlMs = count('ttlMs', options.ttlMs);
-      ops.push({ op: 'set', key: full, ...wireValue(encode(namespace.codec, value)), ttlMs });
+      ops.push({ op: 'set', key: full, ...wireValue(encodeValue(namespace.codec, value)), ttlMs });
       return atomic;
     },
     delete(key) {
@@ -34,9 +34,9 @@ export function createAtomic<V>(namespace: Namespace<V>): Atomic<V> {
       if (checks.length + ops.length === 0)
         throw invalidArgument('ops', 'a transaction needs at least one check, set or delete');
       const body = { checks: [...checks], ops: [...ops] };
-      const read = (answer: Answer): CommitResult => {
-        const { failed } = answer;
-        if (!Array.isArray(failed)) return { ok: true, revision: textOf(answer, 'revision') };
+      const read = (response: ResponseBody): CommitResult => {
+        const { failed } = response;
+        if (!Array.isArray(failed)) return { ok: true, revision: stringField(response, 'revision') };
         return { ok: false, failed: failed.map((key) => innerKey(namespace.prefix, key)) };
       };
       return namespace.request({ method: 'POST', path: PATHS.txn, body, read }, options);
@@ -50,26 +50,26 @@ export async function transact<V>(
   transaction: Transaction<V>,
   options?: CallOptions,
 ): Promise<TransactionResult<V>> {
-  refuseUnknown(transaction, ['compares', 'then', 'else'], '');
+  checkKnownOptions(transaction, ['compares', 'then', 'else'], '');
   const partsOf = (name: keyof Transaction<V>): readonly object[] => {
     const parts: unknown = transaction[name] ?? [];
     if (!Array.isArray(parts)) throw invalidArgument(name, `${name} must be an array`);
-    return parts.map((part: unknown, at) => wirePart(namespace, part, `${name}.${at}`));
+    return parts.map((part: unknown, index) => encodePart(namespace, part, `${name}.${index}`));
   };
   const body = { compares: partsOf('compares'), then: partsOf('then'), else: partsOf('else') };
   // Read-only transactions use no session, which would store the result and so limit its size.
   const isWrite = [...body.then, ...body.else].some((part) => !('op' in part) || part.op !== 'get');
-  const read = (answer: Answer) => resultOf(namespace, answer);
+  const read = (response: ResponseBody) => resultOf(namespace, response);
   return namespace.request({ isWrite, method: 'POST', path: PATHS.txn, body, read }, options);
 }
 
 /**
  * Encodes a compare or an operation. Only keys and values are validated; the server does the rest.
  */
-function wirePart<V>(namespace: Namespace<V>, part: unknown, field: string): object {
+function encodePart<V>(namespace: Namespace<V>, part: unknown, field: string): object {
   if (!isRecord(part)) throw invalidArgument(field, `${field} must be an object`);
   const { value, ...rest } = part;
-  const encoded = value === undefined ? {} : wireValue(encode(namespace.codec, value as V));
+  const encoded = value === undefined ? {} : wireValue(encodeValue(namespace.codec, value as V));
   return { ...rest, ...keysOf(namespace.prefix, part, field), ...encoded };
 }
 
@@ -85,15 +85,15 @@ function keysOf(namespace: string, part: Record<string, unknown>, field: string)
   return { prefix: namespace, ...Object.fromEntries(full) };
 }
 
-function resultOf<V>(namespace: Namespace<V>, answer: Answer): TransactionResult<V> {
-  const { succeeded, results } = answer;
+function resultOf<V>(namespace: Namespace<V>, response: ResponseBody): TransactionResult<V> {
+  const { succeeded, results } = response;
   if (typeof succeeded !== 'boolean' || !Array.isArray(results)) throw new Error('the results are missing');
   return {
     succeeded,
-    revision: textOf(answer, 'revision'),
+    revision: stringField(response, 'revision'),
     results: results.map((result: unknown) => {
       if (!isRecord(result) || typeof result['count'] !== 'number' || !Array.isArray(result['entries']))
-        throw new Error('a result is not complete');
+        throw new Error('a result is incomplete');
       const { count, entries } = result;
       return { count, entries: entries.map((entry: unknown) => entryOf(namespace, entry)) };
     }),

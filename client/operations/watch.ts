@@ -3,32 +3,33 @@
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
 import { PATHS } from '../../api/paths.js';
 import { progressOf } from '../../api/watch-progress.js';
-import { type Context, stopError } from '../calls/call.js';
+import { type ClientContext, stopError } from '../calls/call.js';
 import { RetryState } from '../calls/retry-state.js';
 import { createError, invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions, WatchOptions } from '../options.js';
-import { checkOptions, flag, refuseUnknown } from '../settings.js';
+import { checkOptions, flag, checkKnownOptions } from '../settings.js';
 import { recordOutcome } from '../transport/attempt.js';
 import {
   badResponse,
   hintsOf,
   interpret,
   isRecord,
-  unreadable,
-  type Answer,
+  stringField,
+  decodingFailure,
+  type ResponseBody,
   type Failure,
 } from '../transport/response.js';
-import { abortedWith, sleep } from '../transport/signals.js';
+import { linkedController, sleep } from '../transport/signals.js';
 import type { Exchange } from '../transport/transport.js';
 import type { WatchEvent } from '../types.js';
-import { checkRevision, decodedValue, entryOf, fullKey, innerKey, textOf } from './encoding.js';
+import { checkRevision, decodeValue, entryOf, fullKey, innerKey } from './encoding.js';
 
 /** A connection without data for this long is dead: the server sends a comment every 15 s. */
 const KEEPALIVE_MS_MAX = 45_000;
 
 /** While no data arrives, the node's liveness is probed at this interval. */
-const CHECK_MS = 10_000;
+const PROBE_INTERVAL_MS = 10_000;
 
 /** The longest `Retry-After` that is respected: a node may send a date, and clocks may be wrong. */
 const RETRY_AFTER_MS_MAX = 60_000;
@@ -40,36 +41,36 @@ const RETRY_AFTER_MS_MAX = 60_000;
 const EVENT_CHARS_MAX = 400 << 20;
 
 /** A key, or all keys with a prefix; an empty prefix means all keys. */
-export type WatchTarget = { readonly key: string } | { readonly prefix: string };
+type WatchTarget = { readonly key: string } | { readonly prefix: string };
 
 const now = () => performance.now();
 
 /** Determines the current revision at once, but connects only when the first event is requested. */
 export function watch<V>(
   namespace: Namespace<V>,
-  what: WatchTarget,
+  target: WatchTarget,
   options: WatchOptions = {},
 ): AsyncGenerator<WatchEvent<V>, void, undefined> {
   checkOptions('watch', options);
   checkRevision(options.fromRevision, 'fromRevision');
-  const query = queryOf(namespace.prefix, what);
+  const query = queryOf(namespace.prefix, target);
   if (flag('previous', options.previous, false)) query.set('previous', 'true');
   const { fromRevision, signal } = options;
-  const begin =
+  const startRevision =
     fromRevision === undefined
-      ? startOfWatch(namespace, what, { signal })
+      ? startOfWatch(namespace, target, { signal })
       : Promise.resolve(BigInt(fromRevision));
   // The error is reported with the first event.
-  begin.catch(() => undefined);
+  startRevision.catch(() => undefined);
   const returned = new AbortController();
   const events = async function* () {
-    yield* new Watch(namespace, query, options, returned.signal).events(begin);
+    yield* new Watch(namespace, query, options, returned.signal).events(startRevision);
   };
-  return endable(events(), () => returned.abort());
+  return interruptible(events(), () => returned.abort());
 }
 
 /** Makes `return()` call `stop` first. On its own, it would wait for the generator's next value. */
-export function endable<T>(
+export function interruptible<T>(
   generator: AsyncGenerator<T, void, undefined>,
   stop: () => void,
 ): AsyncGenerator<T, void, undefined> {
@@ -91,7 +92,7 @@ class Watch<V> {
   /** The failures since the last event. */
   #retryState: RetryState;
   /** The watch fails if no connection succeeds before this time. */
-  #giveUpMs = Infinity;
+  #deadlineMs = Infinity;
   /** The last event that was delivered; with `n: 0`, everything before the revision. */
   #last = { revision: 0n, n: 0 };
 
@@ -105,7 +106,7 @@ class Watch<V> {
     this.#query = query;
     this.#signal = signal;
     this.#returned = returned;
-    this.#stop = abortedWith([...namespace.closed, signal, returned]);
+    this.#stop = linkedController([...namespace.closed, signal, returned]);
     this.#retryState = this.#newRetryState();
   }
 
@@ -114,13 +115,13 @@ class Watch<V> {
     return new RetryState({ isWrite: false, route: 'any' }, retry, now());
   }
 
-  async *events(begin: Promise<bigint>): AsyncGenerator<WatchEvent<V>, void, undefined> {
+  async *events(startRevision: Promise<bigint>): AsyncGenerator<WatchEvent<V>, void, undefined> {
     const { closed, context, settings } = this.#namespace;
     const stopped = this.#stop.signal;
     try {
-      this.#last = { revision: await begin, n: 0 };
+      this.#last = { revision: await startRevision, n: 0 };
       this.#query.set('fromRevision', String(this.#last.revision));
-      this.#giveUpMs = now() + settings.timeoutMs;
+      this.#deadlineMs = now() + settings.timeoutMs;
       for (;;) {
         const origin = context.nodes.pick(this.#retryState.nodeRequest());
         const failure = yield* this.#connection(origin);
@@ -129,7 +130,7 @@ class Watch<V> {
           const failed = { origin, failure: { ...failure, retryAfterMs } };
           this.#retryState.failed(failure);
           const nextMs = this.#retryState.nextAttemptMs(context.nodes, failed);
-          if (nextMs === undefined || nextMs > this.#giveUpMs)
+          if (nextMs === undefined || nextMs > this.#deadlineMs)
             throw createError({ ...failure, outcome: 'not-applied' });
           await sleep(nextMs - now(), stopped);
         }
@@ -145,7 +146,7 @@ class Watch<V> {
   async *#connection(origin: string): AsyncGenerator<WatchEvent<V>, Failure, undefined> {
     const { nodes, transport, retry } = this.#namespace.context;
     const keepalive = new KeepaliveTimer(this.#stop.signal, () => isHanging(this.#namespace.context, origin));
-    const failed = (exchange: Exchange): Failure => {
+    const toFailure = (exchange: Exchange): Failure => {
       const result = interpret(origin, [], exchange);
       const failure = 'failure' in result ? result.failure : badResponse(`${origin} has no watches`);
       if (!this.#stop.signal.aborted) recordOutcome(nodes, origin, result, failure);
@@ -159,10 +160,10 @@ class Watch<V> {
         signal: keepalive.signal,
         phaseMs: retry.attemptTimeoutMs,
       });
-      if (exchange.kind !== 'streaming') return failed(exchange);
-      nodes.answered(origin, hintsOf(exchange.headers), true);
-      this.#giveUpMs = Infinity;
-      const { messages, feed } = reader();
+      if (exchange.kind !== 'streaming') return toFailure(exchange);
+      nodes.recordResponse(origin, hintsOf(exchange.headers), true);
+      this.#deadlineMs = Infinity;
+      const { messages, feed } = createEventReader();
       try {
         for await (const chunk of exchange.chunks) {
           // Nothing is read while the caller handles events, so the keepalive must not expire.
@@ -178,7 +179,7 @@ class Watch<V> {
           keepalive.resume();
         }
       } catch (cause) {
-        return failed({ kind: 'failed', sent: true, timedOutMs: keepalive.expiredMs, cause });
+        return toFailure({ kind: 'failed', sent: true, timedOutMs: keepalive.expiredMs, cause });
       }
       // The node is stopping, or has lost contact with the others.
       return { code: 'unavailable', message: `${origin} ended the watch`, retryable: true };
@@ -194,47 +195,61 @@ class Watch<V> {
   ): WatchEvent<V> | Failure | undefined {
     const { codec, prefix } = this.#namespace;
     const [, revision = '', number] = /^(\d+)\.(\d+)$/.exec(id) ?? [];
-    const at = { revision: BigInt(revision), n: Number(number) };
+    const position = { revision: BigInt(revision), n: Number(number) };
     const isChange = event === 'put' || event === 'delete';
     try {
       if (isChange && revision === '') throw new Error('its id is missing');
-      if (at.revision === this.#last.revision ? at.n <= this.#last.n : at.revision < this.#last.revision)
+      if (
+        position.revision === this.#last.revision
+          ? position.n <= this.#last.n
+          : position.revision < this.#last.revision
+      )
         return undefined;
       // Without progress events, a watch without events would resume at a revision that is no
       // longer in the history. If the client was too slow, the server reports where to resume, and
       // ends the stream.
-      if (isChange || event === 'progress' || event === 'cut-off') this.#last = at;
+      if (isChange || event === 'progress' || event === 'cut-off') this.#last = position;
       if (!isChange) return undefined;
       const body: unknown = JSON.parse(data);
       if (!isRecord(body)) throw new Error('its data is not an object');
       const { of = 1, reason, previous } = body;
       const key = innerKey(prefix, body['key']);
       const change = {
-        ...{ key, revision, n: at.n, of: Number(of) },
+        key,
+        revision,
+        n: position.n,
+        of: Number(of),
         ...(previous !== undefined && { previous: entryOf(this.#namespace, previous) }),
       };
       return event === 'put'
-        ? { type: event, ...change, value: decodedValue(codec, key, body) }
+        ? { type: event, ...change, value: decodeValue(codec, key, body) }
         : { type: event, ...change, ...(reason === 'expired' && { reason }) };
     } catch (error) {
-      return unreadable(`an event of ${origin}`, error);
+      return decodingFailure(`an event from ${origin}`, error);
     }
   }
 }
 
 /** Whether the node fails to respond within `retry.attemptTimeoutMs`. Watches share the request. */
-function isHanging({ hangChecks, retry, transport }: Context, origin: string): Promise<boolean> {
-  const ask = async (): Promise<boolean> => {
+function isHanging(
+  { livenessProbes: hangChecks, retry, transport }: ClientContext,
+  origin: string,
+): Promise<boolean> {
+  const probe = async (): Promise<boolean> => {
     const exchange = await transport.exchange({
-      ...{ method: 'GET', url: origin + PATHS.livez, headers: {}, signal: new AbortController().signal },
-      ...{ remainingMs: retry.attemptTimeoutMs, phaseMs: retry.attemptTimeoutMs },
+      method: 'GET',
+      url: origin + PATHS.livez,
+      headers: {},
+      signal: new AbortController().signal,
+      remainingMs: retry.attemptTimeoutMs,
+      phaseMs: retry.attemptTimeoutMs,
     });
     hangChecks.delete(origin);
     // A refused connection proves nothing: the node may be at its connection limit. If its process
     // has exited, the watch breaks anyway.
     return exchange.kind === 'failed' && exchange.timedOutMs !== undefined;
   };
-  const check = hangChecks.get(origin) ?? ask();
+  const check = hangChecks.get(origin) ?? probe();
   hangChecks.set(origin, check);
   return check;
 }
@@ -244,12 +259,12 @@ class KeepaliveTimer {
   readonly #controller: AbortController;
   readonly #isHanging: () => Promise<boolean>;
   #timer: NodeJS.Timeout | undefined;
-  #check: NodeJS.Timeout | undefined;
+  #probeTimer: NodeJS.Timeout | undefined;
   /** The time that ran out, if that ended the connection. */
   expiredMs: number | undefined;
 
   constructor(signal: AbortSignal, isHanging: () => Promise<boolean>) {
-    this.#controller = abortedWith([signal]);
+    this.#controller = linkedController([signal]);
     this.#isHanging = isHanging;
     this.resume();
   }
@@ -260,15 +275,15 @@ class KeepaliveTimer {
 
   pause(): void {
     clearTimeout(this.#timer);
-    clearTimeout(this.#check);
-    this.#check = undefined;
+    clearTimeout(this.#probeTimer);
+    this.#probeTimer = undefined;
   }
 
   /** Restarts both timers. */
   resume(): void {
     this.pause();
     this.#timer = setTimeout(() => this.#expire(KEEPALIVE_MS_MAX), KEEPALIVE_MS_MAX);
-    this.#checkLater();
+    this.#scheduleProbe();
   }
 
   end(): void {
@@ -276,16 +291,16 @@ class KeepaliveTimer {
     this.#controller.abort();
   }
 
-  #checkLater(): void {
+  #scheduleProbe(): void {
     const check = setTimeout(() => {
       void this.#isHanging().then((isHanging) => {
         // Data has arrived meanwhile, or the connection has ended.
-        if (this.#check !== check) return;
-        if (isHanging) this.#expire(CHECK_MS);
-        else this.#checkLater();
+        if (this.#probeTimer !== check) return;
+        if (isHanging) this.#expire(PROBE_INTERVAL_MS);
+        else this.#scheduleProbe();
       });
-    }, CHECK_MS);
-    this.#check = check;
+    }, PROBE_INTERVAL_MS);
+    this.#probeTimer = check;
   }
 
   #expire(ms: number): void {
@@ -294,7 +309,7 @@ class KeepaliveTimer {
   }
 }
 
-function reader() {
+function createEventReader() {
   const messages: (EventSourceMessage | Failure)[] = [];
   const decoder = new TextDecoder();
   const parser = createParser({
@@ -311,9 +326,9 @@ function reader() {
   return { messages, feed: (chunk: Uint8Array) => parser.feed(decoder.decode(chunk, { stream: true })) };
 }
 
-function queryOf(namespace: string, what: WatchTarget): URLSearchParams {
-  refuseUnknown(what, ['key', 'prefix'], '');
-  const { key, prefix }: { key?: unknown; prefix?: unknown } = what;
+function queryOf(namespace: string, target: WatchTarget): URLSearchParams {
+  checkKnownOptions(target, ['key', 'prefix'], '');
+  const { key, prefix }: { key?: unknown; prefix?: unknown } = target;
   if ((key === undefined) === (prefix === undefined)) {
     throw invalidArgument('key', 'a watch needs either { key } or { prefix }');
   }
@@ -328,13 +343,13 @@ function queryOf(namespace: string, what: WatchTarget): URLSearchParams {
  */
 export async function startOfWatch(
   namespace: Namespace<unknown>,
-  what: WatchTarget,
+  target: WatchTarget,
   options: CallOptions,
 ): Promise<bigint> {
-  const watched = queryOf(namespace.prefix, what);
+  const watched = queryOf(namespace.prefix, target);
   const prefix = watched.get('prefix') ?? watched.get('key') ?? '';
   const page = new URLSearchParams({ limit: '1', keysOnly: 'true', ...(prefix !== '' && { prefix }) });
   const path = `${PATHS.kv}?${page.toString()}`;
-  const read = (answer: Answer) => textOf(answer, 'revision');
+  const read = (body: ResponseBody) => stringField(body, 'revision');
   return BigInt(await namespace.request({ method: 'GET', path, read }, options)) + 1n;
 }

@@ -1,9 +1,9 @@
 /** One attempt of a call: one request to one node. */
 
 import { HEADERS } from '../../api/types.js';
-import { interpret, unreadable, type Failure, type Interpreted } from './response.js';
+import { interpret, decodingFailure, type Failure, type Interpretation } from './response.js';
 import type { ClusterHints, Nodes } from './nodes.js';
-import type { AttemptResult, Bounds, Operation } from '../calls/operation.js';
+import type { AttemptResult, AttemptLimits, Operation } from '../calls/operation.js';
 import type { RetryPolicy } from '../settings.js';
 import type { Transport } from './transport.js';
 
@@ -21,7 +21,7 @@ export async function attempt<T>(
   { nodes, transport, retry }: Channel,
   operation: Operation<T>,
   origin: string,
-  { remainingMs, signal }: Bounds,
+  { remainingMs, signal }: AttemptLimits,
   session?: string,
 ): Promise<AttemptResult<T>> {
   const { method, path, body, statuses = SUCCESS } = operation;
@@ -45,12 +45,16 @@ export async function attempt<T>(
 }
 
 /** The result of the call; a failure if the response is invalid. */
-export function resultOf<T>(operation: Operation<T>, result: Interpreted, origin: string): AttemptResult<T> {
+export function resultOf<T>(
+  operation: Operation<T>,
+  result: Interpretation,
+  origin: string,
+): AttemptResult<T> {
   if ('failure' in result) return { origin, failure: result.failure };
   try {
-    return { value: operation.read(result.answer, origin) };
+    return { value: operation.read(result.body, origin) };
   } catch (error) {
-    return { origin, failure: unreadable(`the answer of ${origin}`, error) };
+    return { origin, failure: decodingFailure(`the response from ${origin}`, error) };
   }
 }
 
@@ -61,8 +65,7 @@ export function recordOutcome(
   hints: ClusterHints,
   failure: Failure | undefined,
 ): void {
-  const nobody = failure?.code === 'no-leader' ? null : undefined;
-  const { leader = nobody, membersIndex } = hints;
-  if (failure?.nodeFailed === true) nodes.failed(origin, { leader, membersIndex });
-  else nodes.answered(origin, { leader, membersIndex }, failure === undefined);
+  const { leader = failure?.code === 'no-leader' ? null : undefined, membersIndex } = hints;
+  if (failure?.nodeFailed === true) nodes.recordFailure(origin, { leader, membersIndex });
+  else nodes.recordResponse(origin, { leader, membersIndex }, failure === undefined);
 }

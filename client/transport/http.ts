@@ -38,7 +38,7 @@ export interface Limits {
 }
 
 /** No response, or an incomplete one. */
-export interface Failed {
+export interface FailedExchange {
   readonly kind: 'failed';
   /** False if nothing can have been sent, because there was no connection. */
   readonly sent: boolean;
@@ -61,7 +61,7 @@ export function send(
     request.once('socket', (socket) => timeouts.onSocket(socket));
     request.on('error', reject);
     // If the server switches protocols (101), there is neither a response nor an error.
-    const onClose = (): void => reject(new Error('the connection was closed without an answer'));
+    const onClose = (): void => reject(new Error('the connection was closed without a response'));
     request.once('close', onClose);
     request.once('response', (response) => {
       request.off('close', onClose);
@@ -123,14 +123,14 @@ export class Timeouts {
   onSocket(socket: Socket): void {
     if (this.signal.aborted) return;
     if (!socket.connecting) {
-      this.#connected();
+      this.#onConnect();
       return;
     }
     this.#phase = this.#abortAfter(this.#limits.phaseMs);
-    socket.once(socket instanceof TLSSocket ? 'secureConnect' : 'connect', () => this.#connected());
+    socket.once(socket instanceof TLSSocket ? 'secureConnect' : 'connect', () => this.#onConnect());
   }
 
-  failure(cause: unknown): Failed {
+  failure(cause: unknown): FailedExchange {
     return { kind: 'failed', sent: this.#isSent, timedOutMs: this.#timedOutMs, cause };
   }
 
@@ -145,7 +145,7 @@ export class Timeouts {
     this.#limits.signal.removeEventListener('abort', this.#abort);
   }
 
-  #connected(): void {
+  #onConnect(): void {
     this.#isSent = true;
     clearTimeout(this.#phase);
     this.#phase = this.#abortAfter(this.#limits.answerMs ?? this.#limits.phaseMs);

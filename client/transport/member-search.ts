@@ -11,10 +11,10 @@ import { sleep } from './signals.js';
 import type { AttemptResult, Operation } from '../calls/operation.js';
 
 /** The longest interval between two refreshes: an idle client gets no other information. */
-const EVERY_MS = 10_000;
+const INTERVAL_MS_MAX = 10_000;
 
 /** The shortest interval. */
-const GAP_MS = 500;
+const INTERVAL_MS_MIN = 500;
 
 /** How many nodes one refresh tries, until one responds. */
 const NODES_MAX = 3;
@@ -24,8 +24,8 @@ const MEMBERS: Operation<readonly string[]> = {
   route: 'leader',
   method: 'GET',
   path: PATHS.members,
-  read: (answer) => {
-    const { members } = answer;
+  read: (body) => {
+    const { members } = body;
     if (!Array.isArray(members)) throw new Error('the members are missing');
     return members.flatMap((member: unknown) =>
       isRecord(member) && typeof member['http'] === 'string' ? [member['http']] : [],
@@ -35,9 +35,9 @@ const MEMBERS: Operation<readonly string[]> = {
 
 export class MemberSearch {
   readonly #channel: Channel;
-  readonly #stopping = new AbortController();
+  readonly #stop = new AbortController();
   #interval: NodeJS.Timeout | undefined;
-  #isPlanned = false;
+  #isScheduled = false;
   #lastMs = -Infinity;
 
   /**
@@ -46,53 +46,53 @@ export class MemberSearch {
    */
   constructor(channel: Channel) {
     this.#channel = channel;
-    channel.nodes.onDoubt = () => void this.#plan();
+    channel.nodes.onRefreshNeeded = () => void this.#schedule();
   }
 
   /** Stops refreshing for good. */
   stop(): void {
-    this.#stopping.abort();
+    this.#stop.abort();
     clearInterval(this.#interval);
   }
 
-  async #plan(): Promise<void> {
+  async #schedule(): Promise<void> {
     const { nodes } = this.#channel;
-    const { signal } = this.#stopping;
+    const { signal } = this.#stop;
     if (signal.aborted || nodes.membersIndex < 0) return;
-    this.#interval ??= this.#planRegularly();
-    if (this.#isPlanned) return;
-    this.#isPlanned = true;
-    await sleep(this.#lastMs + GAP_MS - performance.now(), signal, true);
-    const isAnswered = await this.#search();
-    this.#isPlanned = false;
-    if (isAnswered && nodes.isOutdated) void this.#plan();
+    this.#interval ??= this.#startInterval();
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    await sleep(this.#lastMs + INTERVAL_MS_MIN - performance.now(), signal, true);
+    const isRefreshed = await this.#refresh();
+    this.#isScheduled = false;
+    if (isRefreshed && nodes.isOutdated) void this.#schedule();
   }
 
   /** The interval ends when a client that was never closed is garbage-collected. */
-  #planRegularly(): NodeJS.Timeout {
-    const held = new WeakRef(this);
+  #startInterval(): NodeJS.Timeout {
+    const ref = new WeakRef(this);
     const interval = setInterval(() => {
-      const search = held.deref();
-      if (search === undefined) clearInterval(interval);
-      else void search.#plan();
-    }, EVERY_MS).unref();
+      const instance = ref.deref();
+      if (instance === undefined) clearInterval(interval);
+      else void instance.#schedule();
+    }, INTERVAL_MS_MAX).unref();
     return interval;
   }
 
   /** Returns false if no node responded. */
-  async #search(): Promise<boolean> {
+  async #refresh(): Promise<boolean> {
     const { nodes } = this.#channel;
     this.#lastMs = performance.now();
     // Changes that are reported from now on may be missing from the response.
     const index = nodes.membersIndex;
     let avoided: string | undefined;
     for (let asked = 0; asked < NODES_MAX; asked += 1) {
-      if (this.#stopping.signal.aborted) return false;
+      if (this.#stop.signal.aborted) return false;
       const origin = nodes.pick({ route: MEMBERS.route, avoided, readyAt: () => 0 });
-      const result = await this.#ask(origin);
+      const result = await this.#fetchMembers(origin);
       if ('value' in result) {
         nodes.setMembers(result.value, index);
-        for (const untried of nodes.takeUntried()) void this.#ask(untried);
+        for (const probed of nodes.takeNodesToProbe()) void this.#fetchMembers(probed);
         return true;
       }
       avoided = origin;
@@ -100,8 +100,8 @@ export class MemberSearch {
     return false;
   }
 
-  #ask(origin: string): Promise<AttemptResult<readonly string[]>> {
+  #fetchMembers(origin: string): Promise<AttemptResult<readonly string[]>> {
     const remainingMs = this.#channel.retry.attemptTimeoutMs;
-    return attempt(this.#channel, MEMBERS, origin, { remainingMs, signal: this.#stopping.signal });
+    return attempt(this.#channel, MEMBERS, origin, { remainingMs, signal: this.#stop.signal });
   }
 }

@@ -18,7 +18,7 @@ const ENDPOINT_PAUSE_MS_MAX = 5_000;
 const OTHER_PAUSE_MS_MAX = 60_000;
 
 /** How long a node is avoided while it is being probed in the background. */
-const TRIAL_MS_MAX = 5_000;
+const PROBE_MS_MAX = 5_000;
 
 /** How many nodes are kept besides the endpoints; the oldest is dropped. */
 const OTHERS_MAX = 32;
@@ -53,12 +53,12 @@ interface Node {
   pauseMs: number;
   pausedUntilMs: number;
   /** The number of its last pick on each route, so that nodes take turns. */
-  readonly picked: Record<Route, number>;
+  readonly lastPick: Record<Route, number>;
 }
 
 export class Nodes {
   /** Called when the members may have changed, or when a member needs to be probed. */
-  onDoubt: () => void = () => undefined;
+  onRefreshNeeded: () => void = () => undefined;
   /** The index of the latest configuration that a node has mentioned; -1: none. */
   membersIndex = -1;
   readonly #scheme: 'http' | 'https';
@@ -73,7 +73,7 @@ export class Nodes {
 
   constructor(endpoints: readonly string[]) {
     this.#scheme = schemeOf(endpoints);
-    this.#endpoints = endpoints.map((origin) => nodeAt(origin, true));
+    this.#endpoints = endpoints.map((origin) => createNode(origin, true));
   }
 
   /** Whether the members have changed since they were read. */
@@ -97,11 +97,11 @@ export class Nodes {
       Number(!this.#isTrusted(node)),
       Number(node.origin !== first),
       Number(!node.isEndpoint),
-      node.picked[route],
+      node.lastPick[route],
     ];
     const ranked = this.#all.map((node) => ({ node, rank: rankOf(node) }));
     const best = ranked.reduce((a, b) => (isBefore(b.rank, a.rank) ? b : a));
-    best.node.picked[route] = this.#picks += 1;
+    best.node.lastPick[route] = this.#picks += 1;
     return best.node.origin;
   }
 
@@ -111,27 +111,27 @@ export class Nodes {
   }
 
   /** Records a response. `isServed`: the node did what was asked, itself or through the leader. */
-  answered(origin: string, hints: ClusterHints, isServed: boolean): void {
+  recordResponse(origin: string, hints: ClusterHints, isServed: boolean): void {
     const node = this.#add(origin);
     node.isReachable = true;
     node.pauseMs = 0;
     node.pausedUntilMs = 0;
-    this.#record(hints);
+    this.#applyHints(hints);
     if (hints.leader === null && this.#leader === origin) this.#leader = undefined;
     // The leader's own address may be unreachable from here, or not yet tried.
     if (typeof hints.leader === 'string' && isServed) this.#leader ??= origin;
   }
 
   /** Records that `origin` has not responded, or is shutting down. */
-  failed(origin: string, hints: ClusterHints = {}): void {
+  recordFailure(origin: string, hints: ClusterHints = {}): void {
     const node = this.#add(origin);
     if (this.#leader === origin) this.#leader = undefined;
     const maxMs = node.isEndpoint && !this.#hasLeft(origin) ? ENDPOINT_PAUSE_MS_MAX : OTHER_PAUSE_MS_MAX;
     node.isReachable = false;
     node.pauseMs = node.pauseMs === 0 ? PAUSE_MS : Math.min(node.pauseMs * 2, maxMs);
     node.pausedUntilMs = now() + node.pauseMs;
-    this.#record(hints);
-    this.onDoubt();
+    this.#applyHints(hints);
+    this.onRefreshNeeded();
   }
 
   /** Sets the members as read when `index` was the latest configuration. Drops other nodes. */
@@ -147,30 +147,30 @@ export class Nodes {
    * Returns the nodes to probe in the background, so that no call has to find out whether they can
    * be reached. They are avoided meanwhile.
    */
-  takeUntried(): readonly string[] {
-    const untried = this.#all.filter((node) => !node.isReachable && !this.#isPaused(node));
-    for (const node of untried) node.pausedUntilMs = now() + TRIAL_MS_MAX;
-    return untried.map(({ origin }) => origin);
+  takeNodesToProbe(): readonly string[] {
+    const due = this.#all.filter((node) => !node.isReachable && !this.#isPaused(node));
+    for (const node of due) node.pausedUntilMs = now() + PROBE_MS_MAX;
+    return due.map(({ origin }) => origin);
   }
 
   /**
    * Records the hints of any node, even one that is shutting down: it may be the last one known.
    */
-  #record({ leader: address, membersIndex = -1 }: ClusterHints): void {
+  #applyHints({ leader: address, membersIndex = -1 }: ClusterHints): void {
     const hasChanged = membersIndex > this.membersIndex;
     if (hasChanged) this.membersIndex = membersIndex;
     const origin = typeof address === 'string' ? originOf(address, this.#scheme) : undefined;
     const leader = origin === undefined ? undefined : this.#add(origin);
     // Until they elect another one, nodes may go on naming a leader that has failed.
-    const isUntried = leader !== undefined && !this.#isPaused(leader) && !this.#isTrusted(leader);
-    if (leader !== undefined && !this.#isPaused(leader) && !isUntried) this.#leader = leader.origin;
-    if (hasChanged || isUntried) this.onDoubt();
+    const needsProbe = leader !== undefined && !this.#isPaused(leader) && !this.#isTrusted(leader);
+    if (leader !== undefined && !this.#isPaused(leader) && !needsProbe) this.#leader = leader.origin;
+    if (hasChanged || needsProbe) this.onRefreshNeeded();
   }
 
   #add(origin: string): Node {
     const known = this.#all.find((node) => node.origin === origin);
     if (known !== undefined) return known;
-    const node = nodeAt(origin, false);
+    const node = createNode(origin, false);
     this.#others = [...this.#others, node].slice(-OTHERS_MAX);
     return node;
   }
@@ -199,10 +199,10 @@ export class Nodes {
   }
 }
 
-function nodeAt(origin: string, isEndpoint: boolean): Node {
+function createNode(origin: string, isEndpoint: boolean): Node {
   // Short-lived clients must not all read from the first endpoint.
-  const picked = { leader: 0, any: Math.random() };
-  return { origin, isEndpoint, isReachable: isEndpoint, pauseMs: 0, pausedUntilMs: 0, picked };
+  const lastPick = { leader: 0, any: Math.random() };
+  return { origin, isEndpoint, isReachable: isEndpoint, pauseMs: 0, pausedUntilMs: 0, lastPick };
 }
 
 function isBefore(a: readonly number[], b: readonly number[]): boolean {

@@ -27,37 +27,37 @@ export interface Failure extends ErrorDetails {
  * The body of a response. Two error responses also count as results: `key-not-found` of a read, and
  * `check-failed` of a transaction.
  */
-export type Answer = Readonly<Record<string, unknown>>;
+export type ResponseBody = Readonly<Record<string, unknown>>;
 
-export type Interpreted = { readonly answer: Answer } | { readonly failure: Failure };
+export type Interpretation = { readonly body: ResponseBody } | { readonly failure: Failure };
 
 /** Interprets an exchange with `origin`. `statuses`: the status codes of success. */
 export function interpret(
   origin: string,
   statuses: readonly number[],
   exchange: Exchange,
-): ClusterHints & Interpreted {
-  if (exchange.kind !== 'response') return { failure: failureWithoutAnswer(origin, exchange) };
+): ClusterHints & Interpretation {
+  if (exchange.kind !== 'response') return { failure: failureWithoutResponse(origin, exchange) };
   const { status, headers } = exchange;
-  const body = parse(exchange.body);
+  const body = parseObject(exchange.body);
   const hints = hintsOf(headers, body);
-  if (body !== undefined && (statuses.includes(status) || isResult(body))) return { answer: body, ...hints };
-  if (status !== 307) return { failure: refusal(origin, status, headers, body), ...hints };
+  if (body !== undefined && (statuses.includes(status) || isResult(body))) return { body, ...hints };
+  if (status !== 307) return { failure: failureOfResponse(origin, status, headers, body), ...hints };
   const { location = '' } = headers;
-  const leader = URL.canParse(location) ? new URL(location).host : text(body?.['leaderAddr']);
-  const message = `${origin} does not lead and redirected to ${leader ?? 'no other node'}`;
+  const leader = URL.canParse(location) ? new URL(location).host : asString(body?.['leaderAddr']);
+  const message = `${origin} is not the leader and redirected to ${leader ?? 'no other node'}`;
   const failure: Failure = { code: 'no-leader', message, retryable: true, redirected: true };
   return { failure, ...hints, ...(leader !== undefined && { leader }) };
 }
 
 /** What a response reveals about the cluster. */
-export function hintsOf(headers: IncomingHttpHeaders, body?: Answer): ClusterHints {
-  const index = text(headers[HEADERS.members.toLowerCase()]) ?? '';
+export function hintsOf(headers: IncomingHttpHeaders, body?: ResponseBody): ClusterHints {
+  const index = asString(headers[HEADERS.members.toLowerCase()]) ?? '';
   // `KV-Leader: <id> <host:port>`
-  const header = text(headers[HEADERS.leader.toLowerCase()]);
+  const header = asString(headers[HEADERS.leader.toLowerCase()]);
   const leader = body?.['leader'];
   return {
-    leader: header === undefined && isRecord(leader) ? text(leader['http']) : header?.split(' ').at(-1),
+    leader: header === undefined && isRecord(leader) ? asString(leader['http']) : header?.split(' ').at(-1),
     membersIndex: /^\d{1,15}$/.test(index) ? Number(index) : undefined,
   };
 }
@@ -65,28 +65,28 @@ export function hintsOf(headers: IncomingHttpHeaders, body?: Answer): ClusterHin
 const NO_RESULT: PackedResult = { kind: RESULT_KINDS.json, revision: 0, bytes: Buffer.alloc(0) };
 
 /** Interprets the result of one operation of a pipeline. */
-export function interpretResult(origin: string, key: string, result = NO_RESULT): Interpreted {
+export function interpretResult(origin: string, key: string, result = NO_RESULT): Interpretation {
   const revision = String(result.revision);
   switch (result.kind) {
     case RESULT_KINDS.set:
-      return { answer: { revision } };
+      return { body: { revision } };
     case RESULT_KINDS.found:
-      return { answer: { key, value: result.bytes, revision } };
+      return { body: { key, value: result.bytes, revision } };
     case RESULT_KINDS.missing:
-      return { answer: { code: 'key-not-found' } };
+      return { body: { code: 'key-not-found' } };
     case RESULT_KINDS.deleted:
-      return { answer: { status: 'deleted' } };
+      return { body: { status: 'deleted' } };
     case RESULT_KINDS.absent:
-      return { answer: { status: 'not-found' } };
+      return { body: { status: 'not-found' } };
   }
-  const { status, result: answer, error } = parse(result.bytes) ?? {};
-  if (status === 200 && isRecord(answer)) return { answer };
+  const { status, result: body, error } = parseObject(result.bytes) ?? {};
+  if (status === 200 && isRecord(body)) return { body };
   if (typeof status !== 'number' || !isRecord(error))
     return { failure: badResponse(`${origin} sent an invalid result in a pipeline, or too few`) };
-  return isResult(error) ? { answer: error } : { failure: refusal(origin, status, {}, error) };
+  return isResult(error) ? { body: error } : { failure: failureOfResponse(origin, status, {}, error) };
 }
 
-function isResult({ code, failed }: Answer): boolean {
+function isResult({ code, failed }: ResponseBody): boolean {
   return code === 'key-not-found' || (code === 'check-failed' && Array.isArray(failed));
 }
 
@@ -96,40 +96,71 @@ export function badResponse(message: string, cause?: unknown): Failure {
 }
 
 /** The failure for a response, or a part of one, whose decoding threw this error. */
-export function unreadable(what: string, error: unknown): Failure {
+export function decodingFailure(what: string, error: unknown): Failure {
   // Only the codec failed, and its error already names the key.
   if (error instanceof KVError) return badResponse(error.message, error.cause);
   return badResponse(`${what} is invalid: ${messageOf(error)}`, error);
 }
 
-function failureWithoutAnswer(origin: string, exchange: Exclude<Exchange, { kind: 'response' }>): Failure {
+/** A string field of a response; throws if it is missing. */
+export function stringField(body: ResponseBody, field: string): string {
+  const value = body[field];
+  if (typeof value !== 'string') throw new Error(`the field ${field} is missing`);
+  return value;
+}
+
+/**
+ * Returns a reader of response bodies that throws if `field` is missing. The other fields are
+ * trusted to match the server's type.
+ */
+export function bodyWith<Body>(field: keyof Body & string): (body: ResponseBody) => Body {
+  return (body) => {
+    if (body[field] !== undefined) return body as Body;
+    throw new Error(`the field ${field} is missing`);
+  };
+}
+
+/** Like `bodyWith`, but the reader returns only that field. */
+export function fieldOf<Body, Name extends keyof Body & string>(
+  name: Name,
+): (body: ResponseBody) => Body[Name] {
+  const read = bodyWith<Body>(name);
+  return (body) => read(body)[name];
+}
+
+function failureWithoutResponse(origin: string, exchange: Exclude<Exchange, { kind: 'response' }>): Failure {
   const { kind, timedOutMs, cause } = exchange;
-  const isLate = timedOutMs !== undefined;
+  const isTimeout = timedOutMs !== undefined;
   const time = `within ${Math.round(timedOutMs ?? 0)} ms`;
   // Nothing was sent.
   if (kind === 'no-token')
     return {
-      code: isLate ? 'timeout' : 'unauthenticated',
-      message: `auth.token ${isLate ? `gave none ${time}` : `failed: ${reasonOf(cause)}`}`,
-      retryable: isLate,
+      code: isTimeout ? 'timeout' : 'unauthenticated',
+      message: `auth.token ${isTimeout ? `returned no token ${time}` : `failed: ${reasonOf(cause)}`}`,
+      retryable: isTimeout,
       cause,
     };
-  const doing = exchange.sent ? 'no answer from' : 'cannot connect to';
+  const problem = exchange.sent ? 'no response from' : 'cannot connect to';
   return {
-    code: isLate ? 'timeout' : 'unavailable',
-    message: `${doing} ${origin}: ${isLate ? `nothing ${time}` : reasonOf(cause)}`,
+    code: isTimeout ? 'timeout' : 'unavailable',
+    message: `${problem} ${origin}: ${isTimeout ? `nothing ${time}` : reasonOf(cause)}`,
     retryable: true,
     outcome: exchange.sent ? 'unknown' : 'not-applied',
     nodeFailed: true,
-    cause: isLate ? undefined : cause,
+    cause: isTimeout ? undefined : cause,
   };
 }
 
-function refusal(origin: string, status: number, headers: IncomingHttpHeaders, body: Answer = {}): Failure {
-  const given = text(body['code']) ?? '';
+function failureOfResponse(
+  origin: string,
+  status: number,
+  headers: IncomingHttpHeaders,
+  body: ResponseBody = {},
+): Failure {
+  const given = asString(body['code']) ?? '';
   const code = isErrorCode(given) ? given : codeOfStatus(status);
   const kind = isErrorCode(code) ? ERRORS[code] : undefined;
-  const detail = text(body['detail']) ?? kind?.title ?? 'the answer is not one of a quorumkv node';
+  const detail = asString(body['detail']) ?? kind?.title ?? 'the response is not from a quorumkv node';
   const { retryable, currentRevision } = body;
   // The server reports `unknown` when a session has expired, because an earlier attempt may have
   // been applied. This attempt was not.
@@ -139,10 +170,10 @@ function refusal(origin: string, status: number, headers: IncomingHttpHeaders, b
     message: `${detail} (${code}, ${status} from ${origin})`,
     retryable: typeof retryable === 'boolean' ? retryable : (kind?.retryable ?? status >= 500),
     outcome: isNotApplied ? 'not-applied' : 'unknown',
-    requestId: text(body['requestId']) ?? text(headers[HEADERS.requestId.toLowerCase()]),
-    field: text(body['field']),
-    currentRevision: currentRevision === null ? null : text(currentRevision),
-    oldestRevision: text(body['oldestRevision']),
+    requestId: asString(body['requestId']) ?? asString(headers[HEADERS.requestId.toLowerCase()]),
+    field: asString(body['field']),
+    currentRevision: currentRevision === null ? null : asString(currentRevision),
+    oldestRevision: asString(body['oldestRevision']),
     retryAfterMs: retryAfterOf(headers['retry-after']),
     nodeFailed: code === 'shutting-down' || code === 'unavailable',
   };
@@ -165,7 +196,7 @@ function retryAfterOf(header = ''): number | undefined {
   return Number.isNaN(date) ? undefined : Math.max(0, date - Date.now());
 }
 
-function parse(body: Buffer): Answer | undefined {
+function parseObject(body: Buffer): ResponseBody | undefined {
   try {
     const value: unknown = JSON.parse(body.toString('utf8'));
     return isRecord(value) ? value : undefined;
@@ -191,7 +222,7 @@ function reasonOf(cause: unknown): string {
   );
 }
 
-function text(value: unknown): string | undefined {
+function asString(value: unknown): string | undefined {
   return typeof value === 'string' ? value : undefined;
 }
 

@@ -46,17 +46,17 @@ function listenTo(signal: AbortSignalLike): Listeners {
 }
 
 /** A controller that is aborted with any of these signals. Aborting it removes all listeners. */
-export function abortedWith(signals: readonly (AbortSignalLike | undefined)[]): AbortController {
+export function linkedController(signals: readonly (AbortSignalLike | undefined)[]): AbortController {
   const controller = new AbortController();
-  const ignored = signals.map((signal) => signal && onAbort(signal, () => controller.abort()));
+  const removers = signals.map((signal) => signal && onAbort(signal, () => controller.abort()));
   onAbort(controller.signal, () => {
-    for (const ignore of ignored) ignore?.();
+    for (const remove of removers) remove?.();
   });
   return controller;
 }
 
 /** The value of a promise, unless the wait ended first. */
-export type TimedResult<T> = { readonly settled: true; readonly value: T } | { readonly settled: false };
+type TimedResult<T> = { readonly settled: true; readonly value: T } | { readonly settled: false };
 
 /**
  * Waits for a promise that never rejects, until `ms` have passed or the signal is aborted. With
@@ -66,7 +66,7 @@ export function within<T>(
   promise: Promise<T>,
   ms: number,
   signal: AbortSignalLike,
-  isIdle = false,
+  unref = false,
 ): Promise<TimedResult<T>> {
   return new Promise((resolve) => {
     const finish = (result: TimedResult<T>) => {
@@ -77,7 +77,7 @@ export function within<T>(
     const onEnd = () => finish({ settled: false });
     // The time may have passed already, and newer releases of Node.js warn of a negative delay.
     const timer = setTimeout(onEnd, Math.max(0, ms));
-    if (isIdle) timer.unref();
+    if (unref) timer.unref();
     signal.addEventListener('abort', onEnd);
     if (signal.aborted) onEnd();
     void promise.then((value) => finish({ settled: true, value }));
@@ -85,6 +85,6 @@ export function within<T>(
 }
 
 /** Resolves after `ms`, or when the signal is aborted. */
-export async function sleep(ms: number, signal: AbortSignalLike, isIdle?: boolean): Promise<void> {
-  await within(new Promise<never>(() => undefined), ms, signal, isIdle);
+export async function sleep(ms: number, signal: AbortSignalLike, unref?: boolean): Promise<void> {
+  await within(new Promise<never>(() => undefined), ms, signal, unref);
 }

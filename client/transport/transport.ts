@@ -10,7 +10,7 @@ import {
   type Agents,
   agentsOf,
   closeAll,
-  type Failed,
+  type FailedExchange,
   IDLE_MS_MAX,
   type Limits,
   send,
@@ -39,11 +39,11 @@ export type Exchange =
       readonly headers: IncomingHttpHeaders;
       readonly body: Buffer;
     }
-  | Failed
+  | FailedExchange
   | NoToken;
 
 /** `auth.token` returned no token, so nothing was sent. */
-interface NoToken extends Pick<Failed, 'timedOutMs' | 'cause'> {
+interface NoToken extends Pick<FailedExchange, 'timedOutMs' | 'cause'> {
   readonly kind: 'no-token';
 }
 
@@ -54,7 +54,7 @@ interface NoToken extends Pick<Failed, 'timedOutMs' | 'cause'> {
 type StreamRequest = Pick<Request, 'url' | 'headers' | 'phaseMs' | 'signal'>;
 
 /** A stream of events (200), or any other response, fully read. */
-export type StreamExchange =
+type StreamExchange =
   | Exchange
   | {
       readonly kind: 'streaming';

@@ -17,16 +17,16 @@ const TTL_MS_MIN = 100;
  * The fraction of the time to live that is relied on: clock rates of two machines differ by less
  * than 10 %, as for lease reads.
  */
-const USED_SHARE = 0.9;
+const SAFE_FRACTION = 0.9;
 /**
  * Renewals begin after this fraction of the time to live, which leaves time for two more attempts.
  */
-const RENEWAL_SHARE = 1 / 3;
+const RENEWAL_FRACTION = 1 / 3;
 const RETRY_MS = 50;
 
 const now = () => performance.now();
 
-export interface Held {
+export interface Renewable {
   /** For messages, such as `the lease 7`. */
   readonly name: string;
   readonly ttlMs: number;
@@ -41,21 +41,21 @@ export interface Held {
   renew(limits: () => CallOptions): Promise<boolean | string>;
 }
 
-export class Hold {
-  readonly #held: Held;
+export class Renewer {
+  readonly #target: Renewable;
   readonly #lost = new AbortController();
   /** Aborted when renewals stop, for any reason. */
-  readonly #over = new AbortController();
+  readonly #stopped = new AbortController();
   readonly #renewals: Promise<void>;
   /** When the last successful request was sent. */
-  #sinceMs: number;
+  #renewedMs: number;
 
-  constructor(held: Held) {
-    this.#held = held;
-    this.#sinceMs = held.sentMs;
-    const ignored = held.closed.map((closed) => onAbort(closed, () => this.#lose('the client is closed')));
-    onAbort(this.#over.signal, () => {
-      for (const ignore of ignored) ignore();
+  constructor(target: Renewable) {
+    this.#target = target;
+    this.#renewedMs = target.sentMs;
+    const removers = target.closed.map((closed) => onAbort(closed, () => this.#lose('the client is closed')));
+    onAbort(this.#stopped.signal, () => {
+      for (const remove of removers) remove();
     });
     this.#renewals = this.#keepAlive();
   }
@@ -67,44 +67,44 @@ export class Hold {
 
   /** Checks the clock itself, since a busy event loop delays timers. */
   isHeld(): boolean {
-    if (this.#leftMs() <= 0) this.#lose('it could not be kept alive in time');
-    return !this.#over.signal.aborted;
+    if (this.#remainingMs() <= 0) this.#lose('it could not be kept alive in time');
+    return !this.#stopped.signal.aborted;
   }
 
   /** Stops renewing; resolves once no renewal is in flight. */
-  end(): Promise<void> {
-    this.#over.abort();
+  stop(): Promise<void> {
+    this.#stopped.abort();
     return this.#renewals;
   }
 
-  #leftMs(): number {
-    return this.#sinceMs + this.#held.ttlMs * USED_SHARE - now();
+  #remainingMs(): number {
+    return this.#renewedMs + this.#target.ttlMs * SAFE_FRACTION - now();
   }
 
   /** Neither a delay nor the timeout of a renewal exceeds the remaining time. */
   async #keepAlive(): Promise<void> {
-    const { ttlMs } = this.#held;
-    const { signal } = this.#over;
+    const { ttlMs } = this.#target;
+    const { signal } = this.#stopped;
     while (this.isHeld()) {
-      await sleep(this.#sinceMs + ttlMs * RENEWAL_SHARE - now(), signal, true);
+      await sleep(this.#renewedMs + ttlMs * RENEWAL_FRACTION - now(), signal, true);
       while (this.isHeld() && !(await this.#renew()))
-        await sleep(Math.min(RETRY_MS, this.#leftMs()), signal, true);
+        await sleep(Math.min(RETRY_MS, this.#remainingMs()), signal, true);
     }
   }
 
   async #renew(): Promise<boolean> {
     const sentMs = now();
-    const { signal } = this.#over;
-    const renewed = await this.#held.renew(() => ({ timeoutMs: Math.max(1, this.#leftMs()), signal }));
+    const { signal } = this.#stopped;
+    const renewed = await this.#target.renew(() => ({ timeoutMs: Math.max(1, this.#remainingMs()), signal }));
     if (typeof renewed === 'string') this.#lose(renewed);
-    if (renewed === true) this.#sinceMs = sentMs;
+    if (renewed === true) this.#renewedMs = sentMs;
     return renewed === true;
   }
 
-  #lose(why: string): void {
-    if (this.#over.signal.aborted) return;
-    this.#over.abort();
-    const message = `${this.#held.name} is lost: ${why}`;
+  #lose(reason: string): void {
+    if (this.#stopped.signal.aborted) return;
+    this.#stopped.abort();
+    const message = `${this.#target.name} is lost: ${reason}`;
     this.#lost.abort(createError({ code: 'timeout', message, retryable: true }));
   }
 }
@@ -117,7 +117,7 @@ export function ttlMsOf({ ttlMs: given }: { readonly ttlMs?: number | undefined 
 }
 
 /** Awaits a release and ignores a `KVError`, since the lock or lease expires anyway. */
-export async function released(release: Promise<unknown>): Promise<void> {
+export async function ignoreKVError(release: Promise<unknown>): Promise<void> {
   await release.catch((error: unknown) => {
     if (!(error instanceof KVError)) throw error;
   });
