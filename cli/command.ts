@@ -1,14 +1,14 @@
-/** The commands of `kv`: what they do gets a context. */
+/** A commander `Command` whose handlers get a `Context`. */
 
 import { Command } from 'commander';
 import { closest, distance } from 'fastest-levenshtein';
 import type { Context } from './context.js';
 
-/** What a command does. Resolves with an exit code; anything else stands for success. */
-export type Work<Args extends readonly unknown[]> = (context: Context, ...args: Args) => Promise<unknown>;
+/** Runs a command. Resolves with an exit code; any other value means success. */
+export type Handler<Args extends readonly unknown[]> = (context: Context, ...args: Args) => Promise<unknown>;
 
-/** Does the work of a command with a context for its options. */
-export type Run = (command: Command, work: Work<[]>, timeoutMs?: number) => Promise<void>;
+/** Calls a handler with the context for the command's options. */
+export type Run = (command: Command, handler: Handler<[]>, timeoutMs?: number) => Promise<void>;
 
 export class KVCommand extends Command {
   readonly #run: Run;
@@ -26,30 +26,30 @@ export class KVCommand extends Command {
    * Adds a command.
    *
    * @param usage its name and arguments
-   * @param work gets the arguments and the options, too
+   * @param handler gets the context, the arguments, and then the options
    */
   add<Args extends readonly unknown[]>(
     usage: string,
     description: string,
-    work: Work<Args>,
+    handler: Handler<Args>,
     timeoutMs?: number,
   ): KVCommand {
-    const added = this.command(usage).description(description);
-    return added.action((...given: unknown[]) =>
-      this.#run(added, (context) => work(context, ...(given as never)), timeoutMs),
+    const command = this.command(usage).description(description);
+    return command.action((...args: unknown[]) =>
+      this.#run(command, (context) => handler(context, ...(args as never)), timeoutMs),
     );
   }
 
   /** Adds a command that has subcommands. */
-  addGroup(name: string, description: string, work: Work<[]>): KVCommand {
-    return this.command(name).description(description).doesAlone(work);
+  addGroup(name: string, description: string, handler: Handler<[]>): KVCommand {
+    return this.command(name).description(description).defaultHandler(handler);
   }
 
-  /** What it does without a subcommand. A misspelt one is an error. */
-  doesAlone(work: Work<[]>): this {
+  /** Sets the handler that runs without a subcommand. A misspelt subcommand is an error. */
+  defaultHandler(handler: Handler<[]>): this {
     return this.allowExcessArguments().action(() => {
       const [word] = this.args;
-      if (word === undefined) return this.#run(this, work);
+      if (word === undefined) return this.#run(this, handler);
       const names = this.commands.map((known) => known.name());
       const near = closest(word, names);
       const hint = distance(word, near) <= 2 ? `\n(Did you mean ${near}?)` : '';
@@ -57,7 +57,7 @@ export class KVCommand extends Command {
     });
   }
 
-  /** @param lines begin with a line feed */
+  /** Appends examples to the help. `lines` must start with a line feed. */
   examples(lines: string): this {
     return this.addHelpText('after', `\nExamples:${lines}`);
   }

@@ -10,16 +10,16 @@ export type Shell = (typeof SHELLS)[number];
 export function wordsByCommand(program: Command): Map<string, string[]> {
   const optionsOf = ({ options }: Command) => options.flatMap(({ long }) => long ?? []);
   const visit = (command: Command, path: string): [string, string[]][] => {
-    // With `help`.
+    // Unlike `commands`, this includes `help`.
     const subs = program
       .createHelp()
       .visibleCommands(command)
       .map((sub) => sub.name());
     const words = new Set([...subs, ...optionsOf(command), ...optionsOf(program), '--help']);
-    const below = command.commands.flatMap((sub) =>
+    const descendants = command.commands.flatMap((sub) =>
       [sub.name(), ...sub.aliases()].flatMap((name) => visit(sub, `${path} ${name}`.trim())),
     );
-    return [[path, [...words]], ...below];
+    return [[path, [...words]], ...descendants];
   };
   return new Map(visit(program, ''));
 }

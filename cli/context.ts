@@ -3,7 +3,7 @@
 import { addAbortSignal } from 'node:stream';
 import { ConflictError, KVClient, type Consistency } from 'quorumkv-client';
 import { readAuthorities, readPem } from '../configs/system/certificates.js';
-import { printable, reasonOf, remedyOf, type Format } from './output.js';
+import { printable, messageOf, remedyOf, type Format } from './output.js';
 import { valueCodec, type Value } from './value.js';
 
 export interface GlobalOptions {
@@ -31,11 +31,11 @@ export interface Context {
   readonly access: Access;
   readonly format: Format;
   readonly consistency: Consistency | undefined;
-  /** For each call. */
+  /** The time limit of each call. */
   readonly timeoutMs: number;
   /** Aborted by Ctrl-C. */
   readonly signal: AbortSignal;
-  /** True at the prompt, where standard input has the commands, which must not read it. */
+  /** True at the prompt, where commands come from standard input and so must not read it. */
   readonly isPrompt: boolean;
 }
 
@@ -43,6 +43,9 @@ export interface Context {
 export const EXIT = Object.freeze({ done: 0, error: 1, notFound: 2 });
 
 const TIMEOUT_MS_DEFAULT = 10_000;
+
+/** Larger than any value; bounds memory use for a mistaken `kv set key - < /dev/zero`. */
+const STDIN_BYTES_MAX = 64 << 20;
 
 /** Runs a command with a client, and closes the client. */
 export async function withContext(
@@ -55,8 +58,8 @@ export async function withContext(
   const access = accessOf(options);
   const client = new KVClient<Value>({ ...access, endpoints, timeoutMs, codec: valueCodec });
   try {
-    const look = presentationOf(options);
-    return await command({ client, endpoints, access, ...look, timeoutMs, signal, isPrompt: false });
+    const presentation = presentationOf(options);
+    return await command({ client, endpoints, access, ...presentation, timeoutMs, signal, isPrompt: false });
   } finally {
     await client.close();
   }
@@ -73,16 +76,29 @@ export function presentationOf({
 
 /** Standard input; throws when the command is aborted. */
 export function openStdin({ isPrompt, signal }: Pick<Context, 'isPrompt' | 'signal'>): AsyncIterable<Buffer> {
-  if (isPrompt) throw new Error('standard input contains the commands here: give the name of a file');
+  if (isPrompt) throw new Error('at the prompt, standard input is used for commands: give a file name');
   return addAbortSignal(signal, process.stdin);
 }
 
+export async function readStdin(context: Pick<Context, 'isPrompt' | 'signal'>): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of openStdin(context)) {
+    bytes += chunk.length;
+    if (bytes > STDIN_BYTES_MAX)
+      throw new Error(`the value on standard input is over ${STDIN_BYTES_MAX} bytes`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+/** The exit code and the message for an error. */
 export function failureOf(error: unknown): { readonly exitCode: number; readonly text: string } {
   // A condition on the revision of a missing key fails because the key is missing.
   const isMissing = error instanceof ConflictError && error.currentRevision === null;
   const remedy = remedyOf(error);
   // The SDK names its own option.
-  const reason = reasonOf(error).replace('; give the certificate of its authority in the option ca', '');
+  const reason = messageOf(error).replace('; give the certificate of its authority in the option ca', '');
   return {
     exitCode: isMissing ? EXIT.notFound : EXIT.error,
     text: `kv: ${printable(reason)}${remedy === undefined ? '' : `; ${remedy}`}\n`,
@@ -104,6 +120,6 @@ function pemOf(option: string, file: string): Buffer {
   try {
     return option === '--ca' ? readAuthorities(file) : readPem(file);
   } catch (error) {
-    throw new Error(`${option}: ${reasonOf(error)}`, { cause: error });
+    throw new Error(`${option}: ${messageOf(error)}`, { cause: error });
   }
 }

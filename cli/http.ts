@@ -1,13 +1,13 @@
-/** HTTP requests to one specific node. Everything else uses the client. */
+/** HTTP requests to one specific node. Everything else uses the SDK. */
 
 import type { IncomingMessage } from 'node:http';
 import { text as textOf } from 'node:stream/consumers';
 import { PATHS } from '../api/paths.js';
 import { agentsOf, send, Timeouts } from '../client/transport/http.js';
 import type { Access, Context } from './context.js';
-import { reasonOf, remedyOf, warn } from './output.js';
+import { messageOf, remedyOf, warn } from './output.js';
 
-type Asking = Pick<Context, 'access' | 'timeoutMs' | 'signal'>;
+type RequestContext = Pick<Context, 'access' | 'timeoutMs' | 'signal'>;
 
 /** @param endpoint with or without a scheme */
 export function urlOf(endpoint: string, path: string, { tls }: Access): URL {
@@ -15,24 +15,29 @@ export function urlOf(endpoint: string, path: string, { tls }: Access): URL {
   return new URL(path, /^https?:\/\//.test(endpoint) ? endpoint : `${scheme}://${endpoint}`);
 }
 
-/** The answer to a GET, with any status. Rejects after `ms` without one. */
-export async function ask(context: Asking, endpoint: string, path: string, ms = context.timeoutMs) {
+/** Sends a GET and reads the response, whatever its status. Rejects after `ms` without one. */
+export async function getFrom(
+  context: RequestContext,
+  endpoint: string,
+  path: string,
+  ms = context.timeoutMs,
+) {
   const response = await openStream(context, urlOf(endpoint, path, context.access), ms);
-  return answerOf(response, ms);
+  return readResponse(response, ms);
 }
 
-/** `body` is the parsed text; undefined if it is not JSON, as that of a proxy may be. */
-export async function answerOf(response: IncomingMessage, stallMsMax: number) {
+/** `body` is the parsed text; undefined if it is not JSON, such as a proxy's error page. */
+export async function readResponse(response: IncomingMessage, stallMsMax: number) {
   const text = await textOf(bodyOf(response, stallMsMax));
-  return { status: response.statusCode ?? 0, text, body: jsonOf(text) };
+  return { status: response.statusCode ?? 0, text, body: tryParseJson(text) };
 }
 
 /**
- * The first result that an endpoint has. All share one timeout. The errors of all are in the
- * `AggregateError` that it rejects with.
+ * Tries the endpoints in turn, each with its share of the timeout, and returns the first result. If
+ * all fail, rejects with an `AggregateError`.
  */
-export async function fromAny<T>(
-  { endpoints, access, timeoutMs, signal }: Asking & Pick<Context, 'endpoints'>,
+export async function tryEndpoints<T>(
+  { endpoints, access, timeoutMs, signal }: RequestContext & Pick<Context, 'endpoints'>,
   failure: string,
   attempt: (endpoint: string, timeoutMs: number) => Promise<T>,
 ): Promise<T> {
@@ -44,42 +49,45 @@ export async function fromAny<T>(
     } catch (error) {
       signal.throwIfAborted();
       errors.push(error);
-      reasons.push(`${urlOf(endpoint, '/', access).host}: ${reasonOf(error)}`);
+      reasons.push(`${urlOf(endpoint, '/', access).host}: ${messageOf(error)}`);
     }
   }
   throw new AggregateError(errors, `${failure}: ${reasons.join('; ')}`, { cause: errors.at(-1) });
 }
 
-/** What any endpoint answers, for routes without a method in the client. */
-export function askAny(context: Asking & Pick<Context, 'endpoints'>, path: string): Promise<unknown> {
-  return fromAny(context, 'no node answered the request', async (endpoint, ms) => {
-    const { status, body } = await ask(context, endpoint, path, ms);
+/** GETs JSON from the first endpoint that succeeds, for routes that the SDK has no method for. */
+export function getFromAny(
+  context: RequestContext & Pick<Context, 'endpoints'>,
+  path: string,
+): Promise<unknown> {
+  return tryEndpoints(context, 'no node could serve the request', async (endpoint, ms) => {
+    const { status, body } = await getFrom(context, endpoint, path, ms);
     if (status === 200 && body !== undefined) return body;
     const reason =
-      status === 404 ? 'not supported by its release' : (textIn(body, 'detail') ?? String(status));
+      status === 404 ? 'not supported by its release' : (stringIn(body, 'detail') ?? String(status));
     throw new Error(reason, { cause: body });
   });
 }
 
 /** How long a command runs before it reports that no node is ready. */
-const SILENCE_MS_MAX = 1_000;
+const WARN_AFTER_MS = 1_000;
 
 /**
- * Calls are retried until their time is up. If no node is ready, a terminal is told so soon.
- * Returns a function to be called when the command has ended.
+ * Calls are retried silently until they time out, so this warns early on a terminal if no node is
+ * ready. Returns a function to call when the command has ended.
  */
-export function reportSilence(context: Context): () => void {
+export function warnIfNotReady(context: Context): () => void {
   if (!process.stderr.isTTY) return () => undefined;
-  const over = new AbortController();
-  const signal = AbortSignal.any([context.signal, over.signal]);
-  /** Why the node is not ready; undefined if it is, null if it does not answer. */
+  const done = new AbortController();
+  const signal = AbortSignal.any([context.signal, done.signal]);
+  /** Why the node is not ready; undefined if it is, null if it does not respond. */
   const reasonAt = async (endpoint: string): Promise<string | null | undefined> => {
     try {
-      const { body } = await ask({ ...context, signal }, endpoint, PATHS.readyz, SILENCE_MS_MAX);
-      return textIn(body, 'reason');
+      const { body } = await getFrom({ ...context, signal }, endpoint, PATHS.readyz, WARN_AFTER_MS);
+      return stringIn(body, 'reason');
     } catch (error) {
       const remedy = remedyOf(error);
-      return remedy === undefined ? null : `${reasonOf(error)}; ${remedy}`;
+      return remedy === undefined ? null : `${messageOf(error)}; ${remedy}`;
     }
   };
   const report = async (): Promise<void> => {
@@ -87,24 +95,24 @@ export function reportSilence(context: Context): () => void {
     if (reasons.includes(undefined) || signal.aborted) return;
     const reason = reasons.find((given) => given !== null);
     const state =
-      reason === undefined ? `answers yet at ${context.endpoints.join(', ')}` : `is ready yet: ${reason}`;
+      reason === undefined ? `responds yet at ${context.endpoints.join(', ')}` : `is ready yet: ${reason}`;
     warn(`no node ${state}`);
   };
-  const timer = setTimeout(() => void report(), SILENCE_MS_MAX);
+  const timer = setTimeout(() => void report(), WARN_AFTER_MS);
   return () => {
     clearTimeout(timer);
-    over.abort();
+    done.abort();
   };
 }
 
-/** A text in a JSON body, such as the `detail` of a problem document. */
-export function textIn(body: unknown, name: string): string | undefined {
+/** A string field of a JSON body, such as the `detail` of a problem document. */
+export function stringIn(body: unknown, name: string): string | undefined {
   const value: unknown = typeof body === 'object' && body !== null ? Reflect.get(body, name) : undefined;
   return typeof value === 'string' ? value : undefined;
 }
 
-/** Undefined for what is not JSON, such as the answer of a proxy. */
-export function jsonOf(json: string): unknown {
+/** Parses JSON; undefined if it is invalid. */
+export function tryParseJson(json: string): unknown {
   try {
     return JSON.parse(json);
   } catch {
@@ -127,23 +135,23 @@ export async function openStream(
   } catch (error) {
     timeouts.end();
     const { timedOutMs } = timeouts.failure(error);
-    throw timedOutMs === undefined ? error : new Error(`no answer within ${Math.round(headMsMax)} ms`);
+    throw timedOutMs === undefined ? error : new Error(`no response within ${Math.round(headMsMax)} ms`);
   }
 }
 
-/** The body. Throws if the connection breaks, or the caller waits for more than `stallMsMax`. */
+/** Yields the body. Throws if the connection breaks, or a chunk takes more than `stallMsMax`. */
 export async function* bodyOf(response: IncomingMessage, stallMsMax: number): AsyncGenerator<Uint8Array> {
-  const listen = () =>
+  const startTimer = () =>
     setTimeout(
       () => response.destroy(new Error(`nothing received for ${Math.round(stallMsMax / 1000)} s`)),
       stallMsMax,
     );
-  let timer = listen();
+  let timer = startTimer();
   try {
     for await (const chunk of response as AsyncIterable<Uint8Array>) {
       clearTimeout(timer);
       yield chunk;
-      timer = listen();
+      timer = startTimer();
     }
   } finally {
     clearTimeout(timer);

@@ -42,8 +42,7 @@ const program = createProgram({
     const code = await withContext(options, stop.signal, body, timeoutMs);
     if (!stop.signal.aborted) exitCode = code;
   },
-  prompt: async (context, options) =>
-    (await import('./prompt/prompt.js')).prompt({ context, options, createProgram }),
+  prompt: async (context, options) => (await import('./prompt/prompt.js')).prompt(context, options),
 });
 
 try {

@@ -1,4 +1,4 @@
-/** Parsers for arguments and options. Every command loads them: import no rarely used library. */
+/** Parsers for arguments and options. Every command loads this file, so keep its imports light. */
 
 import { InvalidArgumentError } from 'commander';
 import { TTL_MS_MAX } from '../api/limits.js';
@@ -9,11 +9,10 @@ export const FILE_FORMATS = ['jsonl', 'csv', 'tsv'] as const;
 
 export type FileFormat = (typeof FILE_FORMATS)[number];
 
-/** The given format, or the one of the file name. */
-export function formatOf(file: string, asked: FileFormat | undefined): FileFormat {
-  if (asked !== undefined) return asked;
-  const [, extension = ''] = /\.(csv|tsv)(\.gz)?$/i.exec(file) ?? [];
-  return extension === '' ? 'jsonl' : (extension.toLowerCase() as 'csv' | 'tsv');
+/** The format that a file name implies. */
+export function formatOf(file: string): FileFormat {
+  const [, extension = 'jsonl'] = /\.(csv|tsv)(\.gz)?$/i.exec(file) ?? [];
+  return extension.toLowerCase() as FileFormat;
 }
 
 /** The longest delay of a timer. */
@@ -25,13 +24,13 @@ const TIMER_MS_MAX = 2_147_483_647;
  */
 export const parseDuration = durationUpTo(TIMER_MS_MAX, '24 days');
 
-/** A time to live; longer than durations, since no timer here has to wait for it. */
+/** A time to live. It may exceed other durations, since no timer here has to wait for it. */
 export const parseTtl = durationUpTo(TTL_MS_MAX, '100 years');
 
 function durationUpTo(max: number, longest: string): (text: string) => number {
   return (text) => {
-    const reading = readDurationMs(text, 'ms', { min: 1, max });
-    if (reading.ok) return reading.value;
+    const result = readDurationMs(text, 'ms', { min: 1, max });
+    if (result.ok) return result.value;
     throw new InvalidArgumentError(
       `Give a number and a unit, such as 500ms, 5s or 2m, 12h or 30d (${longest} at most).`,
     );
@@ -56,8 +55,8 @@ function countUpTo(max: number, what: string): (text: string) => number {
 }
 
 export function parseSize(text: string): number {
-  const reading = readSizeBytes(text, { min: 1, max: Number.MAX_SAFE_INTEGER });
-  if (reading.ok) return reading.value;
+  const result = readSizeBytes(text, { min: 1, max: Number.MAX_SAFE_INTEGER });
+  if (result.ok) return result.value;
   throw new InvalidArgumentError('Give a number and a unit, such as 10MiB.');
 }
 

@@ -28,7 +28,7 @@ export function printable(text: string): string {
   });
 }
 
-/** Tells the user something besides the result. */
+/** Prints a message to standard error. */
 export function warn(text: string): void {
   process.stderr.write(`kv: ${printable(text)}\n`);
 }
@@ -41,13 +41,13 @@ export function jsonLine(document: unknown): string {
   return `${JSON.stringify(document)}\n`;
 }
 
-export function reasonOf(error: unknown): string {
+export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
 /**
- * What to do about credentials, a certificate or a connection that was refused, by the code of the
- * error, of the problem document that a node answered, or of its cause; undefined for others.
+ * Suggests a remedy for refused credentials, certificates or connections; undefined for other
+ * errors. Follows the chain of causes, which may end in a node's problem document.
  */
 export function remedyOf(error: unknown): string | undefined {
   if (typeof error !== 'object' || error === null) return undefined;
@@ -57,7 +57,7 @@ export function remedyOf(error: unknown): string | undefined {
       return 'give the certificate of its authority with --ca';
     if (code === 'CERT_HAS_EXPIRED') return 'replace the certificate of the node, and send it SIGHUP';
     if (code === 'CERT_NOT_YET_VALID') return 'compare the clocks of this machine and of the node';
-    if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return 'use a host that it names in --endpoints';
+    if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return 'use a host name from the certificate in --endpoints';
     if (code === 'unauthenticated') return 'set KV_TOKEN to a token of this cluster';
     if (code === 'unavailable')
       return (

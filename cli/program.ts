@@ -10,7 +10,7 @@ import { completionScript, SHELLS, type Shell } from './completion.js';
 import { EXIT, type Context, type GlobalOptions } from './context.js';
 import { addFileCommands } from './files/commands.js';
 import { addKeyCommands } from './keys/commands.js';
-import { reportSilence } from './http.js';
+import { warnIfNotReady } from './http.js';
 import { parseDuration, parseList, withRemedy } from './options.js';
 import { FORMATS, write } from './output.js';
 
@@ -31,13 +31,13 @@ export interface ProgramOptions {
 }
 
 export function createProgram({ execute, prompt }: ProgramOptions): KVCommand {
-  const program: KVCommand = new KVCommand('kv', (command, work, timeoutMs) => {
+  const program: KVCommand = new KVCommand('kv', (command, handler, timeoutMs) => {
     // The prompt waits for a person, and `restore` needs no node.
-    const asksNodes = command !== program && command.name() !== 'restore';
+    const usesCluster = command !== program && command.name() !== 'restore';
     const body = async (context: Context): Promise<number> => {
-      const end = asksNodes ? reportSilence(context) : undefined;
+      const end = usesCluster ? warnIfNotReady(context) : undefined;
       try {
-        const code = await work(context);
+        const code = await handler(context);
         return typeof code === 'number' ? code : EXIT.done;
       } finally {
         end?.();
@@ -54,8 +54,8 @@ export function createProgram({ execute, prompt }: ProgramOptions): KVCommand {
   addFileCommands(program);
   addClusterCommands(program);
   addAuthCommands(program);
-  addOwnCommands(program);
-  return program.doesAlone((context) => {
+  addLocalCommands(program);
+  return program.defaultHandler((context) => {
     if (prompt === undefined) throw new Error('a command is missing; type help for a list of commands');
     return prompt(context, program.opts<GlobalOptions>());
   });
@@ -63,7 +63,7 @@ export function createProgram({ execute, prompt }: ProgramOptions): KVCommand {
 
 function addOptions(program: KVCommand): void {
   program
-    .description('Command line of a quorumkv cluster; connects to any of its nodes.')
+    .description('Command-line client for a quorumkv cluster; connects to any of its nodes.')
     .configureHelp({ showGlobalOptions: true })
     .version(version(), '-V, --version', 'print the version')
     .addOption(
@@ -86,11 +86,13 @@ function addOptions(program: KVCommand): void {
     )
     .option(
       '--timeout <duration>',
-      'of one call, including retries, such as 500ms or 5s; default: 10s (import: 60s per entry)',
+      'time limit of one call, including retries, such as 500ms or 5s; default: 10s (import: 60s per entry)',
       parseDuration,
     )
     .addOption(
-      new Option('--token <token>', 'token, if the nodes require one; preferably set as').env('KV_TOKEN'),
+      new Option('--token <token>', 'token, if the nodes require one; prefer the environment variable').env(
+        'KV_TOKEN',
+      ),
     )
     .addOption(
       new Option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https').env('KV_CA'),
@@ -103,13 +105,13 @@ function addOptions(program: KVCommand): void {
   kv list users/
   kv watch --prefix users/
   kv export backup.jsonl && kv import backup.jsonl
-  kv                               a prompt
+  kv                               start an interactive prompt
 
 Exit codes: 0 done, 1 error, 2 key not found.`);
 }
 
-/** Commands that need no cluster. */
-function addOwnCommands(program: KVCommand): void {
+/** Commands that do not contact the cluster. */
+function addLocalCommands(program: KVCommand): void {
   program
     .command('completion')
     .description('Print a completion script for the shell.')

@@ -2,7 +2,7 @@
 
 import { codecs, type Codec } from 'quorumkv-client';
 import type { WireValue } from '../api/types.js';
-import { reasonOf } from './output.js';
+import { messageOf } from './output.js';
 
 export type Value = string | Uint8Array;
 
@@ -23,11 +23,11 @@ export function wireValue(value: Value): WireValue {
   return typeof value === 'string' ? { value } : { valueBase64: Buffer.from(value).toString('base64') };
 }
 
-/** @param what is named by the error if it is not JSON */
-export function parseJson(text: string, what: string): unknown {
+/** Parses JSON. `prefix` starts the error message. */
+export function parseJson(text: string, prefix: string): unknown {
   try {
     return JSON.parse(text);
   } catch (error) {
-    throw new Error(`${what}not JSON: ${reasonOf(error)}`, { cause: error });
+    throw new Error(`${prefix}not JSON: ${messageOf(error)}`, { cause: error });
   }
 }

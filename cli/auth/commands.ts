@@ -9,22 +9,24 @@ import { parseCount, parseList, parseSize } from '../options.js';
 import { print, printLine } from '../output.js';
 
 export function addAuthCommands(program: KVCommand): void {
-  const auth = program.addGroup('auth', 'Print who may do what, or change it.', listUsers).examples(`
-  kv auth allow app write app/          the role app may write what begins with app/
-  kv auth allow app deny app/secret/    the longest prefix decides
+  const auth = program.addGroup('auth', 'Manage users, roles, tokens and quotas.', listUsers).examples(`
+  kv auth allow app write app/          the role app may write keys that start with app/
+  kv auth allow app deny app/secret/    the longest matching prefix wins
   kv auth users set alice --roles app
   kv auth tokens create alice           prints a token for KV_TOKEN, once
   kv auth tokens revoke alice 1a2b3c4d
-  kv auth enable                        nodes ask for credentials from now on
+  kv auth enable                        nodes require credentials from now on
 
-The first administrator is made by kv-server --add-admin NAME.`);
+Create the first administrator with kv-server --add-admin NAME.`);
   addUsers(auth);
   addRoles(auth);
   auth.add('enable', 'Make every node require credentials.', ({ client, signal }) =>
     client.auth.require(true, { signal }),
   );
-  auth.add('disable', 'Let nodes without auth.clients require none.', ({ client, signal }) =>
-    client.auth.require(false, { signal }),
+  auth.add(
+    'disable',
+    'Stop requiring credentials, except on nodes with auth.clients.',
+    ({ client, signal }) => client.auth.require(false, { signal }),
   );
 }
 
@@ -32,9 +34,9 @@ function addUsers(auth: KVCommand): void {
   const users = auth.add('users', 'Print users, their roles and tokens.', listUsers);
   users
     .add('set <name>', 'Create or change a user.', setUser)
-    .option('--roles <list>', 'replaces the present ones; admin allows everything', parseList)
-    .option('--rate <number>', 'requests per second; 0: as the nodes are configured')
-    .option('--password', 'read it from standard input; for clients of the etcd API');
+    .option('--roles <list>', 'replaces the current roles; admin allows everything', parseList)
+    .option('--rate <number>', 'requests per second; 0: the limit configured on the nodes')
+    .option('--password', 'read a password from standard input; for clients of the etcd API');
   users.add('delete <name>', 'Delete a user and its tokens.', ({ client, signal }, name: string) =>
     client.auth.deleteUser(name, { signal }),
   );
@@ -78,7 +80,7 @@ function addRoles(auth: KVCommand): void {
     ({ client, signal }, role: string, prefix: string) =>
       client.auth.setRole(role, { revoke: [prefix] }, { signal }),
   );
-  auth.add('quotas', 'Print quotas of prefixes, and their use.', listQuotas);
+  auth.add('quotas', 'Print the quotas of prefixes, and their usage.', listQuotas);
   auth
     .add('quota <prefix>', 'Limit the keys with a prefix; without options, remove the limit.', setQuota)
     .option('--keys <number>', 'the maximum number of keys', parseCount)
@@ -103,10 +105,8 @@ async function listRoles({ client, format, signal }: Context): Promise<void> {
 
 async function listQuotas({ client, format, signal }: Context): Promise<void> {
   const quotas = await client.auth.quotas({ signal });
-  const rows = quotas.map(({ prefix, keys, keysMax, bytes, bytesMax }) => {
-    return [prefix, keys, keysMax, bytes, bytesMax];
-  });
-  await print(format, [{ quotas }], ['prefix', 'keys', 'of', 'bytes', 'of'], rows);
+  const rows = quotas.map((quota) => [quota.prefix, quota.keys, quota.keysMax, quota.bytes, quota.bytesMax]);
+  await print(format, [{ quotas }], ['prefix', 'keys', 'max keys', 'bytes', 'max bytes'], rows);
 }
 
 function setQuota(
@@ -146,6 +146,6 @@ async function firstLine(context: Context): Promise<string> {
   const text = decodeText(Buffer.concat(chunks));
   if (!text.ok) throw new Error(`standard input: ${text.problem}`);
   const [line = ''] = text.value.split(/\r?\n/);
-  if (line === '') throw new Error('--password wants the password on standard input');
+  if (line === '') throw new Error('--password expects the password on standard input');
   return line;
 }

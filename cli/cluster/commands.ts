@@ -1,6 +1,6 @@
 /** The commands of `kv` for the cluster, with their options and help. */
 
-import type { KVCommand, Work } from '../command.js';
+import type { KVCommand, Handler } from '../command.js';
 import { parseCount } from '../options.js';
 import { debugBundle } from './debug-bundle.js';
 import { checkHealth } from './health.js';
@@ -14,20 +14,20 @@ export function addClusterCommands(program: KVCommand): void {
     .addHelpText('after', '\nExits with 1 when there is no leader.')
     .examples('\n  kv status\n  kv status --output json');
   const cluster = 'Print leader, term, and the progress of each follower.';
-  addPair(program, 'cluster status', cluster, status.clusterStatus);
+  addSingleCommandGroup(program, 'cluster status', cluster, status.clusterStatus);
   const replication = 'Print the replication progress of each follower: match index and lag.';
-  addPair(program, 'replication status', replication, status.replicationStatus);
+  addSingleCommandGroup(program, 'replication status', replication, status.replicationStatus);
   const health = 'Check whether every node is ready. Exits with 1 if one is not.';
-  addPair(program, 'health check', health, checkHealth);
+  addSingleCommandGroup(program, 'health check', health, checkHealth);
   addMembers(program);
   addNodes(program);
   addEvents(program);
   program
     .command('debug')
     .description('Collect information for troubleshooting.')
-    .add('bundle', 'Write status, events and metrics of all nodes to one file, as gzipped JSON.', debugBundle)
+    .add('bundle', 'Write the status, events and metrics of all nodes to one gzipped JSON file.', debugBundle)
     .argument('<file>', 'the file; - writes to standard output')
-    .option('--profile <list>', 'pprofAddr of nodes: adds a CPU profile of 5 s and the settings of each')
+    .option('--profile <list>', 'the pprofAddr of nodes; adds the settings and a 5 s CPU profile of each')
     .examples('\n  kv debug bundle fault.json.gz --profile 10.0.0.1:6061');
   program
     .add('snapshot', 'Take a snapshot of the leader’s state now.', members.snapshot)
@@ -35,17 +35,22 @@ export function addClusterCommands(program: KVCommand): void {
   program
     .add(
       'log',
-      'Print the latest entries of the log, newest first; of kv-manager, the lines of its own log.',
+      'Print the latest entries of the log, newest first. For a kv-manager, print its own log.',
       members.log,
     )
-    .argument('[limit]', 'maximum number', parseCount)
+    .argument('[limit]', 'the maximum number to print', parseCount)
     .examples('\n  kv log 20');
 }
 
-/** Adds a group with one command, which is also what the group does without it. */
-function addPair(program: KVCommand, names: string, description: string, work: Work<[]>): void {
+/** Adds a group with one command, which is also its default. */
+function addSingleCommandGroup(
+  program: KVCommand,
+  names: string,
+  description: string,
+  handler: Handler<[]>,
+): void {
   const [group = '', name = ''] = names.split(' ');
-  program.addGroup(group, description, work).add(name, description, work);
+  program.addGroup(group, description, handler).add(name, description, handler);
 }
 
 function addMembers(program: KVCommand): void {
@@ -77,7 +82,12 @@ function addMembers(program: KVCommand): void {
 }
 
 function addNodes(program: KVCommand): void {
-  addPair(program, 'nodes list', 'Print all nodes, as the leader sees them.', members.listMembers);
+  addSingleCommandGroup(
+    program,
+    'nodes list',
+    'Print all nodes, as the leader sees them.',
+    members.listMembers,
+  );
   const node = program.addGroup('node', 'Show, add or remove a node.', members.listMembers).examples(`
   kv node status n2
   kv node register n4 10.0.0.4:8081 10.0.0.4:8080
@@ -91,7 +101,7 @@ function addNodes(program: KVCommand): void {
     .add('register <id>', 'Add a node, which becomes a voter once it has caught up.', members.registerNode)
     .argument('<rpcAddr>', 'host:port for forwarded requests')
     .argument('<httpAddr>', 'host:port for clients')
-    .option('--raft <address>', 'host:port for Raft messages; default: asked of the node, else rpcAddr')
+    .option('--raft <address>', 'host:port for Raft messages; default: as reported by the node, else rpcAddr')
     .option('--learner', 'keep it as a learner, without a vote');
   node.add('unregister <id>', 'Remove a node, which may be the leader.', members.removeMember);
 }
@@ -106,13 +116,13 @@ function addEvents(program: KVCommand): void {
     .add('list', 'Print the latest events, newest last.', (context, limit?: number) =>
       listEvents(context, { limit }),
     )
-    .argument('[limit]', 'maximum number', parseCount);
+    .argument('[limit]', 'the maximum number to print', parseCount);
   events
     .add('filter', 'Print the latest events of one type.', (context, type: string, limit?: number) =>
       listEvents(context, { type, limit }),
     )
     .argument('<type>', 'such as AppendEntries, RequestVote or election-won')
-    .argument('[limit]', 'maximum number', parseCount);
+    .argument('[limit]', 'the maximum number to print', parseCount);
   events.add('stats', 'Print the number of events of each type.', observability.eventStats);
   events
     .add(
@@ -122,5 +132,5 @@ function addEvents(program: KVCommand): void {
     )
     .argument('<file>', 'the file; - writes to standard output');
   const latency = 'Print the latency of calls between nodes, by kind of call and pair of nodes.';
-  addPair(program, 'latency stats', latency, observability.latencyStats);
+  addSingleCommandGroup(program, 'latency stats', latency, observability.latencyStats);
 }

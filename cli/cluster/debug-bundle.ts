@@ -7,10 +7,10 @@ import { DEBUG_PATHS, PATHS } from '../../api/paths.js';
 import { items } from '../../configs/sources/peers.js';
 import type { Context } from '../context.js';
 import { writeOutput } from '../files/output-file.js';
-import { ask, textIn } from '../http.js';
-import { reasonOf, warn, write } from '../output.js';
+import { getFrom, stringIn } from '../http.js';
+import { messageOf, warn, write } from '../output.js';
 
-/** Of each node. */
+/** What is collected from each node. */
 const NODE_PARTS = {
   status: PATHS.clusterStatus,
   readyz: `${PATHS.readyz}?verbose`,
@@ -20,9 +20,9 @@ const NODE_PARTS = {
 const PROFILE_PARTS = { profile: DEBUG_PATHS.profile, settings: DEBUG_PATHS.settings };
 
 /**
- * Collects the answers of all nodes. A request that fails is replaced by its error.
+ * Collects the responses of all nodes. For a request that fails, its error is recorded instead.
  *
- * @param flags `profile`: addresses of `pprofAddr`
+ * @param flags `profile`: the `pprofAddr` of each node to profile
  */
 export async function debugBundle(
   context: Context,
@@ -33,14 +33,14 @@ export async function debugBundle(
   // All nodes are asked at once.
   setMaxListeners(0, signal);
   const { members } = await client.cluster.status({ signal });
-  /** @param addresses by name */
+  /** @param addresses pairs of name and address */
   const collect = async (addresses: [string, string][], paths: Record<string, string>): Promise<object> => {
-    const parts = addresses.map(async ([name, address]) => [name, await partsOf(context, address, paths)]);
+    const parts = addresses.map(async ([name, address]) => [name, await fetchParts(context, address, paths)]);
     return Object.fromEntries(await Promise.all(parts)) as object;
   };
   const bundle = {
     time: new Date().toISOString(),
-    cluster: await partsOf(context, context.endpoints[0] ?? '', {
+    cluster: await fetchParts(context, context.endpoints[0] ?? '', {
       vitals: PATHS.vitals,
       alarms: PATHS.alarms,
     }),
@@ -53,34 +53,34 @@ export async function debugBundle(
       PROFILE_PARTS,
     ),
   };
-  const packed = await promisify(gzip)(JSON.stringify(bundle, null, 2));
-  await writeOutput(file, (out) => write(out, packed));
+  const gzipped = await promisify(gzip)(JSON.stringify(bundle, null, 2));
+  await writeOutput(file, (out) => write(out, gzipped));
   warn(`${file} contains keys and addresses, but no values or secrets`);
 }
 
-async function partsOf(
+async function fetchParts(
   context: Context,
   endpoint: string,
   paths: Readonly<Record<string, string>>,
 ): Promise<object> {
   /** Names of parts, by the reason why they are missing. */
   const missing = new Map<string, string[]>();
-  const miss = (name: string, reason: string): void =>
+  const recordMissing = (name: string, reason: string): void =>
     void missing.set(reason, [...(missing.get(reason) ?? []), name]);
   const entries = Object.entries(paths).map(async ([name, path]) => {
     try {
-      const { status, text, body } = await ask(context, endpoint, path);
+      const { status, text, body } = await getFrom(context, endpoint, path);
       if (status === 401 || status === 403)
-        miss(name, textIn(body, 'detail') ?? 'the credentials are refused');
+        recordMissing(name, stringIn(body, 'detail') ?? 'the credentials are refused');
       // Metrics and settings are not JSON.
       return [name, body ?? text];
     } catch (error) {
       context.signal.throwIfAborted();
-      miss(name, reasonOf(error));
-      return [name, { missing: reasonOf(error) }];
+      recordMissing(name, messageOf(error));
+      return [name, { missing: messageOf(error) }];
     }
   });
   const parts = Object.fromEntries(await Promise.all(entries)) as object;
-  for (const [reason, names] of missing) warn(`without ${names.join(', ')} of ${endpoint}: ${reason}`);
+  for (const [reason, names] of missing) warn(`skipped ${names.join(', ')} of ${endpoint}: ${reason}`);
   return parts;
 }

@@ -1,30 +1,28 @@
-/** `kv health check`: whether every node answers and is ready. */
+/** `kv health check`: whether every node responds and is ready. */
 
 import type { MemberStatus } from 'quorumkv-client';
 import { PATHS } from '../../api/paths.js';
 import { EXIT, type Context } from '../context.js';
-import { ask, textIn } from '../http.js';
-import { print, reasonOf, warn } from '../output.js';
-import { alarmsOf } from './observability.js';
+import { getFrom, stringIn } from '../http.js';
+import { print, messageOf, warn } from '../output.js';
+import { fetchAlarms } from './observability.js';
 
-/** A healthy node answers at once. */
-const ANSWER_MS_MAX = 3_000;
+/** A healthy node responds at once. */
+const PROBE_MS_MAX = 3_000;
 
-/**
- * Asks all nodes at the same time whether they are ready for requests of clients; `reason` says why
- * one is not.
- */
+/** Probes the readiness of all nodes concurrently; `reason` says why a node is not ready. */
 export function probe(context: Context, members: readonly MemberStatus[]) {
-  const waitMs = Math.min(context.timeoutMs, ANSWER_MS_MAX);
+  const waitMs = Math.min(context.timeoutMs, PROBE_MS_MAX);
   return Promise.all(
     members.map(async ({ id, http }) => {
       try {
-        const { status, body } = await ask(context, http, PATHS.readyz, waitMs);
-        const reason = status === 200 ? null : (textIn(body, 'reason') ?? `it answers with ${status}`);
+        const { status, body } = await getFrom(context, http, PATHS.readyz, waitMs);
+        const reason =
+          status === 200 ? null : (stringIn(body, 'reason') ?? `it responds with status ${status}`);
         return { id, http, reason, alive: true, ready: reason === null };
       } catch (error) {
         context.signal.throwIfAborted();
-        return { id, http, reason: reasonOf(error), alive: false, ready: false };
+        return { id, http, reason: messageOf(error), alive: false, ready: false };
       }
     }),
   );
@@ -34,9 +32,9 @@ export function probe(context: Context, members: readonly MemberStatus[]) {
 export async function checkHealth(context: Context): Promise<number> {
   const { client, format, signal } = context;
   const { leader, members } = await client.cluster.status({ signal });
-  const [nodes, alarms] = await Promise.all([probe(context, members), alarmsOf(context)]);
-  const ill = nodes.filter(({ ready }) => !ready).length;
-  const healthy = leader !== null && ill === 0 && !alarms.some(({ level }) => level === 'critical');
+  const [nodes, alarms] = await Promise.all([probe(context, members), fetchAlarms(context)]);
+  const notReady = nodes.filter(({ ready }) => !ready).length;
+  const healthy = leader !== null && notReady === 0 && !alarms.some(({ level }) => level === 'critical');
   const rows = nodes.map(({ id, http, alive, ready, reason }) => {
     return [id, http, ready ? 'healthy' : alive ? 'not ready' : 'unreachable', reason];
   });
@@ -46,6 +44,8 @@ export async function checkHealth(context: Context): Promise<number> {
     warn(`${level}: ${node === undefined ? '' : `${node}: `}${message} ${remedy}`);
   if (healthy) return EXIT.done;
   const missing = leader === null ? 'no leader; ' : '';
-  warn(`unhealthy: ${missing}${ill === 0 ? 'see above' : `${ill} of ${nodes.length} nodes are not ready`}`);
+  warn(
+    `unhealthy: ${missing}${notReady === 0 ? 'see above' : `${notReady} of ${nodes.length} nodes are not ready`}`,
+  );
   return EXIT.error;
 }

@@ -10,41 +10,43 @@ import type {
   VitalsResponse,
 } from '../../api/observability.js';
 import type { Context } from '../context.js';
-import { askAny } from '../http.js';
+import { writeOutput } from '../files/output-file.js';
+import { getFromAny } from '../http.js';
 import { formatOf } from '../options.js';
 import { jsonLine, print, warn, write } from '../output.js';
 
-const EVENTS_SHOWN = 20;
-/** The limit of one request. */
-const EVENTS_ALL = 10_000;
+const EVENTS_DEFAULT = 20;
+/** The most events that one request returns. */
+const EVENTS_MAX = 10_000;
 
-interface Wanted {
+interface EventFilter {
   readonly type?: string | undefined;
   readonly limit?: number | undefined;
 }
 
-async function read(context: Context, { type, limit }: Wanted): Promise<readonly ClusterEvent[]> {
-  const query = new URLSearchParams({ limit: String(limit ?? EVENTS_SHOWN) });
+async function fetchEvents(context: Context, { type, limit }: EventFilter): Promise<readonly ClusterEvent[]> {
+  const query = new URLSearchParams({ limit: String(limit ?? EVENTS_DEFAULT) });
   if (type !== undefined) query.set('type', type);
   const path = `${PATHS.clusterEvents}?${query.toString()}`;
-  const { events, unreachable = [], warning } = (await askAny(context, path)) as EventsResponse;
-  if (unreachable.length > 0) warn(`without the events of ${unreachable.join(', ')}, unreachable`);
+  const { events, unreachable = [], warning } = (await getFromAny(context, path)) as EventsResponse;
+  if (unreachable.length > 0) warn(`the events of unreachable nodes are missing: ${unreachable.join(', ')}`);
   if (warning !== undefined) warn(warning);
   return events;
 }
 
 /** Prints the latest events, newest last, without heartbeats. */
-export async function listEvents(context: Context, wanted: Wanted): Promise<void> {
-  const events = await read(context, wanted);
+export async function listEvents(context: Context, filter: EventFilter): Promise<void> {
+  const events = await fetchEvents(context, filter);
   const rows = events.map(({ time, node, type, durationMs, error, message, client }) => {
-    const by = client === undefined ? '' : `, by ${client.name ?? 'somebody'} from ${client.address}`;
+    const by =
+      client === undefined ? '' : `, by ${client.name ?? 'an anonymous client'} from ${client.address}`;
     return [time, node, type, durationMs?.toFixed(2), `${error ?? message}${by}`];
   });
-  await print(context.format, events, ['time', 'node', 'type', 'ms', 'what'], rows);
+  await print(context.format, events, ['time', 'node', 'type', 'ms', 'message'], rows);
 }
 
 export async function eventStats(context: Context): Promise<void> {
-  const events = await read(context, { limit: EVENTS_ALL });
+  const events = await fetchEvents(context, { limit: EVENTS_MAX });
   const durations = events.flatMap(({ durationMs }) => durationMs ?? []);
   const types: Record<string, number> = {};
   for (const { type, calls = 1 } of events) types[type] = (types[type] ?? 0) + calls;
@@ -79,10 +81,9 @@ const COLUMNS: Readonly<Record<string, (event: ClusterEvent) => string | undefin
 
 /** CSV for spreadsheets, or JSON lines. */
 export async function exportEvents(context: Context, file: string): Promise<void> {
-  const events = await read(context, { limit: EVENTS_ALL });
-  const format = formatOf(file, undefined);
+  const events = await fetchEvents(context, { limit: EVENTS_MAX });
+  const format = formatOf(file);
   const { tableLine } = await import('../files/csv.js');
-  const { writeOutput } = await import('../files/output-file.js');
   const lineOf = (cells: string[]): string => tableLine(cells, format === 'tsv' ? '\t' : ',');
   const cellsOf = (event: ClusterEvent) => Object.values(COLUMNS).map((cell) => cell(event) ?? '');
   await writeOutput(file, async (out) => {
@@ -95,9 +96,9 @@ export async function exportEvents(context: Context, file: string): Promise<void
 
 const LATENCY_HEAD = ['call', 'from', 'to', 'calls', 'errors', 'mean ms', 'p50 ms', 'p99 ms', 'max ms'];
 
-/** By kind of call and pair of nodes. */
+/** Prints latencies by kind of call and pair of nodes. */
 export async function latencyStats(context: Context): Promise<void> {
-  const { nodes } = (await askAny(context, `${PATHS.vitals}?since=${Date.now()}`)) as VitalsResponse;
+  const { nodes } = (await getFromAny(context, `${PATHS.vitals}?since=${Date.now()}`)) as VitalsResponse;
   const keyOf = ({ type, isHeartbeat, from, to }: CallStats): string =>
     [type, isHeartbeat === true ? 1 : 0, from, to].join(' ');
   const calls = nodes
@@ -114,10 +115,10 @@ export async function latencyStats(context: Context): Promise<void> {
   await print(context.format, [{ calls }], LATENCY_HEAD, rows);
 }
 
-/** None if the nodes have an earlier release, which has no alarms. */
-export async function alarmsOf(context: Context): Promise<readonly Alarm[]> {
+/** Empty if the nodes run an earlier release, which has no alarms. */
+export async function fetchAlarms(context: Context): Promise<readonly Alarm[]> {
   try {
-    const { alarms = [] } = (await askAny(context, PATHS.alarms)) as Partial<AlarmsResponse>;
+    const { alarms = [] } = (await getFromAny(context, PATHS.alarms)) as Partial<AlarmsResponse>;
     return alarms;
   } catch {
     context.signal.throwIfAborted();

@@ -8,14 +8,14 @@ import type { IncomingMessage } from 'node:http';
 import type { Writable } from 'node:stream';
 import { PATHS } from '../../api/paths.js';
 import { openStdin, type Context } from '../context.js';
-import { answerOf, bodyOf, fromAny, openStream, textIn, urlOf } from '../http.js';
-import { jsonLine, printable, printLine, reasonOf, remedyOf, write } from '../output.js';
+import { readResponse, bodyOf, tryEndpoints, openStream, stringIn, urlOf } from '../http.js';
+import { jsonLine, printable, printLine, messageOf, remedyOf, write } from '../output.js';
 import { isStdout, writeOutput } from './output-file.js';
 import { startBar } from './progress.js';
 
 const DIGEST_BYTES = 32;
 const MAGIC = Buffer.from('qkvsnap\n', 'latin1');
-/** Behind it: the format's version, of an encrypted one this, and then the id of its key. */
+/** The format version follows the magic. An encrypted backup has this one, then its key id. */
 const ENCRYPTED_VERSION = 100;
 const HEADER_BYTES = MAGIC.length + 8;
 const READ_BYTES = 1 << 20;
@@ -23,7 +23,7 @@ const READ_BYTES = 1 << 20;
 const RESTORE_FILE = 'restore.snap';
 
 /**
- * A node may take ten minutes to create the snapshot; this is longer, so that its error arrives.
+ * Longer than the ten minutes a node allows for a snapshot, so that its own error arrives first.
  */
 const SNAPSHOT_MS_MAX = 660_000;
 /** How long a node may send nothing in the middle of a backup. */
@@ -32,30 +32,30 @@ const STALL_MS_MAX = 60_000;
 /** The file appears under its name only when it is complete, verified and durable. */
 export async function backup(context: Omit<Context, 'client'>, file: string): Promise<void> {
   const toStdout = await isStdout(file);
-  if (toStdout && process.stdout.isTTY) throw new Error('a backup is binary: give the name of a file');
+  if (toStdout && process.stdout.isTTY) throw new Error('a backup is binary: give a file name');
   const found = await download(context);
   const { headers } = found.response;
   const bytes = Number(headers['content-length'] ?? 0);
   const revision = String(headers['kv-revision'] ?? '');
   const { digest, keyId } = await copy(chunksOf(found.response, found.host), bytes, file);
   const done = { file, bytes, revision, digest, ...(keyId !== undefined && { keyId }) };
-  const need = keyId === undefined ? '' : `; it is encrypted: to restore it, nodes need the key ${keyId}`;
+  const keyNote = keyId === undefined ? '' : `; it is encrypted: to restore it, nodes need the key ${keyId}`;
   await write(
     toStdout ? process.stderr : process.stdout,
     context.format === 'json'
       ? jsonLine(done)
-      : `backed up revision ${revision} to ${printable(file)}, ${bytes} bytes${need}\n`,
+      : `backed up revision ${revision} to ${printable(file)}, ${bytes} bytes${keyNote}\n`,
   );
 }
 
 /**
- * Asks for a backup from the first node that provides one. Not through the client, which would hold
+ * Requests a backup from the first node that can provide one. Bypasses the SDK, which would hold
  * all of it in memory.
  */
 async function download(context: Omit<Context, 'client'>) {
   const { access, consistency } = context;
   try {
-    return await fromAny(context, 'no node provides a backup', async (endpoint, timeoutMs) => {
+    return await tryEndpoints(context, 'no node could provide a backup', async (endpoint, timeoutMs) => {
       const url = urlOf(endpoint, PATHS.snapshot, access);
       // Earlier releases do not know the parameter, and refuse it.
       if (consistency !== undefined) url.searchParams.set('consistency', consistency);
@@ -64,14 +64,14 @@ async function download(context: Omit<Context, 'client'>) {
       alive.destroy();
       const response = await openStream(context, url, SNAPSHOT_MS_MAX);
       if (response.statusCode === 200) return { host: url.host, response };
-      const { status, text, body } = await answerOf(response, STALL_MS_MAX);
-      throw new Error(`${status} ${textIn(body, 'detail') ?? text.slice(0, 300)}`, { cause: body ?? text });
+      const { status, text, body } = await readResponse(response, STALL_MS_MAX);
+      throw new Error(`${status} ${stringIn(body, 'detail') ?? text.slice(0, 300)}`, { cause: body ?? text });
     });
   } catch (error) {
     if (!(error instanceof AggregateError)) throw error;
-    /** The answers of nodes that refuse. */
+    /** The bodies of error responses. */
     const refusals = (error.errors as readonly Error[]).flatMap(({ cause }) => cause ?? []);
-    const hasLeader = !refusals.some((body) => /^no-(leader|quorum)$/.test(textIn(body, 'code') ?? ''));
+    const hasLeader = !refusals.some((body) => /^no-(leader|quorum)$/.test(stringIn(body, 'code') ?? ''));
     let remedy = '';
     if (!hasLeader && consistency !== 'stale')
       remedy = '; --consistency stale backs up the state of one node';
@@ -86,7 +86,7 @@ async function* chunksOf(response: IncomingMessage, host: string): AsyncGenerato
     yield* bodyOf(response, STALL_MS_MAX);
   } catch (error) {
     throw new Error(
-      `the connection to ${host} broke during the backup: ${reasonOf(error)}; try again, or use another node (--endpoints)`,
+      `the connection to ${host} broke during the backup: ${messageOf(error)}; try again, or use another node (--endpoints)`,
       { cause: error },
     );
   }
@@ -123,7 +123,7 @@ async function checkEmpty(directory: string): Promise<void> {
     if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return [];
     throw error;
   });
-  // A file system of its own has it from the start.
+  // The root of a new file system already contains `lost+found`.
   const [first] = names.filter((name) => !name.startsWith(RESTORE_FILE) && name !== 'lost+found');
   if (first === undefined) return;
   throw new Error(
@@ -149,35 +149,36 @@ async function copyChecked(
 ) {
   const hash = createHash('sha256');
   // The digest is at the end, which is not known in advance, so the last bytes are held back.
-  let held = Buffer.alloc(0);
+  let tail = Buffer.alloc(0);
   let bytes = 0;
-  let begin = Buffer.alloc(0);
+  let header = Buffer.alloc(0);
   for await (const chunk of from) {
-    if (begin.length < HEADER_BYTES) begin = Buffer.concat([begin, chunk]).subarray(0, HEADER_BYTES);
+    if (header.length < HEADER_BYTES) header = Buffer.concat([header, chunk]).subarray(0, HEADER_BYTES);
     await write(to, chunk);
     bytes += chunk.length;
-    const all = Buffer.concat([held, chunk]);
+    const all = Buffer.concat([tail, chunk]);
     const end = Math.max(0, all.length - DIGEST_BYTES);
     hash.update(all.subarray(0, end));
-    held = Buffer.from(all.subarray(end));
+    tail = Buffer.from(all.subarray(end));
     update(bytes);
   }
   const digest = hash.digest();
-  if (begin[0] === 0x1f && begin[1] === 0x8b)
+  if (header[0] === 0x1f && header[1] === 0x8b)
     throw new Error('this file is compressed by gzip: unpack it first, as with `gunzip -k`');
-  if (!begin.subarray(0, MAGIC.length).equals(MAGIC)) {
+  if (!header.subarray(0, MAGIC.length).equals(MAGIC)) {
     throw new Error(
-      'this is not a backup of quorumkv: use a file of `kv backup`; `kv import` reads those of `kv export`',
+      'this is not a quorumkv backup: use a file written by `kv backup`, or `kv import` for one written by `kv export`',
     );
   }
-  if ((total !== undefined && bytes !== total) || !digest.equals(held)) {
+  if ((total !== undefined && bytes !== total) || !digest.equals(tail)) {
     const of = total === undefined ? '' : `of ${total} `;
     throw new Error(`the backup is damaged or truncated after ${bytes} ${of}bytes; create a new one`);
   }
-  const isEncrypted = begin.length === HEADER_BYTES && begin.readUInt32BE(MAGIC.length) === ENCRYPTED_VERSION;
+  const isEncrypted =
+    header.length === HEADER_BYTES && header.readUInt32BE(MAGIC.length) === ENCRYPTED_VERSION;
   return {
     digest: digest.toString('hex'),
-    /** Of the key of an encrypted backup. */
-    keyId: isEncrypted ? begin.toString('hex', MAGIC.length + 4) : undefined,
+    /** The id of the encryption key, if the backup is encrypted. */
+    keyId: isEncrypted ? header.toString('hex', MAGIC.length + 4) : undefined,
   };
 }

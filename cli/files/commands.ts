@@ -6,7 +6,7 @@ import { FILE_FORMATS, parseConcurrency, parseEncoding } from '../options.js';
 import type { ExportFlags } from './export.js';
 import type { ImportFlags } from './import.js';
 
-/** The default time for one entry: longer than any failover. */
+/** The default time limit for one entry: longer than any failover. */
 const IMPORT_TIMEOUT_MS = 60_000;
 
 export function addFileCommands(program: KVCommand): void {
@@ -27,11 +27,11 @@ export function addFileCommands(program: KVCommand): void {
   kv import big.jsonl --concurrency 64 --timeout 5m
   kv import --from-etcd http://etcd1:2379`)
     .summary('Load entries from JSON lines, an array of JSON objects, or CSV.')
-    .argument('[file]', 'the file; - or, in a pipe, nothing: standard input')
-    .option('--concurrency <n>', 'concurrent writes', parseConcurrency, 16)
+    .argument('[file]', 'the file; - reads standard input, which is the default in a pipe')
+    .option('--concurrency <n>', 'the number of concurrent writes', parseConcurrency, 16)
     .addOption(formatOption('detected from the content'))
-    .option('--from-etcd <url>', 'copy all keys without a lease from an etcd instead of a file')
-    .option('--encoding <name>', 'default: UTF-16 if the file starts like it, else UTF-8', parseEncoding);
+    .option('--from-etcd <url>', 'instead of a file, copy all keys without a lease from an etcd cluster')
+    .option('--encoding <name>', 'default: UTF-8, or UTF-16 if detected', parseEncoding);
   program
     .add(
       'export',
@@ -71,7 +71,7 @@ export function addFileCommands(program: KVCommand): void {
     .examples('\n  kv restore monday.snap --data-dir data/node1 data/node2 data/node3')
     .summary('Start a new cluster from a backup.')
     .argument('<file>', 'the file; - reads standard input')
-    .requiredOption('--data-dir <directories...>', 'raft.dataDir of one node or of several');
+    .requiredOption('--data-dir <directories...>', 'the raft.dataDir of one or more nodes');
 }
 
 function formatOption(fallback: string): Option {

@@ -4,8 +4,8 @@ import { pipeline } from 'node:stream';
 import { parse } from 'csv-parse';
 import { stringify } from 'csv-stringify/sync';
 import { wireValue } from '../value.js';
-import { at, entryOf, fieldOf, FIELDS, LineError, type Entry, type Located } from './entry.js';
-import { rejoined } from './input.js';
+import { atLine, entryOf, fieldOf, FIELDS, LineError, type Entry, type EntryWithLine } from './entry.js';
+import { prepend } from './input.js';
 import { ENTRY_CHARACTERS_MAX } from './json.js';
 
 /**
@@ -19,7 +19,7 @@ type Column = (typeof COLUMNS)[number];
 
 const DELIMITERS = [',', ';', '\t', '|'] as const;
 
-/** The line with the names of the columns, and anything before it, is shorter. */
+/** How far to read in search of the header line. */
 const HEAD_CHARACTERS_MAX = 1 << 16;
 
 const EXPECTED =
@@ -31,34 +31,36 @@ interface CsvRecord {
 }
 
 /** Throws a `LineError` at the first invalid row. */
-export async function* readCsv(chunks: AsyncIterable<string>): AsyncGenerator<Located, void, undefined> {
+export async function* readCsv(
+  chunks: AsyncIterable<string>,
+): AsyncGenerator<EntryWithLine, void, undefined> {
   const { delimiter, isSpaced, text } = await readHead(chunks);
   const parser = parse({
     delimiter,
     info: true,
-    // All of them, since a file that several programs have written may mix them.
+    // Accepts all line endings, since a file that several programs have written may mix them.
     record_delimiter: ['\r\n', '\n', '\r'],
     ltrim: isSpaced,
     relax_column_count: true,
     skip_empty_lines: true,
     max_record_size: ENTRY_CHARACTERS_MAX,
   });
-  // The reader of the parser gets the error.
+  // Errors surface when the parser is read.
   pipeline(text, parser, () => undefined);
   let columns: readonly (Column | undefined)[] | undefined;
   /** The parser counts a CRLF in quotes as two lines. */
-  let surplus = 0;
+  let extraLines = 0;
   try {
     for await (const { record, info } of parser as AsyncIterable<CsvRecord>) {
-      const line = info.lines - surplus - countOf(record, /[\r\n]/g);
-      surplus += countOf(record, /\r\n/g);
+      const line = info.lines - extraLines - countOf(record, /[\r\n]/g);
+      extraLines += countOf(record, /\r\n/g);
       if (isBlank(record)) continue;
-      if (columns === undefined) columns = at(line, () => columnsOf(record));
-      else yield { entry: at(line, () => entryOf(fieldsOf(record, columns ?? [], delimiter))), line };
+      if (columns === undefined) columns = atLine(line, () => columnsOf(record));
+      else yield { entry: atLine(line, () => entryOf(fieldsOf(record, columns ?? [], delimiter))), line };
     }
   } catch (error) {
     const isCsv = error instanceof Error && 'code' in error && 'lines' in error;
-    throw isCsv ? new LineError(Number(error.lines) - surplus, error.message, error) : error;
+    throw isCsv ? new LineError(Number(error.lines) - extraLines, error.message, error) : error;
   } finally {
     parser.destroy();
   }
@@ -75,28 +77,28 @@ async function readHead(chunks: AsyncIterable<string>) {
   }
   // Excel writes and reads this line before the column names.
   const [separator = '', named] = /^sep=([^\r\n])/i.exec(head) ?? [];
-  const begin = head.slice(separator.length);
-  const [first = ''] = /\S.*/.exec(begin) ?? [];
+  const start = head.slice(separator.length);
+  const [first = ''] = /\S.*/.exec(start) ?? [];
   const hasKey = (delimiter: string) =>
     first.split(delimiter).some((name) => fieldOf(name.replaceAll('"', ''), COLUMNS) === 'key');
   const delimiter = named ?? DELIMITERS.find(hasKey);
   if (delimiter === undefined) {
-    const line = begin.slice(0, begin.indexOf(first)).split('\n').length;
+    const line = start.slice(0, start.indexOf(first)).split('\n').length;
     throw new LineError(
       line,
-      `${JSON.stringify(first.slice(0, 40))} is neither JSON nor has a column "key"; ${EXPECTED}`,
+      `${JSON.stringify(first.slice(0, 40))} is not JSON, and has no column "key"; ${EXPECTED}`,
     );
   }
   // `key, value` has a space after the delimiter, which is then not part of values either.
   const isSpaced = first.includes(`${delimiter} `);
-  return { delimiter, isSpaced, text: rejoined(begin, iterator) };
+  return { delimiter, isSpaced, text: prepend(start, iterator) };
 }
 
 function countOf(record: readonly string[], pattern: RegExp): number {
   return record.reduce((sum, cell) => sum + (cell.match(pattern)?.length ?? 0), 0);
 }
 
-/** Spreadsheets save empty rows as delimiters alone. */
+/** Spreadsheets save empty rows as bare delimiters. */
 function isBlank(record: readonly string[]): boolean {
   return record.every((cell) => cell === '') || (record.length === 1 && record[0]?.trim() === '');
 }
@@ -109,8 +111,11 @@ function columnsOf(names: readonly string[]): (Column | undefined)[] {
     if (column === undefined) throw new Error(`unknown column ${JSON.stringify(name)}; ${EXPECTED}`);
     return column;
   });
-  const double = columns.find((column, place) => column !== undefined && columns.indexOf(column) !== place);
-  if (double !== undefined) throw new Error(`there are two columns ${JSON.stringify(double)}; ${EXPECTED}`);
+  const duplicate = columns.find(
+    (column, index) => column !== undefined && columns.indexOf(column) !== index,
+  );
+  if (duplicate !== undefined)
+    throw new Error(`there are two columns ${JSON.stringify(duplicate)}; ${EXPECTED}`);
   if (columns.includes('key') && (columns.includes('value') || columns.includes('valueBase64')))
     return columns;
   throw new Error(`a column is missing; ${EXPECTED}`);
@@ -139,7 +144,7 @@ function fieldsOf(
 }
 
 /**
- * Text that a spreadsheet takes for a formula, unless it is a number. East Asian versions also
+ * Text that a spreadsheet treats as a formula, unless it is a number. East Asian versions also
  * accept the full-width characters.
  */
 const FORMULA = /^[=+\-@\t\r\n\uff1d\uff0b\uff0d\uff20]/;
@@ -152,17 +157,22 @@ function isFormula(text: string): boolean {
 const MONTH =
   'jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sept?(?:ember)?|' +
   'oct(?:ober)?|nov(?:ember)?|dec(?:ember)?';
-/** Text that a spreadsheet reads as a number, a time, a date, or a truth value. */
-const CONVERTED = [
+/** Text that a spreadsheet reads as a number, a time, a date, or a boolean. */
+const AUTO_CONVERSIONS = [
   /^[\s(.+\p{Sc}-]*\d[\d\s.,:/()%e+\p{Sc}-]*(?:[ap]m?)?$/iu,
   new RegExp(`^(?=.*\\d)[\\d\\s.,/-]*(?:${MONTH})[\\d\\s.,:/-]*$`, 'i'),
   /^\s*(?:true|false)\s*$/i,
 ];
-/** A number that it saves unchanged: without needless zeros, and not too long to be shown. */
-const KEPT_NUMBER = /^(?!-0$|(?:\D*\d){11})-?(?:0|[1-9]\d*)(?:\.\d*[1-9])?$/;
+/**
+ * A number that a spreadsheet saves unchanged: without needless zeros, and not too long to be
+ * shown.
+ */
+const PLAIN_NUMBER = /^(?!-0$|(?:\D*\d){11})-?(?:0|[1-9]\d*)(?:\.\d*[1-9])?$/;
 
-function isChanged(text: string): boolean {
-  return isFormula(text) || (!KEPT_NUMBER.test(text) && CONVERTED.some((pattern) => pattern.test(text)));
+function needsEscape(text: string): boolean {
+  return (
+    isFormula(text) || (!PLAIN_NUMBER.test(text) && AUTO_CONVERSIONS.some((pattern) => pattern.test(text)))
+  );
 }
 
 export function csvHead(delimiter: string): string {
@@ -173,7 +183,7 @@ export function csvHead(delimiter: string): string {
 export function csvEntry({ key, value, ttlMs }: Entry, delimiter: string): string {
   const wire = wireValue(value);
   const text = { key, value: wire.value ?? '', valueBase64: wire.valueBase64 ?? '' };
-  const escaped = ESCAPABLE.filter((name) => isChanged(text[name]));
+  const escaped = ESCAPABLE.filter((name) => needsEscape(text[name]));
   for (const name of escaped) text[name] = `'${text[name]}`;
   const ttl = ttlMs === undefined ? '' : String(ttlMs);
   return csvLine([text.key, text.value, text.valueBase64, ttl, escaped.join(' ')], delimiter);

@@ -9,7 +9,7 @@ export interface Entry {
   readonly ttlMs?: number;
 }
 
-export interface Located {
+export interface EntryWithLine {
   readonly entry: Entry;
   /** The line in the file, from 1. */
   readonly line: number;
@@ -24,8 +24,8 @@ export class LineError extends Error {
   }
 }
 
-/** Adds the line to errors. */
-export function at<T>(line: number, action: () => T): T {
+/** Runs `action`, and adds the line number to its errors. */
+export function atLine<T>(line: number, action: () => T): T {
   try {
     return action();
   } catch (error) {
@@ -37,8 +37,8 @@ export const FIELDS = ['key', 'value', 'valueBase64', 'ttlMs'] as const;
 
 /** Finds the field for a name, which may be written as `Key`, ` value ` or `ttl_ms`. */
 export function fieldOf<T extends string>(name: string, fields: readonly T[]): T | undefined {
-  const plain = (text: string) => text.toLowerCase().replace(/[\s_-]/g, '');
-  return fields.find((field) => plain(field) === plain(name));
+  const normalise = (text: string) => text.toLowerCase().replace(/[\s_-]/g, '');
+  return fields.find((field) => normalise(field) === normalise(name));
 }
 
 /** Padded standard base64 (RFC 4648 §4). `Buffer.from` would ignore invalid characters. */
@@ -63,7 +63,7 @@ export function parseEntry(text: string): Entry {
 
 /** Checks the fields of an entry. */
 export function entryOf({ key, value, valueBase64, ttlMs }: Record<string, unknown>): Entry {
-  if (typeof key !== 'string') throw new Error(`"key" must be a string${asText(key)}`);
+  if (typeof key !== 'string') throw new Error(`"key" must be a string${quotingHint(key)}`);
   const fault = keyFault(key);
   if (fault !== undefined) throw new Error(`"key" ${fault}`);
   return {
@@ -85,7 +85,7 @@ function valueOf(value: unknown, valueBase64: unknown): Value {
     throw new Error('expected one of "value" and "valueBase64"');
   }
   if (valueBase64 === undefined) {
-    if (typeof value !== 'string') throw new Error(`"value" must be a string${asText(value)}`);
+    if (typeof value !== 'string') throw new Error(`"value" must be a string${quotingHint(value)}`);
     if (!value.isWellFormed())
       throw new Error('"value" must not contain a lone surrogate; use "valueBase64"');
     return value;
@@ -97,7 +97,7 @@ function valueOf(value: unknown, valueBase64: unknown): Value {
 }
 
 /** Suggests how to write a number or an object as a string, unless that is too long. */
-function asText(value: unknown): string {
+function quotingHint(value: unknown): string {
   if (value === undefined || value === null) return '';
   const text = JSON.stringify(JSON.stringify(value));
   return text.length > 60 ? ', with JSON in it escaped' : `: write ${text}`;

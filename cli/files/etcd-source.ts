@@ -1,27 +1,29 @@
-/** What an etcd holds, by the JSON of its v3 API, as the lines that `kv import` reads. */
+/** Reads the keys of an etcd cluster through its v3 JSON gateway, as JSON lines for `kv import`. */
 
 import { z } from 'zod';
 import { keyFromBytes } from '../../api/byte-keys.js';
-import { jsonOf } from '../http.js';
+import { tryParseJson } from '../http.js';
 import { jsonLine } from '../output.js';
 
 const PAGE_KEYS = 500;
 const EVERY_KEY = { key: 'AA==', range_end: 'AA==' };
 
-const page = z.object({
+const rangeResponse = z.object({
   header: z.object({ revision: z.string() }),
   kvs: z
     .array(z.object({ key: z.base64(), value: z.base64().default(''), lease: z.string().optional() }))
     .default([]),
   more: z.boolean().default(false),
 });
-const session = z.object({ token: z.string() });
-const refusal = z.object({ message: z.string() });
+const authenticateResponse = z.object({ token: z.string() });
+const errorResponse = z.object({ message: z.string() });
 
 /**
- * All keys as of one moment, but those that hang on a lease: their owners write them anew.
+ * Yields all keys at one revision, except those attached to a lease: their owners will recreate
+ * them.
  *
- * @param address `http://host:2379`, with `user:password@` before the host where etcd asks for them
+ * @param address `http://host:2379`, with `user:password@` before the host if etcd requires
+ * authentication
  */
 export async function* etcdEntries(
   address: string,
@@ -30,34 +32,37 @@ export async function* etcdEntries(
   const url = addressOf(address);
   const { username, password } = url;
   const headers: Record<string, string> = { 'Content-Type': 'application/json' };
-  const ask = async <T>(path: string, body: object, answer: z.ZodType<T>): Promise<T> => {
+  const post = async <T>(path: string, body: object, schema: z.ZodType<T>): Promise<T> => {
     const response = await fetch(new URL(path, url.origin), {
-      ...{ method: 'POST', headers, signal, body: JSON.stringify(body) },
+      method: 'POST',
+      headers,
+      signal,
+      body: JSON.stringify(body),
     }).catch((error: unknown) => {
       signal.throwIfAborted();
-      throw new Error(`${url.origin} does not answer; give the client URL of a member of etcd`, {
+      throw new Error(`${url.origin} does not respond; give the client URL of an etcd member`, {
         cause: error,
       });
     });
     const text = await response.text();
-    if (response.ok) return answer.parse(JSON.parse(text));
-    const refused = refusal.safeParse(jsonOf(text));
-    throw new Error(`${url.origin}: ${refused.success ? refused.data.message : `HTTP ${response.status}`}`);
+    if (response.ok) return schema.parse(JSON.parse(text));
+    const parsed = errorResponse.safeParse(tryParseJson(text));
+    throw new Error(`${url.origin}: ${parsed.success ? parsed.data.message : `HTTP ${response.status}`}`);
   };
   if (username !== '') {
     const login = { name: decodeURIComponent(username), password: decodeURIComponent(password) };
-    headers['Authorization'] = (await ask('/v3/auth/authenticate', login, session)).token;
+    headers['Authorization'] = (await post('/v3/auth/authenticate', login, authenticateResponse)).token;
   }
   let revision: string | undefined;
   let key = EVERY_KEY.key;
   for (let more = true; more;) {
-    const found = await ask('/v3/kv/range', { ...EVERY_KEY, key, revision, limit: PAGE_KEYS }, page);
-    revision ??= found.header.revision;
-    for (const { key: bytes, value: valueBase64, lease } of found.kvs)
+    const page = await post('/v3/kv/range', { ...EVERY_KEY, key, revision, limit: PAGE_KEYS }, rangeResponse);
+    revision ??= page.header.revision;
+    for (const { key: bytes, value: valueBase64, lease } of page.kvs)
       if (lease === undefined)
         yield Buffer.from(jsonLine({ key: keyFromBytes(Buffer.from(bytes, 'base64')), valueBase64 }));
-    const last = found.kvs.at(-1);
-    more = found.more && last !== undefined;
+    const last = page.kvs.at(-1);
+    more = page.more && last !== undefined;
     if (last !== undefined) key = Buffer.from(`${atob(last.key)}\0`, 'latin1').toString('base64');
   }
 }
@@ -65,5 +70,5 @@ export async function* etcdEntries(
 function addressOf(address: string): URL {
   const url = URL.canParse(address) ? new URL(address) : undefined;
   if (url?.protocol === 'http:' || url?.protocol === 'https:') return url;
-  throw new Error(`${address} is no URL of etcd; write http://host:2379`);
+  throw new Error(`${address} is not an etcd URL; use the form http://host:2379`);
 }

@@ -21,16 +21,16 @@ export interface ExportFlags {
 
 export async function exportFile(context: Context, file: string, flags: ExportFlags): Promise<void> {
   const started = performance.now();
-  const fill = (out: Writable): Promise<number> => dump(context, formatOf(file, flags.format), flags, out);
+  const fill = (out: Writable): Promise<number> => dump(context, flags.format ?? formatOf(file), flags, out);
   const isGzipped = /\.gz$/i.test(file);
-  const entries = await writeOutput(file, isGzipped ? (out) => compressed(out, fill) : fill);
+  const entries = await writeOutput(file, isGzipped ? (out) => writeGzipped(out, fill) : fill);
   if (file !== '-' || process.stderr.isTTY) {
     const seconds = ((performance.now() - started) / 1000).toFixed(1);
     process.stderr.write(`exported ${entries} entries in ${seconds} s\n`);
   }
 }
 
-async function compressed<T>(out: Writable, fill: (out: Writable) => Promise<T>): Promise<T> {
+async function writeGzipped<T>(out: Writable, fill: (out: Writable) => Promise<T>): Promise<T> {
   const gzip = createGzip();
   const written = pipeline(gzip, out, { end: false });
   // If `fill` fails as well, it reports the error.

@@ -1,8 +1,8 @@
 /** The formats of import and export; both are streamed. */
 
 import { csvEntry, csvHead, readCsv } from './csv.js';
-import type { Entry, Located } from './entry.js';
-import { readText, rejoined } from './input.js';
+import type { Entry, EntryWithLine } from './entry.js';
+import { readText, prepend } from './input.js';
 import { readJson } from './json.js';
 import type { FileFormat } from '../options.js';
 import { jsonLine } from '../output.js';
@@ -19,17 +19,17 @@ export interface ReadOptions {
 export async function* readEntries(
   chunks: AsyncIterable<Uint8Array>,
   { format, encoding }: ReadOptions = {},
-): AsyncGenerator<Located, void, undefined> {
+): AsyncGenerator<EntryWithLine, void, undefined> {
   const pieces = readText(chunks, encoding);
-  let begin = '';
+  let start = '';
   // Skips blank lines at the start.
-  while (begin.trim() === '') {
+  while (start.trim() === '') {
     const next = await pieces.next();
     if (next.done === true) return;
-    begin += next.value;
+    start += next.value;
   }
-  const text = rejoined(begin, pieces);
-  const isJson = format === undefined ? /^\s*[[{]/.test(begin) : format === 'jsonl';
+  const text = prepend(start, pieces);
+  const isJson = format === undefined ? /^\s*[[{]/.test(start) : format === 'jsonl';
   yield* isJson ? readJson(text) : readCsv(text);
 }
 

@@ -8,15 +8,15 @@ import { openStdin, type Context } from '../context.js';
 import { LineError, type Entry } from './entry.js';
 import { etcdEntries } from './etcd-source.js';
 import { readEntries, type ReadOptions } from './formats.js';
-import { printable, printLine, reasonOf, warn } from '../output.js';
+import { printable, printLine, messageOf, warn } from '../output.js';
 import { createProgress } from './progress.js';
 
-/** Sessions in which one entry is tried: even one that expires during a write is rare. */
+/** In how many sessions one entry is tried. Even a single expiry during a write is rare. */
 const SESSIONS_MAX = 3;
 
 export interface ImportFlags extends ReadOptions {
   readonly concurrency: number;
-  /** A URL of etcd, whose keys are read in place of a file. */
+  /** The URL of an etcd cluster to read instead of a file. */
   readonly fromEtcd?: string;
 }
 
@@ -29,13 +29,13 @@ export async function importFile(
   if (given !== undefined && isFromEtcd) throw new Error('give a file or --from-etcd, not both');
   if (given === undefined && !isFromEtcd && process.stdin.isTTY) throw new Error('name a file to import');
   const file = given ?? '-';
-  const found = file === '-' ? undefined : await stat(file);
+  const stats = file === '-' ? undefined : await stat(file);
   const started = performance.now();
   const tally = { entries: 0, bytes: 0 };
-  const progress = createProgress(found?.size ?? 0);
+  const progress = createProgress(stats?.size ?? 0);
   try {
     // A pipe can be read only once.
-    if (found?.isFile() === true) await check(context, file, flags);
+    if (stats?.isFile() === true) await check(context, file, flags);
     await load(context, file, flags, ({ key, value }, bytesRead) => {
       tally.entries += 1;
       tally.bytes += Buffer.byteLength(key) + Buffer.byteLength(value);
@@ -56,13 +56,13 @@ export async function importFile(
   await printLine(
     context.format,
     { imported: entries, bytes, elapsedMs, perSecond },
-    `imported ${entries} entries (${bytes} bytes) in ${(elapsedMs / 1000).toFixed(1)} s, ${perSecond} a second`,
+    `imported ${entries} entries (${bytes} bytes) in ${(elapsedMs / 1000).toFixed(1)} s, ${perSecond} per second`,
   );
 }
 
 /** Reads a file to its end before the import, so that an invalid one changes nothing. */
-async function check({ signal }: Context, file: string, reading: ReadOptions): Promise<void> {
-  const entries = readEntries(addAbortSignal(signal, createReadStream(file)), reading);
+async function check({ signal }: Context, file: string, options: ReadOptions): Promise<void> {
+  const entries = readEntries(addAbortSignal(signal, createReadStream(file)), options);
   try {
     while ((await entries.next()).done !== true);
   } catch (error) {
@@ -78,7 +78,7 @@ async function load(
   context: Context,
   file: string,
   { concurrency, fromEtcd, ...reading }: ImportFlags,
-  written: (entry: Entry, bytesRead: number) => void,
+  onWritten: (entry: Entry, bytesRead: number) => void,
 ): Promise<void> {
   const halt = new AbortController();
   const signal = AbortSignal.any([halt.signal, context.signal]);
@@ -90,10 +90,10 @@ async function load(
   const source = fromEtcd === undefined ? open() : etcdEntries(fromEtcd, signal);
 
   const start = (entry: Entry, line: number) => {
-    const writing = setUnderAnySession(context, entry, signal)
-      .then(() => written(entry, (source as Partial<ReadStream>).bytesRead ?? 0))
+    const writing = setWithRetry(context, entry, signal)
+      .then(() => onWritten(entry, (source as Partial<ReadStream>).bytesRead ?? 0))
       .catch((error: unknown) => {
-        failures.push(new LineError(line, reasonOf(error), error));
+        failures.push(new LineError(line, messageOf(error), error));
         // The first failure shows the cause; the other writes would only repeat it.
         halt.abort();
       })
@@ -122,7 +122,7 @@ async function load(
  * That is safe: it can't be applied any more, and no other client writes these keys during an
  * import.
  */
-async function setUnderAnySession(
+async function setWithRetry(
   { client }: Context,
   { key, value, ttlMs }: Entry,
   signal: AbortSignal,

@@ -5,7 +5,7 @@ import { createGunzip } from 'node:zlib';
 import { LineError } from './entry.js';
 
 /** The first bytes of files that are not text, and what to do about them. */
-const FOREIGN: readonly (readonly [begin: Buffer, remedy: string])[] = [
+const BINARY_FORMATS: readonly (readonly [magic: Buffer, remedy: string])[] = [
   [Buffer.from('qkvsnap\n'), 'this is a backup: use `kv restore` to start a new cluster from it'],
   [Buffer.from('PK\u0003\u0004'), 'this is a workbook or a zip archive: save the sheet as "CSV UTF-8"'],
   [
@@ -19,9 +19,9 @@ const GZIP = Buffer.from([0x1f, 0x8b]);
 const HEAD_BYTES = 8;
 
 /**
- * The text in pieces, without a byte order mark. `encoding` is a label of the WHATWG Encoding
- * Standard; by default UTF-16 if the first bytes look like it, else UTF-8. Throws a `LineError` for
- * invalid bytes.
+ * Yields the text in chunks, without a byte order mark. `encoding` is a label of the WHATWG
+ * Encoding Standard; by default UTF-16 if the first bytes look like it, else UTF-8. Throws a
+ * `LineError` for invalid bytes.
  */
 export async function* readText(
   chunks: AsyncIterable<Uint8Array>,
@@ -30,13 +30,13 @@ export async function* readText(
   const [head, bytes] = await peek(chunks);
   if (head.subarray(0, GZIP.length).equals(GZIP)) {
     const unpacked = createGunzip();
-    // The reader of the unpacked data gets the error.
+    // Errors surface when the unpacked data is read.
     pipeline(bytes, unpacked, () => undefined);
     yield* readText(unpacked as AsyncIterable<Uint8Array>, encoding);
     return;
   }
-  const foreign = FOREIGN.find(([begin]) => head.subarray(0, begin.length).equals(begin));
-  if (foreign !== undefined) throw new Error(foreign[1]);
+  const binary = BINARY_FORMATS.find(([magic]) => head.subarray(0, magic.length).equals(magic));
+  if (binary !== undefined) throw new Error(binary[1]);
   yield* decode(bytes, encoding ?? encodingOf(head));
 }
 
@@ -49,12 +49,12 @@ async function peek(chunks: AsyncIterable<Uint8Array>): Promise<[Buffer, AsyncGe
     if (next.done === true) break;
     head = Buffer.concat([head, next.value]);
   }
-  return [head.subarray(0, HEAD_BYTES), rejoined<Uint8Array>(head, iterator)];
+  return [head.subarray(0, HEAD_BYTES), prepend<Uint8Array>(head, iterator)];
 }
 
-/** The whole again, after its begin was looked at. */
-export async function* rejoined<T>(begin: T, rest: AsyncIterator<T>): AsyncGenerator<T, void, undefined> {
-  yield begin;
+/** Puts an item that was already read back in front of the remaining ones. */
+export async function* prepend<T>(head: T, rest: AsyncIterator<T>): AsyncGenerator<T, void, undefined> {
+  yield head;
   yield* { [Symbol.asyncIterator]: () => rest };
 }
 
@@ -65,7 +65,7 @@ function encodingOf([first, second]: Uint8Array): string {
   return 'utf-8';
 }
 
-/** Decodes each line on its own, so that the error names the first one that is wrong. */
+/** Decodes each line on its own, so that the error names the first invalid one. */
 async function* decode(chunks: AsyncIterable<Uint8Array>, encoding: string): AsyncGenerator<string> {
   const decoder = new TextDecoder(encoding, { fatal: true });
   let line = 1;

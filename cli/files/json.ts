@@ -1,16 +1,18 @@
 /** Entries in JSON: one per line, spread over several lines, or in an array. */
 
 import { bodyBytesMax } from '../../api/limits.js';
-import { at, LineError, parseEntry, type Located } from './entry.js';
+import { atLine, LineError, parseEntry, type EntryWithLine } from './entry.js';
 
-/** Room for the longest configurable value, fully escaped. Limits the memory of a damaged file. */
+/** Fits the largest configurable value, fully escaped. Bounds memory use for a damaged file. */
 export const ENTRY_CHARACTERS_MAX = bodyBytesMax(64 << 20);
 
-/** A character that matters, or the text up to the next one, with escaped characters. */
+/** A structural character, or the text up to the next one, including escape sequences. */
 const TOKENS = /["{}[\]\n]|(?:[^\\"{}[\]\n]+|\\[^])+|\\/g;
 
 /** Throws a `LineError` for the first invalid entry. Skips blank lines. */
-export async function* readJson(chunks: AsyncIterable<string>): AsyncGenerator<Located, void, undefined> {
+export async function* readJson(
+  chunks: AsyncIterable<string>,
+): AsyncGenerator<EntryWithLine, void, undefined> {
   const splitter = new Splitter();
   let rest = '';
   for await (const chunk of chunks) {
@@ -20,27 +22,30 @@ export async function* readJson(chunks: AsyncIterable<string>): AsyncGenerator<L
     for (const token of tokens) if (splitter.add(token)) yield splitter.take();
   }
   if (splitter.text !== '') yield splitter.take();
-  if (splitter.isList)
+  if (splitter.isInArray)
     throw new LineError(splitter.line, 'the "]" of the array is missing: is the file truncated?');
 }
 
 /** Finds the end of each entry. */
 class Splitter {
-  /** Of the current entry; empty between two. */
+  /** The text of the current entry; empty between entries. */
   text = '';
   line = 1;
-  isList = false;
-  #begin = 1;
+  isInArray = false;
+  #startLine = 1;
   #depth = 0;
   #isNested = false;
-  #isString = false;
+  #isInString = false;
 
-  /** Whether the token ends an entry, as a line feed in a string does: its quote is missing. */
+  /**
+   * Returns true if the token ends an entry. A line feed in a string does, since the closing quote
+   * must be missing.
+   */
   add(token: string): boolean {
-    if (this.text === '' && this.#isBetween(token)) return false;
+    if (this.text === '' && this.#skipSeparator(token)) return false;
     if (token === '\n') {
       this.line += 1;
-      if (this.#isString || this.#depth === 0) return true;
+      if (this.#isInString || this.#depth === 0) return true;
       // Entries contain no objects. Searching for the end might read the whole file.
       if (this.#isNested)
         this.#refuse('does not end: a "}" is missing, or its value is an object and must be a string');
@@ -48,32 +53,32 @@ class Splitter {
     this.text += token;
     if (this.text.length > ENTRY_CHARACTERS_MAX)
       this.#refuse(`is longer than ${ENTRY_CHARACTERS_MAX} characters`);
-    if (token === '"') this.#isString = !this.#isString;
-    if (this.#isString || !/^[{}[\]]$/.test(token)) return false;
+    if (token === '"') this.#isInString = !this.#isInString;
+    if (this.#isInString || !/^[{}[\]]$/.test(token)) return false;
     const isOpening = token === '{' || token === '[';
     this.#isNested ||= isOpening && this.#depth > 0;
     this.#depth += isOpening ? 1 : -1;
     return this.#depth <= 0;
   }
 
-  /** White space, commas and the brackets of the array. */
-  #isBetween(token: string): boolean {
-    this.#begin = this.line;
+  /** Skips what lies between entries: white space, commas and the brackets of the array. */
+  #skipSeparator(token: string): boolean {
+    this.#startLine = this.line;
     if (token === '\n') this.line += 1;
-    const isBracket = token === (this.isList ? ']' : '[');
-    if (isBracket) this.isList = !this.isList;
+    const isBracket = token === (this.isInArray ? ']' : '[');
+    if (isBracket) this.isInArray = !this.isInArray;
     return isBracket || /^[\s,]*$/.test(token);
   }
 
   #refuse(reason: string): never {
-    throw new LineError(this.#begin, `this entry ${reason}`);
+    throw new LineError(this.#startLine, `this entry ${reason}`);
   }
 
-  take(): Located {
+  take(): EntryWithLine {
     const { text } = this;
     this.text = '';
     this.#depth = 0;
-    this.#isNested = this.#isString = false;
-    return at(this.#begin, () => ({ entry: parseEntry(text), line: this.#begin }));
+    this.#isNested = this.#isInString = false;
+    return atLine(this.#startLine, () => ({ entry: parseEntry(text), line: this.#startLine }));
   }
 }

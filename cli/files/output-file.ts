@@ -11,10 +11,10 @@ type Fill<T> = (out: Writable) => Promise<T>;
 /** Whether it is `-` or another name of standard output, such as /dev/stdout. */
 export async function isStdout(file: string): Promise<boolean> {
   if (file === '-') return true;
-  const found = await stat(file).catch(() => undefined);
-  if (found === undefined) return false;
+  const stats = await stat(file).catch(() => undefined);
+  if (stats === undefined) return false;
   const { dev, ino } = fstatSync(process.stdout.fd);
-  return found.dev === dev && found.ino === ino;
+  return stats.dev === dev && stats.ino === ino;
 }
 
 /**
@@ -23,23 +23,23 @@ export async function isStdout(file: string): Promise<boolean> {
  */
 export async function writeOutput<T>(file: string, fill: Fill<T>): Promise<T> {
   if (await isStdout(file)) return fill(process.stdout);
-  const found = await stat(file).catch(() => undefined);
-  if (found !== undefined && !found.isFile()) return into(file, 'w', fill);
+  const stats = await stat(file).catch(() => undefined);
+  if (stats !== undefined && !stats.isFile()) return writeTo(file, 'w', fill);
   const target = await targetOf(file);
   const folder = path.dirname(target);
   const fault = await access(folder, constants.W_OK).then(() => undefined, codeOf);
-  if (fault !== undefined && found !== undefined) return inPlace(target, fill);
-  // Errors of the partial file would name that, which nobody has asked for.
+  if (fault !== undefined && stats !== undefined) return writeInPlace(target, fill);
+  // Checked here, since later errors would name the partial file, which the user never mentioned.
   if (fault === 'ENOENT') throw new Error(`the folder ${folder} does not exist: create it first`);
   if (fault !== undefined) throw new Error(`the folder ${folder} can't be written to (${fault})`);
   const partial = `${target}.partial-${process.pid}`;
   try {
-    const result = await into(partial, 'wx', fill);
-    if (found !== undefined) await chmod(partial, found.mode);
+    const result = await writeTo(partial, 'wx', fill);
+    if (stats !== undefined) await chmod(partial, stats.mode);
     await rename(partial, target).catch(async (error: unknown) => {
       // A file that is mounted on its own, as in a container, can be written but not replaced.
       if (codeOf(error) !== 'EBUSY') throw error;
-      await inPlace(target, (out) => pipeline(createReadStream(partial), out, { end: false }));
+      await writeInPlace(target, (out) => pipeline(createReadStream(partial), out, { end: false }));
       await rm(partial);
     });
     return result;
@@ -49,17 +49,19 @@ export async function writeOutput<T>(file: string, fill: Fill<T>): Promise<T> {
   }
 }
 
-/** Writes in place. Truncates on failure, so that half a file is not taken for a complete one. */
-async function inPlace<T>(target: string, fill: Fill<T>): Promise<T> {
+/**
+ * Writes in place. Truncates on failure, so that half a file is not mistaken for a complete one.
+ */
+async function writeInPlace<T>(target: string, fill: Fill<T>): Promise<T> {
   try {
-    return await into(target, 'w', fill);
+    return await writeTo(target, 'w', fill);
   } catch (error) {
     await truncate(target).catch(() => undefined);
     throw error;
   }
 }
 
-async function into<T>(file: string, flags: 'w' | 'wx', fill: Fill<T>): Promise<T> {
+async function writeTo<T>(file: string, flags: 'w' | 'wx', fill: Fill<T>): Promise<T> {
   const stream = createWriteStream(file, { flags, flush: flags === 'wx' });
   // The next write reports the error. Without a listener, it would end the process.
   stream.on('error', () => undefined);

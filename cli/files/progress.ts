@@ -20,8 +20,8 @@ export function createProgress(total: number) {
 }
 
 export function startBar(format: string, total: number): SingleBar {
-  const look = { format, hideCursor: true, clearOnComplete: true, fps: 5 };
-  const bar = new SingleBar({ ...look, stream: process.stderr });
+  // cli-progress writes to standard error by default.
+  const bar = new SingleBar({ format, hideCursor: true, clearOnComplete: true, fps: 5 });
   bar.start(total, 0, { entries: 0, rate: 0 });
   return bar;
 }

@@ -4,14 +4,13 @@ import { Option } from 'commander';
 import type { KVCommand } from '../command.js';
 import { parseCount, parseTtl } from '../options.js';
 import * as entries from './entries.js';
-import * as leases from './leases.js';
+import { addLeaseCommands } from './leases.js';
 import { list } from './list.js';
-import { watch } from './watch.js';
 
 export function addKeyCommands(program: KVCommand): void {
   addSingleKeys(program);
   addManyKeys(program);
-  addLease(program);
+  addLeaseCommands(program);
 }
 
 function addSingleKeys(program: KVCommand): void {
@@ -22,8 +21,8 @@ function addSingleKeys(program: KVCommand): void {
   kv get logo.png > logo.png
   kv get greeting --output json        with its revision
   kv get greeting --consistency stale  the current state of any node`)
-    .option('--verbose', 'also its version, the revision that created it, and its lease')
-    .option('--rev, --revision <revision>', 'as it was at this revision');
+    .option('--verbose', 'also print its version, create revision and lease')
+    .option('--rev, --revision <revision>', 'read the key at this past revision');
   program
     .add('set <key>', 'Set a key. Prints the revision once the write is durable on a majority.', entries.set)
     .examples(`
@@ -35,7 +34,7 @@ function addSingleKeys(program: KVCommand): void {
     .alias('put')
     .argument('<value>', 'the value; - reads standard input')
     .option('--ttl <duration>', 'time until it expires, such as 90s or 2h', parseTtl)
-    .option('--lease <id>', 'delete the key with this lease')
+    .option('--lease <id>', 'attach the key to this lease, so that it is deleted with it')
     .option('--if-absent', 'only if the key does not exist')
     .addOption(
       new Option('--if-revision <revision>', 'only if the key has this revision').conflicts('ifAbsent'),
@@ -51,7 +50,7 @@ function addSingleKeys(program: KVCommand): void {
     .addOption(
       new Option(
         '--prefix',
-        'all keys with this prefix; prints their number. Up to 10,000 atomically, more in steps',
+        'delete all keys with this prefix and print their number; atomic up to 10,000 keys, else in steps',
       ).conflicts('ifRevision'),
     );
 }
@@ -66,23 +65,23 @@ function addManyKeys(program: KVCommand): void {
   kv list logs/ --reverse --limit 10 --output json`)
     .aliases(['all', 'ls'])
     .argument('[prefix]', 'only keys with this prefix')
-    .option('--prefix', 'may be added, as for watch and delete')
-    .option('--start <key>', 'first key')
+    .option('--prefix', 'has no effect; accepted for consistency with watch and delete')
+    .option('--start <key>', 'start of the range, inclusive')
     .option('--end <key>', 'end of the range, exclusive')
-    .option('--limit <n>', 'maximum number', parseCount)
+    .option('--limit <n>', 'the maximum number of entries', parseCount)
     .option('--reverse', 'in descending order')
-    .option('--rev, --revision <revision>', 'as they were at this revision')
-    .option('--keys-only', 'without values; in a pipe unescaped, one per line')
+    .option('--rev, --revision <revision>', 'read the keys at this past revision')
+    .option('--keys-only', 'omit the values; in a pipe, print one unescaped key per line')
     .option('-0, --null', 'with --keys-only: end each key with a NUL, for xargs -0');
   program
-    .add('watch <key>', 'Print the changes of a key as they happen, until Ctrl-C.', watch)
+    .add('watch <key>', 'Print the changes of a key as they happen, until Ctrl-C.', entries.watch)
     .examples(`
   kv watch greeting
   kv watch --prefix users/ --output json
   kv watch greeting --from-revision 17`)
-    .option('--prefix', 'all keys with this prefix')
-    .option('--from-revision <revision>', 'first revision')
-    .option('--previous', 'also the values that the changes replaced')
+    .option('--prefix', 'watch all keys with this prefix')
+    .option('--from-revision <revision>', 'start at this revision')
+    .option('--previous', 'also print the values that the changes replaced')
     .option('--limit <n>', 'stop after this number of changes', parseCount);
   program
     .add(
@@ -98,23 +97,4 @@ function addManyKeys(program: KVCommand): void {
       '<json>',
       'the body of POST /txn: {"checks", "ops"} or {"compares", "then", "else"}; - reads standard input',
     );
-}
-
-function addLease(program: KVCommand): void {
-  const lease = program
-    .command('lease')
-    .description('Leases: keys that are deleted together unless the lease is kept alive.');
-  lease
-    .add('grant', 'Create a lease, and print its id.', leases.grant)
-    .examples(`
-  id=$(kv lease grant 30s --output plain)
-  kv set services/web 10.0.0.7 --lease $id
-  kv lease keep-alive $id`)
-    .argument('<ttl>', 'its time to live, such as 30s', parseTtl);
-  lease
-    .add('keep-alive <id>', 'Keep a lease alive until Ctrl-C.', leases.keepAlive)
-    .option('--once', 'restart its time to live once');
-  lease.add('revoke <id>', 'Delete a lease with its keys. Prints their number.', leases.revoke);
-  lease.add('list', 'Print all leases.', leases.list);
-  lease.add('timetolive <id>', 'Print the remaining time of a lease, and its keys.', leases.timeToLive);
 }

@@ -1,13 +1,16 @@
-/** `kv get`, `kv set`, `kv delete`. */
+/** `kv get`, `kv set`, `kv delete` and `kv watch`. */
 
-import { TooLargeError, type EntryOptions, type SetOptions } from 'quorumkv-client';
+import {
+  TooLargeError,
+  type EntryOptions,
+  type SetOptions,
+  type WatchEvent,
+  type WatchOptions,
+} from 'quorumkv-client';
 import { TXN_OPS_MAX } from '../../api/limits.js';
-import { EXIT, openStdin, type Context } from '../context.js';
+import { EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, print, printLine, printable, warn, write } from '../output.js';
-import { wireValue } from '../value.js';
-
-/** Larger than any value; limits the memory of a mistaken `kv set key - < /dev/zero`. */
-const STDIN_BYTES_MAX = 64 << 20;
+import { wireValue, type Value } from '../value.js';
 
 /** Size of the values deleted in one step: the history keeps them for a while. */
 const STEP_BYTES = 16 << 20;
@@ -52,7 +55,7 @@ export async function set(
   await printLine(format, { success: true, key, revision }, revision, text);
 }
 
-/** With `prefix`, the argument is one. */
+/** With `--prefix`, `key` is a prefix. */
 export async function remove(
   context: Context,
   key: string,
@@ -70,7 +73,7 @@ export async function remove(
   return deleted ? EXIT.done : notFound(key);
 }
 
-/** Deletes in steps what is too much for one write. */
+/** Falls back to deleting in steps if there is too much for one write. */
 async function removePrefix({ client, signal }: Context, prefix: string): Promise<number> {
   try {
     return await client.deletePrefix(prefix, { signal });
@@ -108,14 +111,35 @@ function notFound(key: string): number {
   return EXIT.notFound;
 }
 
-export async function readStdin(context: Pick<Context, 'isPrompt' | 'signal'>): Promise<Buffer> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
-  for await (const chunk of openStdin(context)) {
-    bytes += chunk.length;
-    if (bytes > STDIN_BYTES_MAX)
-      throw new Error(`the value on standard input is over ${STDIN_BYTES_MAX} bytes`);
-    chunks.push(chunk);
+interface WatchFlags extends WatchOptions {
+  /** The argument is a prefix. */
+  readonly prefix?: boolean;
+  /** Stop after this number of events. */
+  readonly limit?: number;
+}
+
+export async function watch(
+  { client, format, signal }: Context,
+  key: string,
+  { prefix, limit, ...options }: WatchFlags,
+): Promise<void> {
+  const target = prefix === true ? { prefix: key } : { key };
+  let seen = 0;
+  for await (const event of client.watch(target, { ...options, signal })) {
+    const { type, revision, previous } = event;
+    const detail = type === 'put' ? cellOf(event.value) : (event.reason ?? '');
+    const row = [type, event.key, revision, detail, ...(previous ? [cellOf(previous.value)] : [])];
+    // Never a table, which can't be printed until all its rows are known.
+    await print(format === 'json' ? 'json' : 'plain', [documentOf(event)], [], [row]);
+    seen += 1;
+    if (seen === limit) break;
   }
-  return Buffer.concat(chunks);
+}
+
+function documentOf(event: WatchEvent<Value>): object {
+  const { previous, ...rest } = event;
+  const before = previous && { previous: { ...previous, value: undefined, ...wireValue(previous.value) } };
+  if (rest.type === 'delete') return { ...rest, ...before };
+  const { value, ...change } = rest;
+  return { ...change, ...wireValue(value), ...before };
 }

@@ -1,17 +1,40 @@
-/** `kv lease`. */
+/** `kv lease …`: grants, renews, lists and revokes leases. */
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { LeaseResponse } from 'quorumkv-client';
+import type { KVCommand } from '../command.js';
 import type { Context } from '../context.js';
+import { parseTtl } from '../options.js';
 import { print, printLine, printable, write } from '../output.js';
 
-export async function grant({ client, format, signal }: Context, ttlMs: number): Promise<void> {
+const HEAD = ['lease', 'ttl ms', 'left ms', 'keys'];
+
+export function addLeaseCommands(program: KVCommand): void {
+  const lease = program
+    .command('lease')
+    .description('Manage leases. The keys of a lease are deleted together unless it is kept alive.');
+  lease
+    .add('grant', 'Create a lease, and print its id.', grant)
+    .examples(`
+  id=$(kv lease grant 30s --output plain)
+  kv set services/web 10.0.0.7 --lease $id
+  kv lease keep-alive $id`)
+    .argument('<ttl>', 'its time to live, such as 30s', parseTtl);
+  lease
+    .add('keep-alive <id>', 'Keep a lease alive until Ctrl-C.', keepAlive)
+    .option('--once', 'renew it once, and exit');
+  lease.add('revoke <id>', 'Delete a lease with its keys. Prints their number.', revoke);
+  lease.add('list', 'Print all leases.', list);
+  lease.add('timetolive <id>', 'Print the remaining time of a lease, and its keys.', timeToLive);
+}
+
+async function grant({ client, format, signal }: Context, ttlMs: number): Promise<void> {
   const id = await client.leases.grant(ttlMs, { signal });
   await printLine(format, { id, ttlMs }, id, `lease ${id}, for ${ttlMs} ms`);
 }
 
-/** Until Ctrl-C, whose signal rejects the pause. */
-export async function keepAlive(
+/** Runs until Ctrl-C, which makes the delay reject. */
+async function keepAlive(
   { client, format, signal }: Context,
   id: string,
   { once = false }: { readonly once?: boolean },
@@ -24,24 +47,22 @@ export async function keepAlive(
   }
 }
 
-export async function revoke({ client, format, signal }: Context, id: string): Promise<void> {
+async function revoke({ client, format, signal }: Context, id: string): Promise<void> {
   const deleted = await client.leases.revoke(id, { signal });
   await printLine(format, { id, deleted }, deleted, `revoked lease ${id}, deleted ${deleted} keys`);
 }
 
-export async function list({ client, format, signal }: Context): Promise<void> {
+async function list({ client, format, signal }: Context): Promise<void> {
   const leases = await client.leases.list({ signal });
   await print(format, leases, HEAD, format === 'plain' ? leases.map(({ id }) => [id]) : leases.map(rowOf));
 }
 
-export async function timeToLive({ client, format, signal }: Context, id: string): Promise<void> {
+async function timeToLive({ client, format, signal }: Context, id: string): Promise<void> {
   const lease = await client.leases.get(id, { signal });
   await print(format, [lease], HEAD, [format === 'plain' ? [lease.ttlLeftMs] : rowOf(lease)]);
   if (format === 'table')
     for (const key of lease.keys ?? []) await write(process.stdout, `${printable(key)}\n`);
 }
-
-const HEAD = ['lease', 'ttl ms', 'left ms', 'keys'];
 
 function rowOf({ id, ttlMs, ttlLeftMs, keyCount }: LeaseResponse): (string | number)[] {
   return [id, ttlMs, ttlLeftMs, keyCount];

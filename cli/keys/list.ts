@@ -39,14 +39,14 @@ export async function list(
 }
 
 /** Prints keys for other programs: unescaped, so that `kv get` finds them. */
-async function listKeys(entries: AsyncIterable<KVKey>, isNullEnded: boolean): Promise<void> {
+async function listKeys(entries: AsyncIterable<KVKey>, isNulTerminated: boolean): Promise<void> {
   let escaped = 0;
   for await (const { key } of entries) {
-    if (isNullEnded && key.includes('\0'))
+    if (isNulTerminated && key.includes('\0'))
       throw new Error(`${JSON.stringify(key)} contains a NUL: use --output json instead of -0`);
-    const isLong = !isNullEnded && /[\r\n]/.test(key);
-    if (isLong) escaped += 1;
-    await write(process.stdout, `${isLong ? printable(key) : key}${isNullEnded ? '\0' : '\n'}`);
+    const isMultiline = !isNulTerminated && /[\r\n]/.test(key);
+    if (isMultiline) escaped += 1;
+    await write(process.stdout, `${isMultiline ? printable(key) : key}${isNulTerminated ? '\0' : '\n'}`);
   }
   if (escaped > 0)
     warn(`${escaped} keys contain line breaks, which are escaped as \\u{a}: use -0 to print them unchanged`);

@@ -2,8 +2,7 @@
 
 import type { Transaction } from 'quorumkv-client';
 import { z } from 'zod';
-import { readStdin } from './entries.js';
-import { EXIT, type Context } from '../context.js';
+import { EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, print, printLine, warn } from '../output.js';
 import { parseJson, wireValue, type Value } from '../value.js';
 
@@ -34,14 +33,14 @@ const transaction = z.strictObject({
 const parts = z
   .array(z.looseObject({ value: z.string().optional(), valueBase64: z.base64().optional() }))
   .default([]);
-const comparing = z.strictObject({ compares: parts, then: parts, else: parts });
+const compareTransaction = z.strictObject({ compares: parts, then: parts, else: parts });
 
 export async function txn(context: Context, argument: string): Promise<number> {
   const { client, format, signal } = context;
   const text = argument === '-' ? (await readStdin(context)).toString() : argument;
   const document = parseJson(text, 'the transaction is ');
-  if (hasBranches(document)) return compareTxn(context, checked(comparing, document));
-  const { checks, ops } = checked(transaction, document);
+  if (hasBranches(document)) return compareTxn(context, validate(compareTransaction, document));
+  const { checks, ops } = validate(transaction, document);
   const atomic = client.atomic();
   for (const { key, revision } of checks) atomic.check(key, revision);
   for (const op of ops) {
@@ -62,28 +61,32 @@ export async function txn(context: Context, argument: string): Promise<number> {
 
 function hasBranches(document: unknown): boolean {
   const isObject = typeof document === 'object' && document !== null;
-  return isObject && Object.keys(comparing.shape).some((name) => name in document);
+  return isObject && Object.keys(compareTransaction.shape).some((name) => name in document);
 }
 
 async function compareTxn(
   { client, format, signal }: Context,
-  { compares, then, else: otherwise }: z.infer<typeof comparing>,
+  { compares, then, else: otherwise }: z.infer<typeof compareTransaction>,
 ): Promise<number> {
-  const valued = (list: z.infer<typeof parts>): unknown =>
+  const decodeValues = (list: z.infer<typeof parts>): unknown =>
     list.map(({ valueBase64, ...part }) =>
       valueBase64 === undefined ? part : { ...part, value: Buffer.from(valueBase64, 'base64') },
     );
-  const request = { compares: valued(compares), then: valued(then), else: valued(otherwise) };
+  const request = {
+    compares: decodeValues(compares),
+    then: decodeValues(then),
+    else: decodeValues(otherwise),
+  };
   const result = await client.transaction(request as Transaction<Value>, { signal });
   const { succeeded, revision, results } = result;
-  const shown = results.map(({ count, entries }) => ({
+  const wireResults = results.map(({ count, entries }) => ({
     count,
     entries: entries.map(({ value, ...entry }) => ({ ...entry, ...wireValue(value) })),
   }));
-  const branch = succeeded ? 'the compares hold: then' : 'a compare does not hold: else';
+  const branch = succeeded ? 'the compares hold: ran "then"' : 'a compare does not hold: ran "else"';
   await printLine(
     format,
-    { succeeded, revision, results: shown },
+    { succeeded, revision, results: wireResults },
     succeeded ? 'then' : 'else',
     `${branch}, revision ${revision}`,
   );
@@ -94,7 +97,7 @@ async function compareTxn(
   return succeeded || otherwise.length > 0 ? EXIT.done : EXIT.error;
 }
 
-function checked<T extends z.ZodType>(schema: T, document: unknown): z.output<T> {
+function validate<T extends z.ZodType>(schema: T, document: unknown): z.output<T> {
   const { success, data, error } = schema.safeParse(document);
   if (success) return data;
   const reasons = error.issues.map(({ path, message }) =>

@@ -4,22 +4,21 @@ import type { CompleterResult } from 'node:readline';
 import type { Command } from 'commander';
 import { wordsByCommand } from '../completion.js';
 import type { Context } from '../context.js';
-import { quoted } from './words.js';
+import { quoteWord } from './words.js';
 
-/** Keys that are offered. */
+/** How many keys are offered. */
 const KEYS_MAX = 50;
 /** Short, since the user is waiting. */
 const COMPLETION_MS = 1_000;
 
-type Completed = (error: null, result: CompleterResult) => void;
+type Callback = (error: null, result: CompleterResult) => void;
 
 export function completer(
   { client, signal }: Pick<Context, 'client' | 'signal'>,
-  createProgram: () => Command,
-): (line: string, callback: Completed) => void {
-  const program = createProgram();
+  program: Command,
+): (line: string, callback: Callback) => void {
   const words = wordsByCommand(program);
-  const keyed = new Set(
+  const keyCommands = new Set(
     program.commands
       .filter(
         ({ registeredArguments: [first] }) => first !== undefined && ['key', 'prefix'].includes(first.name()),
@@ -32,9 +31,9 @@ export function completer(
     const options = { limit: KEYS_MAX, timeoutMs: COMPLETION_MS, consistency: 'stale', signal } as const;
     try {
       for await (const { key } of client.list({ ...options, prefix, keysOnly: true }))
-        found.push(quoted(key));
+        found.push(quoteWord(key));
     } catch {
-      // Completion without keys.
+      // If the cluster is unreachable, no keys are offered.
     }
     return found;
   }
@@ -49,12 +48,12 @@ export function completer(
       if (words.has(next)) command = next;
       else others += 1;
     }
-    const fitting = (words.get(command) ?? []).filter((word) => word.startsWith(partial));
-    const isKey = keyed.has(command) && others === 0 && !partial.startsWith('-');
+    const matches = (words.get(command) ?? []).filter((word) => word.startsWith(partial));
+    const isKey = keyCommands.has(command) && others === 0 && !partial.startsWith('-');
     if (isKey) return [await keysFrom(partial), partial];
     // Offers options only after the first dash.
     return [
-      fitting.filter((word) => partial !== '' || !word.startsWith('-')).map((word) => `${word} `),
+      matches.filter((word) => partial !== '' || !word.startsWith('-')).map((word) => `${word} `),
       partial,
     ];
   }

@@ -17,9 +17,9 @@ import {
 import type { KVCommand } from '../command.js';
 import { withRemedy } from '../options.js';
 import { warn, write } from '../output.js';
-import type { ProgramOptions } from '../program.js';
+import { createProgram } from '../program.js';
 import { completer } from './completer.js';
-import { wordsOf } from './words.js';
+import { splitWords } from './words.js';
 
 /** The options of a client: a command that changes one of them gets a client of its own. */
 const CLIENT_OPTIONS = ['endpoints', 'timeout', 'token', 'ca', 'cert', 'key'] as const;
@@ -31,16 +31,15 @@ interface Session {
   readonly context: Context;
   /** The options of `kv` itself, which apply to every command. */
   readonly options: GlobalOptions;
-  readonly createProgram: (options: ProgramOptions) => KVCommand;
 }
 
 /**
  * Runs until `exit` or the end of the input. The exit code of a script says whether every command
  * succeeded.
  */
-export function prompt({ context, ...given }: Session): Promise<number> {
-  const session = { ...given, context: { ...context, isPrompt: true } };
-  return process.stdin.isTTY && process.stdout.isTTY ? converse(session) : runScript(session);
+export function prompt(context: Context, options: GlobalOptions): Promise<number> {
+  const session = { context: { ...context, isPrompt: true }, options };
+  return process.stdin.isTTY && process.stdout.isTTY ? runInteractive(session) : runScript(session);
 }
 
 async function runScript(session: Session): Promise<number> {
@@ -55,7 +54,7 @@ async function runScript(session: Session): Promise<number> {
 }
 
 /** Uses the REPL of Node.js for its line editor and history search (Ctrl-R). */
-async function converse(session: Session): Promise<number> {
+async function runInteractive(session: Session): Promise<number> {
   const { context } = session;
   const { start } = await import('node:repl');
   await write(process.stdout, 'Type help for a list of commands, exit to leave.\n');
@@ -75,12 +74,15 @@ async function converse(session: Session): Promise<number> {
     useGlobal: true,
     ignoreUndefined: true,
     preview: false,
-    completer: completer(context, () => createProgramAt(session, () => undefined)),
+    completer: completer(
+      context,
+      createPromptProgram(session, () => undefined),
+    ),
     eval(line, _scope, _file, done) {
       last = last.then(() => runNext(line.trim())).then(() => done(null, undefined));
     },
   });
-  // They evaluate JavaScript.
+  // The REPL's own commands, such as `.load`, would evaluate JavaScript.
   for (const name of Object.keys(server.commands)) Reflect.deleteProperty(server.commands, name);
   server.removeAllListeners('SIGINT');
   // Ctrl-C stops a running command; otherwise it clears the line, or exits if that is empty.
@@ -93,21 +95,21 @@ async function converse(session: Session): Promise<number> {
     }
   });
   context.signal.addEventListener('abort', () => server.close());
-  const over = once(server, 'exit');
+  const exited = once(server, 'exit');
   const file = process.env['KV_HISTORY'] ?? path.join(homedir(), '.kv_history');
   // The prompt also works without a history.
   server.setupHistory(file, () => undefined);
-  await over;
+  await exited;
   await last;
   return EXIT.done;
 }
 
 async function runLine(session: Session, line: string): Promise<number | 'exit'> {
   let code: number = EXIT.done;
-  const program = createProgramAt(session, (result) => (code = result));
+  const program = createPromptProgram(session, (result) => (code = result));
   let words: string[] = [];
   try {
-    words = wordsOf(line);
+    words = splitWords(line);
     const [name, ...rest] = words;
     if (name === undefined || name.startsWith('#')) return EXIT.done;
     if (name === 'exit' || name === 'quit') return 'exit';
@@ -118,16 +120,13 @@ async function runLine(session: Session, line: string): Promise<number | 'exit'>
   }
 }
 
-/** Allows `set x -5`. */
+/** Inserts `--`, so that `set x -5` works. */
 function argumentsOf(name: string, words: readonly string[]): string[] {
   const isPlain = words.length === ARGUMENTS[name] && !words.includes('--help') && !words.includes('-h');
   return isPlain ? [name, '--', ...words] : [name, ...words];
 }
 
-function createProgramAt(
-  { context, options: base, createProgram }: Session,
-  finish: (code: number) => void,
-): KVCommand {
+function createPromptProgram({ context, options: base }: Session, finish: (code: number) => void): KVCommand {
   const program = createProgram({
     async execute(options, body, timeoutMs) {
       const isSame = CLIENT_OPTIONS.every((name) => options[name] === base[name]) && timeoutMs === undefined;
@@ -144,7 +143,7 @@ function createProgramAt(
   return program;
 }
 
-/** With the names of its subcommands, which a shell would complete. */
+/** A command's description, followed by the names of its subcommands. */
 function descriptionOf(command: Command): string {
   const names = command.commands.map((sub) => sub.name()).join(', ');
   const description = command.summary() || command.description();
@@ -159,7 +158,7 @@ function report(error: unknown, program: Command, words: readonly string[]): num
     process.stderr.write(text);
     return exitCode;
   }
-  // The requested help.
+  // Commander also throws after it has printed the help.
   if (error.exitCode === 0) return EXIT.done;
   let command = program;
   let path = '';

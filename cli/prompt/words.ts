@@ -1,7 +1,7 @@
 /** Splits a line of the prompt into words, as a shell does. */
 
 /** Throws an error for an unclosed quote. */
-export function wordsOf(line: string): string[] {
+export function splitWords(line: string): string[] {
   const words: string[] = [];
   let word: string | undefined;
   let quote: string | undefined;
@@ -31,6 +31,6 @@ function escapes(next: string, quote: string | undefined): boolean {
 }
 
 /** Quotes a word if necessary. */
-export function quoted(word: string): string {
+export function quoteWord(word: string): string {
   return /^[^\s"'\\]+$/.test(word) ? word : `"${word.replace(/["\\]/g, '\\$&')}"`;
 }

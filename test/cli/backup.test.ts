@@ -52,7 +52,7 @@ test.serial('without a leader, the message explains how to back up a single node
   const node = await scripted(t, living(problem('no-leader', { body: { detail: 'nobody leads' } })));
   const { code, stderr } = await kv(t, node.address, ['backup', join(await directory(t), 'all.snap')]);
   t.is(code, 1);
-  const reason = `no node provides a backup: ${node.address}: 503 nobody leads`;
+  const reason = `no node could provide a backup: ${node.address}: 503 nobody leads`;
   t.is(stderr, `kv: ${reason}; --consistency stale backs up the state of one node\n`);
 });
 
@@ -93,7 +93,7 @@ test.serial('if no node answers, it ends within --timeout and names the node and
   const { code, stderr } = await kv(t, node.address, ['backup', file, '--timeout', '300ms']);
   t.is(code, 1);
   t.true(
-    stderr.includes(`${node.address}: no answer within 300 ms; are these nodes running? Use --endpoints`),
+    stderr.includes(`${node.address}: no response within 300 ms; are these nodes running? Use --endpoints`),
   );
 });
 
@@ -109,7 +109,7 @@ test.serial('a node that hangs while creating the snapshot is skipped, too', asy
   t.is(other.seen.length, 0);
   mock.timers.tick(60_000);
   const { message } = await failure;
-  t.true(message.includes(`${stuck.address}: no answer within 660000 ms; ${other.address}: 403`), message);
+  t.true(message.includes(`${stuck.address}: no response within 660000 ms; ${other.address}: 403`), message);
 });
 
 test.serial('a node that disappears during the transfer: an error after a minute, and no file', async (t) => {

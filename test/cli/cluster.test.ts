@@ -134,7 +134,7 @@ test.serial('nodes: list, show, add and remove', async (t) => {
   const one = await run('node', 'status', 'n1');
   t.is(one.code, 0, one.stderr);
   t.regex(one.stdout.toString(), /^id\tn1\nrole\tleader\n[^]*\nmatch index\t100\n[^]*\nuptime\t61s\n$/);
-  t.regex((await run('node', 'status', 'n2')).stderr, /^kv: n2 does not answer at 127\.0\.0\.1:\d+: /);
+  t.regex((await run('node', 'status', 'n2')).stderr, /^kv: n2 does not respond at 127\.0\.0\.1:\d+: /);
   const none = await run('node', 'status', 'n9');
   t.is(none.code, 2);
   t.is(none.stderr, 'kv: there is no node n9; the members are n1, n2\n');
@@ -183,7 +183,7 @@ test.serial('events: the latest, by type, statistics, and all as a table', async
       '2026-01-31T12:00:01.000Z\tn1\tAppendEntries\t1.50\tn1 to n2\n' +
       '2026-01-31T12:00:02.000Z\tn1\tAppendEntries\t2.50\t=refused\n',
   );
-  t.is(listed.stderr, 'kv: without the events of n3, unreachable\n');
+  t.is(listed.stderr, 'kv: the events of unreachable nodes are missing: n3\n');
   await run('filter', 'RequestVote');
   t.is(node.seen.at(-1)!.query.get('type'), 'RequestVote');
   t.deepEqual(JSON.parse((await run('stats', '-o', 'json')).stdout.toString()), {
@@ -219,7 +219,7 @@ test.serial('a release without events is reported', async (t) => {
   const node = await scripted(t, problem('no-such-route'));
   const { code, stderr } = await kv(t, node.address, ['events']);
   t.is(code, 1);
-  t.is(stderr, `kv: no node answered the request: ${node.address}: not supported by its release\n`);
+  t.is(stderr, `kv: no node could serve the request: ${node.address}: not supported by its release\n`);
 });
 
 test.serial('a critical alarm makes the cluster unhealthy', async (t) => {
@@ -243,8 +243,8 @@ test('a bundle for troubleshooting says what it lacks', async (t) => {
   const node = await pair(t, 'n1');
   const { code, stderr } = await kv(t, node.address, ['debug', 'bundle', file]);
   t.is(code, 0, stderr);
-  t.regex(stderr, /^kv: without status, readyz, events, metrics of 127\.0\.0\.1:\d+: .*ECONNREFUSED/m);
+  t.regex(stderr, /^kv: skipped status, readyz, events, metrics of 127\.0\.0\.1:\d+: .*ECONNREFUSED/m);
   const forbidden = await pair(t, 'n1', problem('forbidden'));
   const refused = await kv(t, forbidden.address, ['debug', 'bundle', file]);
-  t.regex(refused.stderr, /^kv: without status, readyz, events, metrics of 127\.0\.0\.1:\d+: .+$/m);
+  t.regex(refused.stderr, /^kv: skipped status, readyz, events, metrics of 127\.0\.0\.1:\d+: .+$/m);
 });

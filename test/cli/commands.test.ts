@@ -103,7 +103,7 @@ const hasScript = spawnSync('script', ['--version']).status === 0;
     step(response, seen, socket);
   });
   const cases: [string, RegExp][] = [
-    [await refusing(), /^kv: no node answers yet at 127\.0\.0\.1:\d+\r\n$/],
+    [await refusing(), /^kv: no node responds yet at 127\.0\.0\.1:\d+\r\n$/],
     [`${waiting.address},${await refusing()}`, /^kv: no node is ready yet: no leader is known\r\n$/],
   ];
   for (const [endpoints, message] of cases) {

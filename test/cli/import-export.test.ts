@@ -43,7 +43,7 @@ test.serial('imported data is exported byte for byte', async (t) => {
   await writeFile(file, text);
   const imported = await kv(t, address, ['import', file]);
   t.is(imported.code, 0, imported.stderr);
-  t.regex(imported.stdout.toString(), /^imported 49 entries \(\d+ bytes\) in \d+\.\d s, \d+ a second\n$/);
+  t.regex(imported.stdout.toString(), /^imported 49 entries \(\d+ bytes\) in \d+\.\d s, \d+ per second\n$/);
   t.is(store.entries.size, 49);
 
   t.is((await kv(t, address, ['export'])).stdout.toString(), text);

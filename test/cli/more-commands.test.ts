@@ -164,7 +164,7 @@ test.serial('restore: not a backup', async (t) => {
   t.is(code, 1);
   t.is(
     stderr,
-    'kv: this is not a backup of quorumkv: use a file of `kv backup`; `kv import` reads those of `kv export`\n',
+    'kv: this is not a quorumkv backup: use a file written by `kv backup`, or `kv import` for one written by `kv export`\n',
   );
   writeFileSync(file, gzipSync(readFileSync(file)));
   t.regex((await restore()).stderr, /^kv: this file is compressed by gzip: unpack it first/);

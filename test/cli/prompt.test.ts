@@ -6,25 +6,25 @@ import { spawn, spawnSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import test from 'ava';
-import { quoted, wordsOf } from '../../cli/prompt/words.js';
+import { quoteWord, splitWords } from '../../cli/prompt/words.js';
 import { scripted } from '../client/scripted-server.js';
 import { directory, kv, startKv } from './kv.js';
 import { createStore } from './store-server.js';
 
 test('splitting a line into words', (t) => {
-  t.deepEqual(wordsOf('  set k  "a \\"b\\" c" '), ['set', 'k', 'a "b" c']);
-  t.deepEqual(wordsOf("a'b c'd '' \\ x"), ['ab cd', '', ' x']);
-  t.deepEqual(wordsOf(''), []);
+  t.deepEqual(splitWords('  set k  "a \\"b\\" c" '), ['set', 'k', 'a "b" c']);
+  t.deepEqual(splitWords("a'b c'd '' \\ x"), ['ab cd', '', ' x']);
+  t.deepEqual(splitWords(''), []);
   // As a shell reads them.
-  t.deepEqual(wordsOf(String.raw`"C:\dir" "\$a\`b\"\\" 'C:\dir' C:\dir`), [
+  t.deepEqual(splitWords(String.raw`"C:\dir" "\$a\`b\"\\" 'C:\dir' C:\dir`), [
     String.raw`C:\dir`,
     '$a`b"\\',
     String.raw`C:\dir`,
     'C:dir',
   ]);
-  t.throws(() => wordsOf('set k "x'), { message: /is not closed/ });
+  t.throws(() => splitWords('set k "x'), { message: /is not closed/ });
   for (const word of ['plain', 'two words', 'qu"ote', 'back\\slash', "it's"])
-    t.deepEqual(wordsOf(quoted(word)), [word]);
+    t.deepEqual(splitWords(quoteWord(word)), [word]);
 });
 
 test('a script: runs every command, and returns the worst exit code', async (t) => {
@@ -73,7 +73,7 @@ test('every command, with its options', async (t) => {
   t.regex(stdout.toString(), /Usage: kv get \[options\] <key>/);
   t.regex(
     stderr,
-    /^kv: standard input contains the commands here: give the name of a file\nkv: cannot connect to .*\n$/,
+    /^kv: at the prompt, standard input is used for commands: give a file name\nkv: cannot connect to .*\n$/,
   );
   t.is(seen.filter(({ method }) => method === 'POST').length, 3);
 });
