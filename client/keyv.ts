@@ -110,8 +110,8 @@ export class KeyvQuorum extends EventEmitter {
    * milliseconds since 1970.
    */
   async set(key: string, value: string, ttl?: number): Promise<boolean> {
-    const [place = key] = this.#storedKeysOf(key);
-    await this.#entries.set(place, value, expiryOf(ttl));
+    const [storedKey = key] = this.#storedKeysOf(key);
+    await this.#entries.set(storedKey, value, expiryOf(ttl));
     return true;
   }
 

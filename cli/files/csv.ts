@@ -76,12 +76,12 @@ async function readHead(chunks: AsyncIterable<string>) {
     head += next.value;
   }
   // Excel writes and reads this line before the column names.
-  const [separator = '', named] = /^sep=([^\r\n])/i.exec(head) ?? [];
+  const [separator = '', declared] = /^sep=([^\r\n])/i.exec(head) ?? [];
   const start = head.slice(separator.length);
   const [first = ''] = /\S.*/.exec(start) ?? [];
   const hasKey = (delimiter: string) =>
     first.split(delimiter).some((name) => fieldOf(name.replaceAll('"', ''), COLUMNS) === 'key');
-  const delimiter = named ?? DELIMITERS.find(hasKey);
+  const delimiter = declared ?? DELIMITERS.find(hasKey);
   if (delimiter === undefined) {
     const line = start.slice(0, start.indexOf(first)).split('\n').length;
     throw new LineError(
@@ -128,8 +128,8 @@ function fieldsOf(
   delimiter: string,
 ): Record<string, unknown> {
   const cells: Partial<Record<Column, string | undefined>> = {};
-  for (const [place, cell] of record.entries()) {
-    const column = columns[place];
+  for (const [index, cell] of record.entries()) {
+    const column = columns[index];
     if (column !== undefined) cells[column] = cell;
     else if (cell !== '')
       throw new Error(

@@ -8,7 +8,7 @@ import { kv } from './kv.js';
 test('roles, users and tokens from the command line', async (t) => {
   const node = await startNode(t);
   const address = `127.0.0.1:${node.port}`;
-  // Whoever is called the leader is asked.
+  // The client sends its requests to the node that is named as the leader.
   node.service.leaderHint = { id: 'n1', http: address };
   const run = async (...args: string[]): Promise<string> => {
     const { code, stdout, stderr } = await kv(t, address, ['auth', ...args]);

@@ -1,4 +1,4 @@
-/** `kv backup` with nodes that hang or vanish. That of a real cluster is in test/integration. */
+/** `kv backup` with nodes that hang or vanish. test/integration backs up a real cluster. */
 
 import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -12,8 +12,8 @@ import { directory, kv } from './kv.js';
 const CONTENT = Buffer.from('qkvsnap\nall that there is');
 const SNAPSHOT = Buffer.concat([CONTENT, createHash('sha256').update(CONTENT).digest()]);
 
-/** A node that lives, and answers so when it is asked for a backup. */
-const living =
+/** A node that is alive, and handles the request for a backup with `step`. */
+const liveNode =
   (step: Step): Step =>
   (response, seen, socket) =>
     (seen.path === '/livez' ? ok({ status: 'alive' }) : step)(response, seen, socket);
@@ -23,7 +23,7 @@ const whole: Step = (response) => {
 };
 
 /** Sends a part, and then nothing more. */
-const begun: Step = (response) => {
+const stalled: Step = (response) => {
   response.writeHead(200, { 'content-length': SNAPSHOT.length }).write(CONTENT);
 };
 
@@ -32,7 +32,7 @@ const cutOff: Step = (response, _seen, socket) => {
   response.writeHead(200, { 'content-length': SNAPSHOT.length }).write(CONTENT, () => void socket.destroy());
 };
 
-/** In this process, where the test has the time in its hands. */
+/** Runs the backup in this process, so that the test can mock its timers. */
 function backUp(file: string, ...endpoints: string[]): Promise<void> {
   return backup(
     {
@@ -49,7 +49,7 @@ function backUp(file: string, ...endpoints: string[]): Promise<void> {
 }
 
 test.serial('without a leader, the message explains how to back up a single node', async (t) => {
-  const node = await scripted(t, living(problem('no-leader', { body: { detail: 'nobody leads' } })));
+  const node = await scripted(t, liveNode(problem('no-leader', { body: { detail: 'nobody leads' } })));
   const { code, stderr } = await kv(t, node.address, ['backup', join(await directory(t), 'all.snap')]);
   t.is(code, 1);
   const reason = `no node could provide a backup: ${node.address}: 503 nobody leads`;
@@ -57,7 +57,7 @@ test.serial('without a leader, the message explains how to back up a single node
 });
 
 test.serial('a backup to a pipe, and a restore from one', async (t) => {
-  const node = await scripted(t, living(whole));
+  const node = await scripted(t, liveNode(whole));
   const folder = await directory(t);
   const { code, stdout, stderr } = await kv(t, node.address, ['backup', '-', '--consistency', 'stale']);
   t.is(code, 0);
@@ -67,17 +67,17 @@ test.serial('a backup to a pipe, and a restore from one', async (t) => {
   const folders = ['n1', 'n2'].map((name) => join(folder, name));
   const restored = await kv(t, 'localhost:1', ['restore', '-', '--data-dir', ...folders], stdout);
   t.is(restored.code, 0, restored.stderr);
-  for (const place of folders) t.deepEqual(readFileSync(join(place, 'restore.snap')), SNAPSHOT);
+  for (const dataDir of folders) t.deepEqual(readFileSync(join(dataDir, 'restore.snap')), SNAPSHOT);
 });
 
-function holdTimers(t: ExecutionContext): void {
+function mockTimers(t: ExecutionContext): void {
   mock.timers.enable({ apis: ['setTimeout'] });
   t.teardown(() => mock.timers.reset());
 }
 
 test.serial('a node that accepts connections but does not answer is skipped', async (t) => {
   const silent = await scripted(t, hung);
-  const node = await scripted(t, living(whole));
+  const node = await scripted(t, liveNode(whole));
   const file = join(await directory(t), 'all.snap');
   const endpoints = `${silent.address},${node.address}`;
   const { code, stderr } = await kv(t, endpoints, ['backup', file, '--timeout', '4s']);
@@ -98,13 +98,13 @@ test.serial('if no node answers, it ends within --timeout and names the node and
 });
 
 test.serial('a node that hangs while creating the snapshot is skipped, too', async (t) => {
-  const stuck = await scripted(t, living(hung));
-  const other = await scripted(t, living(problem('forbidden')));
+  const stuck = await scripted(t, liveNode(hung));
+  const other = await scripted(t, liveNode(problem('forbidden')));
   const file = join(await directory(t), 'all.snap');
-  holdTimers(t);
+  mockTimers(t);
   const failure = t.throwsAsync(backUp(file, stuck.address, other.address));
   await stuck.arrived(2);
-  // So long a node may take.
+  // A node may take this long.
   mock.timers.tick(600_000);
   t.is(other.seen.length, 0);
   mock.timers.tick(60_000);
@@ -113,11 +113,11 @@ test.serial('a node that hangs while creating the snapshot is skipped, too', asy
 });
 
 test.serial('a node that disappears during the transfer: an error after a minute, and no file', async (t) => {
-  // Before the timers are held: that of ava is one of them.
+  // Before the timers are mocked, since ava's timeout is one of them.
   t.timeout(20_000, 'it waits for ever');
-  const node = await scripted(t, living(begun));
+  const node = await scripted(t, liveNode(stalled));
   const folder = await directory(t);
-  holdTimers(t);
+  mockTimers(t);
   const over = new AbortController();
   const failure = t.throwsAsync(backUp(join(folder, 'all.snap'), node.address)).finally(() => over.abort());
   const written = () => readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0);
@@ -137,7 +137,7 @@ test.serial('a node that disappears during the transfer: an error after a minute
 });
 
 test.serial('a connection that breaks during the transfer is reported likewise', async (t) => {
-  const node = await scripted(t, living(cutOff));
+  const node = await scripted(t, liveNode(cutOff));
   const folder = await directory(t);
   const { code, stderr } = await kv(t, node.address, ['backup', join(folder, 'all.snap')]);
   t.is(code, 1);

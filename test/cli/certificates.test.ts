@@ -1,4 +1,4 @@
-/** What `kv` says about certificates that it does not accept. */
+/** What `kv` reports about certificates that it does not accept. */
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { failureOf } from '../../cli/context.js';
 import { certificates } from '../integration/certificates.js';
 import { kv } from './kv.js';
 
-/** The errors of a command that uses the SDK, and of two that ask a node themselves. */
+/** The errors of a command that uses the SDK, and of two that contact a node directly. */
 async function errorsOf(t: ExecutionContext, days: number, isTrusted: boolean): Promise<readonly string[]> {
   const { ca, caFile, certFile, keyFile } = await certificates(t, { days });
   const server = createServer({ cert: readFileSync(certFile), key: readFileSync(keyFile) });
@@ -50,7 +50,7 @@ test('an expired certificate: the error says to replace it', async (t) => {
   }
 });
 
-test('a file without a certificate is not taken for an authority', async (t) => {
+test('a file without a certificate is not accepted as an authority', async (t) => {
   const { keyFile } = await certificates(t);
   const { code, stderr } = await kv(t, 'https://127.0.0.1:1', ['get', 'k', '--ca', keyFile]);
   t.is(code, 1);

@@ -1,4 +1,4 @@
-/** What people ask about the cluster, as they know it from an older manager. */
+/** The commands that inspect the cluster: status, health, nodes, events and latency. */
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,16 +16,16 @@ interface Given {
 
 /** Members as a leader reports them. */
 function membersOf(...given: readonly Given[]): object[] {
-  return given.map(({ id, http, role = 'follower' }, place) => ({
+  return given.map(({ id, http, role = 'follower' }, index) => ({
     id,
     http,
     role,
     raft: `${id}:1`,
     rpc: `${id}:2`,
     voter: true,
-    matchIndex: 100 - place,
-    lagEntries: place,
-    lagBytes: place * 50,
+    matchIndex: 100 - index,
+    lagEntries: index,
+    lagBytes: index * 50,
     lastContactMs: 4.2,
     reachable: true,
     snapshot: null,
@@ -54,7 +54,7 @@ function asNode(
   };
 }
 
-/** A leader n1 and a follower n2, which is as `second` answers. */
+/** A leader n1 and a follower n2, which responds with `second`. */
 async function pair(
   t: Parameters<typeof scripted>[0],
   leader: string | null,
@@ -141,7 +141,7 @@ test.serial('nodes: list, show, add and remove', async (t) => {
 
   const newcomer = await scripted(t, asNode('4', {}));
   t.is((await run('node', 'register', '4', 'h:8001', newcomer.address)).stdout.toString(), 'done\n');
-  // Where it takes consensus traffic, it has said itself.
+  // The node itself has reported its Raft address.
   t.deepEqual(node.seen.at(-1)!.body, { id: '4', raft: '4:1', rpc: 'h:8001', http: newcomer.address });
   t.regex((await run('node', 'register', '5', 'h:1', newcomer.address)).stderr, /has the id 4, not 5/);
   await run('node', 'register', '5', 'h:8001', await refusing());
@@ -165,9 +165,9 @@ const EVENTS = [
   { type: 'election-won', level: 'info', message: 'n1 leads in term 7', details: { term: 7 } },
   { type: 'AppendEntries', from: 'n1', to: 'n2', durationMs: 1.5, calls: 3, message: 'n1 to n2' },
   { type: 'AppendEntries', from: 'n1', to: 'n3', durationMs: 2.5, message: 'n1 to n3', error: '=refused' },
-].map((event, place) => ({
-  id: `n1:${place}`,
-  time: `2026-01-31T12:00:0${place}.000Z`,
+].map((event, index) => ({
+  id: `n1:${index}`,
+  time: `2026-01-31T12:00:0${index}.000Z`,
   node: 'n1',
   ...event,
 }));
@@ -223,7 +223,7 @@ test.serial('a release without events is reported', async (t) => {
 });
 
 test.serial('a critical alarm makes the cluster unhealthy', async (t) => {
-  const alarm = { node: 'n2', message: 'n2 has 10 MiB of free disk.', remedy: 'Make room.' };
+  const alarm = { node: 'n2', message: 'n2 has 10 MiB of free disk.', remedy: 'Free some space.' };
   for (const [level, code] of [
     ['warning', 0],
     ['critical', 1],
@@ -232,13 +232,13 @@ test.serial('a critical alarm makes the cluster unhealthy', async (t) => {
     const result = await kv(t, node.address, ['health', 'check']);
     t.is(result.code, code);
     t.true(
-      result.stderr.startsWith(`kv: ${level}: n2: n2 has 10 MiB of free disk. Make room.\n`),
+      result.stderr.startsWith(`kv: ${level}: n2: n2 has 10 MiB of free disk. Free some space.\n`),
       result.stderr,
     );
   }
 });
 
-test('a bundle for troubleshooting says what it lacks', async (t) => {
+test('a bundle for troubleshooting reports what it lacks', async (t) => {
   const file = join(await directory(t), 'bundle.json.gz');
   const node = await pair(t, 'n1');
   const { code, stderr } = await kv(t, node.address, ['debug', 'bundle', file]);

@@ -97,23 +97,26 @@ test.serial('no node answers: exit code 1, and one line with the reason', async 
 
 const hasScript = spawnSync('script', ['--version']).status === 0;
 
-(hasScript ? test.serial : test.serial.skip)('no node is ready: a terminal is told soon', async (t) => {
-  const waiting = await scripted(t, (response, seen, socket) => {
-    const step = seen.path === '/readyz' ? ok({ status: 'not-ready', reason: 'no leader is known' }) : hung;
-    step(response, seen, socket);
-  });
-  const cases: [string, RegExp][] = [
-    [await refusing(), /^kv: no node responds yet at 127\.0\.0\.1:\d+\r\n$/],
-    [`${waiting.address},${await refusing()}`, /^kv: no node is ready yet: no leader is known\r\n$/],
-  ];
-  for (const [endpoints, message] of cases) {
-    const command = `${process.execPath} ${resolve('bin/kv.js')} get k --endpoints ${endpoints}`;
-    const child = spawn('script', ['-qec', command, '/dev/null']);
-    t.teardown(() => child.kill('SIGKILL'));
-    const [first] = (await once(child.stdout, 'data')) as [Buffer];
-    t.regex(first.toString(), message);
-  }
-});
+(hasScript ? test.serial : test.serial.skip)(
+  'no node is ready: a warning appears early on a terminal',
+  async (t) => {
+    const waiting = await scripted(t, (response, seen, socket) => {
+      const step = seen.path === '/readyz' ? ok({ status: 'not-ready', reason: 'no leader is known' }) : hung;
+      step(response, seen, socket);
+    });
+    const cases: [string, RegExp][] = [
+      [await refusing(), /^kv: no node responds yet at 127\.0\.0\.1:\d+\r\n$/],
+      [`${waiting.address},${await refusing()}`, /^kv: no node is ready yet: no leader is known\r\n$/],
+    ];
+    for (const [endpoints, message] of cases) {
+      const command = `${process.execPath} ${resolve('bin/kv.js')} get k --endpoints ${endpoints}`;
+      const child = spawn('script', ['-qec', command, '/dev/null']);
+      t.teardown(() => child.kill('SIGKILL'));
+      const [first] = (await once(child.stdout, 'data')) as [Buffer];
+      t.regex(first.toString(), message);
+    }
+  },
+);
 
 test.serial('a write with an unknown outcome is reported as such', async (t) => {
   const { address } = await scripted(t, problem('timeout'));

@@ -76,7 +76,7 @@ test('unambiguous tables are read', async (t) => {
     ['tabs', 'key\tvalue\r\na\tAda, "Bob"\r\n'.replaceAll('"', ''), [['a', 'Ada, Bob']]],
     ['a separator that is named', 'sep=;\r\nkey;value\r\na;1,5\r\n', [['a', '1,5']]],
     ['a head as people type it', '\ufeffKey, Value ,,\r\na,Ada,,\r\n', [['a', 'Ada']]],
-    ['UTF-16 with a mark', utf16('\ufeffkey,value\r\na,Zoë\r\n'), [['a', 'Zoë']]],
+    ['UTF-16 with a BOM', utf16('\ufeffkey,value\r\na,Zoë\r\n'), [['a', 'Zoë']]],
     ['UTF-16 without one', utf16('key,value\r\na,Zoë\r\n'), [['a', 'Zoë']]],
     ['UTF-16, the other way round', utf16('\ufeffkey,value\na,Zoë').swap16(), [['a', 'Zoë']]],
     ['compressed', gzipSync('key,value\na,1\n'), [['a', '1']]],
@@ -114,7 +114,7 @@ test('unambiguous JSON is read', async (t) => {
   const cases: [string, string][] = [
     ['lines', '{"key":"a","value":"1"}\n{"key":"b","value":"}{"}\n'],
     [
-      'blank lines, CRLF, a mark, no last line end',
+      'blank lines, CRLF, a BOM, no last line end',
       '\ufeff\r\n{"key":"a","value":"1"}\r\n \r\n{"key":"b","value":"}{"}',
     ],
     ['an array', '[{"key":"a","value":"1"},{"key":"b","value":"}{"}]'],

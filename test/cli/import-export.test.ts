@@ -7,7 +7,7 @@ import { directory, kv, startKv } from './kv.js';
 import { createStore } from './store-server.js';
 
 /**
- * Keys and values that something on the way could break; in byte order, which is not that of
+ * Keys and values that could be mangled in transit; in byte order, which is not that of
  * JavaScript's strings.
  */
 const AWKWARD = [

@@ -1,4 +1,4 @@
-/** Runs the built `kv` as a process of its own. */
+/** Runs the built `kv` as a child process. */
 
 import { spawn, type ChildProcess } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -39,7 +39,7 @@ export function startKv(
   return { child, done };
 }
 
-/** Runs it to its end, with this on standard input. */
+/** Runs `kv` until it exits, with `stdin` as its standard input. */
 export async function kv(
   t: ExecutionContext,
   endpoints: string,
@@ -52,7 +52,7 @@ export async function kv(
   return done;
 }
 
-/** A directory that is gone when the test ends. */
+/** A directory that is removed when the test ends. */
 export async function directory(t: ExecutionContext): Promise<string> {
   const path = await mkdtemp(join(tmpdir(), 'kv-cli-'));
   t.teardown(() => rm(path, { recursive: true, force: true }));

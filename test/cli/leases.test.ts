@@ -49,7 +49,7 @@ test('leases, transactions and elections from the command line and the SDK', asy
   t.regex(table, /createRevision[^]*p\/a │ 2 +│ \d+ +│ 2 +│ \d+ /);
   t.is((await own.getEntry('a', { verbose: true }))?.version, 2);
 
-  // Nodes ask for previous values soon after the start.
+  // Nodes start keeping previous values soon after the start.
   const { revision } = await own.set('a', '3');
   await own.set('b', '3');
   await own.set('a', '4');

@@ -1,4 +1,6 @@
-/** Where exports and backups go: whole files, and whatever can only be written to in place. */
+/**
+ * Output of exports and backups: files that are replaced, and targets that are written in place.
+ */
 
 import { spawnSync } from 'node:child_process';
 import {
@@ -65,7 +67,7 @@ test('a pipe is written to directly', async (t) => {
 
 test('a device is written to directly', async (t) => {
   const device = join(await directory(t), 'null');
-  // Another node of /dev/null, where this user may make one.
+  // A second device node like /dev/null, if this user may create one.
   const isMade = spawnSync('mknod', [device, 'c', '1', '3']).status === 0;
   if (!isMade) {
     t.pass();

@@ -1,6 +1,6 @@
 /**
- * A node made of a Map, behind a scripted server, which grants the sessions: enough of the HTTP
- * interface for the command line.
+ * A fake node backed by a Map, with enough of the HTTP API for `kv`. It runs behind a scripted
+ * server, which grants the sessions.
  */
 
 import type { ServerResponse } from 'node:http';
@@ -31,17 +31,17 @@ interface Change {
 
 export interface Store {
   readonly entries: Map<string, Stored>;
-  /** Writes carried out, repeats not counted. */
+  /** The number of applied writes, not counting duplicates. */
   readonly sets: () => number;
   /** Answers every request from the Map. */
   readonly step: Step;
-  /** The time of this key is over. */
+  /** Expires the key. */
   expire(key: string): void;
-  /** Tells every watch how far it has come. */
-  tellProgress(): void;
+  /** Sends a progress notification to every watch. */
+  sendProgress(): void;
   /** Breaks every watch. */
   breakWatches(): void;
-  /** Ends every watch once all was sent. */
+  /** Ends every watch once its events have been sent. */
   endWatches(): void;
   /** Forgets the history up to here. */
   compact(): void;
@@ -53,7 +53,7 @@ export interface Store {
 
 type Fields = Record<string, unknown> & { readonly key: string; readonly op?: string };
 
-/** Keys that one deletion by prefix takes. */
+/** The most keys that one prefix delete removes. */
 const PREFIX_KEYS_MAX = 1_500;
 
 export function createStore(): Store {
@@ -63,7 +63,7 @@ export function createStore(): Store {
   const refusals = new Map<string, ErrorCode>();
   const watches: Seen[] = [];
   const watchers = new Map<ServerResponse, (change: Change) => void>();
-  /** The keys of each. */
+  /** The keys of each lease. */
   const leases = new Map<string, Set<string>>();
   let history: Change[] = [];
   let oldest = 1;
@@ -71,7 +71,7 @@ export function createStore(): Store {
 
   const record = (change: Change) => {
     history.push(change);
-    for (const tell of watchers.values()) tell(change);
+    for (const send of watchers.values()) send(change);
   };
 
   const get = (key: string): Step => {
@@ -190,7 +190,7 @@ export function createStore(): Store {
         const session = op['session'] as string | undefined;
         const step =
           op.op === 'get' ? get(op.key) : once(session, () => (op.op === 'set' ? set(op) : remove(op)));
-        const { status, body } = captured(step);
+        const { status, body } = capture(step);
         return status === 200 ? { status, result: body } : { status, error: body };
       }),
     });
@@ -214,13 +214,13 @@ export function createStore(): Store {
       const prefix = seen.query.get('prefix') ?? '';
       response.writeHead(200, { 'content-type': 'text/event-stream' });
       response.write(': hello\n\n');
-      const tell = (change: Change) => {
+      const send = (change: Change) => {
         if (change.revision < from) return;
         if (key === null ? !change.key.startsWith(prefix) : change.key !== key) return;
         response.write(eventText(change));
       };
-      for (const change of history) tell(change);
-      watchers.set(response, tell);
+      for (const change of history) send(change);
+      watchers.set(response, send);
       response.on('close', () => watchers.delete(response));
     };
 
@@ -265,7 +265,7 @@ export function createStore(): Store {
       revision += 1;
       drop(key, 'expired');
     },
-    tellProgress() {
+    sendProgress() {
       for (const response of watchers.keys()) {
         response.write(`: ${progressComment(revision + 1)}\nid: ${revision + 1}.0\n\n`);
       }
@@ -285,8 +285,8 @@ export function createStore(): Store {
   };
 }
 
-/** What a step would have answered. */
-function captured(step: Step): { readonly status: number; readonly body: unknown } {
+/** The response that a step would send. */
+function capture(step: Step): { readonly status: number; readonly body: unknown } {
   let status = 0;
   let text = '';
   const response = {
@@ -303,7 +303,7 @@ function eventText({ type, key, revision, stored, reason }: Change): string {
   return `event: ${type}\nid: ${revision}.1\ndata: ${data}\n\n`;
 }
 
-const UNSEEN = {
+const MEMBER_DEFAULTS = {
   raft: 'h:1',
   rpc: 'h:2',
   snapshot: null,
@@ -326,7 +326,7 @@ const STATUS: Pick<
   waitingFor: null,
   members: [
     {
-      ...UNSEEN,
+      ...MEMBER_DEFAULTS,
       id: 'n1',
       role: 'leader',
       http: '127.0.0.1:8080',
@@ -340,7 +340,7 @@ const STATUS: Pick<
       version: '1.2.3',
     },
     {
-      ...UNSEEN,
+      ...MEMBER_DEFAULTS,
       id: 'n2',
       role: 'unknown',
       http: '127.0.0.1:8090',

@@ -19,7 +19,7 @@ test('aborted before the call: nothing is sent', async (t) => {
   t.is(node.seen.length + node.openings.length, 0);
 });
 
-test('a write aborted while it waits for its answer: unknown', async (t) => {
+test('a write aborted while it waits for its response: unknown', async (t) => {
   const node = await scripted(t, hung);
   const stop = new AbortController();
   const call = clientOf(t, node.address).set('k', 'v', { signal: stop.signal });
@@ -30,7 +30,7 @@ test('a write aborted while it waits for its answer: unknown', async (t) => {
   t.is(error.outcome, 'unknown');
 });
 
-test('a read aborted while it waits for its answer: not applied, and the node does not count as failed', async (t) => {
+test('a read aborted while it waits for its response: not applied, and the node does not count as failed', async (t) => {
   const node = await scripted(t, hung, found());
   const other = await scripted(t, found('other'));
   const kv = clientOf(t, [node.address, other.address], { retry: {} });
@@ -51,7 +51,7 @@ test('a write aborted between attempts: as certain as the attempts', async (t) =
   const next = await scripted(t, broken, problem('no-leader', { retryAfter: 3 }));
   const second = clientOf(t, next.address).set('k', 'v', { signal: stop.signal });
   await next.arrived(2);
-  // Both answers are on their way; a read on the same client settles after them.
+  // Both responses are on their way; a read on the same client settles after them.
   node.script(found());
   next.script(found());
   await kv.get('k');
@@ -64,7 +64,7 @@ test('a write aborted between attempts: as certain as the attempts', async (t) =
   t.true(Date.now() - started < 1_000);
 });
 
-test('an abort after the answer changes nothing', async (t) => {
+test('an abort after the response changes nothing', async (t) => {
   const node = await scripted(t, written());
   const stop = new AbortController();
   const kv = clientOf(t, node.address);

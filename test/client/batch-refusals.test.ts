@@ -1,9 +1,9 @@
-/** Calls that are refused for the sake of others in the same request: no attempts of their own. */
+/** A call that is refused because of others in its batch does not use up an attempt. */
 
 import test from 'ava';
 import { TooLargeError } from 'quorumkv-client';
 import { clientOf, errorOf, QUICK } from './helpers.js';
-import { opError, opsOf, PIPED, results, type Op } from './pipelines.js';
+import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
 import { ok, problem, refusing, scripted, written, type Step } from './scripted-server.js';
 
 /** Nothing is tried twice. */
@@ -11,11 +11,11 @@ const ONCE = { retry: { ...QUICK, attemptsMax: 1 } };
 
 const tooLarge = opError('too-large', 413, { retryable: false, outcome: 'not-applied' });
 
-test('a write after a finally refused one gets its own result, without a retry', async (t) => {
+test('a write after a permanently refused one gets its own result, without a retry', async (t) => {
   const isLarge = (op: Op) => op.value?.startsWith('large') === true;
   const node = await scripted(t, (response, seen, socket) => {
     let isRefused = false;
-    // As a node does: whatever is behind a refused operation on its key is refused with it.
+    // Like a node, refuses the operations that follow a refused one on the same key.
     const answer = (op: Op) => {
       isRefused ||= isLarge(op);
       return isRefused ? tooLarge : { status: 200, result: { revision: '9' } };
@@ -23,17 +23,17 @@ test('a write after a finally refused one gets its own result, without a retry',
     const alone = isLarge(seen.body as Op) ? problem('too-large') : written('9');
     (seen.path === '/pipeline' ? results(answer) : alone)(response, seen, socket);
   });
-  // The other endpoint is down: what was refused only for now must not go there.
-  const kv = clientOf(t, [node.address, await refusing()], { ...PIPED, ...ONCE });
+  // The other endpoint is down: the temporarily refused call must not be sent there.
+  const kv = clientOf(t, [node.address, await refusing()], { ...PIPELINED, ...ONCE });
   const refused = ['large', 'larger'].map((value) => errorOf(t, kv.set('k', value)));
   const fine = kv.set('k', 'ok');
   for (const error of await Promise.all(refused)) t.true(error instanceof TooLargeError);
   t.deepEqual(await fine, { revision: '9' });
 });
 
-test('values that do not fit into one answer are requested again, without a retry', async (t) => {
+test('values that do not fit into one response are requested again, without a retry', async (t) => {
   const found = (key: string) => ({ key, value: key, revision: '1' });
-  // The first value fits in, however large; the others do not.
+  // The first value always fits; the others do not.
   const first: Step = (response, seen, socket) => {
     const fitting = opsOf(seen)[0]?.key;
     const answer = ({ key }: Op) => (key === fitting ? { status: 200, result: found(key) } : tooLarge);
@@ -53,7 +53,7 @@ test('a batch error about the cluster counts as an attempt of every call', async
     results(() => leaderless),
     written(),
   );
-  const kv = clientOf(t, node.address, { ...PIPED, ...ONCE });
+  const kv = clientOf(t, node.address, { ...PIPELINED, ...ONCE });
   const errors = await Promise.all(['1', '2'].map((value) => errorOf(t, kv.set('k', value))));
   t.deepEqual(
     errors.map(({ code }) => code),

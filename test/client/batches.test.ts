@@ -1,16 +1,16 @@
-/** What calls that share a round trip send. */
+/** The requests that batches send. */
 
 import test from 'ava';
 import { codecs, ConflictError, KVClient } from 'quorumkv-client';
 import { createStore } from '../cli/store-server.js';
 import { clientOf, errorOf, held } from './helpers.js';
-import { opError, opsOf, PIPED, results, type Op } from './pipelines.js';
+import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
 import { broken, granted, scripted } from './scripted-server.js';
 
 test('values of every codec are sent in a batch, as they were at the call', async (t) => {
   const store = createStore();
   const node = await scripted(t, store.step);
-  const options = { endpoints: node.address, ...PIPED };
+  const options = { endpoints: node.address, ...PIPELINED };
   const [bytes, json] = [
     new KVClient({ ...options, codec: codecs.bytes }),
     new KVClient({ ...options, codec: codecs.json() }),
@@ -27,7 +27,7 @@ test('values of every codec are sent in a batch, as they were at the call', asyn
   ]);
   t.deepEqual(await json.getMany(['c', 'd']), [{ é: '\ud83d\ude00' }, '\ufffd']);
   // As text, one of these would be invalid.
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const [raw, text] = await Promise.all([errorOf(t, kv.get('a')), kv.get('d')]);
   t.is(raw.code, 'bad-response');
   t.is(text, '"\ufffd"');
@@ -36,7 +36,7 @@ test('values of every codec are sent in a batch, as they were at the call', asyn
 test("text that UTF-8 can't represent is refused by the server", async (t) => {
   const node = await scripted(t, createStore().step);
   const codec = { encode: (value: string) => value, decode: String };
-  const kv = new KVClient({ endpoints: node.address, ...PIPED, codec });
+  const kv = new KVClient({ endpoints: node.address, ...PIPELINED, codec });
   t.teardown(() => kv.close());
   await Promise.all([kv.set('a', '\ud800'), kv.set('b', 'fine')]);
   t.deepEqual(
@@ -57,14 +57,14 @@ test('an uncertain write keeps its session, and is sent separately from those of
   const others = held(store.step);
   const node = await scripted(t, first.step, others.step, others.step, store.step);
   node.scriptSessions(granted('41'), granted('42'));
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const calls = [kv.set('a', '1'), kv.set('b', '1')];
   await node.arrived(1);
   calls.push(kv.set('c', '1'));
   await node.arrived(2);
   calls.push(kv.set('d', '1'));
   first.release();
-  // Both requests that may be out wait now, so that the first two calls are ready at the same time.
+  // Both request slots are blocked now, so that the first two calls are ready at the same time.
   await Promise.all([node.arrived(3), node.arrived(2, 'openings')]);
   await kv.get('x', { consistency: 'stale' });
   others.release();
@@ -85,7 +85,7 @@ test('an uncertain write keeps its session, and is sent separately from those of
 
 test('of many calls that set an absent key, one succeeds, and the others are answered at once', async (t) => {
   const node = await scripted(t, createStore().step);
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   await kv.set('session', 'is open');
   const calls = Array.from({ length: 20 }, (_, i) => kv.set('k', String(i), { ifAbsent: true }));
   const [first, ...others] = await Promise.allSettled(calls);
@@ -98,10 +98,10 @@ test('calls that failed together are retried together if there is only one node'
   const store = createStore();
   const rest = held(store.step);
   const node = await scripted(t, store.step, broken, rest.step, rest.step, store.step);
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   await kv.set('session', 'is open');
   const calls = Array.from({ length: 50 }, (_, i) => kv.set(`k${i}`, 'v'));
-  // Both requests that may be out wait, while the others become ready.
+  // Both request slots are blocked while the others become ready.
   await node.arrived(4);
   await kv.get('x', { consistency: 'stale' });
   rest.release();

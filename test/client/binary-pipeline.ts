@@ -1,11 +1,9 @@
-/**
- * Pipelines as bytes to and from what they are in JSON, so that scripts need to know one form only.
- */
+/** Converts between binary and JSON pipelines, so that scripts only need to know JSON. */
 
 import { OP_KINDS, PackedWriter, readRequest, RESULT_KINDS } from '../../api/pipeline-codec.js';
 
-/** The body as JSON has it. */
-export function unpacked(body: Buffer): unknown {
+/** The JSON form of a binary request. */
+export function decodeRequest(body: Buffer): unknown {
   const { clientId, lowestPending, ops } = readRequest(body)!;
   return {
     ops: ops.map(({ kind, number, key, value }) => {
@@ -31,7 +29,7 @@ interface Result {
  * The bytes for `{results}`; undefined for anything else. Writes and reads are encoded as by a
  * node, all others as JSON.
  */
-export function packedResults(body: unknown): Buffer | undefined {
+export function encodeResults(body: unknown): Buffer | undefined {
   const { results } = body as { readonly results?: readonly Result[] };
   if (results === undefined) return undefined;
   const writer = new PackedWriter();

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { ExecutionContext } from 'ava';
 
-/** Its directory, which has the package in its `node_modules`, until the test is over. */
+/** Creates a directory with the package in its `node_modules`; removed when the test ends. */
 export async function consumer(t: ExecutionContext): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'kv-consumer-'));
   t.teardown(() => rm(directory, { recursive: true, force: true }));

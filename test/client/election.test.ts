@@ -11,13 +11,13 @@ test('a candidate that loses the race for a free key watches the winner, without
   let reads = 0;
   const node = await scripted(t, (response, seen, socket) => {
     if (seen.path === '/get') reads += 1;
-    // The second candidate looked before the first one had won.
+    // The second candidate read the key before the first one had won.
     const step = seen.path === '/get' && reads === 2 ? problem('key-not-found') : store.step;
     step(response, seen, socket);
   });
   const first = await clientOf(t, node.address).election('chief').campaign('one');
   const second = clientOf(t, node.address).election('chief').campaign('two');
-  // Each of them has a watch: the leader, whether somebody changes the key.
+  // Both watch the key: the leader does so to notice if another client changes it.
   while (store.watches.length < 2 && reads < 6) await new Promise(setImmediate);
   t.is(store.watches.length, 2);
   t.is(reads, 3);

@@ -2,21 +2,20 @@ import type { ExecutionContext } from 'ava';
 import { KVClient, KVError, type KVClientOptions, type RetryOptions } from 'quorumkv-client';
 import { written, type Scripted, type Step } from './scripted-server.js';
 
-/** Waits so short that no test notices them; no answer is too slow, however busy the machine is. */
+/** Negligible backoff, and an attempt timeout that even a busy machine does not reach. */
 export const QUICK = { backoffBaseMs: 1, backoffMaxMs: 5, attemptTimeoutMs: 20_000 } satisfies RetryOptions;
 
 /**
- * For tests with a hung node. Not shorter: a healthy one on a busy machine must not be taken for
- * hung.
+ * For tests with a hung node. Not shorter: a healthy node on a busy machine must not be mistaken
+ * for a hung one.
  */
-export const IMPATIENT: RetryOptions = { ...QUICK, attemptTimeoutMs: 800 };
+export const SHORT_ATTEMPTS: RetryOptions = { ...QUICK, attemptTimeoutMs: 800 };
 
 /** For tests that make a node wait on purpose. */
-export const PATIENT = { retry: { attemptTimeoutMs: 60_000 }, timeoutMs: 60_000 };
+export const LONG_TIMEOUTS = { retry: { attemptTimeoutMs: 60_000 }, timeoutMs: 60_000 };
 
 /**
- * A client that is closed when the test ends; every call of it is a request of its own, unless a
- * test says otherwise.
+ * A client that is closed when the test ends; by default, it sends each call as a separate request.
  */
 export function clientOf(
   t: ExecutionContext,
@@ -44,13 +43,13 @@ export async function errorOf(t: ExecutionContext, call: Promise<unknown>): Prom
 /** The `KV-Session` of every write that arrived. */
 export const sessions = (node: Scripted) => node.seen.map(({ session }) => session);
 
-/** Steps by the value that is written. */
+/** Picks the step by the value that is written. */
 export const byValue =
   (steps: Readonly<Record<string, Step>>): Step =>
   (response, seen, socket) =>
     (steps[(seen.body as { value: string }).value] ?? written())(response, seen, socket);
 
-/** A step that waits until it is let go. */
+/** A step that waits until it is released. */
 export function held(step: Step): { readonly step: Step; readonly release: () => void } {
   let release: () => void = () => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));

@@ -1,6 +1,6 @@
 /**
- * The store for Keyv, behind Keyv itself: 5, and 6 where it is installed as `keyv6` (a dependency
- * it can't be, since it refuses older releases of Node.js). `npm run test:keyv` runs Keyv's own
+ * Tests the store through Keyv 5, and through Keyv 6 if that is installed as `keyv6` (it can't be a
+ * dependency, since it refuses older releases of Node.js). `npm run test:keyv` runs Keyv's own
  * suites.
  */
 
@@ -11,7 +11,7 @@ import { KeyvQuorum } from 'quorumkv-client/keyv';
 import { createStore } from '../cli/store-server.js';
 import { problem, scripted } from './scripted-server.js';
 
-/** What both majors have in common, of what is tested here. */
+/** The tested methods that both major versions have in common. */
 interface Keyv {
   get(key: string): Promise<unknown>;
   getMany(keys: string[]): Promise<unknown[]>;
@@ -32,7 +32,7 @@ interface Options {
   readonly useKeyPrefix?: boolean;
 }
 
-/** What is tested of the package. */
+/** The exports of Keyv 6 that the tests use. */
 interface Package6 {
   readonly Keyv: new (options: { store: unknown; namespace?: string }) => Keyv;
   readonly KeyvBridgeAdapter: new (store: KeyvQuorum, options: { namespaceSeparator: string }) => object;
@@ -249,7 +249,7 @@ test('a ttl may be a date, as in Keyv 6; invalid ones are refused', async (t) =>
 
 test('entries of version 0.1.0 are found', async (t) => {
   const { adapter, store: stored } = await setUp(t);
-  // What these calls of Keyv 5 have stored: in a namespace, in none, and without key prefixes.
+  // What Keyv 5 stored with that version: in a namespace, in none, and without key prefixes.
   for (const key of ['keyv/a:k', 'keyv/k', 'keyv/plain'])
     stored.entries.set(key, { value: Buffer.from(`{"value":"${key}","expires":null}`), revision: 1 });
   t.is(await new Keyv5({ store: adapter(), namespace: 'a' }).get('k'), 'keyv/a:k');

@@ -54,7 +54,7 @@ test('a waiting client gets it on release, with a larger token', async (t) => {
   await lock.release();
 });
 
-test('after a release, the same client gives way to others before it locks the key again', async (t) => {
+test('after a release, the same client yields to others before it locks the key again', async (t) => {
   const { step } = createStore();
   const slowMs = 50;
   const node = await scripted(t, (response, seen, socket) => {
@@ -140,7 +140,7 @@ test('if every confirmation is too late, the call ends after its wait with the r
     const store = createStore();
     let sets = 0;
     const node = await scripted(t, (response, seen, socket) => {
-      // Not for ever: a call that goes on must fail this test, not hang it.
+      // Bounded: a call that keeps retrying must fail this test, not hang it.
       const delayMs = seen.path === '/set' && (sets += 1) < 20 ? 100 : 0;
       setTimeout(() => store.step(response, seen, socket), delayMs);
     });
@@ -162,7 +162,7 @@ test('an acquisition that is confirmed too late and can’t be released: unknown
   t.deepEqual([error.code, error.outcome], ['timeout', 'unknown']);
 });
 
-test('a renewal whose answer was lost, with another revision: the lock is still held', async (t) => {
+test('a renewal whose response was lost, with another revision: the lock is still held', async (t) => {
   const store = createStore();
   const node = await scripted(t, store.step);
   const kv = clientOf(t, node.address, { retry: { ...QUICK, attemptsMax: 1 } });

@@ -1,9 +1,9 @@
-/** A client whose endpoints go away one after the other, until every member is another node. */
+/** A client whose endpoints go away one after the other, until all members have been replaced. */
 
 import { setTimeout } from 'node:timers/promises';
 import test from 'ava';
 import { PATHS } from '../../api/paths.js';
-import { clientOf, IMPATIENT } from './helpers.js';
+import { clientOf, SHORT_ATTEMPTS } from './helpers.js';
 import {
   broken,
   found,
@@ -26,14 +26,14 @@ const hints = (index: number, leader?: Scripted) => ({
   ...(leader !== undefined && { leader: leader.address }),
 });
 
-/** One answer to questions about members, another one to everything else. */
+/** Uses one step for requests for the members, and another for everything else. */
 const either =
   (members: Step, other: Step): Step =>
   (response, seen, socket) =>
     (seen.path === PATHS.members ? members : other)(response, seen, socket);
 
-const looks = ({ seen }: Scripted) => seen.filter(({ path }) => path === PATHS.members).length;
-const calls = ({ seen }: Scripted) => seen.length - looks({ seen } as Scripted);
+const memberRequests = ({ seen }: Scripted) => seen.filter(({ path }) => path === PATHS.members).length;
+const calls = ({ seen }: Scripted) => seen.length - memberRequests({ seen } as Scripted);
 
 test('discovered members are used when the endpoint has failed', async (t) => {
   const newcomer = await scripted(t);
@@ -42,9 +42,9 @@ test('discovered members are used when the endpoint has failed', async (t) => {
   endpoint.script(either(membersAt(endpoint, newcomer), found('v', hints(5))));
   const client = clientOf(t, endpoint.address);
   t.is(await client.get('k'), 'v');
-  // Asked in the background, before any call needs it.
+  // Probed in the background, before any call needs it.
   await newcomer.arrived(1);
-  t.is(looks(newcomer), 1);
+  t.is(memberRequests(newcomer), 1);
   await endpoint.stop();
   t.is(await client.get('k'), 'from the newcomer');
 });
@@ -58,11 +58,11 @@ test('a larger KV-Members triggers a refresh of the members, the same one does n
   await client.get('k');
   await endpoint.arrived(2);
   for (let again = 0; again < 10; again += 1) await client.get('k');
-  t.is(looks(endpoint), 1);
+  t.is(memberRequests(endpoint), 1);
   endpoint.script(either(membersAt(endpoint, newcomer), found('v', hints(9))));
   await client.get('k');
   await newcomer.arrived(1);
-  t.is(looks(endpoint), 2);
+  t.is(memberRequests(endpoint), 2);
   await endpoint.stop();
   t.is(await client.get('k'), 'from the newcomer');
 });
@@ -76,7 +76,7 @@ test('a failed node triggers a refresh from another one', async (t) => {
   const client = clientOf(t, [first.address, second.address]);
   await client.get('k');
   await first.arrived(2);
-  // Nobody says so by a header.
+  // No header reports the change.
   second.script(either(membersAt(second, newcomer), found('v', hints(5))));
   await first.stop();
   await client.get('k');
@@ -123,17 +123,17 @@ test('a leader that was unreachable is used once it answers', async (t) => {
   endpoint.script(either(membersAt(leader), found('forwarded', hints(5, leader))));
   const client = clientOf(t, endpoint.address);
   while ((await client.get('k')) === 'forwarded') await setTimeout(10);
-  t.is(looks(leader), 2);
+  t.is(memberRequests(leader), 2);
 });
 
 test('an endpoint that hangs is tried again in the background, not by calls', async (t) => {
   const hanging = await scripted(t, hung);
   const endpoint = await scripted(t);
   endpoint.script(either(membersAt(hanging, endpoint), found('v', hints(5))));
-  const client = clientOf(t, [hanging.address, endpoint.address], { retry: IMPATIENT });
+  const client = clientOf(t, [hanging.address, endpoint.address], { retry: SHORT_ATTEMPTS });
   const read = () => client.get('k', { consistency: 'stale' });
   while (calls(hanging) === 0) await read();
-  // Longer than it is passed over in any case.
+  // Longer than its pause.
   const endMs = performance.now() + 1_500;
   while (performance.now() < endMs) {
     await read();
@@ -148,10 +148,10 @@ test('a server without member lists is not asked for them again', async (t) => {
   await client.get('k');
   await first.stop();
   await client.get('k');
-  t.is(looks(first) + looks(second), 0);
+  t.is(memberRequests(first) + memberRequests(second), 0);
 });
 
-test('an answer without members changes nothing', async (t) => {
+test('a response without members changes nothing', async (t) => {
   const endpoint = await scripted(t);
   endpoint.script(either(ok({ members: 'none' }), found('v', hints(5))));
   const client = clientOf(t, endpoint.address);

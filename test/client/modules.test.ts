@@ -1,4 +1,4 @@
-/** `require` and `import`, which every release of Node.js has to take. */
+/** `require` and `import` must work on every supported release of Node.js. */
 
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';

@@ -1,4 +1,4 @@
-/** The package as its users meet it from TypeScript, with nothing but `lib: ES2022`. */
+/** The package as TypeScript users see it, with nothing but `lib: ES2022`. */
 
 import { execFile } from 'node:child_process';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
@@ -40,10 +40,10 @@ test('its types compile under lib ES2022 without any others, library checks incl
       users.atomic().check('a');
       for await (const event of users.watch({ prefix: 'u/' }, { fromRevision: '1' })) {
         if (event.type === 'put') void event.value.name;
-        // @ts-expect-error what was deleted has no value
+        // @ts-expect-error a deletion has no value
         else void event.value;
       }
-      // @ts-expect-error a watch is of something
+      // @ts-expect-error a watch needs a key or a prefix
       void text.watch({});
       await using lock = await text.lock('l', { ttlMs: 500, waitMs: 0 });
       const isLost: boolean = lock.signal.aborted;

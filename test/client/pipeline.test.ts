@@ -3,15 +3,15 @@
 import test from 'ava';
 import { AbortedError, ConflictError, TimeoutError, TooLargeError } from 'quorumkv-client';
 import { createStore } from '../cli/store-server.js';
-import { clientOf, errorOf, held, IMPATIENT, PATIENT } from './helpers.js';
-import { opError, opsOf, PIPED, results, type Op } from './pipelines.js';
+import { clientOf, errorOf, held, SHORT_ATTEMPTS, LONG_TIMEOUTS } from './helpers.js';
+import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
 import { broken, cut, found, hung, ok, problem, scripted, written, type Step } from './scripted-server.js';
 
-const fine = (op: Op) => ({ status: 200, result: { success: true, key: op.key, revision: '9' } });
+const success = (op: Op) => ({ status: 200, result: { success: true, key: op.key, revision: '9' } });
 
 test('a single call is a plain request', async (t) => {
   const node = await scripted(t, written(), found());
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   await kv.set('k', 'v');
   await kv.get('k');
   t.deepEqual(
@@ -23,7 +23,7 @@ test('a single call is a plain request', async (t) => {
 test('256 concurrent calls take one round trip, each with its own number and result', async (t) => {
   const store = createStore();
   const node = await scripted(t, store.step);
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const set = await Promise.all(Array.from({ length: 256 }, (_, i) => kv.set(`k${i}`, String(i))));
   t.is(new Set(set.map(({ revision }) => revision)).size, 256);
   t.is(node.seen.length, 1);
@@ -45,7 +45,7 @@ test('calls made while two requests are pending are sent together in the next on
   const first = held(store.step);
   const second = held(store.step);
   const node = await scripted(t, first.step, second.step, store.step);
-  const kv = clientOf(t, node.address, { ...PIPED, ...PATIENT });
+  const kv = clientOf(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
   const calls = [kv.set('a', '1')];
   await node.arrived(1);
   calls.push(kv.set('b', '1'));
@@ -64,7 +64,7 @@ test('calls on one key are applied in order, and none overtakes a pending one', 
   const store = createStore();
   const first = held(store.step);
   const node = await scripted(t, first.step, store.step);
-  const kv = clientOf(t, node.address, { ...PIPED, ...PATIENT });
+  const kv = clientOf(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
   const calls: Promise<unknown>[] = [kv.set('k', '1')];
   await node.arrived(1);
   calls.push(kv.set('k', '2'), kv.get('k'), kv.delete('k'), kv.get('k'), kv.set('other', 'x'));
@@ -86,14 +86,14 @@ test('a retried write keeps its order on its key, and its number', async (t) => 
     if (refused || seen.path !== '/pipeline') store.step(response, seen, socket);
     else {
       refused = true;
-      // The server refuses what is behind a refused operation on its key.
+      // The server refuses the operations that follow a refused one on the same key.
       results((op) =>
-        op.key === 'k' ? opError('no-leader', 503, { retryable: true, outcome: 'not-applied' }) : fine(op),
+        op.key === 'k' ? opError('no-leader', 503, { retryable: true, outcome: 'not-applied' }) : success(op),
       )(response, seen, socket);
     }
   };
   const node = await scripted(t, flaky);
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const [, , value] = await Promise.all([kv.set('k', '1'), kv.set('k', '2'), kv.get('k'), kv.set('x', '1')]);
   t.is(value, '2');
   t.is(store.entries.get('k')!.value.toString(), '2');
@@ -109,10 +109,10 @@ test('one call is refused: the others have their results, also a later one on it
   const refusal = opError('too-large', 413, { retryable: false, outcome: 'not-applied' });
   const node = await scripted(
     t,
-    results((op) => (op.key === 'big' ? refusal : fine(op))),
+    results((op) => (op.key === 'big' ? refusal : success(op))),
     found('mine'),
   );
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const big = errorOf(t, kv.set('big', 'v'));
   const [behind, other] = await Promise.all([kv.get('big'), kv.set('k', 'v')]);
   t.true((await big) instanceof TooLargeError);
@@ -121,7 +121,7 @@ test('one call is refused: the others have their results, also a later one on it
   t.deepEqual(other, { revision: '9' });
 });
 
-test('a read that did not fit into the answer is requested again', async (t) => {
+test('a read that did not fit into the response is requested again', async (t) => {
   const tooMuch = opError('too-large', 413, { retryable: false, outcome: 'not-applied' });
   const node = await scripted(
     t,
@@ -135,7 +135,7 @@ test('a read that did not fit into the answer is requested again', async (t) => 
 
 test('a failed condition only affects its own call', async (t) => {
   const node = await scripted(t, createStore().step);
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   await kv.set('k', 'v');
   const [conflict, fresh] = await Promise.all([
     errorOf(t, kv.set('k', 'w', { ifAbsent: true })),
@@ -149,14 +149,14 @@ test('a batch whose connection broke is sent again, and nothing is applied twice
   const store = createStore();
   let breaks = 3;
   const node = await scripted(t, (response, seen, socket) => {
-    // It was carried out, and the answer is lost.
+    // It was applied, but the response is lost.
     if (seen.path === '/pipeline' && (breaks -= 1) >= 0) {
       const silent = { writeHead: () => undefined, end: () => undefined } as unknown as typeof response;
       store.step(silent, seen, socket);
       socket.destroy();
     } else store.step(response, seen, socket);
   });
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const set = await Promise.all(Array.from({ length: 50 }, (_, i) => kv.set(`k${i}`, 'v')));
   t.is(store.sets(), 50);
   t.is(new Set(set.map(({ revision }) => revision)).size, 50);
@@ -166,7 +166,7 @@ test('aborting one call, or its timeout, does not affect the others of its batch
   const store = createStore();
   const batch = held(store.step);
   const node = await scripted(t, store.step, batch.step, store.step);
-  const kv = clientOf(t, node.address, { ...PIPED, ...PATIENT });
+  const kv = clientOf(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
   await kv.set('session', 'is open');
   const stop = new AbortController();
   const aborted = errorOf(t, kv.set('a', '1', { signal: stop.signal }));
@@ -190,7 +190,7 @@ test('each call of a batch has its own timeout, and the others are answered', as
   const store = createStore();
   const batch = held(store.step);
   const node = await scripted(t, store.step, batch.step, store.step);
-  const kv = clientOf(t, node.address, { ...PIPED, ...PATIENT });
+  const kv = clientOf(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
   await kv.set('session', 'is open');
   const startedMs = performance.now();
   const stop = new AbortController();
@@ -222,7 +222,7 @@ test('a call aborted before it is sent was not applied, and is not sent', async 
   const first = held(written());
   const second = held(written());
   const node = await scripted(t, first.step, second.step, written());
-  const kv = clientOf(t, node.address, { ...PIPED, ...PATIENT });
+  const kv = clientOf(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
   const calls = [kv.set('a', '1')];
   await node.arrived(1);
   calls.push(kv.set('b', '1'));
@@ -241,7 +241,7 @@ test('a call aborted before it is sent was not applied, and is not sent', async 
 
 test('close() ends the calls of a batch: unknown', async (t) => {
   const node = await scripted(t, hung);
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const errors = [kv.set('a', '1'), kv.get('b')].map((call) => errorOf(t, call));
   await node.arrived(1);
   await kv.close();
@@ -255,7 +255,7 @@ test('closing a namespace ends its own calls of a batch, and no others', async (
   const store = createStore();
   const batch = held(store.step);
   const node = await scripted(t, store.step, batch.step);
-  const kv = clientOf(t, node.address, { ...PIPED, ...PATIENT });
+  const kv = clientOf(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
   await kv.set('session', 'is open');
   const inside = kv.namespace('in/');
   const closed = errorOf(t, inside.namespace('deeper/').set('a', '1'));
@@ -277,7 +277,7 @@ test('a call waits for the previous one on its key during its backoff; others do
     const step = isRefused ? problem('overloaded', { retryAfter: 1 }) : store.step;
     step(response, seen, socket);
   });
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const first = kv.set('k', '1');
   await node.arrived(1);
   const behind = kv.set('k', '2');
@@ -292,9 +292,9 @@ test('a batch on a hanging node is sent to another one', async (t) => {
   const store = createStore();
   const other = await scripted(t, store.step);
   const kv = clientOf(t, [node.address, other.address], {
-    ...PIPED,
-    // The session is to be opened there in time, on a busy machine as well.
-    retry: { ...IMPATIENT, attemptTimeoutMs: 2_500 },
+    ...PIPELINED,
+    // The session must be opened there in time, even on a busy machine.
+    retry: { ...SHORT_ATTEMPTS, attemptTimeoutMs: 2_500 },
   });
   await Promise.all([kv.set('a', '1'), kv.set('b', '1')]);
   t.is(store.sets(), 2);
@@ -305,7 +305,7 @@ test('a batch whose calls time out before the attempt does: the next one avoids 
   const store = createStore();
   const other = await scripted(t, store.step);
   const node = await scripted(t, written(), hung);
-  const kv = clientOf(t, [node.address, other.address], PIPED);
+  const kv = clientOf(t, [node.address, other.address], PIPELINED);
   await kv.set('session', 'is open');
   const late = ['a', 'b'].map((key) => errorOf(t, kv.set(key, '1', { timeoutMs: 300 })));
   for (const error of await Promise.all(late)) t.true(error instanceof TimeoutError);
@@ -317,7 +317,7 @@ test('a batch whose calls time out before the attempt does: the next one avoids 
 test('large values are not sent in one batch beyond its limit', async (t) => {
   const store = createStore();
   const node = await scripted(t, store.step);
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const value = 'x'.repeat(100_000);
   await Promise.all(Array.from({ length: 10 }, (_, i) => kv.set(`k${i}`, value)));
   t.is(store.sets(), 10);
@@ -330,7 +330,7 @@ test('reads of one pipeline have the same consistency, and stale ones are spread
   const kv = clientOf(
     t,
     nodes.map(({ address }) => address),
-    PIPED,
+    PIPELINED,
   );
   const lease = { consistency: 'lease' } as const;
   await kv.set('session', 'is open');
@@ -372,10 +372,10 @@ test('getMany reports an invalid key, and leaves no other failure unhandled', as
   await new Promise(setImmediate);
 });
 
-test('an answer that is not that of a pipeline leaves its writes unknown', async (t) => {
+test('a response that is not a pipeline response leaves its writes unknown', async (t) => {
   for (const step of [ok({}), ok({ results: [] }), ok({ results: [{ status: 200 }, 'x'] })]) {
     const node = await scripted(t, step);
-    const kv = clientOf(t, node.address, PIPED);
+    const kv = clientOf(t, node.address, PIPELINED);
     const errors = await Promise.all([errorOf(t, kv.set('a', '1')), errorOf(t, kv.get('b'))]);
     t.deepEqual(
       errors.map(({ code, outcome }) => [code, outcome]),
@@ -387,7 +387,7 @@ test('an answer that is not that of a pipeline leaves its writes unknown', async
   }
   for (const step of [broken, cut]) {
     const node = await scripted(t, step);
-    const kv = clientOf(t, node.address, { ...PIPED, retry: { ...PATIENT.retry, attemptsMax: 1 } });
+    const kv = clientOf(t, node.address, { ...PIPELINED, retry: { ...LONG_TIMEOUTS.retry, attemptsMax: 1 } });
     const errors = await Promise.all([errorOf(t, kv.set('a', '1')), errorOf(t, kv.get('b'))]);
     t.deepEqual(
       errors.map(({ code, outcome }) => [code, outcome]),
@@ -401,7 +401,7 @@ test('an answer that is not that of a pipeline leaves its writes unknown', async
 
 test('an error for the whole batch applies to each of its calls', async (t) => {
   const node = await scripted(t, problem('disk-full'));
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   for (const failure of await Promise.all([errorOf(t, kv.set('a', '1')), errorOf(t, kv.set('b', '1'))])) {
     t.is(failure.code, 'disk-full');
     t.is(failure.outcome, 'not-applied');

@@ -1,8 +1,8 @@
-/** For tests of calls that share round trips. */
+/** Helpers for tests of calls that share round trips. */
 
 import { ok, type Step } from './scripted-server.js';
 
-export const PIPED = { autoPipeline: true };
+export const PIPELINED = { autoPipeline: true };
 
 export interface Op {
   readonly op: string;

@@ -1,8 +1,10 @@
-/** Reads: repeated on all that may pass, sent to the leader, or spread over the endpoints. */
+/**
+ * Reads: retried after temporary failures, and sent to the leader, or spread over the endpoints.
+ */
 
 import test from 'ava';
 import { InternalError, NoLeaderError, TimeoutError } from 'quorumkv-client';
-import { clientOf, errorOf, IMPATIENT, QUICK } from './helpers.js';
+import { clientOf, errorOf, SHORT_ATTEMPTS, QUICK } from './helpers.js';
 import {
   broken,
   cut,
@@ -28,7 +30,7 @@ test('a read is retried after every temporary failure', async (t) => {
     raw(502, 'proxy'),
   ];
   const node = await scripted(t, ...steps, hung, found('at last'));
-  t.is(await clientOf(t, node.address, { retry: IMPATIENT }).get('k'), 'at last');
+  t.is(await clientOf(t, node.address, { retry: SHORT_ATTEMPTS }).get('k'), 'at last');
   t.is(node.seen.length, steps.length + 2);
 });
 
@@ -50,13 +52,13 @@ test('the outcome of a failed read is never unknown', async (t) => {
 test('a hanging node is left for another one, and avoided by the next read', async (t) => {
   const node = await scripted(t, hung);
   const other = await scripted(t, found());
-  const kv = clientOf(t, [node.address, other.address], { retry: IMPATIENT });
+  const kv = clientOf(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
   t.is(await kv.get('k'), 'v');
   t.is(await kv.get('k'), 'v');
   t.is(node.seen.length, 1);
 });
 
-test('an answer in another protocol counts as none, and does not delay the call', async (t) => {
+test('a response in another protocol counts as none, and does not delay the call', async (t) => {
   const node = await scripted(t, switched);
   const other = await scripted(t, found());
   t.is(await clientOf(t, [node.address, other.address], { retry: QUICK }).get('k'), 'v');
@@ -74,7 +76,7 @@ test('a missing key is not an error', async (t) => {
   t.is((await errorOf(t, kv.get('k'))).code, 'no-such-route');
 });
 
-test('the leader named in an answer is used from then on', async (t) => {
+test('the leader named in a response is used from then on', async (t) => {
   const leader = await scripted(t, found('from the leader'));
   const follower = await scripted(t, found('forwarded', { leader: leader.address }));
   const kv = clientOf(t, follower.address);

@@ -16,7 +16,7 @@ import { scripted } from './scripted-server.js';
 
 const run = promisify(execFile);
 
-/** The examples of docstrings; each has names of its own. */
+/** The examples in doc comments; each has its own scope. */
 function examplesOf(source: string): string[] {
   return [...source.matchAll(/@example\n([^@]*?)(?= \* @| \*\/)/g)].map(([, text = '']) =>
     text

@@ -37,7 +37,7 @@ test.serial('no wait is negative, since Node.js 24 warns about that', async (t) 
   globalThis.setTimeout = Object.assign(noted, original);
   const leader = await scripted(t, written());
   const follower = await scripted(t, redirect(leader.address));
-  // As soon as it is sent on, it is due.
+  // After a redirect, the next attempt is due at once.
   await clientOf(t, follower.address).set('k', 'v');
   t.is(leader.seen.length, 1);
   t.deepEqual(
@@ -46,7 +46,7 @@ test.serial('no wait is negative, since Node.js 24 warns about that', async (t) 
   );
 });
 
-test('if time ends the last attempt, the error says why the one before it failed', async (t) => {
+test('if the deadline ends the last attempt, the error says why the one before it failed', async (t) => {
   const node = await scripted(t, broken, hung);
   const kv = clientOf(t, node.address, { timeoutMs: 500, retry: { backoffBaseMs: 1 } });
   const error = await t.throwsAsync(kv.get('k'));

@@ -1,11 +1,11 @@
-/** Real HTTP servers with scripted answers, in place of nodes. */
+/** Real HTTP servers with scripted responses, in place of nodes. */
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import type { ExecutionContext } from 'ava';
 import { ERRORS, type ErrorCode, type Outcome } from '../../api/errors.js';
 import { PATHS } from '../../api/paths.js';
-import { packedResults, unpacked } from './binary-pipeline.js';
+import { encodeResults, decodeRequest } from './binary-pipeline.js';
 
 export interface Seen {
   readonly method: string;
@@ -15,9 +15,9 @@ export interface Seen {
   readonly session: string | undefined;
   /** `Last-Event-ID`. */
   readonly lastEventId: string | undefined;
-  /** Of a pipeline: what it would be in JSON. */
+  /** For a binary pipeline, its JSON form. */
   readonly body: unknown;
-  /** A pipeline as bytes, which is to be answered likewise. */
+  /** A binary pipeline, which needs a binary response. */
   readonly isPacked: boolean;
   readonly at: number;
 }
@@ -27,23 +27,23 @@ export type Step = (response: ServerResponse, seen: Seen, socket: Socket) => voi
 export interface Scripted {
   readonly address: string;
   readonly origin: string;
-  /** Every request but those for a session, in order of arrival. */
+  /** All requests except `POST /sessions`, in order of arrival. */
   readonly seen: Seen[];
   /** Every `POST /sessions`. */
   readonly openings: Seen[];
   /** Connections accepted. */
   readonly connections: () => number;
-  /** Steps for the next requests, one each; the last one stays for all that follow. */
+  /** Steps for the next requests, one each; the last one repeats. */
   script(...steps: Step[]): void;
-  /** The same for `POST /sessions`, which is granted where nothing else is said. */
+  /** The same for `POST /sessions`, which succeeds by default. */
   scriptSessions(...steps: Step[]): void;
   /** Resolves once this number of requests has arrived. */
   arrived(count: number, kind?: 'seen' | 'openings'): Promise<void>;
-  /** Refuses connections from now on, and breaks those that are there. */
+  /** Refuses connections from now on, and breaks the open ones. */
   stop(): Promise<void>;
 }
 
-/** A server on a port of the kernel's choice; gone when the test ends. */
+/** A server on a free port, stopped when the test ends. */
 export async function scripted(t: ExecutionContext, ...steps: Step[]): Promise<Scripted> {
   const arrivals = { seen: [] as Seen[], openings: [] as Seen[] };
   const scripts = { seen: steps, openings: [] as Step[] };
@@ -53,7 +53,7 @@ export async function scripted(t: ExecutionContext, ...steps: Step[]): Promise<S
     const isPacked = request.headers['content-type'] === 'application/octet-stream';
     void readBody(request).then((bytes) => {
       const url = new URL(request.url ?? '/', 'http://x');
-      const text = isPacked ? JSON.stringify(unpacked(bytes)) : bytes.toString('utf8');
+      const text = isPacked ? JSON.stringify(decodeRequest(bytes)) : bytes.toString('utf8');
       const entry = {
         method: request.method ?? '',
         path: url.pathname,
@@ -75,7 +75,7 @@ export async function scripted(t: ExecutionContext, ...steps: Step[]): Promise<S
   });
   server.on('connection', () => (connections += 1));
   const port = await listen(server);
-  // As a leader does: so the client stays with the node that it began with.
+  // Names itself as the leader, so that the client stays with the node that it started with.
   scripts.openings = [granted(undefined, { leader: `127.0.0.1:${port}` })];
   const stop = () =>
     new Promise<void>((resolve) => {
@@ -135,11 +135,11 @@ export interface Extra {
   readonly headers?: Record<string, string>;
 }
 
-/** A successful answer with this body. */
+/** A successful response with this body. */
 export const ok =
   (body: unknown, extra: Extra = {}): Step =>
   (response, { isPacked }) => {
-    const bytes = isPacked ? packedResults(body) : undefined;
+    const bytes = isPacked ? encodeResults(body) : undefined;
     const type = bytes === undefined ? 'application/json' : 'application/octet-stream';
     response.writeHead(extra.status ?? 200, { 'content-type': type, ...headersOf(extra) });
     response.end(bytes ?? JSON.stringify(body));
@@ -147,7 +147,7 @@ export const ok =
 
 let sessions = 100;
 
-/** The answer to `POST /sessions`: a number of its own each time, or this one. */
+/** The response to `POST /sessions`, with `clientId` or a new id each time. */
 export const granted =
   (clientId?: string, extra: Extra = {}): Step =>
   (response) => {
@@ -155,14 +155,14 @@ export const granted =
     response.end(JSON.stringify({ clientId: clientId ?? String((sessions += 1)) }));
   };
 
-/** The answer to a write that was applied. */
+/** The response to a write that was applied. */
 export const written = (revision = '7', extra: Extra = {}): Step =>
   ok({ success: true, key: 'k', revision }, extra);
 
-/** The answer to a read of a key that exists. */
+/** The response to a read of a key that exists. */
 export const found = (value = 'v', extra: Extra = {}): Step => ok({ key: 'k', value, revision: '7' }, extra);
 
-/** A problem of this protocol; `retryAfter` in seconds. */
+/** A problem document; `retryAfter` is in seconds. */
 export const problem =
   (
     code: ErrorCode,
@@ -191,16 +191,16 @@ export const problem =
     );
   };
 
-/** The request has arrived; the connection breaks without an answer. */
+/** The request has arrived; the connection breaks without a response. */
 export const broken: Step = (_response, _seen, socket) => void socket.destroy();
 
-/** The answer breaks off in the middle. */
+/** The response breaks off in the middle. */
 export const cut: Step = (response, _seen, socket) => {
   response.writeHead(200, { 'content-type': 'application/json', 'content-length': '1000' });
   response.write('{"success":true', () => void socket.destroy());
 };
 
-/** No answer, ever. */
+/** Never responds. */
 export const hung: Step = () => undefined;
 
 /** Switches to a protocol that was not requested. */

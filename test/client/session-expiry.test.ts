@@ -1,17 +1,17 @@
-/** Sessions that end under writes: what is sent again, and what never is. */
+/** Sessions that expire during writes: which writes are retried, and which never are. */
 
 import test from 'ava';
 import { SessionExpiredError } from 'quorumkv-client';
 import { SESSION_WINDOW } from '../../api/limits.js';
-import { byValue, clientOf, errorOf, held, PATIENT, sessions } from './helpers.js';
-import { opError, opsOf, PIPED, results } from './pipelines.js';
+import { byValue, clientOf, errorOf, held, LONG_TIMEOUTS, sessions } from './helpers.js';
+import { opError, opsOf, PIPELINED, results } from './pipelines.js';
 import { broken, granted, problem, raw, scripted, written, type Step } from './scripted-server.js';
 
 const expired = problem('session-expired');
 
 /**
- * Applies writes as a node does on which session 41 has ended: that is the result of its own
- * writes, and holds up no other.
+ * Applies writes like a node on which session 41 has expired: its writes fail, and do not block
+ * others.
  */
 function without41(): { readonly step: Step; readonly applied: string[] } {
   const applied: string[] = [];
@@ -104,12 +104,12 @@ test('concurrent writes in an expired session are handled separately; the new se
   for (const [session] of values.slice(0, -1)) t.is(session, '42/');
 });
 
-// Serial: a thousand requests at once would make the node of a test beside it look hung.
+// Serial: a thousand requests at once would make the node of a concurrent test look hung.
 test.serial('writes that wait for a number in a session that ends use the next one', async (t) => {
   const blocking = held(expired);
   const node = await scripted(t, byValue({ blocking: blocking.step }));
   node.scriptSessions(granted('41'), granted('42'));
-  const kv = clientOf(t, node.address, PATIENT);
+  const kv = clientOf(t, node.address, LONG_TIMEOUTS);
   const first = kv.set('k', 'blocking');
   await node.arrived(1);
   for (let sent = 1; sent < SESSION_WINDOW; sent += 1) kv.set('k', 'v').catch(() => undefined);
@@ -158,7 +158,7 @@ test('writes on one key that meet an expired session are applied in the order of
   const node = await scripted(t, written(), first.step, step);
   const opening = held(granted('42'));
   node.scriptSessions(granted('41'), opening.step);
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   await kv.set('k', 'before');
   const calls = [kv.set('k', '0')];
   await node.arrived(2);
@@ -175,7 +175,7 @@ test('a session expires during more writes on a few keys than it has numbers: al
   const { step, applied } = without41();
   const node = await scripted(t, written(), step);
   node.scriptSessions(granted('41'), granted('42'));
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   await kv.set('k', 'before');
   const values = Array.from({ length: 4 * SESSION_WINDOW }, (_, i) => `${i % 3} ${i}`);
   await Promise.all(values.map((value) => kv.set(value.slice(0, 1), value)));

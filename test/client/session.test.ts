@@ -14,8 +14,17 @@ import {
 import { SESSION_WINDOW } from '../../api/limits.js';
 import { SESSION_WINDOW as WINDOW_OF_STATE } from '../../kv/command.js';
 import { createStore } from '../cli/store-server.js';
-import { byValue, clientOf, errorOf, held, IMPATIENT, PATIENT, QUICK, sessions } from './helpers.js';
-import { PIPED } from './pipelines.js';
+import {
+  byValue,
+  clientOf,
+  errorOf,
+  held,
+  SHORT_ATTEMPTS,
+  LONG_TIMEOUTS,
+  QUICK,
+  sessions,
+} from './helpers.js';
+import { PIPELINED } from './pipelines.js';
 import {
   broken,
   cut,
@@ -53,7 +62,7 @@ test('the first write opens a session, without a body; reads need none', async (
   t.deepEqual(sessions(node).slice(1), ['41/0/0', '41/1/1', '41/2/2']);
 });
 
-test('concurrent first writes share one opening; every one has its own number', async (t) => {
+test('concurrent first writes share one session request; every one has its own number', async (t) => {
   const node = await scripted(t, written());
   const opening = held(granted('41'));
   node.scriptSessions(opening.step);
@@ -75,7 +84,7 @@ test('thousands of first writes share one timer while the session is opened, wit
   const node = await scripted(t, createStore().step);
   const opening = held(granted('41'));
   node.scriptSessions(opening.step);
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const timers = () => process.getActiveResourcesInfo().filter((name) => name === 'Timeout').length;
   const before = timers();
   const calls = Array.from({ length: 5_000 }, (_, i) => kv.set(`k${i}`, 'v'));
@@ -94,12 +103,12 @@ test('thousands of first writes share one timer while the session is opened, wit
   t.is(node.openings.length, 1);
 });
 
-// Serial: so many calls at once would make the node of a test beside it look hung.
+// Serial: so many calls at once would make the node of a concurrent test look hung.
 test.serial('thousands of first writes that get no session are sent once there is one', async (t) => {
   const node = await scripted(t, createStore().step);
   const refused = problem('no-leader');
   node.scriptSessions(refused, refused, refused, granted('41'));
-  const kv = clientOf(t, node.address, PIPED);
+  const kv = clientOf(t, node.address, PIPELINED);
   const calls = Array.from({ length: 10_000 }, (_, i) => kv.set(`k${i}`, 'v'));
   t.is(new Set((await Promise.all(calls)).map(({ revision }) => revision)).size, calls.length);
 });
@@ -156,14 +165,14 @@ test('a number is no longer pending once its call has ended', async (t) => {
   t.deepEqual(sessions(node), ['41/0/0', '41/1/1', '41/2/2', '41/3/3']);
 });
 
-// Serial: a thousand requests at once would make the node of a test beside it look hung.
+// Serial: a thousand requests at once would make the node of a concurrent test look hung.
 test.serial(
   'the window: a write waits for the oldest one, in order, and within its own time limit',
   async (t) => {
     const oldest = held(written());
     const node = await scripted(t, byValue({ oldest: oldest.step }));
     node.scriptSessions(granted('41'));
-    const kv = clientOf(t, node.address, PATIENT);
+    const kv = clientOf(t, node.address, LONG_TIMEOUTS);
     const first = kv.set('k', 'oldest');
     await node.arrived(1);
     for (let sent = 1; sent < SESSION_WINDOW; sent += 64) {
@@ -259,7 +268,7 @@ test('a node that hangs while opening a session is avoided by the write, too', a
   const node = await scripted(t, written('1'));
   node.scriptSessions(hung);
   const other = await scripted(t, written('2'));
-  const kv = clientOf(t, [node.address, other.address], { retry: IMPATIENT });
+  const kv = clientOf(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
   t.deepEqual(await kv.set('k', 'v'), { revision: '2' });
   t.is(node.openings.length, 1);
   t.is(node.seen.length, 0);
@@ -308,7 +317,7 @@ test('opening a session is cancelled when no call waits for it', async (t) => {
   const node = await scripted(t, written());
   let closed: Promise<unknown> | undefined;
   node.scriptSessions((_response, _seen, socket) => void (closed = once(socket, 'close')), granted());
-  const kv = clientOf(t, node.address, PATIENT);
+  const kv = clientOf(t, node.address, LONG_TIMEOUTS);
   const stop = new AbortController();
   const calls = [1, 2].map((n) => errorOf(t, kv.set('k', String(n), { signal: stop.signal })));
   await node.arrived(1, 'openings');

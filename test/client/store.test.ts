@@ -1,7 +1,4 @@
-/**
- * What is built on single keys: transactions, prefixes, namespaces, listings, calls about the
- * cluster.
- */
+/** Beyond single keys: transactions, prefixes, namespaces, listings and cluster calls. */
 
 import test from 'ava';
 import { codecs, ConflictError, InvalidArgumentError, KVClient } from 'quorumkv-client';

@@ -1,10 +1,10 @@
-/** Tokens that a function gives, or does not. */
+/** `auth.token` as a function, which may hang or throw. */
 
 import test from 'ava';
 import { TimeoutError } from 'quorumkv-client';
 import { createStore } from '../cli/store-server.js';
-import { clientOf, errorOf, IMPATIENT } from './helpers.js';
-import { PIPED } from './pipelines.js';
+import { clientOf, errorOf, SHORT_ATTEMPTS } from './helpers.js';
+import { PIPELINED } from './pipelines.js';
 import { scripted } from './scripted-server.js';
 
 const never = () => new Promise<string>(() => undefined);
@@ -12,9 +12,9 @@ const never = () => new Promise<string>(() => undefined);
 test('a missing token uses up the time of the calls that wait for it, and delays no others', async (t) => {
   const node = await scripted(t, createStore().step);
   let hangs = true;
-  const kv = clientOf(t, node.address, { ...PIPED, auth: { token: () => (hangs ? never() : 'abc') } });
+  const kv = clientOf(t, node.address, { ...PIPELINED, auth: { token: () => (hangs ? never() : 'abc') } });
   const alone = errorOf(t, kv.get('a', { timeoutMs: 100 }));
-  // It has left, so that the next two go in a request of their own.
+  // It has been dispatched, so the next two get a separate request.
   await new Promise(setImmediate);
   const together = ['b', 'c'].map((key) => errorOf(t, kv.get(key, { timeoutMs: 100 })));
   for (const error of await Promise.all([alone, ...together])) t.true(error instanceof TimeoutError);
@@ -29,18 +29,18 @@ test('writes that time out while waiting for a token were not applied, and are n
   let give: (token: string) => void = () => undefined;
   let hangs = false;
   const token = () => (hangs ? new Promise<string>((resolve) => (give = resolve)) : 'abc');
-  const kv = clientOf(t, node.address, { ...PIPED, auth: { token } });
+  const kv = clientOf(t, node.address, { ...PIPELINED, auth: { token } });
   await kv.set('a', '0');
   hangs = true;
   const late = ['b', 'c'].map((key) => errorOf(t, kv.set(key, '1', { timeoutMs: 100 })));
-  const patient = kv.set('d', '1');
+  const untimed = kv.set('d', '1');
   for (const error of await Promise.all(late)) {
     t.true(error instanceof TimeoutError);
     t.is(error.outcome, 'not-applied');
   }
   hangs = false;
   give('abc');
-  await patient;
+  await untimed;
   t.deepEqual(await kv.getMany(['a', 'b', 'c', 'd']), ['0', undefined, undefined, '1']);
 });
 
@@ -49,7 +49,10 @@ test('a watch retries to get a token', async (t) => {
   const node = await scripted(t, store.step);
   let asked = 0;
   const token = () => ((asked += 1) === 1 ? never() : 'abc');
-  const kv = clientOf(t, node.address, { retry: { ...IMPATIENT, attemptTimeoutMs: 200 }, auth: { token } });
+  const kv = clientOf(t, node.address, {
+    retry: { ...SHORT_ATTEMPTS, attemptTimeoutMs: 200 },
+    auth: { token },
+  });
   const writer = clientOf(t, node.address);
   await writer.set('k', 'v');
   for await (const event of kv.watch({ key: 'k' }, { fromRevision: '1' })) {

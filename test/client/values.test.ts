@@ -1,4 +1,4 @@
-/** Arguments that are refused unsent, and values on their way there and back. */
+/** Argument validation, and round trips of values. */
 
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -211,7 +211,7 @@ test('codecs: bytes and json', async (t) => {
   t.deepEqual(await bytes.get('k'), new TextEncoder().encode('{"n":2}'));
 });
 
-test('an incomplete answer is a bad response', async (t) => {
+test('an incomplete body is a bad response', async (t) => {
   for (const body of [{ key: 'k', revision: '1' }, { key: 'k', value: 'v' }, {}, []]) {
     const node = await scripted(t, ok(body));
     const error = await errorOf(t, clientOf(t, node.address).get('k'));

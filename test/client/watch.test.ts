@@ -25,30 +25,30 @@ async function take<V>(events: AsyncIterator<WatchEvent<V>>, count: number): Pro
   return taken;
 }
 
-/** The bound on the silence of a connection. */
-const SILENCE_MS = 45_000;
+/** How long a connection may go without data. */
+const KEEPALIVE_MS = 45_000;
 
-function holdTimers(t: ExecutionContext): void {
+function mockTimers(t: ExecutionContext): void {
   t.teardown(() => mock.timers.reset());
   mock.timers.enable({ apis: ['setTimeout'] });
 }
 
-/** A watch whose consumer has begun to work on its first event; timers stand still from then on. */
-async function atWork(t: ExecutionContext) {
+/** A watch whose consumer is processing its first event; timers are mocked from then on. */
+async function busyWatch(t: ExecutionContext) {
   const store = createStore();
   const node = await scripted(t, store.step);
   const kv = clientOf(t, node.address);
   await kv.set('k', '1');
   const events = kv.watch({ key: 'k' }, { fromRevision: '1' });
-  holdTimers(t);
+  mockTimers(t);
   await take(events, 1);
   return { store, kv, events };
 }
 
 test.serial('the connection is kept however long an event is processed', async (t) => {
-  const { store, kv, events } = await atWork(t);
-  mock.timers.tick(10 * SILENCE_MS);
-  // One that was given up would be followed by the next after a moment.
+  const { store, kv, events } = await busyWatch(t);
+  mock.timers.tick(10 * KEEPALIVE_MS);
+  // If the connection had been dropped, a new one would follow shortly.
   mock.timers.reset();
   await kv.set('k', '2');
   t.is((await take(events, 1))[0]!.revision, '2');
@@ -57,9 +57,9 @@ test.serial('the connection is kept however long an event is processed', async (
 });
 
 test.serial('a connection that becomes silent during such processing is replaced', async (t) => {
-  const { store, kv, events } = await atWork(t);
+  const { store, kv, events } = await busyWatch(t);
   const next = take(events, 1);
-  mock.timers.tick(SILENCE_MS);
+  mock.timers.tick(KEEPALIVE_MS);
   mock.timers.reset();
   t.timeout(20_000, 'it did not connect again');
   while (store.watches.length < 2) await new Promise(setImmediate);
@@ -68,8 +68,8 @@ test.serial('a connection that becomes silent during such processing is replaced
   await events.return?.();
 });
 
-/** The time without data after which a node is asked whether it answers. */
-const CHECK_MS = 10_000;
+/** The time without data after which a node is probed. */
+const PROBE_INTERVAL_MS = 10_000;
 
 /** Two nodes with the same data; the first one serves a watch that receives nothing more. */
 async function silentWatch(t: ExecutionContext) {
@@ -81,7 +81,7 @@ async function silentWatch(t: ExecutionContext) {
   );
   await kv.set('k', '1');
   const events = kv.watch({ key: 'k' }, { fromRevision: '1' });
-  holdTimers(t);
+  mockTimers(t);
   await take(events, 1);
   const isWatched = ({ seen }: Scripted) => seen.some(({ path }) => path === '/watch');
   const [node, other] = isWatched(nodes[0]!) ? [nodes[0]!, nodes[1]!] : [nodes[1]!, nodes[0]!];
@@ -92,7 +92,7 @@ test.serial('a watch leaves a node that hangs long before its connection counts 
   const { store, events, node, other, next } = await silentWatch(t);
   node.script(hung);
   const arrived = node.arrived(node.seen.length + 1);
-  mock.timers.tick(CHECK_MS);
+  mock.timers.tick(PROBE_INTERVAL_MS);
   await arrived;
   mock.timers.tick(QUICK.attemptTimeoutMs);
   mock.timers.reset();
@@ -114,7 +114,7 @@ for (const [name, answer] of Object.entries({
     const { store, kv, events, node, next } = await silentWatch(t);
     node.script(answer, store.step);
     const arrived = node.arrived(node.seen.length + 1);
-    mock.timers.tick(CHECK_MS);
+    mock.timers.tick(PROBE_INTERVAL_MS);
     await arrived;
     t.is(node.seen.at(-1)!.path, '/livez');
     mock.timers.reset();
@@ -210,7 +210,7 @@ test('a watch without events keeps up with the history', async (t) => {
   const first = events.next();
   await node.arrived(1);
   for (let i = 0; i < 5; i += 1) await kv.set('busy', String(i));
-  store.tellProgress();
+  store.sendProgress();
   store.compact();
   store.endWatches();
   while (store.watches.length < 2) await new Promise(setImmediate);
@@ -271,7 +271,7 @@ test('a refused watch rejects; one that finds no node times out', async (t) => {
   t.is((await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next())).code, 'no-leader');
 });
 
-test('an answer that is not a stream: the watch rejects', async (t) => {
+test('a response that is not a stream: the watch rejects', async (t) => {
   const node = await scripted(t, raw(200, '<html></html>'));
   const kv = clientOf(t, node.address, { timeoutMs: 300 });
   t.is((await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next())).code, 'bad-response');
@@ -294,7 +294,7 @@ test('a watch that gets a Retry-After tries another node at once, or gives up in
   const busy = await scripted(t, problem('shutting-down', { retryAfter: 3600 }));
   const node = await scripted(t, store.step);
   await clientOf(t, node.address).set('k', 'v');
-  // The turn of either may be the first.
+  // Either node may be tried first.
   for (const addresses of [
     [busy.address, node.address],
     [node.address, busy.address],

@@ -1,4 +1,4 @@
-/** When a write is sent again, and what its error says became of it. */
+/** When a write is retried, and which outcome its error reports. */
 
 import test from 'ava';
 import {
@@ -10,7 +10,7 @@ import {
   TooLargeError,
   UnavailableError,
 } from 'quorumkv-client';
-import { clientOf, errorOf, IMPATIENT, QUICK, sessions } from './helpers.js';
+import { clientOf, errorOf, SHORT_ATTEMPTS, QUICK, sessions } from './helpers.js';
 import {
   broken,
   cut,
@@ -116,7 +116,7 @@ test('an idle connection that turns out to be broken: retried', async (t) => {
 test('a hanging node is left for another one, and avoided by the next write', async (t) => {
   const node = await scripted(t, hung);
   const other = await scripted(t, written('5'));
-  const kv = clientOf(t, [node.address, other.address], { retry: IMPATIENT });
+  const kv = clientOf(t, [node.address, other.address], { retry: SHORT_ATTEMPTS });
   t.deepEqual(await kv.set('k', 'v'), { revision: '5' });
   t.is(other.seen[0]!.session, node.seen[0]!.session);
   t.deepEqual(await kv.set('k', 'w'), { revision: '5' });
@@ -295,14 +295,14 @@ test('a delete without a confirmed attempt: unknown', async (t) => {
   t.is(node.seen.length, 2);
 });
 
-test('a lease whose revocation was not confirmed: unknown, whatever a repetition finds', async (t) => {
+test('a lease whose revocation was not confirmed: unknown, whatever a retry finds', async (t) => {
   const node = await scripted(t, broken, problem('lease-not-found'));
   const error = await errorOf(t, clientOf(t, node.address).leases.revoke('7'));
   t.like(error, { code: 'lease-not-found', outcome: 'unknown' });
   t.deepEqual(sessions(node), [undefined, undefined]);
 });
 
-test('a resignation that is repeated because its answer was lost', async (t) => {
+test('a resignation that is retried because its response was lost', async (t) => {
   const revocations = [broken, problem('lease-not-found')];
   const steps: Readonly<Record<string, Step | undefined>> = {
     'GET /get': problem('key-not-found'),
