@@ -42,7 +42,10 @@ export function fieldOf<T extends string>(name: string, fields: readonly T[]): T
 }
 
 /** Padded standard base64 (RFC 4648 §4). `Buffer.from` would ignore invalid characters. */
-const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/;
+function isBase64(text: string): boolean {
+  // A pattern that repeats a group of four overflows the stack on a large value.
+  return text.length % 4 === 0 && /^[A-Za-z0-9+/]*={0,2}$/.test(text);
+}
 
 /** Parses an entry in JSON; throws if it is invalid. */
 export function parseEntry(text: string): Entry {
@@ -90,7 +93,7 @@ function valueOf(value: unknown, valueBase64: unknown): Value {
       throw new Error('"value" must not contain a lone surrogate; use "valueBase64"');
     return value;
   }
-  if (typeof valueBase64 !== 'string' || !BASE64.test(valueBase64)) {
+  if (typeof valueBase64 !== 'string' || !isBase64(valueBase64)) {
     throw new Error('"valueBase64" must be a string of padded base64');
   }
   return Buffer.from(valueBase64, 'base64');
