@@ -1,5 +1,6 @@
 /** Elections: the leader is the client that has set the key, under a lease that it keeps alive. */
 
+import { codecs } from '../codec.js';
 import { ConflictError, createError, KVError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CampaignOptions } from '../options.js';
@@ -76,7 +77,9 @@ function leadershipOf<V>(
   const follow = async (): Promise<void> => {
     const fromRevision = String(BigInt(revision) + 1n);
     const ended = AbortSignal.any([resigned.signal, lease.signal]);
-    for await (const event of watch(namespace, { key }, { fromRevision, signal: ended })) {
+    // Any change counts, even to a value that this client's codec can't decode.
+    const raw = namespace.withCodec(codecs.bytes);
+    for await (const event of watch(raw, { key }, { fromRevision, signal: ended })) {
       const message = `the leadership of ${JSON.stringify(key)} is lost: another client changed the key (${event.type})`;
       deposed.abort(createError({ code: 'revision-mismatch', message, retryable: true }));
       return;

@@ -1,7 +1,8 @@
 /** Elections: how a candidate waits for its turn. */
 
+import { once } from 'node:events';
 import test from 'ava';
-import { ConflictError } from 'quorumkv-client';
+import { codecs, ConflictError, KVClient } from 'quorumkv-client';
 import { createStore } from '../cli/store-server.js';
 import { clientOf, errorOf } from './helpers.js';
 import { problem, scripted } from './scripted-server.js';
@@ -57,6 +58,18 @@ test('resigning a leadership that has ended does nothing', async (t) => {
   const leadership = await clientOf(t, node.address).election('chief').campaign('one');
   await leadership.resign();
   await t.notThrowsAsync(leadership.resign());
+  t.false(leadership.isLeader());
+});
+
+test('a leadership is lost if the key is set to a value that the codec refuses', async (t) => {
+  const node = await scripted(t, createStore().step);
+  const kv = new KVClient(node.address, { codec: codecs.json<{ name: string }>() });
+  t.teardown(() => kv.close());
+  const leadership = await kv.election('chief').campaign({ name: 'one' });
+  const lost = once(leadership.signal, 'abort');
+  await clientOf(t, node.address).set('chief', 'not JSON');
+  t.timeout(20_000, 'it still counts as the leader');
+  await lost;
   t.false(leadership.isLeader());
 });
 
