@@ -33,11 +33,11 @@ const STALL_MS_MAX = 60_000;
 export async function backup(context: Omit<Context, 'client'>, file: string): Promise<void> {
   const toStdout = await isStdout(file);
   if (toStdout && process.stdout.isTTY) throw new Error('a backup is binary: give a file name');
-  const found = await download(context);
-  const { headers } = found.response;
-  const bytes = Number(headers['content-length'] ?? 0);
-  const revision = String(headers['kv-revision'] ?? '');
-  const { digest, keyId } = await copy(chunksOf(found.response, found.host), bytes, file);
+  const { response, host } = await download(context);
+  const length = response.headers['content-length'];
+  const total = length === undefined ? undefined : Number(length);
+  const revision = String(response.headers['kv-revision'] ?? '');
+  const { bytes, digest, keyId } = await copy(chunksOf(response, host), total, file);
   const done = { file, bytes, revision, digest, ...(keyId !== undefined && { keyId }) };
   const keyNote = keyId === undefined ? '' : `; it is encrypted: to restore it, nodes need the key ${keyId}`;
   await write(
@@ -131,7 +131,7 @@ async function checkEmpty(directory: string): Promise<void> {
   );
 }
 
-/** Copies and verifies a backup. `total` is undefined for a pipe. */
+/** Copies and verifies a backup. `total` is undefined for a pipe or a chunked response. */
 async function copy(from: AsyncIterable<Uint8Array>, total: number | undefined, file: string) {
   const bar = startBar('{bar} {percentage}% | {value}/{total} bytes | {eta_formatted}', total ?? 0);
   try {
@@ -177,6 +177,7 @@ async function copyChecked(
   const isEncrypted =
     header.length === HEADER_BYTES && header.readUInt32BE(MAGIC.length) === ENCRYPTED_VERSION;
   return {
+    bytes,
     digest: digest.toString('hex'),
     /** The id of the encryption key, if the backup is encrypted. */
     keyId: isEncrypted ? header.toString('hex', MAGIC.length + 4) : undefined,

@@ -70,6 +70,14 @@ test.serial('a backup to a pipe, and a restore from one', async (t) => {
   for (const dataDir of folders) t.deepEqual(readFileSync(join(dataDir, 'restore.snap')), SNAPSHOT);
 });
 
+test.serial('a backup through a proxy that sends no Content-Length', async (t) => {
+  const chunked: Step = (response) => void response.writeHead(200, { 'kv-revision': '7' }).end(SNAPSHOT);
+  const node = await scripted(t, liveNode(chunked));
+  const { stdout, stderr } = await kv(t, node.address, ['backup', '-']);
+  t.is(stderr, `backed up revision 7 to -, ${SNAPSHOT.length} bytes\n`);
+  t.deepEqual(stdout, SNAPSHOT);
+});
+
 function mockTimers(t: ExecutionContext): void {
   mock.timers.enable({ apis: ['setTimeout'] });
   t.teardown(() => mock.timers.reset());
