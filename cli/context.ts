@@ -3,6 +3,7 @@
 import { addAbortSignal } from 'node:stream';
 import { ConflictError, KVClient, type Consistency } from 'quorumkv-client';
 import { readAuthorities, readPem } from '../configs/system/certificates.js';
+import { decodeText } from '../configs/system/text.js';
 import { printable, messageOf, remedyOf, type Format } from './output.js';
 import { valueCodec, type Value } from './value.js';
 
@@ -90,6 +91,13 @@ export async function readStdin(context: Pick<Context, 'isPrompt' | 'signal'>): 
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
+}
+
+/** Decodes standard input as UTF-8 or UTF-16; throws for other encodings. */
+export function decodeStdin(bytes: Buffer): string {
+  const text = decodeText(bytes);
+  if (!text.ok) throw new Error(`standard input: ${text.problem}`);
+  return text.value;
 }
 
 /** The exit code and the message for an error. */

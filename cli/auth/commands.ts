@@ -2,9 +2,8 @@
 
 import { Argument } from 'commander';
 import type { AccessRule } from 'quorumkv-client';
-import { decodeText } from '../../configs/system/text.js';
 import type { KVCommand } from '../command.js';
-import { openStdin, type Context } from '../context.js';
+import { decodeStdin, openStdin, type Context } from '../context.js';
 import { parseCount, parseList, parseSize } from '../options.js';
 import { print, printLine } from '../output.js';
 
@@ -143,9 +142,7 @@ async function firstLine(context: Context): Promise<string> {
     chunks.push(chunk);
     if (chunk.includes('\n')) break;
   }
-  const text = decodeText(Buffer.concat(chunks));
-  if (!text.ok) throw new Error(`standard input: ${text.problem}`);
-  const [line = ''] = text.value.split(/\r?\n/);
+  const [line = ''] = decodeStdin(Buffer.concat(chunks)).split(/\r?\n/);
   if (line === '') throw new Error('--password expects the password on standard input');
   return line;
 }

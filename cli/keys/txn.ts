@@ -2,7 +2,7 @@
 
 import type { Transaction } from 'quorumkv-client';
 import { z } from 'zod';
-import { EXIT, readStdin, type Context } from '../context.js';
+import { decodeStdin, EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, print, printLine, warn } from '../output.js';
 import { parseJson, wireValue, type Value } from '../value.js';
 
@@ -37,7 +37,7 @@ const compareTransaction = z.strictObject({ compares: parts, then: parts, else: 
 
 export async function txn(context: Context, argument: string): Promise<number> {
   const { client, format, signal } = context;
-  const text = argument === '-' ? (await readStdin(context)).toString() : argument;
+  const text = argument === '-' ? decodeStdin(await readStdin(context)) : argument;
   const document = parseJson(text, 'the transaction is ');
   if (hasBranches(document)) return compareTxn(context, validate(compareTransaction, document));
   const { checks, ops } = validate(transaction, document);

@@ -142,6 +142,22 @@ test.serial('txn', async (t) => {
   }
 });
 
+test.serial('txn -: reads files as Windows saves them, and refuses other encodings', async (t) => {
+  const store = createStore();
+  const { address } = await scripted(t, store.step);
+  const txn = (bom: string, encoding: BufferEncoding) => {
+    const json = JSON.stringify({ ops: [{ op: 'set', key: encoding, value: 'Zoë' }] });
+    return kv(t, address, ['txn', '-'], Buffer.from(bom + json, encoding));
+  };
+  for (const encoding of ['utf8', 'utf16le'] as const) {
+    t.is((await txn('\ufeff', encoding)).stderr, '');
+    t.is(store.entries.get(encoding)?.value.toString(), 'Zoë');
+  }
+  const { stderr } = await txn('', 'latin1');
+  t.is(stderr, 'kv: standard input: it is not UTF-8 text (line 1); save it as UTF-8\n');
+  t.false(store.entries.has('latin1'));
+});
+
 test.serial('txn: errors and their position', async (t) => {
   const cases: [string, string][] = [
     ['{"ops":[{"op":"put","key":"a"}]}', 'ops.0.op: expected an object whose "op" is "set" or "delete"'],
