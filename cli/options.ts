@@ -37,10 +37,15 @@ function durationUpTo(max: number, longest: string): (text: string) => number {
   };
 }
 
-export function parseList(text: string): string[] {
-  const list = items(text);
-  if (list.length === 0) throw new InvalidArgumentError('Name at least one node.');
-  return list;
+export const parseEndpoints = listOf('node');
+export const parseRoles = listOf('role');
+
+function listOf(what: string): (text: string) => string[] {
+  return (text) => {
+    const list = items(text);
+    if (list.length === 0) throw new InvalidArgumentError(`Name at least one ${what}.`);
+    return list;
+  };
 }
 
 export const parseCount = countUpTo(Number.MAX_SAFE_INTEGER, 'a positive whole number');

@@ -11,7 +11,7 @@ import { EXIT, type Context, type GlobalOptions } from './context.js';
 import { addFileCommands } from './files/commands.js';
 import { addKeyCommands } from './keys/commands.js';
 import { warnIfNotReady } from './http.js';
-import { parseDuration, parseList, withRemedy } from './options.js';
+import { parseDuration, parseEndpoints, withRemedy } from './options.js';
 import { FORMATS, write } from './output.js';
 
 const DEFAULT_ENDPOINTS = 'http://127.0.0.1:8080,http://127.0.0.1:8090,http://127.0.0.1:8100';
@@ -72,8 +72,8 @@ function addOptions(program: KVCommand): void {
         'nodes, separated by commas: http://host:port, https://host:port or host:port',
       )
         .env('KV_ENDPOINTS')
-        .argParser(parseList)
-        .default(parseList(DEFAULT_ENDPOINTS), DEFAULT_ENDPOINTS),
+        .argParser(parseEndpoints)
+        .default(parseEndpoints(DEFAULT_ENDPOINTS), DEFAULT_ENDPOINTS),
     )
     .addOption(
       new Option('-o, --output <format>', 'default: table on a terminal, plain in a pipe').choices(FORMATS),

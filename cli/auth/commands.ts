@@ -4,7 +4,7 @@ import { Argument } from 'commander';
 import type { AccessRule } from 'quorumkv-client';
 import type { KVCommand } from '../command.js';
 import { decodeStdin, openStdin, type Context } from '../context.js';
-import { parseCount, parseList, parseSize } from '../options.js';
+import { parseCount, parseRoles, parseSize } from '../options.js';
 import { print, printLine } from '../output.js';
 
 export function addAuthCommands(program: KVCommand): void {
@@ -33,7 +33,7 @@ function addUsers(auth: KVCommand): void {
   const users = auth.add('users', 'Print users, their roles and tokens.', listUsers);
   users
     .add('set <name>', 'Create or change a user.', setUser)
-    .option('--roles <list>', 'replaces the current roles; admin allows everything', parseList)
+    .option('--roles <list>', 'replaces the current roles; admin allows everything', parseRoles)
     .option('--rate <number>', 'requests per second; 0: the limit configured on the nodes')
     .option('--password', 'read a password from standard input; for clients of the etcd API');
   users.add('delete <name>', 'Delete a user and its tokens.', ({ client, signal }, name: string) =>
