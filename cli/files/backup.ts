@@ -22,9 +22,7 @@ const READ_BYTES = 1 << 20;
 /** A node looks for this file at its first start. */
 const RESTORE_FILE = 'restore.snap';
 
-/**
- * Longer than the ten minutes a node allows for a snapshot, so that its own error arrives first.
- */
+/** A node allows ten minutes for a snapshot; this is longer, so its own error arrives first. */
 const SNAPSHOT_MS_MAX = 660_000;
 /** How long a node may send nothing in the middle of a backup. */
 const STALL_MS_MAX = 60_000;

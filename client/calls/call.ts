@@ -195,10 +195,10 @@ export class Call<T> implements Waiter {
   }
 
   #send(): void {
-    const { isWrite, isUnguarded = false, isIdempotent: isRepeatable = false, route } = this.#operation;
+    const { isWrite, isUnguarded = false, isIdempotent = false, route } = this.#operation;
     const { nodes, queues, sessions } = this.#context;
     const isBatched = this.pipelined !== undefined;
-    const lacksNumber = isWrite && !isUnguarded && !isRepeatable && this.sequence === undefined;
+    const lacksNumber = isWrite && !isUnguarded && !isIdempotent && this.sequence === undefined;
     // The queue assigns sequence numbers to its calls when it sends them.
     if (lacksNumber && !isBatched) sessions.wait(this);
     else if (lacksNumber && !sessions.isOpen) sessions.wait(this, () => this.#send());

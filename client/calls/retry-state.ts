@@ -56,7 +56,7 @@ export class RetryState {
   }
 
   /**
-   * Whether the next attempt may go to this node now. `isLastChoice`: even if the last one failed
+   * Whether the next attempt may go to this node now. `isLastResort`: even if the last one failed
    * there.
    */
   accepts(origin: string, nowMs: number, isLastResort: boolean): boolean {

@@ -18,9 +18,7 @@ const TTL_MS_MIN = 100;
  * than 10 %, as for lease reads.
  */
 const SAFE_FRACTION = 0.9;
-/**
- * Renewals begin after this fraction of the time to live, which leaves time for two more attempts.
- */
+/** Renewing starts after this fraction of the time to live, leaving time for two more attempts. */
 const RENEWAL_FRACTION = 1 / 3;
 const RETRY_MS = 50;
 

@@ -231,10 +231,7 @@ class Watch<V> {
 }
 
 /** Whether the node fails to respond within `retry.attemptTimeoutMs`. Watches share the request. */
-function isHanging(
-  { livenessProbes: hangChecks, retry, transport }: ClientContext,
-  origin: string,
-): Promise<boolean> {
+function isHanging({ livenessProbes, retry, transport }: ClientContext, origin: string): Promise<boolean> {
   const probe = async (): Promise<boolean> => {
     const exchange = await transport.exchange({
       method: 'GET',
@@ -244,13 +241,13 @@ function isHanging(
       remainingMs: retry.attemptTimeoutMs,
       phaseMs: retry.attemptTimeoutMs,
     });
-    hangChecks.delete(origin);
+    livenessProbes.delete(origin);
     // A refused connection proves nothing: the node may be at its connection limit. If its process
     // has exited, the watch breaks anyway.
     return exchange.kind === 'failed' && exchange.timedOutMs !== undefined;
   };
-  const check = hangChecks.get(origin) ?? probe();
-  hangChecks.set(origin, check);
+  const check = livenessProbes.get(origin) ?? probe();
+  livenessProbes.set(origin, check);
   return check;
 }
 
