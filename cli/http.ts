@@ -7,7 +7,7 @@ import { agentsOf, send, Timeouts } from '../client/transport/http.js';
 import type { Access, Context } from './context.js';
 import { messageOf, remedyOf, warn } from './output.js';
 
-type RequestContext = Pick<Context, 'access' | 'timeoutMs' | 'signal'>;
+type RequestContext = Pick<Context, 'endpoints' | 'access' | 'timeoutMs' | 'signal'>;
 
 /** @param endpoint with or without a scheme */
 export function urlOf(endpoint: string, path: string, { tls }: Access): URL {
@@ -37,7 +37,7 @@ export async function readResponse(response: IncomingMessage, stallMsMax: number
  * all fail, rejects with an `AggregateError`.
  */
 export async function tryEndpoints<T>(
-  { endpoints, access, timeoutMs, signal }: RequestContext & Pick<Context, 'endpoints'>,
+  { endpoints, access, timeoutMs, signal }: RequestContext,
   failure: string,
   attempt: (endpoint: string, timeoutMs: number) => Promise<T>,
 ): Promise<T> {
@@ -56,10 +56,7 @@ export async function tryEndpoints<T>(
 }
 
 /** GETs JSON from the first endpoint that succeeds, for routes that the SDK has no method for. */
-export function getFromAny(
-  context: RequestContext & Pick<Context, 'endpoints'>,
-  path: string,
-): Promise<unknown> {
+export function getFromAny(context: RequestContext, path: string): Promise<unknown> {
   return tryEndpoints(context, 'no node could serve the request', async (endpoint, ms) => {
     const { status, body } = await getFrom(context, endpoint, path, ms);
     if (status === 200 && body !== undefined) return body;

@@ -89,11 +89,7 @@ function addOptions(program: KVCommand): void {
       'time limit of one call, including retries, such as 500ms or 5s; default: 10s (import: 60s per entry)',
       parseDuration,
     )
-    .addOption(
-      new Option('--token <token>', 'token, if the nodes require one; prefer the environment variable').env(
-        'KV_TOKEN',
-      ),
-    )
+    .addOption(new Option('--token <token>', 'access token; prefer the environment variable').env('KV_TOKEN'))
     .addOption(
       new Option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https').env('KV_CA'),
     )

@@ -164,41 +164,33 @@ export class AbortedError extends KVError {
 
 type ErrorClass = new (details: KVErrorDetails) => KVError;
 
-function withClass<Code extends KVErrorCode>(
-  type: ErrorClass,
-  codes: readonly Code[],
-): Record<Code, ErrorClass> {
+function all<Code extends KVErrorCode>(type: ErrorClass, codes: readonly Code[]): Record<Code, ErrorClass> {
   return Object.fromEntries(codes.map((code) => [code, type])) as Record<Code, ErrorClass>;
 }
 
 const CLASSES: Readonly<Record<KVErrorCode, ErrorClass>> = {
-  ...withClass(ConflictError, ['check-failed', 'revision-mismatch', 'membership-conflict', 'auth-conflict']),
-  ...withClass(ConflictError, ['lease-exists', 'lease-not-found']),
-  ...withClass(TimeoutError, ['timeout', 'request-timeout']),
-  ...withClass(NoLeaderError, ['no-leader', 'no-quorum']),
-  ...withClass(UnavailableError, [
+  ...all(ConflictError, ['check-failed', 'revision-mismatch', 'membership-conflict', 'auth-conflict']),
+  ...all(ConflictError, ['lease-exists', 'lease-not-found']),
+  ...all(TimeoutError, ['timeout', 'request-timeout']),
+  ...all(NoLeaderError, ['no-leader', 'no-quorum']),
+  ...all(UnavailableError, [
     'unavailable',
     'leadership-lost',
     'shutting-down',
     'upgrade-pending',
     'disk-full',
   ]),
-  ...withClass(UnauthorizedError, ['unauthenticated']),
-  ...withClass(ForbiddenError, ['forbidden', 'cross-site']),
-  ...withClass(RateLimitedError, ['rate-limited', 'overloaded']),
-  ...withClass(TooLargeError, ['too-large', 'headers-too-large']),
-  ...withClass(CompactedError, ['revision-compacted']),
-  ...withClass(SessionExpiredError, ['session-expired', 'session-conflict']),
-  ...withClass(InvalidArgumentError, [
-    'invalid-argument',
-    'bad-request',
-    'bad-json',
-    'unsupported-media-type',
-  ]),
-  ...withClass(InternalError, ['internal', 'bad-response', 'key-not-found', 'no-such-route']),
-  ...withClass(InternalError, ['method-not-allowed', 'not-implemented']),
-  ...withClass(ClosedError, ['closed']),
-  ...withClass(AbortedError, ['aborted']),
+  ...all(UnauthorizedError, ['unauthenticated']),
+  ...all(ForbiddenError, ['forbidden', 'cross-site']),
+  ...all(RateLimitedError, ['rate-limited', 'overloaded']),
+  ...all(TooLargeError, ['too-large', 'headers-too-large']),
+  ...all(CompactedError, ['revision-compacted']),
+  ...all(SessionExpiredError, ['session-expired', 'session-conflict']),
+  ...all(InvalidArgumentError, ['invalid-argument', 'bad-request', 'bad-json', 'unsupported-media-type']),
+  ...all(InternalError, ['internal', 'bad-response', 'key-not-found', 'no-such-route']),
+  ...all(InternalError, ['method-not-allowed', 'not-implemented']),
+  ...all(ClosedError, ['closed']),
+  ...all(AbortedError, ['aborted']),
 };
 
 /** By default, an error is not `retryable`, and its `outcome` is `not-applied`. */

@@ -138,9 +138,7 @@ export class KeyvQuorum extends EventEmitter {
 
   /** Deletes an entry. Resolves with true if it existed. */
   async delete(key: string): Promise<boolean> {
-    const deleted = await Promise.all(
-      this.#storedKeysOf(key).map((storedKey) => this.#entries.delete(storedKey)),
-    );
+    const deleted = await Promise.all(this.#storedKeysOf(key).map((stored) => this.#entries.delete(stored)));
     return deleted.some(Boolean);
   }
 

@@ -50,10 +50,7 @@ export interface SetOptions extends CallOptions {
   ttlMs?: number | undefined;
   /** The id of a lease: the key is deleted with it. See `KVClient.lease`. */
   lease?: string | undefined;
-  /**
-   * Set only if the key does not exist; otherwise `ConflictError`. Can't be combined with
-   * `ifRevision`.
-   */
+  /** Set only if the key does not exist; otherwise `ConflictError`. Not with `ifRevision`. */
   ifAbsent?: boolean | undefined;
   /** Set only if the key has this revision; otherwise `ConflictError`. */
   ifRevision?: string | undefined;
@@ -69,9 +66,7 @@ export interface DeleteOptions extends CallOptions {
 export interface WatchOptions {
   /** The first revision to watch. Default: the one after the watch's first read. */
   fromRevision?: string | undefined;
-  /**
-   * Add `previous` to events: the entry that the change replaced, if it is known. Default: false.
-   */
+  /** Add `previous` to events: the entry that the change replaced, if known. Default: false. */
   previous?: boolean | undefined;
   /** Ends the watch, which rejects with an `AbortedError`. */
   signal?: AbortSignalLike | undefined;
@@ -130,10 +125,7 @@ export interface KeysOnlyOptions extends ListOptions {
 export interface RetryOptions {
   /** Attempts per call, including the first one. Default: as many as fit into `timeoutMs`. */
   attemptsMax?: number | undefined;
-  /**
-   * The maximum delay before the first retry, in milliseconds; doubled with each attempt. Default:
-   * 25.
-   */
+  /** The maximum first delay, in milliseconds; doubled with each attempt. Default: 25. */
   backoffBaseMs?: number | undefined;
   /** The maximum delay before any retry, in milliseconds. Default: 1,000. */
   backoffMaxMs?: number | undefined;

@@ -85,9 +85,7 @@ const CALL_OPTIONS = Object.freeze({
   list: [...READ_NAMES, 'prefix', 'start', 'end', 'limit', 'reverse', 'cursor', 'keysOnly'],
 });
 
-/**
- * Throws an `InvalidArgumentError` for unknown options, or a signal that is not an `AbortSignal`.
- */
+/** Throws an `InvalidArgumentError` for unknown options, or an invalid `signal`. */
 export function checkOptions(kind: keyof typeof CALL_OPTIONS, options: object): void {
   checkKnownOptions(options, CALL_OPTIONS[kind], '');
   const signal: unknown = 'signal' in options ? options.signal : undefined;

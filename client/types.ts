@@ -268,10 +268,7 @@ declare global {
 export interface Lease<V> extends AsyncDisposable {
   readonly id: string;
   readonly ttlMs: number;
-  /**
-   * Aborted when the lease is lost: its keys are deleted, or soon will be. `revoke` does not abort
-   * it.
-   */
+  /** Aborted when the lease is lost (not revoked): its keys are deleted, or soon will be. */
   readonly signal: AbortSignal;
   /** Whether the lease certainly still exists, according to the local monotonic clock. */
   isAlive(): boolean;

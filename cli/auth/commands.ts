@@ -22,10 +22,8 @@ Create the first administrator with kv-server --add-admin NAME.`);
   auth.add('enable', 'Make every node require credentials.', ({ client, signal }) =>
     client.auth.require(true, { signal }),
   );
-  auth.add(
-    'disable',
-    'Stop requiring credentials, except on nodes with auth.clients.',
-    ({ client, signal }) => client.auth.require(false, { signal }),
+  auth.add('disable', 'Stop requiring credentials, unless auth.clients is set.', ({ client, signal }) =>
+    client.auth.require(false, { signal }),
   );
 }
 

@@ -14,11 +14,11 @@ export function addClusterCommands(program: KVCommand): void {
     .addHelpText('after', '\nExits with 1 when there is no leader.')
     .examples('\n  kv status\n  kv status --output json');
   const cluster = 'Print leader, term, and the progress of each follower.';
-  addSingleCommandGroup(program, 'cluster status', cluster, status.clusterStatus);
+  addNested(program, 'cluster status', cluster, status.clusterStatus);
   const replication = 'Print the replication progress of each follower: match index and lag.';
-  addSingleCommandGroup(program, 'replication status', replication, status.replicationStatus);
+  addNested(program, 'replication status', replication, status.replicationStatus);
   const health = 'Check whether every node is ready. Exits with 1 if one is not.';
-  addSingleCommandGroup(program, 'health check', health, checkHealth);
+  addNested(program, 'health check', health, checkHealth);
   addMembers(program);
   addNodes(program);
   addEvents(program);
@@ -42,13 +42,8 @@ export function addClusterCommands(program: KVCommand): void {
     .examples('\n  kv log 20');
 }
 
-/** Adds a group with one command, which is also its default. */
-function addSingleCommandGroup(
-  program: KVCommand,
-  names: string,
-  description: string,
-  handler: Handler<[]>,
-): void {
+/** Adds a command such as `cluster status`, which is also the default of its group. */
+function addNested(program: KVCommand, names: string, description: string, handler: Handler<[]>): void {
   const [group = '', name = ''] = names.split(' ');
   program.addGroup(group, description, handler).add(name, description, handler);
 }
@@ -82,12 +77,7 @@ function addMembers(program: KVCommand): void {
 }
 
 function addNodes(program: KVCommand): void {
-  addSingleCommandGroup(
-    program,
-    'nodes list',
-    'Print all nodes, as the leader sees them.',
-    members.listMembers,
-  );
+  addNested(program, 'nodes list', 'Print all nodes, as the leader sees them.', members.listMembers);
   const node = program.addGroup('node', 'Show, add or remove a node.', members.listMembers).examples(`
   kv node status n2
   kv node register n4 10.0.0.4:8081 10.0.0.4:8080
@@ -132,5 +122,5 @@ function addEvents(program: KVCommand): void {
     )
     .argument('<file>', 'the file; - writes to standard output');
   const latency = 'Print the latency of calls between nodes, by kind of call and pair of nodes.';
-  addSingleCommandGroup(program, 'latency stats', latency, observability.latencyStats);
+  addNested(program, 'latency stats', latency, observability.latencyStats);
 }

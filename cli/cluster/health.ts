@@ -44,8 +44,7 @@ export async function checkHealth(context: Context): Promise<number> {
     warn(`${level}: ${node === undefined ? '' : `${node}: `}${message} ${remedy}`);
   if (healthy) return EXIT.done;
   const missing = leader === null ? 'no leader; ' : '';
-  warn(
-    `unhealthy: ${missing}${notReady === 0 ? 'see above' : `${notReady} of ${nodes.length} nodes are not ready`}`,
-  );
+  const detail = notReady === 0 ? 'see above' : `${notReady} of ${nodes.length} nodes are not ready`;
+  warn(`unhealthy: ${missing}${detail}`);
   return EXIT.error;
 }

@@ -31,9 +31,7 @@ interface CsvRecord {
 }
 
 /** Throws a `LineError` at the first invalid row. */
-export async function* readCsv(
-  chunks: AsyncIterable<string>,
-): AsyncGenerator<EntryWithLine, void, undefined> {
+export async function* readCsv(chunks: AsyncIterable<string>): AsyncGenerator<EntryWithLine, void> {
   const { delimiter, isSpaced, text } = await readHead(chunks);
   const parser = parse({
     delimiter,
@@ -111,11 +109,8 @@ function columnsOf(names: readonly string[]): (Column | undefined)[] {
     if (column === undefined) throw new Error(`unknown column ${JSON.stringify(name)}; ${EXPECTED}`);
     return column;
   });
-  const duplicate = columns.find(
-    (column, index) => column !== undefined && columns.indexOf(column) !== index,
-  );
-  if (duplicate !== undefined)
-    throw new Error(`there are two columns ${JSON.stringify(duplicate)}; ${EXPECTED}`);
+  const duplicate = COLUMNS.find((column) => columns.indexOf(column) !== columns.lastIndexOf(column));
+  if (duplicate !== undefined) throw new Error(`there are two columns "${duplicate}"; ${EXPECTED}`);
   if (columns.includes('key') && (columns.includes('value') || columns.includes('valueBase64')))
     return columns;
   throw new Error(`a column is missing; ${EXPECTED}`);
@@ -158,21 +153,16 @@ const MONTH =
   'jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sept?(?:ember)?|' +
   'oct(?:ober)?|nov(?:ember)?|dec(?:ember)?';
 /** Text that a spreadsheet reads as a number, a time, a date, or a boolean. */
-const AUTO_CONVERSIONS = [
+const CONVERSIONS = [
   /^[\s(.+\p{Sc}-]*\d[\d\s.,:/()%e+\p{Sc}-]*(?:[ap]m?)?$/iu,
   new RegExp(`^(?=.*\\d)[\\d\\s.,/-]*(?:${MONTH})[\\d\\s.,:/-]*$`, 'i'),
   /^\s*(?:true|false)\s*$/i,
 ];
-/**
- * A number that a spreadsheet saves unchanged: without needless zeros, and not too long to be
- * shown.
- */
+/** A number that a spreadsheet saves unchanged: no needless zeros, and short enough to show. */
 const PLAIN_NUMBER = /^(?!-0$|(?:\D*\d){11})-?(?:0|[1-9]\d*)(?:\.\d*[1-9])?$/;
 
 function needsEscape(text: string): boolean {
-  return (
-    isFormula(text) || (!PLAIN_NUMBER.test(text) && AUTO_CONVERSIONS.some((pattern) => pattern.test(text)))
-  );
+  return isFormula(text) || (!PLAIN_NUMBER.test(text) && CONVERSIONS.some((pattern) => pattern.test(text)));
 }
 
 export function csvHead(delimiter: string): string {

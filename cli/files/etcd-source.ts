@@ -25,10 +25,7 @@ const errorResponse = z.object({ message: z.string() });
  * @param address `http://host:2379`, with `user:password@` before the host if etcd requires
  * authentication
  */
-export async function* etcdEntries(
-  address: string,
-  signal: AbortSignal,
-): AsyncGenerator<Buffer, void, undefined> {
+export async function* etcdEntries(address: string, signal: AbortSignal): AsyncGenerator<Buffer, void> {
   const url = addressOf(address);
   const { username, password } = url;
   const headers: Record<string, string> = { 'Content-Type': 'application/json' };

@@ -19,7 +19,7 @@ export interface ReadOptions {
 export async function* readEntries(
   chunks: AsyncIterable<Uint8Array>,
   { format, encoding }: ReadOptions = {},
-): AsyncGenerator<EntryWithLine, void, undefined> {
+): AsyncGenerator<EntryWithLine, void> {
   const pieces = readText(chunks, encoding);
   let start = '';
   // Skips blank lines at the start.

@@ -26,7 +26,7 @@ const HEAD_BYTES = 8;
 export async function* readText(
   chunks: AsyncIterable<Uint8Array>,
   encoding?: string,
-): AsyncGenerator<string, void, undefined> {
+): AsyncGenerator<string, void> {
   const [head, bytes] = await peek(chunks);
   if (head.subarray(0, GZIP.length).equals(GZIP)) {
     const unpacked = createGunzip();
@@ -53,7 +53,7 @@ async function peek(chunks: AsyncIterable<Uint8Array>): Promise<[Buffer, AsyncGe
 }
 
 /** Puts an item that was already read back in front of the remaining ones. */
-export async function* prepend<T>(head: T, rest: AsyncIterator<T>): AsyncGenerator<T, void, undefined> {
+export async function* prepend<T>(head: T, rest: AsyncIterator<T>): AsyncGenerator<T, void> {
   yield head;
   yield* { [Symbol.asyncIterator]: () => rest };
 }

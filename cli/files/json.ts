@@ -10,9 +10,7 @@ export const ENTRY_CHARACTERS_MAX = bodyBytesMax(64 << 20);
 const TOKENS = /["{}[\]\n]|(?:[^\\"{}[\]\n]+|\\[^])+|\\/g;
 
 /** Throws a `LineError` for the first invalid entry. Skips blank lines. */
-export async function* readJson(
-  chunks: AsyncIterable<string>,
-): AsyncGenerator<EntryWithLine, void, undefined> {
+export async function* readJson(chunks: AsyncIterable<string>): AsyncGenerator<EntryWithLine, void> {
   const splitter = new Splitter();
   let rest = '';
   for await (const chunk of chunks) {
@@ -37,10 +35,7 @@ class Splitter {
   #isNested = false;
   #isInString = false;
 
-  /**
-   * Returns true if the token ends an entry. A line feed in a string does, since the closing quote
-   * must be missing.
-   */
+  /** Whether the token ends an entry. A line feed in a string does: its quote is missing. */
   add(token: string): boolean {
     if (this.text === '' && this.#skipSeparator(token)) return false;
     if (token === '\n') {

@@ -49,9 +49,7 @@ export async function writeOutput<T>(file: string, fill: Fill<T>): Promise<T> {
   }
 }
 
-/**
- * Writes in place. Truncates on failure, so that half a file is not mistaken for a complete one.
- */
+/** Truncates on failure, so that half a file is not mistaken for a complete one. */
 async function writeInPlace<T>(target: string, fill: Fill<T>): Promise<T> {
   try {
     return await writeTo(target, 'w', fill);

@@ -1,12 +1,7 @@
 /** `kv get`, `kv set`, `kv delete` and `kv watch`. */
 
-import {
-  TooLargeError,
-  type EntryOptions,
-  type SetOptions,
-  type WatchEvent,
-  type WatchOptions,
-} from 'quorumkv-client';
+import { TooLargeError } from 'quorumkv-client';
+import type { EntryOptions, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
 import { TXN_OPS_MAX } from '../../api/limits.js';
 import { EXIT, readStdin, type Context } from '../context.js';
 import { cellOf, print, printLine, printable, warn, write } from '../output.js';

@@ -68,14 +68,14 @@ async function compareTxn(
   { client, format, signal }: Context,
   { compares, then, else: otherwise }: z.infer<typeof compareTransaction>,
 ): Promise<number> {
-  const decodeValues = (list: z.infer<typeof parts>): unknown =>
+  const decode = (list: z.infer<typeof parts>): unknown =>
     list.map(({ valueBase64, ...part }) =>
       valueBase64 === undefined ? part : { ...part, value: Buffer.from(valueBase64, 'base64') },
     );
   const request = {
-    compares: decodeValues(compares),
-    then: decodeValues(then),
-    else: decodeValues(otherwise),
+    compares: decode(compares),
+    then: decode(then),
+    else: decode(otherwise),
   };
   const result = await client.transaction(request as Transaction<Value>, { signal });
   const { succeeded, revision, results } = result;

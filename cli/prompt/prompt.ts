@@ -74,10 +74,7 @@ async function runInteractive(session: Session): Promise<number> {
     useGlobal: true,
     ignoreUndefined: true,
     preview: false,
-    completer: completer(
-      context,
-      createPromptProgram(session, () => undefined),
-    ),
+    completer: completer(context, createPromptProgram(session)),
     eval(line, _scope, _file, done) {
       last = last.then(() => runNext(line.trim())).then(() => done(null, undefined));
     },
@@ -126,14 +123,17 @@ function argumentsOf(name: string, words: readonly string[]): string[] {
   return isPlain ? [name, '--', ...words] : [name, ...words];
 }
 
-function createPromptProgram({ context, options: base }: Session, finish: (code: number) => void): KVCommand {
+function createPromptProgram(
+  { context, options: base }: Session,
+  onExit?: (code: number) => void,
+): KVCommand {
   const program = createProgram({
     async execute(options, body, timeoutMs) {
       const isSame = CLIENT_OPTIONS.every((name) => options[name] === base[name]) && timeoutMs === undefined;
-      const result = isSame
-        ? body({ ...context, ...presentationOf(options) })
-        : withContext(options, context.signal, (own) => body({ ...own, isPrompt: true }), timeoutMs);
-      finish(await result);
+      const code = isSame
+        ? await body({ ...context, ...presentationOf(options) })
+        : await withContext(options, context.signal, (own) => body({ ...own, isPrompt: true }), timeoutMs);
+      onExit?.(code);
     },
   });
   program.command('exit').description('Leave.');

@@ -5,7 +5,7 @@ import { PATHS } from '../../api/paths.js';
 import type { Consistency } from '../../api/types.js';
 import { recordOutcome, type Channel } from '../transport/attempt.js';
 import type { ClusterHints } from '../transport/nodes.js';
-import { hintsOf, interpret, interpretResult, type Interpretation } from '../transport/response.js';
+import { hintsOf, interpret, interpretResult, type CallResponse } from '../transport/response.js';
 import type { Exchange } from '../transport/transport.js';
 import type { PendingCall } from './call.js';
 import type { Sessions } from './session.js';
@@ -58,10 +58,7 @@ export class Batch {
     return this.size === BATCH_OPS_MAX;
   }
 
-  /**
-   * Returns false if the call has to wait. The first one always fits, unless it can't get a
-   * sequence number.
-   */
+  /** False if the call has to wait. The first one always fits, if it gets a sequence number. */
   add(call: PendingCall, nowMs: number): boolean {
     const { key, value, consistency } = call.pipelined;
     const length = key.length + value.length;
@@ -86,10 +83,7 @@ export class Batch {
     return true;
   }
 
-  /**
-   * Returns false if a write can't get a sequence number in the batch's session (default: the open
-   * one).
-   */
+  /** False if a write gets no sequence number in the batch's session (default: the open one). */
   #reserveNumber(call: PendingCall): boolean {
     if (!call.isWrite) return true;
     call.sequence ??= this.#context.sessions.take(this.#clientId);
@@ -141,7 +135,7 @@ export class Batch {
 
   #settle(sent: readonly PendingCall[], exchange: Exchange): void {
     const isOk = exchange.kind === 'response' && exchange.status === 200;
-    const response: ClusterHints & Partial<Interpretation> = isOk
+    const response: ClusterHints & Partial<CallResponse> = isOk
       ? hintsOf(exchange.headers)
       : interpret(this.origin, [], exchange);
     const { nodes } = this.#context;
@@ -157,13 +151,10 @@ export class Batch {
     results.forEach((result, index) => sent[index]?.receive(this.origin, result));
   }
 
-  #resultsOf(
-    sent: readonly PendingCall[],
-    packedResults: readonly PackedResult[],
-  ): readonly Interpretation[] {
+  #resultsOf(sent: readonly PendingCall[], packed: readonly PackedResult[]): readonly CallResponse[] {
     const failedKeys = new Set<string>();
     return sent.map(({ isWrite, pipelined: { key } }, index) => {
-      const result = interpretResult(this.origin, key, packedResults[index]);
+      const result = interpretResult(this.origin, key, packed[index]);
       // A failed condition is a result, and does not affect later calls on the key.
       if ('body' in result || result.failure.code === 'revision-mismatch') return result;
       const { failure } = result;

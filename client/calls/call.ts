@@ -6,8 +6,8 @@ import type { AbortSignalLike } from '../options.js';
 import { attempt, resultOf } from '../transport/attempt.js';
 import type { MemberSearch } from '../transport/member-search.js';
 import type { NodeRequest, Route } from '../transport/nodes.js';
-import type { Interpretation } from '../transport/response.js';
-import { onAbort, sleep } from '../transport/signals.js';
+import type { CallResponse } from '../transport/response.js';
+import { now, onAbort, sleep } from '../transport/signals.js';
 import type { Batch, BatchContext } from './batch.js';
 import type { CallRegistry } from './call-registry.js';
 import type {
@@ -48,8 +48,6 @@ const CALLS_MAX = 65_536;
  * of the previous one.
  */
 const ATTEMPT_MIN_MS = 10;
-
-const now = () => performance.now();
 
 export class Call<T> implements Waiter {
   /** Its position in the registry. */
@@ -157,7 +155,7 @@ export class Call<T> implements Waiter {
   }
 
   /** Receives its result from the response to its batch, unless it has stopped waiting. */
-  receive(origin: string, result: Interpretation): void {
+  receive(origin: string, result: CallResponse): void {
     if (!this.isWaiting) return;
     this.isWaiting = false;
     this.#settle(resultOf(this.#operation, result, origin));

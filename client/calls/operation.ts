@@ -28,10 +28,7 @@ export interface Operation<T> {
    * Other writes have a sequence number in a session, and are retried after any failure.
    */
   readonly isUnguarded?: boolean;
-  /**
-   * A write without a session that is retried after any failure, since applying it twice is
-   * harmless.
-   */
+  /** A write without a session that is harmless to apply twice, so it is always retried. */
   readonly isIdempotent?: boolean;
   readonly route: Route;
   /** The node to ask first. */

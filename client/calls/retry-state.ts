@@ -6,14 +6,10 @@ import type { RetryPolicy } from '../settings.js';
 import type { Nodes, NodeRequest } from '../transport/nodes.js';
 import type { Failure } from '../transport/response.js';
 import type { FailedAttempt, Operation } from './operation.js';
+import { now } from '../transport/signals.js';
 
-/**
- * How often one write gets a new session after one has expired. Once is normal after an idle
- * period.
- */
+/** How often a write is retried in a new session. Once is normal after an idle period. */
 const RENEWALS_MAX = 3;
-
-const now = () => performance.now();
 
 type Target = Pick<Operation<unknown>, 'isWrite' | 'isUnguarded' | 'route' | 'preferred'>;
 

@@ -5,15 +5,13 @@ import { CompactedError, createError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { LockOptions } from '../options.js';
 import { duration } from '../settings.js';
-import { linkedController, onAbort, sleep } from '../transport/signals.js';
+import { linkedController, now, onAbort, sleep } from '../transport/signals.js';
 import { startOfWatch, watch } from './watch.js';
 
 /** How often a held key is polled; less often while a watch would report its release. */
 const POLL_MS_MIN = 25;
 const POLL_MS_MAX = 500;
 const POLL_MS_WHILE_WATCHING = 5_000;
-
-const now = () => performance.now();
 
 /** What was acquired, or the revision of the key that another client has set. */
 type AcquireResult<T> =

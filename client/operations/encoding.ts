@@ -26,9 +26,7 @@ export function routeOf(consistency: Consistency): Route {
 }
 
 /** The query parameter for a consistency level; none for the default. */
-export function consistencyQuery(consistency: Consistency = 'linearizable'): {
-  readonly consistency?: Consistency;
-} {
+export function consistencyQuery(consistency: Consistency = 'linearizable'): Record<string, string> {
   return consistency === 'linearizable' ? {} : { consistency };
 }
 

@@ -144,11 +144,8 @@ class KeyOperation<T> implements Operation<T>, PipelineOperation {
 
   get path(): string {
     if (this.#op === 'set') return PATHS.set;
-    const query = { key: this.key, ...consistencyQuery(this.consistency), ...this.#fields } as Record<
-      string,
-      string
-    >;
-    return `${PATHS[this.#op]}?${new URLSearchParams(query).toString()}`;
+    const query = { key: this.key, ...consistencyQuery(this.consistency), ...this.#fields };
+    return `${PATHS[this.#op]}?${new URLSearchParams(query as Record<string, string>).toString()}`;
   }
 
   get body(): SetRequest | undefined {

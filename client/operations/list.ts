@@ -12,7 +12,7 @@ import { checkRevision, entryOf, fullKey, keyOf, consistencyQuery, routeOf } fro
 export async function* listEntries<V>(
   namespace: Namespace<V>,
   options: ListOptions & { readonly keysOnly?: boolean },
-): AsyncGenerator<KVKey, void, undefined> {
+): AsyncGenerator<KVKey, void> {
   checkOptions('list', options);
   const { prefix, start, end, revision, signal } = options;
   checkRevision(revision, 'revision');

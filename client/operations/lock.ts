@@ -7,7 +7,7 @@ import { ConflictError, createError, KVError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions, LockOptions } from '../options.js';
 import { checkOptions } from '../settings.js';
-import { sleep } from '../transport/signals.js';
+import { now, sleep } from '../transport/signals.js';
 import type { Lock } from '../types.js';
 import { acquireKey, waitMsOf } from './acquire-key.js';
 import { type Renewable, Renewer, ignoreKVError, ttlMsOf } from './renewer.js';
@@ -24,8 +24,6 @@ const COOLDOWN_MS_MAX = 100;
  * later, so a client that locks in a loop would starve them.
  */
 const cooldowns = new WeakMap<ClientContext, Map<string, number>>();
-
-const now = () => performance.now();
 
 export async function acquireLock(
   namespace: Namespace<unknown>,

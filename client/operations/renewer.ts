@@ -7,7 +7,7 @@
 import { createError, invalidArgument, KVError } from '../errors.js';
 import type { CallOptions } from '../options.js';
 import { duration } from '../settings.js';
-import { onAbort, sleep } from '../transport/signals.js';
+import { now, onAbort, sleep } from '../transport/signals.js';
 
 const TTL_MS_DEFAULT = 10_000;
 /** With less, a slow round trip or a busy event loop would lose it. */
@@ -21,8 +21,6 @@ const SAFE_FRACTION = 0.9;
 /** Renewing starts after this fraction of the time to live, leaving time for two more attempts. */
 const RENEWAL_FRACTION = 1 / 3;
 const RETRY_MS = 50;
-
-const now = () => performance.now();
 
 export interface Renewable {
   /** For messages, such as `the lease 7`. */

@@ -63,9 +63,7 @@ export async function transact<V>(
   return namespace.request({ isWrite, method: 'POST', path: PATHS.txn, body, read }, options);
 }
 
-/**
- * Encodes a compare or an operation. Only keys and values are validated; the server does the rest.
- */
+/** Encodes a compare or an operation. The server validates everything but its keys and value. */
 function encodePart<V>(namespace: Namespace<V>, part: unknown, field: string): object {
   if (!isRecord(part)) throw invalidArgument(field, `${field} must be an object`);
   const { value, ...rest } = part;

@@ -20,7 +20,7 @@ import {
   type ResponseBody,
   type Failure,
 } from '../transport/response.js';
-import { linkedController, sleep } from '../transport/signals.js';
+import { linkedController, now, sleep } from '../transport/signals.js';
 import type { Exchange } from '../transport/transport.js';
 import type { WatchEvent } from '../types.js';
 import { checkRevision, decodeValue, entryOf, fullKey, innerKey } from './encoding.js';
@@ -43,14 +43,12 @@ const EVENT_CHARS_MAX = 400 << 20;
 /** A key, or all keys with a prefix; an empty prefix means all keys. */
 type WatchTarget = { readonly key: string } | { readonly prefix: string };
 
-const now = () => performance.now();
-
 /** Determines the current revision at once, but connects only when the first event is requested. */
 export function watch<V>(
   namespace: Namespace<V>,
   target: WatchTarget,
-  options: WatchOptions = {},
-): AsyncGenerator<WatchEvent<V>, void, undefined> {
+  options: WatchOptions,
+): AsyncGenerator<WatchEvent<V>, void> {
   checkOptions('watch', options);
   checkRevision(options.fromRevision, 'fromRevision');
   const query = queryOf(namespace.prefix, target);
@@ -71,9 +69,9 @@ export function watch<V>(
 
 /** Makes `return()` call `stop` first. On its own, it would wait for the generator's next value. */
 export function interruptible<T>(
-  generator: AsyncGenerator<T, void, undefined>,
+  generator: AsyncGenerator<T, void>,
   stop: () => void,
-): AsyncGenerator<T, void, undefined> {
+): AsyncGenerator<T, void> {
   const end = generator.return.bind(generator);
   return Object.assign(generator, {
     return(value: void | PromiseLike<void>) {
@@ -115,7 +113,7 @@ class Watch<V> {
     return new RetryState({ isWrite: false, route: 'any' }, retry, now());
   }
 
-  async *events(startRevision: Promise<bigint>): AsyncGenerator<WatchEvent<V>, void, undefined> {
+  async *events(startRevision: Promise<bigint>): AsyncGenerator<WatchEvent<V>, void> {
     const { closed, context, settings } = this.#namespace;
     const stopped = this.#stop.signal;
     try {
@@ -143,7 +141,7 @@ class Watch<V> {
   }
 
   /** Yields the events of one connection; returns why it ended. */
-  async *#connection(origin: string): AsyncGenerator<WatchEvent<V>, Failure, undefined> {
+  async *#connection(origin: string): AsyncGenerator<WatchEvent<V>, Failure> {
     const { nodes, transport, retry } = this.#namespace.context;
     const keepalive = new KeepaliveTimer(this.#stop.signal, () => isHanging(this.#namespace.context, origin));
     const toFailure = (exchange: Exchange): Failure => {
@@ -199,12 +197,10 @@ class Watch<V> {
     const isChange = event === 'put' || event === 'delete';
     try {
       if (isChange && revision === '') throw new Error('its id is missing');
-      if (
-        position.revision === this.#last.revision
-          ? position.n <= this.#last.n
-          : position.revision < this.#last.revision
-      )
-        return undefined;
+      const last = this.#last;
+      const isDuplicate =
+        position.revision === last.revision ? position.n <= last.n : position.revision < last.revision;
+      if (isDuplicate) return undefined;
       // Without progress events, a watch without events would resume at a revision that is no
       // longer in the history. If the client was too slow, the server reports where to resume, and
       // ends the stream.

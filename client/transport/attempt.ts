@@ -1,7 +1,7 @@
 /** One attempt of a call: one request to one node. */
 
 import { HEADERS } from '../../api/types.js';
-import { interpret, decodingFailure, type Failure, type Interpretation } from './response.js';
+import { interpret, decodingFailure, type Failure, type CallResponse } from './response.js';
 import type { ClusterHints, Nodes } from './nodes.js';
 import type { AttemptResult, AttemptLimits, Operation } from '../calls/operation.js';
 import type { RetryPolicy } from '../settings.js';
@@ -45,11 +45,7 @@ export async function attempt<T>(
 }
 
 /** The result of the call; a failure if the response is invalid. */
-export function resultOf<T>(
-  operation: Operation<T>,
-  result: Interpretation,
-  origin: string,
-): AttemptResult<T> {
+export function resultOf<T>(operation: Operation<T>, result: CallResponse, origin: string): AttemptResult<T> {
   if ('failure' in result) return { origin, failure: result.failure };
   try {
     return { value: operation.read(result.body, origin) };

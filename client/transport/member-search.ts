@@ -40,10 +40,7 @@ export class MemberSearch {
   #isScheduled = false;
   #lastMs = -Infinity;
 
-  /**
-   * Starts with the first response that has `KV-Members`: before that, only the endpoints are
-   * known.
-   */
+  /** Starts once a response has `KV-Members`; until then, only the endpoints are known. */
   constructor(channel: Channel) {
     this.#channel = channel;
     channel.nodes.onRefreshNeeded = () => void this.#schedule();

@@ -1,6 +1,7 @@
 /** The nodes that a client knows: its endpoints, and members that it has discovered. */
 
 import { originOf, schemeOf } from '../settings.js';
+import { now } from './signals.js';
 
 /** `leader`: the node that needs no forwarding. `any`: the endpoints in turn. */
 export type Route = 'leader' | 'any';
@@ -22,8 +23,6 @@ const PROBE_MS_MAX = 5_000;
 
 /** How many nodes are kept besides the endpoints; the oldest is dropped. */
 const OTHERS_MAX = 32;
-
-const now = () => performance.now();
 
 /** What a response reveals about the cluster. */
 export interface ClusterHints {

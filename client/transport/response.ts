@@ -29,14 +29,14 @@ export interface Failure extends ErrorDetails {
  */
 export type ResponseBody = Readonly<Record<string, unknown>>;
 
-export type Interpretation = { readonly body: ResponseBody } | { readonly failure: Failure };
+export type CallResponse = { readonly body: ResponseBody } | { readonly failure: Failure };
 
 /** Interprets an exchange with `origin`. `statuses`: the status codes of success. */
 export function interpret(
   origin: string,
   statuses: readonly number[],
   exchange: Exchange,
-): ClusterHints & Interpretation {
+): ClusterHints & CallResponse {
   if (exchange.kind !== 'response') return { failure: failureWithoutResponse(origin, exchange) };
   const { status, headers } = exchange;
   const body = parseObject(exchange.body);
@@ -65,7 +65,7 @@ export function hintsOf(headers: IncomingHttpHeaders, body?: ResponseBody): Clus
 const NO_RESULT: PackedResult = { kind: RESULT_KINDS.json, revision: 0, bytes: Buffer.alloc(0) };
 
 /** Interprets the result of one operation of a pipeline. */
-export function interpretResult(origin: string, key: string, result = NO_RESULT): Interpretation {
+export function interpretResult(origin: string, key: string, result = NO_RESULT): CallResponse {
   const revision = String(result.revision);
   switch (result.kind) {
     case RESULT_KINDS.set:

@@ -2,6 +2,9 @@
 
 import type { AbortSignalLike } from '../options.js';
 
+/** Monotonic time in milliseconds. */
+export const now = () => performance.now();
+
 interface Listeners {
   readonly callbacks: Set<() => void>;
   readonly onAbort: () => void;
