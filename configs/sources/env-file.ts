@@ -3,7 +3,7 @@
  * the working directory.
  */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { lookUp, VARIABLES } from './environment.js';
@@ -51,7 +51,8 @@ function readVariables(path: string) {
 /** The `.env` of a directory if it sets one of these variables; else it is another program's. */
 export function findDotEnv(directory: string, names: readonly string[]): string | undefined {
   const path = join(directory, '.env');
-  if (!existsSync(path)) return undefined;
+  // A directory of that name is usually a Python virtual environment.
+  if (!existsSync(path) || statSync(path).isDirectory()) return undefined;
   const text = decodeText(readFileSync(path));
   const line = new RegExp(`^\\s*(?:export\\s+)?(?:${names.join('|')})\\s*=`, 'm');
   return text.ok && line.test(text.value) ? path : undefined;

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Config } from '../../configs/config.js';
 import { describesNode } from '../../configs/sources/env-file.js';
@@ -88,6 +88,13 @@ test('a .env is used if it names a node and nothing else configures one', (t) =>
   t.false(describesNode({ NODE_ID: ' ' }, directory));
   t.true(describesNode({ KV_NODE_ID: 'a' }, directory));
   t.false(describesNode({}, `${directory}/none`));
+});
+
+test('a directory named .env, such as a virtual environment of Python, is ignored', (t) => {
+  const directory = dirname(fileWith(t, ''));
+  mkdirSync(`${directory}/.env`);
+  t.is(loadNodeConfig({}, { NODE_ID: 'n1' }, directory).raft.nodeID, 'n1');
+  t.false(describesNode({}, directory));
 });
 
 test('all common formats of such files', (t) => {
