@@ -61,6 +61,7 @@ export class EventLog {
   #events: ClusterEvent[] = [];
   readonly #listeners = new Set<(event: ClusterEvent) => void>();
   #lastNumber = 0;
+  #isLoaded = false;
   /** Undefined: in memory only. */
   #directory: string | undefined;
   #encryption: LineEncryption | undefined;
@@ -75,19 +76,27 @@ export class EventLog {
 
   /** Loads the events from this directory, and writes further ones there. */
   async keepIn(directory: string, encryption?: LineEncryption): Promise<void> {
+    this.#encryption = encryption;
+    // A node that rejoins its cluster starts again in the same process.
+    if (this.#isLoaded) return;
+    this.#isLoaded = true;
     const recent = this.#events;
     try {
       await mkdir(directory, { recursive: true });
       const numbers = await filesIn(directory);
       const before: ClusterEvent[] = [];
-      for (const number of numbers)
-        before.push(...eventsIn(await readFile(fileOf(directory, number), 'utf8'), encryption));
+      let text = '';
+      for (const number of numbers) {
+        text = await readFile(fileOf(directory, number), 'utf8');
+        before.push(...eventsIn(text, encryption));
+      }
       this.#events = [...before.slice(-EVENTS_MAX), ...recent];
       this.#lastNumber = Math.max(this.#lastNumber, numberOf(before.at(-1)?.id ?? '') ?? 0);
-      // A new file each time, since the last one may end with an incomplete line.
-      this.#file = { number: (numbers.at(-1) ?? 0) + 1, bytes: 0 };
+      // Continues the last file, so that restarts neither add files nor push out the history.
+      this.#file = { number: numbers.at(-1) ?? 1, bytes: Buffer.byteLength(text) };
+      // A crash may have left an incomplete line.
+      if (text !== '' && !text.endsWith('\n')) this.#lines.push('\n');
       this.#directory = directory;
-      this.#encryption = encryption;
       for (const event of recent) this.#keep(event);
     } catch (error) {
       this.#options.failed(error);
@@ -165,12 +174,13 @@ export class EventLog {
   async #append(directory: string, text: string): Promise<void> {
     // An operator may have removed the directory to free space.
     await mkdir(directory, { recursive: true });
+    if (this.#file.bytes >= FILE_BYTES_MAX) {
+      this.#file = { number: this.#file.number + 1, bytes: 0 };
+      for (const number of (await filesIn(directory)).slice(0, -(FILES_MAX - 1)))
+        await rm(fileOf(directory, number), { force: true });
+    }
     await appendFile(fileOf(directory, this.#file.number), text);
     this.#file.bytes += Buffer.byteLength(text);
-    if (this.#file.bytes < FILE_BYTES_MAX) return;
-    this.#file = { number: this.#file.number + 1, bytes: 0 };
-    for (const number of (await filesIn(directory)).slice(0, -(FILES_MAX - 1)))
-      await rm(fileOf(directory, number), { force: true });
   }
 }
 

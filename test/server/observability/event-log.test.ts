@@ -66,6 +66,30 @@ test('the history survives a restart, an incomplete line and a clock that was se
   await after.flushed();
 });
 
+test('restarts add no files, and lose no events', async (t) => {
+  const given = options(t);
+  for (let start = 0; start < 10; start += 1) {
+    const log = await opened(given);
+    log.record(event('started'));
+    await log.flushed();
+    const [file = ''] = readdirSync(given.directory);
+    if (start === 5) appendFileSync(path.join(given.directory, file), '{"id":"n1:9');
+  }
+  t.is(readdirSync(given.directory).length, 1);
+  t.is((await opened(given)).find({ limit: 100 }).length, 10);
+});
+
+test('a node that restarts within its process has each event once', async (t) => {
+  const given = options(t);
+  const log = await opened(given);
+  log.record(event('started'));
+  await log.flushed();
+  await log.keepIn(given.directory);
+  await log.flushed();
+  t.is(log.find({ limit: 10 }).length, 1);
+  t.is((await opened(given)).find({ limit: 10 }).length, 1);
+});
+
 test('memory and files are limited', async (t) => {
   const given = options(t);
   const log = await opened(given);
