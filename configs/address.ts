@@ -67,9 +67,9 @@ export function readAddress(value: unknown): ParseResult<Address> {
  * @throws RangeError if it is not an address
  */
 export function parseAddress(text: string): Address {
-  const reading = readAddress(text);
-  if (!reading.ok) throw new RangeError(reading.problem);
-  return reading.value;
+  const result = readAddress(text);
+  if (!result.ok) throw new RangeError(result.problem);
+  return result.value;
 }
 
 /** The text for {@link parseAddress}. */
@@ -78,14 +78,14 @@ export function formatAddress({ host, port }: Address): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Whether listening on this host means all interfaces. */
+/** Whether this host is a wildcard, which listens on all interfaces. */
 export function isEveryInterface(host: string | undefined): boolean {
   if (host === undefined) return true;
   if (isIPv4(host)) return host === '0.0.0.0';
   return isIPv6(host) && /^[0:]+$/.test(host);
 }
 
-/** The address at which others probably reach this one: the host name replaces "all interfaces". */
+/** The address at which others probably reach this one: the host name replaces a wildcard. */
 export function reachableAddress(text: string): string {
   const { host, port } = parseAddress(text);
   return formatAddress({ host: isEveryInterface(host) ? hostname() : host, port });
@@ -93,14 +93,14 @@ export function reachableAddress(text: string): string {
 
 /** Parses an address for other nodes to connect to, which needs a specific host. */
 export function readReachableAddress(value: unknown, allowPort0: boolean): ParseResult<string> {
-  const reading = readAddress(value);
-  if (!reading.ok) return reading;
-  const { host, port } = reading.value;
+  const result = readAddress(value);
+  if (!result.ok) return result;
+  const { host, port } = result.value;
   if (isEveryInterface(host))
     return bad(`${show(value)} names no machine; give the host that other nodes reach it by`);
   if (port === 0 && !allowPort0)
     return bad(`${show(value)} has port 0, which nobody can connect to; give the real port`);
-  return good(formatAddress(reading.value));
+  return good(formatAddress(result.value));
 }
 
 /** Why a server can't listen on this address, and what to do about it. */

@@ -1,6 +1,6 @@
 /**
  * The configuration of a node, and its defaults. `default.yaml` describes every setting. Here the
- * names of durations and sizes end with their unit: `ttl` of the file is `ttlMs`.
+ * names of durations and sizes end with their unit: `ttl` in the file is `ttlMs`.
  */
 
 import { automaticCacheBytes } from './system/memory.js';

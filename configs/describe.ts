@@ -2,7 +2,7 @@
 
 import { stringify } from 'yaml';
 import type { Config } from './config.js';
-import { withoutReferences } from './sources/interpolate.js';
+import { escapeReferences } from './sources/interpolate.js';
 import { KNOWN_KEYS } from './schema.js';
 import type { Tree } from './tree.js';
 import { formatDurationMs, formatSizeBytes } from './checks/units.js';
@@ -10,13 +10,13 @@ import { formatDurationMs, formatSizeBytes } from './checks/units.js';
 /** Settings whose name ends with one of these words: `authToken`, `password`, `tls.key`. */
 const SECRET = /(?:^|[-_.])(?:token|password|secret|key)s?$|(?:Token|Password|Secret|Key)s?$/;
 
-/** Masks secrets, and escapes text that would be taken for a reference. */
+/** Masks secrets, and escapes text that would be mistaken for a `${NAME}` reference. */
 export function maskSecret(name: string, value: unknown): unknown {
   if (SECRET.test(name) && value !== '') return '********';
-  return typeof value === 'string' ? withoutReferences(value) : value;
+  return typeof value === 'string' ? escapeReferences(value) : value;
 }
 
-/** The settings of a section under the names of the file, and in its order. */
+/** The settings of a section, with the keys and the order of the file. */
 function sectionOf(section: string, settings: Tree): Tree {
   const entries = (KNOWN_KEYS.get(section) ?? []).flatMap((key) => {
     const path = section === '' ? key : `${section}.${key}`;

@@ -7,7 +7,7 @@ import { environmentOverrides, type Override } from './sources/environment.js';
 import { flagOverrides, type Flags } from './sources/flags.js';
 import { withPeers } from './sources/peers.js';
 import { ConfigError, formatPath, isWithin, pathOf, type Path, type Problem } from './problem.js';
-import { brokenRelations, type BrokenRelation } from './checks/relations.js';
+import { findConflicts, type Conflict } from './checks/relations.js';
 import { peersOf, resolve } from './resolve.js';
 import type { FileConfig } from './schema.js';
 import { readTextFile } from './system/text.js';
@@ -26,15 +26,15 @@ interface Source {
 }
 
 /**
- * One line for each problem: first those of the file, by their position. If one text sets several
- * keys, its problem is reported once.
+ * One line for each problem: first those of the file, by their position. If one variable or option
+ * sets several keys, its problem is reported once.
  */
 function render(problems: readonly Problem[], { name, isFile, document, overrides }: Source): string[] {
   const lines = new Map<string, { readonly offset: number; readonly text: string }>();
   for (const problem of problems) {
     const { path, message } = problem;
     const override = overrides.findLast((one) => isWithin(path, one.path));
-    // What is wrong in the text is found there, even if the setting is overridden.
+    // An error in the text of the file is reported there, even if the setting is overridden.
     const from = problem.from ?? (problem.offset === undefined ? override?.from : undefined);
     const what = path.length === 0 ? message : `${formatPath(path)}: ${message}`;
     const isInFile = from === undefined && isFile;
@@ -46,7 +46,7 @@ function render(problems: readonly Problem[], { name, isFile, document, override
   return [...lines.values()].sort((a, b) => a.offset - b.offset).map(({ text }) => text);
 }
 
-function missingId({ raft, ...settings }: FileConfig, { isFile }: Source): BrokenRelation[] {
+function missingId({ raft, ...settings }: FileConfig, { isFile }: Source): Conflict[] {
   if (raft.nodeID !== undefined) return [];
   const peers = peersOf(settings).map(({ id }) => `--id ${id}`);
   let remedy = 'give this node one that no other node of its cluster has, such as nodeID: node1';
@@ -57,8 +57,8 @@ function missingId({ raft, ...settings }: FileConfig, { isFile }: Source): Broke
 }
 
 /**
- * An empty file, as left by a failed export or a full disk. With `--id`, it would otherwise start a
- * new cluster of one node.
+ * Refuses an empty file, as left by a failed export or a full disk. With `--id`, it would otherwise
+ * start a new single-node cluster.
  */
 function emptyFile({ raft }: FileConfig, { isFile, document }: Source): Problem[] {
   if (!isFile || raft.nodeID === undefined || document.tree !== null) return [];
@@ -67,7 +67,7 @@ function emptyFile({ raft }: FileConfig, { isFile, document }: Source): Problem[
 
 const isRelated = (a: Path, b: Path): boolean => isWithin(a, b) || isWithin(b, a);
 
-export interface LoadOptions {
+interface LoadOptions {
   /** Positions of variables that come from a file; see `withEnvFile`. */
   readonly origins?: ReadonlyMap<string, string>;
   /** Notes about the origin of settings, for the log. */
@@ -95,8 +95,8 @@ export function loadConfig(
   const document = readDocument(path === undefined ? '' : readTextFile(path, REMEDY), env);
   const environment = environmentOverrides(env, document.tree, origins);
   const commandLine = flagOverrides(flags);
-  // The last source with peers replaces those of the others, in whatever form they are.
-  const given = commandLine.peers ?? environment.peers;
+  // Lists of peers are not merged: the one with the highest precedence replaces the others.
+  const peerList = commandLine.peers ?? environment.peers;
   const source: Source = {
     name: path ?? (hasFlags ? 'command line' : 'environment'),
     isFile: path !== undefined,
@@ -104,7 +104,7 @@ export function loadConfig(
     overrides: [
       ...(withoutId ? [] : environment.overrides),
       ...commandLine.overrides,
-      ...(given === undefined ? [] : [given]),
+      ...(peerList === undefined ? [] : [peerList]),
     ],
   };
   if (document.tree === undefined) throw new ConfigError(render(document.problems, source));
@@ -113,7 +113,7 @@ export function loadConfig(
     (tree, override) => withValueAt(tree, override.path, override.value),
     document.tree ?? {},
   );
-  const peers = withPeers(overridden, given);
+  const peers = withPeers(overridden, peerList);
   const { settings, problems: invalid } = validate(peers.tree, document.interpolated);
   const config: Config = {
     ...resolve(settings, peers.peerUrls, source.name),
@@ -127,14 +127,15 @@ export function loadConfig(
     ...invalid,
     ...emptyFile(settings, source),
   ];
-  const broken = [
+  const conflicts = [
     ...(withoutId ? [] : missingId(settings, source)),
-    ...brokenRelations(config, settings, given === undefined),
+    ...findConflicts(config, settings, peerList === undefined),
   ].filter(
     ({ path: at, compared }) =>
       !problems.some((problem) => [at, ...compared].some((setting) => isRelated(problem.path, setting))),
   );
-  if (problems.length + broken.length > 0) throw new ConfigError(render([...problems, ...broken], source));
+  if (problems.length + conflicts.length > 0)
+    throw new ConfigError(render([...problems, ...conflicts], source));
   return deepFreeze(config);
 }
 
@@ -154,8 +155,8 @@ export function loadNodeConfig(
   env: NodeJS.ProcessEnv,
   directory: string,
 ): Config {
-  const isDescribed = [config, flags.listen, flags.peers, flags.join].some((input) => input !== undefined);
-  const file = envFile ?? (isDescribed ? undefined : findNodeEnv(directory));
+  const isConfigured = [config, flags.listen, flags.peers, flags.join].some((input) => input !== undefined);
+  const file = envFile ?? (isConfigured ? undefined : findNodeEnv(directory));
   const { variables, ...options } = withEnvFile(env, file);
   return loadConfig(config, variables, flags, options);
 }

@@ -8,7 +8,7 @@ export interface Problem {
   readonly path: Path;
   /** What is wrong, and how to fix it. */
   readonly message: string;
-  /** Its position in the text, if that is not the one of the setting. */
+  /** Its position in the text, if that differs from the position of the setting. */
   readonly offset?: number | undefined;
   /** Where the value comes from, if that is not the file: `environment KV_HTTP_ADDR`. */
   readonly from?: string | undefined;
@@ -45,10 +45,13 @@ export class ConfigError extends Error {
   }
 }
 
-/** What to tell the user of a program that can't start. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+/** The lines to print when a program can't start. */
 export function linesOf(error: unknown): readonly string[] {
-  if (error instanceof ConfigError) return error.problems;
-  return [error instanceof Error ? error.message : String(error)];
+  return error instanceof ConfigError ? error.problems : [messageOf(error)];
 }
 
 /** The result of parsing a setting: its value, or one line on what is wrong and how to fix it. */

@@ -9,11 +9,11 @@ import { type Config, DEFAULTS, type Peer } from './config.js';
 import type { FileConfig } from './schema.js';
 import { isTree, type Tree } from './tree.js';
 
-/** The settings under the names of `Config`, with defaults for missing ones. */
-function filled<Section extends object>(settings: Tree, defaults: Section): Section {
+/** Renames the settings to the keys of `Config`, and fills in defaults. */
+function withDefaults<Section extends object>(settings: Tree, defaults: Section): Section {
   const entries = Object.entries(defaults).map(([name, value]: [string, unknown]) => {
     const given = settings[name] ?? settings[name.replace(/(Ms|Bytes)$/, '')];
-    return [name, isTree(given) && isTree(value) ? filled(given, value) : (given ?? value)];
+    return [name, isTree(given) && isTree(value) ? withDefaults(given, value) : (given ?? value)];
   });
   return Object.fromEntries(entries) as Section;
 }
@@ -34,18 +34,18 @@ export function peersOf({ cluster, nodes }: Pick<FileConfig, 'cluster' | 'nodes'
 }
 
 /**
- * The whole configuration. A node that is among the peers by default listens on, and advertises,
- * its address in that list.
+ * The whole configuration. By default, a node listens on and advertises the addresses of its entry
+ * among the peers.
  *
  * @param source - where the settings come from, for messages
  */
 export function resolve(file: FileConfig, peerUrls: readonly string[], source: string): Config {
-  const settings = filled(file, DEFAULTS);
+  const settings = withDefaults(file, DEFAULTS);
   const { raft, cluster, auth, watch, etcd } = settings;
   const { nodeID = '', dataDir = `data/${nodeID}` } = file.raft;
   const listed = peerUrls.length > 0 ? [] : peersOf(file);
   const own = listed.find(({ id }) => id === nodeID);
-  // `--join` beside a file for all nodes, which then gives the addresses of this one alone.
+  // With `--join`, a file for all nodes only provides the addresses of this node.
   const isJoining = cluster.join.length > 0 && file.cluster.peers?.length === 0;
   const httpAddr = file.httpAddr ?? own?.http ?? DEFAULTS.httpAddr;
   // If nodes are known by their HTTP address, others can only be expected to reach that port, since
@@ -76,7 +76,7 @@ export function resolve(file: FileConfig, peerUrls: readonly string[], source: s
         rights,
       })),
     },
-    // Clients of etcd expect previous values.
+    // etcd clients expect previous values.
     watch: { ...watch, previousValues: file.watch.previousValues ?? etcd.addr !== '' },
     etcd: {
       ...etcd,

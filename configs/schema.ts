@@ -10,7 +10,7 @@ const MIB = 1024 * 1024;
 const sections = new Map<string, readonly string[]>([['', []]]);
 export const KNOWN_KEYS: ReadonlyMap<string, readonly string[]> = sections;
 
-/** @param name of the section in `KNOWN_KEYS` */
+/** @param name the name of the section in `KNOWN_KEYS` */
 function strict<Shape extends z.ZodRawShape>(name: string, shape: Shape) {
   sections.set(name, Object.keys(shape));
   return z.strictObject(shape, {
@@ -26,7 +26,7 @@ function section<Shape extends z.ZodRawShape>(name: string, shape: Shape) {
   return z.preprocess((value) => value ?? {}, strict(name, shape).exactPartial());
 }
 
-/** At least two heartbeats of a millisecond. */
+/** At least two heartbeat intervals of 1 ms. */
 const electionTimeout = () => field.durationMs('ms', 2);
 
 /** The whole file. Strict, so that a misspelt key is an error. */
@@ -35,7 +35,7 @@ export const FILE_SCHEMA = strict('', {
   httpAddr: field.listenAddress().exactOptional(),
   advertisedRpcAddr: field.advertisedAddress().exactOptional(),
   advertisedHttpAddr: field.advertisedAddress().exactOptional(),
-  pprofAddr: field.nothingOr(field.readListenAddress).exactOptional(),
+  pprofAddr: field.emptyOr(field.readListenAddress).exactOptional(),
   raft: section('raft', {
     nodeID: field.plainName(),
     bindAddr: field.listenAddress(),
@@ -72,7 +72,7 @@ export const FILE_SCHEMA = strict('', {
     ),
     join: z.array(field.peerAddress(), { error: 'takes a list of rpc addresses; write ["host:port"]' }),
     discovery: section('cluster.discovery', {
-      dns: field.nothingOr(field.readPeerAddress),
+      dns: field.emptyOr(field.readPeerAddress),
     }),
   }),
   /** For a file that all nodes share: one port for other nodes, one for clients. */
@@ -82,7 +82,7 @@ export const FILE_SCHEMA = strict('', {
         id: field.plainName(),
         rpcAddr: field.peerAddress(),
         httpAddr: field.peerAddress().exactOptional(),
-        pprofAddr: field.nothingOr(field.readListenAddress).exactOptional(),
+        pprofAddr: field.emptyOr(field.readListenAddress).exactOptional(),
       }),
       { error: 'takes a list; write one { id, rpcAddr, httpAddr } for each node' },
     )
@@ -94,7 +94,7 @@ export const FILE_SCHEMA = strict('', {
     connectionsMax: field.count(1, 1_000_000),
     headersTimeout: field.durationMs(),
     keepAliveTimeout: field.durationMs(),
-    fastPath: field.flag(),
+    fastPath: field.boolean(),
   }),
   limits: section('limits', {
     valueBytes: field.sizeBytes(1, 64 * MIB),
@@ -113,11 +113,9 @@ export const FILE_SCHEMA = strict('', {
         sha256: field.sha256Digest().exactOptional(),
         rights: field.oneOf(['read', 'write', 'admin']),
       }),
-      {
-        error: 'takes a list; write one { name, sha256, rights } for each client',
-      },
+      { error: 'takes a list; write one { name, sha256, rights } for each client' },
     ),
-    peerSecret: field.nothingOr(field.readSecret),
+    peerSecret: field.emptyOr(field.readSecret),
   }),
   tls: section('tls', {
     certFile: field.filePath(),
@@ -135,7 +133,7 @@ export const FILE_SCHEMA = strict('', {
   }),
   watch: section('watch', {
     historyBytes: field.sizeBytes(),
-    previousValues: field.flagOrAuto(),
+    previousValues: field.booleanOrAuto(),
   }),
   storage: section('storage', {
     engine: field.oneOf(['auto', 'classic-level', 'rocksdb']),
@@ -145,13 +143,13 @@ export const FILE_SCHEMA = strict('', {
     }),
   }),
   etcd: section('etcd', {
-    addr: field.nothingOr(field.readListenAddress),
-    advertisedAddr: field.nothingOr(field.readPeerAddress),
+    addr: field.emptyOr(field.readListenAddress),
+    advertisedAddr: field.emptyOr(field.readPeerAddress),
   }),
   manager: section('manager', {
     rpcAddr: field.listenAddress(),
     httpAddr: field.listenAddress(),
-    pprofAddr: field.nothingOr(field.readListenAddress),
+    pprofAddr: field.emptyOr(field.readListenAddress),
     dbPath: field.filePath(),
     outputDir: field.directory(),
   }),

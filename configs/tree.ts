@@ -1,4 +1,4 @@
-/** Trees of plain objects and arrays, which are changed by path. */
+/** Trees of plain objects and arrays, which are read and copied by path. */
 
 import type { Path } from './problem.js';
 
@@ -29,8 +29,8 @@ export function getAt(root: unknown, path: Path): unknown {
 }
 
 /**
- * Copies the tree with a value set. Creates missing objects on the path; other values on it are
- * kept, to be reported.
+ * Copies the tree with a value set. Creates missing objects along the path. A value of another type
+ * in the way is kept, so that validation reports it.
  */
 export function withValueAt(root: unknown, [step, ...rest]: Path, value: unknown): unknown {
   if (step === undefined) return value;

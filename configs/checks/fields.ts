@@ -16,17 +16,17 @@ const SIZE_BYTES_MAX = 1024 ** 4;
 
 function field<T>(read: (value: unknown) => ParseResult<T>) {
   return z.unknown().transform((value, context): T => {
-    let reading: ParseResult<T> = bad('is missing; add it');
-    if (value === null) reading = bad('has no value; give it one, or remove the key');
-    else if (value !== undefined) reading = read(value);
-    if (reading.ok) return reading.value;
-    context.addIssue({ code: 'custom', message: reading.problem });
+    let result: ParseResult<T> = bad('is missing; add it');
+    if (value === null) result = bad('has no value; give it one, or remove the key');
+    else if (value !== undefined) result = read(value);
+    if (result.ok) return result.value;
+    context.addIssue({ code: 'custom', message: result.problem });
     return z.NEVER;
   });
 }
 
-/** The same, or empty. */
-export function nothingOr(read: (value: unknown) => ParseResult<string>) {
+/** A value that `read` accepts, or the empty string. */
+export function emptyOr(read: (value: unknown) => ParseResult<string>) {
   return field((value) => (value === '' ? good('') : read(value)));
 }
 
@@ -46,20 +46,20 @@ export function cacheBytes(max: number) {
   );
 }
 
-/** A value that passes a check; `what` ends the error for any other. */
-function checked<T>(isValid: (value: unknown) => boolean, what: string) {
+/** A value that passes a check; `what` completes the error message "… is not". */
+function validatedBy<T>(isValid: (value: unknown) => boolean, what: string) {
   return field((value) => (isValid(value) ? good(value as T) : bad(`${show(value)} is not ${what}`)));
 }
 
 export function count(min: number, max: number) {
   const isValid = (value: unknown): boolean =>
     typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max;
-  return checked<number>(isValid, `a whole number from ${min} to ${max}; give one`);
+  return validatedBy<number>(isValid, `a whole number from ${min} to ${max}; give one`);
 }
 
 export function readListenAddress(value: unknown): ParseResult<string> {
-  const reading = readAddress(value);
-  return reading.ok ? good(formatAddress(reading.value)) : reading;
+  const result = readAddress(value);
+  return result.ok ? good(formatAddress(result.value)) : result;
 }
 
 export function listenAddress() {
@@ -84,7 +84,7 @@ const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$/;
 
 /** An id or a name: simple characters only, since directory names, headers and metrics use it. */
 export function plainName() {
-  return checked<string>(
+  return validatedBy<string>(
     (value) => typeof value === 'string' && NAME.test(value),
     'a name; use 1 to 64 letters, digits, ".", "_" and "-", a letter or digit first',
   );
@@ -93,13 +93,13 @@ export function plainName() {
 const CONTROL_CHARACTER = /[\u0000-\u001f]/;
 
 export function directory() {
-  return checked<string>(
+  return validatedBy<string>(
     (value) => typeof value === 'string' && value.trim() !== '' && !CONTROL_CHARACTER.test(value),
     "a directory's path; give one, absolute or relative to the working directory",
   );
 }
 
-/** One line of text, which may be empty; `what` ends its error. */
+/** One line of text, which may be empty; `what` as in `validatedBy`. */
 function oneLine(what: string) {
   return field((value) =>
     typeof value === 'string' && !CONTROL_CHARACTER.test(value)
@@ -154,26 +154,26 @@ export function oneOf<const Word extends string>(words: readonly Word[]) {
   });
 }
 
-function readFlag(value: unknown): boolean | undefined {
+function readBoolean(value: unknown): boolean | undefined {
   if (value === true || value === 'true') return true;
   return value === false || value === 'false' ? false : undefined;
 }
 
-export function flag() {
+export function boolean() {
   return field((value) => {
-    const read = readFlag(value);
-    return read === undefined
+    const flag = readBoolean(value);
+    return flag === undefined
       ? bad(`${show(value)} is neither true nor false; give one of the two`)
-      : good(read);
+      : good(flag);
   });
 }
 
-/** A boolean, or `auto`, which is as if nothing was given. */
-export function flagOrAuto() {
+/** A boolean, or `auto`, which is the same as omitting the key. */
+export function booleanOrAuto() {
   return field((value): ParseResult<boolean | undefined> => {
-    const read = readFlag(value);
-    return read !== undefined || value === 'auto'
-      ? good(read)
+    const flag = readBoolean(value);
+    return flag !== undefined || value === 'auto'
+      ? good(flag)
       : bad(`${show(value)} is not known; give true, false or auto`);
   });
 }

@@ -7,8 +7,8 @@ import { peersOf } from '../resolve.js';
 import type { FileConfig } from '../schema.js';
 import { formatDurationMs } from './units.js';
 
-/** A broken rule; it is reported only if all settings involved are valid. */
-export interface BrokenRelation extends Problem {
+/** A conflict between settings; it is reported only if all settings involved are valid. */
+export interface Conflict extends Problem {
   /** The other settings involved. */
   readonly compared: readonly Path[];
 }
@@ -17,16 +17,16 @@ export interface BrokenRelation extends Problem {
 type Report = (setting: string, message: string, ...compared: string[]) => void;
 
 /**
- * Returns every broken rule.
+ * Returns every conflict.
  *
  * @param file - the settings of the file, without defaults
  * @param peersInFile - false if the peers come from the environment or the command line, which then
  * take precedence over advertised addresses in the file
  */
-export function brokenRelations(config: Config, file: FileConfig, peersInFile: boolean): BrokenRelation[] {
-  const broken: BrokenRelation[] = [];
+export function findConflicts(config: Config, file: FileConfig, peersInFile: boolean): Conflict[] {
+  const conflicts: Conflict[] = [];
   const report: Report = (setting, message, ...compared) =>
-    void broken.push({ path: pathOf(setting), message, compared: compared.map(pathOf) });
+    void conflicts.push({ path: pathOf(setting), message, compared: compared.map(pathOf) });
   const hasPeers = (file.cluster.peers ?? []).length > 0;
   const hasNodes = (file.nodes ?? []).length > 0;
   if (peersInFile && hasNodes && hasPeers)
@@ -39,13 +39,13 @@ export function brokenRelations(config: Config, file: FileConfig, peersInFile: b
   checkPeers(config, list, report);
   checkAddresses(config, file, peersInFile ? list : undefined, report);
   checkTiming(config, file, report);
-  return broken;
+  return conflicts;
 }
 
 /** The initial voters as written in the file: one of two forms. */
-type PeerList = 'cluster.peers' | 'nodes';
+type PeersKey = 'cluster.peers' | 'nodes';
 
-function checkMembership({ raft, cluster }: Config, file: FileConfig, list: PeerList, report: Report): void {
+function checkMembership({ raft, cluster }: Config, file: FileConfig, list: PeersKey, report: Report): void {
   if (cluster.peers.length + cluster.peerUrls.length > 0) {
     const both = `excludes ${list}; keep ${list.replace('cluster.', '')} to form a new cluster`;
     if (cluster.join.length > 0) report('cluster.join', `${both}, or join to enter a running one`, list);
@@ -74,7 +74,7 @@ function checkClients({ auth }: Config, file: FileConfig, report: Report): void 
   if (auth.clients.length > 0 && auth.peerSecret === '')
     report(
       'auth.peerSecret',
-      'is needed beside auth.clients, since anybody who reaches rpcAddr may write without it; give every node the same: openssl rand -hex 32',
+      'is required with auth.clients, since anybody who reaches rpcAddr may write without it; give every node the same: openssl rand -hex 32',
       list,
     );
 }
@@ -82,16 +82,16 @@ function checkClients({ auth }: Config, file: FileConfig, report: Report): void 
 function checkTls({ tls, httpAddr, rpcAddr, raft }: Config, report: Report): void {
   if ((tls.certFile === '') !== (tls.keyFile === '')) {
     const [given, missing] = tls.certFile === '' ? ['keyFile', 'certFile'] : ['certFile', 'keyFile'];
-    report(`tls.${given}`, `needs tls.${missing} beside it; give both, or none`, `tls.${missing}`);
+    report(`tls.${given}`, `needs tls.${missing} as well; give both, or none`, `tls.${missing}`);
   } else if (tls.certFile === '') {
     for (const key of ['caFile', 'clientCaFile'] as const)
       if (tls[key] !== '')
-        report(`tls.${key}`, 'needs tls.certFile and tls.keyFile beside it, of this node', 'tls.certFile');
+        report(`tls.${key}`, 'needs tls.certFile and tls.keyFile of this node as well', 'tls.certFile');
   }
   if (tls.clientCaFile !== '' && (httpAddr === rpcAddr || httpAddr === raft.bindAddr))
     report(
       'tls.clientCaFile',
-      'needs an httpAddr that carries clients alone, so that nobody takes a client for a node; give httpAddr a port of its own',
+      'needs an httpAddr for clients only, so that no client is mistaken for a node; give httpAddr a port of its own',
       'httpAddr',
     );
 }
@@ -108,14 +108,14 @@ function checkEncryption({ storage }: Config, report: Report): void {
   else if (storage.engine === 'rocksdb' && keyFile + keyCommand !== '')
     report(
       'storage.engine',
-      'is not for encrypted data; write classic-level, or remove storage.encryption',
+      'does not support encryption; write classic-level, or remove storage.encryption',
       settings,
     );
 }
 
 const KINDS = ['raft', 'rpc', 'http'] as const;
 
-function checkPeers({ cluster: { peers } }: Config, list: PeerList, report: Report): void {
+function checkPeers({ cluster: { peers } }: Config, list: PeersKey, report: Report): void {
   const owners = new Map<string, string>();
   peers.forEach((peer, index) => {
     if (peers.findIndex(({ id }) => id === peer.id) < index) {
@@ -136,15 +136,15 @@ function checkPeers({ cluster: { peers } }: Config, list: PeerList, report: Repo
   });
 }
 
-/** Whether only one of these can be listened on, since one covers the other. */
+/** Whether two addresses can't both be listened on, since one covers the other. */
 function overlap(one: string, other: string): boolean {
   const [a, b] = [parseAddress(one), parseAddress(other)];
   const isCovered = a.host === b.host || isEveryInterface(a.host) || isEveryInterface(b.host);
   return a.port !== 0 && a.port === b.port && isCovered;
 }
 
-/** @param list of the peers in the file; undefined if they come from elsewhere */
-function checkAddresses(config: Config, file: FileConfig, list: PeerList | undefined, report: Report): void {
+/** @param list the key of the peers in the file; undefined if they come from elsewhere */
+function checkAddresses(config: Config, file: FileConfig, list: PeersKey | undefined, report: Report): void {
   const { cluster, raft, etcd } = config;
   const own = cluster.peers.find(({ id }) => id === raft.nodeID);
   const addresses = [
@@ -170,26 +170,26 @@ function checkAddresses(config: Config, file: FileConfig, list: PeerList | undef
     const message = `${address} takes the port of ${earlier[0]}, ${earlier[1]}; write them the same to share it, or give another port`;
     report(key, message, earlier[0]);
   });
-  // What speaks HTTP/2 shares a port with nothing else.
+  // The etcd API uses HTTP/2, and can't share its port.
   const shared = addresses.find(([, address]) => etcd.addr !== '' && overlap(address, etcd.addr));
   if (shared === undefined) return;
-  const message = `${etcd.addr} takes the port of ${shared[0]}, ${shared[1]}; give the API of etcd a port of its own`;
+  const message = `${etcd.addr} takes the port of ${shared[0]}, ${shared[1]}; give the etcd API a port of its own`;
   report('etcd.addr', message, shared[0]);
 }
 
 /** Longer than any network needs: probably a wrong unit. */
-const ELECTION_MS_USUAL = 30_000;
+const ELECTION_WARNING_MS = 30_000;
 
-/** What a valid election timeout means that is unusually long; undefined: it is not. */
+/** The warning about an election timeout that is valid, but unusually long; otherwise undefined. */
 export function electionWarning({ raft }: Config): string | undefined {
   const [, longest] = raft.electionTimeoutMs;
-  if (longest <= ELECTION_MS_USUAL) return undefined;
+  if (longest <= ELECTION_WARNING_MS) return undefined;
   return `raft.electionTimeout: a cluster that has lost its leader serves nothing for up to ${formatDurationMs(longest)}; is the unit right? The default is ["150ms", "300ms"]`;
 }
 
 /**
- * The shortest election timeout has room for two heartbeats, so that one that is lost or late does
- * not cause an election (§5.6).
+ * The shortest election timeout spans two heartbeats, so that a lost or late one does not cause an
+ * election (§5.6).
  */
 const HEARTBEATS_PER_TIMEOUT_MIN = 2;
 
@@ -199,7 +199,7 @@ function checkTiming({ raft }: Config, file: FileConfig, report: Report): void {
   if (min > max)
     report(
       election,
-      `the shortest, ${formatDurationMs(min)}, is above the longest, ${formatDurationMs(max)}; exchange or correct them`,
+      `the shortest, ${formatDurationMs(min)}, is above the longest, ${formatDurationMs(max)}; swap or correct them`,
     );
   const shortest = Math.min(min, max);
   if (raft.heartbeatIntervalMs * HEARTBEATS_PER_TIMEOUT_MIN <= shortest) return;

@@ -35,7 +35,7 @@ const BYTES_PER_UNIT = new Map([
 
 const MILLISECONDS = {
   noun: 'duration',
-  /** Values are whole numbers of these. */
+  /** Values must be whole numbers of this unit. */
   smallest: 'milliseconds',
   /** The unit of a plain number, and its name. */
   unit: 'ms',
@@ -98,7 +98,7 @@ export function readSizeBytes(value: unknown, range: Range): ParseResult<number>
 /** @param units - the largest first */
 function formatIn(amount: number, units: Readonly<Record<string, number>>): string {
   const exact = Object.entries(units).filter(([, factor]) => amount % factor === 0);
-  // Zero is a multiple of each.
+  // Zero is a multiple of every unit; it gets the smallest.
   const [name = '', factor = 1] = (amount === 0 ? exact.at(-1) : exact[0]) ?? [];
   return `${amount / factor}${name}`;
 }

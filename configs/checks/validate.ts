@@ -43,8 +43,8 @@ function problemsOf(issue: Issue): Problem[] {
   }));
 }
 
-/** Converts strings with text from the environment to numbers where the schema requires one. */
-function withNumbers(tree: unknown, interpolated: readonly Path[]): unknown {
+/** Converts interpolated strings to numbers where the schema requires one. */
+function coerceNumbers(tree: unknown, interpolated: readonly Path[]): unknown {
   const refused = new Set(
     FILE_SCHEMA.safeParse(tree).error?.issues.map((issue) => formatPath(pathOf(issue))),
   );
@@ -56,15 +56,15 @@ function withNumbers(tree: unknown, interpolated: readonly Path[]): unknown {
   }, tree);
 }
 
-/** Returns the valid settings without the others, and all problems with single settings. */
+/** Returns the valid settings, and a problem for each invalid one. */
 export function validate(
   tree: unknown,
   interpolated: readonly Path[],
 ): { readonly settings: FileConfig; readonly problems: readonly Problem[] } {
-  const candidate = withNumbers(tree, interpolated);
+  const candidate = coerceNumbers(tree, interpolated);
   const parsed = FILE_SCHEMA.safeParse(candidate);
   if (parsed.success) return { settings: parsed.data, problems: [] };
   const problems = parsed.error.issues.flatMap(problemsOf);
-  const sound = problems.reduce((rest, { path }) => withoutKeyAt(rest, path), candidate);
-  return { settings: FILE_SCHEMA.parse(sound ?? {}), problems };
+  const valid = problems.reduce((rest, { path }) => withoutKeyAt(rest, path), candidate);
+  return { settings: FILE_SCHEMA.parse(valid ?? {}), problems };
 }

@@ -14,20 +14,18 @@ import {
   type YAMLError,
 } from 'yaml';
 import { interpolate } from './interpolate.js';
-import type { Path, Problem } from '../problem.js';
-import { causeIn, quoteFault, readable } from './readable.js';
+import { messageOf, type Path, type Problem } from '../problem.js';
+import { findSyntaxCause, quoteProblem, normalize } from './normalize.js';
 import { withoutKeyAt } from '../tree.js';
 
 export interface ConfigDocument {
-  /**
-   * The valid settings, with references replaced; undefined if the text can't be parsed.
-   */
+  /** The valid settings, with references replaced; undefined if the text can't be parsed. */
   readonly tree: unknown;
   /** Errors in the text: syntax, duplicate keys, references, typographic quotes. */
   readonly problems: readonly Problem[];
-  /** Strings that contain text from the environment: the schema may take them as numbers. */
+  /** Strings that contain text from the environment: they may stand for numbers. */
   readonly interpolated: readonly Path[];
-  /** The position of a setting, or of the nearest one around it. */
+  /** The position of a setting, or of its nearest ancestor in the text. */
   readonly offsetAt: (path: Path) => number;
   /** `line:column`, both from 1. */
   readonly positionAt: (offset: number) => string;
@@ -35,32 +33,32 @@ export interface ConfigDocument {
 
 interface Walk {
   readonly env: NodeJS.ProcessEnv;
-  /** By the path of the key, in JSON. */
+  /** The position of each setting, by its path as JSON. */
   readonly offsets: Map<string, number>;
   readonly duplicates: Problem[];
   /** Settings with invalid text. */
-  readonly unfilled: Problem[];
+  readonly invalid: Problem[];
   readonly interpolated: Path[];
 }
 
 /** Keys whose value is a name, which may consist of digits. */
-const NAMES: ReadonlySet<string | number | undefined> = new Set(['id', 'nodeID', 'name']);
+const NAME_KEYS: ReadonlySet<string | number | undefined> = new Set(['id', 'nodeID', 'name']);
 
 function visitText(walk: Walk, path: Path, node: Scalar<string>): void {
-  const fault = node.type === 'PLAIN' ? quoteFault(node.value) : undefined;
-  if (fault !== undefined) walk.unfilled.push({ path, message: fault });
-  if (fault !== undefined || !node.value.includes('${')) return;
-  const reading = interpolate(node.value, walk.env);
-  if (reading.ok) {
-    node.value = reading.value;
+  const problem = node.type === 'PLAIN' ? quoteProblem(node.value) : undefined;
+  if (problem !== undefined) walk.invalid.push({ path, message: problem });
+  if (problem !== undefined || !node.value.includes('${')) return;
+  const result = interpolate(node.value, walk.env);
+  if (result.ok) {
+    node.value = result.value;
     walk.interpolated.push(path);
   } else {
-    walk.unfilled.push({ path, message: reading.problem });
+    walk.invalid.push({ path, message: result.problem });
   }
 }
 
-/** Notes the position of a setting. */
-function note(walk: Walk, path: Path, node: unknown): number | undefined {
+/** Records the position of a setting. */
+function recordOffset(walk: Walk, path: Path, node: unknown): number | undefined {
   const offset = isNode(node) ? node.range?.[0] : undefined;
   if (offset !== undefined) walk.offsets.set(JSON.stringify(path), offset);
   return offset;
@@ -73,7 +71,7 @@ function visit(walk: Walk, path: Path, node: unknown): void {
       if (!isScalar(key)) continue;
       const name = String(key.value);
       const childPath = [...path, name];
-      const offset = note(walk, childPath, key);
+      const offset = recordOffset(walk, childPath, key);
       const message = 'is given twice; keep one of the two';
       if (names.has(name)) walk.duplicates.push({ path: childPath, message, offset });
       names.add(name);
@@ -81,10 +79,10 @@ function visit(walk: Walk, path: Path, node: unknown): void {
     }
   } else if (isSeq(node)) {
     node.items.forEach((item, index) => {
-      note(walk, [...path, index], item);
+      recordOffset(walk, [...path, index], item);
       visit(walk, [...path, index], item);
     });
-  } else if (isScalar(node) && typeof node.value === 'number' && NAMES.has(path.at(-1))) {
+  } else if (isScalar(node) && typeof node.value === 'number' && NAME_KEYS.has(path.at(-1))) {
     // Spreadsheets and data frames write whole numbers as 1.0.
     node.value = node.source?.replace(/^(\d+)\.0+$/, '$1');
   } else if (isScalar<string>(node) && typeof node.value === 'string') {
@@ -98,7 +96,7 @@ function visit(walk: Walk, path: Path, node: unknown): void {
  */
 const DEPTH_MAX = 16;
 
-function within(token: CST.Token): CST.Token[] {
+function childrenOf(token: CST.Token): CST.Token[] {
   if (token.type === 'document') return token.value === undefined ? [] : [token.value];
   if (!('items' in token)) return [];
   return token.items.flatMap(({ key, value }) =>
@@ -111,7 +109,7 @@ function excessiveDepthAt(text: string): number | undefined {
   let level = [...new Parser().parse(text)];
   for (let depth = 0; level.length > 0; depth++) {
     if (depth > DEPTH_MAX) return level[0]?.offset;
-    level = level.flatMap(within);
+    level = level.flatMap(childrenOf);
   }
   return undefined;
 }
@@ -121,8 +119,8 @@ function oneLine(text: string): string {
 }
 
 /** One mistake can cause many errors at the same position: only the first is reported. */
-function syntaxProblems(faults: readonly YAMLError[]): Problem[] {
-  const first = new Map(faults.toReversed().map((fault) => [fault.pos[0], fault]));
+function syntaxProblems(errors: readonly YAMLError[]): Problem[] {
+  const first = new Map(errors.toReversed().map((error) => [error.pos[0], error]));
   return [...first].map(([offset, { code, message }]) => ({
     path: [],
     message:
@@ -141,19 +139,19 @@ function parse(text: string, walk: Walk): Pick<ConfigDocument, 'tree' | 'problem
   }
   const document = parseDocument(text, { prettyErrors: false, stringKeys: true, uniqueKeys: false });
   visit(walk, [], document.contents);
-  const { duplicates, unfilled } = walk;
-  const faults = [...document.errors, ...document.warnings];
+  const { duplicates, invalid } = walk;
+  const errors = [...document.errors, ...document.warnings];
   // Keys are not checked if the syntax is wrong.
-  if (faults.length > 0) {
-    const cause = causeIn(text);
-    return { tree: undefined, problems: cause ? [cause] : [...duplicates, ...syntaxProblems(faults)] };
+  if (errors.length > 0) {
+    const cause = findSyntaxCause(text);
+    return { tree: undefined, problems: cause ? [cause] : [...duplicates, ...syntaxProblems(errors)] };
   }
   try {
-    const tree = unfilled.reduce<unknown>((rest, { path }) => withoutKeyAt(rest, path), document.toJS());
-    return { tree, problems: [...duplicates, ...unfilled] };
+    const tree = invalid.reduce<unknown>((rest, { path }) => withoutKeyAt(rest, path), document.toJS());
+    return { tree, problems: [...duplicates, ...invalid] };
   } catch (error) {
     // Aliases without an anchor, or too many of them.
-    const reason = error instanceof Error ? oneLine(error.message) : String(error);
+    const reason = oneLine(messageOf(error));
     const alias = { path: [], message: `can't be read: ${reason}; write it without aliases` };
     return { tree: undefined, problems: [...duplicates, alias] };
   }
@@ -161,8 +159,8 @@ function parse(text: string, walk: Walk): Pick<ConfigDocument, 'tree' | 'problem
 
 /** Parses the text of a file. Never throws: errors in the text are returned as problems. */
 export function readDocument(raw: string, env: NodeJS.ProcessEnv): ConfigDocument {
-  const text = readable(raw);
-  const walk: Walk = { env, offsets: new Map(), duplicates: [], unfilled: [], interpolated: [] };
+  const text = normalize(raw);
+  const walk: Walk = { env, offsets: new Map(), duplicates: [], invalid: [], interpolated: [] };
   const offsetAt = (path: Path): number =>
     path.length === 0 ? 0 : (walk.offsets.get(JSON.stringify(path)) ?? offsetAt(path.slice(0, -1)));
   const { tree, problems } = parse(text, walk);

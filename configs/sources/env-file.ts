@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { parseEnv } from 'node:util';
 import { lookUp, VARIABLES } from './environment.js';
 import { ConfigError, show } from '../problem.js';
-import { quoteFault } from './readable.js';
+import { quoteProblem } from './normalize.js';
 import { decodeText, readTextFile } from '../system/text.js';
 
 /** The environment of the process, extended by a file. */
-export interface Environment {
+interface Environment {
   readonly variables: NodeJS.ProcessEnv;
   /** The position of each variable of the file, for messages: `.env:3: NODE_ADDR`. */
   readonly origins: ReadonlyMap<string, string>;
@@ -21,16 +21,16 @@ export interface Environment {
 }
 
 const REMEDY = 'give --env-file a file with a line NAME=value for each variable';
-const isOurs = (name: string): boolean => VARIABLES.has(name);
+const isKnown = (name: string): boolean => VARIABLES.has(name);
 
-function faultOf(name: string, text: string | undefined): string | undefined {
+function lineProblem(name: string, text: string | undefined): string | undefined {
   if (text === undefined) return `write ${name}=value`;
-  const fault = quoteFault(text);
-  if (fault !== undefined) return fault;
+  const problem = quoteProblem(text);
+  if (problem !== undefined) return problem;
   return /^["'`]/.test(text) ? `${show(text)} has no closing quote; add it on this line` : undefined;
 }
 
-/** The file may also be for other programs: only lines with our variables can be invalid. */
+/** The file may be shared with other programs: only lines with known variables can be invalid. */
 function readVariables(path: string) {
   const problems: string[] = [];
   const lines = readTextFile(path, REMEDY).split(/\r\n|\n|\r/);
@@ -40,15 +40,15 @@ function readVariables(path: string) {
     const name = /^\s*(?:(?:export|set|env)\s+)?["']?(\w+)/i.exec(line)?.[1] ?? '';
     const text = key === name ? value : undefined;
     const from = `${path}:${index + 1}: ${name}`;
-    const fault = isOurs(name) ? faultOf(name, text) : undefined;
-    if (fault !== undefined) problems.push(`${from}: ${fault}`);
+    const problem = isKnown(name) ? lineProblem(name, text) : undefined;
+    if (problem !== undefined) problems.push(`${from}: ${problem}`);
     return text === undefined ? [] : [{ name, text, from }];
   });
   if (problems.length > 0) throw new ConfigError(problems);
   return variables;
 }
 
-/** The `.env` of a directory if it sets one of these variables; else it is another program's. */
+/** The `.env` of a directory if it sets one of these variables; if not, it is another program's. */
 export function findDotEnv(directory: string, names: readonly string[]): string | undefined {
   const path = join(directory, '.env');
   // A directory of that name is usually a Python virtual environment.
@@ -79,12 +79,12 @@ export function withEnvFile(env: NodeJS.ProcessEnv, path: string | undefined): E
   const variables = readVariables(path);
   const used = variables.filter(({ name }) => lookUp(env, name) === undefined);
   const list = (some: typeof variables): string =>
-    [...new Set(some.map(({ name }) => name).filter(isOurs))].join(', ');
-  const left = list(variables.filter((variable) => !used.includes(variable)));
+    [...new Set(some.map(({ name }) => name).filter(isKnown))].join(', ');
+  const overridden = list(variables.filter((variable) => !used.includes(variable)));
   const note = `read from ${path}: ${list(used) || 'nothing'}`;
   return {
     variables: { ...env, ...Object.fromEntries(used.map(({ name, text }) => [name, text])) },
     origins: new Map(used.map(({ name, from }) => [name, from])),
-    notes: [left === '' ? note : `${note}; set in the environment already: ${left}`],
+    notes: [overridden === '' ? note : `${note}; set in the environment already: ${overridden}`],
   };
 }

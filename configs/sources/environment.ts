@@ -14,7 +14,7 @@ export interface Override {
 }
 
 /** A list of peers as text; see `peers.ts`. */
-export interface GivenPeers extends Override {
+export interface PeerList extends Override {
   readonly value: string;
   /** The list has HTTP addresses of peers whose ids are unknown. */
   readonly areUrls: boolean;
@@ -24,7 +24,7 @@ export interface GivenPeers extends Override {
 export interface Overrides {
   readonly overrides: readonly Override[];
   readonly problems: readonly Problem[];
-  readonly peers: GivenPeers | undefined;
+  readonly peers: PeerList | undefined;
 }
 
 /** Variables that describe one node, each with its older names: the first that is set counts. */
@@ -47,7 +47,7 @@ export const VARIABLES: ReadonlySet<string> = new Set([
 ]);
 
 /** Variables whose value may contain any character. */
-const PATHS: ReadonlySet<string> = new Set(['KV_DATA_DIR', 'WAL_DIR']);
+const PATH_VARIABLES: ReadonlySet<string> = new Set(['KV_DATA_DIR', 'WAL_DIR']);
 
 /**
  * The value of a variable; undefined if it is unset or empty, since containers often pass on empty
@@ -56,13 +56,13 @@ const PATHS: ReadonlySet<string> = new Set(['KV_DATA_DIR', 'WAL_DIR']);
 function textOf(env: NodeJS.ProcessEnv, name: string): string | undefined {
   // A file may name a variable `constructor`, which every object inherits.
   const whole = (Object.hasOwn(env, name) ? env[name]?.trim() : undefined) ?? '';
-  const text = PATHS.has(name) ? whole : whole.replace(/(^|\s+)#.*$/, '');
+  const text = PATH_VARIABLES.has(name) ? whole : whole.replace(/(^|\s+)#.*$/, '');
   // Kubernetes sets HTTP_PORT=tcp://10.0.0.1:80 if there is a service with the name `http`.
   if (name === 'HTTP_PORT' && text.startsWith('tcp://')) return undefined;
   return text === '' ? undefined : text;
 }
 
-/** The variable, under whichever of its names it is set. */
+/** Finds a variable under its current name, or an older one. */
 export function lookUp(
   env: NodeJS.ProcessEnv,
   variable: string,
@@ -74,15 +74,15 @@ export function lookUp(
   return undefined;
 }
 
-/** Variables whose text is the setting. */
-const TEXTS = {
+/** Variables whose value is used as it is. */
+const STRING_SETTINGS = {
   KV_NODE_ID: 'raft.nodeID',
   KV_RPC_ADDR: 'rpcAddr',
   KV_RAFT_ADDR: 'raft.bindAddr',
   KV_DATA_DIR: 'raft.dataDir',
 };
 /** In milliseconds, unless there is a unit. */
-const DURATIONS = {
+const DURATION_SETTINGS = {
   ELECTION_TIMEOUT_MIN: 'raft.electionTimeout[0]',
   ELECTION_TIMEOUT_MAX: 'raft.electionTimeout[1]',
   HEARTBEAT_INTERVAL: 'raft.heartbeatInterval',
@@ -101,8 +101,8 @@ function withPort(port: string, env: NodeJS.ProcessEnv, tree: unknown): ParseRes
 /**
  * The settings in the environment.
  *
- * @param tree - the settings of the file: `HTTP_PORT` keeps their host, and one election timeout
- * the other
+ * @param tree - the settings of the file: `HTTP_PORT` keeps their host, and setting one election
+ * timeout keeps the other
  * @param origins - positions of variables that come from a file
  */
 export function environmentOverrides(
@@ -112,10 +112,10 @@ export function environmentOverrides(
 ): Overrides {
   const overrides: Override[] = [];
   const problems: Problem[] = [];
-  const fromOf = (name: string): string => origins.get(name) ?? `environment ${name}`;
+  const originOf = (name: string): string => origins.get(name) ?? `environment ${name}`;
   const put = (setting: string, value: unknown, name: string): void =>
-    void overrides.push({ path: pathOf(setting), value, from: fromOf(name) });
-  for (const [variable, setting] of Object.entries(TEXTS)) {
+    void overrides.push({ path: pathOf(setting), value, from: originOf(name) });
+  for (const [variable, setting] of Object.entries(STRING_SETTINGS)) {
     const found = lookUp(env, variable);
     if (found !== undefined) put(setting, found.text, found.name);
   }
@@ -123,18 +123,18 @@ export function environmentOverrides(
   if (http !== undefined) {
     const address = http.name === 'HTTP_PORT' ? withPort(http.text, env, tree) : good(http.text);
     if (address.ok) put('httpAddr', address.value, http.name);
-    else problems.push({ path: ['httpAddr'], message: address.problem, from: fromOf(http.name) });
+    else problems.push({ path: ['httpAddr'], message: address.problem, from: originOf(http.name) });
   }
   const election = lookUp(env, 'ELECTION_TIMEOUT_MIN') ?? lookUp(env, 'ELECTION_TIMEOUT_MAX');
   if (election !== undefined && (getAt(tree, pathOf('raft.electionTimeout')) ?? undefined) === undefined)
     put('raft.electionTimeout', [...DEFAULTS.raft.electionTimeoutMs], election.name);
-  for (const [variable, setting] of Object.entries(DURATIONS)) {
+  for (const [variable, setting] of Object.entries(DURATION_SETTINGS)) {
     const text = textOf(env, variable);
     if (text !== undefined) put(setting, /^\d+$/.test(text) ? Number(text) : text, variable);
   }
   const found = lookUp(env, 'KV_PEERS');
   const peers = found && {
-    ...{ path: pathOf('cluster.peers'), value: found.text, from: fromOf(found.name) },
+    ...{ path: pathOf('cluster.peers'), value: found.text, from: originOf(found.name) },
     areUrls: found.name === 'PEER_URLS',
   };
   return { overrides, problems, peers };

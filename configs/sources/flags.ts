@@ -29,7 +29,7 @@ export function flagOverrides({ id, listen, peers, join, dataDir }: Flags): Over
     ['--data-dir', 'raft.dataDir', dataDir],
     ['--join', 'cluster.join', join === undefined ? undefined : items(join)],
   ] as const;
-  // Whoever joins has no peers.
+  // A node that joins has no initial voters, so `--join` empties the list.
   const [flag, value] = peers === undefined ? ['--join', join && ''] : ['--peers', peers];
   return {
     overrides: given.flatMap(([option, setting, text]) =>

@@ -30,7 +30,7 @@ export function interpolate(text: string, env: NodeJS.ProcessEnv): ParseResult<s
 }
 
 /** Escapes text so that {@link interpolate} does not change it. */
-export function withoutReferences(text: string): string {
+export function escapeReferences(text: string): string {
   // A function, since `$$` in a replacement string would become one `$`.
   return text.replaceAll('${', () => '$${');
 }

@@ -17,11 +17,11 @@ import {
   type Address,
 } from '../address.js';
 import type { Config, Peer } from '../config.js';
-import type { GivenPeers } from './environment.js';
+import type { PeerList } from './environment.js';
 import { bad, good, pathOf, show, type ParseResult, type Problem } from '../problem.js';
 import { getAt, withValueAt } from '../tree.js';
 
-/** What stands between commas. */
+/** Splits a comma-separated list, without blank items. */
 export function items(text: string): string[] {
   return text
     .split(',')
@@ -33,14 +33,14 @@ export function items(text: string): string[] {
 function readItems<T>(text: string, read: (item: string) => ParseResult<T>): ParseResult<readonly T[]> {
   const values = new Set<T>();
   for (const item of items(text)) {
-    const reading = read(item);
-    if (!reading.ok) return reading;
-    values.add(reading.value);
+    const result = read(item);
+    if (!result.ok) return result;
+    values.add(result.value);
   }
   return good([...values]);
 }
 
-function onOnePort(id: string, address: string): Peer {
+function singlePortPeer(id: string, address: string): Peer {
   return { id, raft: address, rpc: address, http: address };
 }
 
@@ -49,7 +49,7 @@ function readPeer(item: string): ParseResult<Peer> {
   const [, id = '', addresses] = /^([^=]+)=(.*)$/s.exec(item) ?? [];
   if (addresses === undefined) return bad(`${show(item)} is not a peer; ${usage}`);
   const [raft = '', rpc, http, ...rest] = addresses.split('|').map((address) => address.trim());
-  if (rpc === undefined) return good(onOnePort(id.trim(), raft));
+  if (rpc === undefined) return good(singlePortPeer(id.trim(), raft));
   if (http === undefined || rest.length > 0)
     return bad(`${show(item)} has neither one address nor three; ${usage}`);
   return good({ id: id.trim(), raft, rpc, http });
@@ -74,7 +74,7 @@ function readPeerUrl(item: string): ParseResult<string> {
 /**
  * Parses `1`, `node2` or `kv-0`; not `node02`, since the ids of the other nodes would be ambiguous.
  */
-function numbered(id: string): { readonly prefix: string; readonly number: number } | undefined {
+function splitNumber(id: string): { readonly prefix: string; readonly number: number } | undefined {
   const [, prefix = '', digits = ''] = /^(.*?)(0|[1-9]\d{0,3})$/.exec(id) ?? [];
   return digits === '' || prefix.endsWith('0') ? undefined : { prefix, number: Number(digits) };
 }
@@ -100,7 +100,7 @@ function positionOf(list: readonly string[], listen: Address | undefined, id: st
     possible,
     possible.filter(({ host }) => labelOf(host) === id),
     possible.filter(({ host }) => isThisMachine(host)),
-    possible.filter(({ index }) => index + 1 === numbered(id)?.number),
+    possible.filter(({ index }) => index + 1 === splitNumber(id)?.number),
   ];
   return choices.find(({ length }) => length === 1)?.[0]?.index ?? -1;
 }
@@ -112,19 +112,17 @@ function positionOf(list: readonly string[], listen: Address | undefined, id: st
 function idsOf(list: readonly string[], position: number, id: string): readonly string[] | undefined {
   const labels = list.map((address) => labelOf(parseAddress(address).host) ?? '');
   if (labels[position] === id && new Set(labels).size === labels.length) return labels;
-  const { prefix, number } = numbered(id) ?? { prefix: '', number: NaN };
+  const { prefix, number } = splitNumber(id) ?? { prefix: '', number: NaN };
   const first = number - position;
   return first === 0 || first === 1 ? list.map((_, index) => `${prefix}${first + index}`) : undefined;
 }
 
 /** The settings with the peers of a list. */
-export interface WithPeers {
+interface WithPeers {
   readonly tree: unknown;
-  /** HTTP addresses of nodes that are to be asked for their ids. */
+  /** HTTP addresses of nodes that must be asked for their ids. */
   readonly peerUrls: readonly string[];
-  /**
-   * The address for clients, if it is not in the list: the cluster is informed once the node runs.
-   */
+  /** The address for clients, if it is not in the list; it is announced once the node runs. */
   readonly announced?: Pick<Config, 'advertisedHttpAddr'>;
   /** For the log. */
   readonly notes: readonly string[];
@@ -141,8 +139,8 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
   if (typeof id !== 'string')
     return good({ tree: withValue(tree, ['cluster.peers', []]), peerUrls: urls, notes: [] });
   const addressAt = (setting: string): string | undefined => {
-    const reading = readAddress(getAt(tree, pathOf(setting)));
-    return reading.ok ? formatAddress(reading.value) : undefined;
+    const result = readAddress(getAt(tree, pathOf(setting)));
+    return result.ok ? formatAddress(result.value) : undefined;
   };
   const bindAddr = addressAt('raft.bindAddr');
   const position = positionOf(list, bindAddr === undefined ? undefined : parseAddress(bindAddr), id);
@@ -155,8 +153,8 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
   const listen = bindAddr ?? own;
   const httpAddr = addressAt('httpAddr') ?? listen;
   if ((addressAt('rpcAddr') ?? listen) !== listen || (ids === undefined && httpAddr !== listen))
-    return bad('the list has one address a node, which has several here; write id=raft|rpc|http');
-  const peers = (ids ?? []).map((name, index) => onOnePort(name, list[index] ?? ''));
+    return bad('the list has one address per node, but this node has several; write id=raft|rpc|http');
+  const peers = (ids ?? []).map((name, index) => singlePortPeer(name, list[index] ?? ''));
   const peerUrls = ids === undefined ? urls.filter((_, index) => index !== position) : [];
   const advertised = { 'raft.advertisedAddr': own, advertisedRpcAddr: own, advertisedHttpAddr: own };
   const settings = {
@@ -179,29 +177,29 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
   });
 }
 
-function read(tree: unknown, { value: text, from, areUrls }: GivenPeers): ParseResult<WithPeers> {
-  const result = (peers: readonly Peer[], peerUrls: readonly string[]): ParseResult<WithPeers> =>
+function read(tree: unknown, { value: text, from, areUrls }: PeerList): ParseResult<WithPeers> {
+  const replacePeers = (peers: readonly Peer[], peerUrls: readonly string[]): ParseResult<WithPeers> =>
     good({ tree: withValue(tree, ['cluster.peers', peers]), peerUrls, notes: [] });
   if (areUrls) {
     const urls = readItems(text, readPeerUrl);
-    return urls.ok ? result([], urls.value) : urls;
+    return urls.ok ? replacePeers([], urls.value) : urls;
   }
   const addresses = readItems(text, (item) => readReachableAddress(item, false));
   if (addresses.ok && addresses.value.length > 0) return withAddresses(tree, addresses.value, from);
   const peers = readPeers(text);
-  return peers.ok ? result(peers.value, []) : peers;
+  return peers.ok ? replacePeers(peers.value, []) : peers;
 }
 
-/** Replaces the text of a list in the settings. */
+/** Parses the list of peers, if there is one, and puts the result into the settings. */
 export function withPeers(
   tree: unknown,
-  given: GivenPeers | undefined,
+  given: PeerList | undefined,
 ): WithPeers & { readonly problems: readonly Problem[] } {
   const none = { peerUrls: [], notes: [], problems: [] };
   if (given === undefined) return { ...none, tree };
-  const reading = read(tree, given);
-  if (reading.ok) return { ...none, ...reading.value };
+  const result = read(tree, given);
+  if (result.ok) return { ...none, ...result.value };
   const { path, from } = given;
-  const problems = [{ path, message: reading.problem, from }];
+  const problems = [{ path, message: result.problem, from }];
   return { ...none, tree: withValueAt(tree, path, []), problems };
 }

@@ -5,8 +5,8 @@ import { decodeText } from './text.js';
 const BEGIN = '-----BEGIN ';
 
 /**
- * A file of certificates or a key, in PEM as TLS reads it. Windows also saves PEM as UTF-16, and
- * certificates in DER.
+ * Reads certificates or a key as PEM, which TLS needs. Also accepts what Windows saves: PEM in
+ * UTF-16, and certificates in DER.
  *
  * @throws Error
  */
@@ -25,7 +25,7 @@ export function readPem(file: string): Buffer {
 }
 
 /**
- * The PEM file of certificate authorities. TLS would ignore a file without any.
+ * Reads CA certificates. Refuses a file without any, which TLS would silently ignore.
  *
  * @throws Error
  */

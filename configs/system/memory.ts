@@ -1,21 +1,19 @@
-/** How much memory there is to use. */
+/** Sizes of caches and buffers, derived from the available memory. */
 
 import { totalmem } from 'node:os';
 
 const MIB = 1024 * 1024;
 const CACHE_BYTES_MIN = 64 * MIB;
 const CACHE_BYTES_MAX = 2048 * MIB;
-/** Of the memory: the system needs the rest for its cache of files, which the engine lives on. */
+/** Fraction of the memory. The rest is left to the page cache, which the engine relies on. */
 const CACHE_SHARE = 1 / 8;
 
-/** Two of them are in use while one is written to a table file. */
+/** Fraction of the memory. Two memtables are in use while one is flushed. */
 const WRITE_BUFFER_SHARE = 1 / 128;
 const WRITE_BUFFER_BYTES_MIN = 32 * MIB;
-/** A start fills it again from the engine's write-ahead log, which takes seconds. */
+/** A start replays the engine's write-ahead log into the memtable, which takes seconds. */
 const WRITE_BUFFER_BYTES_MAX = 128 * MIB;
-/**
- * Of the disk: until a memtable is full, the engine's write-ahead log keeps deleted values, too.
- */
+/** Fraction of the disk: the write-ahead log keeps deleted values until the memtable is full. */
 const WRITE_BUFFER_DISK_SHARE = 1 / 32;
 
 /** What `limits.cacheBytes: auto` stands for, in whole MiB. */
@@ -30,7 +28,7 @@ export function writeBufferBytes(diskBytes: number, memoryBytes = availableMemor
 }
 
 function availableMemory(): number {
-  // Without a limit it is 0, or more than there is.
+  // Without a limit this is 0, or more than the machine has.
   const limit = process.constrainedMemory();
   return Math.min(totalmem(), limit > 0 ? limit : Infinity);
 }

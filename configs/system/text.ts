@@ -1,12 +1,12 @@
 /** Reads text files in the encodings that editors use. */
 
 import { readFileSync } from 'node:fs';
-import { bad, ConfigError, good, type ParseResult } from '../problem.js';
+import { bad, ConfigError, good, messageOf, type ParseResult } from '../problem.js';
 
 /**
- * Byte order marks (Unicode 15.0, §23.8). UTF-32 first, since its mark starts like that of UTF-16.
+ * Byte order marks (Unicode 15.0, §23.8). UTF-32 first, since its BOM starts like that of UTF-16.
  */
-const MARKS: readonly (readonly [mark: readonly number[], encoding: string])[] = [
+const BOMS: readonly (readonly [bom: readonly number[], encoding: string])[] = [
   [[0xff, 0xfe, 0x00, 0x00], 'UTF-32'],
   [[0x00, 0x00, 0xfe, 0xff], 'UTF-32'],
   [[0xef, 0xbb, 0xbf], 'utf-8'],
@@ -14,10 +14,10 @@ const MARKS: readonly (readonly [mark: readonly number[], encoding: string])[] =
   [[0xfe, 0xff], 'utf-16be'],
 ];
 
-/** Without a mark, UTF-16 is detected by the zero bytes of ASCII characters, absent in UTF-8. */
+/** Without a BOM, UTF-16 is detected by the zero bytes of ASCII characters, absent in UTF-8. */
 function encodingOf(bytes: Uint8Array): string {
-  const marked = MARKS.find(([mark]) => mark.every((byte, index) => bytes[index] === byte));
-  if (marked !== undefined) return marked[1];
+  const match = BOMS.find(([bom]) => bom.every((byte, index) => bytes[index] === byte));
+  if (match !== undefined) return match[1];
   if (bytes.length < 2 || bytes.length % 2 !== 0) return 'utf-8';
   if (bytes[0] !== 0 && bytes[1] === 0) return 'utf-16le';
   return bytes[0] === 0 && bytes[1] !== 0 ? 'utf-16be' : 'utf-8';
@@ -52,7 +52,7 @@ function reasonOf(error: unknown): string {
   if (code === 'ENOENT') return 'there is no such file';
   if (code === 'EISDIR') return 'it is a directory';
   if (code === 'EACCES') return 'permission is denied';
-  return error instanceof Error ? error.message : String(error);
+  return messageOf(error);
 }
 
 /**

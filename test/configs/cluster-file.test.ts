@@ -3,7 +3,7 @@ import type { Config } from '../../configs/config.js';
 import { loadConfig } from '../../configs/load.js';
 import { fileWith, load, refused } from './fixture.js';
 
-/** The form in which users of an older manager have it. */
+/** One file for all nodes and the manager. */
 const CLUSTER = {
   nodes: [
     { id: 1, rpcAddr: '127.0.0.1:8001', httpAddr: '127.0.0.1:9001', pprofAddr: '127.0.0.1:6061' },

@@ -8,7 +8,7 @@ import { gatewaySettings } from '../../gateway/settings.js';
 type Env = Record<string, string>;
 
 const nodeOf = (env: Env): Config => loadNodeConfig({}, env, '/nowhere');
-const places = ({ cluster }: Config) => cluster.peers.map(({ id, http }) => `${id} ${http}`);
+const peerAddresses = ({ cluster }: Config) => cluster.peers.map(({ id, http }) => `${id} ${http}`);
 
 interface Compose {
   readonly services: Record<string, { readonly environment: Env; readonly command?: readonly string[] }>;
@@ -28,7 +28,7 @@ test('compose.yaml: three nodes that know each other by name, and a gateway to t
     ['node1', 'node2', 'node3'],
   );
   for (const node of nodes)
-    t.deepEqual(places(node), ['node1 node1:8080', 'node2 node2:8080', 'node3 node3:8080']);
+    t.deepEqual(peerAddresses(node), ['node1 node1:8080', 'node2 node2:8080', 'node3 node3:8080']);
   const { client, listen } = gatewaySettings({}, gateway!.environment, '/nowhere');
   t.deepEqual(client.endpoints, ['http://node1:8080', 'http://node2:8080', 'http://node3:8080']);
   t.is(listen.port, 8080);
@@ -58,7 +58,7 @@ test('the StatefulSet: pods are nodes with their own names', (t) => {
     const node = nodeOf(Object.fromEntries(env.map(({ name, value = pod }) => [name, value])));
     t.is(node.raft.nodeID, pod);
     t.deepEqual(
-      places(node),
+      peerAddresses(node),
       pods.map((name) => `${name} ${name}.${spec.serviceName}:8080`),
     );
   }
@@ -66,7 +66,7 @@ test('the StatefulSet: pods are nodes with their own names', (t) => {
 
 test('.env.example works unchanged', (t) => {
   const node = loadNodeConfig({ envFile: '.env.example' }, {}, '/nowhere');
-  t.deepEqual(places(node), ['1 localhost:50051', '2 localhost:50052', '3 localhost:50053']);
+  t.deepEqual(peerAddresses(node), ['1 localhost:50051', '2 localhost:50052', '3 localhost:50053']);
   t.is(node.raft.dataDir, 'data/1');
   t.deepEqual(node.raft.electionTimeoutMs, [150, 300]);
 });

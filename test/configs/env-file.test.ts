@@ -27,7 +27,7 @@ function problems(t: ExecutionContext, text: string | Buffer, env: NodeJS.Proces
   return error.problems.map((problem) => problem.replaceAll(envFile, 'F'));
 }
 
-const places = (config: Config) => [
+const addresses = (config: Config) => [
   config.raft.bindAddr,
   config.rpcAddr,
   config.httpAddr,
@@ -38,12 +38,12 @@ test('a file of variables configures a node, with or without comments after valu
   const envFile = fileWith(t, FILE, 'node.env');
   const first = loadNodeConfig({ envFile }, {}, '/');
   t.is(first.raft.nodeID, '1');
-  t.deepEqual(new Set(places(first)), new Set(['localhost:50051']));
+  t.deepEqual(new Set(addresses(first)), new Set(['localhost:50051']));
   t.deepEqual(first.raft.electionTimeoutMs, [200, 400]);
   t.is(first.raft.heartbeatIntervalMs, 60);
   t.regex(first.notes[0]!, /^read from .*node\.env: NODE_ID, NODE_ADDR, CLUSTER_NODES, .*GATEWAY_ADDR$/);
   const second = loadNodeConfig({ envFile }, { NODE_ID: '2', NODE_ADDR: 'localhost:50052' }, '/');
-  t.deepEqual(new Set(places(second)), new Set(['localhost:50052']));
+  t.deepEqual(new Set(addresses(second)), new Set(['localhost:50052']));
   t.deepEqual(second.cluster, first.cluster);
   t.deepEqual(
     first.cluster.peers.map(({ id, http }) => `${id} ${http}`),

@@ -254,7 +254,7 @@ test('the heartbeat interval is at most half of the shortest election timeout', 
   );
 });
 
-test('previous values are kept where clients of etcd expect them, unless the file says otherwise', (t) => {
+test('previous values are kept if the etcd API is enabled, unless the file says otherwise', (t) => {
   const previousValues = (text: string): boolean =>
     load(t, `raft: { nodeID: n1 }\n${text}`).watch.previousValues;
   t.false(previousValues('watch: { previousValues: auto }'));

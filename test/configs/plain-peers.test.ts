@@ -5,7 +5,7 @@ import { problemsOf } from './fixture.js';
 
 const LIST = ['h1:5', 'h2:5', 'h3:5'];
 
-/** What a node makes of the list that has this id, and listens there. */
+/** The configuration of a node with this list of peers, id and listen address. */
 const of = (list: readonly string[], id: string, listen?: string) =>
   loadConfig(undefined, { NODE_ID: id, NODE_ADDR: listen, CLUSTER_NODES: list.join() });
 
@@ -62,7 +62,7 @@ test('a separate HTTP port is announced, since the list can’t contain it', (t)
     'clients reach this node at h1:5',
   ]);
   const several =
-    'environment CLUSTER_NODES: cluster.peers: the list has one address a node, which has several here; write id=raft|rpc|http';
+    'environment CLUSTER_NODES: cluster.peers: the list has one address per node, but this node has several; write id=raft|rpc|http';
   t.deepEqual(problemsOf(t, undefined, { ...env, KV_RPC_ADDR: 'h1:6' }), [several]);
   t.deepEqual(problemsOf(t, undefined, { ...env, NODE_ID: 'ann', HTTP_PORT: '80' }), [several]);
 });

@@ -121,7 +121,7 @@ test('timing relations', (t) => {
       'set heartbeatInterval to 49ms or less, or electionTimeout to 100ms or more',
   ]);
   t.deepEqual(refused(t, 'raft: { nodeID: n1, electionTimeout: [300, 150] }'), [
-    'F:1:21: raft.electionTimeout: the shortest, 300ms, is above the longest, 150ms; exchange or correct them',
+    'F:1:21: raft.electionTimeout: the shortest, 300ms, is above the longest, 150ms; swap or correct them',
   ]);
   t.deepEqual(refused(t, 'raft: { nodeID: n1, electionTimeout: 150 }'), [
     'F:1:21: raft.electionTimeout: takes two durations, the shortest and the longest; write ["150ms", "300ms"]',
@@ -171,7 +171,7 @@ test('credentials', (t) => {
   const digest = 'a'.repeat(64);
   const secret = 'peerSecret: 0123456789abcdef';
   t.deepEqual(refused(t, `${ID}auth: { clients: [{ name: a, sha256: ${digest}, rights: read }] }\n`), [
-    'F:2:1: auth.peerSecret: is needed beside auth.clients, since anybody who reaches rpcAddr may write without it; give every node the same: openssl rand -hex 32',
+    'F:2:1: auth.peerSecret: is required with auth.clients, since anybody who reaches rpcAddr may write without it; give every node the same: openssl rand -hex 32',
   ]);
   t.deepEqual(refused(t, `${ID}auth: { ${secret}, clients: [{ name: a, rights: read }] }\n`), [
     'F:2:49: auth.clients[0]: a takes one of token and sha256; give the sha256 of its token',
@@ -188,10 +188,10 @@ test('credentials', (t) => {
   t.regex(short, /^F:2:9: auth.peerSecret: is not a secret of 16 to 1024 letters/);
   t.notRegex(short, /hunter2/);
   t.deepEqual(refused(t, `${ID}tls: { keyFile: k.pem }\n`), [
-    'F:2:8: tls.keyFile: needs tls.certFile beside it; give both, or none',
+    'F:2:8: tls.keyFile: needs tls.certFile as well; give both, or none',
   ]);
   t.deepEqual(refused(t, `${ID}tls: { caFile: k.pem }\n`), [
-    'F:2:8: tls.caFile: needs tls.certFile and tls.keyFile beside it, of this node',
+    'F:2:8: tls.caFile: needs tls.certFile and tls.keyFile of this node as well',
   ]);
 });
 

@@ -1,7 +1,4 @@
-/**
- * Corrects harmless traces of editors and word processors in a file, and detects those that make it
- * invalid.
- */
+/** Removes harmless artifacts of editors and word processors, and detects the harmful ones. */
 
 import type { Problem } from '../problem.js';
 
@@ -10,8 +7,8 @@ const STRING_OR_COMMENT = /"(?:[^"\\\n]|\\.)*"|\/\/.*|\/\*[^]*?\*\//g;
 /** At the start of a line, or after an indicator of YAML. */
 const NO_BREAK_SPACE = /(?<=^[ \u00a0]*|[:,[{-][ \u00a0]*)\u00a0/gm;
 
-/** The text in valid YAML; every character keeps its position. */
-export function readable(text: string): string {
+/** Replaces lone CRs, no-break spaces and comments in JSON; every character keeps its position. */
+export function normalize(text: string): string {
   const lines = text.replace(/\r(?!\n)/g, '\n').replace(NO_BREAK_SPACE, ' ');
   if (!JSON_START.test(lines)) return lines;
   // JSON with JavaScript comments, as some editors write it.
@@ -26,7 +23,7 @@ const CAUSES: readonly (readonly [pattern: RegExp, message: string])[] = [
 ];
 
 /** Finds the cause of a syntax error that the parser reports elsewhere. */
-export function causeIn(text: string): Problem | undefined {
+export function findSyntaxCause(text: string): Problem | undefined {
   for (const [pattern, message] of CAUSES) {
     const found = pattern.exec(text);
     if (found !== null) return { path: [], message, offset: found.index + found[0].search(/\S|\t/) };
@@ -36,8 +33,8 @@ export function causeIn(text: string): Problem | undefined {
 
 const TYPOGRAPHIC_QUOTE = /[\u2018-\u201f\u00ab\u00bb]/;
 
-/** What is wrong with a value that has typographic quotes. */
-export function quoteFault(text: string): string | undefined {
+/** The problem with a value in typographic quotes; undefined if it has none. */
+export function quoteProblem(text: string): string | undefined {
   return TYPOGRAPHIC_QUOTE.test(text.charAt(0)) || TYPOGRAPHIC_QUOTE.test(text.slice(-1))
     ? `has typographic quotes (${text.slice(0, 60)}); write plain ones, or none`
     : undefined;
