@@ -1,11 +1,11 @@
 /**
- * For HEALTHCHECK: whether the node, or the gateway, of this container lives. HEALTH_URL names
- * another port, or https.
+ * For HEALTHCHECK: checks that the node or gateway in this container is alive. Set HEALTH_URL for
+ * another port, or for https.
  */
 
 import { hostname } from 'node:os';
 
-// Where it listens on the container's own name alone, localhost is not answered.
+// A node that only listens on the container's host name does not answer on localhost.
 const urls = process.env.HEALTH_URL
   ? [process.env.HEALTH_URL]
   : ['127.0.0.1', hostname()].map((host) => `http://${host}:8080/livez`);
