@@ -23,7 +23,7 @@ import { EventLog, recordLogLine } from './observability/event-log.js';
 import { ListenError } from './startup/addresses.js';
 import { DepartedError } from './startup/cluster/find-cluster.js';
 import { isName } from './access/records.js';
-import { addAdmin } from './startup/data/new-admin.js';
+import { addAdmin } from './startup/data/add-admin.js';
 import { forceNewCluster } from './startup/data/force-new-cluster.js';
 import type { RunningServer } from './startup/stages/run.js';
 import { startServer } from './startup/start.js';
@@ -57,14 +57,15 @@ Examples:
   kv-server --config cluster.json --id 1             node 1 of a file that all nodes share
   kv-server --config cluster.json --id 4 --join 127.0.0.1:8001
                                                      a fourth node, while the cluster runs
-  kv-server --config configs/config1.yaml --check    validate the file, print what it amounts to
+  kv-server --config configs/config1.yaml --check    validate the file, print the effective settings
   kv-server --id n1 --listen 127.0.0.1:9101 --data-dir data/n1 \\
             --peers n1=127.0.0.1:9101,n2=127.0.0.1:9102,n3=127.0.0.1:9103
 
-Every key of the file is explained in configs/default.yaml. KV_NODE_ID, KV_HTTP_ADDR, KV_RPC_ADDR, KV_RAFT_ADDR,
-KV_DATA_DIR and KV_PEERS override the file. Without --config, --listen and --peers, a .env in this folder that sets NODE_ID is read, too.
+configs/default.yaml explains every key. KV_NODE_ID, KV_HTTP_ADDR, KV_RPC_ADDR, KV_RAFT_ADDR,
+KV_DATA_DIR and KV_PEERS override the file. Without --config, --listen and --peers, a .env in the
+working directory is read, too, if it sets NODE_ID.
 
-SIGHUP has a running node read its configuration again: tokens, peer secret, certificates, encryption
+SIGHUP reloads the configuration of a running node: tokens, peer secret, certificates, encryption
 key, CORS, log level, limits.
 
 Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration or usage, 2 the data directory can't be used,
@@ -75,11 +76,11 @@ function parseArguments(version: string): Options {
     .description('One node of quorumkv, a distributed key-value store on Raft.')
     .version(version)
     .option('-c, --config <file>', 'configuration file, YAML or JSON')
-    .option('--env-file <file>', 'variables for this node, a line NAME=value each, such as a .env')
+    .option('--env-file <file>', 'environment variables for this node, one NAME=value per line')
     .option('--check', 'validate the configuration, print it with every default filled in, and exit')
     .option('--id <id>', "this node's id")
     .option('--listen <host:port>', 'one address for clients, control plane and consensus')
-    .option('--peers <list>', 'the first voters, this node among them: n1=host:port,n2=host:port')
+    .option('--peers <list>', 'the initial voters, including this node: n1=host:port,n2=host:port')
     .option('--join <list>', 'join a running cluster, by the rpc addresses of members: host:port,host:port')
     .option('--data-dir <dir>', 'where this node keeps its data')
     .option(
@@ -92,7 +93,7 @@ function parseArguments(version: string): Options {
     )
     .option(
       '--add-admin <name>',
-      'make a user who may do everything, print a token for it, and exit; the node may run, or be started later',
+      'create an administrator, print its token, and exit; the node may be running, or be started later',
     )
     .allowExcessArguments(false)
     .showHelpAfterError('(kv-server --help shows the options)')
@@ -107,15 +108,13 @@ function packageVersion(): string {
   return (JSON.parse(manifest) as { readonly version: string }).version;
 }
 
-/** One line on standard error: what is wrong, where, and what to do. */
-function complain(error: unknown): void {
+/** Prints to standard error what is wrong, where, and what to do. */
+function printError(error: unknown): void {
   const remedy = error instanceof StorageError && error.fault === 'write' ? `; ${DISK_REMEDY}` : '';
   for (const line of linesOf(error)) process.stderr.write(`kv-server: ${line}${remedy}\n`);
 }
 
-/**
- * The remedy for any failed write. Acknowledged writes are on this disk, or on those of the others.
- */
+/** The remedy for any failed write. Acknowledged writes are safe on this disk or on other nodes. */
 const DISK_REMEDY = 'make room on that disk, or replace it, and start the node again';
 
 function exitCodeOf(error: unknown): number {
@@ -126,19 +125,19 @@ function exitCodeOf(error: unknown): number {
   return EXIT.bug;
 }
 
-/** Standard output. That its reader has exited (`| head`) is not an error. */
+/** Standard output. It is not an error if its reader exits (`| head`). */
 const output = new LogOutput();
 
-function loggerOf(config: Config): Logger {
+function createLogger(config: Config): Logger {
   const logger = pino({ base: { node: config.raft.nodeID } }, output);
   setLogLevel(logger, config);
   return logger;
 }
 
-/** Lines from `info` on are recorded as events, whatever the log level is. */
+/** Lines at `info` and above are recorded as events, whatever the log level is. */
 function setLogLevel(logger: Logger, { raft: { logLevel } }: Config): void {
-  output.leastLevel = pino.levels.values[logLevel] ?? Infinity;
-  logger.level = output.leastLevel > (pino.levels.values['info'] ?? 0) ? 'info' : logLevel;
+  output.minLevel = pino.levels.values[logLevel] ?? Infinity;
+  logger.level = output.minLevel > (pino.levels.values['info'] ?? 0) ? 'info' : logLevel;
 }
 
 /** With `npx`, one Ctrl-C may arrive twice: from the terminal, and forwarded by npm. */
@@ -157,23 +156,23 @@ class NodeProcess {
   constructor(config: Config, version: string) {
     this.#config = config;
     this.#version = version;
-    this.#logger = loggerOf(config);
+    this.#logger = createLogger(config);
     this.#events = new EventLog({
       node: config.raft.nodeID,
       now: Date.now,
-      failed: (error) => this.#logger.warn({ err: error }, 'the history of events is kept in memory only'),
+      failed: (error) => this.#logger.warn({ err: error }, 'the event history is kept in memory only'),
     });
     output.onLine = (line) => recordLogLine(this.#events, line);
     for (const note of config.notes) this.#logger.info(note);
-    process.on('uncaughtException', (error) => end(error, this.#logger));
-    process.on('unhandledRejection', (error) => end(error, this.#logger));
+    process.on('uncaughtException', (error) => crash(error, this.#logger));
+    process.on('unhandledRejection', (error) => crash(error, this.#logger));
   }
 
   async start(rejoin: boolean | readonly string[]): Promise<void> {
     const { signal } = this.#abort;
     const { httpAddr, rpcAddr, raft } = this.#config;
     const logger = this.#logger;
-    const fatal = (error: unknown): never => end(error, logger);
+    const fatal = (error: unknown): never => crash(error, logger);
     try {
       this.#running = await startServer({
         ...{ config: this.#config, version: this.#version, logger, rejoin, signal, fatal },
@@ -181,7 +180,7 @@ class NodeProcess {
         consoleDirectory: fileURLToPath(new URL('../ui/', import.meta.url)),
         opened: (properties) => (engineProperties = properties),
         departed: () => this.#leave(new DepartedError(this.#config)),
-        misplaced: (places) => void this.#restart(places),
+        onWrongCluster: (addresses) => void this.#restart(addresses),
       });
       logger.info(
         { http: httpAddr, rpc: rpcAddr, raft: raft.bindAddr, pid: process.pid },
@@ -212,19 +211,19 @@ class NodeProcess {
 
   /** Applies the settings that a running node can change. */
   reload(load: () => Config): void {
+    if (this.#running === undefined) {
+      this.#logger.warn('the configuration is not reloaded: the node is still starting');
+      return;
+    }
     try {
-      if (this.#running === undefined)
-        this.#logger.warn('the configuration is not read again: the node is still starting');
-      else {
-        const next = load();
-        this.#running.reload(next);
-        setLogLevel(this.#logger, next);
-      }
+      const next = load();
+      this.#running.reload(next);
+      setLogLevel(this.#logger, next);
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;
       this.#logger.error(
         { problems: error.problems },
-        `the configuration stays as it was: ${error.problems.join('; ')}`,
+        `the configuration is unchanged: ${error.problems.join('; ')}`,
       );
     }
   }
@@ -237,29 +236,29 @@ class NodeProcess {
     void this.#stop();
   }
 
-  async #restart(places: readonly string[]): Promise<void> {
+  async #restart(addresses: readonly string[]): Promise<void> {
     const running = this.#running;
     this.#running = undefined;
     await running?.stop();
-    await this.start(places);
+    await this.start(addresses);
   }
 
   async #stop(): Promise<void> {
     const running = this.#running;
-    // The node is still starting, which the same signal ends.
+    // The node is still starting; the abort signal ends that.
     if (running === undefined) return;
     this.#running = undefined;
-    const overdue = setTimeout(() => {
-      this.#logger.fatal('the node is killed, since its disk does not answer; what was acknowledged is kept');
+    const killTimer = setTimeout(() => {
+      this.#logger.fatal('the node is killed, since its disk does not answer; acknowledged writes are safe');
       // `exit` would wait for pending system calls.
       process.kill(process.pid, 'SIGKILL');
     }, STOP_MS_MAX);
     try {
       await running.stop();
-      clearTimeout(overdue);
+      clearTimeout(killTimer);
       await exit();
     } catch (error) {
-      end(error, this.#logger);
+      crash(error, this.#logger);
     }
   }
 }
@@ -269,7 +268,7 @@ class NodeProcess {
  * supervisors kill a process.
  */
 const STOP_MS_MAX = 9000;
-/** For the last lines of the log, if their reader is slow. */
+/** How long to wait for a slow reader of the last log lines. */
 const FLUSH_MS_MAX = 500;
 
 async function exit(): Promise<never> {
@@ -280,16 +279,15 @@ async function exit(): Promise<never> {
 /** The properties of the open databases. */
 let engineProperties: Storage['properties'] = () => [];
 
-/** Blocks the event loop. */
-function standStill(ms: number): void {
+function sleepSync(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
 /** Exits at once: after a failed write or a broken invariant, nothing may be acknowledged. */
-function end(error: unknown, logger: Logger): never {
+function crash(error: unknown, logger: Logger): never {
   logger.fatal({ err: error }, 'the node stops');
-  complain(error);
-  awaitIdleEngine(engineProperties, standStill);
+  printError(error);
+  awaitIdleEngine(engineProperties, sleepSync);
   process.exit(exitCodeOf(error));
 }
 
@@ -304,15 +302,28 @@ async function engineWarning(engine: EngineSetting): Promise<string | undefined>
   }
 }
 
-/** The token alone goes to standard output, for `KV_TOKEN=$(…)`. */
-async function tellNewAdmin({ raft }: Config, name: string): Promise<void> {
-  if (!isName(name)) throw new ConfigError([`--add-admin: ${name} is no name for a user`]);
-  const { token, isTaken } = await addAdmin(raft.dataDir, name);
+/** `--check`: reports what a start would refuse or warn about, and prints the settings. */
+async function checkConfig(config: Config): Promise<void> {
+  await readEncryptionKeys(config);
+  const warnings = [
+    electionWarning(config),
+    certificateWarning(readCredentials(config), Date.now()),
+    await engineWarning(config.storage.engine),
+  ];
+  for (const warning of warnings)
+    if (warning !== undefined) process.stderr.write(`kv-server: warning: ${config.source}: ${warning}\n`);
+  process.stdout.write(describeConfig(config));
+}
+
+/** `--add-admin`. Only the token goes to standard output, for `KV_TOKEN=$(…)`. */
+async function createAdmin({ raft }: Config, name: string): Promise<void> {
+  if (!isName(name)) throw new ConfigError([`--add-admin: ${name} is not a valid user name`]);
+  const { token, isActive } = await addAdmin(raft.dataDir, name);
   process.stdout.write(`${token}\n`);
-  const when = isTaken
-    ? 'may do everything from now on'
-    : 'may do everything once this node runs in its cluster';
-  process.stderr.write(`kv-server: ${name} ${when}; the token above is not shown again\n`);
+  const when = isActive ? 'now' : 'once this node runs in its cluster';
+  process.stderr.write(
+    `kv-server: ${name} is an administrator ${when}; the token above is not shown again\n`,
+  );
 }
 
 /** Called by `bin/kv-server.js`. Tests call it again in the same process after a clean stop. */
@@ -323,24 +334,14 @@ export async function main(): Promise<void> {
       check,
       rejoin = false,
       forceNewCluster: force,
-      addAdmin: newAdmin,
+      addAdmin: admin,
       ...inputs
     } = parseArguments(version);
     const load = (): Config => loadNodeConfig(inputs, process.env, process.cwd());
     const config = load();
-    if (check === true) {
-      // Reports what the start would refuse or warn about.
-      await readEncryptionKeys(config);
-      const warnings = [
-        electionWarning(config),
-        certificateWarning(readCredentials(config), Date.now()),
-        await engineWarning(config.storage.engine),
-      ];
-      for (const warning of warnings)
-        if (warning !== undefined) process.stderr.write(`kv-server: warning: ${config.source}: ${warning}\n`);
-      process.stdout.write(describeConfig(config));
-    } else if (force === true) await forceNewCluster(config, loggerOf(config));
-    else if (newAdmin !== undefined) await tellNewAdmin(config, newAdmin);
+    if (check === true) await checkConfig(config);
+    else if (force === true) await forceNewCluster(config, createLogger(config));
+    else if (admin !== undefined) await createAdmin(config, admin);
     else {
       const node = new NodeProcess(config, version);
       for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => node.stopOn(signal));
@@ -349,7 +350,7 @@ export async function main(): Promise<void> {
     }
   } catch (error) {
     if (error instanceof CommanderError) process.exit(error.exitCode === 0 ? EXIT.clean : EXIT.usage);
-    complain(error);
+    printError(error);
     process.exit(exitCodeOf(error));
   }
 }

@@ -6,14 +6,14 @@
 import type { Writable } from 'node:stream';
 
 /** Size of the lines that wait for the reader; further ones are dropped and counted. */
-const WAITING_BYTES_MAX = 1024 * 1024;
+const BUFFERED_BYTES_MAX = 1024 * 1024;
 
 export class LogOutput {
   readonly #out: Writable;
   #dropped = 0;
-  /** The lowest level that is written, as a number of pino. */
-  leastLevel = 0;
-  /** Called for every line, even below `leastLevel`. */
+  /** The lowest pino level that is written. */
+  minLevel = 0;
+  /** Called for every line, even below `minLevel`. */
   onLine: ((line: string) => void) | undefined;
 
   constructor(out: Writable = process.stdout) {
@@ -24,8 +24,8 @@ export class LogOutput {
 
   write(line: string): void {
     this.onLine?.(line);
-    if (levelOf(line) < this.leastLevel) return;
-    if (this.#out.writableLength > WAITING_BYTES_MAX) {
+    if (levelOf(line) < this.minLevel) return;
+    if (this.#out.writableLength > BUFFERED_BYTES_MAX) {
       this.#dropped += 1;
       return;
     }

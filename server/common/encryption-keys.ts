@@ -3,11 +3,11 @@
 import { exec } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import type { Config } from '../../configs/config.js';
-import { ConfigError } from '../../configs/problem.js';
+import { ConfigError, messageOf } from '../../configs/problem.js';
 import { decodeText } from '../../configs/system/text.js';
 import { wrappingKey, type WrappingKey, type KeyRing } from '../../persistence/encryption/key-ring.js';
 
-/** In place of the first key: decrypt the data. */
+/** This word instead of the first key means: decrypt the data. */
 const PLAIN = 'plain';
 const KEY = /^[0-9a-f]{64}$/i;
 /** A command may have to contact another machine. */
@@ -26,9 +26,9 @@ export async function readEncryptionKeys({
     new ConfigError([`${source}: storage.encryption.${setting}: ${why}`]);
   let bytes: Buffer;
   try {
-    bytes = keyFile === '' ? await outputOf(keyCommand) : await readFile(keyFile);
+    bytes = keyFile === '' ? await runCommand(keyCommand) : await readFile(keyFile);
   } catch (error) {
-    throw refuse(error instanceof Error ? error.message : String(error));
+    throw refuse(messageOf(error));
   }
   const text = decodeText(bytes);
   if (!text.ok) throw refuse(text.problem);
@@ -41,21 +41,21 @@ export async function readEncryptionKeys({
     return [wrappingKey(Buffer.from(line, 'hex'))];
   });
   const [first] = keys;
-  if (first === undefined) throw refuse(`there is no key in it; ${REMEDY}`);
+  if (first === undefined) throw refuse(`it contains no key; ${REMEDY}`);
   return { current: first === PLAIN ? undefined : first, all: keys.filter((key) => key !== PLAIN) };
 }
 
-/** Errors don't contain its output, which may be a key. */
-function outputOf(command: string): Promise<Buffer> {
+/** Runs a command. Errors don't contain its output, which may be a key. */
+function runCommand(command: string): Promise<Buffer> {
   return new Promise((resolve, reject) =>
-    exec(command, { timeout: COMMAND_MS_MAX, encoding: 'buffer' }, (error, output, errors) => {
+    exec(command, { timeout: COMMAND_MS_MAX, encoding: 'buffer' }, (error, output, stderr) => {
       if (error === null) {
         resolve(output);
         return;
       }
       const how =
         error.killed === true ? `took more than ${COMMAND_MS_MAX / 1000} s` : `ended with ${error.code}`;
-      const [line = ''] = errors.toString('utf8').trim().split('\n', 1);
+      const [line = ''] = stderr.toString('utf8').trim().split('\n', 1);
       reject(new Error(`the command ${how}${line && `: ${line}`}; try it in a shell`));
     }),
   );

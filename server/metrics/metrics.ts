@@ -7,13 +7,11 @@ import { nodeMetrics, raftStatusMetrics, type NodeSources } from './node-metrics
 import { storeMetrics } from './store-metrics.js';
 import { writeStages } from './write-stages.js';
 
-/** The answer of `GET /metrics`. */
+/** The response to `GET /metrics`. */
 export interface MetricsText {
   readonly contentType: string;
   readonly text: () => Promise<string>;
 }
-
-export type Metrics = ReturnType<typeof createMetrics>;
 
 /**
  * Memory, CPU, event loop lag and garbage collection, which all nodes of a process share: their
@@ -57,8 +55,7 @@ export function createMetrics(sources: NodeSources) {
     stores: storeMetrics(registry),
     raftStatus: raftStatusMetrics(registry),
     stages: writeStages(registry, () => performance.now()),
-    /** To be called when a snapshot was created. */
-    snapshotMade: (durationMs: number, bytes: number): void => {
+    recordSnapshot: (durationMs: number, bytes: number): void => {
       snapshots.observe(Math.max(0, durationMs) / 1000);
       sizes.observe(bytes);
     },

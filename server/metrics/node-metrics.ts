@@ -24,7 +24,7 @@ export interface NodeSources {
   readonly space: () => SpaceStatus | undefined;
 }
 
-/** Elections and changes of the leader. The result is called when term, role or leader change. */
+/** Elections and changes of the leader. Call the result when term, role or leader change. */
 export function raftStatusMetrics(registry: Registry) {
   const registers = [registry];
   const elections = new Counter({
@@ -39,13 +39,13 @@ export function raftStatusMetrics(registry: Registry) {
     help: 'Changes of the leader that this node has seen',
     registers,
   });
-  let known: string | undefined;
+  let lastLeader: string | undefined;
   return (now: Pick<RaftStatus, 'role' | 'leader'>, before: Pick<RaftStatus, 'role'>): void => {
     if (now.role === 'candidate' && before.role !== 'candidate') elections.inc({ result: 'begun' });
     if (now.role === 'leader' && before.role !== 'leader') elections.inc({ result: 'won' });
-    if (now.leader === undefined || now.leader === known) return;
-    if (known !== undefined) changes.inc();
-    known = now.leader;
+    if (now.leader === undefined || now.leader === lastLeader) return;
+    if (lastLeader !== undefined) changes.inc();
+    lastLeader = now.leader;
   };
 }
 
@@ -101,7 +101,7 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
     () => snapshots().at(-1)?.position.index,
   );
   gauge('kv_log_files', 'Files of the log', () => log().files);
-  gauge('kv_log_disk_bytes', 'Bytes of these files', () => log().bytes);
+  gauge('kv_log_disk_bytes', 'Size of the log files', () => log().bytes);
   gauge(
     'kv_disk_free_bytes',
     'Free space on the disk of the data, where limits.freeBytes is set',
@@ -135,7 +135,7 @@ function labelledMetrics(registry: Registry, { node, engine, space }: NodeSource
   gauge('kv_raft_role', '1 for the role that this node has, 0 for the others', ['role'], () =>
     ROLES.map((role) => [{ role }, node()?.state.current.role === role ? 1 : 0]),
   );
-  gauge('kv_space_short', '1 for what the node lacks to store more data: disk or quota', ['of'], () =>
+  gauge('kv_space_short', '1 if the node is out of this kind of space: disk or quota', ['of'], () =>
     ['disk', 'quota'].map((of) => [{ of }, space()?.shortOf === of ? 1 : 0]),
   );
   gauge('kv_engine_property', 'Properties of the storage engine', ['database', 'property'], () =>

@@ -1,4 +1,4 @@
-/** Measures the stages of writes on the leader, one write at a time, which costs almost nothing. */
+/** Measures the stages of writes on the leader, by sampling one write at a time, which is cheap. */
 
 import { Histogram, type Registry } from 'prom-client';
 import type { WriteStages } from '../node/proposals/proposals.js';
@@ -16,21 +16,21 @@ const BUCKETS = [0.00005, 0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0
  */
 const WRITE_STAGES = ['queue', 'sync', 'replicate', 'apply'] as const;
 
-/** A write that takes longer is no longer followed: its leader may have been replaced. */
-const GIVEN_UP_MS = 5000;
+/** A write that takes longer is abandoned: its leader may have been replaced. */
+const ABANDON_AFTER_MS = 5000;
 
 /** @param nowMs a monotonic clock */
 export function writeStages(registry: Registry, nowMs: () => number): WriteStages {
   const histogram = new Histogram({
     name: 'kv_write_stage_seconds',
-    help: 'Stages of writes on their leader, of one write at a time',
+    help: 'Stages of writes on their leader, sampled one write at a time',
     labelNames: ['stage'],
     buckets: BUCKETS,
     registers: [registry],
   });
   const [queue, sync, replicate, apply] = WRITE_STAGES.map((stage) => histogram.labels(stage));
-  /** 0: no write is followed, or it has not reached this stage. */
-  let followed = 0;
+  /** The index of the sampled write, and when it reached each stage; 0: none, or not yet. */
+  let sampled = 0;
   let proposedMs = 0;
   let sentMs = 0;
   let committedMs = 0;
@@ -38,32 +38,32 @@ export function writeStages(registry: Registry, nowMs: () => number): WriteStage
   return {
     proposed(index, waitedMs) {
       const now = nowMs() - waitedMs;
-      if (followed !== 0 && now - proposedMs < GIVEN_UP_MS) return;
-      followed = index;
+      if (sampled !== 0 && now - proposedMs < ABANDON_AFTER_MS) return;
+      sampled = index;
       proposedMs = now;
       sentMs = 0;
       committedMs = 0;
       isDurable = false;
     },
     sent(index) {
-      if (followed === 0 || index < followed || sentMs !== 0) return;
+      if (sampled === 0 || index < sampled || sentMs !== 0) return;
       sentMs = nowMs();
       queue?.observe((sentMs - proposedMs) / 1000);
     },
     durable(index) {
-      if (sentMs === 0 || index < followed || isDurable) return;
+      if (sentMs === 0 || index < sampled || isDurable) return;
       isDurable = true;
       sync?.observe((nowMs() - sentMs) / 1000);
     },
     committed(index) {
-      if (sentMs === 0 || index < followed || committedMs !== 0) return;
+      if (sentMs === 0 || index < sampled || committedMs !== 0) return;
       committedMs = nowMs();
       replicate?.observe((committedMs - sentMs) / 1000);
     },
     applied(index) {
-      if (committedMs === 0 || index < followed) return;
+      if (committedMs === 0 || index < sampled) return;
       apply?.observe((nowMs() - committedMs) / 1000);
-      followed = 0;
+      sampled = 0;
       sentMs = 0;
       committedMs = 0;
     },

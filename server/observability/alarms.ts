@@ -5,7 +5,7 @@ import type { MemberStatus } from '../../api/types.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import { pendingMembers } from '../service/upgrade-pending.js';
 
-/** Free space below this multiple of the reserve causes a warning, which leaves time to act. */
+/** Free space below this multiple of `limits.freeBytes` causes an early warning. */
 const FREE_RESERVES_MIN = 4;
 const QUOTA_SHARE_MAX = 0.9;
 const LAG_ENTRIES_MAX = 10_000;
@@ -19,8 +19,8 @@ export interface AlarmFacts {
   readonly members: readonly MemberStatus[];
   /** The latest sample of each node that answered. */
   readonly vitals: ReadonlyMap<string, VitalsSample>;
-  /** The nodes that did not answer this one. */
-  readonly silent: readonly string[];
+  /** The nodes that did not answer this node. */
+  readonly unreachable: readonly string[];
   /** `limits.freeBytes` and `limits.dataBytes`; 0: none. */
   readonly reserveBytes: number;
   readonly quotaBytes: number;
@@ -34,25 +34,25 @@ export interface AlarmFacts {
   readonly stateFormat: number;
 }
 
-type Found = Omit<Alarm, 'since'>;
-type Fault = Omit<Found, 'id'>;
+type ActiveAlarm = Omit<Alarm, 'since'>;
+type Finding = Omit<ActiveAlarm, 'id'>;
 
-export function alarmsOf(facts: AlarmFacts): readonly Found[] {
+export function detectAlarms(facts: AlarmFacts): readonly ActiveAlarm[] {
   const checks = [quorumAlarms, diskAlarms, versionAlarms, upgradeAlarms, certificateAlarms];
   return checks
     .flatMap((check) => [...check(facts)])
-    .map((fault) => ({
-      id: fault.node === undefined ? fault.type : `${fault.type}:${fault.node}`,
-      ...fault,
+    .map((finding) => ({
+      id: finding.node === undefined ? finding.type : `${finding.type}:${finding.node}`,
+      ...finding,
     }));
 }
 
-function* quorumAlarms({ leader, members, silent }: AlarmFacts): Generator<Fault, void> {
+function* quorumAlarms({ leader, members, unreachable }: AlarmFacts): Generator<Finding, void> {
   if (leader === undefined) {
     yield {
       type: 'no-leader',
       level: 'critical',
-      message: `There is no leader: nothing can be written.${silent.length === 0 ? '' : ` Without an answer: ${silent.join(', ')}.`}`,
+      message: `There is no leader: nothing can be written.${unreachable.length === 0 ? '' : ` Not answering: ${unreachable.join(', ')}.`}`,
       remedy: 'If it lasts longer than an election, bring back nodes until a majority is up.',
     };
     return;
@@ -65,7 +65,7 @@ function* quorumAlarms({ leader, members, silent }: AlarmFacts): Generator<Fault
       level: 'warning',
       node: id,
       message: `${id} (${http}) does not answer its leader.`,
-      remedy: 'See whether its process runs and its network works; if it is gone for good, remove it.',
+      remedy: 'Check its process and its network; if it is permanently lost, remove it.',
     };
   const up = voters.length - lost.filter(({ voter }) => voter).length;
   if (lost.length > 0 && up - 1 < Math.floor(voters.length / 2) + 1)
@@ -82,11 +82,11 @@ function* quorumAlarms({ leader, members, silent }: AlarmFacts): Generator<Fault
         level: 'warning',
         node: id,
         message: `${id} is ${lagEntries ?? 0} entries behind its leader.`,
-        remedy: 'See whether its disk or its network is slow (kv latency stats).',
+        remedy: 'Check whether its disk or its network is slow (kv latency stats).',
       };
 }
 
-function* diskAlarms(facts: AlarmFacts): Generator<Fault, void> {
+function* diskAlarms(facts: AlarmFacts): Generator<Finding, void> {
   const { vitals, reserveBytes, quotaBytes, storedBytes, isDiskStalled, self } = facts;
   for (const [id, { diskFreeBytes }] of vitals) {
     if (diskFreeBytes === null || reserveBytes === 0 || diskFreeBytes > FREE_RESERVES_MIN * reserveBytes)
@@ -96,15 +96,15 @@ function* diskAlarms(facts: AlarmFacts): Generator<Fault, void> {
       type: 'disk-low',
       level: isShort ? 'critical' : 'warning',
       node: id,
-      message: `${id} has ${readableSize(diskFreeBytes)} of free disk${isShort ? ' and takes no more keys as a leader' : ''}.`,
-      remedy: 'Make room, or move its data directory to a larger disk.',
+      message: `${id} has ${formatSize(diskFreeBytes)} of free disk space${isShort ? ' and refuses new keys while it is the leader' : ''}.`,
+      remedy: 'Free some space, or move its data directory to a larger disk.',
     };
   }
   if (quotaBytes > 0 && storedBytes > QUOTA_SHARE_MAX * quotaBytes)
     yield {
       type: 'quota-near',
       level: storedBytes >= quotaBytes ? 'critical' : 'warning',
-      message: `${readableSize(storedBytes)} of the ${readableSize(quotaBytes)} of limits.dataBytes are used.`,
+      message: `${formatSize(storedBytes)} of the ${formatSize(quotaBytes)} of limits.dataBytes are used.`,
       remedy: 'Delete keys, or raise limits.dataBytes on every node.',
     };
   if (isDiskStalled)
@@ -112,60 +112,60 @@ function* diskAlarms(facts: AlarmFacts): Generator<Fault, void> {
       type: 'disk-slow',
       level: 'critical',
       node: self,
-      message: `The disk of ${self} does not answer.`,
-      remedy: 'See what else uses it; the node leads again once it answers.',
+      message: `The disk of ${self} does not respond.`,
+      remedy: 'Check what else uses it; the node can lead again once it responds.',
     };
 }
 
-function* versionAlarms({ members }: AlarmFacts): Generator<Fault, void> {
+function* versionAlarms({ members }: AlarmFacts): Generator<Finding, void> {
   const versions = [...new Set(members.flatMap(({ version }) => version ?? []))].sort();
   if (versions.length > 1)
     yield {
       type: 'versions-differ',
       level: 'warning',
       message: `The nodes run different versions: ${versions.join(', ')}.`,
-      remedy: 'Finish the upgrade: neighbouring releases share a cluster for as long as it takes.',
+      remedy: 'Finish the upgrade: consecutive releases can share a cluster for as long as it takes.',
     };
 }
 
-/** A member that is down for good would prevent the next format of the state without a sign. */
-function* upgradeAlarms({ stateFormat, members }: AlarmFacts): Generator<Fault, void> {
+/** Without this alarm, a lost member would silently block the upgrade of the state format. */
+function* upgradeAlarms({ stateFormat, members }: AlarmFacts): Generator<Finding, void> {
   if (stateFormat >= STATE_FORMAT || !members.some(({ reachable }) => reachable === false)) return;
-  // Others report their format within moments.
+  // Reachable members with an unknown format are about to report it.
   const known = members.filter((one) => one.reachable === false || typeof one.stateFormat === 'number');
   yield {
     type: 'upgrade-pending',
     level: 'warning',
-    message: `The upgrade to state format ${STATE_FORMAT} waits for every node; new functions are refused until then.`,
+    message: `The upgrade to state format ${STATE_FORMAT} waits for every node; new features are refused until then.`,
     remedy: pendingMembers(STATE_FORMAT, known).join('; '),
   };
 }
 
-function* certificateAlarms({ certificateEndMs, nowMs, self }: AlarmFacts): Generator<Fault, void> {
+function* certificateAlarms({ certificateEndMs, nowMs, self }: AlarmFacts): Generator<Finding, void> {
   if (certificateEndMs === undefined || certificateEndMs - nowMs > CERTIFICATE_MS_MIN) return;
-  const isOver = certificateEndMs <= nowMs;
+  const hasExpired = certificateEndMs <= nowMs;
   yield {
     type: 'certificate-expires',
-    level: isOver ? 'critical' : 'warning',
+    level: hasExpired ? 'critical' : 'warning',
     node: self,
-    message: `The certificate of ${self} ${isOver ? 'expired' : 'expires'} on ${new Date(certificateEndMs).toISOString().slice(0, 10)}.`,
-    remedy: 'Put a new one in its place, and send the node SIGHUP.',
+    message: `The certificate of ${self} ${hasExpired ? 'expired' : 'expires'} on ${new Date(certificateEndMs).toISOString().slice(0, 10)}.`,
+    remedy: 'Replace it, and send the node SIGHUP.',
   };
 }
 
-/** In the unit that keeps at least two digits, so that no small limit becomes "0 MiB". */
-function readableSize(bytes: number): string {
+/** Chooses a unit that keeps at least two digits, so that a small limit does not become "0 MiB". */
+function formatSize(bytes: number): string {
   if (bytes < 10 * 1024) return `${bytes} B`;
   return bytes < 10 * 1024 ** 2 ? `${Math.round(bytes / 1024)} KiB` : `${Math.round(bytes / 1024 ** 2)} MiB`;
 }
 
-/** Remembers since when each alarm has been active. */
-export class AlarmBoard {
+/** Remembers when each alarm was raised. */
+export class AlarmTracker {
   #since = new Map<string, string>();
 
-  update(found: readonly Found[], nowMs: number): readonly Alarm[] {
+  update(alarms: readonly ActiveAlarm[], nowMs: number): readonly Alarm[] {
     const now = new Date(nowMs).toISOString();
-    this.#since = new Map(found.map(({ id }) => [id, this.#since.get(id) ?? now]));
-    return found.map((alarm) => ({ ...alarm, since: this.#since.get(alarm.id) ?? now }));
+    this.#since = new Map(alarms.map(({ id }) => [id, this.#since.get(id) ?? now]));
+    return alarms.map((alarm) => ({ ...alarm, since: this.#since.get(alarm.id) ?? now }));
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Records the latency of calls to other nodes, and events about them. A busy leader makes thousands
- * of calls per second, so an event stands for all calls of its kind since the last one.
+ * of calls per second, so one event summarizes all calls of its kind since the last one.
  */
 
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
@@ -8,11 +8,11 @@ import type { CallStats, CallType } from '../../api/observability.js';
 import type { EventLog } from './event-log.js';
 
 /** The interval of events for one kind of call to one peer. */
-const EVENT_EVERY_MS = 1_000;
-/** A call of this duration has an event of its own. */
+const EVENT_INTERVAL_MS = 1_000;
+/** A call that takes this long counts as slow. */
 const SLOW_MS = 500;
 /** The interval of events for failed or slow calls of one kind to one peer. */
-const FAULT_EVERY_MS = 200;
+const FAULT_INTERVAL_MS = 200;
 
 export interface FinishedCall {
   readonly type: CallType;
@@ -25,12 +25,14 @@ export interface FinishedCall {
   readonly details?: () => Readonly<Record<string, unknown>>;
 }
 
-interface Kind {
+/** The calls of one kind to one peer. */
+interface Series {
   readonly type: CallType;
   readonly to: string;
   readonly isHeartbeat: boolean;
-  readonly times: RecordableHistogram;
+  readonly durations: RecordableHistogram;
   errors: number;
+  /** Since the last event. */
   calls: number;
   nextEventMs: number;
 }
@@ -40,7 +42,7 @@ export class CallLog {
   readonly #self: string;
   /** Monotonic, in milliseconds. */
   readonly #now: () => number;
-  readonly #kinds = new Map<string, Kind>();
+  readonly #series = new Map<string, Series>();
 
   constructor(events: EventLog, self: string, now: () => number) {
     this.#events = events;
@@ -50,14 +52,14 @@ export class CallLog {
 
   finished(call: FinishedCall): void {
     const { type, to, durationMs, error, isHeartbeat = false } = call;
-    const kind = this.#kindOf(type, to, isHeartbeat);
-    kind.calls += 1;
-    kind.times.record(Math.max(1, Math.round(durationMs * 1000)));
-    if (error !== undefined) kind.errors += 1;
+    const series = this.#seriesOf(type, to, isHeartbeat);
+    series.calls += 1;
+    series.durations.record(Math.max(1, Math.round(durationMs * 1000)));
+    if (error !== undefined) series.errors += 1;
     const now = this.#now();
     const isFault = error !== undefined || durationMs >= SLOW_MS;
-    if (now < kind.nextEventMs - (isFault ? EVENT_EVERY_MS - FAULT_EVERY_MS : 0)) return;
-    kind.nextEventMs = now + EVENT_EVERY_MS;
+    if (now < series.nextEventMs - (isFault ? EVENT_INTERVAL_MS - FAULT_INTERVAL_MS : 0)) return;
+    series.nextEventMs = now + EVENT_INTERVAL_MS;
     this.#events.record({
       type,
       level: isFault ? 'warning' : 'info',
@@ -67,36 +69,36 @@ export class CallLog {
       ...(isHeartbeat && { isHeartbeat }),
       durationMs: Math.round(durationMs * 1000) / 1000,
       ...(error !== undefined && { error }),
-      calls: kind.calls,
+      calls: series.calls,
       ...(call.details && { details: call.details() }),
     });
-    kind.calls = 0;
+    series.calls = 0;
   }
 
   /** Statistics since the start of this node. */
   stats(): readonly CallStats[] {
-    return [...this.#kinds.values()].map(({ type, to, isHeartbeat, times, errors }) => ({
+    return [...this.#series.values()].map(({ type, to, isHeartbeat, durations, errors }) => ({
       type,
       from: this.#self,
       to,
       ...(isHeartbeat && { isHeartbeat }),
-      calls: times.count,
+      calls: durations.count,
       errors,
-      meanMs: times.mean / 1000,
-      p50Ms: times.percentile(50) / 1000,
-      p99Ms: times.percentile(99) / 1000,
-      maxMs: times.max / 1000,
+      meanMs: durations.mean / 1000,
+      p50Ms: durations.percentile(50) / 1000,
+      p99Ms: durations.percentile(99) / 1000,
+      maxMs: durations.max / 1000,
     }));
   }
 
-  /** There are few peers and types. */
-  #kindOf(type: CallType, to: string, isHeartbeat: boolean): Kind {
+  /** The map is never pruned, since there are few peers and types. */
+  #seriesOf(type: CallType, to: string, isHeartbeat: boolean): Series {
     const name = `${type} ${isHeartbeat ? 'heartbeat ' : ''}${to}`;
-    let kind = this.#kinds.get(name);
-    if (kind === undefined) {
-      kind = { type, to, isHeartbeat, times: createHistogram(), errors: 0, calls: 0, nextEventMs: 0 };
-      this.#kinds.set(name, kind);
+    let series = this.#series.get(name);
+    if (series === undefined) {
+      series = { type, to, isHeartbeat, durations: createHistogram(), errors: 0, calls: 0, nextEventMs: 0 };
+      this.#series.set(name, series);
     }
-    return kind;
+    return series;
   }
 }

@@ -8,7 +8,7 @@ import type {
   VitalsResponse,
   VitalsSample,
 } from '../../api/observability.js';
-import { type AlarmFacts, AlarmBoard, alarmsOf } from './alarms.js';
+import { type AlarmFacts, AlarmTracker, detectAlarms } from './alarms.js';
 import type { CallLog } from './call-log.js';
 import type { EventLog, EventQuery } from './event-log.js';
 import type { Vitals } from './vitals.js';
@@ -28,16 +28,16 @@ export interface ObserverOptions {
   /** Rejects if there is no answer in time. */
   readonly ask: (id: string, request: ObserveRequest) => Promise<unknown>;
   /** Undefined while the node is starting. */
-  readonly facts: () => Promise<Omit<AlarmFacts, 'self' | 'nowMs' | 'vitals' | 'silent'> | undefined>;
+  readonly facts: () => Promise<Omit<AlarmFacts, 'self' | 'nowMs' | 'vitals' | 'unreachable'> | undefined>;
   readonly now: () => number;
 }
 
-/** A sample is taken more often than that. */
-const NEWEST_WITHIN_MS = 10_000;
+/** Longer than the interval between samples. */
+const SAMPLE_AGE_MS_MAX = 10_000;
 
 export class ClusterObserver {
   readonly #options: ObserverOptions;
-  readonly #board = new AlarmBoard();
+  readonly #alarmTracker = new AlarmTracker();
 
   constructor(options: ObserverOptions) {
     this.#options = options;
@@ -53,7 +53,7 @@ export class ClusterObserver {
   /** The newest sample of this node; undefined if there is none yet. */
   ownVitals(): VitalsSample | undefined {
     const { vitals, now } = this.#options;
-    return vitals.since(now() - NEWEST_WITHIN_MS).at(-1);
+    return vitals.since(now() - SAMPLE_AGE_MS_MAX).at(-1);
   }
 
   /** The events of this node, oldest first. */
@@ -83,10 +83,11 @@ export class ClusterObserver {
     const { self, now, facts } = this.#options;
     const known = await facts();
     if (known === undefined) return [];
-    const { nodes, unreachable: silent = [] } = await this.vitals(now() - 60_000);
+    const { nodes, unreachable = [] } = await this.vitals(now() - 60_000);
     const latest = new Map(nodes.flatMap(({ id, samples }) => samples.slice(-1).map((last) => [id, last])));
     const nowMs = now();
-    return this.#board.update(alarmsOf({ ...known, self, nowMs, vitals: latest, silent }), nowMs);
+    const alarms = detectAlarms({ ...known, self, nowMs, vitals: latest, unreachable });
+    return this.#alarmTracker.update(alarms, nowMs);
   }
 
   async #askAll(request: ObserveRequest) {

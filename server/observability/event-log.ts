@@ -8,7 +8,7 @@ import { appendFile, mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
 import type { ClusterEvent } from '../../api/observability.js';
 
-/** With the tolerance for trimming, at most as many as one request may ask for. */
+/** Up to 25 % more are kept between trims; that total is the largest `limit` of a request. */
 const EVENTS_MAX = 8_000;
 const FILES_MAX = 4;
 const FILE_BYTES_MAX = 2 * 1024 * 1024;
@@ -21,13 +21,13 @@ const FILE = /^events-(\d{8})\.jsonl$/;
 export type NewEvent = Omit<ClusterEvent, 'id' | 'time' | 'node'>;
 
 export interface EventQuery {
-  /** The number of latest events. */
+  /** Returns at most this many, the latest ones. */
   readonly limit: number;
   readonly type?: string | undefined;
   /** Only events after this id, or after this time in milliseconds since 1970. */
   readonly since?: { readonly number: number } | { readonly timeMs: number } | undefined;
   readonly heartbeats?: boolean | undefined;
-  /** False: without calls between nodes. */
+  /** False omits calls between nodes. */
   readonly calls?: boolean | undefined;
 }
 
@@ -49,10 +49,10 @@ export interface EventLogOptions {
   readonly failed: (error: unknown) => void;
 }
 
-/** Of each line in a file. */
+/** Encrypts the files line by line. */
 export interface LineEncryption {
   sealLine(text: string): string;
-  /** Undefined for what is none. */
+  /** Undefined if the line can't be decrypted. */
   openLine(line: string): string | undefined;
 }
 
@@ -68,14 +68,14 @@ export class EventLog {
   #file = { number: 1, bytes: 0 };
   #lines: string[] = [];
   #timer: NodeJS.Timeout | undefined;
-  #writing: Promise<void> = Promise.resolve();
+  #lastWrite: Promise<void> = Promise.resolve();
 
   constructor(options: EventLogOptions) {
     this.#options = options;
   }
 
   /** Loads the events from this directory, and writes further ones there. */
-  async keepIn(directory: string, encryption?: LineEncryption): Promise<void> {
+  async open(directory: string, encryption?: LineEncryption): Promise<void> {
     this.#encryption = encryption;
     // A node that rejoins its cluster starts again in the same process.
     if (this.#isLoaded) return;
@@ -83,21 +83,21 @@ export class EventLog {
     const recent = this.#events;
     try {
       await mkdir(directory, { recursive: true });
-      const numbers = await filesIn(directory);
-      const before: ClusterEvent[] = [];
+      const numbers = await fileNumbers(directory);
+      const stored: ClusterEvent[] = [];
       let text = '';
       for (const number of numbers) {
         text = await readFile(fileOf(directory, number), 'utf8');
-        before.push(...eventsIn(text, encryption));
+        stored.push(...parseEvents(text, encryption));
       }
-      this.#events = [...before.slice(-EVENTS_MAX), ...recent];
-      this.#lastNumber = Math.max(this.#lastNumber, numberOf(before.at(-1)?.id ?? '') ?? 0);
+      this.#events = [...stored.slice(-EVENTS_MAX), ...recent];
+      this.#lastNumber = Math.max(this.#lastNumber, numberOf(stored.at(-1)?.id ?? '') ?? 0);
       // Continues the last file, so that restarts neither add files nor push out the history.
       this.#file = { number: numbers.at(-1) ?? 1, bytes: Buffer.byteLength(text) };
       // A crash may have left an incomplete line.
       if (text !== '' && !text.endsWith('\n')) this.#lines.push('\n');
       this.#directory = directory;
-      for (const event of recent) this.#keep(event);
+      for (const event of recent) this.#enqueue(event);
     } catch (error) {
       this.#options.failed(error);
     }
@@ -110,18 +110,18 @@ export class EventLog {
     // events were lost in a crash.
     this.#lastNumber = Math.max(this.#lastNumber + 1, timeMs * 1000);
     const { details, ...rest } = event;
-    const kept: ClusterEvent = {
+    const recorded: ClusterEvent = {
       id: `${node}:${this.#lastNumber}`,
       time: new Date(timeMs).toISOString(),
       node,
       ...rest,
       ...(details !== undefined && JSON.stringify(details).length <= DETAILS_CHARS_MAX && { details }),
     };
-    this.#events.push(kept);
-    // Not every time, since it copies the array.
+    this.#events.push(recorded);
+    // Trims only now and then, since that copies the array.
     if (this.#events.length > EVENTS_MAX * 1.25) this.#events = this.#events.slice(-EVENTS_MAX);
-    this.#keep(kept);
-    for (const listener of this.#listeners) listener(kept);
+    this.#enqueue(recorded);
+    for (const listener of this.#listeners) listener(recorded);
   }
 
   /** The matching events, oldest first. */
@@ -130,7 +130,7 @@ export class EventLog {
     const found: ClusterEvent[] = [];
     for (let at = this.#events.length - 1; at >= 0 && found.length < limit; at -= 1) {
       const event = this.#events[at];
-      if (event === undefined || (since !== undefined && !isSince(event, since))) break;
+      if (event === undefined || (since !== undefined && !isAfter(event, since))) break;
       if (isOfKind(event, query)) found.push(event);
     }
     return found.reverse();
@@ -142,26 +142,26 @@ export class EventLog {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Resolves when everything is written. */
-  async flushed(): Promise<void> {
+  /** Writes the pending events. */
+  async flush(): Promise<void> {
     clearTimeout(this.#timer);
-    this.#flush();
-    await this.#writing;
+    this.#writePending();
+    await this.#lastWrite;
   }
 
-  #keep(event: ClusterEvent): void {
+  #enqueue(event: ClusterEvent): void {
     if (this.#directory === undefined) return;
     const line = JSON.stringify(event);
     this.#lines.push(`${this.#encryption?.sealLine(line) ?? line}\n`);
-    this.#timer ??= setTimeout(() => this.#flush(), FLUSH_MS).unref();
+    this.#timer ??= setTimeout(() => this.#writePending(), FLUSH_MS).unref();
   }
 
-  #flush(): void {
+  #writePending(): void {
     this.#timer = undefined;
     const text = this.#lines.join('');
     this.#lines = [];
     if (text === '') return;
-    this.#writing = this.#writing.then(async () => {
+    this.#lastWrite = this.#lastWrite.then(async () => {
       try {
         if (this.#directory !== undefined) await this.#append(this.#directory, text);
       } catch (error) {
@@ -176,7 +176,7 @@ export class EventLog {
     await mkdir(directory, { recursive: true });
     if (this.#file.bytes >= FILE_BYTES_MAX) {
       this.#file = { number: this.#file.number + 1, bytes: 0 };
-      for (const number of (await filesIn(directory)).slice(0, -(FILES_MAX - 1)))
+      for (const number of (await fileNumbers(directory)).slice(0, -(FILES_MAX - 1)))
         await rm(fileOf(directory, number), { force: true });
     }
     await appendFile(fileOf(directory, this.#file.number), text);
@@ -190,7 +190,7 @@ export function numberOf(id: string): number | undefined {
   return digits === undefined ? undefined : Number(digits);
 }
 
-function isSince(event: ClusterEvent, since: NonNullable<EventQuery['since']>): boolean {
+function isAfter(event: ClusterEvent, since: NonNullable<EventQuery['since']>): boolean {
   if ('number' in since) return (numberOf(event.id) ?? 0) > since.number;
   return Date.parse(event.time) >= since.timeMs;
 }
@@ -199,7 +199,7 @@ function fileOf(directory: string, number: number): string {
   return path.join(directory, `events-${String(number).padStart(8, '0')}.jsonl`);
 }
 
-async function filesIn(directory: string): Promise<readonly number[]> {
+async function fileNumbers(directory: string): Promise<readonly number[]> {
   const numbers = (await readdir(directory)).flatMap((name) => {
     const digits = FILE.exec(name)?.[1];
     return digits === undefined ? [] : [Number(digits)];
@@ -208,7 +208,7 @@ async function filesIn(directory: string): Promise<readonly number[]> {
 }
 
 /** Skips lines that a crash has truncated or filled with zeros. */
-function eventsIn(text: string, encryption: LineEncryption | undefined): readonly ClusterEvent[] {
+function parseEvents(text: string, encryption: LineEncryption | undefined): readonly ClusterEvent[] {
   return text.split('\n').flatMap((line) => {
     try {
       const event = JSON.parse(
@@ -221,25 +221,25 @@ function eventsIn(text: string, encryption: LineEncryption | undefined): readonl
   });
 }
 
-/** Levels of pino. */
+/** Log levels of pino. */
 const INFO = 30;
 const WARN = 40;
 const ERROR = 50;
 
-/** A line of pino, with the fields that the event uses. */
-interface Line extends Record<string, unknown> {
+/** A log line, with the fields that the event uses. */
+interface LogLine extends Record<string, unknown> {
   readonly level: number;
   readonly msg?: string;
   /** The type of the event; default: `log`. */
   readonly event?: string;
-  /** The client that caused it, or its name; then `remote` is its address. */
+  /** The client that caused it, or just its name, with its address in `remote`. */
   readonly client?: ClusterEvent['client'] | string;
   readonly remote?: string;
 }
 
 /** Records a line of the log as an event. */
 export function recordLogLine(events: EventLog, text: string): void {
-  const line = JSON.parse(text) as Line;
+  const line = JSON.parse(text) as LogLine;
   const { level, msg = '', event = 'log', client, time: _time, node: _node, ...details } = line;
   if (level < INFO) return;
   events.record({

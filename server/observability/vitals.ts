@@ -3,7 +3,7 @@
 import { createHistogram } from 'node:perf_hooks';
 import type { VitalsSample } from '../../api/observability.js';
 
-export const SAMPLE_EVERY_MS = 2_000;
+const SAMPLE_INTERVAL_MS = 2_000;
 const SAMPLES_MAX = 450;
 
 /** Read for each sample. */
@@ -20,27 +20,27 @@ export interface VitalsSources {
 export class Vitals {
   readonly #sources: VitalsSources;
   readonly #samples: VitalsSample[] = [];
-  readonly #times = createHistogram();
+  readonly #durations = createHistogram();
   #errors = 0;
-  #since: { readonly timeMs: number; readonly cpu: number };
+  #previous: { readonly timeMs: number; readonly cpu: number };
   #timer: NodeJS.Timeout | undefined;
 
   constructor(sources: VitalsSources) {
     this.#sources = sources;
-    this.#since = { timeMs: sources.now(), cpu: sources.cpuMicroseconds() };
+    this.#previous = { timeMs: sources.now(), cpu: sources.cpuMicroseconds() };
   }
 
   start(): void {
-    this.#timer = setInterval(() => this.sample(), SAMPLE_EVERY_MS).unref();
+    this.#timer = setInterval(() => this.sample(), SAMPLE_INTERVAL_MS).unref();
   }
 
   stop(): void {
     clearInterval(this.#timer);
   }
 
-  /** To be called when a client's request was answered. */
-  answered(status: number, seconds: number): void {
-    this.#times.record(Math.max(1, Math.round(seconds * 1e6)));
+  /** Records a client's request when it has been answered. */
+  recordRequest(status: number, seconds: number): void {
+    this.#durations.record(Math.max(1, Math.round(seconds * 1e6)));
     if (status >= 500) this.#errors += 1;
   }
 
@@ -48,26 +48,26 @@ export class Vitals {
     const { now, memoryBytes, cpuMicroseconds, keys, disk } = this.#sources;
     const [timeMs, cpu] = [now(), cpuMicroseconds()];
     // The wall clock may have been set back.
-    const tookMs = Math.max(1, timeMs - this.#since.timeMs);
+    const elapsedMs = Math.max(1, timeMs - this.#previous.timeMs);
     const { freeBytes, dataBytes } = disk();
-    const times = this.#times;
-    const hasRequests = times.count > 0;
+    const durations = this.#durations;
+    const hasRequests = durations.count > 0;
     this.#samples.push({
       time: timeMs,
-      requestsPerSecond: (times.count * 1000) / tookMs,
-      errorsPerSecond: (this.#errors * 1000) / tookMs,
-      p50Ms: hasRequests ? times.percentile(50) / 1000 : null,
-      p99Ms: hasRequests ? times.percentile(99) / 1000 : null,
-      cpu: (cpu - this.#since.cpu) / 1000 / tookMs,
+      requestsPerSecond: (durations.count * 1000) / elapsedMs,
+      errorsPerSecond: (this.#errors * 1000) / elapsedMs,
+      p50Ms: hasRequests ? durations.percentile(50) / 1000 : null,
+      p99Ms: hasRequests ? durations.percentile(99) / 1000 : null,
+      cpu: (cpu - this.#previous.cpu) / 1000 / elapsedMs,
       memoryBytes: memoryBytes(),
       diskFreeBytes: freeBytes,
       dataBytes,
       keys: keys(),
     });
     if (this.#samples.length > SAMPLES_MAX) this.#samples.shift();
-    times.reset();
+    durations.reset();
     this.#errors = 0;
-    this.#since = { timeMs, cpu };
+    this.#previous = { timeMs, cpu };
   }
 
   /** Samples after this time, oldest first. */

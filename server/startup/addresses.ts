@@ -5,17 +5,17 @@ import { createServer, type Server } from 'node:net';
 import { listenFault, parseAddress } from '../../configs/address.js';
 import type { Config } from '../../configs/config.js';
 
-/** Throws a `ListenError` if an address is not available now. Does not keep any. */
+/** Throws a `ListenError` if an address is not available now. Leaves none open. */
 export async function checkAddresses(config: Config): Promise<void> {
   const { etcd, source } = config;
   const keys = keysByAddress(config);
   if (etcd.addr !== '') keys.set(etcd.addr, ['etcd.addr']);
   const opened: Server[] = [];
   try {
-    // All at once: two spellings of one address are not available together.
+    // Each stays open until the end, which detects two spellings of the same address.
     for (const [address, names] of keys) {
       const server = createServer((socket) => socket.destroy());
-      await listening(server, address, names, source);
+      await listenOn(server, address, names, source);
       opened.push(server);
     }
   } finally {
@@ -23,7 +23,7 @@ export async function checkAddresses(config: Config): Promise<void> {
   }
 }
 
-/** Several settings may have the same address. */
+/** The configuration keys of each address; several may share one. */
 export function keysByAddress({ httpAddr, rpcAddr, pprofAddr, raft }: Config): Map<string, string[]> {
   const keys = new Map<string, string[]>();
   for (const [key, address] of Object.entries({
@@ -41,8 +41,8 @@ export class ListenError extends Error {
   override readonly name = 'ListenError';
 }
 
-/** @param keys the settings with this address, the last of which names it in an error */
-export function listening(
+/** @param keys the configuration keys with this address; an error names the last one */
+export function listenOn(
   server: Server,
   address: string,
   keys: readonly string[],

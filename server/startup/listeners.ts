@@ -1,5 +1,6 @@
-/** The servers of a node: one for each distinct address, with all functions of that address. */
+/** The servers of a node: one per distinct address, which serves everything configured there. */
 
+import { readFileSync } from 'node:fs';
 import type { Server } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import { formatAddress, parseAddress } from '../../configs/address.js';
@@ -18,8 +19,7 @@ import { createHttpServer, secureContext, type HttpServer } from '../http/server
 import type { Methods } from '../rpc/connection/dispatch.js';
 import { peerGate } from '../rpc/connection/gate.js';
 import { createRpcHost, type RpcHost } from '../rpc/connection/host.js';
-import { readFileSync } from 'node:fs';
-import { keysByAddress, listening } from './addresses.js';
+import { keysByAddress, listenOn } from './addresses.js';
 
 /** CPU profiles take up to a minute. */
 const DEBUG_MS_MAX = 120_000;
@@ -50,18 +50,18 @@ interface Listener extends HttpServer {
   readonly reload: Listeners['reload'];
 }
 
-/** A limit on open files that leaves fewer is worth a warning, even if no number was configured. */
-const CONNECTIONS_USUAL = 1_000;
+/** If `http.connectionsMax` has its default, only a lower limit than this causes a warning. */
+const CONNECTIONS_WARNING_MIN = 1_000;
 
 /** Listens on all addresses; if one fails, throws a `ListenError` and listens on none. */
-export async function listen(options: ListenersOptions): Promise<Listeners> {
+export async function openListeners(options: ListenersOptions): Promise<Listeners> {
   const { etcd } = options.config;
   const keys = keysByAddress(options.config);
   const opened: Listener[] = [];
-  const wantedMax = options.config.http.connectionsMax;
-  const connectionsMax = connectionsFor(wantedMax, keys.size + (etcd.addr === '' ? 0 : 1));
-  const isDefault = wantedMax === DEFAULTS.http.connectionsMax;
-  if (connectionsMax < (isDefault ? CONNECTIONS_USUAL : wantedMax))
+  const configuredMax = options.config.http.connectionsMax;
+  const connectionsMax = connectionsPerListener(configuredMax, keys.size + (etcd.addr === '' ? 0 : 1));
+  const isDefault = configuredMax === DEFAULTS.http.connectionsMax;
+  if (connectionsMax < (isDefault ? CONNECTIONS_WARNING_MIN : configuredMax))
     options.logger.warn(
       { connectionsMax },
       'the limit on open files (ulimit -n) allows fewer connections than http.connectionsMax',
@@ -73,18 +73,18 @@ export async function listen(options: ListenersOptions): Promise<Listeners> {
   try {
     for (const [address, names] of keys) {
       const listener = createListener(address, connectionsMax, options);
-      await listening(listener.server, address, names, options.config.source);
+      await listenOn(listener.server, address, names, options.config.source);
       opened.push(listener);
       const { host, port } = parseAddress(address);
       const bound = listener.server.address();
       if (port !== 0 || bound === null || typeof bound === 'string') continue;
-      // The kernel chose it.
+      // With port 0, the kernel has chosen one.
       const chosen = formatAddress({ host, port: bound.port });
       options.logger.info({ address: chosen }, `the port of ${names.join(', ')} is ${bound.port}`);
     }
     if (etcd.addr !== '') {
       const listener = await createEtcdListener(connectionsMax, options);
-      await listening(listener.server, etcd.addr, ['etcd.addr'], options.config.source);
+      await listenOn(listener.server, etcd.addr, ['etcd.addr'], options.config.source);
       opened.push(listener);
     }
   } catch (error) {
@@ -111,14 +111,14 @@ function createListener(address: string, connectionsMax: number, options: Listen
   };
   const host = Object.keys(methods).length === 0 ? undefined : createRpcHost({ methods, logger, gate });
   const rpc = host && { endpoint: host.post, gate };
-  const carriesHttp = address === config.httpAddr;
-  const isDebug = !carriesHttp && host === undefined;
-  // Only nodes have certificates, and browsers would ask their user for one.
+  const servesClients = address === config.httpAddr;
+  const isDebug = !servesClients && host === undefined;
+  // A port without RPC requests no node certificates: browsers would prompt their user for one.
   const tls = (): NodeTls | undefined =>
     host === undefined && credentials.tls
       ? { ...credentials.tls, ca: credentials.tls.clientCa }
       : credentials.tls;
-  let app = application(carriesHttp, rpc, options);
+  let app = createApp(servesClients, rpc, options);
   const httpServer = createHttpServer({
     listener: (request, response) => app.listener(request, response),
     ...(app.fast && { fast: (request) => app.fast?.(request) }),
@@ -133,7 +133,7 @@ function createListener(address: string, connectionsMax: number, options: Listen
     ...httpServer,
     host,
     reload(next) {
-      app = application(carriesHttp, rpc, { ...options, config: next });
+      app = createApp(servesClients, rpc, { ...options, config: next });
       renewCertificate(server, tls());
     },
   };
@@ -143,7 +143,7 @@ function renewCertificate(server: Server, tls: NodeTls | undefined): void {
   if (server instanceof TlsServer && tls !== undefined) server.setSecureContext(secureContext(tls));
 }
 
-/** Loaded only where it is asked for: it brings codecs of its own. */
+/** The module is imported on demand, since it loads its own codecs. */
 async function createEtcdListener(connectionsMax: number, options: ListenersOptions): Promise<Listener> {
   const { config, credentials } = options;
   const etcd = await import('../etcd/listener.js');
@@ -163,13 +163,13 @@ async function createEtcdListener(connectionsMax: number, options: ListenersOpti
   };
 }
 
-function application(
-  carriesHttp: boolean,
+function createApp(
+  servesClients: boolean,
   rpc: RpcRouteOptions | undefined,
   options: ListenersOptions,
 ): HttpApp {
   const { config, service, logger, authenticator } = options;
-  if (carriesHttp) return createHttpApp({ ...options, ...(rpc === undefined ? {} : { rpc }) });
+  if (servesClients) return createHttpApp({ ...options, ...(rpc === undefined ? {} : { rpc }) });
   if (rpc === undefined)
     return createDebugApp({ service, config, logger, authenticator, settings: () => describeConfig(config) });
   return createRpcApp({ service, config, logger, rpc });
@@ -179,7 +179,7 @@ function application(
  * File descriptors that connections must not use: the engine keeps up to a thousand tables open;
  * logs, snapshots and other nodes need a few more.
  */
-const RESERVED = 1500;
+const RESERVED_DESCRIPTORS = 1500;
 
 /**
  * The limit of file descriptors; undefined if the system does not report it. Node.js has already
@@ -197,12 +197,12 @@ export function descriptorsMax(): number | undefined {
 }
 
 /** The connections that each of `listeners` may have: at most `connectionsMax`, at least one. */
-export function connectionsFor(
+export function connectionsPerListener(
   connectionsMax: number,
   listeners: number,
   descriptors = descriptorsMax(),
 ): number {
   if (descriptors === undefined) return connectionsMax;
-  const left = descriptors - Math.min(RESERVED, descriptors / 2);
+  const left = descriptors - Math.min(RESERVED_DESCRIPTORS, descriptors / 2);
   return Math.max(1, Math.min(connectionsMax, Math.floor(left / listeners)));
 }

@@ -19,29 +19,29 @@ export interface StartOptions {
    */
   readonly fatal: (error: unknown) => void;
   /**
-   * Discard the data, and rejoin the cluster; either at these RPC addresses, or at those in the
-   * configuration.
+   * Set the data aside and rejoin the cluster: at these RPC addresses or, with true, at the known
+   * ones.
    */
   readonly rejoin: boolean | readonly string[];
-  /** Called with the source of the engine's properties. */
+  /** Called once the storage is open, with a function that reads the engine's properties. */
   readonly opened: (properties: Storage['properties']) => void;
-  /** The cluster has removed this node: the process is to exit. */
+  /** The cluster has removed this node: the process should exit. */
   readonly departed: () => void;
   /**
    * This node serves an empty cluster of its own, but is a member of another one at these RPC
-   * addresses: it is to be restarted with them as `rejoin`. Absent: that is left to the operator.
+   * addresses: it should be restarted with them as `rejoin`. Absent: the operator has to do that.
    */
-  readonly misplaced?: (places: readonly string[]) => void;
-  /** Ends the wait for peers at a first start. */
+  readonly onWrongCluster?: (addresses: readonly string[]) => void;
+  /** Aborts the wait for peers at a first start. */
   readonly signal: AbortSignal;
 }
 
-/** Where this node speaks etcd's API; undefined: nowhere. */
-export function ownEtcd({ etcd }: Pick<Config, 'etcd'>): string | undefined {
+/** The advertised address of the etcd API; undefined if that is disabled. */
+export function etcdAddressOf({ etcd }: Pick<Config, 'etcd'>): string | undefined {
   return etcd.addr === '' ? undefined : etcd.advertisedAddr;
 }
 
-/** Where others reach this node. */
+/** The advertised addresses of this node. */
 export function addressesOf({ raft, advertisedRpcAddr, advertisedHttpAddr }: Config): Addresses {
   return { raft: raft.advertisedAddr, rpc: advertisedRpcAddr, http: advertisedHttpAddr };
 }

@@ -1,11 +1,11 @@
-/** Creates the services that answer requests, for a node that participates. */
+/** Creates the services that answer requests once the node takes part in consensus. */
 
 import { statfs } from 'node:fs/promises';
 import { markState } from '../../persistence/state/state-mark.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
-import type { Reachable } from './stages/listen.js';
+import type { NodeContext } from './context.js';
 import { systemClock } from '../common/clock.js';
-import { askNewcomer } from './cluster/find-peers.js';
+import { sendHello } from './cluster/find-peers.js';
 import { Leadership } from '../service/leadership.js';
 import { Members } from '../members/members.js';
 import type { Node } from '../node/node.js';
@@ -14,35 +14,35 @@ import { Reader } from '../service/reads/reader.js';
 import { createLeaderLink } from '../rpc/leader-link.js';
 import { SpaceGuard } from '../node/maintenance/space-guard.js';
 import { spaceHandover } from '../node/maintenance/space-handover.js';
-import { addressesOf, ownEtcd } from './options.js';
+import { addressesOf, etcdAddressOf } from './options.js';
 import { StatusReport } from '../service/status.js';
 import { StoreService } from '../service/store-service.js';
 import { Verification, unusableState } from '../node/maintenance/verification.js';
 
-/** How many of the longest election timeouts requests wait before they fail with `no-leader`. */
+/** Requests wait this many maximum election timeouts before they fail with `no-leader`. */
 const LEADER_WAIT_TIMEOUTS = 4;
 
 /** The parts that answer requests of clients and of other nodes. */
 export type Services = ReturnType<typeof createServices>;
 
-export function createServices(reachable: Reachable, node: Node, snapshots: Snapshots | undefined) {
-  const { options, data, control, addressBook, transport } = reachable;
+export function createServices(context: NodeContext, node: Node, snapshots: Snapshots) {
+  const { options, data, control, addressBook, transport } = context;
   const { config, version } = options;
   const { requestTimeoutMs } = config.http;
   const clock = systemClock;
-  const space = spaceGuard(reachable, node);
+  const space = createSpaceGuard(context, node);
   const maxElectionMs = config.raft.electionTimeoutMs[1];
   const leadership = new Leadership(node, {
     leaderWaitMs: Math.min(LEADER_WAIT_TIMEOUTS * maxElectionMs, requestTimeoutMs),
     retryMs: config.raft.heartbeatIntervalMs,
   });
   const link = createLeaderLink(control, clock, (id) => addressBook.hasFeature(id, 'attached-commands'));
-  const asking = { node, clock, leadership, link, requestTimeoutMs };
-  const readIndexes = new ReadIndexes(asking, false);
+  const readOptions = { node, clock, leadership, link, requestTimeoutMs };
+  const readIndexes = new ReadIndexes(readOptions, false);
   const members = new Members({
     node,
     silentOf: (ids) => addressBook.silentOf(ids),
-    greet: (id, raft) => askNewcomer(reachable, id, raft),
+    greet: (id, raft) => sendHello(context, id, raft),
   });
   const report = new StatusReport(node, clock, {
     addresses: addressesOf(config),
@@ -51,10 +51,11 @@ export function createServices(reachable: Reachable, node: Node, snapshots: Snap
     unreachableAfterMs: maxElectionMs,
     versionOf: (id) => addressBook.introductionOf(id)?.version,
     formatOf: (id) => addressBook.formatOf(id),
-    etcdOf: (id) => (id === config.raft.nodeID ? ownEtcd(config) : addressBook.introductionOf(id)?.etcd),
+    etcdOf: (id) =>
+      id === config.raft.nodeID ? etcdAddressOf(config) : addressBook.introductionOf(id)?.etcd,
     members,
     refusal: () => transport.refusal(),
-    ...(snapshots !== undefined && { snapshots }),
+    snapshots,
     space: () => space.status,
   });
   const service = new StoreService({
@@ -65,25 +66,23 @@ export function createServices(reachable: Reachable, node: Node, snapshots: Snap
     space,
     logStore: data.storage.log.store,
     readIndexes,
-    leaseIndexes: new ReadIndexes(asking, true),
+    leaseIndexes: new ReadIndexes(readOptions, true),
     reader: new Reader(data.storage.state, clock, node),
     report,
     members,
-    ...(snapshots !== undefined && {
-      snapshots: {
-        taking: snapshots,
-        store: data.snapshots,
-        backupKey: () => data.claim.encryption?.masterKey,
-      },
-    }),
+    snapshots: {
+      taking: snapshots,
+      store: data.snapshots,
+      backupKey: () => data.claim.encryption?.masterKey,
+    },
     requestTimeoutMs,
     sessions: config.sessions,
   });
   return { node, space, service, members, readIndexes, report };
 }
 
-/** Refuses writes without space. */
-function spaceGuard({ options, data, settings, control }: Reachable, node: Node): SpaceGuard {
+/** Refuses writes when the disk or the quota is full. */
+function createSpaceGuard({ options, data, settings, control }: NodeContext, node: Node): SpaceGuard {
   const { config, logger } = options;
   const limits = {
     get dataBytes() {
@@ -103,18 +102,18 @@ function spaceGuard({ options, data, settings, control }: Reachable, node: Node)
     },
     handOver: spaceHandover({ node, clock: systemClock, link: createLeaderLink(control, systemClock) }),
     unknown: (error) =>
-      logger.warn({ err: error }, 'the free space of the disk is not known; limits.freeBytes has no effect'),
-    full: (found) =>
+      logger.warn({ err: error }, 'the free disk space is unknown; limits.freeBytes has no effect'),
+    full: (usage) =>
       logger.warn(
-        { event: 'disk-full', ...found, limits: { ...limits } },
-        'there is no room for more data: whatever sets a key is refused until something is deleted, that disk has room, or the limits are changed',
+        { event: 'disk-full', ...usage, limits: { ...limits } },
+        'out of space: writes that set a key are refused until keys are deleted, disk space is freed, or the limits are changed',
       ),
   });
 }
 
 /** Regularly compares the states of the nodes. */
-export function verificationOf(
-  { options, data }: Reachable,
+export function createVerification(
+  { options, data }: NodeContext,
   node: Node,
   service: StoreService,
 ): Verification {
@@ -124,7 +123,7 @@ export function verificationOf(
     store: data.storage.state,
     attest: (command) => void service.maintain(command),
     events: {
-      differ: (nodes, index) => logger.error({ nodes, index }, 'the states of these nodes are wrong'),
+      differ: (nodes, index) => logger.error({ nodes, index }, 'the states of these nodes have diverged'),
       unusable: (mark) => {
         markState(config.raft.dataDir, mark);
         fatal(unusableState(mark));

@@ -21,7 +21,7 @@ export class Settings {
     this.#config = config;
     this.#logger = logger;
     this.credentials = new CurrentCredentials(readCredentials(config));
-    this.warnOfCertificate();
+    this.checkCertificateExpiry();
     const warning = electionWarning(config);
     if (warning !== undefined) logger.warn(warning);
   }
@@ -31,45 +31,44 @@ export class Settings {
   }
 
   /**
-   * Applies `next` as far as a running node can, and logs what has changed and what needs a
-   * restart.
+   * Applies the reloadable settings of `next`, and logs what has changed and what needs a restart.
    *
-   * @throws ConfigError as above; then nothing has changed
+   * @throws ConfigError if the files of `tls` are invalid; then nothing has changed
    */
   reload(next: Config): void {
-    const config = applicable(this.#config, next);
-    const changed = differences(this.#config, config);
-    const needsRestart = differences(config, { ...next, notes: config.notes });
+    const config = withReloadable(this.#config, next);
+    const changed = changedKeys(this.#config, config);
+    const needsRestart = changedKeys(config, { ...next, notes: config.notes });
     const credentials = readCredentials(config);
-    const { peerSecret: former } = this.credentials;
+    const { peerSecret: previousSecret } = this.credentials;
     this.credentials.replace(credentials);
     this.#config = config;
     this.#logger.info(
       { event: 'settings-changed', changed },
-      'the configuration is read again, and the files of tls',
+      'the configuration is read again, including the TLS files',
     );
-    if (credentials.peerSecret !== former)
+    if (credentials.peerSecret !== previousSecret)
       this.#logger.info(
         { until: new Date(Date.now() + FORMER_SECRET_MS) },
-        `${former === undefined ? 'nodes without auth.peerSecret are accepted' : 'the former auth.peerSecret stays good beside the new one'} until then: send SIGHUP to the other nodes, too`,
+        `${previousSecret === undefined ? 'nodes without auth.peerSecret are accepted' : 'the previous auth.peerSecret is accepted as well'} until then: send SIGHUP to the other nodes, too`,
       );
     if (needsRestart.length > 0)
       this.#logger.warn(
         { keys: needsRestart },
         `${needsRestart.join(', ')}: the new value takes effect after a restart`,
       );
-    this.warnOfCertificate();
+    this.checkCertificateExpiry();
   }
 
-  /** Logs if the certificate of this node ends soon. */
-  warnOfCertificate(): void {
+  /** Logs if the certificate of this node expires soon. */
+  checkCertificateExpiry(): void {
     const warning = certificateWarning(this.credentials, Date.now());
     if (warning !== undefined) this.#logger.warn(warning);
   }
 }
 
-/** The settings `current` with those of `next` that a running node can apply. */
-function applicable(current: Config, next: Config): Config {
+/** Returns `current` with the settings of `next` that need no restart. */
+function withReloadable(current: Config, next: Config): Config {
   const { onFollower, cors } = next.http;
   const { valueBytes, dataBytes, freeBytes, requestsPerSecond } = next.limits;
   const { encryption } = isEncrypted(current) === isEncrypted(next) ? next.storage : current.storage;
@@ -77,7 +76,7 @@ function applicable(current: Config, next: Config): Config {
     ...current,
     auth: next.auth,
     // Whether sockets use TLS, and request certificates, can't change while they are listening.
-    tls: setsSameFiles(current.tls, next.tls) ? next.tls : current.tls,
+    tls: hasSameTlsMode(current.tls, next.tls) ? next.tls : current.tls,
     http: { ...current.http, onFollower, cors },
     limits: { ...current.limits, valueBytes, dataBytes, freeBytes, requestsPerSecond },
     raft: { ...current.raft, logLevel: next.raft.logLevel },
@@ -89,16 +88,16 @@ function isEncrypted({ storage }: Config): boolean {
   return storage.encryption.keyFile + storage.encryption.keyCommand !== '';
 }
 
-function setsSameFiles(current: Config['tls'], next: Config['tls']): boolean {
+function hasSameTlsMode(current: Config['tls'], next: Config['tls']): boolean {
   return (['certFile', 'caFile', 'clientCaFile'] as const).every(
     (key) => (current[key] === '') === (next[key] === ''),
   );
 }
 
 /** The paths of keys with different values; lists are compared as a whole. */
-function differences(one: unknown, other: unknown, path = ''): readonly string[] {
+function changedKeys(one: unknown, other: unknown, path = ''): readonly string[] {
   if (!isTree(one) || !isTree(other)) return JSON.stringify(one) === JSON.stringify(other) ? [] : [path];
   return [...new Set([...Object.keys(one), ...Object.keys(other)])].flatMap((key) =>
-    differences(one[key], other[key], path === '' ? key : `${path}.${key}`),
+    changedKeys(one[key], other[key], path === '' ? key : `${path}.${key}`),
   );
 }

@@ -1,18 +1,22 @@
-/** Starts a node in four stages, each of which uses the result of the one before. */
+/** Starts a node in four stages: open the data, listen, recover or join a cluster, and run. */
 
 import path from 'node:path';
 import { recordedEngine } from '../../persistence/directory/identity.js';
+import { checkAddresses } from './addresses.js';
+import { createContext, type NodeContext } from './context.js';
 import { claimData, rotateKey, type ClaimedData } from './data/claim-data.js';
 import { closeData, openData } from './data/open-data.js';
-import { checkAddresses } from './addresses.js';
+import type { Listeners } from './listeners.js';
+import { startMonitoring } from './monitoring.js';
 import type { StartOptions } from './options.js';
-import { becomeReachable } from './stages/listen.js';
+import { Settings } from './settings.js';
+import { listen } from './stages/listen.js';
 import { recover } from './stages/recover.js';
 import { run, type RunningServer } from './stages/run.js';
-import { Settings } from './settings.js';
 
 /**
- * Resolves when the node listens and participates; `/readyz` shows when it has caught up.
+ * Resolves when the node listens and takes part in consensus; `/readyz` shows when it has caught
+ * up.
  *
  * @throws EngineUnavailableError; StorageError if the data directory can't be used; ListenError if
  * an address is not available; ConfigError if the trace can't be written, or the files of `tls` are
@@ -26,8 +30,8 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   if ((await recordedEngine(config.raft.dataDir)) === undefined) await checkAddresses(config);
   const claim = await claimData(config, logger);
   try {
-    await options.events?.keepIn(path.join(config.raft.dataDir, 'events'), claim.encryption);
-    const running = await startIn(claim, settings, options);
+    await options.events?.open(path.join(config.raft.dataDir, 'events'), claim.encryption);
+    const running = await openAndRun(claim, settings, options);
     return {
       reload(next) {
         running.reload(next);
@@ -35,7 +39,7 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
       },
       async stop() {
         await running.stop();
-        await options.events?.flushed();
+        await options.events?.flush();
         await claim.release();
       },
     };
@@ -45,26 +49,35 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   }
 }
 
-async function startIn(
+async function openAndRun(
   claim: ClaimedData,
   settings: Settings,
   options: StartOptions,
 ): Promise<RunningServer> {
   const data = await openData(options, claim, settings.credentials);
   try {
-    const reachable = await becomeReachable(options, settings, data);
-    try {
-      const recovered = await recover(reachable);
-      return await run(reachable, recovered);
-    } catch (error) {
-      reachable.observed.stop();
-      reachable.transport.close();
-      reachable.control.close();
-      await reachable.listeners.close();
-      throw error;
-    }
+    const context = createContext(options, settings, data);
+    // Before any client can connect, since the state may require credentials.
+    await context.users.load(data.storage.state);
+    return await listenAndRun(context);
   } catch (error) {
     await closeData(data);
+    throw error;
+  }
+}
+
+async function listenAndRun(context: NodeContext): Promise<RunningServer> {
+  const monitoring = startMonitoring(context);
+  let listeners: Listeners | undefined;
+  try {
+    listeners = await listen(context, monitoring);
+    const recovered = await recover(context);
+    return await run(context, recovered, listeners, monitoring);
+  } catch (error) {
+    monitoring.stop();
+    context.transport.close();
+    context.control.close();
+    await listeners?.close();
     throw error;
   }
 }

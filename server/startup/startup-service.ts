@@ -1,8 +1,12 @@
-/** The service while a node starts: reports status and what it waits for; refuses requests. */
+/**
+ * The service that the listeners call. While a node starts, it reports the status and refuses other
+ * requests with the reason; afterwards it delegates to the real service.
+ */
 
 import type { StatusResponse } from '../../api/types.js';
 import type { Config } from '../../configs/config.js';
-import type { PeersWarning } from './cluster/named-peers.js';
+import { messageOf } from '../../configs/problem.js';
+import type { PeersWarning } from './cluster/configured-peers.js';
 import type { ClusterAnswer, ClusterRequest } from '../members/request.js';
 import { warnOnce } from '../common/repeats.js';
 import { noLeader } from '../service/leadership.js';
@@ -10,17 +14,15 @@ import type { Caller, Service } from '../service/service.js';
 import { consensusOf } from '../service/status.js';
 import { addressesOf, type StartOptions } from './options.js';
 
-export type StartingService = ReturnType<typeof startingService>;
-
-export function startingService({ config, version, logger }: StartOptions) {
+export function createStartupService({ config, version, logger }: StartOptions) {
   const startMs = performance.now();
   const info = warnOnce({ warn: (fields, message) => logger.info(fields, message) });
   let reason = 'the node is starting';
   let isServing = false;
-  let warn: () => PeersWarning | undefined = () => undefined;
+  let peersWarning: () => PeersWarning | undefined = () => undefined;
   const status = (): StatusResponse => statusAtStart(config, version, performance.now() - startMs);
   const refuse = (): Promise<never> => Promise.reject(noLeader(reason));
-  const idle: Service = {
+  const unavailable: Service = {
     ...{ read: refuse, list: refuse, watch: refuse, log: refuse, backup: refuse, takeSnapshot: refuse },
     ...{ write: refuse, transact: refuse, compareTxn: refuse, deletePrefix: refuse, pipeline: refuse },
     ...{ grantLease: refuse, keepAlive: refuse, revokeLease: refuse, leases: refuse, lease: refuse },
@@ -43,64 +45,67 @@ export function startingService({ config, version, logger }: StartOptions) {
     revision: () => 0,
     etcdRevision: () => 0,
   };
-  /** Provides the status, also while it is suspended. */
-  let running = idle;
-  const service = { ...idle };
+  /** The real service, once there is one. It provides the status even while it is suspended. */
+  let running = unavailable;
+  const service = { ...unavailable };
 
-  const warned = <Status extends StatusResponse>(answer: Status): Status => {
-    const reasons = [running !== idle && !isServing ? reason : undefined, warn()?.text];
+  const withWarnings = <Status extends StatusResponse>(answer: Status): Status => {
+    const reasons = [running !== unavailable && !isServing ? reason : undefined, peersWarning()?.text];
     const warnings = reasons.filter((text) => text !== undefined);
     return warnings.length === 0 ? answer : { ...answer, warnings };
   };
-  /** Its methods become those of `service`, so that a request takes no detour. */
-  const answerBy = (current: Service): void => {
-    isServing = current !== idle;
+  /** Copies the methods of `current` into `service`, which saves a wrapper for each of them. */
+  const delegateTo = (current: Service): void => {
+    isServing = current !== unavailable;
     Object.assign(service, current, {
-      status: () => warned(running.status()),
-      clusterStatus: () => warned(running.clusterStatus()),
+      status: () => withWarnings(running.status()),
+      clusterStatus: () => withWarnings(running.clusterStatus()),
       notReady() {
-        const warning = isServing ? warn() : undefined;
+        const warning = isServing ? peersWarning() : undefined;
         return warning?.isSplit === true ? warning.text : current.notReady();
       },
-      changeCluster: (request, by) => logged(info, request, by, current.changeCluster(request)),
+      changeCluster: (request, by) => logMembershipChange(info, request, by, current.changeCluster(request)),
     } satisfies Partial<Service>);
   };
-  answerBy(idle);
+  delegateTo(unavailable);
   return {
     service,
-    /** In one line, for `/readyz`. */
+    /** Sets the reason that `/readyz` and refused requests report, in one line. */
     waitFor(what: string): void {
       reason = what;
     },
-    /** From now on `service` answers, unless it is suspended. */
-    handOver(next: Service, warning: () => PeersWarning | undefined): void {
+    /** From now on `next` answers, unless it is suspended. */
+    serve(next: Service, warning: () => PeersWarning | undefined): void {
       running = next;
-      warn = warning;
-      answerBy(next);
+      peersWarning = warning;
+      delegateTo(next);
     },
-    /** Refuses requests for this reason, but still tells the status; undefined: serves again. */
+    /** Refuses requests with this reason, but still reports the status; undefined resumes. */
     suspend(why: string | undefined): void {
       reason = why ?? reason;
-      answerBy(why === undefined ? running : idle);
+      delegateTo(why === undefined ? running : unavailable);
     },
   };
 }
 
-/** Logs who requested which change of the members, and the result. */
-async function logged(
+/** Logs who requested a membership change, and its result. */
+async function logMembershipChange(
   info: ReturnType<typeof warnOnce>,
   request: ClusterRequest,
   { client: name, remote: address = '' }: Caller = {},
   outcome: Promise<ClusterAnswer>,
 ): Promise<ClusterAnswer> {
-  const asked = { event: 'members-asked', client: { ...(name !== undefined && { name }), address }, request };
+  const fields = {
+    event: 'members-asked',
+    client: { ...(name !== undefined && { name }), address },
+    request,
+  };
   try {
     const answer = await outcome;
-    info({ ...asked, ...answer }, 'a change of the members was asked for');
+    info({ ...fields, ...answer }, 'a membership change was requested');
     return answer;
   } catch (error) {
-    const refused = error instanceof Error ? error.message : String(error);
-    info({ ...asked, refused }, 'a change of the members was asked for, and refused');
+    info({ ...fields, refused: messageOf(error) }, 'a membership change was requested, and refused');
     throw error;
   }
 }

@@ -1,9 +1,9 @@
-/** Logs changes of the node's consensus status. */
+/** Logs changes of the Raft status. */
 
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
 import type { Configuration } from '../../membership/configuration.js';
-import { namedPeers, peersWarning } from './cluster/named-peers.js';
+import { configuredPeers, peersWarning } from './cluster/configured-peers.js';
 import type { RaftStatus } from '../node/raft-status.js';
 import type { NodeEvents } from '../node/options.js';
 import type { StartOptions } from './options.js';
@@ -17,7 +17,10 @@ export function logRaftStatus(options: LogOptions, now: RaftStatus, before: Raft
   const { logger } = options;
   const { term, role, leader, configuration } = now;
   if (term !== before.term || role !== before.role || leader !== before.leader)
-    logger.info({ event: eventOf(now, before), term, role, leader, before: before.role }, statusText(now));
+    logger.info(
+      { event: eventTypeOf(now, before), term, role, leader, before: before.role },
+      statusText(now),
+    );
   if (configuration === before.configuration) return;
   const members = configuration.members.map(({ id, voter }) => ({ id, voter }));
   logger.info(
@@ -25,23 +28,24 @@ export function logRaftStatus(options: LogOptions, now: RaftStatus, before: Raft
     `the members are ${members.map(({ id, voter }) => (voter ? id : `${id} (without a vote)`)).join(', ')}`,
   );
   const warning = (of: Configuration): string | undefined => peersWarning(options.config, of)?.text;
-  const isAlone = !hasOthers(options, before.configuration);
-  if (isAlone || warning(configuration) !== warning(before.configuration)) logPeers(options, configuration);
+  const wasAlone = !hasOthers(options, before.configuration);
+  if (wasAlone || warning(configuration) !== warning(before.configuration))
+    checkPeers(options, configuration);
 }
 
 /**
- * Warns if the file lists other nodes than the cluster knows, and if only the disk knows the
- * others: if it were lost, the node could rejoin its cluster only if that calls it in time.
+ * Warns if the configured peers are not members, or if only the disk knows the other members: if it
+ * were lost, the node could only rejoin if its cluster called it in time.
  */
-export function logPeers(options: LogOptions, configuration: Configuration): void {
+export function checkPeers(options: LogOptions, configuration: Configuration): void {
   const { config, logger } = options;
   const members = configuration.members.map(({ id }) => id);
   const warning = peersWarning(config, configuration);
   if (warning !== undefined) logger.error({ event: 'peers-unknown', members }, warning.text);
-  if (namedPeers(config).length > 0 || !hasOthers(options, configuration)) return;
+  if (configuredPeers(config).length > 0 || !hasOthers(options, configuration)) return;
   logger.warn(
     { members },
-    `${config.source} names no other member: should this node lose its disk while the others can't reach it, it would begin a new, empty cluster; name the others in cluster.peers or cluster.join`,
+    `${config.source} names no other member: if this node loses its disk while the others can't reach it, it starts a new, empty cluster; list the others in cluster.peers or cluster.join`,
   );
 }
 
@@ -50,7 +54,7 @@ function hasOthers({ config }: LogOptions, { members }: Configuration): boolean 
 }
 
 /** The type of the event for a change of term, role or leader. */
-function eventOf(now: RaftStatus, before: RaftStatus): string {
+function eventTypeOf(now: RaftStatus, before: RaftStatus): string {
   if (now.role === 'leader') return 'election-won';
   if (now.role === 'candidate' || now.role === 'pre-candidate') return 'election-begun';
   if (now.leader !== undefined && now.leader !== before.leader) return 'leader-changed';
@@ -73,10 +77,10 @@ export function nodeEvents(
       changed(now, before);
       logRaftStatus(options, now, before);
     },
-    refused: (what) => logger.error({ what }, 'a message that no correct node sends was refused'),
+    refused: (what) => logger.error({ what }, 'refused a message that violates the protocol'),
     unfit: (why) =>
       why === undefined
-        ? logger.info({ event: 'disk-recovered' }, 'the disk answers again')
+        ? logger.info({ event: 'disk-recovered' }, 'the disk responds again')
         : logger.warn({ event: 'disk-slow', why }, 'this node is unfit to lead'),
     broken: fatal,
   };

@@ -11,7 +11,7 @@ import { successors } from '../node/watchdog.js';
 /**
  * The whole stop takes less than 5 s: one transfer, one wait for requests, and closing the stores.
  */
-const HAND_OVER_MS_MAX = 1500;
+const TRANSFER_MS_MAX = 1500;
 const DRAIN_MS = 2500;
 
 export interface StopParts {
@@ -30,7 +30,7 @@ export async function stopServer(parts: StopParts): Promise<void> {
   service.leave();
   await handOver(parts);
   service.stop();
-  // The servers for forwarded requests stay open until those are decided.
+  // The RPC servers stay open until forwarded requests have a result.
   await Promise.all([listeners.drain(DRAIN_MS), node.whenDecided(DRAIN_MS)]);
   node.stop();
   control.close();
@@ -42,7 +42,10 @@ export async function stopServer(parts: StopParts): Promise<void> {
   logger.info('stopped');
 }
 
-/** New requests wait for the next leader, and are forwarded to it. */
+/**
+ * Transfers leadership, if this node has it. New requests wait for the next leader, and are
+ * forwarded to it.
+ */
 export async function handOver({
   node,
   maxElectionMs,
@@ -52,10 +55,10 @@ export async function handOver({
 }): Promise<void> {
   const target = successors(node.state)[0];
   if (target === undefined || node.transfer(target) !== 'taken') return;
-  const settled = await node.whenRaftStatus(
+  const hasNewLeader = await node.whenRaftStatus(
     (raftStatus) => raftStatus.role !== 'leader' && raftStatus.leader !== undefined,
-    Math.min(2 * maxElectionMs, HAND_OVER_MS_MAX),
+    Math.min(2 * maxElectionMs, TRANSFER_MS_MAX),
   );
-  if (settled) logger.info({ leader: node.raftStatus.leader }, 'handed leadership over');
-  else logger.warn({ to: target }, 'leadership could not be handed over in time; the others will elect');
+  if (hasNewLeader) logger.info({ leader: node.raftStatus.leader }, 'transferred leadership');
+  else logger.warn({ to: target }, 'the leadership transfer timed out; the others will hold an election');
 }

@@ -230,7 +230,7 @@ test.serial('SIGTERM ends a node even if its log is not read', async (t) => {
   t.teardown(() => child.kill('SIGKILL'));
   await ready(url);
   const [host, port] = (addresses[0] ?? '').split(':');
-  // Each is worth a line with a stack: more than pipe and reader hold.
+  // Each logs a line with a stack trace: together more than the pipe and its reader buffer.
   for (let at = 0; at < 1000; at += 1) {
     const socket = connect({ host, port: Number(port) });
     socket.on('error', () => undefined);
@@ -245,7 +245,7 @@ test.serial('SIGTERM ends a node even if its log is not read', async (t) => {
 test.serial('SIGHUP reloads the configuration, and an invalid one changes nothing', async (t) => {
   const { file, url } = await seedFile(temporaryDirectory(t));
   const plain = readFileSync(file, 'utf8');
-  // As under nohup: no terminal is there to be lost.
+  // As under nohup: there is no terminal to lose.
   const server = kvServer(t, ['--config', file]);
   await ready(url);
   const isAllowed = async (token: string): Promise<boolean> => {
@@ -263,12 +263,12 @@ test.serial('SIGHUP reloads the configuration, and an invalid one changes nothin
 
   writeFileSync(file, `${plain}auth: { clients: 7 }\n`);
   server.kill('SIGHUP');
-  await server.logs('the configuration stays as it was');
+  await server.logs('the configuration is unchanged');
   t.true(await isAllowed('token-a-0123456789'));
   server.kill('SIGTERM');
   const { code, stdout } = await server.exit;
   t.is(code, 0);
-  t.regex(stdout, /stays as it was: [^"]*auth\.clients/);
+  t.regex(stdout, /is unchanged: [^"]*auth\.clients/);
   t.regex(stdout, /nodes without auth\.peerSecret are accepted until then/);
 });
 
@@ -382,7 +382,7 @@ test.serial(
   "nodes with different lists of peers don't start a cluster, report it, and start once the file is corrected",
   async (t) => {
     const directory = temporaryDirectory(t);
-    // On the address that has another name.
+    // The address that is spelt differently.
     const [first = '', second = '', wrong = ''] = await freeAddresses(3, '127.0.0.1');
     const start = (id: string, address: string, other: string): ReturnType<typeof kvServer> =>
       kvServer(t, [
@@ -393,12 +393,9 @@ test.serial(
     // The same node under another name of its host: it is reached, yet the first entries would
     // differ.
     const n2 = start('n2', second, `n1=${first.replace('127.0.0.1', 'localhost')},n3=${wrong}`);
-    await Promise.all([
-      n1.logs('its cluster.peers is not the list'),
-      n2.logs('its cluster.peers is not the list'),
-    ]);
+    await Promise.all([n1.logs('its cluster.peers differs'), n2.logs('its cluster.peers differs')]);
     const reason = await (await fetch(`http://${first}/readyz`)).text();
-    t.regex(reason, /n2 .*cluster\.peers .*ids and addresses the same on every node.* kv restore/);
+    t.regex(reason, /n2 .*cluster\.peers .*the same ids and addresses on every node.* kv restore/);
     n2.kill('SIGTERM');
     t.is((await n2.exit).code, 0);
     start('n2', second, `n1=${first}`);

@@ -83,7 +83,7 @@ test('the number of series is bounded, whatever is requested', async (t) => {
 
 test('a snapshot is counted with its time and size, a change of leader once', async (t) => {
   const metrics = metricsOfNothing();
-  metrics.snapshotMade(1500, 5000);
+  metrics.recordSnapshot(1500, 5000);
   const follower = { role: 'follower', leader: undefined } as const;
   metrics.raftStatus({ role: 'follower', leader: 'a' }, { role: 'follower' });
   metrics.raftStatus(follower, { role: 'follower' });

@@ -10,13 +10,14 @@ import type { LogBatch } from '../../../persistence/log-store.js';
 import { NOTHING_APPLIED } from '../../../persistence/state-store.js';
 import type { HardState } from '../../../raft/entry.js';
 import { firstBatch, firstConfiguration, firstVotersDigest } from './first-configuration.js';
-import { findPeers, greetPeer } from './find-peers.js';
+import { findPeers, waitForPeer } from './find-peers.js';
 import { findCluster } from './find-cluster.js';
 import type { OtherCluster } from './other-clusters.js';
 import type { Recovered } from '../../node/options.js';
 import { newcomerSeed, renewPromise, startFrom } from '../data/recovery.js';
 import { restoreBackup, type Backup } from '../data/restore-backup.js';
-import type { Reachable } from '../stages/listen.js';
+import type { NodeContext } from '../context.js';
+import { isJoining } from './configured-peers.js';
 
 const RETRY_MS = 100;
 /**
@@ -24,31 +25,31 @@ const RETRY_MS = 100;
  */
 const CALLED_WITHIN_MS = 800;
 /**
- * The wait is split into this many parts, so that if the process was blocked, messages are read
- * before it ends.
+ * The wait is split into steps, so that messages that arrived while the process was blocked are
+ * read before it ends.
  */
-const PIECES = 8;
+const WAIT_STEPS = 8;
 
 /**
  * The initial state of the core for a node without data.
  *
- * @param backup - to start the cluster from; undefined: none
+ * @param backup the backup to start a new cluster from, if any
  * @throws DepartedError, StorageError: see `findCluster`
  */
-export async function bootstrap(reachable: Reachable, backup: Backup | undefined): Promise<Recovered> {
-  const { options, data } = reachable;
+export async function bootstrap(context: NodeContext, backup: Backup | undefined): Promise<Recovered> {
+  const { options, data } = context;
   const { config, logger } = options;
   const { log } = data.storage;
-  const isToRejoin = data.rejoin !== undefined && data.rejoin.length > 0;
+  const isRejoining = data.rejoin !== undefined && data.rejoin.length > 0;
   const { configuration, isRunning } =
-    isToRejoin || isToJoin(reachable)
-      ? { configuration: await joinCluster(reachable), isRunning: true }
-      : await firstOrRunning(reachable, backup);
+    isRejoining || isJoining(config)
+      ? { configuration: await joinCluster(context), isRunning: true }
+      : await formOrJoin(context, backup);
   if (isRunning) {
-    // From now on the disk belongs to the cluster: it has a term, even if nothing else.
+    // From now on the disk belongs to the cluster: it has a hard state, even without entries.
     const hardState = { term: 0, vote: undefined, commit: 0 };
-    await append(reachable, { entries: [], hardState });
-    return joined(reachable, configuration, hardState);
+    await append(context, { entries: [], hardState });
+    return startAsNewMember(context, configuration, hardState);
   }
   const { clusterId } = configuration;
   const members = configuration.members.map(({ id }) => id);
@@ -56,33 +57,33 @@ export async function bootstrap(reachable: Reachable, backup: Backup | undefined
     const recovered = await restoreBackup(backup, configuration, data.storage);
     logger.info(
       { clusterId, members, index: recovered.applied.index, backup: backup.verified.digest },
-      'a new cluster begins with what was backed up',
+      'starting a new cluster from the backup',
     );
     return recovered;
   }
   const batch = firstBatch(configuration);
-  await append(reachable, batch);
+  await append(context, batch);
   logger.info(
     { clusterId, members, dataDir: path.resolve(config.raft.dataDir) },
     members.length === 1
-      ? 'a new cluster of only this node starts; for a cluster of several nodes, list all of them in cluster.peers of each'
-      : 'a new cluster begins',
+      ? 'starting a new single-node cluster; for several nodes, list all of them in cluster.peers on each'
+      : 'starting a new cluster',
   );
   const written = { termRuns: [{ index: 1, term: 1 }], lastIndex: 1, tail: batch.entries };
   const first = { ...log.recovered, ...written, configurations: [{ index: 1, configuration }] };
   return startFrom(first, { term: 1, vote: undefined, commit: 1 }, NOTHING_APPLIED);
 }
 
-/** Continues to join after a node was added and stopped before it received any data. */
-export async function resumeJoin(reachable: Reachable, hardState: HardState): Promise<Recovered> {
-  const { store, recovered } = reachable.data.storage.log;
+/** Resumes the join of a node that was added, but stopped before it received any data. */
+export async function resumeJoin(context: NodeContext, hardState: HardState): Promise<Recovered> {
+  const { store, recovered } = context.data.storage.log;
   await renewPromise(store, hardState, recovered.lastIndex);
-  return joined(reachable, await joinCluster(reachable), hardState);
+  return startAsNewMember(context, await joinCluster(context), hardState);
 }
 
-interface Found {
+interface InitialCluster {
   readonly configuration: Configuration;
-  /** It is that of a cluster that is already running. */
+  /** Whether the cluster exists already; otherwise this node starts it with its peers. */
   readonly isRunning: boolean;
 }
 
@@ -91,30 +92,30 @@ interface Found {
  * together with this disk; if not, this disk was wiped or added later, and the leader of that
  * cluster decides.
  */
-async function firstOrRunning(reachable: Reachable, backup: Backup | undefined): Promise<Found> {
-  const { options, roster, local, otherClusters } = reachable;
+async function formOrJoin(context: NodeContext, backup: Backup | undefined): Promise<InitialCluster> {
+  const { options, roster, local, otherClusters } = context;
   const self = roster.self();
-  const peers = await findPeers(reachable);
+  const peers = await findPeers(context);
   // With a backup, a new cluster is intended.
-  if (peers.length === 1 && backup === undefined && (await isCalled(reachable)))
-    return { configuration: await joinCluster(reachable), isRunning: true };
+  if (peers.length === 1 && backup === undefined && (await isCalledByCluster(context)))
+    return { configuration: await joinCluster(context), isRunning: true };
   const firstVoters = firstVotersDigest(peers, backup?.verified.digest);
   local.firstVoters = firstVoters;
-  const over = new AbortController();
-  const signal = AbortSignal.any([options.signal, over.signal]);
-  const search = { ...reachable, options: { ...options, signal } };
-  let hasBegun: () => void = () => undefined;
-  const begun = new Promise<void>((resolve) => (hasBegun = resolve));
+  const race = new AbortController();
+  const signal = AbortSignal.any([options.signal, race.signal]);
+  const search = { ...context, options: { ...options, signal } };
+  let onClusterSeen: () => void = () => undefined;
+  const clusterSeen = new Promise<void>((resolve) => (onClusterSeen = resolve));
 
   const start = {
     ...{ self, peers, backup: backup?.verified.digest },
     greet: async (peer: (typeof peers)[number]) => {
-      const greeting = await greetPeer(search, peer, firstVoters);
-      if (greeting.clusterId !== null) hasBegun();
-      return greeting;
+      const hello = await waitForPeer(search, peer, firstVoters);
+      if (hello.clusterId !== null) onClusterSeen();
+      return hello;
     },
   };
-  const first = async (): Promise<Found> => {
+  const formCluster = async (): Promise<InitialCluster> => {
     let configuration = await firstConfiguration(start);
     // A peer that belongs to another cluster may still leave it for this one, or the other way
     // round.
@@ -124,62 +125,62 @@ async function firstOrRunning(reachable: Reachable, backup: Backup | undefined):
     }
     return { configuration, isRunning: false };
   };
-  const places = peers.filter(({ id }) => id !== self.id).map(({ rpc }) => rpc);
+  const addresses = peers.filter(({ id }) => id !== self.id).map(({ rpc }) => rpc);
   // A cluster that starts from a backup is new, even if members of an old one call.
   if (backup === undefined)
-    void otherClusters.found.then(({ addresses }) => {
-      places.push(addresses.rpc);
-      hasBegun();
+    void otherClusters.found.then((other) => {
+      addresses.push(other.addresses.rpc);
+      onClusterSeen();
     });
-  const running = async (): Promise<Found> => {
-    await begun;
-    return { configuration: await findCluster(search, () => places, true), isRunning: true };
+  const joinRunning = async (): Promise<InitialCluster> => {
+    await clusterSeen;
+    return { configuration: await findCluster(search, () => addresses, true), isRunning: true };
   };
-  const attempts = [first(), running()];
+  const attempts = [formCluster(), joinRunning()];
   try {
     return await Promise.race(attempts);
   } finally {
-    over.abort();
-    // Ignores the one that was slower.
+    race.abort();
+    // The slower attempt rejects once it is aborted.
     void Promise.allSettled(attempts);
   }
 }
 
-/** Whether a cluster calls this node although its file names none: then it has lost its disk. */
-async function isCalled({ options, otherClusters, service }: Reachable): Promise<boolean> {
+/** Whether a cluster calls this node although it has no peers configured: then it lost its disk. */
+async function isCalledByCluster({ options, otherClusters, startup }: NodeContext): Promise<boolean> {
   const { logger, signal } = options;
-  service.waitFor('this node is new, and waits a moment for a cluster that may know it');
+  startup.waitFor('this node is new, and waits briefly in case an existing cluster calls it');
   let other: OtherCluster | undefined;
-  for (let piece = 0; piece < PIECES && other === undefined; piece += 1)
+  for (let step = 0; step < WAIT_STEPS && other === undefined; step += 1)
     other = await Promise.race([
       otherClusters.found,
-      delay(CALLED_WITHIN_MS / PIECES, undefined, { signal }),
+      delay(CALLED_WITHIN_MS / WAIT_STEPS, undefined, { signal }),
     ]);
   if (other === undefined) return false;
   const { clusterId, addresses } = other;
   logger.warn(
     { clusterId, member: addresses.rpc },
-    'this node has no data, but is a member of a running cluster: it rejoins that',
+    'this node has no data, but is a member of a running cluster: rejoining that cluster',
   );
   return true;
 }
 
-/** Whether the file refers to a running cluster. */
-function isToJoin({ options }: Reachable): boolean {
-  const { join, discovery } = options.config.cluster;
-  return join.length > 0 || discovery.dns !== '';
-}
-
-function joinCluster(reachable: Reachable): Promise<Configuration> {
-  const { options, local, addressBook, data } = reachable;
+function joinCluster(context: NodeContext): Promise<Configuration> {
+  const { options, local, addressBook, data } = context;
   const { join, peers } = options.config.cluster;
-  const hints = peers.filter(({ id }) => id !== local.identity.nodeId).map(({ rpc }) => rpc);
-  // The node may have been added with `kv members add`, while its file lists no reachable members.
-  const places = (): readonly string[] => [addressBook.caller ?? [], join, hints, data.rejoin ?? []].flat();
-  return findCluster(reachable, places, !isToJoin(reachable));
+  const peerAddresses = peers.filter(({ id }) => id !== local.identity.nodeId).map(({ rpc }) => rpc);
+  // The node may have been added with `kv members add`, while its configuration lists no reachable
+  // members.
+  const addresses = (): readonly string[] =>
+    [addressBook.caller ?? [], join, peerAddresses, data.rejoin ?? []].flat();
+  return findCluster(context, addresses, !isJoining(options.config));
 }
 
-function joined({ options, data }: Reachable, configuration: Configuration, hardState: HardState): Recovered {
+function startAsNewMember(
+  { options, data }: NodeContext,
+  configuration: Configuration,
+  hardState: HardState,
+): Recovered {
   options.logger.info(
     { clusterId: configuration.clusterId, members: configuration.members.map(({ id }) => id) },
     'joined the cluster',
@@ -187,6 +188,6 @@ function joined({ options, data }: Reachable, configuration: Configuration, hard
   return newcomerSeed(data.storage.log.recovered.base, configuration, hardState);
 }
 
-function append({ data }: Reachable, batch: LogBatch): Promise<void> {
+function append({ data }: NodeContext, batch: LogBatch): Promise<void> {
   return new Promise((resolve) => data.storage.log.store.append(batch, resolve));
 }

@@ -2,37 +2,40 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Config } from '../../../configs/config.js';
+import { messageOf } from '../../../configs/problem.js';
 import type { Configuration } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
 import { isDepartedRefusal } from '../../rpc/connection/errors.js';
 import { CLUSTER_METHODS, readJoinAnswer } from '../../rpc/methods/membership-wire.js';
-import { addressesOf } from '../options.js';
+import { addressesOf, type StartOptions } from '../options.js';
 import type { JoinAnswer } from '../../members/join.js';
-import type { Reachable } from '../stages/listen.js';
+import type { ControlClient } from '../../rpc/control-client.js';
+import type { Roster } from '../../rpc/methods/identity.js';
 import { discover } from './discovery.js';
 
-/** What a search for other nodes needs. */
-export interface Search extends Pick<Reachable, 'roster'> {
-  readonly options: Pick<Reachable['options'], 'config' | 'logger' | 'signal'>;
-  readonly control: Pick<Reachable['control'], 'callAddress'>;
-  readonly service: Pick<Reachable['service'], 'waitFor'>;
+/** The part of the `NodeContext` that is needed to find other nodes. */
+export interface Search {
+  readonly options: Pick<StartOptions, 'config' | 'logger' | 'signal'>;
+  readonly roster: Roster;
+  readonly control: Pick<ControlClient, 'callAddress'>;
+  readonly startup: { waitFor(reason: string): void };
 }
 
-const ATTEMPT_TIMEOUT_MS = 1000;
+export const ATTEMPT_TIMEOUT_MS = 1000;
 const RETRY_MS = 100;
 /** How often the same reason for waiting is logged again. */
-const REMIND_MS = 10_000;
+const LOG_REPEAT_MS = 10_000;
 
 /**
- * Repeats `attempt` until it succeeds. `waiting` says why it has not: for `/readyz`, and the log.
+ * Repeats `attempt` until it succeeds. `describe` words a failure for `/readyz` and the log.
  *
  * @throws DepartedError if the cluster has removed this node's disk; StorageError if it refuses the
  * node
  */
 export async function retry<T>(
-  { options: { config, logger, signal }, service }: Search,
+  { options: { config, logger, signal }, startup }: Search,
   attempt: () => Promise<T>,
-  waiting: (why: string) => { readonly status: string; readonly log: string; readonly fields?: object },
+  describe: (why: string) => { readonly status: string; readonly log: string; readonly fields?: object },
 ): Promise<T> {
   let logged: string | undefined;
   let loggedMs = 0;
@@ -43,10 +46,10 @@ export async function retry<T>(
     } catch (error) {
       if (isDepartedRefusal(error)) throw new DepartedError(config);
       if (isFinal(error) || signal.aborted) throw error;
-      const why = error instanceof Error ? error.message : String(error);
-      const { status, log, fields } = waiting(why);
-      service.waitFor(status);
-      if (why !== logged || performance.now() - loggedMs >= REMIND_MS) {
+      const why = messageOf(error);
+      const { status, log, fields } = describe(why);
+      startup.waitFor(status);
+      if (why !== logged || performance.now() - loggedMs >= LOG_REPEAT_MS) {
         logger.info({ ...fields, why }, log);
         logged = why;
         loggedMs = performance.now();
@@ -59,53 +62,52 @@ export async function retry<T>(
 /**
  * Resolves with a committed configuration that contains this node. Rejects as `retry`.
  *
- * @param places RPC addresses of members
+ * @param addresses RPC addresses of members
  * @param returning see `joinSchema`
  */
 export function findCluster(
   search: Search,
-  places: () => readonly string[],
+  addresses: () => readonly string[],
   returning: boolean,
 ): Promise<Configuration> {
   const attempt = async (): Promise<Configuration> => {
-    const answer = await askLeader(search, places(), { returning, probe: false });
+    const answer = await askLeader(search, addresses(), { returning, probe: false });
     if (answer.status === 'waiting') throw new Error(answer.why);
     return answer.configuration;
   };
   return retry(search, attempt, (why) => ({
-    status: `this node waits to be taken in: ${why}`,
+    status: `this node waits to be added: ${why}`,
     log: 'waiting to be taken into the cluster',
   }));
 }
 
-/** Resolves if there is a cluster with a leader, and else rejects. Changes nothing. */
-export async function findLeader(search: Search, places: readonly string[]): Promise<void> {
-  await askLeader(search, places, { returning: true, probe: true });
+/** Resolves if there is a cluster with a leader, and rejects otherwise. Changes nothing. */
+export async function findLeader(search: Search, addresses: readonly string[]): Promise<void> {
+  await askLeader(search, addresses, { returning: true, probe: true });
 }
 
-/** Asks all members once, and those that DNS knows; the first answer of a leader counts. */
+/** Asks each address once, including those from DNS, and returns the first answer of a leader. */
 async function askLeader(
   { options: { config }, roster, control }: Search,
-  places: readonly string[],
+  addresses: readonly string[],
   request: { readonly returning: boolean; readonly probe: boolean },
 ): Promise<JoinAnswer & { readonly status: 'member' | 'waiting' }> {
   const params = {
     ...{ cluster: roster.clusterName, clusterId: roster.clusterId() ?? null, from: roster.self() },
     ...{ ...request, ...addressesOf(config) },
   };
-  const whys: string[] = [];
-  const note = (error: unknown): void =>
-    void whys.push(error instanceof Error ? error.message : String(error));
-  const open = [...places];
+  const failures: string[] = [];
+  const noteError = (error: unknown): void => void failures.push(messageOf(error));
+  const queue = [...addresses];
   const { dns } = config.cluster.discovery;
-  if (dns !== '') await discover(dns).then((found) => open.push(...found), note);
+  if (dns !== '') await discover(dns).then((found) => queue.push(...found), noteError);
   const asked = new Set([config.advertisedRpcAddr]);
-  for (let place = open.shift(); place !== undefined; place = open.shift()) {
-    if (asked.has(place)) continue;
-    asked.add(place);
+  for (let address = queue.shift(); address !== undefined; address = queue.shift()) {
+    if (asked.has(address)) continue;
+    asked.add(address);
     try {
       const answer = readJoinAnswer(
-        await control.callAddress(place, CLUSTER_METHODS.join, params, ATTEMPT_TIMEOUT_MS),
+        await control.callAddress(address, CLUSTER_METHODS.join, params, ATTEMPT_TIMEOUT_MS),
       );
       if (answer.status === 'member') return answer;
       if (answer.status === 'departed') throw new DepartedError(config);
@@ -115,18 +117,18 @@ async function askLeader(
       }
       if (answer.status === 'waiting') {
         if (answer.isUnnamed !== true) return answer;
-        whys.push(answer.why);
-      } else if (answer.rpc === undefined) whys.push(`${place} knows no leader`);
-      else open.unshift(answer.rpc);
+        failures.push(answer.why);
+      } else if (answer.rpc === undefined) failures.push(`${address} knows no leader`);
+      else queue.unshift(answer.rpc);
     } catch (error) {
       if (isFinal(error)) throw error;
-      note(error);
+      noteError(error);
     }
   }
-  throw new Error(whys.length === 0 ? 'no address of a member is known' : whys.join('; '));
+  throw new Error(failures.length === 0 ? 'no address of a member is known' : failures.join('; '));
 }
 
-/** Whether the cluster does not want this node, or not with this disk. */
+/** Whether the cluster refuses this node, or its disk, so that retrying is pointless. */
 function isFinal(error: unknown): boolean {
   return error instanceof DepartedError || error instanceof StorageError || isDepartedRefusal(error);
 }
@@ -136,7 +138,7 @@ export class DepartedError extends Error {
   override readonly name = 'DepartedError';
   constructor({ raft: { nodeID, dataDir } }: Config) {
     super(
-      `${nodeID} was removed from the cluster and stops; its data directory ${dataDir} is of no use any more, and may be deleted`,
+      `${nodeID} was removed from the cluster and stops; its data directory ${dataDir} is not needed any more, and can be deleted`,
     );
   }
 }

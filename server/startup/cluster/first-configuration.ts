@@ -1,8 +1,8 @@
 /**
- * The first start of a cluster, which waits for an answer of every peer, so that all of them derive
- * the same initial configuration: ids and addresses from the file, incarnations from the peers. The
- * cluster id is a digest of it, so that nodes agree on it without a vote, and wiped disks or a
- * different first entry always result in another id.
+ * The first start of a cluster waits for every peer, so that all of them derive the same initial
+ * configuration: ids and addresses from `cluster.peers`, incarnations from the peers. The cluster
+ * id is a digest of it, so that nodes agree on it without a vote, and wiped disks or a different
+ * first entry always result in another id.
  */
 
 import { createHash } from 'node:crypto';
@@ -11,8 +11,8 @@ import type { Configuration, Member, NodeId } from '../../../membership/configur
 import { configuration, encodeConfiguration } from '../../../membership/configuration.js';
 import type { LogBatch } from '../../../persistence/log-store.js';
 
-/** The identity of a peer before there is a cluster. */
-export interface Greeting {
+/** What a peer reports about itself in `raft.hello`. */
+export interface HelloResponse {
   readonly incarnation: string;
   /** Null: it does not belong to a cluster yet. */
   readonly clusterId: string | null;
@@ -25,12 +25,12 @@ export interface FirstStart {
   /** Includes this node. */
   readonly peers: readonly Peer[];
   /** Asks a peer until it answers; rejects if it refuses this node. */
-  readonly greet: (peer: Peer) => Promise<Pick<Greeting, 'incarnation' | 'clusterId'>>;
+  readonly greet: (peer: Peer) => Promise<Pick<HelloResponse, 'incarnation' | 'clusterId'>>;
   /** The digest of the backup to start from; absent: none. */
   readonly backup?: string | undefined;
 }
 
-type Answer = readonly [peer: Peer, greeting: Pick<Greeting, 'incarnation' | 'clusterId'>];
+type Answer = readonly [peer: Peer, hello: Pick<HelloResponse, 'incarnation' | 'clusterId'>];
 
 /**
  * Undefined if a peer already belongs to a cluster that this disk did not start. All peers are
@@ -45,33 +45,34 @@ export async function firstConfiguration({
 }: FirstStart): Promise<Configuration | undefined> {
   /** The result of each round, by cluster id. */
   const candidates = new Map<string, Configuration>();
-  let settle: (begun: Configuration) => void = () => undefined;
+  let settle: (started: Configuration) => void = () => undefined;
   // If a peer has already started the cluster with the same answers, they are final, even if
-  // another peer is gone since.
+  // another peer has stopped since.
   const settled = new Promise<Configuration>((resolve) => (settle = resolve));
 
   async function ask(peer: Peer): Promise<Answer> {
     if (peer.id === self.id) return [peer, { incarnation: self.incarnation, clusterId: null }];
-    const greeting = await greet(peer);
-    const begun = candidates.get(greeting.clusterId ?? '');
-    if (begun !== undefined) settle(begun);
-    return [peer, greeting];
+    const hello = await greet(peer);
+    const started = candidates.get(hello.clusterId ?? '');
+    if (started !== undefined) settle(started);
+    return [peer, hello];
   }
 
-  async function agreed(): Promise<Configuration | undefined> {
-    for (let before: string | undefined; ;) {
+  async function askUntilStable(): Promise<Configuration | undefined> {
+    for (let previousId: string | undefined; ;) {
       const answers = await Promise.all(peers.map(ask));
       const first = configurationOf(answers, backup);
       candidates.set(first.clusterId, first);
-      const [begun, ...others] = answers.flatMap(([, { clusterId }]) => clusterId ?? []);
-      if (begun !== undefined)
-        return [begun, ...others].every((id) => candidates.has(id)) ? candidates.get(begun) : undefined;
-      if (first.clusterId === before) return first;
-      before = first.clusterId;
+      const clusterIds = answers.flatMap(([, { clusterId }]) => clusterId ?? []);
+      const [startedId] = clusterIds;
+      if (startedId !== undefined)
+        return clusterIds.every((id) => candidates.has(id)) ? candidates.get(startedId) : undefined;
+      if (first.clusterId === previousId) return first;
+      previousId = first.clusterId;
     }
   }
 
-  return Promise.race([agreed(), settled]);
+  return Promise.race([askUntilStable(), settled]);
 }
 
 function configurationOf(answers: readonly Answer[], backup: string | undefined): Configuration {

@@ -1,6 +1,7 @@
 /**
- * Detects that this node is a member of another cluster than its disk says: the disk was lost, and
- * the members of the old cluster still call the node. It must not serve a cluster of its own then.
+ * Detects that this node is a member of a cluster other than the one on its disk: the disk was
+ * lost, and the members of the old cluster still call the node. It must not serve a cluster of its
+ * own then.
  */
 
 import { z } from 'zod';
@@ -37,23 +38,23 @@ export class OtherClusters {
   }
 
   /**
-   * A node of another cluster has called this one by its id, either because it is a member there,
+   * A node of another cluster has called this node by its id, either because it is a member there,
    * or because it is about to be added.
    */
-  called(clusterId: string, { addresses }: Introduction): void {
+  onCall(clusterId: string, { addresses }: Introduction): void {
     // While callers without the new secret are accepted, it must not be sent to an address that
     // they provide.
     const { former } = this.#credentials;
     if (this.#isAsking || (former !== undefined && former.peerSecret === undefined)) return;
     this.#isAsking = true;
-    void this.hasThisNode({ clusterId, addresses }).then((isMember) => {
+    void this.isMemberOf({ clusterId, addresses }).then((isMember) => {
       this.#isAsking = false;
       if (isMember === true) this.#resolve({ clusterId, addresses });
     });
   }
 
-  /** Undefined if there is no answer. */
-  async hasThisNode({ clusterId, addresses }: OtherCluster): Promise<boolean | undefined> {
+  /** Asks that cluster whether this node is a member; undefined if it does not answer. */
+  async isMemberOf({ clusterId, addresses }: OtherCluster): Promise<boolean | undefined> {
     try {
       const answer = await askStatus(addresses.http, this.#credentials, ASK_TIMEOUT_MS, PATHS.clusterStatus);
       const status = statusSchema.parse(answer);

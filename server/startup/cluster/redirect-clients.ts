@@ -1,4 +1,4 @@
-/** A removed node sends its clients to the leader before it exits: they may know no other node. */
+/** A removed node redirects its clients to the leader before it exits: they may know no other. */
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { z } from 'zod';
@@ -12,7 +12,7 @@ const ATTEMPT_TIMEOUT_MS = 300;
 /** The others may have to elect a leader first. */
 const SEARCH_MS = 1500;
 const RETRY_MS = 50;
-/** The time in which active clients are redirected. */
+/** How long the node stays up to redirect clients. */
 const LINGER_MS = 1500;
 
 const statusSchema = z.object({ leader: z.object({ id: z.string(), http: z.string() }).nullable() });
@@ -23,18 +23,18 @@ export async function redirectClients(
   service: StoreService,
 ): Promise<void> {
   const others = configuration.members.filter(({ id }) => id !== state.id);
-  const untilMs = performance.now() + SEARCH_MS;
+  const deadlineMs = performance.now() + SEARCH_MS;
   let leader: LeaderHint | undefined;
-  while (leader === undefined && performance.now() < untilMs) {
-    const heard = await Promise.all(others.map(({ http }) => leaderSeenAt(http, credentials)));
-    leader = heard.find((hint) => hint !== undefined);
+  while (leader === undefined && performance.now() < deadlineMs) {
+    const hints = await Promise.all(others.map(({ http }) => fetchLeader(http, credentials)));
+    leader = hints.find((hint) => hint !== undefined);
     if (leader === undefined) await delay(RETRY_MS);
   }
   service.sendAway(leader);
   await delay(LINGER_MS);
 }
 
-async function leaderSeenAt(http: string, credentials: Credentials): Promise<LeaderHint | undefined> {
+async function fetchLeader(http: string, credentials: Credentials): Promise<LeaderHint | undefined> {
   try {
     return statusSchema.parse(await askStatus(http, credentials, ATTEMPT_TIMEOUT_MS)).leader ?? undefined;
   } catch {

@@ -19,12 +19,12 @@ import { disableCoreDumps } from '../../node/maintenance/core-dumps.js';
 import { convertData, finishConversion, type Conversion } from './convert-data.js';
 
 export interface ClaimedData extends Claim {
-  /** For encrypted backups. Undefined: none are configured. */
+  /** The configured keys, if any, for encrypted backups. */
   readonly keys: KeyRing | undefined;
 }
 
-/** The only one that supports encryption. */
-const ENGINE = 'classic-level';
+/** The only engine that supports encryption. */
+const ENCRYPTION_ENGINE = 'classic-level';
 
 /**
  * @throws as `claimDirectory`; ConfigError for keys that can't be read; StorageError `unusable`
@@ -35,7 +35,7 @@ export async function claimData(config: Config, logger: Logger): Promise<Claimed
   if (keys !== undefined && !(await disableCoreDumps()))
     logger.warn('a core dump of this process would contain keys and values: start it with ulimit -c 0');
   const { dataDir } = config.raft;
-  const claim = await claimDirectory(dataDir, keys?.current ? ENGINE : config.storage.engine);
+  const claim = await claimDirectory(dataDir, keys?.current ? ENCRYPTION_ENGINE : config.storage.engine);
   try {
     await finishConversion(dataDir);
     const encryption = await openEncryption(claim, keys, config, logger);
@@ -43,8 +43,13 @@ export async function claimData(config: Config, logger: Logger): Promise<Claimed
     return { ...claim, engine: encryptedEngine(claim.engine, encryption.aead), encryption, keys };
   } catch (error) {
     await claim.release();
-    throw error instanceof Error && 'syscall' in error ? openError(dataDir, error) : error;
+    throw wrapFileError(dataDir, error);
   }
+}
+
+/** Turns an error of the file system into a `StorageError`; returns any other unchanged. */
+export function wrapFileError(dataDir: string, error: unknown): unknown {
+  return error instanceof Error && 'syscall' in error ? openError(dataDir, error) : error;
 }
 
 async function openEncryption(
@@ -54,9 +59,9 @@ async function openEncryption(
   logger: Logger,
 ): Promise<Encryption | undefined> {
   const { dataDir } = claim;
-  const found = await readDataKey(dataDir, keys);
+  const dataKey = await readDataKey(dataDir, keys);
   const masterKey = keys?.current;
-  if (found === undefined) {
+  if (dataKey === undefined) {
     if (masterKey === undefined) return undefined;
     const encryption = new Encryption(dataDir, newDataKey(), masterKey);
     const hasData = (await readdir(dataDir)).includes('identity.json');
@@ -64,15 +69,15 @@ async function openEncryption(
     else await encryption.rotate(masterKey);
     return encryption;
   }
-  const [opener] = keys?.all ?? [];
+  const [previousKey] = keys?.all ?? [];
   if (masterKey === undefined) {
-    if (opener === undefined) throw new Error('a data key was opened without a key');
-    const encryption = new Encryption(dataDir, found.key, opener);
+    if (previousKey === undefined) throw new Error('a data key was opened without a key');
+    const encryption = new Encryption(dataDir, dataKey.key, previousKey);
     await convert(claim, config, { from: encryption, to: undefined }, logger);
     return undefined;
   }
-  const encryption = new Encryption(dataDir, found.key, masterKey);
-  if (!found.isCurrent) await rotate(encryption, masterKey, logger);
+  const encryption = new Encryption(dataDir, dataKey.key, masterKey);
+  if (!dataKey.isCurrent) await rotate(encryption, masterKey, logger);
   return encryption;
 }
 
@@ -90,7 +95,7 @@ export async function rotateKey({ encryption }: ClaimedData, config: Config, log
     const masterKey = (await readEncryptionKeys(config))?.current;
     if ((masterKey === undefined) !== (encryption === undefined))
       logger.warn(
-        `the data directory is ${masterKey ? 'encrypted' : 'decrypted'} when this node starts next, as storage.encryption says`,
+        `the data directory will be ${masterKey ? 'encrypted' : 'decrypted'} at the next start of this node, since storage.encryption has changed`,
       );
     else if (masterKey !== undefined && encryption !== undefined && masterKey.id !== encryption.masterKey.id)
       await rotate(encryption, masterKey, logger);
@@ -119,13 +124,13 @@ async function convert(
   const other = (await stateFolders(dataDir)).find((name) => name !== folder);
   if (other !== undefined || readStateMark(dataDir) !== undefined) {
     const why = other === undefined ? 'its state needs a repair' : `${other} belongs to another engine`;
-    const before =
+    const remedy =
       to === undefined
         ? 'its current key on the first line'
-        : `storage.engine: ${ENGINE} and without storage.encryption`;
+        : `storage.engine: ${ENCRYPTION_ENGINE} and without storage.encryption`;
     throw new StorageError(
       'unusable',
-      `${dataDir} can't be ${what} yet: ${why}; first start this node with ${before}, and wait until it is ready`,
+      `${dataDir} can't be ${what} yet: ${why}; first start this node with ${remedy}, and wait until it is ready`,
     );
   }
   logger.info(
@@ -144,7 +149,10 @@ async function convert(
   }
   const durationMs = Math.round(performance.now() - startMs);
   logger.info({ event: 'encryption', durationMs }, `the data directory is ${what}`);
-  const left = (await readdir(dataDir)).filter((name) => name.startsWith('set-aside-'));
-  if (to !== undefined && left.length > 0)
-    logger.warn({ left }, 'these directories are not encrypted: delete them when they are no longer needed');
+  const setAside = (await readdir(dataDir)).filter((name) => name.startsWith('set-aside-'));
+  if (to !== undefined && setAside.length > 0)
+    logger.warn(
+      { left: setAside },
+      'these directories are not encrypted: delete them when they are no longer needed',
+    );
 }

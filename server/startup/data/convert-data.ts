@@ -18,13 +18,13 @@ import { openDiskStateStore } from '../../../persistence/state/disk-state-store.
 import type { StateRestore, StateRow, StateStore, StateView } from '../../../persistence/state-store.js';
 import type { Entry } from '../../../raft/entry.js';
 
-/** The new content, before and after it is complete. */
+/** The folder of the new content, before and after it is complete. */
 const PART = 'converted.part';
 const COMPLETE = 'converted';
 /** Removed instead of converted. */
 const OBSOLETE = ['snapshots', 'state.damaged', ...DATA_KEY_FILES];
-/** Entries or rows per read. */
-const PIECE_BYTES = 1024 * 1024;
+/** Size of the entries or rows in one read. */
+const READ_BYTES = 1024 * 1024;
 
 export interface Conversion {
   readonly dataDir: string;
@@ -39,7 +39,7 @@ export interface Conversion {
 }
 
 /**
- * Throws what the stores throw; then the directory is unchanged.
+ * If a store fails, this rejects with its error, and the directory is unchanged.
  *
  * @param addFiles writes further files of the new content
  */
@@ -52,8 +52,8 @@ export async function convertData(
   await rm(part, { recursive: true, force: true });
   await mkdir(part);
   try {
-    await orFailure((fatal) => convertLog(conversion, part, fatal));
-    await orFailure((fatal) => convertState(conversion, part, fatal));
+    await rejectOnFatal((fatal) => convertLog(conversion, part, fatal));
+    await rejectOnFatal((fatal) => convertState(conversion, part, fatal));
     await convertEvents(conversion, part);
     await addFiles(part);
     await syncDirectory(part);
@@ -66,7 +66,7 @@ export async function convertData(
   await finishConversion(dataDir);
 }
 
-/** Puts the new content into place; continues where a crash has interrupted that. */
+/** Moves the new content into place, or resumes that after a crash. */
 export async function finishConversion(dataDir: string): Promise<void> {
   const complete = path.join(dataDir, COMPLETE);
   const names = (await ifExists(readdir(complete))) ?? [];
@@ -85,9 +85,9 @@ export async function finishConversion(dataDir: string): Promise<void> {
   await rm(complete, { recursive: true, force: true });
 }
 
-/** A failed store makes no more callbacks, so the failure must end the waiting. */
-export async function orFailure(work: (fatal: Fatal) => Promise<void>): Promise<void> {
-  await new Promise<void>((resolve, reject) => void work(reject).then(resolve, reject));
+/** Rejects when `work` calls `fatal`: a failed store never calls back, so `work` would hang. */
+export function rejectOnFatal(work: (fatal: Fatal) => Promise<void>): Promise<void> {
+  return new Promise((resolve, reject) => void work(reject).then(resolve, reject));
 }
 
 async function convertLog(
@@ -107,17 +107,17 @@ async function copyLog({ store: source, recovered }: OpenedLog, { store: target 
   const { base, lastIndex, hardState, configurations } = recovered;
   if (hardState === undefined) return;
   const append = (batch: LogBatch): Promise<void> => new Promise((resolve) => target.append(batch, resolve));
-  const promise = { ...hardState, commit: base.index };
+  const initialState = { ...hardState, commit: base.index };
   const [first] = configurations;
-  if (base.index === 0 || first === undefined) await append({ entries: [], hardState: promise });
+  if (base.index === 0 || first === undefined) await append({ entries: [], hardState: initialState });
   else {
     const { configuration, index: configurationIndex } = first;
     const snapshot = { ...base, configuration, configurationIndex };
-    await new Promise<void>((resolve) => target.reset(snapshot, promise, resolve));
+    await new Promise<void>((resolve) => target.reset(snapshot, initialState, resolve));
   }
   for (let next = base.index + 1; next <= lastIndex;) {
     const entries = await new Promise<readonly Entry[]>((resolve) =>
-      source.read(next, lastIndex, PIECE_BYTES, resolve),
+      source.read(next, lastIndex, READ_BYTES, resolve),
     );
     await append({ entries });
     next += entries.length;
@@ -145,7 +145,7 @@ async function convertState(
 async function copyState(source: StateStore, target: StateStore): Promise<void> {
   const view = await new Promise<StateView>((resolve) => source.openView(resolve));
   const restore = await new Promise<StateRestore>((resolve) => target.beginRestore(resolve));
-  const next = (): Promise<readonly StateRow[]> => new Promise((resolve) => view.next(PIECE_BYTES, resolve));
+  const next = (): Promise<readonly StateRow[]> => new Promise((resolve) => view.next(READ_BYTES, resolve));
   for (let rows = await next(); rows.length > 0; rows = await next())
     await new Promise<void>((resolve) => restore.write(rows, resolve));
   await new Promise<void>((resolve) => restore.finish(view.applied, resolve));

@@ -17,31 +17,32 @@ import { openStorage, type Storage } from '../../../persistence/storage.js';
 import type { Entry } from '../../../raft/entry.js';
 import { addressesOf } from '../options.js';
 import { claimData } from './claim-data.js';
-import { orFailure } from './convert-data.js';
+import { rejectOnFatal } from './convert-data.js';
+import { closeStorage } from './open-data.js';
 
 /**
  * Revisions are log indexes, and the lost nodes may have used some that the survivor has not seen.
  * This many are skipped, more than a survivor is ever likely to lag.
  */
 const SKIPPED_REVISIONS = 100_000;
-const BATCH = 10_000;
+const BATCH_ENTRIES = 10_000;
 
 /**
  * Turns the log on disk into that of a new cluster with one node. Can be repeated after an
- * interruption; repeating it afterwards changes nothing.
+ * interruption; after it has succeeded, it changes nothing.
  *
  * @throws StorageError if there is no intact data
  */
 export async function forceNewCluster(config: Config, logger: Logger): Promise<void> {
   const claim = await claimData(config, logger);
   try {
-    await orFailure((fatal) => forceIn(claim, config, logger, fatal));
+    await rejectOnFatal((fatal) => rewriteMembership(claim, config, logger, fatal));
   } finally {
     await claim.release();
   }
 }
 
-async function forceIn(claim: Claim, config: Config, logger: Logger, fatal: Fatal): Promise<void> {
+async function rewriteMembership(claim: Claim, config: Config, logger: Logger, fatal: Fatal): Promise<void> {
   const { dataDir, nodeID, entryCacheBytes } = config.raft;
   const storage = await openStorage({
     claim,
@@ -53,35 +54,37 @@ async function forceIn(claim: Claim, config: Config, logger: Logger, fatal: Fata
     fatal,
   });
   try {
-    const forced = forcedFrom(config, storage);
+    const forced = singleNodeConfiguration(config, storage);
     // First, so that the old cluster refuses this node if the process is interrupted after this
     // point.
     await recordClusterId(dataDir, { ...storage.identity, clusterId: null }, forced.clusterId);
     await append(storage, forced);
     await markAsOriginal(dataDir);
     const { clusterId } = forced;
-    logger.warn({ clusterId }, `${nodeID} is the whole cluster now; start it without --force-new-cluster`);
+    logger.warn(
+      { clusterId },
+      `${nodeID} is the only member of its cluster now; start it without --force-new-cluster`,
+    );
   } finally {
-    await storage.log.store.close();
-    await storage.state.close();
+    await closeStorage(storage);
   }
 }
 
 /** A configuration with this node alone; the existing one if it already is. */
-function forcedFrom(config: Config, { log, identity, assessment }: Storage): Configuration {
+function singleNodeConfiguration(config: Config, { log, identity, assessment }: Storage): Configuration {
   const { hardState, configurations } = log.recovered;
   const latest = configurations.at(-1)?.configuration;
   if (hardState === undefined || latest === undefined || assessment.kind !== 'whole') {
     throw new StorageError(
       'unusable',
-      `${config.raft.dataDir} holds no sound log to make a cluster of; choose another survivor`,
+      `${config.raft.dataDir} has no intact log to start a cluster from; choose another survivor`,
     );
   }
   const { nodeId: id, incarnation } = identity;
   const others = latest.members.filter((member) => member.id !== id);
   if (others.length === 0 && latest.members.length === 1) return latest;
   // Only their disks are removed, not their ids: they can return with `--rejoin`.
-  const gone = others.map((other) => ({
+  const removed = others.map((other) => ({
     id: other.id,
     incarnation: other.incarnation,
     replaced: true as const,
@@ -90,7 +93,7 @@ function forcedFrom(config: Config, { log, identity, assessment }: Storage): Con
     ...configuration(randomUUID().replaceAll('-', ''), [
       { id, incarnation, ...addressesOf(config), voter: true },
     ]),
-    departed: [...(latest.departed ?? []), ...gone].slice(-DEPARTED_MAX),
+    departed: [...(latest.departed ?? []), ...removed].slice(-DEPARTED_MAX),
   };
 }
 
@@ -99,8 +102,8 @@ async function append({ log }: Storage, forced: Configuration): Promise<void> {
   if (configurations.at(-1)?.configuration === forced) return;
   const term = (hardState?.term ?? 0) + 1;
   const last = lastIndex + SKIPPED_REVISIONS;
-  for (let from = lastIndex + 1; from <= last; from += BATCH) {
-    const through = Math.min(last, from + BATCH - 1);
+  for (let from = lastIndex + 1; from <= last; from += BATCH_ENTRIES) {
+    const through = Math.min(last, from + BATCH_ENTRIES - 1);
     const entries = Array.from({ length: through - from + 1 }, (_, at): Entry => {
       const index = from + at;
       return index === last

@@ -1,8 +1,8 @@
 /**
- * Opens a node's data, and decides whether its promises (term, vote, acknowledged entries) can be
- * trusted. A copy can't be: the original may have promised more since. A damaged log has lost them.
- * Either is set aside as soon as a cluster is found that can add the node again, as with a wiped
- * disk.
+ * The first stage of a start: opens a node's data, and decides whether its persistent Raft state
+ * (term, vote, acknowledged entries) can be trusted. That of a copy can't: the original may have
+ * voted or acknowledged more since. A damaged log has lost it. In both cases the data is set aside
+ * as soon as a cluster is found that can add the node again, as with a wiped disk.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -12,15 +12,15 @@ import type { Logger } from 'pino';
 import { ConfigError } from '../../../configs/problem.js';
 import { writeBufferBytes } from '../../../configs/system/memory.js';
 import { isCopy, markAsOriginal } from '../../../persistence/directory/birthmark.js';
-import { openError, StorageError } from '../../../persistence/errors.js';
+import { StorageError } from '../../../persistence/errors.js';
 import { pendingRejoin, setAside } from '../../../persistence/directory/rejoin.js';
 import { openStorage, type Storage, type StorageOptions } from '../../../persistence/storage.js';
 import { addressesOf, type StartOptions } from '../options.js';
 import type { Credentials } from '../../common/credentials.js';
 import { findLeader, retry, type Search } from '../cluster/find-cluster.js';
-import { namedPeers } from '../cluster/named-peers.js';
-import type { ClaimedData } from './claim-data.js';
-import { DAMAGE_REMEDY, forgottenPromise } from './recovery.js';
+import { isJoining, configuredPeers } from '../cluster/configured-peers.js';
+import { wrapFileError, type ClaimedData } from './claim-data.js';
+import { DAMAGE_REMEDY, lostRaftState } from './recovery.js';
 import { createControlClient } from '../../rpc/control-client.js';
 import { FEATURES } from '../../members/address-book.js';
 import type { SnapshotStore } from '../../../snapshot/store.js';
@@ -28,15 +28,15 @@ import { openSnapshots } from '../../snapshots/open.js';
 import type { Roster } from '../../rpc/methods/identity.js';
 import { isUnusedCluster } from './unused-cluster.js';
 
-/** Why the content of the data directory is discarded, for the log. */
-const REASONS = Object.freeze({
-  asked: 'the data is given up, as --rejoin says; looking for the cluster to rejoin',
+/** Why the content of the data directory is set aside, for the log. */
+const REJOIN_REASONS = Object.freeze({
+  requested: 'the data will be set aside because of --rejoin; looking for the cluster to rejoin',
   copied:
-    'the data directory is a copy, and may have promised less than its original: looking for the cluster to rejoin. Only if every node was copied after it had stopped, and no original ever runs again: stop all nodes, remove birthmark.json from each copy, and start them',
-  damaged: `what this node has promised is lost with what is damaged: looking for the cluster to rejoin. Should there be none: ${DAMAGE_REMEDY}`,
+    'the data directory is a copy, and may lack votes and entries of its original: looking for the cluster to rejoin. Only if every node was copied after it had stopped, and no original ever runs again: stop all nodes, remove birthmark.json from each copy, and start them',
+  damaged: `the data is damaged, and this node has lost its votes or entries: looking for the cluster to rejoin. If there is none: ${DAMAGE_REMEDY}`,
 });
 
-/** The first stage of a start: the data directory is open, and its promises can be trusted. */
+/** An open data directory whose Raft state can be trusted. */
 export interface OpenedData {
   readonly storage: Storage;
   /**
@@ -48,7 +48,7 @@ export interface OpenedData {
   readonly snapshots: SnapshotStore;
 }
 
-type Reclaimed = Pick<OpenedData, 'storage' | 'rejoin'>;
+type TrustedStorage = Pick<OpenedData, 'storage' | 'rejoin'>;
 
 /**
  * @throws as `openStorage`; StorageError for damage that no known node can repair; ConfigError if
@@ -61,25 +61,25 @@ export async function openData(
 ): Promise<OpenedData> {
   const { config, fatal } = options;
   const { nodeID, entryCacheBytes } = config.raft;
-  const storing = {
+  const storageOptions = {
     ...{ claim, fatal, nodeId: nodeID, clusterName: config.cluster.name },
     tailBytesMax: entryCacheBytes,
     cacheBytes: config.limits.cacheBytes,
     writeBufferBytes: writeBufferBytes(await diskBytes(claim.dataDir)),
   };
-  let trusted: Reclaimed | undefined;
+  let trusted: TrustedStorage | undefined;
   try {
-    trusted = await reclaim(options, storing, credentials);
+    trusted = await openTrusted(options, storageOptions, credentials);
     options.opened(trusted.storage.properties);
     return { ...trusted, claim, snapshots: await openSnapshots(claim) };
   } catch (error) {
-    await close(trusted?.storage);
-    // The small files beside the stores have errors of the file system.
-    throw error instanceof Error && 'syscall' in error ? openError(claim.dataDir, error) : error;
+    await closeStorage(trusted?.storage);
+    // Errors from the small files beside the stores are plain file system errors.
+    throw wrapFileError(claim.dataDir, error);
   }
 }
 
-/** Size of the disk of a directory; Infinity if it is unknown. */
+/** Size of the disk that holds a directory; Infinity if it is unknown. */
 async function diskBytes(directory: string): Promise<number> {
   try {
     const { blocks, bsize } = await statfs(directory);
@@ -90,143 +90,149 @@ async function diskBytes(directory: string): Promise<number> {
 }
 
 export async function closeData({ storage, snapshots }: OpenedData): Promise<void> {
-  await Promise.all([close(storage), snapshots.close()]);
+  await Promise.all([closeStorage(storage), snapshots.close()]);
 }
 
-async function reclaim(
+async function openTrusted(
   options: StartOptions,
-  storing: StorageOptions,
+  storageOptions: StorageOptions,
   credentials: Credentials,
-): Promise<Reclaimed> {
-  const { dataDir } = storing.claim;
+): Promise<TrustedStorage> {
+  const { dataDir } = storageOptions.claim;
   const { logger, config } = options;
   const pending = await pendingRejoin(dataDir);
-  const { storage, fault } = await openOrFault(storing, options.rejoin !== false);
+  const { storage, fault } = await openOrFault(storageOptions, options.rejoin !== false);
   if (storage !== undefined && fault === undefined) {
     // A directory that was just replaced may have been copied, too, before the original continued.
     if (pending !== undefined && !(await isCopy(dataDir))) return { storage, rejoin: pending };
-    // It was empty when it was told to leave its cluster. Whatever was acknowledged until it
-    // stopped is up to the operator.
+    // The cluster was empty when the node decided to leave it. If writes were acknowledged before
+    // it stopped, the operator has to decide.
     if (typeof options.rejoin === 'object' && !(await isUnusedCluster(storage)))
       return { storage, rejoin: undefined };
   }
-  const reason = await reasonOf(options, dataDir, fault);
+  const reason = await rejoinReason(options, dataDir, fault);
   if (storage !== undefined && reason === undefined) {
-    if (!(await isToJoinOthers(options, storage, credentials))) return { storage, rejoin: undefined };
+    if (!(await shouldJoinOthers(options, storage, credentials))) return { storage, rejoin: undefined };
     logger.warn(
-      { dataDir: path.resolve(dataDir), peers: namedPeers(config) },
-      'this node served a cluster of its own that holds nothing: it leaves that for the peers that its file names now',
+      { dataDir: path.resolve(dataDir), peers: configuredPeers(config) },
+      'this node leaves its unused single-node cluster for the peers that are configured now',
     );
-    await close(storage);
-    return { storage: await anew(storing, [], logger), rejoin: [] };
+    await closeStorage(storage);
+    return { storage: await replaceStorage(storageOptions, [], logger), rejoin: [] };
   }
-  const places = pending ?? placesOf(options, storage);
-  const knowsNobody = places.length === 0 && config.cluster.discovery.dns === '';
-  if (storage !== undefined && knowsNobody && reason === 'copied') {
-    // No other node relies on its promises.
+  const addresses = pending ?? rejoinAddresses(options, storage);
+  const hasNoPeers = addresses.length === 0 && config.cluster.discovery.dns === '';
+  if (storage !== undefined && hasNoPeers && reason === 'copied') {
+    // No other node relies on its votes or entries.
     logger.warn(
       { dataDir },
-      'the data directory is a copy; as the only node of its cluster, this one goes on with it',
+      'the data directory is a copy; this node uses it anyway, since it is the only member of its cluster',
     );
     await markAsOriginal(dataDir);
     return { storage, rejoin: undefined };
   }
-  await close(storage);
-  if (knowsNobody) {
-    if (fault !== undefined && reason === 'damaged') throw beyondRepair(fault);
+  await closeStorage(storage);
+  if (hasNoPeers) {
+    if (fault !== undefined && reason === 'damaged') throw withRemedy(fault);
     throw new ConfigError([
-      `command line --rejoin: nothing tells which cluster ${config.raft.nodeID} was in; name members in cluster.join or cluster.peers of ${config.source}`,
+      `command line --rejoin: the cluster of ${config.raft.nodeID} is unknown; list members in cluster.join or cluster.peers of ${config.source}`,
     ]);
   }
-  logger.warn({ dataDir, ...(fault && { why: fault.message }) }, REASONS[reason ?? 'damaged']);
-  await asStranger(options, credentials, (search) =>
+  logger.warn({ dataDir, ...(fault && { why: fault.message }) }, REJOIN_REASONS[reason ?? 'damaged']);
+  await withTemporaryIdentity(options, credentials, (search) =>
     retry(
       search,
-      () => findLeader(search, places),
+      () => findLeader(search, addresses),
       (why) => ({ status: why, log: 'waiting for a cluster to rejoin' }),
     ),
   );
-  return { storage: await anew(storing, places, logger), rejoin: places };
+  return { storage: await replaceStorage(storageOptions, addresses, logger), rejoin: addresses };
 }
 
-/** New storage in place of the existing one, which is closed. */
-async function anew(storing: StorageOptions, places: readonly string[], logger: Logger): Promise<Storage> {
-  const { dataDir } = storing.claim;
-  const folder = await setAside(dataDir, places);
+/** Sets the data aside, and opens empty storage. The old storage must be closed. */
+async function replaceStorage(
+  storageOptions: StorageOptions,
+  addresses: readonly string[],
+  logger: Logger,
+): Promise<Storage> {
+  const { dataDir } = storageOptions.claim;
+  const folder = await setAside(dataDir, addresses);
   logger.warn(
     { folder },
-    'what was in the data directory is set aside; delete it once the node has rejoined',
+    'the content of the data directory is set aside; delete it once the node has rejoined',
   );
-  const storage = await openStorage(storing);
-  // Before anything is promised, so that copies made from now on can be detected.
+  const storage = await openStorage(storageOptions);
+  // Before the node votes or acknowledges anything, so that copies made from now on can be
+  // detected.
   await markAsOriginal(dataDir);
   return storage;
 }
 
-async function close(storage: Storage | undefined): Promise<void> {
+export async function closeStorage(storage: Storage | undefined): Promise<void> {
   await storage?.log.store.close();
   await storage?.state.close();
 }
 
 /**
- * Whether the node started a cluster of its own before its file listed others, and that cluster is
- * empty. Peers start or join a cluster together; if the file refers to a running cluster, it must
- * exist.
+ * Whether the node should leave an unused cluster that it started alone, because others are
+ * configured now. With `cluster.peers` it always does; with `cluster.join` or DNS, only if that
+ * cluster has a leader.
  */
-async function isToJoinOthers(
+async function shouldJoinOthers(
   options: StartOptions,
   storage: Storage,
   credentials: Credentials,
 ): Promise<boolean> {
   const { config } = options;
-  if (namedPeers(config).length === 0 || !(await isUnusedCluster(storage))) return false;
-  const { join, discovery } = config.cluster;
-  if (join.length === 0 && discovery.dns === '') return true;
-  return asStranger(options, credentials, (search) => findLeader(search, join)).then(
+  if (configuredPeers(config).length === 0 || !(await isUnusedCluster(storage))) return false;
+  if (!isJoining(config)) return true;
+  return withTemporaryIdentity(options, credentials, (search) =>
+    findLeader(search, config.cluster.join),
+  ).then(
     () => true,
     () => false,
   );
 }
 
-function beyondRepair({ message, cause, part }: StorageError): StorageError {
+function withRemedy({ message, cause, part }: StorageError): StorageError {
   const text = message.includes(DAMAGE_REMEDY) ? message : `${message}; ${DAMAGE_REMEDY}`;
   return new StorageError('damaged', text, cause, part);
 }
 
-async function reasonOf(
+async function rejoinReason(
   { rejoin }: StartOptions,
   dataDir: string,
   fault: StorageError | undefined,
-): Promise<keyof typeof REASONS | undefined> {
-  if (rejoin !== false) return 'asked';
+): Promise<keyof typeof REJOIN_REASONS | undefined> {
+  if (rejoin !== false) return 'requested';
   if (fault !== undefined) return 'damaged';
   return (await isCopy(dataDir)) ? 'copied' : undefined;
 }
 
-interface Opened {
+interface OpenResult {
   readonly storage: Storage | undefined;
-  /** Why the promises are lost; present if `storage` is not. */
+  /** Why the Raft state is lost; always set if `storage` is undefined. */
   readonly fault: StorageError | undefined;
 }
 
 /**
- * Log and watermark contain nothing that the other nodes lack, except this node's promises, and a
- * new incarnation has none. Data that is in use or belongs to another node is not discarded;
- * neither is a directory without a readable identity, or a state that differs from all others,
- * unless the operator asks for it.
+ * Returns damage to the log or the watermark as a fault, and throws other errors. Those two contain
+ * nothing that the other nodes lack, except this node's term and vote, which a new incarnation does
+ * not need. Data that is in use or belongs to another node is never set aside. A directory without
+ * a readable identity, or with a diverged state, is only set aside with `--rejoin`.
  */
-async function openOrFault(storing: StorageOptions, asked: boolean): Promise<Opened> {
+async function openOrFault(storageOptions: StorageOptions, isRejoinRequested: boolean): Promise<OpenResult> {
   try {
-    const storage = await openStorage(storing);
-    return { storage, fault: forgottenPromise(storing.claim.dataDir, storage) };
+    const storage = await openStorage(storageOptions);
+    return { storage, fault: lostRaftState(storageOptions.claim.dataDir, storage) };
   } catch (error) {
     const isDamaged = error instanceof StorageError && error.fault === 'damaged';
-    if (!isDamaged || !(asked || error.part === 'log' || error.part === 'watermark')) throw error;
+    if (!isDamaged || !(isRejoinRequested || error.part === 'log' || error.part === 'watermark')) throw error;
     return { storage: undefined, fault: error };
   }
 }
 
-function placesOf({ config, rejoin }: StartOptions, opened: Storage | undefined): readonly string[] {
+function rejoinAddresses({ config, rejoin }: StartOptions, opened: Storage | undefined): readonly string[] {
   const { nodeID } = config.raft;
   const known = opened?.log.recovered.configurations.at(-1)?.configuration.members ?? [];
   const others = [...known, ...config.cluster.peers].filter(({ id }) => id !== nodeID);
@@ -234,17 +240,17 @@ function placesOf({ config, rejoin }: StartOptions, opened: Storage | undefined)
   return [...new Set([...given, ...config.cluster.join, ...others.map(({ rpc }) => rpc)])];
 }
 
-/** Calls other nodes with a temporary identity, before the node gives up its own. */
-async function asStranger<T>(
+/** Calls other nodes with a temporary identity, before the node discards its own. */
+async function withTemporaryIdentity<T>(
   options: StartOptions,
   credentials: Credentials,
   ask: (search: Search) => Promise<T>,
 ): Promise<T> {
   const { config, logger, version } = options;
-  const stranger = { id: config.raft.nodeID, incarnation: randomUUID() };
+  const identity = { id: config.raft.nodeID, incarnation: randomUUID() };
   const roster: Roster = {
     clusterName: config.cluster.name,
-    self: () => stranger,
+    self: () => identity,
     clusterId: () => undefined,
     firstVoters: () => undefined,
     peerIncarnation: () => undefined,
@@ -254,7 +260,7 @@ async function asStranger<T>(
   };
   const control = createControlClient({ roster, placesOf: () => [], logger, credentials });
   try {
-    return await ask({ options, roster, control, service: { waitFor: () => undefined } });
+    return await ask({ options, roster, control, startup: { waitFor: () => undefined } });
   } finally {
     control.close();
   }

@@ -17,7 +17,7 @@ import type { Recovered } from '../../node/options.js';
 
 /** For a node that can neither start nor rejoin on its own. */
 export const DAMAGE_REMEDY =
-  'give this node an empty raft.dataDir: its cluster takes it in again; if it was the only voter, put the newest file of snapshots, or a backup, there first, with "kv restore"';
+  'give this node an empty raft.dataDir: its cluster adds it again; if it was the only voter, first use "kv restore" to put its newest snapshot file, or a backup, there';
 
 /** True if nothing was ever stored. */
 export function isFresh(log: RecoveredLog, applied: Applied): boolean {
@@ -26,8 +26,8 @@ export function isFresh(log: RecoveredLog, applied: Applied): boolean {
 
 /** True if the node was added to a cluster, and stopped before it received its first entry. */
 export function isNew(log: RecoveredLog, applied: Applied, assessment: Assessment): boolean {
-  const holdsNothing = log.lastIndex === 0 && applied.index === 0 && log.configurations.length === 0;
-  return holdsNothing && assessment.kind === 'whole';
+  const isEmpty = log.lastIndex === 0 && applied.index === 0 && log.configurations.length === 0;
+  return isEmpty && assessment.kind === 'whole';
 }
 
 /**
@@ -41,23 +41,23 @@ function isFirstInstall(log: RecoveredLog, applied: Applied, assessment: Assessm
 }
 
 /**
- * Why the node's promises are unknown, which makes its disk equivalent to a wiped one. One case is
- * an empty log in the directory of a cluster member, since a log without files opens as an empty
- * one. Undefined if the promises are known, even if the end of the log is missing, and if the node
+ * Why the node's term, vote or log is lost, which makes its disk equivalent to a wiped one. One
+ * case is an empty log in the directory of a cluster member, since a log without files opens as an
+ * empty one. Undefined if they are known, even if the end of the log is missing, or if the node
  * never belonged to a cluster.
  */
-export function forgottenPromise(
+export function lostRaftState(
   dataDir: string,
-  { identity, log: { recovered: log }, state, assessment }: Known,
+  { identity, log: { recovered: log }, state, assessment }: StoredData,
 ): StorageError | undefined {
   if (identity.clusterId === null) return undefined;
   if (log.hardState !== undefined && isNew(log, state.recovered, assessment)) return undefined;
   if (isFirstInstall(log, state.recovered, assessment)) return undefined;
   if (assessment.kind === 'damaged' && assessment.mark === undefined)
-    return contradiction(dataDir, assessment.what);
+    return damagedError(dataDir, assessment.what);
   if (log.lastIndex > 0 && log.hardState !== undefined) return undefined;
   const otherwise = `the log is empty, but the node belongs to the cluster ${identity.clusterId}`;
-  return contradiction(dataDir, whatIsLost(assessment, otherwise));
+  return damagedError(dataDir, describeLoss(assessment, otherwise));
 }
 
 /** The log after `base`, with no entries. */
@@ -96,9 +96,9 @@ export function newcomerSeed(base: Position, configuration: Configuration, hardS
   return startFrom(log, hardState, NOTHING_APPLIED);
 }
 
-type Known = Pick<Storage, 'identity' | 'log' | 'state' | 'assessment'>;
+type StoredData = Pick<Storage, 'identity' | 'log' | 'state' | 'assessment'>;
 
-/** What is left of a node: its storage, and what may restore it. */
+/** What recovery works with: the storage of a node, and its snapshots. */
 export interface Remains extends Pick<Storage, 'assessment' | 'formerState'> {
   readonly dataDir: string;
   readonly nodeId: NodeId;
@@ -122,32 +122,29 @@ export async function recoverSeed(remains: Remains): Promise<Recovered> {
   const { dataDir, nodeId, assessment } = remains;
   const { store, recovered: log } = remains.log;
   const { recovered: found } = remains.state;
-  if (log.hardState === undefined) throw contradiction(dataDir, 'the log has lost its term and vote');
+  if (log.hardState === undefined) throw damagedError(dataDir, 'the log has lost its term and vote');
   // The watermark may contain term and vote, and the state may be complete; but the latest
   // acknowledged entries were only in the log.
   if (log.lastIndex === 0 && !isFirstInstall(log, found, assessment))
-    throw contradiction(
-      dataDir,
-      whatIsLost(assessment, 'the log is empty, and nothing in it tells who the members are'),
-    );
+    throw damagedError(dataDir, describeLoss(assessment, 'the log is empty, so the members are unknown'));
   const lostEnd = lostEndOf(remains);
-  // There is no other node to restore the end of the log from. The state may contain everything up
-  // to the watermark; but that lags, so more may have been acknowledged.
+  // There is no other node to restore the end of the log from. Even if the state reaches the
+  // watermark, that lags, so more may have been acknowledged.
   if (lostEnd !== undefined && endsBefore(endOf(log), lostEnd) && wasAlone(remains))
-    throw contradiction(dataDir, `${whatIsLost(assessment, '')}, and there is no other voter`);
+    throw damagedError(dataDir, `${describeLoss(assessment, '')}, and there is no other voter`);
   await renewPromise(store, log.hardState, log.lastIndex);
-  // The log may not be able to complete the state.
+  // The log can't bring a state up to date that ends before its first entry.
   const restored = found.index < log.base.index ? await remains.restoreNewest(log.base.index) : undefined;
   const applied = restored ?? found;
-  const kept = await logFor(remains, applied);
-  if (kept.configurations.length === 0)
-    throw contradiction(dataDir, whatIsLost(assessment, 'nothing tells who the members are'));
-  if (applied.index < kept.base.index && isAlone(kept, nodeId)) throw lostState(remains);
-  return startFrom(kept, kept.hardState ?? log.hardState, applied, lostEnd);
+  const matchedLog = await matchLogToState(remains, applied);
+  if (matchedLog.configurations.length === 0)
+    throw damagedError(dataDir, describeLoss(assessment, 'the members are unknown'));
+  if (applied.index < matchedLog.base.index && isAlone(matchedLog, nodeId)) throw lostStateError(remains);
+  return startFrom(matchedLog, matchedLog.hardState ?? log.hardState, applied, lostEnd);
 }
 
 /**
- * Writes the node's promises to both log and watermark before it answers any message: after a crash
+ * Writes term and vote to both log and watermark before the node answers any message: after a crash
  * or disk fault, a vote may be in only one of them, and the next fault could lose it (§5.2).
  */
 export function renewPromise(
@@ -163,13 +160,13 @@ export function renewPromise(
 
 function lostEndOf({ dataDir, assessment }: Remains): Position | undefined {
   if (assessment.kind === 'whole') return undefined;
-  // The promises are unknown.
-  if (assessment.mark === undefined) throw contradiction(dataDir, assessment.what);
+  // Without a watermark, term and vote are unknown.
+  if (assessment.mark === undefined) throw damagedError(dataDir, assessment.what);
   return assessment.mark.last;
 }
 
-/** The log, emptied if the state comes from elsewhere. */
-async function logFor(
+/** Returns the log, after resetting it if the state came from a snapshot that it does not match. */
+async function matchLogToState(
   { log: { store, recovered: log }, state }: Remains,
   applied: Applied,
 ): Promise<RecoveredLog> {
@@ -188,9 +185,9 @@ async function logFor(
   return emptyLog(base, raised ?? log.hardState);
 }
 
-function lostState({ dataDir, formerState }: Remains): StorageError {
-  const what = 'no sound snapshot covers it, and there is no other voter';
-  if (formerState === undefined) return contradiction(dataDir, `the state is lost, ${what}`);
+function lostStateError({ dataDir, formerState }: Remains): StorageError {
+  const what = 'no intact snapshot covers it, and there is no other voter';
+  if (formerState === undefined) return damagedError(dataDir, `the state is lost, ${what}`);
   const { engine, directory } = formerState;
   return new StorageError(
     'unusable',
@@ -198,7 +195,7 @@ function lostState({ dataDir, formerState }: Remains): StorageError {
   );
 }
 
-function whatIsLost(assessment: Assessment, otherwise: string): string {
+function describeLoss(assessment: Assessment, otherwise: string): string {
   return assessment.kind === 'damaged' ? assessment.what : otherwise;
 }
 
@@ -218,6 +215,6 @@ function isOnlyVoter(configuration: Configuration, nodeId: NodeId): boolean {
   return electors(configuration).every((id) => id === nodeId);
 }
 
-function contradiction(dataDir: string, what: string): StorageError {
+function damagedError(dataDir: string, what: string): StorageError {
   return new StorageError('damaged', `${path.resolve(dataDir)} is damaged: ${what}; ${DAMAGE_REMEDY}`);
 }

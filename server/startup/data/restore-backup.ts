@@ -5,12 +5,18 @@
 
 import path from 'node:path';
 import { open, rm, type FileHandle } from 'node:fs/promises';
+import { messageOf } from '../../../configs/problem.js';
 import { keptRows, rowsBehind } from '../../../kv/restore.js';
 import type { Configuration } from '../../../membership/configuration.js';
 import type { KeyRing } from '../../../persistence/encryption/key-ring.js';
 import { StorageError } from '../../../persistence/errors.js';
 import { errorCode, syncDirectory } from '../../../persistence/files.js';
-import type { Applied, StateRestore, StateStore } from '../../../persistence/state-store.js';
+import {
+  NOTHING_APPLIED,
+  type Applied,
+  type StateRestore,
+  type StateStore,
+} from '../../../persistence/state-store.js';
 import type { SnapshotSource } from '../../../snapshot/decoder.js';
 import { decryptedBackup } from '../../../snapshot/encryption/encrypted-backup.js';
 import { SnapshotError } from '../../../snapshot/errors.js';
@@ -20,7 +26,6 @@ import { TRAILER_END_BYTES, snapshotBytesIn } from '../../../snapshot/trailer.js
 import type { Recovered } from '../../node/options.js';
 import { SNAPSHOT_CODEC } from '../../snapshots/open.js';
 import type { Storage } from '../../../persistence/storage.js';
-import { NOTHING_APPLIED } from '../../../persistence/state-store.js';
 import { emptyLog, isFresh, startFrom } from './recovery.js';
 
 export const RESTORE_FILE = 'restore.snap';
@@ -32,7 +37,7 @@ export const RESTORE_FILE = 'restore.snap';
  */
 const REVISION_GAP = 1_000_000_000_000;
 
-/** A backup that was read completely and is intact. To be closed after use. */
+/** A backup that was read completely and is intact. Close `handle` after use. */
 export interface Backup {
   readonly file: string;
   readonly handle: FileHandle;
@@ -42,16 +47,16 @@ export interface Backup {
 }
 
 /**
- * Undefined when there is none.
+ * Opens and verifies the backup in a data directory; undefined if there is none.
  *
- * @param keys for one that is encrypted
- * @throws StorageError `unusable` for one that is damaged, or whose key is missing
+ * @param keys to decrypt an encrypted backup
+ * @throws StorageError `unusable` if it is damaged, or its key is missing
  */
 export async function openBackup(dataDir: string, keys: KeyRing | undefined): Promise<Backup | undefined> {
   const file = path.join(dataDir, RESTORE_FILE);
   const handle = await open(file, 'r').catch((error: unknown) => {
     if (errorCode(error) === 'ENOENT') return undefined;
-    throw unusable(file, error);
+    throw restoreError(file, error);
   });
   if (handle === undefined) return undefined;
   try {
@@ -60,7 +65,7 @@ export async function openBackup(dataDir: string, keys: KeyRing | undefined): Pr
     return { file, handle, source, verified };
   } catch (error) {
     await handle.close();
-    throw unusable(file, error);
+    throw restoreError(file, error);
   }
 }
 
@@ -70,7 +75,7 @@ export async function removeBackup(dataDir: string): Promise<void> {
   await syncDirectory(dataDir);
 }
 
-/** The state first: while the log is empty, everything is repeated after a crash. */
+/** Writes the state first: while the log is empty, everything is repeated after a crash. */
 export async function restoreBackup(
   { file, source, verified }: Backup,
   first: Configuration,
@@ -82,10 +87,11 @@ export async function restoreBackup(
   const target = { beginRestore: beginRestore(state, base) };
   const restored = await restoreSnapshot({ source, codec: SNAPSHOT_CODEC, state: target }).catch(
     (error: unknown) => {
-      throw unusable(file, error);
+      throw restoreError(file, error);
     },
   );
-  if (restored.digest !== verified.digest) throw unusable(file, new Error('it changed while it was read'));
+  if (restored.digest !== verified.digest)
+    throw restoreError(file, new Error('it changed while it was read'));
   const hardState = { term: position.term, vote: undefined, commit: position.index };
   await new Promise<void>((resolve) => log.store.reset(base, hardState, resolve));
   return startFrom(emptyLog(base, hardState), hardState, base);
@@ -105,7 +111,7 @@ function beginRestore(state: StateStore, applied: Applied): StateStore['beginRes
     });
 }
 
-/** Without what `etcdctl snapshot save` has behind it. */
+/** The size of the snapshot, without the trailer that `etcdctl snapshot save` leaves. */
 async function snapshotBytes(handle: FileHandle): Promise<number> {
   const { size } = await handle.stat();
   const end = Buffer.alloc(TRAILER_END_BYTES);
@@ -127,11 +133,10 @@ function sourceOf(handle: FileHandle, bytes: number): SnapshotSource {
   };
 }
 
-function unusable(file: string, error: unknown): StorageError {
-  const why = error instanceof Error ? error.message : String(error);
+function restoreError(file: string, error: unknown): StorageError {
   return new StorageError(
     'unusable',
-    `${path.resolve(file)} cannot be restored: ${why}; take another backup, or remove it`,
+    `${path.resolve(file)} cannot be restored: ${messageOf(error)}; take another backup, or remove it`,
     error,
   );
 }

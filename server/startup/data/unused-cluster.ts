@@ -15,24 +15,19 @@ import type { Entry } from '../../../raft/entry.js';
 import { isClusterOfOne } from '../../../membership/configuration.js';
 
 /** Whether the directory contains only such a cluster. */
-export async function isUnusedCluster({
-  identity,
-  log,
-  state,
-  assessment,
-}: Pick<Storage, 'identity' | 'log' | 'state' | 'assessment'>): Promise<boolean> {
+export async function isUnusedCluster({ identity, log, state, assessment }: Storage): Promise<boolean> {
   // Entries that are missing in the log may have been acknowledged.
   if (assessment.kind !== 'whole') return false;
   const { configurations, lastIndex, tail } = log.recovered;
   const latest = configurations.at(-1)?.configuration;
   if (latest === undefined || !isClusterOfOne(latest, identity.nodeId)) return false;
   const appliedIndex = state.recovered.index;
-  const waiting = tail.filter(({ index }) => index > appliedIndex);
-  if (waiting.length < lastIndex - appliedIndex || waiting.some(storesSomething)) return false;
+  const unapplied = tail.filter(({ index }) => index > appliedIndex);
+  if (unapplied.length < lastIndex - appliedIndex || unapplied.some(isClientCommand)) return false;
   return isEmptyState(state);
 }
 
-/** Whether there never were any keys, nor clients with sessions. */
+/** Whether the state never had any keys, and has no sessions. */
 export function isEmptyState(state: Pick<StateStore, 'getMany'>): Promise<boolean> {
   return new Promise((resolve) =>
     state.getMany([CHAIN_ROW, KEY_COUNT_ROW, SESSION_COUNT_ROW], ([chain, ...counts]) =>
@@ -43,7 +38,7 @@ export function isEmptyState(state: Pick<StateStore, 'getMany'>): Promise<boolea
 }
 
 /** Commands that a node proposes on its own. */
-const MAINTENANCE: ReadonlySet<Command['op']> = new Set([
+const MAINTENANCE_OPS: ReadonlySet<Command['op']> = new Set([
   'mark',
   'attest',
   'trim-history',
@@ -53,6 +48,6 @@ const MAINTENANCE: ReadonlySet<Command['op']> = new Set([
   'keep-previous',
 ]);
 
-function storesSomething({ type, data }: Entry): boolean {
-  return type === 'command' && commandsOf(data).some(({ op }) => !MAINTENANCE.has(op));
+function isClientCommand({ type, data }: Entry): boolean {
+  return type === 'command' && commandsOf(data).some(({ op }) => !MAINTENANCE_OPS.has(op));
 }

@@ -11,12 +11,12 @@ import { bootstrap, resumeJoin } from '../cluster/bootstrap.js';
 import type { Recovered } from '../../node/options.js';
 import { isNew, recoverSeed } from '../data/recovery.js';
 import { RESTORE_FILE, isFirstStart, openBackup, removeBackup, type Backup } from '../data/restore-backup.js';
-import { settleSuspicion } from '../data/suspicion.js';
-import type { Reachable } from './listen.js';
+import { checkSuspectState } from '../data/suspect-state.js';
+import type { NodeContext } from '../context.js';
 
 /** Resolves when this node is a member of a cluster. */
-export async function recover(reachable: Reachable): Promise<Recovered> {
-  const { options, data, local, control } = reachable;
+export async function recover(context: NodeContext): Promise<Recovered> {
+  const { options, data, local, control } = context;
   const { storage, rejoin } = data;
   const { logger, config } = options;
   const { dataDir, nodeID } = config.raft;
@@ -26,30 +26,30 @@ export async function recover(reachable: Reachable): Promise<Recovered> {
   const backup = await openBackup(dataDir, data.claim.keys);
   let recovered: Recovered;
   try {
-    recovered = await recoverWith(reachable, backup);
+    recovered = await recoverOrBootstrap(context, backup);
   } finally {
     await backup?.handle.close();
   }
   const { configuration } = recovered.seed.configurations.at(-1) ?? {};
-  // A log from before a forced start of its cluster has another id until it is read to the end.
+  // After `--force-new-cluster`, the older part of the log has the id of the previous cluster.
   const clusterId = storage.identity.clusterId ?? configuration?.clusterId;
   if (clusterId !== undefined) await recordClusterId(dataDir, storage.identity, clusterId);
   local.clusterId = clusterId;
-  local.joined = configuration;
+  local.initialConfiguration = configuration;
   if (rejoin !== undefined) await endRejoin(dataDir);
-  await settleSuspicion({ dataDir, configuration, self: nodeID, control });
+  await checkSuspectState({ dataDir, configuration, self: nodeID, control });
   return recovered;
 }
 
-async function recoverWith(reachable: Reachable, backup: Backup | undefined): Promise<Recovered> {
-  const { options, data } = reachable;
+async function recoverOrBootstrap(context: NodeContext, backup: Backup | undefined): Promise<Recovered> {
+  const { options, data } = context;
   const { storage, snapshots } = data;
   const { log, state, identity, assessment } = storage;
   const { config, logger } = options;
   const { dataDir } = config.raft;
   const { hardState } = log.recovered;
   if (isFirstStart(storage, backup)) {
-    const recovered = await bootstrap(reachable, backup);
+    const recovered = await bootstrap(context, backup);
     const { configuration } = recovered.seed.configurations.at(-1) ?? {};
     if (backup !== undefined && configuration !== undefined) {
       await recordClusterId(dataDir, identity, configuration.clusterId);
@@ -60,13 +60,13 @@ async function recoverWith(reachable: Reachable, backup: Backup | undefined): Pr
   if (backup !== undefined)
     logger.warn({ file: RESTORE_FILE }, 'the backup is not restored: this node has data already');
   if (hardState !== undefined && isNew(log.recovered, state.recovered, assessment))
-    return resumeJoin(reachable, hardState);
+    return resumeJoin(context, hardState);
   if (assessment.kind === 'damaged')
     logger.error({ why: assessment.what }, 'the log has lost its end; it is filled up by the others');
   const events = restoreEvents(logger);
-  const restoring = { stateStore: state, store: snapshots, codec: SNAPSHOT_CODEC, events };
+  const restoreOptions = { stateStore: state, store: snapshots, codec: SNAPSHOT_CODEC, events };
   return recoverSeed({
     ...{ ...storage, dataDir, nodeId: config.raft.nodeID },
-    restoreNewest: (atLeast) => restoreNewest(restoring, atLeast),
+    restoreNewest: (atLeast) => restoreNewest(restoreOptions, atLeast),
   });
 }

@@ -1,4 +1,4 @@
-/** The last stage of a start: the node participates, and serves requests. */
+/** The last stage of a start: the node takes part in consensus, and serves requests. */
 
 import type { Logger } from 'pino';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -19,39 +19,44 @@ import { spareMemory } from '../../node/maintenance/spare-memory.js';
 import { keepPrevious, upgradeState } from '../../node/maintenance/state-upgrade.js';
 import { sweep } from '../../node/maintenance/sweeper.js';
 import { isRefusedBy } from '../cluster/find-peers.js';
-import { peersWarning } from '../cluster/named-peers.js';
+import { peersWarning } from '../cluster/configured-peers.js';
 import { redirectClients } from '../cluster/redirect-clients.js';
-import { endSuspicion, suspectState } from '../data/suspicion.js';
+import { clearSuspectState, flagSuspectState } from '../data/suspect-state.js';
 import { addressesOf } from '../options.js';
-import type { Reachable } from './listen.js';
-import { createServices, verificationOf, type Services } from '../services.js';
-import { logPeers, nodeEvents } from '../status-log.js';
+import type { NodeContext } from '../context.js';
+import type { Listeners } from '../listeners.js';
+import type { Monitoring } from '../monitoring.js';
+import { createServices, createVerification, type Services } from '../services.js';
+import { checkPeers, nodeEvents } from '../status-log.js';
 import { stopServer } from '../stop.js';
 import { isClusterOfOne } from '../../../membership/configuration.js';
-import type { OtherCluster } from '../cluster/other-clusters.js';
-import { takeNewAdmins } from '../data/new-admin.js';
+import type { OtherCluster, OtherClusters } from '../cluster/other-clusters.js';
+import { pollAdminFile } from '../data/add-admin.js';
 import { isEmptyState } from '../data/unused-cluster.js';
 
 export interface RunningServer {
   /** Transfers leadership, completes pending requests, and closes. */
   stop(): Promise<void>;
   /**
-   * Applies another configuration as far as a running node can, and logs what has changed and what
-   * needs a restart.
+   * Applies the reloadable settings, and logs what has changed and what needs a restart.
    *
    * @throws ConfigError if the files of `tls` are invalid; then nothing has changed
    */
   reload(config: Config): void;
 }
 
-export async function run(reachable: Reachable, recovered: Recovered): Promise<RunningServer> {
-  const { options, settings, data, local, metrics, service: starting, listeners } = reachable;
-  const { users, authenticator } = reachable;
+export async function run(
+  context: NodeContext,
+  recovered: Recovered,
+  listeners: Listeners,
+  monitoring: Monitoring,
+): Promise<RunningServer> {
+  const { options, settings, data, local, metrics, startup, users, authenticator } = context;
   const { config, logger } = options;
   const { storage } = data;
   const logTime = await openLogTimeFile(config.raft.dataDir, storage.identity.incarnation, logger);
   const state = metrics.stores.state(storage.state);
-  const { node, snapshots } = createNode(reachable, recovered, state, {
+  const { node, snapshots } = createNode(context, recovered, state, {
     logTime: logTime.saved,
     applied(applied) {
       verification.applied(applied);
@@ -59,22 +64,22 @@ export async function run(reachable: Reachable, recovered: Recovered): Promise<R
     },
     restored: () => void users.load(state),
   });
-  logPeers(options, node.raftStatus.configuration);
+  checkPeers(options, node.raftStatus.configuration);
   storage.forgetTail();
-  const services = createServices(reachable, node, snapshots);
+  const services = createServices(context, node, snapshots);
   const { service, space } = services;
-  const verification = verificationOf(reachable, node, service);
+  const verification = createVerification(context, node, service);
   await users.load(state);
   await new Promise<void>((resolve) => node.start(resolve));
-  local.participant = services;
+  local.running = services;
   space.start();
   verification.start();
-  takeNewAdmins(reachable, services);
-  maintain(reachable, services, state, logTime);
-  lookAfterMembership(reachable, services);
-  starting.handOver(service, () => peersWarning(config, node.raftStatus.configuration));
-  void giveWay(reachable, node);
-  void catchUp(services, logger).then(() => forgetFormerStates(reachable));
+  pollAdminFile(context, services);
+  startMaintenance(context, services, state, logTime);
+  trackMembership(context, services);
+  startup.serve(service, () => peersWarning(config, node.raftStatus.configuration));
+  void handleWrongCluster(context, node);
+  void catchUp(services, logger).then(() => removeOldStates(context));
   return {
     reload(next) {
       settings.reload(next);
@@ -82,35 +87,36 @@ export async function run(reachable: Reachable, recovered: Recovered): Promise<R
       listeners.reload(settings.config);
     },
     stop() {
-      reachable.observed.stop();
+      monitoring.stop();
       const stores = [storage.log.store, state, data.snapshots, logTime];
       const [, maxElectionMs] = config.raft.electionTimeoutMs;
-      const { transport, control } = reachable;
+      const { transport, control } = context;
       return stopServer({ node, service, listeners, transport, control, stores, maxElectionMs, logger });
     },
   };
 }
 
 function createNode(
-  { options, data, metrics, transport }: Reachable,
+  { options, data, metrics, transport }: NodeContext,
   recovered: Recovered,
   stateStore: StateStore,
   { logTime, ...handlers }: Pick<NodeOptions, 'logTime'> & Required<Pick<NodeEvents, 'applied' | 'restored'>>,
-): { readonly node: Node; readonly snapshots: Snapshots | undefined } {
+): { readonly node: Node; readonly snapshots: Snapshots } {
   const { config, logger } = options;
   const { dataDir } = config.raft;
   const { log, identity } = data.storage;
   const [first] = recovered.seed.configurations;
   const trace = fileTrace(config, first?.configuration.members.map(({ id }) => id) ?? []);
-  const creating = {
+  const snapshotOptions = {
     ...{ config, logger, stateStore, store: data.snapshots, log: recovered.log },
-    made: metrics.snapshotMade,
+    made: metrics.recordSnapshot,
   };
-  const made: { snapshots?: Snapshots } = {};
+  // The constructor of the node creates them.
+  const created: { snapshots?: Snapshots } = {};
   const node = new Node(
     {
       ...{ clock: systemClock, transport, stateStore, logStore: metrics.stores.log(log.store) },
-      snapshots: (host) => (made.snapshots = snapshotsOf(creating, host)),
+      snapshots: (host) => (created.snapshots = snapshotsOf(snapshotOptions, host)),
     },
     {
       raft: { ...raftOptions(config, identity.incarnation), ...(trace !== undefined && { trace }) },
@@ -123,24 +129,25 @@ function createNode(
     {
       ...nodeEvents(options, metrics.raftStatus),
       ...handlers,
-      unappliable: (index, error) => suspectState(dataDir, index, error),
+      unappliable: (index, error) => flagSuspectState(dataDir, index, error),
       stages: metrics.stages,
     },
   );
-  return { node, snapshots: made.snapshots };
+  if (created.snapshots === undefined) throw new Error('the node has not created its snapshots');
+  return { node, snapshots: created.snapshots };
 }
 
-const CERTIFICATE_LOOK_MS = 24 * 60 * 60 * 1000;
+const CERTIFICATE_CHECK_INTERVAL_MS = 24 * 60 * 60 * 1000;
 
-/** Starts the regular tasks of a node, which end when it stops. */
-function maintain(
-  { options, settings, data, addressBook }: Reachable,
+/** Starts the periodic tasks of a node, which end when it stops. */
+function startMaintenance(
+  { options, settings, data, addressBook }: NodeContext,
   { node, service, space }: Services,
   state: StateStore,
   logTime: LogTimeFile,
 ): void {
   const { config } = options;
-  node.every(CERTIFICATE_LOOK_MS, () => settings.warnOfCertificate());
+  node.every(CERTIFICATE_CHECK_INTERVAL_MS, () => settings.checkCertificateExpiry());
   sweep(node, state, { historyBytes: () => space.shareOf(config.watch.historyBytes) });
   keepLogTime({
     node,
@@ -155,21 +162,22 @@ function maintain(
   spareMemory({ rows: data.storage.rows, node });
 }
 
-function lookAfterMembership(reachable: Reachable, { node, service }: Services): void {
-  const { options, settings, local } = reachable;
+/** Announces the addresses of this node, and stops it if the cluster has removed it. */
+function trackMembership(context: NodeContext, { node, service }: Services): void {
+  const { options, settings, local } = context;
   const { config, logger, departed } = options;
   announceAddress({
     node,
     incarnation: local.identity.incarnation,
     addresses: addressesOf(config),
     change: (request) => service.changeCluster(request),
-    isRefusedBy: (member) => isRefusedBy(reachable, member),
+    isRefusedBy: (member) => isRefusedBy(context, member),
     departed: () => void redirectClients(settings.credentials, node, service).then(departed),
-    failed: (error) => logger.debug({ err: error }, 'this node could not announce where it is found'),
+    failed: (error) => logger.debug({ err: error }, 'this node could not announce its addresses'),
   });
 }
 
-/** After this time, a node requests a new target to catch up with. */
+/** After this time, a node that has not caught up requests a new read index. */
 const CATCH_UP_MS = 10_000;
 const CATCH_UP_RETRY_MS = 100;
 
@@ -192,54 +200,58 @@ async function catchUp({ node, readIndexes, report }: Services, logger: Logger):
 }
 
 /** The state is complete now, so copies of earlier ones can be removed. */
-async function forgetFormerStates({ options, data }: Reachable): Promise<void> {
+async function removeOldStates({ options, data }: NodeContext): Promise<void> {
   try {
-    await Promise.all([data.storage.removeFormerStates(), endSuspicion(options.config.raft.dataDir)]);
+    await Promise.all([data.storage.removeFormerStates(), clearSuspectState(options.config.raft.dataDir)]);
   } catch (error) {
-    options.logger.warn({ err: error }, 'what was kept of a former state could not be removed');
+    options.logger.warn({ err: error }, 'the files of a previous state could not be removed');
   }
 }
 
-const DECIDED_MS_MAX = 2000;
+/** The wait for pending writes, before the state is checked for data. */
+const PENDING_WRITES_MS_MAX = 2000;
 /** How often the other cluster is asked whether it has removed this node. */
-const ASK_EVERY_MS = 5000;
+const REMOVAL_POLL_INTERVAL_MS = 5000;
 
 /**
- * Stops a node from serving a cluster of its own when members of another one call it as theirs.
+ * Stops a node from serving a cluster of its own when members of another one treat it as a member.
  * This happens if its disk was lost while it was unreachable: data that it accepts now would be
  * missing in the intended cluster.
  */
-async function giveWay({ options, otherClusters, service, data }: Reachable, node: Node): Promise<void> {
-  const { config, logger, misplaced } = options;
+async function handleWrongCluster(
+  { options, otherClusters, startup, data }: NodeContext,
+  node: Node,
+): Promise<void> {
+  const { config, logger, onWrongCluster } = options;
   const other = await otherClusters.found;
   const clusterId = node.configuration.clusterId;
   if (node.isStopped || other.clusterId === clusterId) return;
   const { nodeID } = config.raft;
-  const both = { clusterId, other: other.clusterId, member: other.addresses.rpc };
-  if (!hasBegunAlone(node)) {
-    logger.error(both, `${nodeID} is called by the members of another cluster: remove it there`);
+  const fields = { clusterId, other: other.clusterId, member: other.addresses.rpc };
+  if (!hasStartedAlone(node)) {
+    logger.error(fields, `${nodeID} is called by the members of another cluster: remove it there`);
     return;
   }
-  service.suspend(
+  startup.suspend(
     `${nodeID} is a member of the cluster ${other.clusterId} (ask ${other.addresses.http}), and must not serve its own`,
   );
-  await node.whenDecided(DECIDED_MS_MAX);
-  if (misplaced !== undefined && (await isEmptyState(data.storage.state))) {
-    logger.warn(both, 'this node has no data, but is a member of another cluster: it rejoins that');
-    misplaced([other.addresses.rpc]);
+  await node.whenDecided(PENDING_WRITES_MS_MAX);
+  if (onWrongCluster !== undefined && (await isEmptyState(data.storage.state))) {
+    logger.warn(fields, 'this node has no data, but is a member of another cluster: rejoining that cluster');
+    onWrongCluster([other.addresses.rpc]);
     return;
   }
   logger.error(
-    { ...both, keys: node.keyCount },
-    `${nodeID} has begun a cluster of its own, but is a member of another one, and serves neither: start it with --rejoin, which sets its ${node.keyCount} keys aside, or remove it from the other cluster`,
+    { ...fields, keys: node.keyCount },
+    `${nodeID} has started a cluster of its own, but is a member of another one, and serves neither: start it with --rejoin, which sets its ${node.keyCount} keys aside, or remove it from the other cluster`,
   );
-  if (!(await isGivenUp(otherClusters, other, node))) return;
-  logger.info(both, 'the other cluster has removed this node: it serves its own again');
-  service.suspend(undefined);
+  if (!(await waitForRemoval(otherClusters, other, node))) return;
+  logger.info(fields, 'the other cluster has removed this node: serving its own cluster again');
+  startup.suspend(undefined);
 }
 
 /** Whether the node started the cluster alone and empty, and its members were never changed. */
-function hasBegunAlone({ state, configuration }: Node): boolean {
+function hasStartedAlone({ state, configuration }: Node): boolean {
   return isClusterOfOne(configuration, state.id) && state.configurations.at(-1)?.index === 1;
 }
 
@@ -247,14 +259,14 @@ function hasBegunAlone({ state, configuration }: Node): boolean {
  * Resolves with true when the other cluster no longer has this node as a member, or with false when
  * this node has stopped.
  */
-async function isGivenUp(
-  otherClusters: Reachable['otherClusters'],
+async function waitForRemoval(
+  otherClusters: OtherClusters,
   other: OtherCluster,
   node: Node,
 ): Promise<boolean> {
   while (!node.isStopped) {
-    if ((await otherClusters.hasThisNode(other)) === false) return true;
-    await delay(ASK_EVERY_MS, undefined, { ref: false });
+    if ((await otherClusters.isMemberOf(other)) === false) return true;
+    await delay(REMOVAL_POLL_INTERVAL_MS, undefined, { ref: false });
   }
   return false;
 }

@@ -32,7 +32,7 @@ test('the stages of a write are measured, whether disk or majority is done first
   nowMs += 100;
   stages.applied(8);
   t.deepEqual(await sums(registry), { queue: 1, sync: 30, replicate: 10, apply: 120 });
-  // Behind its last stage nothing is observed before another is followed.
+  // After the last stage, nothing is recorded until another write is sampled.
   stages.durable(9);
   stages.applied(9);
   t.deepEqual(await sums(registry), { queue: 1, sync: 30, replicate: 10, apply: 120 });

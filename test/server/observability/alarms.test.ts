@@ -1,7 +1,7 @@
 import test from 'ava';
 import { STATE_FORMAT } from '../../../kv/state-format.js';
 import type { MemberStatus } from '../../../api/types.js';
-import { AlarmBoard, type AlarmFacts, alarmsOf } from '../../../server/observability/alarms.js';
+import { AlarmTracker, type AlarmFacts, detectAlarms } from '../../../server/observability/alarms.js';
 
 const MIB = 1024 * 1024;
 
@@ -23,13 +23,13 @@ function member(id: string, more: Partial<MemberStatus> = {}): MemberStatus {
   };
 }
 
-const calm: AlarmFacts = {
+const healthy: AlarmFacts = {
   self: 'n1',
   nowMs: Date.UTC(2026, 0, 1),
   leader: 'n1',
   members: [member('n1', { role: 'leader' }), member('n2'), member('n3')],
   vitals: new Map(),
-  silent: [],
+  unreachable: [],
   reserveBytes: 64 * MIB,
   quotaBytes: 0,
   storedBytes: 0,
@@ -65,8 +65,8 @@ const cases: readonly (readonly [string, Partial<AlarmFacts>, readonly string[]]
   ['the quota is near', { quotaBytes: 100, storedBytes: 95 }, ['quota-near']],
   ['an upgrade is in progress', { stateFormat: 1 }, []],
   ['a disk does not answer', { isDiskStalled: true }, ['disk-slow:n1']],
-  ['a certificate ends', { certificateEndMs: calm.nowMs + 3 * day }, ['certificate-expires:n1']],
-  ['a certificate is good for long', { certificateEndMs: calm.nowMs + 30 * day }, []],
+  ['a certificate ends', { certificateEndMs: healthy.nowMs + 3 * day }, ['certificate-expires:n1']],
+  ['a certificate is good for long', { certificateEndMs: healthy.nowMs + 30 * day }, []],
   [
     'versions differ',
     { members: [member('n1', { role: 'leader' }), member('n2', { version: '1.1.0' }), member('n3')] },
@@ -77,7 +77,7 @@ const cases: readonly (readonly [string, Partial<AlarmFacts>, readonly string[]]
 for (const [title, facts, expected] of cases) {
   test(title, (t) => {
     t.deepEqual(
-      alarmsOf({ ...calm, ...facts }).map(({ id }) => id),
+      detectAlarms({ ...healthy, ...facts }).map(({ id }) => id),
       expected,
     );
   });
@@ -85,34 +85,34 @@ for (const [title, facts, expected] of cases) {
 
 test('sizes are in a unit that fits them', (t) => {
   const message = (quotaBytes: number) =>
-    alarmsOf({ ...calm, quotaBytes, storedBytes: quotaBytes })[0]?.message;
+    detectAlarms({ ...healthy, quotaBytes, storedBytes: quotaBytes })[0]?.message;
   t.is(message(500), '500 B of the 500 B of limits.dataBytes are used.');
   t.is(message(100 * 1024), '100 KiB of the 100 KiB of limits.dataBytes are used.');
   t.is(message(64 * MIB), '64 MiB of the 64 MiB of limits.dataBytes are used.');
 });
 
 test('without a leader, the nodes that do not answer are named', (t) => {
-  const [alarm] = alarmsOf({ ...calm, leader: undefined, silent: ['n2', 'n3'] });
-  t.is(alarm?.message, 'There is no leader: nothing can be written. Without an answer: n2, n3.');
+  const [alarm] = detectAlarms({ ...healthy, leader: undefined, unreachable: ['n2', 'n3'] });
+  t.is(alarm?.message, 'There is no leader: nothing can be written. Not answering: n2, n3.');
 });
 
 test('an alarm keeps its start time until it ends', (t) => {
-  const board = new AlarmBoard();
-  const found = alarmsOf({ ...calm, leader: undefined });
-  const since = (atMs: number) => board.update(found, atMs)[0]?.since;
+  const tracker = new AlarmTracker();
+  const found = detectAlarms({ ...healthy, leader: undefined });
+  const since = (atMs: number) => tracker.update(found, atMs)[0]?.since;
   const first = since(1_000);
   t.is(since(2_000), first);
-  board.update([], 3_000);
+  tracker.update([], 3_000);
   t.not(since(4_000), first);
 });
 
-test('a lost member that prevents the next format of the state is named with the remedy', (t) => {
+test('a lost member that blocks the upgrade of the state format is named with the remedy', (t) => {
   const members = [
     member('n1', { role: 'leader', stateFormat: STATE_FORMAT }),
     member('n2', { stateFormat: STATE_FORMAT }),
     member('n3', { reachable: false, stateFormat: STATE_FORMAT }),
   ];
-  const found = alarmsOf({ ...calm, members, stateFormat: 1 });
+  const found = detectAlarms({ ...healthy, members, stateFormat: 1 });
   t.is(found.find(({ type }) => type === 'upgrade-pending')?.remedy, 'n3: no answer, start or remove it');
-  t.false(alarmsOf({ ...calm, members }).some(({ type }) => type === 'upgrade-pending'));
+  t.false(detectAlarms({ ...healthy, members }).some(({ type }) => type === 'upgrade-pending'));
 });

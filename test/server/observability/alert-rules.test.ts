@@ -1,4 +1,4 @@
-/** The alert rules for Prometheus are about metrics that there are, and fire when they should. */
+/** The Prometheus alert rules only use existing metrics, and fire when they should. */
 
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,7 +23,7 @@ test('every metric of the rules is exported by a node', async (t) => {
   for (const name of named) t.true(text.includes(`# TYPE ${name.replace(/_bucket$/, '')} `), name);
 });
 
-test('a cluster without a leader is an alert after half a minute', (t) => {
+test('a cluster without a leader raises an alert after half a minute', (t) => {
   if (spawnSync('promtool', ['--version']).error !== undefined) {
     t.log('promtool is not installed');
     t.pass();

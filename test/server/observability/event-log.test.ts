@@ -9,19 +9,19 @@ import {
   type EventLogOptions,
 } from '../../../server/observability/event-log.js';
 
-interface Given extends EventLogOptions {
+interface TestOptions extends EventLogOptions {
   readonly directory: string;
 }
 
-function options(t: ExecutionContext, nowMs = () => Date.UTC(2026, 0, 1)): Given {
+function options(t: ExecutionContext, nowMs = () => Date.UTC(2026, 0, 1)): TestOptions {
   const directory = mkdtempSync(path.join(tmpdir(), 'quorumkv-events-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   return { node: 'n1', directory, now: nowMs, failed: (error) => t.fail(String(error)) };
 }
 
-async function opened(given: Given): Promise<EventLog> {
+async function openLog(given: TestOptions): Promise<EventLog> {
   const log = new EventLog(given);
-  await log.keepIn(given.directory);
+  await log.open(given.directory);
   return log;
 }
 
@@ -29,7 +29,7 @@ const event = (type: string) => ({ type, level: 'info', message: `${type} happen
 
 test('events are found by type, number and time, and heartbeats on request', async (t) => {
   let now = Date.UTC(2026, 0, 1);
-  const log = await opened(options(t, () => now));
+  const log = await openLog(options(t, () => now));
   log.record(event('election-won'));
   now += 1_000;
   log.record({ ...event('AppendEntries'), isHeartbeat: true });
@@ -42,19 +42,19 @@ test('events are found by type, number and time, and heartbeats on request', asy
   t.deepEqual(types({ limit: 10, since: { timeMs: now } }), ['member-added']);
   const [first] = log.find({ limit: 10 });
   t.deepEqual(types({ limit: 10, since: { number: numberOf(first?.id ?? '') ?? 0 } }), ['member-added']);
-  await log.flushed();
+  await log.flush();
 });
 
 test('the history survives a restart, an incomplete line and a clock that was set back', async (t) => {
   let now = Date.UTC(2026, 0, 2);
   const given = options(t, () => now);
-  const before = await opened(given);
+  const before = await openLog(given);
   before.record(event('started'));
-  await before.flushed();
+  await before.flush();
   const [file = ''] = readdirSync(given.directory);
   appendFileSync(path.join(given.directory, file), '{"id":"n1:99999999999999');
   now = Date.UTC(2026, 0, 1);
-  const after = await opened(given);
+  const after = await openLog(given);
   after.record(event('restarted'));
   const events = after.find({ limit: 10 });
   t.deepEqual(
@@ -63,66 +63,66 @@ test('the history survives a restart, an incomplete line and a clock that was se
   );
   const [a = 0, b = 0] = events.map(({ id }) => numberOf(id));
   t.true(b > a, 'numbers grow though the clock went back');
-  await after.flushed();
+  await after.flush();
 });
 
 test('restarts add no files, and lose no events', async (t) => {
   const given = options(t);
   for (let start = 0; start < 10; start += 1) {
-    const log = await opened(given);
+    const log = await openLog(given);
     log.record(event('started'));
-    await log.flushed();
+    await log.flush();
     const [file = ''] = readdirSync(given.directory);
     if (start === 5) appendFileSync(path.join(given.directory, file), '{"id":"n1:9');
   }
   t.is(readdirSync(given.directory).length, 1);
-  t.is((await opened(given)).find({ limit: 100 }).length, 10);
+  t.is((await openLog(given)).find({ limit: 100 }).length, 10);
 });
 
 test('a node that restarts within its process has each event once', async (t) => {
   const given = options(t);
-  const log = await opened(given);
+  const log = await openLog(given);
   log.record(event('started'));
-  await log.flushed();
-  await log.keepIn(given.directory);
-  await log.flushed();
+  await log.flush();
+  await log.open(given.directory);
+  await log.flush();
   t.is(log.find({ limit: 10 }).length, 1);
-  t.is((await opened(given)).find({ limit: 10 }).length, 1);
+  t.is((await openLog(given)).find({ limit: 10 }).length, 1);
 });
 
-test('memory and files are limited', async (t) => {
+test('memory and files are bounded', async (t) => {
   const given = options(t);
-  const log = await opened(given);
+  const log = await openLog(given);
   const details = { text: 'x'.repeat(900) };
   for (let round = 0; round < 20; round += 1) {
     for (let at = 0; at < 1_000; at += 1) log.record({ ...event('busy'), details });
-    await log.flushed();
+    await log.flush();
   }
   t.true(log.find({ limit: 100_000 }).length <= 12_500);
-  await log.flushed();
+  await log.flush();
   const sizes = readdirSync(given.directory).map((name) => statSync(path.join(given.directory, name)).size);
   t.true(sizes.length <= 4, String(sizes.length));
   t.true(sizes.reduce((sum, size) => sum + size, 0) < 16 * 1024 * 1024);
 });
 
 test('the event of a refused request has the name and the address of its client', async (t) => {
-  const log = await opened(options(t));
+  const log = await openLog(options(t));
   const line = { level: 40, msg: 'refused', remote: '127.0.0.1', client: 'alice' };
   recordLogLine(log, JSON.stringify(line));
   t.deepEqual(log.find({ limit: 1 })[0]?.client, { name: 'alice', address: '127.0.0.1' });
-  await log.flushed();
+  await log.flush();
 });
 
 test('long details are omitted, and with a failed disk events are kept in memory', async (t) => {
   const errors: unknown[] = [];
   const given = { ...options(t), failed: (error: unknown) => errors.push(error) };
-  const log = await opened(given);
+  const log = await openLog(given);
   rmSync(given.directory, { recursive: true });
   writeFileSync(given.directory, 'no directory any more');
   log.record({ ...event('big'), details: { text: 'x'.repeat(10_000) } });
-  await log.flushed();
+  await log.flush();
   log.record(event('small'));
-  await log.flushed();
+  await log.flush();
   t.is(errors.length, 1);
   t.deepEqual(
     log.find({ limit: 10 }).map((one) => [one.type, one.details]),

@@ -10,7 +10,7 @@ test('a sample covers the time since the previous one', (t) => {
     keys: () => 7,
     disk: () => ({ freeBytes: 5, dataBytes: null }),
   });
-  for (let at = 0; at < 10; at += 1) vitals.answered(at === 0 ? 503 : 200, 0.004);
+  for (let at = 0; at < 10; at += 1) vitals.recordRequest(at === 0 ? 503 : 200, 0.004);
   now += 2_000;
   cpu += 1_000_000;
   vitals.sample();

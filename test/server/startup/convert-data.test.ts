@@ -4,7 +4,7 @@ import test from 'ava';
 import { finishConversion } from '../../../server/startup/data/convert-data.js';
 import { inTemporaryDirectory } from '../../persistence/directories.js';
 
-/** Files by their paths; the content tells old from new. */
+/** Writes files; their content distinguishes old from new. */
 async function write(dataDir: string, files: readonly string[], content: string): Promise<void> {
   for (const name of files) {
     const file = path.join(dataDir, name);
@@ -13,7 +13,7 @@ async function write(dataDir: string, files: readonly string[], content: string)
   }
 }
 
-test('a conversion that a crash interrupted is finished, wherever that was', (t) =>
+test('a conversion that a crash interrupted is finished, from any step', (t) =>
   inTemporaryDirectory(async (folder) => {
     const current = ['log/1', 'state/1', 'snapshots/1', 'identity.json', 'datakey.0', 'watermark.0'];
     const converted = ['log/2', 'state/2', 'datakey.0', 'datakey.1', 'identity.json'];

@@ -38,7 +38,7 @@ test('without SRV records, every address of the name is used with the given port
 
 test('an unknown name is reported, and does not affect other addresses', async (t) => {
   const own = loadConfig(undefined, { NODE_ID: 'n1' });
-  // Nobody is asked for a name with an empty label.
+  // A name with an empty label fails without a DNS query.
   const config = { ...own, cluster: { ...own.cluster, discovery: { dns: 'a..b:1' } } };
   const waiting = new AbortController();
   const asked: string[] = [];
@@ -52,7 +52,7 @@ test('an unknown name is reported, and does not affect other addresses', async (
         return Promise.reject(new Error('it is away'));
       },
     },
-    service: {
+    startup: {
       waitFor(why: string) {
         whys.push(why);
         waiting.abort();
@@ -61,5 +61,5 @@ test('an unknown name is reported, and does not affect other addresses', async (
   };
   await t.throwsAsync(findCluster(search, () => ['h:1'], false));
   t.deepEqual(asked, ['h:1']);
-  t.regex(whys[0]!, /^this node waits to be taken in: .+; it is away$/);
+  t.regex(whys[0]!, /^this node waits to be added: .+; it is away$/);
 });

@@ -7,7 +7,7 @@ import { loadConfig } from '../../../configs/load.js';
 import { NO_CREDENTIALS } from '../../../server/common/credentials.js';
 import { findPeers } from '../../../server/startup/cluster/find-peers.js';
 
-test('another node with the id of this one is no peer, and not ignored either', async (t) => {
+test('a peer with the id of this node is reported and waited for', async (t) => {
   const statuses = [
     { id: 'n1', addresses: { raft: 'other:1', rpc: 'other:1', http: 'other:1' } },
     { id: 'n2', addresses: { raft: 'other:1', rpc: 'other:1', http: 'other:1' } },
@@ -27,12 +27,12 @@ test('another node with the id of this one is no peer, and not ignored either', 
     settings: { credentials: NO_CREDENTIALS } as never,
     roster: { firstVoters: () => undefined } as never,
     control: { callAddress: () => Promise.reject(new Error('is not called')) },
-    service: { waitFor: (what) => waits.push(what) },
+    startup: { waitFor: (what) => waits.push(what) },
   });
   t.deepEqual(
     peers.map(({ id }) => id),
     ['n1', 'n2'],
   );
   t.is(waits.length, 1);
-  t.regex(waits[0]!, /it is called n1 as well; give each node an id of its own/);
+  t.regex(waits[0]!, /its id is n1 as well; give each node a unique id/);
 });

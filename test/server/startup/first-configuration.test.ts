@@ -12,33 +12,33 @@ import {
 const peer = (id: string): Peer => ({ id, raft: `${id}:1`, rpc: `${id}:2`, http: `${id}:3` });
 const PEERS = ['n1', 'n2', 'n3'].map(peer);
 
-interface Greeting {
+interface HelloResponse {
   readonly incarnation: string;
   readonly clusterId: string | null;
 }
 
-type Greetings = Readonly<Record<string, Greeting>>;
+type HelloResponses = Readonly<Record<string, HelloResponse>>;
 
-const FRESH: Greetings = {
+const FRESH: HelloResponses = {
   n1: { incarnation: 'i1', clusterId: null },
   n2: { incarnation: 'i2', clusterId: null },
   n3: { incarnation: 'i3', clusterId: null },
 };
 
-async function firstOf(id: string, greetings: Greetings = FRESH, peers = PEERS): Promise<Configuration> {
-  const first = await begunBy(id, greetings, peers);
+async function firstOf(id: string, responses: HelloResponses = FRESH, peers = PEERS): Promise<Configuration> {
+  const first = await startedBy(id, responses, peers);
   return first!;
 }
 
-function begunBy(
+function startedBy(
   id: string,
-  greetings: Greetings = FRESH,
+  responses: HelloResponses = FRESH,
   peers = PEERS,
 ): Promise<Configuration | undefined> {
   return firstConfiguration({
-    self: { id, incarnation: greetings[id]!.incarnation },
+    self: { id, incarnation: responses[id]!.incarnation },
     peers,
-    greet: ({ id: other }) => Promise.resolve(greetings[other]!),
+    greet: ({ id: other }) => Promise.resolve(responses[other]!),
   });
 }
 
@@ -105,24 +105,24 @@ test('a peer that has started with the same answers decides, though another one 
 
 test('the last node joins those that have started with it', async (t) => {
   const first = await firstOf('n1');
-  const begun: Greetings = { ...FRESH, n1: { incarnation: 'i1', clusterId: first.clusterId } };
+  const begun: HelloResponses = { ...FRESH, n1: { incarnation: 'i1', clusterId: first.clusterId } };
   t.deepEqual(await firstOf('n3', begun), first);
 });
 
 test('other disks form another cluster; a wiped disk does not count as the previous one', async (t) => {
   const first = await firstOf('n1');
-  const wiped: Greetings = {
+  const wiped: HelloResponses = {
     n1: { incarnation: 'i1', clusterId: first.clusterId },
     n2: { incarnation: 'i2', clusterId: first.clusterId },
     n3: { incarnation: 'another', clusterId: null },
   };
-  t.is(await begunBy('n3', wiped), undefined);
+  t.is(await startedBy('n3', wiped), undefined);
 });
 
 test('different lists of peers form no cluster', async (t) => {
   const first = await firstOf('n1');
-  const begun: Greetings = { ...FRESH, n1: { incarnation: 'i1', clusterId: first.clusterId } };
-  t.is(await begunBy('n2', begun, PEERS.slice(0, 2)), undefined);
+  const begun: HelloResponses = { ...FRESH, n1: { incarnation: 'i1', clusterId: first.clusterId } };
+  t.is(await startedBy('n2', begun, PEERS.slice(0, 2)), undefined);
 });
 
 test('other addresses form another cluster, too: no two first entries share an id', async (t) => {
@@ -131,8 +131,8 @@ test('other addresses form another cluster, too: no two first entries share an i
     const moved = PEERS.map((one) => (one.id === 'n3' ? { ...one, [key]: 'elsewhere:9' } : one));
     t.not((await firstOf('n1', FRESH, moved)).clusterId, first.clusterId, key);
     t.not(firstVotersDigest(moved), firstVotersDigest(PEERS), key);
-    const begun: Greetings = { ...FRESH, n1: { incarnation: 'i1', clusterId: first.clusterId } };
-    t.is(await begunBy('n2', begun, moved), undefined);
+    const begun: HelloResponses = { ...FRESH, n1: { incarnation: 'i1', clusterId: first.clusterId } };
+    t.is(await startedBy('n2', begun, moved), undefined);
   }
   t.is(firstVotersDigest(PEERS.toReversed()), firstVotersDigest(PEERS));
 });

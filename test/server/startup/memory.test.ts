@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
-import { naming, testNodes } from './nodes.js';
+import { peersOf, testNodes } from './nodes.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
@@ -19,8 +19,8 @@ test('stopped nodes keep no memory', async (t) => {
   const [node] = await testNodes(t, 1);
   const before = bytesInUse();
   for (let starts = 0; starts < 3; starts += 1) {
-    node!.start(naming([node!]));
-    await node!.isReady();
+    node!.start(peersOf([node!]));
+    await node!.waitUntilReady();
     await node!.stop();
   }
   const kept = (): number => bytesInUse() - before;

@@ -1,4 +1,7 @@
-/** Nodes of a test's own process, each with its own configuration, data directory and sockets. */
+/**
+ * Nodes that run in the test's process, each with its own configuration, data directory and
+ * sockets.
+ */
 
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -13,7 +16,7 @@ import { startServer } from '../../../server/startup/start.js';
 
 const SETTLE_MS = 60_000;
 
-export interface Answer {
+export interface TestResponse {
   readonly status: number;
   readonly text: string;
 }
@@ -24,9 +27,9 @@ export class TestNode {
   readonly address: string;
   readonly dataDir: string;
   readonly log: string[] = [];
-  /** Further sections of its file. */
+  /** Further sections of its configuration. */
   settings: object = {};
-  /** Where it is to rejoin, once it has found that it must. */
+  /** The addresses at which it should rejoin, once it has found that it is in the wrong cluster. */
   rejoinAt: readonly string[] | undefined;
   #starting: Promise<RunningServer> | undefined;
   #abort = new AbortController();
@@ -37,7 +40,7 @@ export class TestNode {
     this.dataDir = dataDir;
   }
 
-  /** Begins to start; see `isReady`. */
+  /** Starts the node without waiting; see `waitUntilReady`. */
   start(cluster: object = {}, rejoin: boolean | readonly string[] = false): void {
     const { address } = this;
     const raft = { nodeID: this.id, bindAddr: address, dataDir: this.dataDir };
@@ -55,7 +58,7 @@ export class TestNode {
       logger: pino({ base: {} }, { write: (line) => void this.log.push(line) }),
       signal: this.#abort.signal,
       ...{ fatal: fail, opened: () => undefined, departed: () => undefined },
-      misplaced: (places) => (this.rejoinAt = places),
+      onWrongCluster: (addresses) => (this.rejoinAt = addresses),
     });
     this.#starting.catch((error: unknown) => this.log.push(String(error)));
   }
@@ -72,17 +75,20 @@ export class TestNode {
     this.start(cluster, rejoin);
   }
 
-  async ask(pathname: string, body?: object): Promise<Answer> {
+  async request(pathname: string, body?: object): Promise<TestResponse> {
     const init = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
     const response = await fetch(`http://${this.address}${pathname}`, init);
     return { status: response.status, text: await response.text() };
   }
 
-  /** Waits until `pathname` is answered as wanted. */
-  async answers(pathname: string, wanted: (answer: Answer) => boolean): Promise<Answer> {
+  /** Waits until `pathname` returns a response that `wanted` accepts. */
+  async waitForResponse(pathname: string, wanted: (answer: TestResponse) => boolean): Promise<TestResponse> {
     const endMs = performance.now() + SETTLE_MS;
     for (let last = 'no answer'; ;) {
-      const answer = await this.ask(pathname).catch((error: unknown) => ({ status: 0, text: String(error) }));
+      const answer = await this.request(pathname).catch((error: unknown) => ({
+        status: 0,
+        text: String(error),
+      }));
       if (wanted(answer)) return answer;
       last = `${answer.status} ${answer.text}`;
       if (performance.now() > endMs)
@@ -91,24 +97,24 @@ export class TestNode {
     }
   }
 
-  async isReady(): Promise<void> {
-    await this.answers('/readyz', ({ status }) => status === 200);
+  async waitUntilReady(): Promise<void> {
+    await this.waitForResponse('/readyz', ({ status }) => status === 200);
   }
 
   /** Waits until the cluster has this number of voters, and no membership change is pending. */
-  async hasVoters(count: number): Promise<void> {
-    await this.answers(
+  async waitForVoters(count: number): Promise<void> {
+    await this.waitForResponse(
       '/cluster/members',
       ({ text }) => text.split('"voter":true').length === count + 1 && text.includes('"waitingFor":null'),
     );
   }
 
   async clusterId(): Promise<string> {
-    return (JSON.parse((await this.ask('/status')).text) as { clusterId: string }).clusterId;
+    return (JSON.parse((await this.request('/status')).text) as { clusterId: string }).clusterId;
   }
 }
 
-/** So many nodes, n1 and on, none of which is started; they end with the test. */
+/** Creates the nodes n1, n2, … without starting them; they are stopped after the test. */
 export async function testNodes(t: ExecutionContext, count: number): Promise<readonly TestNode[]> {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-nodes-'));
   const addresses = await freeAddresses(count);
@@ -123,8 +129,8 @@ export async function testNodes(t: ExecutionContext, count: number): Promise<rea
   return nodes;
 }
 
-/** The part of a file that names these as the first voters. */
-export function naming(nodes: readonly TestNode[]): object {
+/** The `cluster` section that lists these nodes as the initial voters. */
+export function peersOf(nodes: readonly TestNode[]): object {
   return {
     peers: nodes.map(({ id, address }) => ({ id, raft: address, rpc: address, http: address })),
   };

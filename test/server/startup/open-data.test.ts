@@ -15,17 +15,17 @@ import { firstBatch } from '../../../server/startup/cluster/first-configuration.
 import { closeData, openData } from '../../../server/startup/data/open-data.js';
 import { isUnusedCluster } from '../../../server/startup/data/unused-cluster.js';
 
-const RECLAIMING = 'looking for the cluster to rejoin';
+const REJOIN_MESSAGE = 'looking for the cluster to rejoin';
 
 function directory(t: ExecutionContext): string {
-  const made = mkdtempSync(path.join(tmpdir(), 'quorumkv-reclaim-'));
-  t.teardown(() => rmSync(made, { recursive: true, force: true }));
-  return path.join(made, 'data');
+  const created = mkdtempSync(path.join(tmpdir(), 'quorumkv-reclaim-'));
+  t.teardown(() => rmSync(created, { recursive: true, force: true }));
+  return path.join(created, 'data');
 }
 
 /**
- * What a start of n1 makes of the directory: where it is to rejoin, or `given up`, which ends the
- * start here.
+ * Opens the directory as n1. Returns the addresses to rejoin, or `given up` if the data would be
+ * set aside, which ends the start here.
  */
 async function opened(dataDir: string, file = ''): Promise<readonly string[] | undefined | 'given up'> {
   const configFile = `${dataDir}.yaml`;
@@ -36,7 +36,7 @@ async function opened(dataDir: string, file = ''): Promise<readonly string[] | u
     {},
     {
       write(line) {
-        if (line.includes(RECLAIMING)) waiting.abort();
+        if (line.includes(REJOIN_MESSAGE)) waiting.abort();
       },
     },
   );
@@ -66,7 +66,7 @@ async function opened(dataDir: string, file = ''): Promise<readonly string[] | u
 test('a copy is recognised while its node still has to rejoin', async (t) => {
   const dataDir = directory(t);
   t.is(await opened(dataDir), undefined);
-  // As it is between the setting aside and the cluster's word.
+  // The data is set aside, and the cluster has not added the node yet.
   mkdirSync(path.join(dataDir, 'set-aside-1'));
   writeFileSync(path.join(dataDir, 'set-aside-1', 'identity.json'), '{}');
   writeFileSync(path.join(dataDir, 'rejoin.json'), '{"folder":"set-aside-1","places":["h:1"]}');
@@ -76,7 +76,7 @@ test('a copy is recognised while its node still has to rejoin', async (t) => {
   t.is(await opened(copy), 'given up');
 });
 
-test('an interrupted move is completed, though the history of events has continued meanwhile', async (t) => {
+test('an interrupted move is completed, though the event history has continued meanwhile', async (t) => {
   const dataDir = directory(t);
   for (const folder of ['set-aside-1/events', 'events']) {
     mkdirSync(path.join(dataDir, folder), { recursive: true });
@@ -87,7 +87,7 @@ test('an interrupted move is completed, though the history of events has continu
   t.deepEqual(await opened(dataDir), ['h:1']);
 });
 
-/** Of a directory that was opened before. */
+/** Opens the storage of an existing directory. */
 async function withStorage<T>(dataDir: string, work: (storage: Storage) => Promise<T>): Promise<T> {
   const fatal = (error: unknown): never => {
     throw error;
@@ -104,8 +104,8 @@ async function withStorage<T>(dataDir: string, work: (storage: Storage) => Promi
   return result;
 }
 
-/** Begins a cluster of n1 alone, with these rows in its state. */
-async function beginAlone(
+/** Starts a cluster of n1 alone, with these rows in its state. */
+async function startAlone(
   { identity, log, state }: Storage,
   puts: ReadonlyArray<readonly [string, Buffer]>,
 ): Promise<void> {
@@ -120,9 +120,9 @@ async function beginAlone(
 test('a node leaves its own cluster only if nobody has ever used it', async (t) => {
   const [unused, used] = [directory(t), directory(t)];
   for (const dataDir of [unused, used]) t.is(await opened(dataDir), undefined);
-  await withStorage(unused, (storage) => beginAlone(storage, []));
+  await withStorage(unused, (storage) => startAlone(storage, []));
   // All keys are deleted, and their revisions may still fence something.
-  await withStorage(used, (storage) => beginAlone(storage, [[CHAIN_ROW, encodeChain({ a: 1, b: 2 })]]));
+  await withStorage(used, (storage) => startAlone(storage, [[CHAIN_ROW, encodeChain({ a: 1, b: 2 })]]));
 
   const damage = { kind: 'damaged', what: 'the log has lost its end', mark: undefined } as const;
   t.false(await withStorage(unused, (storage) => isUnusedCluster({ ...storage, assessment: damage })));

@@ -1,15 +1,15 @@
-/** A full prefix takes deletes and other values, and nothing that makes it grow. */
+/** A prefix at its quota accepts deletes and updates, but nothing that makes it grow. */
 
 import { setTimeout as delay } from 'node:timers/promises';
 import test from 'ava';
 import { testNodes } from './nodes.js';
 
-test('a prefix that has reached its quota refuses what is new, whatever else is written', async (t) => {
+test('a prefix that has reached its quota refuses new keys, but not other writes', async (t) => {
   t.timeout(120_000);
   const [node] = await testNodes(t, 1);
   if (node === undefined) throw new Error('there is no node');
   node.start();
-  await node.isReady();
+  await node.waitUntilReady();
   const ask = async (method: string, path: string, body?: object): Promise<number> => {
     const init = { method, ...(body !== undefined && { body: JSON.stringify(body) }) };
     const response = await fetch(`http://${node.address}${path}`, init);
@@ -22,7 +22,7 @@ test('a prefix that has reached its quota refuses what is new, whatever else is 
   // Until the only member has applied the format that has quotas.
   while ((await limit()) !== 200) await delay(20);
   t.is(await set('app/2'), 200);
-  // The leader looks at the counts from time to time.
+  // The leader checks the counts periodically.
   let extra = 3;
   while ((await set(`app/${extra}`)) === 200) {
     extra += 1;
@@ -33,7 +33,7 @@ test('a prefix that has reached its quota refuses what is new, whatever else is 
   t.is(await set('other'), 200);
   for (let key = 2; key < extra; key += 1) t.is(await ask('DELETE', `/kv/app/${key}`), 200);
   while ((await set('app/new')) !== 200) await delay(20);
-  const { quotas } = JSON.parse((await node.ask('/auth/quotas')).text) as {
+  const { quotas } = JSON.parse((await node.request('/auth/quotas')).text) as {
     quotas: readonly { readonly bytes: number }[];
   };
   t.true(quotas.length === 1 && quotas[0]!.bytes > 0);

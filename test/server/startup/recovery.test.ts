@@ -11,7 +11,7 @@ import { firstBatch } from '../../../server/startup/cluster/first-configuration.
 import type { Snapshot } from '../../../raft/entry.js';
 import type { Remains } from '../../../server/startup/data/recovery.js';
 import type { Recovered } from '../../../server/node/options.js';
-import { forgottenPromise, isFresh, recoverSeed } from '../../../server/startup/data/recovery.js';
+import { lostRaftState, isFresh, recoverSeed } from '../../../server/startup/data/recovery.js';
 
 const member = { id: 'n1', incarnation: 'i1', raft: 'n1:1', rpc: 'n1:2', http: 'n1:3', voter: true };
 const FIRST = configuration('c1', [member]);
@@ -42,7 +42,7 @@ const LOG = logOf({
   hardState: { term: 3, vote: 'n1', commit: 1 },
 });
 
-/** It begins behind entry 5. */
+/** A log that starts after entry 5. */
 const compacted = (members: typeof FIRST): ReturnType<typeof logOf> => {
   const disk = memoryLogDisk();
   disk.base = { index: 5, term: 2, configuration: members, configurationIndex: 1 };
@@ -59,7 +59,7 @@ interface Given extends Partial<Pick<Remains, 'nodeId' | 'assessment' | 'restore
   readonly logStore?: Remains['log']['store'];
 }
 
-/** What recovery makes of it, and to where the log was emptied. */
+/** The result of recovery, and the position to which the log was reset. */
 async function recovered(
   { recovered: log }: ReturnType<typeof logOf>,
   applied: Applied,
@@ -113,7 +113,7 @@ test("the node's votes are written again before anything else", async (t) => {
 
 test('log and state together determine the start', async (t) => {
   const { seed, applied } = await recovered(LOG, appliedTo(2, 2));
-  // What was applied is committed, whatever the hard state knew.
+  // What was applied is committed, whatever the hard state says.
   t.deepEqual(seed.hardState, { term: 3, vote: 'n1', commit: 2 });
   t.like(seed.log, { lastIndex: 3, applied: 2 });
   t.deepEqual(seed.configurations, [{ index: 1, configuration: FIRST }]);
@@ -177,7 +177,7 @@ test('a single node with a log that has lost its end is refused, and again the n
   const mark = { term: 3, vote: 'n1', last: { index: 9, term: 3 } };
   const assessment = { kind: 'damaged', what: 'the log ends early', mark } as const;
   const logStore = { append: () => t.fail(), reset: () => t.fail() };
-  // A state that reaches as far as the mark does not make up for it: the log may have had more.
+  // A state that reaches the watermark does not make up for it: the log may have had more.
   for (const applied of [appliedTo(2, 2), appliedTo(9, 3)]) {
     t.regex(
       await refusalOf(t, LOG, applied, { assessment, logStore }),
@@ -219,7 +219,7 @@ test('a state without its log is refused', async (t) => {
 test('a log without a configuration is refused', async (t) => {
   const hardState = { term: 3, vote: 'n1', commit: 0 };
   for (const entries of [[], [command(1, 1)]])
-    t.regex(await refusalOf(t, logOf({ entries, hardState }), NOTHING_APPLIED), /who the members are/);
+    t.regex(await refusalOf(t, logOf({ entries, hardState }), NOTHING_APPLIED), /the members are unknown/);
 });
 
 test('a first snapshot without its log: the log starts after it, at least in its term', async (t) => {
@@ -246,7 +246,7 @@ test('a first snapshot without its log: the log starts after it, at least in its
     t.deepEqual(seed.configurations, [{ index: 1, configuration: FIRST }]);
     t.deepEqual(seed.hardState, after);
     await log.store.close();
-    // From then on it is like any log behind a snapshot.
+    // From then on it is like any log after a snapshot.
     const again = open().recovered;
     t.like(again, { base: { index: 9, term: 2 }, lastIndex: 9, hardState: after });
   }
@@ -285,7 +285,7 @@ test("a node's votes are lost with its log or its watermark, unless it has no cl
       log: { store: LOG.store, recovered: log },
       state,
     };
-    return forgottenPromise('/d', { ...storage, assessment });
+    return lostRaftState('/d', { ...storage, assessment });
   };
   const empty = logOf({ entries: [] }).recovered;
   const taken = logOf({ entries: [], hardState: { term: 0, vote: undefined, commit: 0 } }).recovered;

@@ -2,11 +2,11 @@ import test from 'ava';
 import { configuration } from '../../../membership/configuration.js';
 import type { RaftStatus } from '../../../server/node/raft-status.js';
 import type { LogOptions } from '../../../server/startup/status-log.js';
-import { logRaftStatus, logPeers } from '../../../server/startup/status-log.js';
+import { logRaftStatus, checkPeers } from '../../../server/startup/status-log.js';
 import { loadConfig } from '../../../configs/load.js';
 
-/** What n1 knows when these are the members. */
-function among(...ids: readonly string[]): RaftStatus {
+/** The Raft status of n1 with these members. */
+function statusWith(...ids: readonly string[]): RaftStatus {
   const members = ids.map((id) => ({
     ...{ id, incarnation: `of ${id}`, raft: 'h:1', rpc: 'h:2', http: 'h:3' },
     voter: true,
@@ -14,8 +14,8 @@ function among(...ids: readonly string[]): RaftStatus {
   return { term: 1, role: 'leader', leader: 'n1', configuration: configuration('c1', members) };
 }
 
-/** n1, with these variables instead of a file, and what it warned of. */
-function speaker(env: NodeJS.ProcessEnv): LogOptions & { readonly warnings: unknown[] } {
+/** The options of n1 with these variables instead of a file, and the warnings that it logged. */
+function logOptions(env: NodeJS.ProcessEnv): LogOptions & { readonly warnings: unknown[] } {
   const warnings: unknown[] = [];
   const logger = {
     info: () => undefined,
@@ -26,38 +26,38 @@ function speaker(env: NodeJS.ProcessEnv): LogOptions & { readonly warnings: unkn
 }
 
 test('a node whose file lists no others warns once, when its cluster has others', (t) => {
-  const n1 = speaker({});
-  logPeers(n1, among('n1').configuration);
+  const n1 = logOptions({});
+  checkPeers(n1, statusWith('n1').configuration);
   t.deepEqual(n1.warnings, []);
-  logRaftStatus(n1, among('n1', 'n2'), among('n1'));
-  logRaftStatus(n1, among('n1', 'n2', 'n3'), among('n1', 'n2'));
+  logRaftStatus(n1, statusWith('n1', 'n2'), statusWith('n1'));
+  logRaftStatus(n1, statusWith('n1', 'n2', 'n3'), statusWith('n1', 'n2'));
   t.is(n1.warnings.length, 1);
   t.regex(String(n1.warnings[0]), /names no other member.* cluster\.peers or cluster\.join/);
-  const again = speaker({});
-  logPeers(again, among('n1', 'n2').configuration);
+  const again = logOptions({});
+  checkPeers(again, statusWith('n1', 'n2').configuration);
   t.is(again.warnings.length, 1);
 });
 
 test('a node whose file lists others does not warn', (t) => {
   for (const env of [{ KV_PEERS: 'n1=h:1,n2=h:2' }, { PEER_URLS: 'http://h:1' }]) {
-    const n1 = speaker(env);
-    logPeers(n1, among('n1').configuration);
+    const n1 = logOptions(env);
+    checkPeers(n1, statusWith('n1').configuration);
     t.is(n1.warnings.length, 1);
     t.regex(
       String(n1.warnings[0]),
       /only member of its cluster c1, though .* names (n2|http:\/\/h:1): .*restart them/,
     );
     n1.warnings.length = 0;
-    logRaftStatus(n1, among('n1', 'n2'), among('n1'));
-    logPeers(n1, among('n1', 'n2').configuration);
+    logRaftStatus(n1, statusWith('n1', 'n2'), statusWith('n1'));
+    checkPeers(n1, statusWith('n1', 'n2').configuration);
     t.deepEqual(n1.warnings, []);
   }
-  const more = speaker({ KV_PEERS: 'n1=h:1,n2=h:2,n9=h:9' });
-  logRaftStatus(more, among('n1', 'n2', 'n3'), among('n1', 'n2'));
+  const more = logOptions({ KV_PEERS: 'n1=h:1,n2=h:2,n9=h:9' });
+  logRaftStatus(more, statusWith('n1', 'n2', 'n3'), statusWith('n1', 'n2'));
   t.deepEqual(more.warnings, [], 'it was told before');
-  logPeers(more, among('n1', 'n2').configuration);
+  checkPeers(more, statusWith('n1', 'n2').configuration);
   t.regex(String(more.warnings[0]), /names n9 in cluster\.peers, which the cluster c1 does not know/);
-  const alone = speaker({ KV_PEERS: 'n1=h:1' });
-  logPeers(alone, among('n1', 'n2').configuration);
+  const alone = logOptions({ KV_PEERS: 'n1=h:1' });
+  checkPeers(alone, statusWith('n1', 'n2').configuration);
   t.is(alone.warnings.length, 1, 'its own name is no help');
 });

@@ -6,7 +6,7 @@ import { startCluster } from '../cluster.js';
 import { ended, read, setOf, write } from '../requests.js';
 
 /** Stops a node of the cluster like a server does, and records the order. */
-function stopping(
+function stopNode(
   cluster: Cluster,
   { node, service, logStore, stateStore }: TestNode,
 ): {
@@ -44,11 +44,11 @@ test('a leader transfers its leadership, closes everything in order, and loses n
   const cluster = await startCluster();
   const leader = await cluster.leader();
   const others = cluster.followers();
-  // Its own, and forwarded ones.
+  // Requests to the leader, and forwarded ones.
   const requests = cluster.nodes.flatMap((on) =>
     [1, 2, 3].map((at) => ended(cluster, on.service.write(setOf(`${on.id}-${at}`, 'v')))),
   );
-  const { stopped, order } = stopping(cluster, leader);
+  const { stopped, order } = stopNode(cluster, leader);
   t.regex(leader.service.notReady() ?? '', /shutting down/);
   const startMs = cluster.clock.nowMs();
   await stopped;
@@ -70,7 +70,7 @@ test('a leader without a possible successor stops in time, and answers pending r
   await cluster.clock.when(() => log.lastIndex > lastIndex, 'the write is in the log');
   const asked = ended(cluster, leader.service.read(['k'], 'linearizable'));
   const startMs = cluster.clock.nowMs();
-  await stopping(cluster, leader).stopped;
+  await stopNode(cluster, leader).stopped;
   t.true(cluster.clock.nowMs() - startMs < 5000, `${cluster.clock.nowMs() - startMs} ms`);
   t.is((await written).as, 'leadership-lost unknown');
   t.regex((await asked).as, /^(no-leader|shutting-down|no-quorum) not-applied$/);
@@ -82,7 +82,7 @@ test('a follower stops without an election', async (t) => {
   const { term } = leader.node.raftStatus;
   const [follower, other] = cluster.followers();
   const requests = [1, 2].map((at) => ended(cluster, follower!.service.write(setOf(`k${at}`, 'v'))));
-  await stopping(cluster, follower!).stopped;
+  await stopNode(cluster, follower!).stopped;
   for (const { as } of await Promise.all(requests))
     t.regex(as, /"set"|^(shutting-down not-applied|leadership-lost unknown)$/);
   await cluster.clock.run(1000);
@@ -95,6 +95,6 @@ test('a single node stops at once', async (t) => {
   const leader = await cluster.leader();
   await write(cluster, leader, 'k', 'v');
   const startMs = cluster.clock.nowMs();
-  await stopping(cluster, leader).stopped;
+  await stopNode(cluster, leader).stopped;
   t.true(cluster.clock.nowMs() - startMs < 100);
 });

@@ -6,11 +6,11 @@ import test from 'ava';
 import { ForbiddenError, KVClient, type KVClientOptions, UnauthorizedError } from 'quorumkv-client';
 import type { AuthResponse, TokenResponse } from '../../../api/types.js';
 import { freeAddresses } from '../../../bench/systems/loopback.js';
-import { addAdmin } from '../../../server/startup/data/new-admin.js';
+import { addAdmin } from '../../../server/startup/data/add-admin.js';
 import { certificates } from '../../integration/certificates.js';
-import { type TestNode, naming, testNodes } from './nodes.js';
+import { type TestNode, peersOf, testNodes } from './nodes.js';
 
-/** On a busy machine; `test/server/users.test.ts` has the bound that is promised. */
+/** On a busy machine; `test/server/users.test.ts` has the guaranteed bound. */
 const REVOKED_MS = 20_000;
 
 interface Ask {
@@ -38,8 +38,8 @@ async function change(node: TestNode, path: string, asked: Ask): Promise<unknown
   return JSON.parse(text);
 }
 
-/** Resolves with the time until a watch ends, however that is. */
-async function untilItEnds(watch: Response): Promise<number> {
+/** Resolves with the time until a watch ends, for whatever reason. */
+async function timeUntilEnd(watch: Response): Promise<number> {
   const startMs = performance.now();
   try {
     await watch.arrayBuffer();
@@ -54,14 +54,14 @@ test('a revoked token is refused by every node, its watches end, and nobody else
   const nodes = await testNodes(t, 3);
   for (const node of nodes) {
     node.settings = { auth: { peerSecret: 'peers-0123456789' } };
-    node.start(naming(nodes));
+    node.start(peersOf(nodes));
   }
-  await Promise.all(nodes.map((node) => node.isReady()));
+  await Promise.all(nodes.map((node) => node.waitUntilReady()));
   const [first, second, third] = nodes as readonly [TestNode, TestNode, TestNode];
 
-  // On the command line of a node that runs.
-  const { token: root, isTaken } = await addAdmin(first.dataDir, 'root');
-  t.true(isTaken);
+  // On the command line, while the node is running.
+  const { token: root, isActive } = await addAdmin(first.dataDir, 'root');
+  t.true(isActive);
   t.false(readdirSync(first.dataDir).includes('new-admin.json'));
   const put = (path: string, body: object): Promise<unknown> =>
     change(second, path, { method: 'PUT', body, token: root });
@@ -94,7 +94,7 @@ test('a revoked token is refused by every node, its watches end, and nobody else
   const watches = await Promise.all(nodes.map((node) => ask(node, '/watch?prefix=app/', open)));
   const others = await ask(second, '/watch?prefix=app/', { token: bob.token });
   let hasEnded = false;
-  const othersEnd = untilItEnds(others).then(() => (hasEnded = true));
+  const othersEnd = timeUntilEnd(others).then(() => (hasEnded = true));
   t.deepEqual(
     watches.map(({ status }) => status),
     [200, 200, 200],
@@ -102,7 +102,7 @@ test('a revoked token is refused by every node, its watches end, and nobody else
   for (let at = 0; at < 20; at += 1)
     await put('/auth/roles/other', { grant: [{ prefix: `other/${at}`, right: 'read' }] });
 
-  const ends = watches.map(untilItEnds);
+  const ends = watches.map(timeUntilEnd);
   const startMs = performance.now();
   await change(first, `/auth/users/alice/tokens/${alice.id}`, { method: 'DELETE', token: root });
   for (const node of nodes) {
@@ -116,9 +116,9 @@ test('a revoked token is refused by every node, its watches end, and nobody else
   await Promise.all(load);
   t.deepEqual([...statuses.keys()], [200]);
 
-  // What is there after a restart is what was there before.
-  await third.restart(naming(nodes));
-  await third.isReady();
+  // Users and roles survive a restart.
+  await third.restart(peersOf(nodes));
+  await third.waitUntilReady();
   t.is((await ask(third, '/get?key=app/k', { token: bob.token })).status, 200);
   t.is((await ask(third, '/get?key=app/k', open)).status, 401);
   const { users } = (await change(third, '/auth', { token: root })) as AuthResponse;

@@ -1,11 +1,12 @@
 /**
- * Handles a state on which applying a committed entry has failed. Either the state is wrong, or
- * every node fails there, and all would discard correct states. So the process only marks the state
- * as suspect when it exits, and the next start asks the others whether they have applied that entry
- * (`docs/storage.md`).
+ * Handles a state to which a committed entry could not be applied. Either the state is wrong, or
+ * the entry fails on every node, in which case all of them would discard correct states. So the
+ * process only flags the state as suspect when it exits, and the next start asks the others whether
+ * they have applied that entry (`docs/storage.md`).
  */
 
 import { z } from 'zod';
+import { messageOf } from '../../../configs/problem.js';
 import { majority } from '../../../membership/quorum.js';
 import { voters, type Configuration, type NodeId } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
@@ -19,16 +20,15 @@ const ASK_TIMEOUT_MS = 2000;
 const statusSchema = z.looseObject({ lastApplied: z.int() });
 
 /** Written synchronously, since the process exits next. */
-export function suspectState(dataDir: string, index: Index, error: unknown): void {
-  const why = error instanceof Error ? error.message : String(error);
+export function flagSuspectState(dataDir: string, index: Index, error: unknown): void {
   markState(dataDir, {
     kind: 'suspect',
-    what: `applying the log up to entry ${index} failed: ${why}`,
+    what: `applying the log up to entry ${index} failed: ${messageOf(error)}`,
     index,
   });
 }
 
-export interface SuspicionParts {
+interface CheckOptions {
   readonly dataDir: string;
   readonly self: NodeId;
   readonly configuration: Configuration | undefined;
@@ -39,26 +39,26 @@ export interface SuspicionParts {
  * @throws StorageError if a majority of the voters has applied the entry: the next start restores
  * the state. Otherwise the node continues with its state, and may fail again.
  */
-export async function settleSuspicion(parts: SuspicionParts): Promise<void> {
-  const { dataDir, self, configuration, control } = parts;
-  const mark = readStateMark(dataDir);
-  if (mark?.kind !== 'suspect') return;
-  const judges = configuration === undefined ? [] : voters(configuration);
-  const passed = await Promise.all(
-    judges
+export async function checkSuspectState(options: CheckOptions): Promise<void> {
+  const { dataDir, self, configuration, control } = options;
+  const flag = readStateMark(dataDir);
+  if (flag?.kind !== 'suspect') return;
+  const voterIds = configuration === undefined ? [] : voters(configuration);
+  const haveApplied = await Promise.all(
+    voterIds
       .filter((id) => id !== self)
       .map(async (id) => {
         try {
           const answer = await control.call(id, CLUSTER_STATUS_METHOD, {}, ASK_TIMEOUT_MS);
-          return statusSchema.parse(answer).lastApplied >= mark.index;
+          return statusSchema.parse(answer).lastApplied >= flag.index;
         } catch {
           // A missing answer does not count.
           return false;
         }
       }),
   );
-  if (judges.length === 0 || passed.filter(Boolean).length < majority(judges.length)) return;
-  const what = `${mark.what}, but a majority of the nodes has applied it`;
+  if (voterIds.length === 0 || haveApplied.filter(Boolean).length < majority(voterIds.length)) return;
+  const what = `${flag.what}, but a majority of the nodes has applied it`;
   markState(dataDir, { kind: 'diverged', what });
   throw new StorageError(
     'recoverable',
@@ -68,7 +68,7 @@ export async function settleSuspicion(parts: SuspicionParts): Promise<void> {
   );
 }
 
-/** To be called when the node has applied everything that was committed when it started. */
-export async function endSuspicion(dataDir: string): Promise<void> {
+/** Call this when the node has applied everything that was committed when it started. */
+export async function clearSuspectState(dataDir: string): Promise<void> {
   if (readStateMark(dataDir)?.kind === 'suspect') await removeStateMark(dataDir);
 }

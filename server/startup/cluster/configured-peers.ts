@@ -1,12 +1,15 @@
-/** Compares the peers in a node's file with the members of its cluster. */
+/** Compares the configured peers of a node with the members of its cluster. */
 
 import type { Config } from '../../../configs/config.js';
 import { hasLeft, isClusterOfOne, memberOf, type Configuration } from '../../../membership/configuration.js';
 
-type Naming = Pick<Config, 'cluster' | 'raft' | 'source' | 'advertisedRpcAddr' | 'advertisedHttpAddr'>;
+/** Whether the configuration points to a running cluster. */
+export function isJoining({ cluster }: Config): boolean {
+  return cluster.join.length > 0 || cluster.discovery.dns !== '';
+}
 
-/** The other nodes in the file: by id, or by address if it has no ids. */
-export function namedPeers({ cluster, raft, ...own }: Naming): readonly string[] {
+/** The other nodes in the configuration: by id, or by address if it has no ids. */
+export function configuredPeers({ cluster, raft, ...own }: Config): readonly string[] {
   const { peers, peerUrls, join, discovery } = cluster;
   return [
     ...peers.map(({ id }) => id).filter((id) => id !== raft.nodeID),
@@ -23,12 +26,12 @@ export interface PeersWarning {
 }
 
 /** The warning about peers that were never members; undefined if there are none. */
-export function peersWarning(config: Naming, configuration: Configuration): PeersWarning | undefined {
+export function peersWarning(config: Config, configuration: Configuration): PeersWarning | undefined {
   const { nodeID } = config.raft;
-  const named = namedPeers(config);
-  if (isClusterOfOne(configuration, nodeID) && named.length > 0)
+  const peers = configuredPeers(config);
+  if (isClusterOfOne(configuration, nodeID) && peers.length > 0)
     return {
-      text: `${nodeID} is the only member of its cluster ${configuration.clusterId}, though ${config.source} names ${named.join(', ')}: where these run, they are clusters of their own. Give all of them the same cluster.peers and restart them: those that hold no data join. One that holds data has to export it, and to start with an empty raft.dataDir`,
+      text: `${nodeID} is the only member of its cluster ${configuration.clusterId}, though ${config.source} names ${peers.join(', ')}: if these are running, they form separate clusters. Give all of them the same cluster.peers and restart them: those without data join. On one with data, export it, then start with an empty raft.dataDir`,
       // A DNS name may resolve only to nodes that are ready.
       isSplit: config.cluster.peers.length + config.cluster.peerUrls.length > 0,
     };
@@ -37,7 +40,7 @@ export function peersWarning(config: Naming, configuration: Configuration): Peer
     .filter((id) => memberOf(configuration, id) === undefined && !hasLeft(configuration, id));
   if (unknown.length === 0) return undefined;
   return {
-    text: `${config.source} names ${unknown.join(', ')} in cluster.peers, which the cluster ${configuration.clusterId} does not know: start them with an empty raft.dataDir, and they are taken in, or correct the list`,
+    text: `${config.source} names ${unknown.join(', ')} in cluster.peers, which the cluster ${configuration.clusterId} does not know: start them with an empty raft.dataDir, so that they are added, or correct the list`,
     isSplit: false,
   };
 }

@@ -1,41 +1,42 @@
-/** Creates the events, vitals, alarms and metrics of a node. */
+/** Connects the events, vitals and alarms of a node to their sources. */
 
 import { readdir, stat, statfs } from 'node:fs/promises';
 import path from 'node:path';
 import { DATA_BYTES_ROW, decodeCount } from '../../kv/rows.js';
+import type { StateStore } from '../../persistence/state-store.js';
 import { certificateEndMs } from '../common/credentials.js';
 import type { ObserveRequest } from '../metrics/http-metrics.js';
 import { ClusterObserver } from '../observability/cluster-observer.js';
 import { Vitals } from '../observability/vitals.js';
 import { askObserver } from '../rpc/methods/observe-methods.js';
-import type { Reachable } from './stages/listen.js';
+import type { NodeContext } from './context.js';
 
 /** The routes whose latency is part of the vitals. */
-const COUNTED = new Set(['/get', '/set', '/delete', '/kv', '/kv/{key}', '/txn', '/pipeline']);
-const DISK_LOOK_MS = 15_000;
+const VITALS_ROUTES = new Set(['/get', '/set', '/delete', '/kv', '/kv/{key}', '/txn', '/pipeline']);
+const DISK_CHECK_INTERVAL_MS = 15_000;
 
-export interface Observed {
+export interface Monitoring {
   readonly observer: ClusterObserver;
-  /** As in `Metrics`; also updates the vitals. */
+  /** Records a request in the metrics and the vitals. */
   readonly request: ObserveRequest;
   readonly stop: () => void;
 }
 
-export function observe(reachable: Omit<Reachable, 'observed' | 'listeners'>): Observed {
-  const { data, local, control, events, calls, settings, metrics, service } = reachable;
+export function startMonitoring(context: NodeContext): Monitoring {
+  const { data, local, control, events, calls, settings, metrics, startup } = context;
   const { nodeId } = local.identity;
   const { dataDir } = settings.config.raft;
   let disk: { freeBytes: number | null; dataBytes: number | null } = { freeBytes: null, dataBytes: null };
-  const look = async (): Promise<void> => {
+  const checkDisk = async (): Promise<void> => {
     try {
       const { bavail, bsize } = await statfs(dataDir);
-      disk = { freeBytes: bavail * bsize, dataBytes: await bytesBelow(dataDir) };
+      disk = { freeBytes: bavail * bsize, dataBytes: await directoryBytes(dataDir) };
     } catch {
       disk = { freeBytes: null, dataBytes: null };
     }
   };
-  void look();
-  const looking = setInterval(() => void look(), DISK_LOOK_MS).unref();
+  void checkDisk();
+  const diskTimer = setInterval(() => void checkDisk(), DISK_CHECK_INTERVAL_MS).unref();
   const vitals = new Vitals({
     now: Date.now,
     memoryBytes: () => process.memoryUsage.rss(),
@@ -43,29 +44,29 @@ export function observe(reachable: Omit<Reachable, 'observed' | 'listeners'>): O
       const { user, system } = process.cpuUsage();
       return user + system;
     },
-    keys: () => local.participant?.node.keyCount ?? 0,
-    // As new as what decides whether writes are refused, if that is measured.
-    disk: () => ({ ...disk, freeBytes: local.participant?.space.status.freeBytes ?? disk.freeBytes }),
+    keys: () => local.running?.node.keyCount ?? 0,
+    // Prefers the more recent value that decides whether writes are refused, if there is one.
+    disk: () => ({ ...disk, freeBytes: local.running?.space.status.freeBytes ?? disk.freeBytes }),
   });
   vitals.start();
   const observer = new ClusterObserver({
     ...{ self: nodeId, events, calls, vitals, now: Date.now },
     others: () =>
-      (local.participant?.node.configuration.members ?? []).map(({ id }) => id).filter((id) => id !== nodeId),
+      (local.running?.node.configuration.members ?? []).map(({ id }) => id).filter((id) => id !== nodeId),
     ask: (id, request) => askObserver(control, id, request),
     async facts() {
-      const node = local.participant?.node;
+      const node = local.running?.node;
       if (node === undefined) return undefined;
       const { members, leaderId } = {
-        ...service.service.clusterStatus(),
-        ...(await service.service.leaderMembers()),
+        ...startup.service.clusterStatus(),
+        ...(await startup.service.leaderMembers()),
       };
       return {
         leader: leaderId ?? undefined,
         members,
         reserveBytes: settings.config.limits.freeBytes,
         quotaBytes: settings.config.limits.dataBytes,
-        storedBytes: settings.config.limits.dataBytes === 0 ? 0 : await storedBytes(data.storage),
+        storedBytes: settings.config.limits.dataBytes === 0 ? 0 : await storedBytes(data.storage.state),
         certificateEndMs: certificateEndMs(settings.credentials),
         isDiskStalled: node.state.stalled,
         stateFormat: node.stateFormat,
@@ -76,22 +77,22 @@ export function observe(reachable: Omit<Reachable, 'observed' | 'listeners'>): O
   return {
     observer,
     request(method, route) {
-      const observeAnswer = metrics.request(method, route);
-      if (!COUNTED.has(route)) return observeAnswer;
+      const recordMetrics = metrics.request(method, route);
+      if (!VITALS_ROUTES.has(route)) return recordMetrics;
       return (status, seconds) => {
-        observeAnswer(status, seconds);
-        vitals.answered(status, seconds);
+        recordMetrics(status, seconds);
+        vitals.recordRequest(status, seconds);
       };
     },
     stop() {
-      clearInterval(looking);
+      clearInterval(diskTimer);
       vitals.stop();
     },
   };
 }
 
-/** Size of all files below a directory. Ignores files that disappear meanwhile. */
-async function bytesBelow(directory: string): Promise<number> {
+/** Size of all files in a directory tree. Ignores files that disappear meanwhile. */
+async function directoryBytes(directory: string): Promise<number> {
   const entries = await readdir(directory, { recursive: true, withFileTypes: true });
   const files = entries.filter((entry) => entry.isFile());
   const sizes = await Promise.all(
@@ -105,6 +106,6 @@ async function bytesBelow(directory: string): Promise<number> {
   return sizes.reduce((sum, size) => sum + size, 0);
 }
 
-function storedBytes({ state }: Reachable['data']['storage']): Promise<number> {
+function storedBytes(state: StateStore): Promise<number> {
   return new Promise((resolve) => state.getMany([DATA_BYTES_ROW], ([bytes]) => resolve(decodeCount(bytes))));
 }

@@ -6,7 +6,11 @@ import type { ExecutionContext } from 'ava';
 import { configuration } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
 import { markState, readStateMark } from '../../../persistence/state/state-mark.js';
-import { endSuspicion, settleSuspicion, suspectState } from '../../../server/startup/data/suspicion.js';
+import {
+  clearSuspectState,
+  checkSuspectState,
+  flagSuspectState,
+} from '../../../server/startup/data/suspect-state.js';
 
 const members = ['n1', 'n2', 'n3'].map((id) => ({
   ...{ id, incarnation: `of ${id}`, raft: 'h:1', rpc: 'h:2', http: 'h:3' },
@@ -15,14 +19,14 @@ const members = ['n1', 'n2', 'n3'].map((id) => ({
 const THREE = configuration('c1', members);
 
 function directory(t: ExecutionContext): string {
-  const made = mkdtempSync(path.join(tmpdir(), 'quorumkv-suspicion-'));
-  t.teardown(() => rmSync(made, { recursive: true, force: true }));
-  return made;
+  const created = mkdtempSync(path.join(tmpdir(), 'quorumkv-suspect-'));
+  t.teardown(() => rmSync(created, { recursive: true, force: true }));
+  return created;
 }
 
 /** n1 asks the others, whose applied indexes are given. */
-async function settle(dataDir: string, applied: Readonly<Record<string, number | undefined>>): Promise<void> {
-  await settleSuspicion({
+async function check(dataDir: string, applied: Readonly<Record<string, number | undefined>>): Promise<void> {
+  await checkSuspectState({
     ...{ dataDir, self: 'n1', configuration: THREE },
     control: {
       call: (id) =>
@@ -35,8 +39,8 @@ async function settle(dataDir: string, applied: Readonly<Record<string, number |
 
 test('a state is wrong if a majority has applied an entry that it could not apply', async (t) => {
   const dataDir = directory(t);
-  suspectState(dataDir, 10, new Error('what is that'));
-  const error = await t.throwsAsync(settle(dataDir, { n2: 10, n3: 12 }), { instanceOf: StorageError });
+  flagSuspectState(dataDir, 10, new Error('what is that'));
+  const error = await t.throwsAsync(check(dataDir, { n2: 10, n3: 12 }), { instanceOf: StorageError });
   t.regex(
     error.message,
     /up to entry 10 failed: what is that, but a majority .* it is rebuilt at the next start/,
@@ -47,20 +51,20 @@ test('a state is wrong if a majority has applied an entry that it could not appl
 
 test('if the others have not applied it, or do not answer, the state is kept', async (t) => {
   const dataDir = directory(t);
-  suspectState(dataDir, 10, new Error('what is that'));
+  flagSuspectState(dataDir, 10, new Error('what is that'));
   for (const applied of [{ n2: 9, n3: 9 }, { n2: 12, n3: 9 }, { n2: 12 }, {}]) {
-    await t.notThrowsAsync(settle(dataDir, applied));
+    await t.notThrowsAsync(check(dataDir, applied));
     t.like(readStateMark(dataDir), { kind: 'suspect', index: 10 });
   }
 });
 
-test('a suspicion ends with its entry, and without affecting other marks', async (t) => {
+test('clearing the suspect flag leaves other flags alone', async (t) => {
   const dataDir = directory(t);
-  await t.notThrowsAsync(settle(dataDir, { n2: 10, n3: 10 }));
-  suspectState(dataDir, 10, new Error('what is that'));
-  await endSuspicion(dataDir);
+  await t.notThrowsAsync(check(dataDir, { n2: 10, n3: 10 }));
+  flagSuspectState(dataDir, 10, new Error('what is that'));
+  await clearSuspectState(dataDir);
   t.is(readStateMark(dataDir), undefined);
   markState(dataDir, { kind: 'damaged', what: 'a row' });
-  await endSuspicion(dataDir);
+  await clearSuspectState(dataDir);
   t.is(readStateMark(dataDir)?.kind, 'damaged');
 });

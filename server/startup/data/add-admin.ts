@@ -1,7 +1,7 @@
 /**
- * `--add-admin`: how somebody who may write into the data directory of a node comes to be an
- * administrator of its cluster, whether the node runs or not. A file names the user and the digest
- * of a new token; the node finds it, has the cluster take it over, and removes it.
+ * `--add-admin`: anyone who can write to the data directory of a node can become an administrator
+ * of its cluster, whether the node is running or not. The command writes a file with the user and
+ * the digest of a new token; the node finds it, proposes the user, and removes the file.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -13,36 +13,36 @@ import { z } from 'zod';
 import { nameSchema } from '../../access/records.js';
 import { digestOf } from '../../common/bearer.js';
 import { makeDirectory, replaceFile } from '../../../persistence/files.js';
-import type { Reachable } from '../stages/listen.js';
+import type { NodeContext } from '../context.js';
 import type { Services } from '../services.js';
 
 const FILE = 'new-admin.json';
-const LOOK_EVERY_MS = 1000;
-/** A running node has taken it over by then. */
-const TAKEN_MS = 5000;
+const POLL_INTERVAL_MS = 1000;
+/** How long the command waits for a running node to add the user. */
+const WAIT_MS_MAX = 5000;
 
 const fileSchema = z.strictObject({ user: nameSchema, sha256: z.string() });
 
-/** Resolves to the token, and whether a running node has taken it over. */
+/** Resolves to the token, and whether a running node has added the user already. */
 export async function addAdmin(
   dataDir: string,
   user: string,
-): Promise<{ readonly token: string; readonly isTaken: boolean }> {
+): Promise<{ readonly token: string; readonly isActive: boolean }> {
   const token = randomBytes(32).toString('base64url');
   const file = path.join(dataDir, FILE);
   await makeDirectory(dataDir);
   await replaceFile(file, JSON.stringify({ user, sha256: digestOf(token).toString('hex') }));
-  const endMs = performance.now() + TAKEN_MS;
-  while (existsSync(file) && performance.now() < endMs) await delay(100);
-  return { token, isTaken: !existsSync(file) };
+  const deadlineMs = performance.now() + WAIT_MS_MAX;
+  while (existsSync(file) && performance.now() < deadlineMs) await delay(100);
+  return { token, isActive: !existsSync(file) };
 }
 
-/** Looks from time to time, until the node stops. */
-export function takeNewAdmins({ options, userAdmin }: Reachable, { node, service }: Services): void {
+/** Checks for the file periodically, until the node stops. */
+export function pollAdminFile({ options, userAdmin }: NodeContext, { node, service }: Services): void {
   const file = path.join(options.config.raft.dataDir, FILE);
   const by = { client: 'kv-server --add-admin', remote: 'data directory' };
   let isBusy = false;
-  const look = async (): Promise<void> => {
+  const check = async (): Promise<void> => {
     if (isBusy || !existsSync(file)) return;
     isBusy = true;
     try {
@@ -50,11 +50,11 @@ export function takeNewAdmins({ options, userAdmin }: Reachable, { node, service
       await userAdmin.addAdmin({ service, by }, user, sha256);
       await rm(file, { force: true });
     } catch (error) {
-      // Without a leader, say; it is tried again.
+      // There may be no leader, for example. The next check tries again.
       options.logger.warn({ err: error }, `the user in ${file} is not an administrator yet`);
     } finally {
       isBusy = false;
     }
   };
-  node.every(LOOK_EVERY_MS, () => void look());
+  node.every(POLL_INTERVAL_MS, () => void check());
 }

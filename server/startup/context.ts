@@ -1,0 +1,116 @@
+/** The parts of a node that exist before it takes part in consensus, which all stages share. */
+
+import type { Addresses } from '../../membership/change.js';
+import { isDeparted, memberOf, type Configuration, type Member } from '../../membership/configuration.js';
+import type { Identity } from '../../persistence/directory/identity.js';
+import { Authenticator } from '../access/authenticator.js';
+import { UserAdmin } from '../access/user-admin.js';
+import { Users } from '../access/users.js';
+import { AddressBook, FEATURES } from '../members/address-book.js';
+import type { Members } from '../members/members.js';
+import { createMetrics } from '../metrics/metrics.js';
+import type { SpaceGuard } from '../node/maintenance/space-guard.js';
+import type { Node } from '../node/node.js';
+import { CallLog } from '../observability/call-log.js';
+import { EventLog } from '../observability/event-log.js';
+import { createControlClient } from '../rpc/control-client.js';
+import type { Roster } from '../rpc/methods/identity.js';
+import { createPeerTransport } from '../rpc/peer-transport.js';
+import { OtherClusters } from './cluster/other-clusters.js';
+import type { OpenedData } from './data/open-data.js';
+import { addressesOf, etcdAddressOf, type StartOptions } from './options.js';
+import type { Settings } from './settings.js';
+import { createStartupService } from './startup-service.js';
+
+/**
+ * What this node knows about itself, which grows during the start: first the identity of its disk,
+ * then its cluster, and finally its running parts.
+ */
+interface LocalNode {
+  readonly identity: Identity;
+  /** Undefined until this disk belongs to a cluster. */
+  clusterId: string | undefined;
+  /** See `Roster.firstVoters`. */
+  firstVoters?: string;
+  /** The configuration that this node recovered or joined with. */
+  initialConfiguration?: Configuration | undefined;
+  /** Undefined until this node takes part in consensus. */
+  running?: { readonly node: Node; readonly space: SpaceGuard; readonly members: Members };
+}
+
+export type NodeContext = ReturnType<typeof createContext>;
+
+export function createContext(options: StartOptions, settings: Settings, data: OpenedData) {
+  const { logger } = options;
+  const { identity } = data.storage;
+  const local: LocalNode = { identity, clusterId: identity.clusterId ?? undefined };
+  const users = new Users(logger);
+  return {
+    ...{ options, settings, data, local, users },
+    ...createPeerConnections(options, settings, local),
+    metrics: createMetrics({
+      node: () => local.running?.node,
+      snapshots: () => data.snapshots.list(),
+      engine: () => data.storage.properties(),
+      log: () => data.storage.logSize(),
+      space: () => local.running?.space.status,
+    }),
+    startup: createStartupService(options),
+    userAdmin: new UserAdmin({
+      users,
+      logger,
+      arePeersChecked: () => settings.credentials.peerSecret !== undefined,
+      takesPasswords: settings.config.etcd.addr !== '',
+    }),
+    authenticator: new Authenticator(settings.config, users),
+  };
+}
+
+function createPeerConnections(options: StartOptions, { credentials }: Settings, local: LocalNode) {
+  const { config, logger, version } = options;
+  const { nodeId, incarnation } = local.identity;
+  const latestConfiguration = (): Configuration | undefined =>
+    local.running?.node.configuration ?? local.initialConfiguration;
+  const addressBook = new AddressBook(latestConfiguration, config.cluster.peers);
+  const otherClusters = new OtherClusters(nodeId, credentials);
+  const member = (id: string): Member | undefined => {
+    const configuration = latestConfiguration();
+    return configuration && memberOf(configuration, id);
+  };
+  const knownAddresses = (id: string): readonly Addresses[] =>
+    member(id) === undefined ? [] : addressBook.placesOf(id);
+  const roster: Roster = {
+    clusterName: config.cluster.name,
+    self: () => ({ id: nodeId, incarnation }),
+    clusterId: () => local.clusterId,
+    firstVoters: () => (local.clusterId === undefined ? local.firstVoters : undefined),
+    peerIncarnation: (id) => member(id)?.incarnation,
+    // Only the committed configuration counts: the sender may have a later one than this node.
+    isReplaced(id, disk) {
+      const node = local.running?.node;
+      return node !== undefined && isDeparted(node.raftStatus.configuration, id, disk);
+    },
+    introduction: () => {
+      const etcd = etcdAddressOf(config);
+      return { addresses: addressesOf(config), version, features: FEATURES, ...(etcd && { etcd }) };
+    },
+    stateFormat: () => local.running?.node.stateFormat ?? 1,
+    met: (who, introduction) => addressBook.met(who, introduction),
+    calledFrom: (id, introduction) => otherClusters.onCall(id, introduction),
+  };
+  const events = options.events ?? new EventLog({ node: nodeId, now: Date.now, failed: () => undefined });
+  const calls = new CallLog(events, nodeId, () => performance.now());
+  const transport = createPeerTransport({
+    ...{ calls, roster, logger, credentials, electionTimeoutMs: config.raft.electionTimeoutMs },
+    inbox: {
+      receive: (message) => local.running?.node.receive(message),
+      unreachable: (peer) => local.running?.node.unreachable(peer),
+    },
+    placesOf: (id) => knownAddresses(id).map(({ raft }) => raft),
+  });
+  const control = createControlClient({
+    ...{ roster, logger, credentials },
+    placesOf: (id) => knownAddresses(id).map(({ rpc }) => rpc),
+  });
+  return { roster, addressBook, otherClusters, transport, control, events, calls };
+}
