@@ -145,7 +145,8 @@ const SAME_SIGNAL_MS = 500;
 
 /** Runs a node, and handles signals. */
 class NodeProcess {
-  readonly #config: Config;
+  /** Includes reloaded settings, which a restart within the process must keep. */
+  #config: Config;
   readonly #version: string;
   readonly #logger: Logger;
   readonly #events: EventLog;
@@ -217,7 +218,7 @@ class NodeProcess {
     }
     try {
       const next = load();
-      this.#running.reload(next);
+      this.#config = this.#running.reload(next);
       setLogLevel(this.#logger, next);
     } catch (error) {
       if (!(error instanceof ConfigError)) throw error;

@@ -34,8 +34,9 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
     const running = await openAndRun(claim, settings, options);
     return {
       reload(next) {
-        running.reload(next);
+        const effective = running.reload(next);
         void rotateKey(claim, next, logger);
+        return effective;
       },
       async stop() {
         await running.stop();

@@ -40,9 +40,10 @@ export interface RunningServer {
   /**
    * Applies the reloadable settings, and logs what has changed and what needs a restart.
    *
+   * @returns the configuration that is in effect now
    * @throws ConfigError if the files of `tls` are invalid; then nothing has changed
    */
-  reload(config: Config): void;
+  reload(config: Config): Config;
 }
 
 export async function run(
@@ -85,6 +86,7 @@ export async function run(
       settings.reload(next);
       authenticator.reload(settings.config);
       listeners.reload(settings.config);
+      return settings.config;
     },
     stop() {
       monitoring.stop();

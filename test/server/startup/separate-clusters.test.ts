@@ -1,7 +1,8 @@
 /** Nodes that were meant to be one cluster, and became several. */
 
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import test from 'ava';
+import { kvServer } from '../process.js';
 import { peersOf, testNodes } from './nodes.js';
 
 const K = { key: 'k', value: 'v' };
@@ -145,6 +146,31 @@ test.serial('a node that started a new cluster and is still empty rejoins automa
   await n1.restart({}, n1.rejoinAt);
   await Promise.all(nodes.map((node) => node.waitUntilReady()));
   t.is(await n1.clusterId(), await n2.clusterId());
+});
+
+test.serial('a node that rejoins automatically keeps the settings that it has reloaded', async (t) => {
+  const nodes = await testNodes(t, 3);
+  const [n1, n2, n3] = [nodes[0]!, nodes[1]!, nodes[2]!];
+  n1.start();
+  await n1.waitUntilReady();
+  for (const node of [n2, n3]) node.start({ join: [n1.address] });
+  await n1.waitForVoters(3);
+  await Promise.all([n2, n3].map((node) => node.waitForVoters(3)));
+  const clusterId = await n1.clusterId();
+  await Promise.all(nodes.map((node) => node.stop()));
+  rmSync(n1.dataDir, { recursive: true });
+
+  const file = `${n1.dataDir}.json`;
+  const server = kvServer(t, ['--config', file]);
+  await n1.waitUntilReady();
+  const settings = JSON.parse(readFileSync(file, 'utf8')) as object;
+  writeFileSync(file, JSON.stringify({ ...settings, limits: { valueBytes: 4 } }));
+  server.kill('SIGHUP');
+  await server.logs('settings-changed');
+  for (const node of [n2, n3]) node.start({ join: [n1.address] });
+  await n1.waitForResponse('/status', has(`"clusterId":"${clusterId}"`));
+  await n1.waitUntilReady();
+  t.is((await n1.request('/set', { key: 'k', value: 'too long' })).status, 413);
 });
 
 test.serial('the log contains who requested a membership change, from where, and its result', async (t) => {
