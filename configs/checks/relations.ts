@@ -37,7 +37,7 @@ export function findConflicts(config: Config, file: FileConfig, peersInFile: boo
   checkTls(config, report);
   checkEncryption(config, report);
   checkPeers(config, list, report);
-  checkAddresses(config, file, peersInFile ? list : undefined, report);
+  checkAddressConflicts(config, file, peersInFile ? list : undefined, report);
   checkTiming(config, file, report);
   return conflicts;
 }
@@ -144,7 +144,12 @@ function overlap(one: string, other: string): boolean {
 }
 
 /** @param list the key of the peers in the file; undefined if they come from elsewhere */
-function checkAddresses(config: Config, file: FileConfig, list: PeersKey | undefined, report: Report): void {
+function checkAddressConflicts(
+  config: Config,
+  file: FileConfig,
+  list: PeersKey | undefined,
+  report: Report,
+): void {
   const { cluster, raft, etcd } = config;
   const own = cluster.peers.find(({ id }) => id === raft.nodeID);
   const addresses = [

@@ -30,12 +30,12 @@ function nearestKey(section: Path, unknown: string): string {
 
 type Issue = z.core.$ZodIssue;
 
-function pathOf(issue: Issue): Path {
+function issuePath(issue: Issue): Path {
   return issue.path.map((step) => (typeof step === 'symbol' ? String(step) : step));
 }
 
 function problemsOf(issue: Issue): Problem[] {
-  const path = pathOf(issue);
+  const path = issuePath(issue);
   if (issue.code !== 'unrecognized_keys') return [{ path, message: issue.message }];
   return issue.keys.map((key) => ({
     path: [...path, key],
@@ -46,7 +46,7 @@ function problemsOf(issue: Issue): Problem[] {
 /** Converts interpolated strings to numbers where the schema requires one. */
 function coerceNumbers(tree: unknown, interpolated: readonly Path[]): unknown {
   const refused = new Set(
-    FILE_SCHEMA.safeParse(tree).error?.issues.map((issue) => formatPath(pathOf(issue))),
+    FILE_SCHEMA.safeParse(tree).error?.issues.map((issue) => formatPath(issuePath(issue))),
   );
   return interpolated.reduce((current, path) => {
     const value = getAt(current, path);

@@ -2,7 +2,7 @@
 
 import { formatAddress, readAddress } from '../address.js';
 import { DEFAULTS } from '../config.js';
-import { readPeers } from './peers.js';
+import { readPeers, type PeerList } from './peers.js';
 import { bad, good, pathOf, show, type ParseResult, type Path, type Problem } from '../problem.js';
 import { getAt } from '../tree.js';
 
@@ -11,13 +11,6 @@ export interface Override {
   readonly value: unknown;
   /** For messages: `environment KV_HTTP_ADDR`, `command line --listen`. */
   readonly from: string;
-}
-
-/** A list of peers as text; see `peers.ts`. */
-export interface PeerList extends Override {
-  readonly value: string;
-  /** The list has HTTP addresses of peers whose ids are unknown. */
-  readonly areUrls: boolean;
 }
 
 /** The settings of the environment, or of the command line. */

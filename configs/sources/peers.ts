@@ -17,9 +17,17 @@ import {
   type Address,
 } from '../address.js';
 import type { Config, Peer } from '../config.js';
-import type { PeerList } from './environment.js';
-import { bad, good, pathOf, show, type ParseResult, type Problem } from '../problem.js';
+import { bad, good, pathOf, show, type ParseResult, type Path, type Problem } from '../problem.js';
 import { getAt, withValueAt } from '../tree.js';
+
+/** An override of `cluster.peers` whose value is still text. */
+export interface PeerList {
+  readonly path: Path;
+  readonly value: string;
+  readonly from: string;
+  /** The list has HTTP addresses of peers whose ids are unknown. */
+  readonly areUrls: boolean;
+}
 
 /** Splits a comma-separated list, without blank items. */
 export function items(text: string): string[] {

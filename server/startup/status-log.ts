@@ -30,14 +30,14 @@ export function logRaftStatus(options: LogOptions, now: RaftStatus, before: Raft
   const warning = (of: Configuration): string | undefined => peersWarning(options.config, of)?.text;
   const wasAlone = !hasOthers(options, before.configuration);
   if (wasAlone || warning(configuration) !== warning(before.configuration))
-    checkPeers(options, configuration);
+    warnAboutPeers(options, configuration);
 }
 
 /**
  * Warns if the configured peers are not members, or if only the disk knows the other members: if it
  * were lost, the node could only rejoin if its cluster called it in time.
  */
-export function checkPeers(options: LogOptions, configuration: Configuration): void {
+export function warnAboutPeers(options: LogOptions, configuration: Configuration): void {
   const { config, logger } = options;
   const members = configuration.members.map(({ id }) => id);
   const warning = peersWarning(config, configuration);

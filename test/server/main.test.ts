@@ -180,8 +180,8 @@ test.serial('a single node serves, stops with 0, and keeps its data over a resta
 });
 
 test.serial('a port chosen by the kernel is reported', async (t) => {
-  const place = ['--id', 'n1', '--listen', '127.0.0.1:0', '--data-dir', temporaryDirectory(t)];
-  const server = kvServer(t, place);
+  const args = ['--id', 'n1', '--listen', '127.0.0.1:0', '--data-dir', temporaryDirectory(t)];
+  const server = kvServer(t, args);
   await server.logs('n1 listens');
   server.kill('SIGTERM');
   const { stdout } = await server.exit;
@@ -274,8 +274,8 @@ test.serial('SIGHUP reloads the configuration, and an invalid one changes nothin
 
 test.serial('a read-only data directory exits 2, and does not hang', async (t) => {
   const [address = ''] = await freeAddresses(1);
-  const place = ['--id', 'n1', '--listen', address];
-  const server = kvServer(t, [...place, '--data-dir', '/proc/quorumkv/n1']);
+  const args = ['--id', 'n1', '--listen', address];
+  const server = kvServer(t, [...args, '--data-dir', '/proc/quorumkv/n1']);
   const timer = setTimeout(() => server.kill('SIGKILL'), REFUSED_MS);
   const { code, complaints } = await server.exit;
   clearTimeout(timer);

@@ -27,7 +27,7 @@ import type { NodeContext } from '../context.js';
 import type { Listeners } from '../listeners.js';
 import type { Monitoring } from '../monitoring.js';
 import { createServices, createVerification, type Services } from '../services.js';
-import { checkPeers, nodeEvents } from '../status-log.js';
+import { warnAboutPeers, nodeEvents } from '../status-log.js';
 import { stopServer } from '../stop.js';
 import { isClusterOfOne } from '../../../membership/configuration.js';
 import type { OtherCluster, OtherClusters } from '../cluster/other-clusters.js';
@@ -65,7 +65,7 @@ export async function run(
     },
     restored: () => void users.load(state),
   });
-  checkPeers(options, node.raftStatus.configuration);
+  warnAboutPeers(options, node.raftStatus.configuration);
   storage.forgetTail();
   const services = createServices(context, node, snapshots);
   const { service, space } = services;

@@ -2,7 +2,7 @@ import test from 'ava';
 import { configuration } from '../../../membership/configuration.js';
 import type { RaftStatus } from '../../../server/node/raft-status.js';
 import type { LogOptions } from '../../../server/startup/status-log.js';
-import { logRaftStatus, checkPeers } from '../../../server/startup/status-log.js';
+import { logRaftStatus, warnAboutPeers } from '../../../server/startup/status-log.js';
 import { loadConfig } from '../../../configs/load.js';
 
 /** The Raft status of n1 with these members. */
@@ -27,21 +27,21 @@ function logOptions(env: NodeJS.ProcessEnv): LogOptions & { readonly warnings: u
 
 test('a node whose file lists no others warns once, when its cluster has others', (t) => {
   const n1 = logOptions({});
-  checkPeers(n1, statusWith('n1').configuration);
+  warnAboutPeers(n1, statusWith('n1').configuration);
   t.deepEqual(n1.warnings, []);
   logRaftStatus(n1, statusWith('n1', 'n2'), statusWith('n1'));
   logRaftStatus(n1, statusWith('n1', 'n2', 'n3'), statusWith('n1', 'n2'));
   t.is(n1.warnings.length, 1);
   t.regex(String(n1.warnings[0]), /names no other member.* cluster\.peers or cluster\.join/);
   const again = logOptions({});
-  checkPeers(again, statusWith('n1', 'n2').configuration);
+  warnAboutPeers(again, statusWith('n1', 'n2').configuration);
   t.is(again.warnings.length, 1);
 });
 
 test('a node whose file lists others does not warn', (t) => {
   for (const env of [{ KV_PEERS: 'n1=h:1,n2=h:2' }, { PEER_URLS: 'http://h:1' }]) {
     const n1 = logOptions(env);
-    checkPeers(n1, statusWith('n1').configuration);
+    warnAboutPeers(n1, statusWith('n1').configuration);
     t.is(n1.warnings.length, 1);
     t.regex(
       String(n1.warnings[0]),
@@ -49,15 +49,15 @@ test('a node whose file lists others does not warn', (t) => {
     );
     n1.warnings.length = 0;
     logRaftStatus(n1, statusWith('n1', 'n2'), statusWith('n1'));
-    checkPeers(n1, statusWith('n1', 'n2').configuration);
+    warnAboutPeers(n1, statusWith('n1', 'n2').configuration);
     t.deepEqual(n1.warnings, []);
   }
   const more = logOptions({ KV_PEERS: 'n1=h:1,n2=h:2,n9=h:9' });
   logRaftStatus(more, statusWith('n1', 'n2', 'n3'), statusWith('n1', 'n2'));
-  t.deepEqual(more.warnings, [], 'it was told before');
-  checkPeers(more, statusWith('n1', 'n2').configuration);
+  t.deepEqual(more.warnings, [], 'it has warned already');
+  warnAboutPeers(more, statusWith('n1', 'n2').configuration);
   t.regex(String(more.warnings[0]), /names n9 in cluster\.peers, which the cluster c1 does not know/);
   const alone = logOptions({ KV_PEERS: 'n1=h:1' });
-  checkPeers(alone, statusWith('n1', 'n2').configuration);
+  warnAboutPeers(alone, statusWith('n1', 'n2').configuration);
   t.is(alone.warnings.length, 1, 'its own name is no help');
 });
