@@ -10,7 +10,7 @@ import type { Config } from '../../configs/config.js';
 import type { NodeTls } from '../common/credentials.js';
 import type { Authenticator } from '../access/authenticator.js';
 import type { UserAdmin } from '../access/user-admin.js';
-import { accessOf } from '../http/guards/access.js';
+import { accessCheck } from '../http/guards/access.js';
 import { bodyBudget } from '../http/body.js';
 import { crossSiteCheck } from '../http/guards/cross-site.js';
 import { createHttpServer, type HttpServer, type HttpServerOptions } from '../http/server.js';
@@ -23,7 +23,7 @@ import { concurrencyHandlers } from './concurrency.js';
 import { kvHandlers } from './kv/handlers.js';
 import { leaseHandlers } from './lease.js';
 import { factsOf, maintenanceHandlers } from './maintenance.js';
-import { Calls } from './protocol/call.js';
+import { Calls } from './protocol/call-runner.js';
 import { createGateway } from './protocol/gateway.js';
 import { createGrpcServer } from './protocol/grpc.js';
 import { methodsOf } from './protocol/methods.js';
@@ -43,10 +43,11 @@ export interface EtcdListenerOptions {
 
 export function createEtcdListener(options: EtcdListenerOptions) {
   const { config, service, observer, users, metrics, logger, tls, limits, authenticator } = options;
-  let access = accessOf(service, config, logger, authenticator);
+  let admit = accessCheck(service, config, logger, authenticator);
   const calls = new Calls({
     ...{ service, logger, authenticator, observe: metrics.request },
-    access: () => access,
+    // `reload` replaces the check.
+    admit: (...args) => admit(...args),
   });
   const handlers = {
     ...kvHandlers(service),
@@ -80,7 +81,7 @@ export function createEtcdListener(options: EtcdListenerOptions) {
       await Promise.all([http.stop(graceMs), grpc.stop(graceMs)]);
     },
     /** Applies changed credentials. */
-    reload: (next: Config): void => void (access = accessOf(service, next, logger, authenticator)),
+    reload: (next: Config): void => void (admit = accessCheck(service, next, logger, authenticator)),
   };
 }
 

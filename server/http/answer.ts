@@ -6,8 +6,6 @@ import type { DeleteResponse, GetResponse, SetResponse, WireValue } from '../../
 import { indexOfRevision } from '../../kv/keys/etcd-revision.js';
 import { type StoredEntry, ServiceError } from '../service/service.js';
 import type { Exchange } from './context.js';
-import { escapeValue, joinValue } from './fast/long-values.js';
-import type { WholeAnswer } from './text-exchange.js';
 import { isLong, jsonInTurns } from './turns.js';
 
 export function answerJson(ctx: Exchange, status: number, body: object): void {
@@ -22,28 +20,10 @@ export async function answerValues(ctx: Exchange, bytes: number, make: () => obj
   answerBody(ctx, 200, isLong(bytes) ? await jsonInTurns(make) : JSON.stringify(make()));
 }
 
-/**
- * @param fastPath a long value is no string, and its JSON is kept
- * @param isVerbose see `wireFacts`
- */
-export async function answerEntry(
-  ctx: Exchange,
-  entry: StoredEntry,
-  fastPath: boolean,
-  isVerbose: boolean,
-): Promise<void> {
-  const join = (): Buffer[] | undefined =>
-    joinValue({ key: entry.key }, entry.value, wireFacts(entry, isVerbose));
-  let joined = fastPath ? join() : undefined;
-  if (joined === undefined && fastPath && (await escapeValue(entry.value))) joined = join();
-  if (joined === undefined) await answerValues(ctx, entry.value.length, () => wireEntry(entry, isVerbose));
-  else answerBody(ctx, 200, joined);
-}
-
 export function answerBody(
   ctx: Exchange,
   status: number,
-  body: WholeAnswer['body'] | Readable,
+  body: string | Buffer | Buffer[] | Readable,
   type = 'application/json',
 ): void {
   ctx.status = status;

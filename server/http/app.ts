@@ -19,6 +19,7 @@ import { bodyBudget, drainBeforeClose, readBody } from './body.js';
 import type { Context, RequestState } from './context.js';
 import { unauthenticated } from './errors.js';
 import { type FastHandler, fastPath } from './fast/fast-path.js';
+import { largeValueCodec } from './fast/long-values.js';
 import { type Middleware, createMiddleware } from './middleware.js';
 import { debugRoutes } from './routes/debug.js';
 import { clientRoutes } from './routes/index.js';
@@ -48,7 +49,10 @@ export interface HttpApp {
 /** The application for clients: every route, and `POST /rpc` where it shares their port. */
 export function createHttpApp(options: HttpAppOptions): HttpApp {
   const { service, config, rpc } = options;
-  const { router, busiest } = clientRoutes(options);
+  const { router, busiest } = clientRoutes({
+    ...options,
+    ...(config.http.fastPath && { valueCodec: largeValueCodec }),
+  });
   const middleware = createMiddleware(options);
   const routers = rpc === undefined ? [router] : [router, rpcRoute(rpc)];
   return {

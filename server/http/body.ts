@@ -6,8 +6,8 @@ import type { Readable } from 'node:stream';
 import { isTree } from '../../configs/tree.js';
 import { duplicateName, hasMoreParts, nestsDeeper } from '../common/json-scan.js';
 import { ServiceError } from '../service/service.js';
+import type { WholeRequest } from './context.js';
 import { ClientGone, shownName } from './errors.js';
-import type { WholeRequest } from './fast/whole-request.js';
 
 /**
  * After a refusal, up to this much of the body is read and dropped, so that the client gets to read
@@ -61,11 +61,12 @@ export async function readBody(
     const detail = 'Content-Encoding is not supported; send the body as it is';
     throw new ServiceError('unsupported-media-type', detail, { field: 'Content-Encoding' });
   }
-  if (Number(request.headers['content-length'] ?? 0) > bytesMax) {
+  const announced = Number(request.headers['content-length'] ?? 0);
+  if (announced > bytesMax) {
     drain(request);
     throw tooLarge(bytesMax);
   }
-  return collect(request, bytesMax, budget, Number(request.headers['content-length'] ?? 0));
+  return collect(request, bytesMax, budget, announced);
 }
 
 /** As `readBody`, of any stream. */

@@ -1,8 +1,9 @@
-import type { IncomingMessage } from 'node:http';
+/** What the middleware and the routes see of a request and its answer. */
+
+import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { ParameterizedContext } from 'koa';
 import type { Principal } from '../access/principal.js';
 import type { JudgedService } from '../service/service.js';
-import type { WholeRequest } from './fast/whole-request.js';
 import type { Target } from './target.js';
 
 export interface RequestState {
@@ -22,6 +23,16 @@ export type Context = ParameterizedContext<RequestState> & {
   /** What the routers have for this path, with any method. */
   readonly matched?: readonly { readonly methods: readonly string[] }[];
 };
+
+/** Stands in for an `IncomingMessage` whose body has already been read. */
+export interface WholeRequest {
+  readonly method: string;
+  readonly url: string;
+  /** By lower-case name. */
+  readonly headers: IncomingHttpHeaders;
+  readonly socket: { readonly remoteAddress?: string | undefined };
+  readonly body: Buffer;
+}
 
 /**
  * The part of Koa's context that the routes of the fast path need, which the fast path implements

@@ -7,17 +7,24 @@ import type { Logger } from 'pino';
 import { PROBLEM_TYPE } from '../../api/errors.js';
 import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
+import type { Config } from '../../configs/config.js';
+import type { Authenticator } from '../access/authenticator.js';
+import type { ObserveRequest } from '../metrics/http-metrics.js';
 import { type Service, ServiceError } from '../service/service.js';
-import { accessOf } from './guards/access.js';
-import type { HttpAppOptions } from './app.js';
+import { accessCheck } from './guards/access.js';
 import type { Exchange } from './context.js';
 import { crossSiteCheck } from './guards/cross-site.js';
 import { ClientGone, answerTo, badField } from './errors.js';
 import { parseTarget } from './target.js';
 
-/** Without an authenticator, everything is allowed. */
-export type MiddlewareOptions = Pick<HttpAppOptions, 'service' | 'config' | 'logger'> &
-  Partial<Pick<HttpAppOptions, 'authenticator' | 'metrics'>>;
+export interface MiddlewareOptions {
+  readonly service: Service;
+  readonly config: Config;
+  readonly logger: Logger;
+  /** Without one, everything is allowed. */
+  readonly authenticator?: Authenticator;
+  readonly metrics?: { readonly request: ObserveRequest };
+}
 
 /**
  * Runs `route` unless the request is refused first, and answers any failure with a problem
@@ -30,7 +37,7 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
   const { httpAddr, rpcAddr, advertisedHttpAddr, advertisedRpcAddr } = config;
   const ownHosts = [httpAddr, rpcAddr, advertisedHttpAddr, advertisedRpcAddr];
   const crossSite = crossSiteCheck(config.http.cors, ownHosts);
-  const access = authenticator && accessOf(service, config, logger, authenticator);
+  const admit = authenticator && accessCheck(service, config, logger, authenticator);
   return async (ctx, route) => {
     const { req, state } = ctx;
     const startMs = performance.now();
@@ -44,19 +51,18 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
       ({ path } = state.target);
       checkHeaders(req);
       if (!crossSite(ctx)) {
-        if (access !== undefined) {
-          const { service: judged, principal } = access.admit(req, path);
-          state.service = judged;
-          state.principal = principal;
+        if (admit !== undefined) {
+          const admission = admit(req, path);
+          state.service = admission.service;
+          state.principal = admission.principal;
         }
         await route();
-        // A watch, say, is cut off when its client may no longer have it.
+        // A stream, such as a watch, is cut off when the rights of its client change.
         const { socket } = req;
-        if (access !== undefined && ctx.body instanceof Readable && 'destroy' in socket)
-          ctx.body.once(
-            'close',
-            access.follow(req, state.principal, () => socket.destroy()),
-          );
+        if (authenticator !== undefined && ctx.body instanceof Readable && 'destroy' in socket) {
+          const unsubscribe = authenticator.follow(req, state.principal, () => socket.destroy());
+          ctx.body.once('close', unsubscribe);
+        }
       }
     } catch (error) {
       if (error instanceof ClientGone) {
@@ -65,7 +71,7 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
       }
       answerError(ctx, error, service, logger);
     }
-    setNodeHeaders(ctx, service);
+    setNodeHeaders(ctx, service, state.requestId, state.revision);
     const { method = '' } = req;
     const observe = metrics?.request(METHODS.has(method) ? method : 'other', routeName(path));
     observe?.(ctx.status, (performance.now() - startMs) / 1000);
@@ -103,7 +109,7 @@ function checkSingle({ headers, headersDistinct, httpVersion }: IncomingMessage)
 }
 
 /** Answers with a problem document. */
-export function answerError(ctx: Exchange, error: unknown, service: Service, logger: Logger): void {
+function answerError(ctx: Exchange, error: unknown, service: Service, logger: Logger): void {
   const { requestId } = ctx.state;
   const { problem, headers } = answerTo(error, requestId, service.leader());
   if (problem.code === 'internal') {
@@ -117,9 +123,13 @@ export function answerError(ctx: Exchange, error: unknown, service: Service, log
   ctx.body = JSON.stringify(problem);
 }
 
-export function setNodeHeaders(ctx: Exchange, service: Service): void {
-  const { revision, requestId } = ctx.state;
-  ctx.set(HEADERS.revision, String(revision ?? service.revision()));
+export function setNodeHeaders(
+  ctx: Pick<Exchange, 'set'>,
+  service: Service,
+  requestId: string,
+  revision = service.revision(),
+): void {
+  ctx.set(HEADERS.revision, String(revision));
   ctx.set(HEADERS.requestId, requestId);
   const leader = service.leader();
   if (leader !== undefined) ctx.set(HEADERS.leader, `${leader.id} ${leader.http}`);

@@ -1,24 +1,28 @@
 /** Answers to input that node:http can't parse as a request. */
 
-import type { Logger } from 'pino';
+import { STATUS_CODES } from 'node:http';
+import { PROBLEM_TYPE } from '../../api/errors.js';
 import { type Service, ServiceError } from '../service/service.js';
-import { badField } from './errors.js';
-import { HEADER_BYTES_MAX } from './fast/whole-request.js';
-import { answerError, requestIdOf, setNodeHeaders } from './middleware.js';
+import { answerTo, badField } from './errors.js';
+import { requestIdOf, setNodeHeaders } from './middleware.js';
 import { NOT_ASCII } from './target.js';
-import { TextExchange } from './text-exchange.js';
 
-const NOTHING = { method: '', url: '', headers: {}, socket: {}, body: Buffer.alloc(0) };
+export const HEADER_BYTES_MAX = 16 * 1024;
 
-/** The whole answer for an error code of node:http. */
-export function malformedAnswer(code: string | undefined, service: Service, logger: Logger): string {
-  const exchange = new TextExchange(NOTHING, service);
-  exchange.state.requestId = requestIdOf();
-  answerError(exchange, refusalOf(code), service, logger);
-  setNodeHeaders(exchange, service);
-  const { head } = exchange.answer();
-  const date = new Date().toUTCString();
-  return `${head}Cache-Control: no-store\r\nConnection: close\r\nDate: ${date}\r\n\r\n${exchange.body as string}`;
+/** The complete HTTP response for an error code of node:http. */
+export function malformedAnswer(code: string | undefined, service: Service): string {
+  const requestId = requestIdOf();
+  const { problem } = answerTo(refusalOf(code), requestId, service.leader());
+  const body = JSON.stringify(problem);
+  let head = `HTTP/1.1 ${problem.status} ${STATUS_CODES[problem.status] ?? ''}\r\n`;
+  const set = (name: string, value: string): void => void (head += `${name}: ${value}\r\n`);
+  set('Content-Type', PROBLEM_TYPE);
+  setNodeHeaders({ set }, service, requestId);
+  set('Content-Length', String(Buffer.byteLength(body)));
+  set('Cache-Control', 'no-store');
+  set('Connection', 'close');
+  set('Date', new Date().toUTCString());
+  return `${head}\r\n${body}`;
 }
 
 function refusalOf(code: string | undefined): ServiceError {

@@ -9,7 +9,7 @@ import {
   createServer,
 } from 'node:http';
 import { type Server as TlsServer, createServer as createTlsServer } from 'node:https';
-import { Server as NetServer, type Socket } from 'node:net';
+import { Server as NetServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
 import type { Logger } from 'pino';
@@ -17,10 +17,9 @@ import type { Config } from '../../configs/config.js';
 import type { NodeTls } from '../common/credentials.js';
 import type { RpcHost } from '../rpc/connection/host.js';
 import type { Service } from '../service/service.js';
-import { FastConnection } from './fast/connection.js';
+import { type FastConnection, interceptConnections } from './fast/connection.js';
 import type { FastHandler } from './fast/fast-path.js';
-import { HEADER_BYTES_MAX } from './fast/whole-request.js';
-import { malformedAnswer } from './protocol-errors.js';
+import { HEADER_BYTES_MAX, malformedAnswer } from './protocol-errors.js';
 import { beginInTurn } from './turns.js';
 
 export interface HttpServerOptions {
@@ -61,7 +60,7 @@ export type HttpServer = ReturnType<typeof createHttpServer>;
  * yet.
  */
 export function createHttpServer(options: HttpServerOptions) {
-  const { listener, fast: handler, upgrade, tls, service, logger } = options;
+  const { listener, fast, upgrade, tls, service, logger } = options;
   const { headersTimeoutMs, requestTimeoutMs } = options.limits;
   const limits = { ...options.limits, headersTimeoutMs: Math.min(headersTimeoutMs, requestTimeoutMs) };
   const server = boundedServer({ ...options, limits });
@@ -102,26 +101,14 @@ export function createHttpServer(options: HttpServerOptions) {
       socket.destroy();
       return;
     }
-    socket.end(malformedAnswer(error.code, service, logger));
+    socket.end(malformedAnswer(error.code, service));
     setTimeout(() => socket.destroy(), LINGER_MS).unref();
   });
 
-  const open = new Set<FastConnection>();
-  if (handler !== undefined && tls === undefined) {
-    // Before node:http, which gets only the connections that the fast path hands over.
-    const listeners = server.listeners('connection');
-    const handOver = (socket: Duplex): void => {
-      for (const one of listeners) Reflect.apply(one, server, [socket]);
-    };
-    const refuseIdle = (socket: Duplex): void => {
-      const late = new Error('no request came in time');
-      server.emit('clientError', Object.assign(late, { code: 'ERR_HTTP_REQUEST_TIMEOUT' }), socket);
-    };
-    server.removeAllListeners('connection');
-    server.on('connection', (socket: Socket) => {
-      open.add(new FastConnection(socket, { handler, limits, server, open, handOver, refuseIdle }));
-    });
-  }
+  const open =
+    fast !== undefined && tls === undefined
+      ? interceptConnections(server, fast, limits)
+      : new Set<FastConnection>();
   return {
     server,
     /**

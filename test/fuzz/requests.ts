@@ -7,7 +7,7 @@ import fc from 'fast-check';
 import { z } from 'zod';
 import { PATHS } from '../../api/paths.js';
 import { CLUSTER_METHODS } from '../../server/rpc/methods/membership-wire.js';
-import type { Operation } from '../../server/http/routes/route.js';
+import type { Operation } from '../../server/http/schema/openapi.js';
 import { OPERATIONS } from '../../server/http/routes/index.js';
 import { anyCharacter } from '../any-character.js';
 

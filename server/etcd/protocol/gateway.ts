@@ -5,7 +5,8 @@ import { parseJsonObject, readBody } from '../../http/body.js';
 import type { CrossSiteCheck } from '../../http/guards/cross-site.js';
 import { ClientGone } from '../../http/errors.js';
 import { inTurn, isLong } from '../../http/turns.js';
-import { type Call, type TransportOptions, readOn } from './call.js';
+import { type TransportOptions, readOn } from './call-runner.js';
+import type { Call } from './call.js';
 import { fromJson, toJson } from './codec.js';
 import type { Method } from './methods.js';
 

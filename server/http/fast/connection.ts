@@ -4,25 +4,41 @@
  * moves to node:http for good.
  */
 
-import type { Socket } from 'node:net';
-
-import type { HttpServer, HttpServerOptions } from '../server.js';
+import type { Server, Socket } from 'node:net';
+import type { Config } from '../../../configs/config.js';
 import { beginInTurn } from '../turns.js';
-import type { WholeAnswer } from '../text-exchange.js';
-import type { FastHandler } from './fast-path.js';
+import type { FastHandler, WholeAnswer } from './fast-path.js';
 import { wholeRequest } from './whole-request.js';
 
-export interface FastOptions {
+interface FastOptions {
   readonly handler: FastHandler;
-  readonly limits: HttpServerOptions['limits'];
+  readonly limits: Pick<Config['http'], 'requestTimeoutMs' | 'headersTimeoutMs' | 'keepAliveTimeoutMs'>;
   /** Once it stops listening, every answer closes its connection. */
-  readonly server: HttpServer['server'];
-  /** All connections that are read here. */
+  readonly server: Server;
   readonly open: Set<FastConnection>;
   /** Gives the connection to node:http; unread data was put back into the socket. */
   readonly handOver: (socket: Socket) => void;
-  /** Answers 408. */
-  readonly refuseIdle: (socket: Socket) => void;
+}
+
+/**
+ * Takes the new connections of an HTTP server before node:http sees them. Returns the live set of
+ * connections that are on the fast path.
+ */
+export function interceptConnections(
+  server: Server,
+  handler: FastHandler,
+  limits: FastOptions['limits'],
+): ReadonlySet<FastConnection> {
+  const open = new Set<FastConnection>();
+  const listeners = server.listeners('connection');
+  const handOver = (socket: Socket): void => {
+    for (const listener of listeners) Reflect.apply(listener, server, [socket]);
+  };
+  server.removeAllListeners('connection');
+  server.on('connection', (socket) => {
+    open.add(new FastConnection(socket, { handler, limits, server, open, handOver }));
+  });
+  return open;
 }
 
 /** Without a listener, an 'error' event would end the process. */
@@ -153,11 +169,13 @@ export class FastConnection {
   };
 
   readonly #onTimeout = (): void => {
-    const { limits, refuseIdle } = this.#options;
+    const { limits, server } = this.#options;
     if (this.#isAnswering) return;
     if (!this.#isUsed) {
       this.#detach();
-      refuseIdle(this.#socket);
+      // The server answers 408, as for a timeout of node:http.
+      const error = Object.assign(new Error('no request came in time'), { code: 'ERR_HTTP_REQUEST_TIMEOUT' });
+      server.emit('clientError', error, this.#socket);
     } else if (!this.isBusy && this.#socket.timeout !== limits.keepAliveTimeoutMs) {
       // The client has read its answer meanwhile.
       this.#socket.setTimeout(limits.keepAliveTimeoutMs);

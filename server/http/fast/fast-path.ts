@@ -6,11 +6,16 @@
  * instead of 96 (Node.js 20, 16 connections, values of 100 bytes, a store in memory).
  */
 
+import { STATUS_CODES } from 'node:http';
 import type { Service } from '../../service/service.js';
-import type { Exchange } from '../context.js';
+import type { Exchange, RequestState, WholeRequest } from '../context.js';
 import type { Middleware } from '../middleware.js';
-import { TextExchange, type WholeAnswer } from '../text-exchange.js';
-import type { WholeRequest } from './whole-request.js';
+
+export interface WholeAnswer {
+  /** Complete lines: the status line, and all headers that don't concern the connection. */
+  readonly head: string;
+  readonly body: string | Buffer | Buffer[];
+}
 
 /**
  * Undefined: node:http has to answer the request. Resolves with undefined if there is no answer,
@@ -28,9 +33,44 @@ export function fastPath(
     const [path] = request.url.split('?', 1);
     const route = routes.get(`${request.method} ${path}`);
     if (route === undefined) return undefined;
-    const exchange = new TextExchange(request, service);
+    const exchange = new FastExchange(request, service);
     return middleware(exchange, () => route(exchange)).then((isAnswered) =>
       isAnswered ? exchange.answer() : undefined,
     );
   };
+}
+
+/** Takes the place of Koa's context, and serializes the answer. */
+class FastExchange implements Exchange {
+  readonly req: WholeRequest;
+  readonly protocol = 'http';
+  readonly state: RequestState;
+  status = 404;
+  body: unknown = '';
+  readonly #headers = new Map<string, string>();
+
+  constructor(req: WholeRequest, service: Service) {
+    this.req = req;
+    const target = { path: '', query: undefined };
+    this.state = { requestId: '', target, revision: undefined, service };
+  }
+
+  set(name: string, value: string): void {
+    this.#headers.set(name, value);
+  }
+
+  remove(name: string): void {
+    this.#headers.delete(name);
+  }
+
+  answer(): WholeAnswer {
+    const { status } = this;
+    const body = this.body as WholeAnswer['body'];
+    let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`;
+    for (const [name, value] of this.#headers) head += `${name}: ${value}\r\n`;
+    const parts = Array.isArray(body) ? body : [body];
+    const length = parts.reduce((sum, part) => sum + Buffer.byteLength(part), 0);
+    if (status !== 304) head += `Content-Length: ${length}\r\n`;
+    return { head, body };
+  }
 }

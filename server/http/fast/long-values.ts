@@ -7,8 +7,8 @@
  */
 
 import { isUtf8 } from 'node:buffer';
-
-import { type JsonObject, parseJsonObject } from '../body.js';
+import { parseJsonObject } from '../body.js';
+import type { ValueBody, ValueCodec } from '../routes/request.js';
 import { jsonInTurns } from '../turns.js';
 
 /** Shorter values gain nothing. */
@@ -17,17 +17,20 @@ const LONG_BYTES = 4096;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
-/** A body without its `value`, which is replaced by an empty one. */
-export interface TakenApart {
-  readonly body: JsonObject;
-  readonly value: Buffer;
-}
+export const largeValueCodec: ValueCodec = {
+  parse: takeValueApart,
+  async stringify(before, value, after) {
+    if (value.length < LONG_BYTES) return undefined;
+    const parts = joinValue(before, value, after);
+    return parts ?? ((await escapeValue(value)) ? joinValue(before, value, after) : undefined);
+  },
+};
 
 /**
  * Undefined unless the body is an object without nested ones, and with a long `value`; also for any
  * error. Then `parseJsonObject` has to parse it.
  */
-export function takeValueApart(bytes: Buffer): TakenApart | undefined {
+export function takeValueApart(bytes: Buffer): Required<ValueBody> | undefined {
   if (bytes.length < LONG_BYTES) return undefined;
   const start = startOfValue(bytes);
   if (start === undefined) return undefined;
@@ -92,7 +95,6 @@ export function joinValue(before: object, value: Buffer, after: object): Buffer[
 }
 
 function textOf(value: Buffer): Buffer | undefined {
-  if (value.length < LONG_BYTES) return undefined;
   const known = texts.get(value);
   if (known !== undefined || !isVerbatim(value)) return known;
   if (value.length >= CACHED_BYTES_MIN) texts.set(value, value);

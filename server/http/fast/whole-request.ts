@@ -4,22 +4,8 @@
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
-
-/** The limit of a request's headers, here and in node:http. */
-export const HEADER_BYTES_MAX = 16 * 1024;
-
-/**
- * What handlers see of such a request: the same as of an `IncomingMessage`, with the body already
- * read.
- */
-export interface WholeRequest {
-  readonly method: string;
-  readonly url: string;
-  /** By lower-case name. */
-  readonly headers: IncomingHttpHeaders;
-  readonly socket: { readonly remoteAddress?: string | undefined };
-  readonly body: Buffer;
-}
+import type { WholeRequest } from '../context.js';
+import { HEADER_BYTES_MAX } from '../protocol-errors.js';
 
 /** Method, target in ASCII, and the version that keeps connections open by default. */
 const REQUEST_LINE = /^(GET|POST|DELETE) (\/[!-~]*) HTTP\/1\.1\r\n/;

@@ -18,14 +18,23 @@ export interface Admitted {
   readonly principal: Principal | undefined;
 }
 
-export type Access = ReturnType<typeof accessOf>;
+/**
+ * Throws `unauthenticated`, `forbidden` or `rate-limited`.
+ *
+ * @param required default: the rights that the HTTP route of this path needs
+ */
+export type AccessCheck = (
+  request: Shown & { readonly method?: string | undefined },
+  path: string,
+  required?: Rights,
+) => Admitted;
 
-export function accessOf(
+export function accessCheck(
   service: Service,
   { limits: { requestsPerSecond } }: Pick<Config, 'limits'>,
   logger: Pick<BaseLogger, 'warn'>,
   authenticator: Authenticator,
-) {
+): AccessCheck {
   const rate = new RateLimit();
   const warn = warnOnce(logger);
   const everybody: Admitted = { service, principal: undefined };
@@ -40,41 +49,33 @@ export function accessOf(
     throw new ServiceError('rate-limited', detail, { retryAfterSeconds: waitMs / 1000 });
   };
 
-  return {
-    /**
-     * Throws `unauthenticated`, `forbidden` or `rate-limited`.
-     *
-     * @param given default: what the HTTP route of this path needs
-     */
-    admit(request: Shown & { readonly method?: string | undefined }, path: string, given?: Rights): Admitted {
-      const { isRequired } = authenticator;
-      if (!isRequired && requestsPerSecond === 0) return everybody;
-      const needed = given ?? neededRights(request.method ?? '', path);
-      if (needed === undefined) return everybody;
-      const client = isRequired ? authenticator.principalOf(request) : undefined;
-      const remote = request.socket.remoteAddress;
-      // Before a wrong token is answered: guesses are limited as well.
-      limit(client, remote);
-      if (!isRequired) return everybody;
-      if (client === undefined) {
-        const isUnknown = digestOfBearer(request) !== undefined;
-        warn({ remote }, `a request was refused: it shows ${isUnknown ? 'an unknown token' : 'no token'}`);
-        throw isUnknown
-          ? unauthenticated('the token is none of those that this node knows', 'invalid_token')
-          : unauthenticated('this node asks for a token: Authorization: Bearer <token>');
-      }
-      const refusal = (needs: Rights, where?: string): ServiceError => {
-        const { name, level: rights } = client;
-        warn({ remote, client: name, rights, needs }, 'a request was refused: its token does not allow it');
-        return forbidden(client, needs, where);
-      };
-      if (!mayAsk(client, needed, path)) throw refusal(needed);
-      return {
-        service: client.isAdmin ? service : new GuardedService(service, client, refusal),
-        principal: client,
-      };
-    },
-    follow: authenticator.follow.bind(authenticator),
+  return (request, path, required) => {
+    const { isRequired } = authenticator;
+    if (!isRequired && requestsPerSecond === 0) return everybody;
+    const needed = required ?? neededRights(request.method ?? '', path);
+    if (needed === undefined) return everybody;
+    const client = isRequired ? authenticator.principalOf(request) : undefined;
+    const remote = request.socket.remoteAddress;
+    // Before a wrong token is answered: guesses are limited as well.
+    limit(client, remote);
+    if (!isRequired) return everybody;
+    if (client === undefined) {
+      const isUnknown = digestOfBearer(request) !== undefined;
+      warn({ remote }, `a request was refused: it shows ${isUnknown ? 'an unknown token' : 'no token'}`);
+      throw isUnknown
+        ? unauthenticated('the token is none of those that this node knows', 'invalid_token')
+        : unauthenticated('this node asks for a token: Authorization: Bearer <token>');
+    }
+    const refusal = (needs: Rights, where?: string): ServiceError => {
+      const { name, level: rights } = client;
+      warn({ remote, client: name, rights, needs }, 'a request was refused: its token does not allow it');
+      return forbidden(client, needs, where);
+    };
+    if (!mayAsk(client, needed, path)) throw refusal(needed);
+    return {
+      service: client.isAdmin ? service : new GuardedService(service, client, refusal),
+      principal: client,
+    };
   };
 }
 

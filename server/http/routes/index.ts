@@ -2,7 +2,6 @@
 
 import Router from '@koa/router';
 import { PATHS } from '../../../api/paths.js';
-import type { HttpAppOptions } from '../app.js';
 import { bodyBudget } from '../body.js';
 import type { RequestState } from '../context.js';
 import { openApiDocument } from '../schema/openapi.js';
@@ -40,7 +39,7 @@ export const OPERATIONS: readonly Route[] = [
 
 /** The router, and the handlers of the most frequent requests for the fast path. */
 export function clientRoutes(
-  given: Omit<RouteOptions, 'valueBytesMax' | 'bodies'> & Pick<HttpAppOptions, 'consoleDirectory'>,
+  given: Omit<RouteOptions, 'valueBytesMax' | 'bodies'> & { readonly consoleDirectory?: string },
 ) {
   const { config, consoleDirectory } = given;
   const options = { ...given, valueBytesMax: config.limits.valueBytes, bodies: bodyBudget() };

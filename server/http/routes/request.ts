@@ -5,10 +5,13 @@ import type { z } from 'zod';
 import { bodyBytesMax, keyFault } from '../../../api/limits.js';
 import { PATHS } from '../../../api/paths.js';
 import { HEADERS } from '../../../api/types.js';
+import type { Config } from '../../../configs/config.js';
 import { SESSION_WINDOW, type SessionTag } from '../../../kv/command.js';
+import type { UserAdmin } from '../../access/user-admin.js';
+import type { MetricsText } from '../../metrics/metrics.js';
+import type { ClusterObserver } from '../../observability/cluster-observer.js';
 import { type Caller, type NodeFacts, ServiceError } from '../../service/service.js';
 import { answerJson } from '../answer.js';
-import type { HttpAppOptions } from '../app.js';
 import {
   type BodyBudget,
   type JsonObject,
@@ -19,16 +22,28 @@ import {
 } from '../body.js';
 import type { Context, Exchange } from '../context.js';
 import { badField } from '../errors.js';
-import { takeValueApart } from '../fast/long-values.js';
 import { checked } from '../schema/requests.js';
 import { parseParams, percentDecode } from '../target.js';
 import { ifLongInTurn } from '../turns.js';
 
-export interface RouteOptions extends Pick<HttpAppOptions, 'config' | 'metrics' | 'observer' | 'users'> {
-  /** What it tells of the node; the store is reached by `ctx.state.service` alone. */
+export interface RouteOptions {
+  /** Only describes the node: routes must reach the store through `ctx.state.service`. */
   readonly service: NodeFacts;
+  readonly config: Config;
+  readonly metrics: MetricsText;
+  readonly observer: ClusterObserver;
+  readonly users: UserAdmin;
   readonly valueBytesMax: number;
   readonly bodies: BodyBudget;
+  /** Absent when the fast path is switched off. */
+  readonly valueCodec?: ValueCodec;
+}
+
+/** A faster way to handle JSON with a value. Undefined from a method means: use the plain way. */
+export interface ValueCodec {
+  parse(bytes: Buffer): ValueBody | undefined;
+  /** Serializes `{ ...before, value, ...after }`. */
+  stringify(before: object, value: Buffer, after: object): Promise<Buffer[] | undefined>;
 }
 
 /** The query, as the schema has checked and converted it. */
@@ -107,13 +122,10 @@ export interface ValueBody {
 
 export async function readValueBody(
   { req }: Exchange,
-  { config, valueBytesMax, bodies }: RouteOptions,
+  { valueCodec, valueBytesMax, bodies }: RouteOptions,
 ): Promise<ValueBody> {
   const bytes = await readBody(req, bodyBytesMax(valueBytesMax), bodies);
-  return ifLongInTurn(
-    bytes.length,
-    () => (config.http.fastPath ? takeValueApart(bytes) : undefined) ?? { body: parseJsonObject(bytes) },
-  );
+  return ifLongInTurn(bytes.length, () => valueCodec?.parse(bytes) ?? { body: parseJsonObject(bytes) });
 }
 
 /** For routes that accept JSON alone. */

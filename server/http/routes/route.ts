@@ -4,31 +4,9 @@ import type { z } from 'zod';
 import type { ErrorCode } from '../../../api/errors.js';
 import { answerJson } from '../answer.js';
 import type { Context, Exchange } from '../context.js';
-import type { AnswerName } from '../schema/answers.js';
+import type { Answer, Operation } from '../schema/openapi.js';
 import { object, params, redirect } from '../schema/requests.js';
 import { type RouteOptions, isRedirected, queryOf, refuseBody } from './request.js';
-
-/** A request that clients may send. */
-export interface Operation {
-  readonly method: 'get' | 'head' | 'put' | 'post' | 'delete' | 'patch';
-  /** With `{key}` or `{id}` for a variable part. */
-  readonly path: string;
-  readonly summary: string;
-  readonly details?: string;
-  /** Query parameters; others are refused. */
-  readonly query: z.ZodObject;
-  readonly headers?: readonly RequestHeader[];
-  readonly body?: z.ZodObject;
-  /** What may be raw bytes instead of JSON; `both`: the answer has the form of the body. */
-  readonly raw?: 'body' | 'answer' | 'both';
-  /** By status. */
-  readonly answers: Readonly<Record<number, Answer>>;
-  readonly etag?: true;
-  /** Errors beside those that any request may have. */
-  readonly errors: readonly ErrorCode[];
-  /** A follower may redirect it to the leader, as a further parameter `redirect` says. */
-  readonly toLeader?: true;
-}
 
 export interface Route<Ctx extends Exchange = Context, Query = never> extends Operation {
   /**
@@ -37,11 +15,6 @@ export interface Route<Ctx extends Exchange = Context, Query = never> extends Op
    */
   readonly answer?: (ctx: Ctx, query: Query, options: RouteOptions) => unknown;
 }
-
-/** `text`, `events` and `bytes` are not JSON; `none` has no body. */
-type Answer = AnswerName | 'text' | 'events' | 'bytes' | 'none' | 'document';
-
-export type RequestHeader = 'If-Match' | 'If-None-Match' | 'KV-Session' | 'Last-Event-ID';
 
 /** Errors of everything that needs a leader. */
 export const READ: readonly ErrorCode[] = [

@@ -4,9 +4,35 @@ import { z } from 'zod';
 import { ERRORS, type ErrorCode } from '../../../api/errors.js';
 import { HEADERS } from '../../../api/types.js';
 import { isForEverybody, neededRights } from '../guards/route-rights.js';
-import type { Operation, RequestHeader } from '../routes/route.js';
-import { answers } from './answers.js';
+import { type AnswerName, answers } from './answers.js';
 import { keyField, sessionField } from './fields.js';
+
+/** A request that clients may send. */
+export interface Operation {
+  readonly method: 'get' | 'head' | 'put' | 'post' | 'delete' | 'patch';
+  /** With `{key}` or `{id}` for a variable part. */
+  readonly path: string;
+  readonly summary: string;
+  readonly details?: string;
+  /** Query parameters; others are refused. */
+  readonly query: z.ZodObject;
+  readonly headers?: readonly RequestHeader[];
+  readonly body?: z.ZodObject;
+  /** What may be raw bytes instead of JSON; `both`: the answer has the form of the body. */
+  readonly raw?: 'body' | 'answer' | 'both';
+  /** By status. */
+  readonly answers: Readonly<Record<number, Answer>>;
+  readonly etag?: true;
+  /** Errors beside those that any request may have. */
+  readonly errors: readonly ErrorCode[];
+  /** A follower may redirect it to the leader, as a further parameter `redirect` says. */
+  readonly toLeader?: true;
+}
+
+/** `text`, `events` and `bytes` are not JSON; `none` has no body. */
+export type Answer = AnswerName | 'text' | 'events' | 'bytes' | 'none' | 'document';
+
+type RequestHeader = 'If-Match' | 'If-None-Match' | 'KV-Session' | 'Last-Event-ID';
 
 type Json = Record<string, unknown>;
 

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { createServer, type AddressInfo } from 'node:net';
 import test from 'ava';
-import { Calls, type CallsOptions } from '../../../server/etcd/protocol/call.js';
+import { Calls, type CallsOptions } from '../../../server/etcd/protocol/call-runner.js';
 import { frame } from '../../../server/etcd/protocol/frames.js';
 import { createGrpcServer } from '../../../server/etcd/protocol/grpc.js';
 import type { Method } from '../../../server/etcd/protocol/methods.js';
@@ -21,7 +21,10 @@ const method: Method = {
     },
   },
 };
-const calls = new Calls({ service: memoryService() } as unknown as CallsOptions);
+const calls = new Calls({
+  service: memoryService(),
+  observe: () => () => undefined,
+} as unknown as CallsOptions);
 
 test('incomplete messages of a stream count as bodies until it is closed', async (t) => {
   const bodies = bodyBudget(150);

@@ -4,7 +4,7 @@ import test from 'ava';
 import { pino } from 'pino';
 import { createHash } from 'node:crypto';
 import { Authenticator } from '../../../server/access/authenticator.js';
-import { RateLimit, accessOf } from '../../../server/http/guards/access.js';
+import { RateLimit, accessCheck } from '../../../server/http/guards/access.js';
 import { CONFIG, type Node, assertProblem, exchange, problemOf, startNode } from './harness.js';
 import { memoryService } from './memory-service.js';
 
@@ -237,8 +237,8 @@ test('of ten thousand clients, the least recently seen is dropped', (t) => {
 test('without settings, nothing is checked', (t) => {
   const service = memoryService();
   const authenticator = new Authenticator(CONFIG, service.users);
-  const access = accessOf(service, CONFIG, pino({ level: 'silent' }), authenticator);
-  t.deepEqual(access.admit({ method: 'POST', headers: {}, socket: {} }, '/set'), {
+  const admit = accessCheck(service, CONFIG, pino({ level: 'silent' }), authenticator);
+  t.deepEqual(admit({ method: 'POST', headers: {}, socket: {} }, '/set'), {
     service,
     principal: undefined,
   });

@@ -10,7 +10,7 @@ import { Ajv2020 } from 'ajv/dist/2020.js';
 import test, { type ExecutionContext } from 'ava';
 import { ERRORS, type ErrorCode } from '../../../api/errors.js';
 import { OPERATIONS, clientRoutes } from '../../../server/http/routes/index.js';
-import type { Operation } from '../../../server/http/routes/route.js';
+import type { Operation } from '../../../server/http/schema/openapi.js';
 import { encodeRecord } from '../../../server/access/records.js';
 import { neededRights } from '../../../server/http/guards/route-rights.js';
 import { openApiDocument, refusals } from '../../../server/http/schema/openapi.js';

@@ -5,7 +5,16 @@ import { PATHS } from '../../../../api/paths.js';
 import { type Consistency, HEADERS } from '../../../../api/types.js';
 import type { DeleteCommand, SetCommand, Write, WriteResult } from '../../../../kv/command.js';
 import { ServiceError, type JudgedService, type StoredEntry } from '../../../service/service.js';
-import { answerBody, answerEntry, answerJson, keyNotFound, mismatch, writeBody } from '../../answer.js';
+import {
+  answerBody,
+  answerJson,
+  answerValues,
+  keyNotFound,
+  mismatch,
+  wireEntry,
+  wireFacts,
+  writeBody,
+} from '../../answer.js';
 import { isOctetStream, readBody } from '../../body.js';
 import type { Context, Exchange } from '../../context.js';
 import { badField } from '../../errors.js';
@@ -55,9 +64,9 @@ const DELETE = {
 export const getRoute = route('get', PATHS.get, 'Read a key', {
   ...GET,
   query: params.get,
-  async answer(ctx: Exchange, { key, verbose, ...asked }, { config }) {
+  async answer(ctx: Exchange, { key, verbose, ...asked }, options) {
     const entry = await readEntry(ctx, key, asked, 'json');
-    if (entry !== undefined) await answerEntry(ctx, entry, config.http.fastPath, verbose === true);
+    if (entry !== undefined) await answerEntry(ctx, entry, options, verbose);
   },
 });
 
@@ -120,13 +129,13 @@ export const keyRoutes: readonly Route[] = [
     ...GET,
     query: params.keyGet,
     raw: 'answer',
-    async answer(ctx, { verbose, ...asked }, { config }) {
+    async answer(ctx, { verbose, ...asked }, options) {
       const form = prefersOctetStream(ctx) ? 'bytes' : 'json';
       const entry = await readEntry(ctx, keyOfPath(ctx), asked, form);
       ctx.vary('Accept');
       if (entry === undefined) return;
       if (form === 'json') {
-        await answerEntry(ctx, entry, config.http.fastPath, verbose === true);
+        await answerEntry(ctx, entry, options, verbose);
         return;
       }
       ctx.set('X-Content-Type-Options', 'nosniff');
@@ -191,6 +200,18 @@ async function readEntry(
   if (!isSame) return entry;
   ctx.status = 304;
   return undefined;
+}
+
+async function answerEntry(
+  ctx: Exchange,
+  entry: StoredEntry,
+  { valueCodec }: RouteOptions,
+  isVerbose = false,
+): Promise<void> {
+  const { key, value } = entry;
+  const parts = await valueCodec?.stringify({ key }, value, wireFacts(entry, isVerbose));
+  if (parts === undefined) await answerValues(ctx, value.length, () => wireEntry(entry, isVerbose));
+  else answerBody(ctx, 200, parts);
 }
 
 async function propose(ctx: Exchange, { service: node }: RouteOptions, write: Write): Promise<void> {
