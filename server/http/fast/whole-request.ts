@@ -39,7 +39,8 @@ export function wholeRequest(piece: Buffer, socket: WholeRequest['socket']): Who
   const [line, method, url] = REQUEST_LINE.exec(head) ?? [];
   if (line === undefined || method === undefined || url === undefined) return undefined;
   const headers = headersIn(head, line.length);
-  if (headers === undefined) return undefined;
+  // HTTP/1.1 requires a Host (RFC 9112 §3.2); the plain path refuses a request without one.
+  if (headers?.host === undefined) return undefined;
   const length = headers['content-length'] ?? '0';
   const body = piece.subarray(headEnd + 2);
   if (!LENGTH.test(length) || Number(length) !== body.length) return undefined;

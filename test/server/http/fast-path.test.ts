@@ -295,18 +295,19 @@ const strange: readonly (readonly [name: string, text: string])[] = [
   ['a target that is not ASCII', GET.replace('=k', '=\u00e9')],
   ['a body behind a GET', GET.replace('\r\n\r\n', '\r\nContent-Length: 1\r\n\r\nx')],
   ['a length that is none', SET.replace('Content-Length: ', 'Content-Length: +')],
-  ['a length twice', SET.replace('Host: x', 'Content-Length: 23')],
+  ['a length twice', SET.replace('Host: x', 'Host: x\r\nContent-Length: 23')],
   ['a coding', SET.replace('Host: x', 'Host: x\r\nTransfer-Encoding: chunked')],
   ['an expectation', SET.replace('Host: x', 'Host: x\r\nExpect: 100-continue')],
   ['a connection to be closed', SET.replace('Host: x', 'Host: x\r\nConnection: close')],
   ['an upgrade', SET.replace('Host: x', 'Host: x\r\nUpgrade: h2c')],
   ['a folded header', SET.replace('Host: x', 'Host: x\r\n y')],
-  ['a space before the colon', SET.replace('Host: x', 'Host : x')],
+  ['a space before the colon', SET.replace('Host: x', 'Host: x\r\nAccept : x')],
   ['a lone line feed', SET.replace('Host: x\r\n', 'Host: x\n')],
   ['a control character', SET.replace('Host: x', 'Host: x\u0001')],
-  ['no name', SET.replace('Host: x', ': x')],
+  ['no name', SET.replace('Host: x', 'Host: x\r\n: x')],
   ['a head that is too long', SET.replace('Host: x', `Host: ${'x'.repeat(16 * 1024)}`)],
-  ['the name of no property', SET.replace('Host: x', '__proto__: x')],
+  ['the name of no property', SET.replace('Host: x', 'Host: x\r\n__proto__: x')],
+  ['no Host', SET.replace('Host: x', 'Accept: x')],
 ];
 for (const [name, text] of strange) {
   test(`left to node:http: ${name}`, (t) => {

@@ -59,6 +59,10 @@ test('HTTP/1.1 without a Host is refused, HTTP/1.0 is not', async (t) => {
   const without = await exchange(t, port, 'GET /livez HTTP/1.1\r\nConnection: close\r\n\r\n');
   t.regex(without, /^HTTP\/1\.1 400 /);
   t.regex(without, /"field":"Host"/);
+  // A route of the fast path, on a connection that stays open.
+  const connection = await rawConnection(t, port);
+  connection.socket.write('GET /get?key=k HTTP/1.1\r\nAccept: */*\r\n\r\n');
+  t.regex(await connection.until(/\}$/), /^HTTP\/1\.1 400 [^]*"field":"Host"/);
   t.regex(await exchange(t, port, 'GET /livez HTTP/1.0\r\n\r\n'), /^HTTP\/1\.1 200 /);
 });
 
