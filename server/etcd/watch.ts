@@ -77,12 +77,22 @@ class WatchStream {
 
   async create(request: CreateRequest): Promise<void> {
     const id = request.watch_id === 0 ? this.#freeId() : request.watch_id;
-    const end = new AbortController();
     // As of now: what changes while the watch begins is among its events.
     const header = { revision: this.#service.etcdRevision() };
+    if (this.#open.has(id)) {
+      // As in etcd, the refusal has no id, and the watch that has this one continues.
+      await this.#send({
+        header,
+        watch_id: NO_WATCH,
+        created: true,
+        canceled: true,
+        cancel_reason: DUPLICATE_ID,
+      });
+      return;
+    }
+    const end = new AbortController();
+    this.#open.set(id, end);
     try {
-      if (this.#open.has(id)) throw new EtcdError('INVALID_ARGUMENT', DUPLICATE_ID);
-      this.#open.set(id, end);
       const { query, includes } = watchedBy(request);
       const { start_revision: start, prev_kv: wantsPrevious } = request;
       const from = start === 0 ? undefined : { after: Math.max(0, indexOfRevision(start) - 1), n: 0 };
