@@ -21,15 +21,15 @@ export interface ErrorKind {
   readonly outcome: Outcome;
 }
 
-const kind =
+const errorKind =
   (retryable: boolean, outcome: Outcome) =>
   (status: number, title: string): ErrorKind => ({ status, title, retryable, outcome });
 
-const refused = kind(false, 'not-applied');
-const later = kind(true, 'not-applied');
-const uncertain = kind(true, 'unknown');
+const refused = errorKind(false, 'not-applied');
+const temporary = errorKind(true, 'not-applied');
+const uncertain = errorKind(true, 'unknown');
 /** This attempt or an earlier one may have been applied, but a retry will not succeed. */
-const doubtful = kind(false, 'unknown');
+const unrecoverable = errorKind(false, 'unknown');
 
 export const ERRORS = Object.freeze({
   'bad-request': refused(400, 'The request is not valid'),
@@ -40,30 +40,30 @@ export const ERRORS = Object.freeze({
   'key-not-found': refused(404, 'There is no such key'),
   'no-such-route': refused(404, 'There is no such route'),
   'lease-not-found': refused(404, 'There is no such lease'),
-  'lease-exists': refused(409, 'There is a lease with this id already'),
-  'method-not-allowed': refused(405, 'This route does not take this method'),
-  'request-timeout': later(408, 'The request did not arrive in time'),
+  'lease-exists': refused(409, 'A lease with this id already exists'),
+  'method-not-allowed': refused(405, 'This route does not accept this method'),
+  'request-timeout': temporary(408, 'The request did not arrive in time'),
   'check-failed': refused(409, 'A check of the transaction failed'),
-  'session-expired': doubtful(409, 'The session is unknown or has expired'),
-  'session-conflict': doubtful(409, 'The sequence number was used for another write'),
-  'membership-conflict': refused(409, 'The members cannot be changed like this now'),
-  'auth-conflict': refused(409, 'Users and roles cannot be changed like this now'),
+  'session-expired': unrecoverable(409, 'The session is unknown or has expired'),
+  'session-conflict': unrecoverable(409, 'The sequence number was used for another write'),
+  'membership-conflict': refused(409, 'This membership change is not possible now'),
+  'auth-conflict': refused(409, 'This change of users or roles is not possible now'),
   'revision-compacted': refused(410, 'That revision is no longer in the history'),
   'revision-mismatch': refused(412, 'The condition on the revision does not hold'),
   'too-large': refused(413, 'The request is too large'),
   'unsupported-media-type': refused(415, 'This content type or encoding is not supported'),
   'headers-too-large': refused(431, 'The request headers are too large'),
   'not-implemented': refused(501, 'This part of HTTP is not supported'),
-  'rate-limited': later(429, 'Too many requests'),
-  overloaded: later(429, 'The node has too much work queued'),
-  'no-leader': later(503, 'There is no leader now'),
-  'no-quorum': later(503, 'The leader cannot reach a majority now'),
-  'upgrade-pending': later(503, 'Not every node can do this yet'),
-  'shutting-down': later(503, 'The node is shutting down'),
+  'rate-limited': temporary(429, 'Too many requests'),
+  overloaded: temporary(429, 'The node has too much work queued'),
+  'no-leader': temporary(503, 'There is no leader now'),
+  'no-quorum': temporary(503, 'The leader cannot reach a majority now'),
+  'upgrade-pending': temporary(503, 'Not every node supports this yet'),
+  'shutting-down': temporary(503, 'The node is shutting down'),
   timeout: uncertain(504, 'The request took too long'),
   'leadership-lost': uncertain(504, 'The leader changed before the write was confirmed'),
-  'disk-full': refused(507, 'The store is out of space; deletes are still taken'),
-  internal: doubtful(500, 'Internal error'),
+  'disk-full': refused(507, 'The store is out of space; deletes still work'),
+  internal: unrecoverable(500, 'Internal error'),
 } satisfies Record<string, ErrorKind>);
 
 /** The code of an error, stable across versions. */

@@ -21,7 +21,7 @@ export interface ClusterEvent {
   readonly level: 'info' | 'warning' | 'error';
   /** One sentence. */
   readonly message: string;
-  /** The ends of a call between nodes. */
+  /** The sender and the receiver of a call between nodes. */
   readonly from?: string;
   readonly to?: string;
   /** An AppendEntries without entries. Omitted unless requested. */
@@ -53,7 +53,7 @@ export interface VitalsSample {
   readonly time: number;
   readonly requestsPerSecond: number;
   readonly errorsPerSecond: number;
-  /** Of the requests in that time; null if there were none. */
+  /** Request latency in that interval; null if there were no requests. */
   readonly p50Ms: number | null;
   readonly p99Ms: number | null;
   /** In cores: 1 is one core fully used. */
@@ -117,7 +117,7 @@ export interface Alarm {
   readonly since: string;
 }
 
-/** Answer of `GET /log` of a manager: its own log, the newest line last. */
+/** Answer of a manager's `GET /log`: its own log, the newest line last. */
 export interface LogResponse {
   readonly lines: readonly Pick<ClusterEvent, 'time' | 'level' | 'message'>[];
 }

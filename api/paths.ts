@@ -26,7 +26,7 @@ export const PATHS = Object.freeze({
   vitals: '/cluster/vitals',
   alarms: '/cluster/alarms',
   console: '/ui',
-  /** Of a manager: its own log. */
+  /** Served by kv-manager only: its own log. */
   log: '/log',
   rpc: '/rpc',
 });

@@ -26,53 +26,50 @@ export const RESULT_KINDS = Object.freeze({ json: 0, set: 1, deleted: 2, absent:
 export type OpKind = (typeof OP_KINDS)[keyof typeof OP_KINDS];
 export type ResultKind = (typeof RESULT_KINDS)[keyof typeof RESULT_KINDS];
 
-const HEAD_BYTES = 16;
-const OP_BYTES = 9;
-const RESULT_BYTES = 13;
-const HIGH = 2 ** 32;
+const SESSION_BYTES = 16;
+const OP_HEADER_BYTES = 9;
+const RESULT_HEADER_BYTES = 13;
+const UINT32_RANGE = 2 ** 32;
 
 /** A UTF-16 unit takes at most this many bytes in UTF-8. */
 const UNIT_BYTES_MAX = 3;
 
-/**
- * Shared scratch memory for bodies up to this size, which are then copied. Safe, since a body is
- * written without an `await`.
- */
+/** A body up to this size is written here, and copied out at the end. */
 const SCRATCH = Buffer.allocUnsafeSlow(256 * 1024);
 
-/** Writes one body, without interruption. */
+/** Writes one body. Writers share scratch memory, so there must be no `await` before `end`. */
 export class PackedWriter {
   #bytes = SCRATCH;
   #end = 0;
 
   /** Writes the start of a request; zeros if it contains no write. */
   session(clientId: number, lowestPending: number): void {
-    this.#integer(clientId, 0);
-    this.#integer(lowestPending, 8);
-    this.#end = HEAD_BYTES;
+    this.#writeUInt64(clientId, 0);
+    this.#writeUInt64(lowestPending, 8);
+    this.#end = SESSION_BYTES;
   }
 
-  /** @param number of a write: its sequence number above the lowest pending one */
+  /** @param number for a write, its sequence number minus the lowest pending one */
   op(kind: OpKind, number: number, key: string, value: string | Uint8Array): void {
     const start = this.#end;
-    this.#ensureCapacity(OP_BYTES + UNIT_BYTES_MAX * key.length + bytesMaxOf(value));
-    const keyBytes = this.#write(key, start + OP_BYTES);
-    const valueBytes = this.#write(value, start + OP_BYTES + keyBytes);
+    this.#ensureCapacity(OP_HEADER_BYTES + UNIT_BYTES_MAX * key.length + bytesMaxOf(value));
+    const keyBytes = this.#write(key, start + OP_HEADER_BYTES);
+    const valueBytes = this.#write(value, start + OP_HEADER_BYTES + keyBytes);
     this.#bytes[start] = kind;
     this.#bytes.writeUInt16BE(number, start + 1);
     this.#bytes.writeUInt16BE(keyBytes, start + 3);
     this.#bytes.writeUInt32BE(valueBytes, start + 5);
-    this.#end = start + OP_BYTES + keyBytes + valueBytes;
+    this.#end = start + OP_HEADER_BYTES + keyBytes + valueBytes;
   }
 
   result(kind: ResultKind, revision: number, value: string | Uint8Array): void {
     const start = this.#end;
-    this.#ensureCapacity(RESULT_BYTES + bytesMaxOf(value));
-    const valueBytes = this.#write(value, start + RESULT_BYTES);
+    this.#ensureCapacity(RESULT_HEADER_BYTES + bytesMaxOf(value));
+    const valueBytes = this.#write(value, start + RESULT_HEADER_BYTES);
     this.#bytes[start] = kind;
-    this.#integer(revision, start + 1);
+    this.#writeUInt64(revision, start + 1);
     this.#bytes.writeUInt32BE(valueBytes, start + 9);
-    this.#end = start + RESULT_BYTES + valueBytes;
+    this.#end = start + RESULT_HEADER_BYTES + valueBytes;
   }
 
   /** Returns the body. */
@@ -81,8 +78,11 @@ export class PackedWriter {
     return this.#bytes === SCRATCH ? Buffer.from(body) : body;
   }
 
-  #integer(value: number, at: number): void {
-    this.#bytes.writeUInt32BE(value % HIGH, this.#bytes.writeUInt32BE(Math.floor(value / HIGH), at));
+  #writeUInt64(value: number, at: number): void {
+    this.#bytes.writeUInt32BE(
+      value % UINT32_RANGE,
+      this.#bytes.writeUInt32BE(Math.floor(value / UINT32_RANGE), at),
+    );
   }
 
   #write(value: string | Uint8Array, at: number): number {
@@ -105,9 +105,9 @@ function bytesMaxOf(value: string | Uint8Array): number {
 }
 
 /** An operation as received, unchecked. */
-export interface PackedOp {
+export interface BinaryOp {
   readonly kind: number;
-  /** Of a write: its sequence number above the lowest pending one. */
+  /** For a write, its sequence number minus the lowest pending one. */
   readonly number: number;
   /** Undefined if it is not UTF-8. */
   readonly key: string | undefined;
@@ -116,20 +116,20 @@ export interface PackedOp {
 }
 
 /** A request as received, unchecked. */
-export interface PackedRequest {
+export interface BinaryRequest {
   readonly clientId: number;
   readonly lowestPending: number;
   /** At most one more than `PIPELINE_OPS_MAX`; the rest of the body is not parsed. */
-  readonly ops: readonly PackedOp[];
+  readonly ops: readonly BinaryOp[];
 }
 
 /** Undefined if the body is malformed. */
-export function readRequest(body: Buffer): PackedRequest | undefined {
-  if (body.length < HEAD_BYTES) return undefined;
-  const ops: PackedOp[] = [];
-  let at = HEAD_BYTES;
+export function readRequest(body: Buffer): BinaryRequest | undefined {
+  if (body.length < SESSION_BYTES) return undefined;
+  const ops: BinaryOp[] = [];
+  let at = SESSION_BYTES;
   while (at < body.length && ops.length <= PIPELINE_OPS_MAX) {
-    const keyAt = at + OP_BYTES;
+    const keyAt = at + OP_HEADER_BYTES;
     if (keyAt > body.length) return undefined;
     const valueAt = keyAt + body.readUInt16BE(at + 3);
     const end = valueAt + body.readUInt32BE(at + 5);
@@ -142,7 +142,7 @@ export function readRequest(body: Buffer): PackedRequest | undefined {
     });
     at = end;
   }
-  return { clientId: integerAt(body, 0), lowestPending: integerAt(body, 8), ops };
+  return { clientId: readUInt64(body, 0), lowestPending: readUInt64(body, 8), ops };
 }
 
 /** A result as received. */
@@ -158,11 +158,11 @@ export function readResults(body: Buffer): readonly PackedResult[] | undefined {
   const results: PackedResult[] = [];
   let at = 0;
   while (at < body.length) {
-    const start = at + RESULT_BYTES;
+    const start = at + RESULT_HEADER_BYTES;
     if (start > body.length) return undefined;
     const end = start + body.readUInt32BE(at + 9);
     if (end > body.length) return undefined;
-    const revision = integerAt(body, at + 1);
+    const revision = readUInt64(body, at + 1);
     const bytes = end === start ? EMPTY : body.subarray(start, end);
     results.push({ kind: body.readUInt8(at), revision, bytes });
     at = end;
@@ -180,6 +180,6 @@ export function textAt(bytes: Buffer, start: number, end: number): string | unde
   return text.includes('\ufffd') && !isUtf8(bytes.subarray(start, end)) ? undefined : text;
 }
 
-function integerAt(bytes: Buffer, at: number): number {
-  return bytes.readUInt32BE(at) * HIGH + bytes.readUInt32BE(at + 4);
+function readUInt64(bytes: Buffer, at: number): number {
+  return bytes.readUInt32BE(at) * UINT32_RANGE + bytes.readUInt32BE(at + 4);
 }

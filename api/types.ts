@@ -25,7 +25,7 @@ export interface KeyFacts {
   readonly ttlMs?: number;
   /** The revision that created the key. This and the next two: in transactions, or if `verbose`. */
   readonly createRevision?: string;
-  /** The writes of the key since it was created, 1 for a new key. */
+  /** The number of writes since the key was created; 1 for a new key. */
   readonly version?: number;
   /** The id of its lease; absent if it has none. */
   readonly lease?: string;
@@ -87,17 +87,17 @@ export interface TxnResponse {
 
 /** The answer to a transaction with `compares`, `then` and `else`. */
 export interface CompareTxnResponse {
-  /** Whether the compares held, and `then` was carried out. */
+  /** Whether the compares held, so that `then` was executed. */
   readonly succeeded: boolean;
   readonly revision: string;
   /**
-   * One for each operation that was carried out, in order: the number of keys that it found, and
-   * the entries that it returns.
+   * One for each executed operation, in order: the number of keys that it found, and the entries
+   * that it returns.
    */
   readonly results: readonly { readonly count: number; readonly entries: readonly GetResponse[] }[];
 }
 
-/** The answer that the operation would have had as a request of its own. */
+/** The answer that the operation would have had as a separate request. */
 export type PipelineOpResponse =
   | { readonly status: 200; readonly result: SetResponse | DeleteResponse | GetResponse }
   | { readonly status: number; readonly error: Problem };
@@ -190,7 +190,7 @@ export interface SnapshotInfo {
  * longer than the request may.
  */
 export interface SnapshotResponse extends SnapshotInfo {
-  /** The node that has taken it. */
+  /** The node that created it. */
   readonly node: string;
 }
 
@@ -231,7 +231,7 @@ export interface StatusResponse {
   readonly cluster: string;
   readonly clusterId: string | null;
   readonly version: string;
-  /** The format of its state, which rises once every member knows the next one; see the manual. */
+  /** The format of its state; it increases once every member supports the next one. */
   readonly stateFormat?: number;
   readonly uptimeMs: number;
   /** A snapshot that is being created, received or restored. */
@@ -318,37 +318,37 @@ export interface HealthResponse {
   readonly reason?: string;
 }
 
-/** What may be done with the keys that begin with `prefix`; `write` includes `read`. */
+/** The right to the keys that begin with `prefix`; `write` includes `read`. */
 export interface AccessRule {
   readonly prefix: string;
   readonly right: 'read' | 'write' | 'deny';
 }
 
-/** A change of a user; what is left out stays as it is. */
+/** A change of a user; omitted fields stay unchanged. */
 export interface UserChange {
-  /** In place of those that there are. `admin` may do everything. */
+  /** Replaces all roles. `admin` may do everything. */
   readonly roles?: readonly string[];
   readonly grant?: readonly string[];
   readonly revoke?: readonly string[];
-  /** For clients of the etcd API; null: none any more. */
+  /** For clients of the etcd API; null removes it. */
   readonly password?: string | null;
-  /** Null: that of the servers' configuration. */
+  /** Null restores the limit from the servers' configuration. */
   readonly requestsPerSecond?: number | null;
 }
 
-/** A change of a role; what is left out stays as it is. */
+/** A change of a role; omitted fields stay unchanged. */
 export interface RoleChange {
-  /** In place of those that there are. */
+  /** Replaces all rules. */
   readonly rules?: readonly AccessRule[];
-  /** Each in place of the one for the same prefix. */
+  /** Each replaces the rule with the same prefix. */
   readonly grant?: readonly AccessRule[];
-  /** Prefixes whose rules go. */
+  /** Prefixes whose rules are removed. */
   readonly revoke?: readonly string[];
 }
 
 /** The answer to `GET /auth`. */
 export interface AuthResponse {
-  /** Nodes ask for credentials, whatever their configuration says. */
+  /** Whether all nodes require credentials, whatever their configuration says. */
   readonly required: boolean;
   readonly users: readonly {
     readonly name: string;
@@ -364,16 +364,16 @@ export interface AuthResponse {
 export interface QuotasResponse {
   readonly quotas: readonly {
     readonly prefix: string;
-    /** What there may be, keys and values together; absent: no limit. */
+    /** The limits; absent: none. Bytes count keys and values together. */
     readonly keysMax?: number;
     readonly bytesMax?: number;
-    /** What there is. */
+    /** The current usage. */
     readonly keys: number;
     readonly bytes: number;
   }[];
 }
 
-/** The answer to `POST /auth/users/<name>/tokens`, and the only one that has the token. */
+/** The answer to `POST /auth/users/<name>/tokens`, the only one that contains the token. */
 export interface TokenResponse {
   readonly id: string;
   readonly token: string;

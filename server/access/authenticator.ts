@@ -1,6 +1,6 @@
 /**
- * Knows clients by what they show: the tokens of the configuration file (`auth.clients`), and the
- * users of the cluster.
+ * Identifies clients by their credentials: as a token of the configuration file (`auth.clients`),
+ * or as a user of the cluster.
  */
 
 import type { IncomingMessage } from 'node:http';
@@ -8,11 +8,10 @@ import { TLSSocket } from 'node:tls';
 import type { Config } from '../../configs/config.js';
 import { digestOf, isSame, tokenOfBearer } from '../common/bearer.js';
 import { LoginTokens, isPassword, type HashedPassword } from './password.js';
-import { type Principal, principalOf } from './principal.js';
+import { type Principal, configuredPrincipal } from './principal.js';
 import type { Users } from './users.js';
 
-/** What of the configuration says who is known. */
-export type AuthConfig = Pick<Config, 'auth'> & {
+type AuthConfig = Pick<Config, 'auth'> & {
   readonly tls?: Pick<Config['tls'], 'clientCaFile'>;
 };
 
@@ -21,14 +20,14 @@ interface Client {
   readonly principal: Principal;
 }
 
-/** What a client shows; it may be looked at again while an answer goes on. */
-export type Shown = Pick<IncomingMessage, 'headers'> & {
+/** The parts of a request that carry credentials. They are checked again during a stream. */
+export type AuthRequest = Pick<IncomingMessage, 'headers'> & {
   readonly socket: { readonly remoteAddress?: string | undefined };
 };
 
 interface Stream {
-  readonly request: Shown;
-  /** Undefined: nobody had to show anything. */
+  readonly request: AuthRequest;
+  /** Undefined if no credentials were required. */
   readonly principal: Principal | undefined;
   readonly end: () => void;
 }
@@ -48,7 +47,7 @@ export class Authenticator {
     users.onChange = () => this.#endStreams();
   }
 
-  /** Goes by another configuration. */
+  /** Applies a new configuration. */
   reload(config: AuthConfig): void {
     const { peerSecret } = config.auth;
     if (peerSecret !== this.#config.auth.peerSecret) this.#logins = new LoginTokens(peerSecret);
@@ -57,27 +56,27 @@ export class Authenticator {
     this.#endStreams();
   }
 
-  /** Whether clients must show who they are; else they may do everything. */
+  /** Whether clients must authenticate; otherwise they may do everything. */
   get isRequired(): boolean {
     return this.#config.auth.clients.length > 0 || this.#users.isRequired;
   }
 
-  /** Undefined: it shows nothing that is known here. */
-  principalOf(request: Shown): Principal | undefined {
+  /** Undefined if the credentials are missing or unknown. */
+  principalOf(request: AuthRequest): Principal | undefined {
     const token = tokenOfBearer(request);
-    if (token !== undefined) return this.#withToken(token);
-    const takesCertificates = (this.#config.tls?.clientCaFile ?? '') !== '';
-    const name = takesCertificates ? nameInCertificate(request.socket) : undefined;
+    if (token !== undefined) return this.#byToken(token);
+    const acceptsCertificates = (this.#config.tls?.clientCaFile ?? '') !== '';
+    const name = acceptsCertificates ? nameInCertificate(request.socket) : undefined;
     return name === undefined ? undefined : this.#users.byName(name);
   }
 
-  /** A token for who shows a password, or a token in its place; undefined if that is wrong. */
+  /** Exchanges a password, or a token in its place, for a token; undefined if it is wrong. */
   async login(name: string, password: string): Promise<string | undefined> {
-    const known = this.#withToken(password);
+    const known = this.#byToken(password);
     if (known !== undefined) return known.name === name ? password : undefined;
     const hashed = this.#passwordOf(name);
-    const isRight = await isPassword(password, hashed);
-    return isRight && hashed !== undefined ? this.#logins.create(name, hashed) : undefined;
+    const matches = await isPassword(password, hashed);
+    return matches && hashed !== undefined ? this.#logins.create(name, hashed) : undefined;
   }
 
   #passwordOf(name: string): HashedPassword | undefined {
@@ -85,10 +84,10 @@ export class Authenticator {
   }
 
   /**
-   * Calls `end` once whoever asked has other rights than `principal` had, or none: so that an
-   * answer that goes on for long ends with them. The result forgets it.
+   * Calls `end` once the credentials of the request no longer give the rights of `principal`, so
+   * that a stream doesn't outlive them. Returns a function that unsubscribes.
    */
-  follow(request: Shown, principal: Principal | undefined, end: () => void): () => void {
+  onRightsChange(request: AuthRequest, principal: Principal | undefined, end: () => void): () => void {
     const stream = { request, principal, end };
     this.#streams.add(stream);
     return () => this.#streams.delete(stream);
@@ -104,28 +103,28 @@ export class Authenticator {
     }
   }
 
-  #withToken(token: string): Principal | undefined {
+  #byToken(token: string): Principal | undefined {
     const digest = digestOf(token);
-    const known = this.#withDigest(digest) ?? this.#users.byToken(digest);
+    const known = this.#byDigest(digest) ?? this.#users.byToken(digest);
     if (known !== undefined) return known;
     const name = this.#logins.nameOf(token, (user) => this.#passwordOf(user));
     return name === undefined ? undefined : this.#users.byName(name);
   }
 
-  /** Compares with all of them, so that the time reveals nothing. */
-  #withDigest(digest: Buffer): Principal | undefined {
-    return this.#clients.reduce<Principal | undefined>(
-      (found, client) => (isSame(digest, client.digest) ? client.principal : found),
-      undefined,
-    );
+  /** Compares with every client, so that timing reveals nothing. */
+  #byDigest(digest: Buffer): Principal | undefined {
+    return this.#clients.filter((client) => isSame(digest, client.digest)).at(-1)?.principal;
   }
 }
 
-/** The tokens of the configuration. Nodes ask each other for their status, with their secret. */
+/** The configured tokens, and the peer secret, with which nodes ask each other for their status. */
 function clientsOf({ auth: { clients, peerSecret } }: AuthConfig): readonly Client[] {
-  const peer = { digest: digestOf(peerSecret), principal: { ...principalOf('peer', 'read'), isPeer: true } };
+  const peer = {
+    digest: digestOf(peerSecret),
+    principal: { ...configuredPrincipal('peer', 'read'), isPeer: true },
+  };
   const named = clients.map(({ name, sha256, rights }) => {
-    return { digest: Buffer.from(sha256, 'hex'), principal: principalOf(name, rights) };
+    return { digest: Buffer.from(sha256, 'hex'), principal: configuredPrincipal(name, rights) };
   });
   return peerSecret === '' ? named : [...named, peer];
 }
@@ -135,9 +134,9 @@ function hasSameRights(one: Principal | undefined, other: Principal | undefined)
   return one.name === other.name && one.isAdmin === other.isAdmin && one.keys.equals(other.keys);
 }
 
-/** The common name of a certificate that the port's authority vouches for. */
+/** The common name of the client certificate, if the CA of this port has signed it. */
 function nameInCertificate(socket: object): string | undefined {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
-  // A line each: `CN=alice`.
+  // The subject has one attribute per line, such as `CN=alice`.
   return /^CN=(.*)$/m.exec(socket.getPeerX509Certificate()?.subject ?? '')?.[1];
 }

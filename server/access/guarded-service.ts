@@ -1,6 +1,7 @@
 /**
- * The service as one principal may use it: whoever carries requests gives them this one, so that no
- * way to a key is left out. A new method of the service needs its judgement here to compile.
+ * Wraps the service with the access checks of one principal. Every transport gets this wrapper, so
+ * no route to a key can bypass them. A new method of the service doesn't compile until it has a
+ * check here.
  */
 
 import type { Consistency } from '../../api/types.js';
@@ -19,14 +20,14 @@ import {
   type WatchItem,
   type WatchQuery,
 } from '../service/service.js';
-import { EVERY_KEY, common, rangeOfPrefix } from './key-rights.js';
+import { EVERY_KEY, intersection, rangeOfPrefix } from './key-rights.js';
 import type { Principal } from './principal.js';
 
 /** The error for a principal that lacks a right; `where` names the keys. */
 export type Refusal = (needs: 'read' | 'write' | 'admin', where?: string) => ServiceError;
 
-/** A principal, and the service that it asks. Its checks throw what `refusal` returns. */
-class Client {
+/** The checks of one principal. A failed check throws the error that `refusal` returns. */
+class Guard {
   readonly service: Service;
   readonly principal: Principal;
   readonly refusal: Refusal;
@@ -37,15 +38,15 @@ class Client {
     this.refusal = refusal;
   }
 
-  fault(right: 'read' | 'write', key: string): ServiceError | undefined {
+  errorFor(right: 'read' | 'write', key: string): ServiceError | undefined {
     const { keys } = this.principal;
     const isAllowed = right === 'read' ? keys.mayRead(key) : keys.mayWrite(key);
     return isAllowed ? undefined : this.refusal(right, `the key ${JSON.stringify(key)}`);
   }
 
   check(right: 'read' | 'write', key: string): void {
-    const fault = this.fault(right, key);
-    if (fault !== undefined) throw fault;
+    const error = this.errorFor(right, key);
+    if (error !== undefined) throw error;
   }
 
   checkKeys(right: 'read' | 'write', keys: Keys): void {
@@ -57,18 +58,18 @@ class Client {
     }
   }
 
-  /** @param which follows "every key" */
+  /** @param which continues "every key" in the error message */
   checkAll(right: 'read' | 'write', range: KeyRange, which: string): void {
     if (!this.principal.keys.allows(right, range)) throw this.refusal(right, `every key${which}`);
   }
 
-  /** Refuses those that may read none of these keys. */
+  /** Requires the right to read at least one key of the range. */
   checkReader(range: KeyRange = EVERY_KEY, prefix = ''): void {
     if (this.principal.keys.partsOf('read', range).length === 0)
       throw this.refusal('read', `at least one key with the prefix ${JSON.stringify(prefix)}`);
   }
 
-  /** Whoever may write any key. */
+  /** Requires the right to write at least one key. */
   checkWriter(): void {
     if (this.principal.keys.partsOf('write', EVERY_KEY).length === 0) throw this.refusal('write');
   }
@@ -78,64 +79,64 @@ class Client {
   }
 }
 
-type Check<Name extends keyof JudgedService> = (client: Client, ...args: Parameters<Service[Name]>) => void;
+type Check<Name extends keyof JudgedService> = (guard: Guard, ...args: Parameters<Service[Name]>) => void;
 
-/** What most methods need; the others are those of `GuardedService`. */
+/** The methods that only need a check before the call; `GuardedService` implements the others. */
 const CHECKS = {
-  read(client, keys) {
-    for (const key of keys) client.check('read', key);
+  read(guard, keys) {
+    for (const key of keys) guard.check('read', key);
   },
-  write: (client, { key }) => client.check('write', key),
-  transact(client, { checks, ops }) {
+  write: (guard, { key }) => guard.check('write', key),
+  transact(guard, { checks, ops }) {
     // The result of a check reveals the revision of its key.
-    for (const { key } of checks) client.check('read', key);
-    for (const { op, key } of ops) client.check(op === 'get' ? 'read' : 'write', key);
+    for (const { key } of checks) guard.check('read', key);
+    for (const { op, key } of ops) guard.check(op === 'get' ? 'read' : 'write', key);
   },
-  compareTxn(client, txn) {
-    for (const compare of txn.compares) client.checkKeys('read', compare);
-    for (const op of [...txn.then, ...txn.else]) client.checkKeys(op.op === 'get' ? 'read' : 'write', op);
+  compareTxn(guard, txn) {
+    for (const compare of txn.compares) guard.checkKeys('read', compare);
+    for (const op of [...txn.then, ...txn.else]) guard.checkKeys(op.op === 'get' ? 'read' : 'write', op);
   },
-  deletePrefix: (client, { prefix }) => client.checkAll('write', rangeOfPrefix(prefix), withPrefix(prefix)),
-  // It names keys.
-  log: (client) => client.checkAll('read', EVERY_KEY, ''),
-  // Its results go to whoever repeats a write under it, which is judged like the first one.
-  openSession: (client) => client.checkWriter(),
-  grantLease: (client) => client.checkWriter(),
-  keepAlive: (client) => client.checkWriter(),
-  leases: (client) => client.checkReader(),
-  changeAuth: (client) => client.checkAdmin(),
-  changeQuota: (client) => client.checkAdmin(),
-  quotas: (client) => client.checkAdmin(),
-  changeCluster: (client) => client.checkAdmin(),
-  takeSnapshot: (client) => client.checkAdmin(),
-  // All that there is, whoever it belongs to.
-  backup: (client) => client.checkAdmin(),
+  deletePrefix: (guard, { prefix }) => guard.checkAll('write', rangeOfPrefix(prefix), withPrefix(prefix)),
+  // The log reveals keys.
+  log: (guard) => guard.checkAll('read', EVERY_KEY, ''),
+  // A session only returns a result to a client that repeats the write, which is checked again.
+  openSession: (guard) => guard.checkWriter(),
+  grantLease: (guard) => guard.checkWriter(),
+  keepAlive: (guard) => guard.checkWriter(),
+  leases: (guard) => guard.checkReader(),
+  changeAuth: (guard) => guard.checkAdmin(),
+  changeQuota: (guard) => guard.checkAdmin(),
+  quotas: (guard) => guard.checkAdmin(),
+  changeCluster: (guard) => guard.checkAdmin(),
+  takeSnapshot: (guard) => guard.checkAdmin(),
+  // A backup contains the data of all users.
+  backup: (guard) => guard.checkAdmin(),
 } as const satisfies { readonly [Name in keyof JudgedService]?: Check<Name> };
 
 function withPrefix(prefix: string): string {
   return ` with the prefix ${JSON.stringify(prefix)}`;
 }
 
-/** Has a method for each of `CHECKS`, which calls that of the service after the check. */
-const CheckedClient = class extends Client {} as new (
-  ...args: ConstructorParameters<typeof Client>
-) => Client & Pick<JudgedService, keyof typeof CHECKS>;
+/** Has a method for each entry of `CHECKS`, which runs the check and then calls the service. */
+const GuardWithChecks = class extends Guard {} as new (
+  ...args: ConstructorParameters<typeof Guard>
+) => Guard & Pick<JudgedService, keyof typeof CHECKS>;
 
 for (const [name, check] of Object.entries(CHECKS))
-  Object.defineProperty(CheckedClient.prototype, name, {
-    async value(this: Client, ...args: unknown[]) {
+  Object.defineProperty(GuardWithChecks.prototype, name, {
+    async value(this: Guard, ...args: unknown[]) {
       Reflect.apply(check, undefined, [this, ...args]);
       return (await Reflect.apply(this.service[name as keyof typeof CHECKS], this.service, args)) as unknown;
     },
   });
 
-export class GuardedService extends CheckedClient implements JudgedService {
-  /** As where an operation fails: those behind it on its key are not carried out. */
+export class GuardedService extends GuardWithChecks implements JudgedService {
+  /** A refused operation fails like any other: later operations on its key are skipped. */
   async pipeline(ops: readonly PipelineOp[], consistency: Consistency): Promise<PipelineResult> {
     const refused = new Map<string, ServiceError>();
     const errors = ops.map(({ op, key }) => {
-      const fault = refused.has(key) ? undefined : this.fault(op === 'get' ? 'read' : 'write', key);
-      if (fault !== undefined) refused.set(key, new ServiceError('forbidden', fault.message));
+      const error = refused.has(key) ? undefined : this.errorFor(op === 'get' ? 'read' : 'write', key);
+      if (error !== undefined) refused.set(key, new ServiceError('forbidden', error.message));
       return refused.get(key);
     });
     const allowed = ops.filter((_, at) => errors[at] === undefined);
@@ -154,22 +155,22 @@ export class GuardedService extends CheckedClient implements JudgedService {
   /** Reads only the permitted parts of the range, so that no cursor reveals another key. */
   async list(query: ListQuery, consistency: Consistency): Promise<ListResult> {
     const { prefix = '', start, end, after, reverse, limit, bytesMax, keysOnly, at: moment } = query;
-    const asked = common(rangeOfPrefix(prefix), { start, end });
-    if (query.isWhole === true) this.checkAll('read', asked, withPrefix(prefix));
-    this.checkReader(asked, prefix);
-    const left =
-      after === undefined ? asked : common(asked, reverse ? { end: after } : { start: `${after}\0` });
-    const parts = [...this.principal.keys.partsOf('read', left)];
+    const range = intersection(rangeOfPrefix(prefix), { start, end });
+    if (query.isWhole === true) this.checkAll('read', range, withPrefix(prefix));
+    this.checkReader(range, prefix);
+    const remaining =
+      after === undefined ? range : intersection(range, reverse ? { end: after } : { start: `${after}\0` });
+    const parts = [...this.principal.keys.partsOf('read', remaining)];
     if (reverse) parts.reverse();
     const entries: StoredEntry[] = [];
     let [revision, etcdRevision] = [this.service.revision(), this.service.etcdRevision()];
     let bytes = 0;
     for (const [at, part] of parts.entries()) {
       const rest = { limit: limit - entries.length, bytesMax: bytesMax - bytes, at: moment };
-      // What is applied here by now is as fresh as the first part was.
+      // The local state is now at least as fresh as the first part was.
       const freshness = at === 0 ? consistency : 'stale';
       const page = await this.service.list({ keysOnly, reverse, ...part, ...rest }, freshness);
-      // Of the oldest part: who watches from there on misses nothing.
+      // Reports the oldest revision, so that a watch that starts there misses nothing.
       if (at === 0) ({ revision, etcdRevision } = page);
       entries.push(...page.entries);
       for (const { key, value } of page.entries) bytes += Buffer.byteLength(key) + value.length;
@@ -187,8 +188,8 @@ export class GuardedService extends CheckedClient implements JudgedService {
     if ('key' in query) this.check('read', query.key);
     else this.checkReader(rangeOfPrefix(query.prefix), query.prefix);
     const items = await this.service.watch(query, from, end);
-    const isWhole = 'key' in query || this.principal.keys.allows('read', rangeOfPrefix(query.prefix));
-    return isWhole ? items : this.#readableOf(items);
+    const mayReadAll = 'key' in query || this.principal.keys.allows('read', rangeOfPrefix(query.prefix));
+    return mayReadAll ? items : this.#readableOf(items);
   }
 
   async *#readableOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<WatchItem, void> {
@@ -196,7 +197,7 @@ export class GuardedService extends CheckedClient implements JudgedService {
     for await (const item of items) if (item.type !== 'event' || keys.mayRead(item.change.key)) yield item;
   }
 
-  /** It deletes the keys. */
+  /** Revoking deletes the keys of the lease, so it requires the right to write them. */
   async revokeLease(id: number): ReturnType<Service['revokeLease']> {
     this.checkWriter();
     if (!this.principal.keys.allows('write', EVERY_KEY))

@@ -1,6 +1,6 @@
 /**
- * What somebody may do with which keys. Every access to a key is judged here, whether a request
- * names one key, a prefix or a range.
+ * The rights of a principal to keys. Every access is checked here, whether a request names one key,
+ * a prefix or a range.
  */
 
 import type { AccessRule } from '../../api/types.js';
@@ -11,17 +11,17 @@ type KeyRight = AccessRule['right'];
 
 export const EVERY_KEY: KeyRange = Object.freeze({});
 
-/** Bounds are latin1 texts of UTF-8, which compare as keys do. */
+/** The bounds are UTF-8 bytes in latin1 strings, which sort in the same order as keys. */
 interface Part {
   readonly start: string;
   readonly end: string;
 }
 
-/** Behind every key, since UTF-8 never has this byte. */
+/** Sorts after every key, since UTF-8 never contains this byte. */
 const END = '\xff';
 
 export class KeyRights {
-  /** In order, apart from each other. */
+  /** Sorted, and neither overlapping nor adjacent. */
   readonly #readable: readonly Part[];
   readonly #writable: readonly Part[];
 
@@ -30,9 +30,9 @@ export class KeyRights {
    * `deny` wins, then `write`. Without a rule, a key is denied.
    */
   constructor(rules: readonly AccessRule[]) {
-    const decided = partsUnder(rules);
-    this.#readable = joined(decided.filter(({ right }) => right !== 'deny'));
-    this.#writable = joined(decided.filter(({ right }) => right === 'write'));
+    const parts = partition(rules);
+    this.#readable = mergeAdjacent(parts.filter(({ right }) => right !== 'deny'));
+    this.#writable = mergeAdjacent(parts.filter(({ right }) => right === 'write'));
   }
 
   equals(other: KeyRights): boolean {
@@ -48,7 +48,7 @@ export class KeyRights {
     return isWithin(this.#writable, toLatin1(key));
   }
 
-  /** Whether it is allowed for every key that the range could hold. */
+  /** Whether the right applies to every possible key of the range. */
   allows(right: 'read' | 'write', range: KeyRange): boolean {
     const { start, end } = boundsOf(range);
     if (start >= end) return true;
@@ -56,9 +56,9 @@ export class KeyRights {
     return part !== undefined && others.length === 0 && part.start === start && part.end === end;
   }
 
-  /** The parts of the range for which it is allowed, in order. */
+  /** The parts of the range to which the right applies, in order. */
   partsOf(right: 'read' | 'write', range: KeyRange): readonly KeyRange[] {
-    return this.#within(right, boundsOf(range)).map(textOf);
+    return this.#within(right, boundsOf(range)).map(rangeOf);
   }
 
   #within(right: 'read' | 'write', range: Part): readonly Part[] {
@@ -73,30 +73,30 @@ export class KeyRights {
 
 /** The range of the keys that begin with `prefix`. */
 export function rangeOfPrefix(prefix: string): KeyRange {
-  return { start: prefix, end: behindPrefix(prefix) };
+  return { start: prefix, end: prefixEnd(prefix) };
 }
 
-/** The first text behind all that begin with `prefix`; undefined: there is none. */
-function behindPrefix(prefix: string): string | undefined {
+/** The first string after all that begin with `prefix`; undefined if there is none. */
+function prefixEnd(prefix: string): string | undefined {
   const points = Array.from(prefix, (character) => character.codePointAt(0) ?? 0);
   while (points.at(-1) === 0x10ffff) points.pop();
   const last = points.pop();
-  return last === undefined ? undefined : String.fromCodePoint(...points) + characterFrom(last + 1);
+  return last === undefined ? undefined : String.fromCodePoint(...points) + characterAtOrAfter(last + 1);
 }
 
-/** Surrogates are no characters: the next one stands for them. */
-export function characterFrom(codePoint: number): string {
+/** The first character at or after this code point, skipping surrogates. */
+export function characterAtOrAfter(codePoint: number): string {
   return String.fromCodePoint(codePoint < 0xd800 ? codePoint : Math.max(codePoint, 0xe000));
 }
 
-export function common(...ranges: readonly KeyRange[]): KeyRange {
+export function intersection(...ranges: readonly KeyRange[]): KeyRange {
   const bounds = ranges.map(boundsOf);
   const start = bounds.reduce((latest, one) => (one.start > latest ? one.start : latest), '');
   const end = bounds.reduce((first, one) => (one.end < first ? one.end : first), END);
-  return textOf({ start, end });
+  return rangeOf({ start, end });
 }
 
-function textOf({ start, end }: Part): KeyRange {
+function rangeOf({ start, end }: Part): KeyRange {
   return {
     ...(start !== '' && { start: fromLatin1(start) }),
     ...(end !== END && { end: fromLatin1(end) }),
@@ -111,14 +111,14 @@ function isWithin(parts: readonly Part[], key: string): boolean {
   return parts.some(({ start, end }) => start <= key && key < end);
 }
 
-const STRICTEST: readonly KeyRight[] = ['deny', 'write', 'read'];
+const PRECEDENCE: readonly KeyRight[] = ['deny', 'write', 'read'];
 
-/** All keys, cut where a rule begins or ends, with what is decided for each part. */
-function partsUnder(rules: readonly AccessRule[]): readonly (Part & { readonly right: KeyRight })[] {
+/** Splits the key space wherever a rule begins or ends, and finds the right for each part. */
+function partition(rules: readonly AccessRule[]): readonly (Part & { readonly right: KeyRight })[] {
   const byLength = rules
     .map(({ prefix, right }) => ({ ...boundsOf(rangeOfPrefix(prefix)), right }))
     .sort(
-      (a, b) => b.start.length - a.start.length || STRICTEST.indexOf(a.right) - STRICTEST.indexOf(b.right),
+      (a, b) => b.start.length - a.start.length || PRECEDENCE.indexOf(a.right) - PRECEDENCE.indexOf(b.right),
     );
   const cuts = [...new Set(['', END, ...byLength.flatMap(({ start, end }) => [start, end])])].sort();
   return cuts.slice(0, -1).map((start, at) => {
@@ -127,13 +127,12 @@ function partsUnder(rules: readonly AccessRule[]): readonly (Part & { readonly r
   });
 }
 
-/** The same, with neighbours as one. */
-function joined(parts: readonly Part[]): readonly Part[] {
-  const whole: Part[] = [];
+function mergeAdjacent(parts: readonly Part[]): readonly Part[] {
+  const merged: Part[] = [];
   for (const { start, end } of parts) {
-    const before = whole.at(-1);
-    if (before?.end === start) whole[whole.length - 1] = { start: before.start, end };
-    else whole.push({ start, end });
+    const before = merged.at(-1);
+    if (before?.end === start) merged[merged.length - 1] = { start: before.start, end };
+    else merged.push({ start, end });
   }
-  return whole;
+  return merged;
 }

@@ -1,18 +1,18 @@
-/** Passwords, of which the state keeps only what scrypt makes of them, and their tokens. */
+/** Passwords, of which only the scrypt hash is stored, and the tokens that a login returns. */
 
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { isSame } from '../common/bearer.js';
 import { ServiceError } from '../service/service.js';
 
 export interface HashedPassword {
-  /** In hex, both. */
+  /** Both are in hex. */
   readonly salt: string;
   readonly key: string;
 }
 
 const KEY_BYTES = 32;
-const NOBODY: HashedPassword = { salt: '00'.repeat(16), key: '00'.repeat(KEY_BYTES) };
-/** Passwords that wait to be checked, at most. */
+const DUMMY_HASH: HashedPassword = { salt: '00'.repeat(16), key: '00'.repeat(KEY_BYTES) };
+/** The most passwords that may wait to be checked. */
 const WAITING_MAX = 100;
 
 export async function hashPassword(password: string): Promise<HashedPassword> {
@@ -20,9 +20,12 @@ export async function hashPassword(password: string): Promise<HashedPassword> {
   return { salt: salt.toString('hex'), key: (await derive(password, salt)).toString('hex') };
 }
 
-/** Takes as long, and is false, without `hashed`. Rejects with `overloaded` if too many wait. */
+/**
+ * Without `hashed` it returns false, but takes just as long, so that timing doesn't reveal which
+ * users exist. Rejects with `overloaded` if too many checks are waiting.
+ */
 export async function isPassword(password: string, hashed: HashedPassword | undefined): Promise<boolean> {
-  const { salt, key } = hashed ?? NOBODY;
+  const { salt, key } = hashed ?? DUMMY_HASH;
   const derived = await derive(password, Buffer.from(salt, 'hex'));
   return timingSafeEqual(derived, Buffer.from(key, 'hex')) && hashed !== undefined;
 }
@@ -32,7 +35,8 @@ let last: Promise<unknown> = Promise.resolve();
 
 /** One at a time: each takes some 50 ms of libuv's pool, which the storage engine needs as well. */
 async function derive(password: string, salt: Buffer): Promise<Buffer> {
-  if (waiting >= WAITING_MAX) throw new ServiceError('overloaded', 'too many passwords wait to be checked');
+  if (waiting >= WAITING_MAX)
+    throw new ServiceError('overloaded', 'too many passwords are waiting to be checked');
   waiting += 1;
   const derived = last.then(
     () =>
@@ -49,8 +53,8 @@ const LIFETIME_MS = 3_600_000;
 const SEPARATOR = '~';
 
 /**
- * Tokens for users who have shown their password. They are signed instead of stored, so that every
- * node accepts them, and become invalid with the password.
+ * Tokens for users who have logged in with a password. They are signed instead of stored, so every
+ * node accepts them. Changing the password invalidates them.
  */
 export class LoginTokens {
   readonly #secret: string;

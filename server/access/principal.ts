@@ -1,17 +1,19 @@
-/** Who asks, as far as anything hangs on it. */
+/** An authenticated client, with its rights and limits. */
 
 import type { Rights } from '../../configs/config.js';
 import { KeyRights } from './key-rights.js';
 
 export interface Principal {
-  /** For the log, the audit and the rate. */
+  /** For the log, the audit trail and the rate limit. */
   readonly name: string;
   readonly keys: KeyRights;
-  /** May change the cluster and who may do what, and take all of its data. */
+  /** May change members, users and roles, and take backups. */
   readonly isAdmin: boolean;
-  /** Of the configuration file (`auth.clients`): what it may ask for hangs on the route as well. */
+  /**
+   * Set for a token of the configuration file (`auth.clients`), whose rights depend on the route.
+   */
   readonly level?: Rights;
-  /** Another node: the others do not wait for it. */
+  /** Another node, which is exempt from the rate limit. */
   readonly isPeer?: boolean;
   /** Absent: `limits.requestsPerSecond`. */
   readonly requestsPerSecond?: number;
@@ -20,7 +22,7 @@ export interface Principal {
 const READS_ALL = new KeyRights([{ prefix: '', right: 'read' }]);
 const WRITES_ALL = new KeyRights([{ prefix: '', right: 'write' }]);
 
-/** One with the rights of the configuration file. */
-export function principalOf(name: string, level: Rights): Principal {
+/** The principal for a token of the configuration file. */
+export function configuredPrincipal(name: string, level: Rights): Principal {
   return { name, level, keys: level === 'read' ? READS_ALL : WRITES_ALL, isAdmin: level === 'admin' };
 }

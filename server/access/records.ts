@@ -1,4 +1,4 @@
-/** Users, roles and settings as the state keeps them: JSON, and strict. */
+/** Users, roles and settings as they are stored in the state: JSON with strict schemas. */
 
 import { z } from 'zod';
 import type { AuthKind } from '../../kv/auth.js';
@@ -6,11 +6,11 @@ import type { AuthKind } from '../../kv/auth.js';
 export const nameSchema = z.string().regex(/^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$/, {
   error: 'must be 1 to 64 letters, digits, ".", "_", "@" and "-", a letter or digit first',
 });
-/** Rules of a role, roles of a user, tokens of a user. */
+/** The most rules per role, and the most roles and tokens per user. */
 export const ENTRIES_MAX = 100;
 
 export const ruleSchema = z.strictObject({
-  prefix: z.string({ error: 'must be a text; an empty one stands for every key' }).max(1024),
+  prefix: z.string({ error: 'must be a string; an empty one matches every key' }).max(1024),
   right: z.enum(['read', 'write', 'deny'], { error: 'must be read, write or deny' }),
 });
 const digest = z.string().regex(/^[0-9a-f]{64}$/);
@@ -41,7 +41,7 @@ export function encodeRecord(record: RecordOf[AuthKind]): Buffer {
   return Buffer.from(JSON.stringify(record));
 }
 
-/** Undefined for what this release does not understand. */
+/** Undefined if this release can't parse the record. */
 export function readRecord<Kind extends AuthKind>(kind: Kind, bytes: Uint8Array): RecordOf[Kind] | undefined {
   try {
     const json: unknown = JSON.parse(Buffer.from(bytes).toString('utf8'));

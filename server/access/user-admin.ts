@@ -1,6 +1,6 @@
 /**
- * Changes of users, roles and their tokens. Each replaces one record of the state, on condition
- * that nobody else has changed it meanwhile, and is made again where somebody has.
+ * Changes users, roles and tokens. Each change replaces one record of the state by
+ * compare-and-swap, and is retried if the record was changed concurrently.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -13,39 +13,39 @@ import { digestOf } from '../common/bearer.js';
 import { type Caller, type JudgedService, ServiceError } from '../service/service.js';
 import { hashPassword } from './password.js';
 import { ENTRIES_MAX, type RecordOf, type UserRecord, encodeRecord, readRecord } from './records.js';
-import { ADMIN_ROLE, REQUIRED_SETTING, type Stored, type Users } from './users.js';
+import { ADMIN_ROLE, REQUIRED_SETTING, type StoredRecord, type Users } from './users.js';
 
-/** Who asks, and the service as they may use it. */
-export interface Asking {
+/** The client that requests a change, and the service restricted to its rights. */
+export interface Requester {
   readonly service: Pick<JudgedService, 'changeAuth' | 'changeQuota'>;
   readonly by: Caller;
 }
 
 const ATTEMPTS_MAX = 20;
-/** Users and roles: every node keeps them in memory. */
+/** Users and roles together, since every node keeps them in memory. */
 const RECORDS_MAX = 10_000;
 const TOKEN_BYTES = 32;
 const NEW_USER: UserRecord = { roles: [], tokens: [] };
 
-export interface UserAdminParts {
+interface UserAdminOptions {
   readonly users: Users;
   readonly logger: Pick<BaseLogger, 'info'>;
-  /** Whether nodes ask each other for credentials. */
+  /** Whether nodes authenticate each other. */
   readonly arePeersChecked: () => boolean;
-  /** Whether clients may show passwords, as those of the etcd API do. */
+  /** Whether clients can log in with a password, which only the etcd API offers. */
   readonly takesPasswords?: boolean;
 }
 
 export class UserAdmin {
-  readonly #parts: UserAdminParts;
+  readonly #options: UserAdminOptions;
 
-  constructor(parts: UserAdminParts) {
-    this.#parts = parts;
+  constructor(options: UserAdminOptions) {
+    this.#options = options;
   }
 
-  /** Everything but secrets. */
+  /** Lists users and roles, without their secrets. */
   list(): AuthResponse {
-    const { users } = this.#parts;
+    const { users } = this.#options;
     return {
       required: users.isRequired,
       users: [...users.users].map(([name, { record }]) => ({
@@ -62,15 +62,15 @@ export class UserAdmin {
     };
   }
 
-  /** Makes the user where there is none. */
-  async changeUser(asking: Asking, name: string, change: UserChange): Promise<void> {
+  /** Creates the user if it doesn't exist. */
+  async changeUser(requester: Requester, name: string, change: UserChange): Promise<void> {
     const { roles, grant = [], revoke = [], password, requestsPerSecond } = change;
     for (const role of [...(roles ?? []), ...grant])
-      if (role !== ADMIN_ROLE && !this.#parts.users.roles.has(role))
-        throw conflict(`there is no role ${role}; make it first`);
+      if (role !== ADMIN_ROLE && !this.#options.users.roles.has(role))
+        throw conflict(`there is no role ${role}; create it first`);
     const hashed = typeof password === 'string' ? await hashPassword(password) : undefined;
     const logged = password === undefined ? {} : { password: password === null ? 'removed' : 'changed' };
-    await this.#changeUser(asking, name, { ...change, ...logged }, (before = NEW_USER) => {
+    await this.#changeUser(requester, name, { ...change, ...logged }, (before = NEW_USER) => {
       const kept = [...(roles ?? before.roles), ...grant].filter((role) => !revoke.includes(role));
       return {
         ...before,
@@ -81,37 +81,37 @@ export class UserAdmin {
     });
   }
 
-  /** With all of its tokens. Nothing happens where there is none. */
-  async deleteUser(asking: Asking, name: string): Promise<void> {
-    await this.#changeUser(asking, name, 'deleted', () => undefined);
+  /** Deletes the user with all its tokens; does nothing if it doesn't exist. */
+  async deleteUser(requester: Requester, name: string): Promise<void> {
+    await this.#changeUser(requester, name, 'deleted', () => undefined);
   }
 
   /** The only call that returns the token. */
-  async createToken(asking: Asking, name: string): Promise<TokenResponse> {
+  async createToken(requester: Requester, name: string): Promise<TokenResponse> {
     const token = randomBytes(TOKEN_BYTES).toString('base64url');
     const sha256 = digestOf(token).toString('hex');
-    await this.addToken(asking, name, sha256);
+    await this.addToken(requester, name, sha256);
     return { id: tokenId(sha256), token };
   }
 
-  /** One whose digest is known. */
-  async addToken(asking: Asking, name: string, sha256: string): Promise<void> {
-    await this.#changeUser(asking, name, { token: tokenId(sha256) }, (before) => {
-      if (before === undefined) throw conflict(`there is no user ${name}; make it first`);
+  /** Adds a token by its digest. */
+  async addToken(requester: Requester, name: string, sha256: string): Promise<void> {
+    await this.#changeUser(requester, name, { token: tokenId(sha256) }, (before) => {
+      if (before === undefined) throw conflict(`there is no user ${name}; create it first`);
       return withToken(before, sha256);
     });
   }
 
-  /** Somebody who may do everything, with the token of this digest. */
-  async addAdmin(asking: Asking, name: string, sha256: string): Promise<void> {
+  /** Creates or promotes an administrator, with the token of this digest. */
+  async addAdmin(requester: Requester, name: string, sha256: string): Promise<void> {
     const change = { grant: [ADMIN_ROLE], token: tokenId(sha256) };
-    await this.#changeUser(asking, name, change, (before = NEW_USER) =>
+    await this.#changeUser(requester, name, change, (before = NEW_USER) =>
       withToken({ ...before, roles: [...new Set([...before.roles, ADMIN_ROLE])] }, sha256),
     );
   }
 
-  async revokeToken(asking: Asking, name: string, id: string): Promise<void> {
-    await this.#changeUser(asking, name, { revokedToken: id }, (before) => {
+  async revokeToken(requester: Requester, name: string, id: string): Promise<void> {
+    await this.#changeUser(requester, name, { revokedToken: id }, (before) => {
       const tokens = before?.tokens.filter((token) => token.id !== id) ?? [];
       if (before === undefined || tokens.length === before.tokens.length)
         throw conflict(`${name} has no token ${id}; GET /auth lists them`);
@@ -119,109 +119,109 @@ export class UserAdmin {
     });
   }
 
-  /** Makes the role where there is none. */
-  async changeRole(asking: Asking, name: string, change: RoleChange): Promise<void> {
+  /** Creates the role if it doesn't exist. */
+  async changeRole(requester: Requester, name: string, change: RoleChange): Promise<void> {
     if (name === ADMIN_ROLE) throw conflict(`${ADMIN_ROLE} may do everything, and can't be changed`);
     const { rules, grant = [], revoke = [] } = change;
-    const gone = new Set([...revoke, ...grant.map(({ prefix }) => prefix)]);
-    await this.#change(asking, 'role', name, { rules, grant, revoke }, (before = { rules: [] }) => {
-      const kept = (rules ?? before.rules).filter(({ prefix }) => !gone.has(prefix));
+    const replaced = new Set([...revoke, ...grant.map(({ prefix }) => prefix)]);
+    await this.#change(requester, 'role', name, { rules, grant, revoke }, (before = { rules: [] }) => {
+      const kept = (rules ?? before.rules).filter(({ prefix }) => !replaced.has(prefix));
       return { rules: [...kept, ...grant] };
     });
   }
 
-  async deleteRole(asking: Asking, name: string): Promise<void> {
-    const holders = [...this.#parts.users.users].filter(([, { record }]) => record.roles.includes(name));
+  async deleteRole(requester: Requester, name: string): Promise<void> {
+    const holders = [...this.#options.users.users].filter(([, { record }]) => record.roles.includes(name));
     if (holders.length > 0)
       throw conflict(
         `${holders.map(([user]) => user).join(', ')} still have the role ${name}; revoke it first`,
       );
-    await this.#change(asking, 'role', name, 'deleted', () => undefined);
+    await this.#change(requester, 'role', name, 'deleted', () => undefined);
   }
 
-  async setQuota(asking: Asking, limits: QuotaLimits): Promise<void> {
+  async setQuota(requester: Requester, limits: QuotaLimits): Promise<void> {
     const { prefix } = limits;
-    const { status } = await asking.service.changeQuota({ op: 'quota', ...limits });
+    const { status } = await requester.service.changeQuota({ op: 'quota', ...limits });
     if (status === 'too-large')
       throw conflict(
         `there are ${QUOTAS_MAX} quotas already, or more than ${PREFIX_KEYS_MAX} keys begin with ${JSON.stringify(prefix)}: set its quota before it grows`,
       );
-    this.#log(asking, 'quota', prefix, limits);
+    this.#log(requester, 'quota', prefix, limits);
   }
 
-  /** Whether all nodes ask for credentials, those without `auth.clients` too. */
-  async require(asking: Asking, value: boolean): Promise<void> {
-    if (value && !this.#parts.arePeersChecked())
+  /** Sets whether all nodes require credentials, including those without `auth.clients`. */
+  async require(requester: Requester, value: boolean): Promise<void> {
+    if (value && !this.#options.arePeersChecked())
       throw conflict(
         'whoever reaches rpcAddr could write without credentials: give every node the same auth.peerSecret first',
       );
     if (value && !this.#hasAdmin())
       throw conflict('nobody could undo it: make a user with the role admin and a token first');
-    await this.#change(asking, 'setting', REQUIRED_SETTING, { value }, () => ({ value }));
+    await this.#change(requester, 'setting', REQUIRED_SETTING, { value }, () => ({ value }));
   }
 
-  /** Nobody is to lock out everybody. */
+  /** Refuses a change that would lock out the last administrator. */
   async #changeUser(
-    asking: Asking,
+    requester: Requester,
     name: string,
     change: unknown,
-    make: (before: UserRecord | undefined) => UserRecord | undefined,
+    update: (before: UserRecord | undefined) => UserRecord | undefined,
   ): Promise<void> {
-    await this.#change(asking, 'user', name, change, (before) => {
-      const next = make(before);
-      if (this.#parts.users.isRequired && this.#hasAdmin() && !this.#hasAdmin(new Map([[name, next]])))
+    await this.#change(requester, 'user', name, change, (before) => {
+      const next = update(before);
+      if (this.#options.users.isRequired && this.#hasAdmin() && !this.#hasAdmin(new Map([[name, next]])))
         throw conflict(`${name} is the last user who may do everything, and nodes ask for credentials`);
       return next;
     });
   }
 
   #hasAdmin(changed: ReadonlyMap<string, UserRecord | undefined> = new Map()): boolean {
-    return [...this.#parts.users.users].some(([name, { record }]) => {
+    return [...this.#options.users.users].some(([name, { record }]) => {
       const user = changed.has(name) ? changed.get(name) : record;
       if (user?.roles.includes(ADMIN_ROLE) !== true) return false;
-      return user.tokens.length > 0 || (this.#parts.takesPasswords === true && user.password !== undefined);
+      return user.tokens.length > 0 || (this.#options.takesPasswords === true && user.password !== undefined);
     });
   }
 
-  /** @param change for the log */
+  /** @param change describes the change in the audit trail */
   async #change<Kind extends AuthKind>(
-    asking: Asking,
+    requester: Requester,
     kind: Kind,
     name: string,
     change: unknown,
-    make: (before: RecordOf[Kind] | undefined) => RecordOf[Kind] | undefined,
+    update: (before: RecordOf[Kind] | undefined) => RecordOf[Kind] | undefined,
   ): Promise<void> {
-    const { users } = this.#parts;
+    const { users } = this.#options;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
-      const before: Stored<RecordOf[Kind]> | undefined = users.find(kind, name);
-      const next = make(before?.record);
+      const before: StoredRecord<RecordOf[Kind]> | undefined = users.find(kind, name);
+      const next = update(before?.record);
       if (before === undefined && next === undefined) return;
       if (before === undefined && users.users.size + users.roles.size >= RECORDS_MAX)
         throw conflict(`there are ${RECORDS_MAX} users and roles already; delete some first`);
-      const record = next === undefined ? {} : { record: checkedRecord(kind, name, next) };
+      const record = next === undefined ? {} : { record: encodeValidRecord(kind, name, next) };
       const ifRevision = before?.revision ?? 0;
-      const result = await asking.service.changeAuth({ op: 'auth', kind, name, ifRevision, ...record });
+      const result = await requester.service.changeAuth({ op: 'auth', kind, name, ifRevision, ...record });
       if (result.status !== 'revision-mismatch') {
-        this.#log(asking, kind, name, change);
+        this.#log(requester, kind, name, change);
         return;
       }
     }
-    throw new ServiceError('overloaded', `others change the ${kind} ${name} all the time`);
+    throw new ServiceError('overloaded', `other clients keep changing the ${kind} ${name}`);
   }
 
   /** Logs who changed what, for the audit trail. */
-  #log({ by }: Asking, kind: AuthKind | 'quota', name: string, change: unknown): void {
+  #log({ by }: Requester, kind: AuthKind | 'quota', name: string, change: unknown): void {
     const { client, remote: address = '' } = by;
     const who = { ...(client !== undefined && { name: client }), address };
-    this.#parts.logger.info(
+    this.#options.logger.info(
       { event: 'access-changed', client: who, [kind]: name, change },
       `the ${kind} ${name} was changed`,
     );
   }
 }
 
-/** Refuses what nodes could not read. */
-function checkedRecord<Kind extends AuthKind>(kind: Kind, name: string, record: RecordOf[Kind]): Buffer {
+/** Encodes a record, unless it exceeds the limits that nodes check when they read it. */
+function encodeValidRecord<Kind extends AuthKind>(kind: Kind, name: string, record: RecordOf[Kind]): Buffer {
   const bytes = encodeRecord(record);
   if (bytes.length <= AUTH_RECORD_BYTES_MAX && readRecord(kind, bytes) !== undefined) return bytes;
   throw conflict(
@@ -229,12 +229,12 @@ function checkedRecord<Kind extends AuthKind>(kind: Kind, name: string, record: 
   );
 }
 
-/** The start of its digest. */
+/** A token is identified by the start of its digest. */
 function tokenId(sha256: string): string {
   return sha256.slice(0, 8);
 }
 
-/** Once, however often it is added. */
+/** Adding the same token again doesn't duplicate it. */
 function withToken(user: UserRecord, sha256: string): UserRecord {
   const others = user.tokens.filter((token) => token.sha256 !== sha256);
   return { ...user, tokens: [...others, { id: tokenId(sha256), sha256, createdMs: Date.now() }] };

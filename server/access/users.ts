@@ -1,6 +1,6 @@
 /**
- * The users and roles of the cluster, as every node has them in memory: read once from the state,
- * and renewed with each entry that changes them.
+ * The users and roles of the cluster in the memory of a node: loaded once from the state, and
+ * updated by each entry that changes them.
  */
 
 import type { BaseLogger } from 'pino';
@@ -14,20 +14,20 @@ import { KeyRights } from './key-rights.js';
 import type { Principal } from './principal.js';
 import { type RecordOf, type RoleRecord, type UserRecord, readRecord } from './records.js';
 
-/** The role that may do everything; no record of that name can be made. */
+/** The built-in role that may do everything; it can't be created or changed. */
 export const ADMIN_ROLE = 'admin';
 const ADMIN_RULE: AccessRule = { prefix: '', right: 'write' };
 
-/** The setting that has nodes ask for credentials. */
+/** The setting that makes nodes require credentials. */
 export const REQUIRED_SETTING = 'required';
 
-export interface Stored<T> {
+export interface StoredRecord<T> {
   /** 0: there is no such record. */
   readonly revision: number;
   readonly record: T;
 }
 
-type Tables = { readonly [Kind in AuthKind]: Map<string, Stored<RecordOf[Kind]>> };
+type Tables = { readonly [Kind in AuthKind]: Map<string, StoredRecord<RecordOf[Kind]>> };
 type Change = Pick<AuthCommand, 'kind' | 'name' | 'record'> & { readonly revision: number };
 
 export class Users {
@@ -35,28 +35,28 @@ export class Users {
   #tables: Tables = newTables();
   /** Names of users by the SHA-256 of their tokens, in hex. */
   #byToken = new Map<string, string>();
-  /** Made when they are first asked for; none outlives a change. */
+  /** Created on demand, and cleared by every change. */
   #principals = new Map<string, Principal>();
   /** Whether nodes require credentials, whatever their configuration says. */
   isRequired = false;
   /** Called after each change. */
   onChange: () => void = () => undefined;
-  /** What is applied while the state is read. */
+  /** Changes that were applied while the state was being loaded. */
   #pending: Change[] | undefined;
 
   constructor(logger: Pick<BaseLogger, 'error'>) {
     this.#logger = logger;
   }
 
-  /** Reads everything anew: at the start, and when the state was replaced by a snapshot. */
+  /** Loads all records: at the start, and after a snapshot has replaced the state. */
   async load(store: Pick<StateStore, 'scan' | 'getMany'>): Promise<void> {
     const pending: Change[] = (this.#pending = []);
     const rows = await new StateReads(store, { isStopped: false }).all(AUTH_ROWS);
-    // A later call has begun to read, too.
+    // A later call has superseded this one.
     if (this.#pending !== pending) return;
     this.#pending = undefined;
     this.#tables = newTables();
-    this.#take([...rows.map(([row, stored]) => authRecordOf(row, stored)), ...pending]);
+    this.#apply([...rows.map(([row, stored]) => authRecordOf(row, stored)), ...pending]);
   }
 
   applied(applied: readonly AppliedEntry[]): void {
@@ -66,19 +66,19 @@ export class Users {
       const [result] = results;
       if (command.op !== 'auth' || (result?.status !== 'set' && result?.status !== 'deleted')) continue;
       const change = { ...command, revision: entry.index };
-      if (this.#pending === undefined) this.#take([change]);
+      if (this.#pending === undefined) this.#apply([change]);
       else this.#pending.push(change);
     }
   }
 
-  #take(changes: readonly Change[]): void {
+  #apply(changes: readonly Change[]): void {
     for (const { kind, name, record, revision } of changes) {
-      const table: Map<string, Stored<unknown>> = this.#tables[kind];
+      const table: Map<string, StoredRecord<unknown>> = this.#tables[kind];
       const read = record && readRecord(kind, record);
       if (read !== undefined) table.set(name, { revision, record: read });
       else {
         table.delete(name);
-        // Of a later release: who is not understood may do nothing.
+        // Written by a later release: a record that can't be parsed gives no rights.
         if (record !== undefined)
           this.#logger.error({ kind, name }, "this record can't be read: it gives no rights");
       }
@@ -93,15 +93,15 @@ export class Users {
     this.onChange();
   }
 
-  get users(): ReadonlyMap<string, Stored<UserRecord>> {
+  get users(): ReadonlyMap<string, StoredRecord<UserRecord>> {
     return this.#tables.user;
   }
 
-  get roles(): ReadonlyMap<string, Stored<RoleRecord>> {
+  get roles(): ReadonlyMap<string, StoredRecord<RoleRecord>> {
     return this.#tables.role;
   }
 
-  find<Kind extends AuthKind>(kind: Kind, name: string): Stored<RecordOf[Kind]> | undefined {
+  find<Kind extends AuthKind>(kind: Kind, name: string): StoredRecord<RecordOf[Kind]> | undefined {
     return this.#tables[kind].get(name);
   }
 
@@ -111,7 +111,7 @@ export class Users {
     return name === undefined ? undefined : this.byName(name);
   }
 
-  /** For who has shown otherwise who they are, as by a certificate. */
+  /** For clients that authenticated in another way, such as with a certificate. */
   byName(name: string): Principal | undefined {
     const user = this.#tables.user.get(name)?.record;
     if (user === undefined) return undefined;

@@ -1,16 +1,17 @@
 /**
- * Users and roles. The rules of a role here are for prefixes, and `write` includes `read`;
- * permissions that are different are refused. etcd's role `root` is the role `admin`.
+ * The `Auth` service. Rules here apply to prefixes, and `write` includes `read`; any other
+ * permission is refused. etcd's role `root` is the role `admin`.
  */
 
 import { bytesOfKey } from '../../api/byte-keys.js';
 import type { AccessRule, AuthResponse } from '../../api/types.js';
+import type { KeyRange } from '../../kv/rows.js';
 import { EVERY_KEY, KeyRights } from '../access/key-rights.js';
 import { isName } from '../access/records.js';
 import type { UserAdmin } from '../access/user-admin.js';
 import { ADMIN_ROLE } from '../access/users.js';
 import { bufferOf, prefixOf } from './keys.js';
-import type { Calls } from './protocol/call-runner.js';
+import type { CallRunner } from './protocol/call-runner.js';
 import type { Call } from './protocol/call.js';
 import { ENUMS, type Message, type Received } from './protocol/messages.js';
 import type { Handlers } from './protocol/methods.js';
@@ -18,12 +19,12 @@ import { EtcdError } from './protocol/status.js';
 
 const ROOT = 'root';
 
-export function authHandlers(users: UserAdmin, calls: Pick<Calls, 'authenticate'>): Handlers {
+export function authHandlers(users: UserAdmin, runner: Pick<CallRunner, 'authenticate'>): Handlers {
   return {
-    ...caughtUp({ ...userHandlers(users), ...roleHandlers(users) }),
+    ...withReadBarrier({ ...userHandlers(users), ...roleHandlers(users) }),
     async 'etcdserverpb.Auth/Authenticate'({ name, password }, call) {
       return {
-        token: (await calls.authenticate(name, password, call)) ?? fail('authentication is not enabled'),
+        token: (await runner.authenticate(name, password, call)) ?? fail('authentication is not enabled'),
       };
     },
   };
@@ -31,21 +32,21 @@ export function authHandlers(users: UserAdmin, calls: Pick<Calls, 'authenticate'
 
 type AnyHandler = (request: never, call: Call) => object;
 
-/** Each waits until this node knows what was changed on others before the call. */
-function caughtUp(handlers: Handlers): Handlers {
-  const waiting = Object.entries(handlers).map(([name, handler]) => [
+/** Makes each handler wait until this node has applied all changes from before the call. */
+function withReadBarrier(handlers: Handlers): Handlers {
+  const wrapped = Object.entries(handlers).map(([name, handler]) => [
     name,
     async (request: never, call: Call) => {
       await call.service.read([], 'linearizable');
       return (handler as AnyHandler)(request, call);
     },
   ]);
-  return Object.fromEntries(waiting) as Handlers;
+  return Object.fromEntries(wrapped) as Handlers;
 }
 
 function userHandlers(users: UserAdmin): Handlers {
   const find = (name: string) => users.list().users.find((user) => user.name === name);
-  const named = (name: string) => find(name) ?? fail('user name not found');
+  const userNamed = (name: string) => find(name) ?? fail('user name not found');
   return {
     async 'etcdserverpb.Auth/AuthEnable'(_request, call) {
       const root = find(ROOT) ?? fail('root user does not exist');
@@ -59,22 +60,22 @@ function userHandlers(users: UserAdmin): Handlers {
       await users.changeUser(call, name, options?.no_password === true ? {} : { password });
     },
     'etcdserverpb.Auth/UserGet': ({ name }) => ({
-      roles: named(name)
+      roles: userNamed(name)
         .roles.map((role) => (role === ADMIN_ROLE ? ROOT : role))
         .sort(),
     }),
     'etcdserverpb.Auth/UserList': () => ({ users: namesOf(users.list().users) }),
-    'etcdserverpb.Auth/UserDelete': ({ name }, call) => users.deleteUser(call, named(name).name),
+    'etcdserverpb.Auth/UserDelete': ({ name }, call) => users.deleteUser(call, userNamed(name).name),
     'etcdserverpb.Auth/UserChangePassword': ({ name, password }, call) =>
-      users.changeUser(call, named(name).name, { password }),
+      users.changeUser(call, userNamed(name).name, { password }),
     'etcdserverpb.Auth/UserGrantRole'({ user, role }, call) {
-      const { name } = named(user);
+      const { name } = userNamed(user);
       const granted = role === ROOT ? ADMIN_ROLE : roleNamed(users, role).name;
       return users.changeUser(call, name, { grant: [granted] });
     },
     'etcdserverpb.Auth/UserRevokeRole'({ name, role }, call) {
       const revoked = role === ROOT ? ADMIN_ROLE : role;
-      if (!named(name).roles.includes(revoked)) fail('role is not granted to the user');
+      if (!userNamed(name).roles.includes(revoked)) fail('role is not granted to the user');
       return users.changeUser(call, name, { revoke: [revoked] });
     },
   };
@@ -85,7 +86,7 @@ function roleHandlers(users: UserAdmin): Handlers {
     async 'etcdserverpb.Auth/RoleAdd'({ name }, call) {
       checkName(name, 'role');
       if (users.list().roles.some((role) => role.name === name)) fail('role name already exists');
-      // That one is always there.
+      // The role root is built in.
       if (name !== ROOT) await users.changeRole(call, name, { rules: [] });
     },
     'etcdserverpb.Auth/RoleGet': ({ role }) => ({
@@ -135,11 +136,11 @@ function checkName(name: string, kind: 'user' | 'role'): void {
 function ruleOf({ permType, key, range_end: rangeEnd }: Received<'Permission'>): AccessRule {
   const { READ, WRITE } = ENUMS.PermissionType;
   if (permType === WRITE)
-    throw new EtcdError('UNIMPLEMENTED', 'quorumkv: who may write may also read: grant readwrite');
+    throw new EtcdError('UNIMPLEMENTED', 'quorumkv: write includes read: grant readwrite');
   return { prefix: rulePrefixOf(key, rangeEnd), right: permType === READ ? 'read' : 'write' };
 }
 
-/** A range from the first key that there may be to the last one has the empty prefix. */
+/** The range of all keys has the empty prefix. */
 function rulePrefixOf(key: Uint8Array, rangeEnd: Uint8Array): string {
   const end = bufferOf(rangeEnd);
   const isFirst = key.length === 0 || (key.length === 1 && key[0] === 0);
@@ -149,7 +150,7 @@ function rulePrefixOf(key: Uint8Array, rangeEnd: Uint8Array): string {
 }
 const FIRST_KEY = Buffer.alloc(1);
 
-/** The ranges that the rules come to. */
+/** Converts rules to the ranges that they allow. */
 function permissionsOf(rules: readonly AccessRule[]): Message<'Permission'>[] {
   const { READ, READWRITE } = ENUMS.PermissionType;
   const rights = new KeyRights(rules);
@@ -157,13 +158,13 @@ function permissionsOf(rules: readonly AccessRule[]): Message<'Permission'>[] {
   const readable = rights
     .partsOf('read', EVERY_KEY)
     .filter(({ start, end }) => !writable.some((part) => part.start === start && part.end === end));
-  const shown = (permType: number) => (part: (typeof writable)[number]) => {
-    const { start, end } = part;
-    return {
-      permType,
-      key: start === undefined ? FIRST_KEY : bytesOfKey(start),
-      range_end: end === undefined ? FIRST_KEY : bytesOfKey(end),
-    };
-  };
-  return [...readable.map(shown(READ)), ...writable.map(shown(READWRITE))];
+  const toPermission = (permType: number, { start, end }: KeyRange): Message<'Permission'> => ({
+    permType,
+    key: start === undefined ? FIRST_KEY : bytesOfKey(start),
+    range_end: end === undefined ? FIRST_KEY : bytesOfKey(end),
+  });
+  return [
+    ...readable.map((part) => toPermission(READ, part)),
+    ...writable.map((part) => toPermission(READWRITE, part)),
+  ];
 }

@@ -1,4 +1,4 @@
-/** Members, as etcd's clients expect them, which identify clusters and members by numbers. */
+/** The `Cluster` service. etcd's clients identify clusters and members by numbers. */
 
 import { createHash } from 'node:crypto';
 import type { MemberStatus } from '../../api/types.js';
@@ -12,22 +12,22 @@ import { EtcdError } from './protocol/status.js';
 const ID_BYTES = 6;
 
 /** Derives the number of a member or cluster from its name; never 0. */
-export function numberOf(name: string): number {
+export function numericId(name: string): number {
   return createHash('sha256').update(name).digest().readUIntBE(0, ID_BYTES) || 1;
 }
 
-/** Completes headers, whose default revision is the newest one that this node has applied. */
-export function headersOf(service: NodeFacts): (given?: Message<'ResponseHeader'>) => object {
+/** Returns a function that completes a response header, by default with the applied revision. */
+export function headerFactory(service: NodeFacts): (given?: Message<'ResponseHeader'>) => object {
   let ids: object | undefined;
   const idsNow = (): object => {
     const { id, clusterId } = service.status();
-    const found = { cluster_id: numberOf(clusterId ?? ''), member_id: numberOf(id) };
+    const found = { cluster_id: numericId(clusterId ?? ''), member_id: numericId(id) };
     if (clusterId !== null) ids = found;
     return found;
   };
   return ({ revision = service.etcdRevision() } = {}) => ({
     ...(ids ?? idsNow()),
-    // That of an empty store is 1, since clients expect the field, and JSON omits a zero.
+    // An empty store reports 1, since clients expect the field and JSON omits a zero.
     revision: Math.max(1, revision),
     raft_term: service.term(),
   });
@@ -36,14 +36,14 @@ export function headersOf(service: NodeFacts): (given?: Message<'ResponseHeader'
 /** @param scheme `http` or `https` */
 export function clusterHandlers(service: Service, scheme: string): Handlers {
   const answer = async (): Promise<Message<'MembersResponse'>> => ({
-    members: (await membersOf(service)).map((member) => shown(member, scheme)),
+    members: (await membersOf(service)).map((member) => toEtcdMember(member, scheme)),
   });
   const change = async (
     id: number,
     call: Call,
     request: (id: string) => ClusterRequest,
   ): Promise<Message<'MembersResponse'>> => {
-    const member = await memberNumbered(service, id);
+    const member = await memberByNumber(service, id);
     await call.service.changeCluster(request(member.id), call.by);
     return answer();
   };
@@ -66,12 +66,12 @@ export function clusterHandlers(service: Service, scheme: string): Handlers {
         throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: a member has one peer URL, http://host:port');
       return change(ID, call, (id) => ({ type: 'readdress', id, addresses: { raft } }));
     },
-    async 'etcdserverpb.Maintenance/MoveLeader'({ targetID }, { service: judged, by }) {
+    async 'etcdserverpb.Maintenance/MoveLeader'({ targetID }, call) {
       if (!service.isLeader()) throw new EtcdError('FAILED_PRECONDITION', 'etcdserver: not leader');
-      const { id } = await memberNumbered(service, targetID).catch(() => {
+      const { id } = await memberByNumber(service, targetID).catch(() => {
         throw new EtcdError('FAILED_PRECONDITION', 'etcdserver: bad leader transferee');
       });
-      await judged.changeCluster({ type: 'transfer', to: id }, by);
+      await call.service.changeCluster({ type: 'transfer', to: id }, call.by);
     },
   };
 }
@@ -81,15 +81,17 @@ export async function membersOf(service: Service): Promise<readonly MemberStatus
   return ((await service.leaderMembers()) ?? service.clusterStatus()).members;
 }
 
-async function memberNumbered(service: Service, number: number): Promise<MemberStatus> {
-  const found = (await membersOf(service)).find(({ id }) => numberOf(id) === number);
+async function memberByNumber(service: Service, number: number): Promise<MemberStatus> {
+  const found = (await membersOf(service)).find(({ id }) => numericId(id) === number);
   if (found === undefined) throw new EtcdError('NOT_FOUND', 'etcdserver: member not found');
   return found;
 }
 
-function shown({ id, raft, voter, etcd }: MemberStatus, scheme: string): Message<'Member'> {
+function toEtcdMember({ id, raft, voter, etcd }: MemberStatus, scheme: string): Message<'Member'> {
   return {
-    ...{ ID: numberOf(id), name: id, peerURLs: [`${scheme}://${raft}`] },
+    ID: numericId(id),
+    name: id,
+    peerURLs: [`${scheme}://${raft}`],
     clientURLs: etcd === undefined ? [] : [`${scheme}://${etcd}`],
     isLearner: !voter,
   };

@@ -1,7 +1,7 @@
 /**
- * The services `Lock` and `Election`, with the same keys as clients that do this by themselves:
- * each competitor has a key below the name, attached to its lease. The one whose key was created
- * first holds the lock, or leads.
+ * The `Lock` and `Election` services. They use the same keys as etcd's client-side recipes: each
+ * contender has a key below the name, attached to its lease. The one whose key was created first
+ * holds the lock, or leads.
  */
 
 import { bytesOfKey } from '../../api/byte-keys.js';
@@ -15,9 +15,9 @@ import { ENUMS, type Message, type Received } from './protocol/messages.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
 
-/** Of the lease that a call without one gets, as in etcd. Nobody keeps it alive. */
+/** For the lease that a call without one gets, as in etcd. Nobody keeps it alive. */
 const LEASE_TTL_MS = 60_000;
-const COMPETITORS_MAX = 10_000;
+const CONTENDERS_MAX = 10_000;
 const BYTES_MAX = 16 * 1024 * 1024;
 
 export const concurrencyHandlers: Handlers = {
@@ -41,7 +41,7 @@ export const concurrencyHandlers: Handlers = {
     if (!succeeded) throw new EtcdError('UNKNOWN', 'election: not leader');
     return { header: { revision } };
   },
-  /** Succeeds also if somebody else leads. */
+  /** Also succeeds if the caller is not the leader. */
   async 'v3electionpb.Election/Resign'({ leader }, call) {
     const { revision } = await changeAsLeader(call, leader, (key) => {
       return { request_delete_range: { key } };
@@ -49,7 +49,7 @@ export const concurrencyHandlers: Handlers = {
     return { header: { revision } };
   },
   async 'v3electionpb.Election/Leader'({ name }, call) {
-    const { entries, etcdRevision } = await competitorsOf(call, keyOf(name));
+    const { entries, etcdRevision } = await contendersOf(call, keyOf(name));
     const [first] = entries;
     if (first === undefined) throw new EtcdError('UNKNOWN', 'election: no leader');
     return { header: { revision: etcdRevision }, kv: keyValueOf(first) };
@@ -57,8 +57,8 @@ export const concurrencyHandlers: Handlers = {
   async 'v3electionpb.Election/Observe'(requests, send, call) {
     for await (const request of requests) {
       const name = keyOf(request.name);
-      while (!call.gone.aborted) {
-        const { entries, revision, etcdRevision } = await competitorsOf(call, name);
+      while (!call.signal.aborted) {
+        const { entries, revision, etcdRevision } = await contendersOf(call, name);
         const [first] = entries;
         if (first !== undefined) await send({ header: { revision: etcdRevision }, kv: keyValueOf(first) });
         await untilChanged(call, first === undefined ? { prefix: `${name}/` } : { key: first.key }, revision);
@@ -67,19 +67,21 @@ export const concurrencyHandlers: Handlers = {
   },
 };
 
-/** Resolves once nobody is before the caller. If the client leaves earlier, so does its key. */
+/**
+ * Resolves once the caller is first in line. If the client disconnects before, its key is deleted.
+ */
 async function acquire(call: Call, name: string, given: number, value: Buffer) {
   const { service } = call;
   const lease = given === 0 ? (await service.grantLease(LEASE_TTL_MS)).id : given;
   const key = `${name}/${lease.toString(16)}`;
-  // Also if the key exists: a client that repeats its call keeps its place, and the end of the
-  // earlier call no longer deletes the key.
+  // Written even if the key exists: a client that retries keeps its position, and the new revision
+  // stops the earlier call from deleting the key.
   const written = await service.write({ op: 'set', key, value, lease });
   try {
     return { ...(await untilFirst(call, name, key)), key, lease };
   } catch (error) {
     const ifRevision = written.status === 'set' ? written.revision : 0;
-    // If that fails, the lease ends the key.
+    // If the cleanup fails, the key expires with its lease.
     await (given === 0 ? service.revokeLease(lease) : service.write({ op: 'delete', key, ifRevision })).catch(
       () => undefined,
     );
@@ -87,27 +89,27 @@ async function acquire(call: Call, name: string, given: number, value: Buffer) {
   }
 }
 
-/** Resolves with the newest revision by then, and that of its key. */
+/** Resolves with the current revision, and the one that created the key. */
 async function untilFirst(call: Call, name: string, key: string) {
   for (;;) {
-    const { entries, revision, etcdRevision } = await competitorsOf(call, name);
-    const place = entries.findIndex((entry) => entry.key === key);
-    const [own, before] = [entries[place], entries[place - 1]];
+    const { entries, revision, etcdRevision } = await contendersOf(call, name);
+    const position = entries.findIndex((entry) => entry.key === key);
+    const [own, before] = [entries[position], entries[position - 1]];
     if (own === undefined) throw new EtcdError('UNKNOWN', 'concurrency: session is expired');
-    if (call.gone.aborted) throw ended();
+    if (call.signal.aborted) throw cancelledError();
     if (before === undefined)
       return { etcdCreateRevision: versionOf(own).etcdCreateRevision, revision: etcdRevision };
-    // Each one waits for its predecessor alone, so that a release wakes a single call.
+    // Each contender waits only for its predecessor, so that a release wakes a single call.
     await untilChanged(call, { key: before.key }, revision);
   }
 }
 
-/** Their keys, in the order of their creation. */
-async function competitorsOf({ service }: Call, name: string): Promise<ListResult> {
+/** The keys of all contenders, in the order of their creation. */
+async function contendersOf({ service }: Call, name: string): Promise<ListResult> {
   const found = await service.list(
     {
-      ...{ prefix: `${name}/`, limit: COMPETITORS_MAX, bytesMax: BYTES_MAX, reverse: false, keysOnly: false },
-      // Who does not see everybody would take somebody else's lock.
+      ...{ prefix: `${name}/`, limit: CONTENDERS_MAX, bytesMax: BYTES_MAX, reverse: false, keysOnly: false },
+      // A client that can't see all contenders could take a lock that another one holds.
       isWhole: true,
     },
     'linearizable',
@@ -115,34 +117,34 @@ async function competitorsOf({ service }: Call, name: string): Promise<ListResul
   if (found.more)
     throw new EtcdError(
       'RESOURCE_EXHAUSTED',
-      `quorumkv: more than ${COMPETITORS_MAX} keys, or ${BYTES_MAX} bytes, begin with ${name}/`,
+      `quorumkv: more than ${CONTENDERS_MAX} keys, or ${BYTES_MAX} bytes, begin with ${name}/`,
     );
   const createdAt = (entry: StoredEntry): number => versionOf(entry).etcdCreateRevision;
   return { ...found, entries: found.entries.toSorted((one, other) => createdAt(one) - createdAt(other)) };
 }
 
 /** Resolves at a change after `revision`, or if there may have been one. */
-async function untilChanged({ service, gone }: Call, query: WatchQuery, revision: number): Promise<void> {
-  const items = await service.watch(query, { after: revision, n: 0 }, gone).catch((error: unknown) => {
+async function untilChanged({ service, signal }: Call, query: WatchQuery, revision: number): Promise<void> {
+  const items = await service.watch(query, { after: revision, n: 0 }, signal).catch((error: unknown) => {
     if (error instanceof ServiceError && error.code === 'revision-compacted') return undefined;
     throw error;
   });
   if (items === undefined) return;
   for await (const item of items) {
-    if (gone.aborted) break;
+    if (signal.aborted) break;
     if (item.type === 'event') return;
     if (item.type !== 'cut-off') continue;
     if (item.why === 'revision-compacted') return;
-    throw new ServiceError(item.why, 'this node can no longer tell of changes');
+    throw new ServiceError(item.why, 'this node can no longer report changes');
   }
-  throw ended();
+  throw cancelledError();
 }
 
-function ended(): EtcdError {
-  return new EtcdError('CANCELLED', 'quorumkv: the client has left, or its rights have changed');
+function cancelledError(): EtcdError {
+  return new EtcdError('CANCELLED', 'quorumkv: the client has disconnected, or its rights have changed');
 }
 
-/** Carries it out if the key is still the one with which the leader was elected. */
+/** Applies the change only if the key is still the one with which the leader was elected. */
 async function changeAsLeader(
   { service }: Call,
   leader: Received<'LeaderKey'> | null,

@@ -1,7 +1,7 @@
 /**
- * Keys and ranges of requests, which are bytes, as text (`api/byte-keys.ts`). Both have the same
- * order, since UTF-8 sorts by code points; only keys that are not UTF-8 follow all others with the
- * same beginning.
+ * Converts the keys and ranges of requests from bytes to text (`api/byte-keys.ts`). The order stays
+ * the same, since UTF-8 sorts by code points; only keys that are not UTF-8 sort after all others
+ * with the same prefix.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -9,41 +9,41 @@ import { keyFromBytes } from '../../api/byte-keys.js';
 import { keyFault } from '../../api/limits.js';
 import type { Keys } from '../../kv/compare-txn/command.js';
 import { keyRow, rangeRows, type KeyRange } from '../../kv/rows.js';
-import { characterFrom, rangeOfPrefix } from '../access/key-rights.js';
+import { characterAtOrAfter, rangeOfPrefix } from '../access/key-rights.js';
 import { EtcdError } from './protocol/status.js';
 
 /** Converts the key of a write. */
 export function keyOf(bytes: Uint8Array): string {
   if (bytes.length === 0) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: key is not provided');
   const key = textOf(bytes);
-  const fault = keyFault(key);
-  if (fault === undefined) return key;
-  throw new EtcdError('INVALID_ARGUMENT', `quorumkv: the key ${fault}`);
+  const reason = keyFault(key);
+  if (reason === undefined) return key;
+  throw new EtcdError('INVALID_ARGUMENT', `quorumkv: the key ${reason}`);
 }
 
 /**
- * Interprets `key` and `range_end` of a request; an end of one zero byte means no end. `none`: an
- * empty range, or what can't be a key.
+ * Interprets `key` and `range_end` of a request; an end of one zero byte means no end. Returns
+ * `none` for an empty range or an invalid key.
  */
 export function keysOf(key: Uint8Array, rangeEnd: Uint8Array): Keys | 'none' {
   if (key.length === 0) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: key is not provided');
   const start = textOf(key);
   if (rangeEnd.length === 0) return keyFault(start) === undefined ? { key: start } : 'none';
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { start };
-  // A range that begins with a key that is not UTF-8 continues among those.
-  const end = isUtf8(key) ? atLeast(rangeEnd) : textOf(rangeEnd);
+  // If the start is not UTF-8, the end is escaped in the same way, to stay among such keys.
+  const end = isUtf8(key) ? firstKeyAtOrAfter(rangeEnd) : textOf(rangeEnd);
   if (end === undefined) return { start };
   return keyRow(start) < keyRow(end) ? { start, end } : 'none';
 }
 
-/** Without an end, every key from the start is within. */
-export function isWithin(range: KeyRange, key: string): boolean {
+/** A range without an end contains every key from its start on. */
+export function rangeContains(range: KeyRange, key: string): boolean {
   const { gte, lt } = rangeRows(range);
   const row = keyRow(key);
   return row >= gte && row < lt;
 }
 
-/** The prefix that all keys of the range have, and no other; undefined: it is of another kind. */
+/** The prefix that the range is equivalent to; undefined if there is none. */
 export function prefixOf(key: Uint8Array, rangeEnd: Uint8Array): string | undefined {
   const end = Buffer.from(key);
   const last = end.findLastIndex((byte) => byte < 0xff);
@@ -52,7 +52,7 @@ export function prefixOf(key: Uint8Array, rangeEnd: Uint8Array): string | undefi
   return end.subarray(0, last + 1).equals(rangeEnd) ? textOf(key) : undefined;
 }
 
-/** Bytes of a message as a Buffer; what was left out of one is a plain array. */
+/** A `bytes` field as a Buffer. protobufjs decodes an omitted one as a plain array. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return bytes.length === 0 ? EMPTY : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
@@ -63,7 +63,7 @@ function textOf(bytes: Uint8Array): string {
 }
 
 /** The first text whose UTF-8 is not less than `bytes`; undefined if there is none. */
-export function atLeast(bytes: Uint8Array): string | undefined {
+export function firstKeyAtOrAfter(bytes: Uint8Array): string | undefined {
   if (isUtf8(bytes)) return textOf(bytes);
   let validBytes = bytes.length - 1;
   while (!isUtf8(bytes.subarray(0, validBytes))) validBytes -= 1;
@@ -78,9 +78,9 @@ function characterAfter(bytes: Uint8Array): string | undefined {
   let high = CODE_POINT_MAX + 1;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    if (Buffer.compare(Buffer.from(characterFrom(middle)), bytes) < 0) low = middle + 1;
+    if (Buffer.compare(Buffer.from(characterAtOrAfter(middle)), bytes) < 0) low = middle + 1;
     else high = middle;
   }
-  return low > CODE_POINT_MAX ? undefined : characterFrom(low);
+  return low > CODE_POINT_MAX ? undefined : characterAtOrAfter(low);
 }
 const CODE_POINT_MAX = 0x10ffff;

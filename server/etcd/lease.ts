@@ -1,4 +1,4 @@
-/** Leases. */
+/** The `Lease` service. */
 
 import { bytesOfKey } from '../../api/byte-keys.js';
 import { TTL_MS_MAX } from '../../api/limits.js';
@@ -25,8 +25,8 @@ export const leaseHandlers: Handlers = {
   /** The time to live of an unknown lease is 0. */
   async 'etcdserverpb.Lease/LeaseKeepAlive'(requests, send, { service }) {
     for await (const { ID } of requests) {
-      const kept = await unlessUnknown(service.keepAlive(ID));
-      await send({ ID, TTL: secondsOf(kept?.ttlMs ?? 0) });
+      const lease = await unlessUnknown(service.keepAlive(ID));
+      await send({ ID, TTL: secondsOf(lease?.ttlMs ?? 0) });
     }
   },
   async 'etcdserverpb.Lease/LeaseTimeToLive'({ ID, keys: wantsKeys }, { service }) {

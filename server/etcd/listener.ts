@@ -18,18 +18,18 @@ import type { ObserveRequest } from '../metrics/http-metrics.js';
 import type { ClusterObserver } from '../observability/cluster-observer.js';
 import type { Service } from '../service/service.js';
 import { authHandlers } from './auth.js';
-import { clusterHandlers, headersOf } from './cluster.js';
+import { clusterHandlers, headerFactory } from './cluster.js';
 import { concurrencyHandlers } from './concurrency.js';
 import { kvHandlers } from './kv/handlers.js';
 import { leaseHandlers } from './lease.js';
-import { factsOf, maintenanceHandlers } from './maintenance.js';
-import { Calls } from './protocol/call-runner.js';
+import { infoRoutes, maintenanceHandlers } from './maintenance.js';
+import { CallRunner } from './protocol/call-runner.js';
 import { createGateway } from './protocol/gateway.js';
 import { createGrpcServer } from './protocol/grpc.js';
 import { methodsOf } from './protocol/methods.js';
 import { watchHandlers } from './watch.js';
 
-export interface EtcdListenerOptions {
+interface EtcdListenerOptions {
   readonly config: Config;
   readonly service: Service;
   readonly observer: Pick<ClusterObserver, 'ownVitals'>;
@@ -44,7 +44,7 @@ export interface EtcdListenerOptions {
 export function createEtcdListener(options: EtcdListenerOptions) {
   const { config, service, observer, users, metrics, logger, tls, limits, authenticator } = options;
   let admit = accessCheck(service, config, logger, authenticator);
-  const calls = new Calls({
+  const runner = new CallRunner({
     ...{ service, logger, authenticator, observe: metrics.request },
     // `reload` replaces the check.
     admit: (...args) => admit(...args),
@@ -54,26 +54,26 @@ export function createEtcdListener(options: EtcdListenerOptions) {
     ...watchHandlers(service),
     ...leaseHandlers,
     ...concurrencyHandlers,
-    ...authHandlers(users, calls),
+    ...authHandlers(users, runner),
     ...clusterHandlers(service, tls === undefined ? 'http' : 'https'),
     ...maintenanceHandlers(service, observer),
   };
   const shared = {
-    methods: methodsOf(handlers, headersOf(service)),
-    calls,
+    methods: methodsOf(handlers, headerFactory(service)),
+    runner,
     bytesMax: batchBodyBytesMax(config.limits.valueBytes),
     bodies: bodyBudget(),
   };
   const { addr, advertisedAddr } = config.etcd;
   const crossSite = crossSiteCheck(config.http.cors, [addr, advertisedAddr]);
-  const gateway = createGateway({ ...shared, crossSite, facts: factsOf(service) });
+  const gateway = createGateway({ ...shared, crossSite, infoRoutes: infoRoutes(service) });
   const grpc = createGrpcServer({ ...shared, keepAliveTimeoutMs: limits.keepAliveTimeoutMs });
   const http = createHttpServer({
     ...{ listener: gateway, limits, tls, service, logger },
     alpnProtocols: ['h2', 'http/1.1'],
   });
-  divert(http.server, tls === undefined ? 'connection' : 'secureConnection', limits, (socket) =>
-    grpc.take(socket),
+  divertHttp2(http.server, tls === undefined ? 'connection' : 'secureConnection', limits, (socket) =>
+    grpc.accept(socket),
   );
   return {
     server: http.server,
@@ -88,30 +88,30 @@ export function createEtcdListener(options: EtcdListenerOptions) {
 /** The start of every HTTP/2 connection (RFC 9113 §3.4); no HTTP/1.1 method starts like this. */
 const PREFACE = Buffer.from('PRI ');
 
-/** Passes HTTP/2 connections to `take`, and all others to the existing listeners of `event`. */
-function divert(
+/** Passes HTTP/2 connections to `accept`, and all others to the existing listeners of `event`. */
+function divertHttp2(
   server: HttpServer['server'],
   event: 'connection' | 'secureConnection',
   { headersTimeoutMs }: HttpServerOptions['limits'],
-  take: (socket: Socket) => void,
+  accept: (socket: Socket) => void,
 ): void {
   const listeners = server.listeners(event);
   server.removeAllListeners(event);
   server.on(event, (socket: Socket) => {
     let first: Buffer = Buffer.alloc(0);
     const end = (): void => void socket.destroy();
-    const look = (piece: Buffer): void => {
-      first = Buffer.concat([first, piece]);
+    const sniff = (chunk: Buffer): void => {
+      first = Buffer.concat([first, chunk]);
       const isPreface = PREFACE.subarray(0, first.length).equals(first.subarray(0, PREFACE.length));
       if (isPreface && first.length < PREFACE.length) return;
-      socket.off('data', look).off('end', end).off('timeout', end).off('error', end);
+      socket.off('data', sniff).off('end', end).off('timeout', end).off('error', end);
       socket.setTimeout(0).pause().unshift(first);
-      if (isPreface) take(socket);
+      if (isPreface) accept(socket);
       else {
         for (const listener of listeners) Reflect.apply(listener, server, [socket]);
         socket.resume();
       }
     };
-    socket.on('data', look).on('end', end).on('timeout', end).on('error', end).setTimeout(headersTimeoutMs);
+    socket.on('data', sniff).on('end', end).on('timeout', end).on('error', end).setTimeout(headersTimeoutMs);
   });
 }

@@ -1,19 +1,20 @@
-/** The maintenance API: status, alarms and similar requests. */
+/** The `Maintenance` service: status, alarms and snapshots. */
 
 import { createHash } from 'node:crypto';
 import { trailerOf } from '../../snapshot/trailer.js';
 import type { ClusterObserver } from '../observability/cluster-observer.js';
 import type { NodeFacts, Service } from '../service/service.js';
-import { membersOf, numberOf } from './cluster.js';
+import { membersOf, numericId } from './cluster.js';
 import { ENUMS } from './protocol/messages.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
 
 /** The supported version of etcd's API, not that of this product. */
 const ETCD_VERSION = '3.4.0';
+const SHA256_BYTES = 32;
 
 /** The answers to `GET /version`, by which clients choose their protocol, and `GET /health`. */
-export function factsOf(service: NodeFacts): ReadonlyMap<string, () => object> {
+export function infoRoutes(service: NodeFacts): ReadonlyMap<string, () => object> {
   return new Map<string, () => object>([
     ['/version', () => ({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION })],
     ['/health', () => ({ health: String(service.notReady() === undefined) })],
@@ -26,14 +27,14 @@ export function maintenanceHandlers(
 ): Handlers {
   return {
     async 'etcdserverpb.Maintenance/Alarm'({ action }) {
-      const short = (await membersOf(service)).filter(({ shortOf }) => shortOf !== null);
-      if (action === ENUMS.AlarmAction.GET || (action === ENUMS.AlarmAction.DEACTIVATE && short.length === 0))
+      const full = (await membersOf(service)).filter(({ shortOf }) => shortOf !== null);
+      if (action === ENUMS.AlarmAction.GET || (action === ENUMS.AlarmAction.DEACTIVATE && full.length === 0))
         return {
-          alarms: short.map(({ id }) => ({ memberID: numberOf(id), alarm: ENUMS.AlarmType.NOSPACE })),
+          alarms: full.map(({ id }) => ({ memberID: numericId(id), alarm: ENUMS.AlarmType.NOSPACE })),
         };
       throw new EtcdError(
         'FAILED_PRECONDITION',
-        'quorumkv: an alarm ends by itself, once there is room for more data',
+        'quorumkv: an alarm clears automatically once there is space for more data',
       );
     },
     'etcdserverpb.Maintenance/Status'() {
@@ -42,7 +43,7 @@ export function maintenanceHandlers(
       const dbSize = observer.ownVitals()?.dataBytes ?? 0;
       return {
         ...{ version: ETCD_VERSION, dbSize, dbSizeInUse: dbSize },
-        ...{ leader: leader === null ? 0 : numberOf(leader.id), raftTerm: term },
+        ...{ leader: leader === null ? 0 : numericId(leader.id), raftTerm: term },
         ...{ raftIndex: commitIndex, raftAppliedIndex: lastApplied },
         errors: leader === null ? ['etcdserver: no leader'] : [],
         isLearner: members.some((member) => member.id === id && !member.voter),
@@ -54,15 +55,15 @@ export function maintenanceHandlers(
       const { bytes, data } = await call.service.backup('linearizable');
       const trailer = trailerOf(bytes);
       const hash = createHash('sha256');
-      let left = bytes + trailer.length + hash.copy().digest().length;
-      const next = async (blob: Buffer): Promise<void> => {
+      let left = bytes + trailer.length + SHA256_BYTES;
+      const sendBlob = async (blob: Buffer): Promise<void> => {
         hash.update(blob);
         left -= blob.length;
         await send({ remaining_bytes: left, blob });
       };
-      for await (const blob of data as AsyncIterable<Buffer>) await next(blob);
-      await next(trailer);
-      await next(hash.copy().digest());
+      for await (const blob of data as AsyncIterable<Buffer>) await sendBlob(blob);
+      await sendBlob(trailer);
+      await sendBlob(hash.copy().digest());
     },
   };
 }

@@ -1,11 +1,11 @@
-/** `Watch`: many watches on one stream, each with a number. */
+/** The `Watch` service: many watches on one stream, each with an id. */
 
 import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { bytesOfKey } from '../../api/byte-keys.js';
 import { etcdRevisionOf, indexOfRevision } from '../../kv/keys/etcd-revision.js';
 import { ServiceError, type NodeFacts, type WatchItem, type WatchQuery } from '../service/service.js';
-import { isWithin, keysOf, prefixOf } from './keys.js';
+import { rangeContains, keysOf, prefixOf } from './keys.js';
 import { entryOf, keyValueOf, revisionOfEvent } from './kv/entries.js';
 import type { Call } from './protocol/call.js';
 import { ENUMS, type Message, type Received } from './protocol/messages.js';
@@ -17,37 +17,37 @@ type Event = WatchItem & { readonly type: 'event' };
 type CutOff = WatchItem & { readonly type: 'cut-off' };
 type Send = (response: Message<'WatchResponse'>) => Promise<void>;
 
-/** What is watched, and which of its keys are meant. */
-interface Watched {
+/** The query for the store, and a filter for ranges that a query can't express. */
+interface WatchTarget {
   readonly query: WatchQuery;
   readonly includes: (key: string) => boolean;
 }
 
-/** Events of one answer, at least, where there are so many. */
+/** A response is sent at this many events, but never in the middle of a revision. */
 const EVENTS_MAX = 1000;
-/** The number of no watch, for messages that concern all of them. */
+/** The id in a response that concerns no particular watch. */
 const NO_WATCH = -1;
 
 export function watchHandlers(service: NodeFacts): Handlers {
   return {
     async 'etcdserverpb.Watch/Watch'(requests, send, call) {
-      const { gone } = call;
+      const { signal } = call;
       const stream = new WatchStream(service, send, call);
-      const taking = async (): Promise<void> => {
+      const readRequests = async (): Promise<void> => {
         for await (const {
           create_request: create,
           cancel_request: cancel,
-          progress_request: ask,
+          progress_request: progress,
         } of requests) {
           if (create !== null) await stream.create(create);
           else if (cancel !== null) await stream.cancel(cancel.watch_id);
-          else if (ask !== null) await send({ watch_id: NO_WATCH });
+          else if (progress !== null) await send({ watch_id: NO_WATCH });
         }
       };
       try {
-        // A client that asks for nothing more still listens.
-        const ended = taking().then(async () => {
-          if (!gone.aborted) await once(gone, 'abort');
+        // A client that has sent its last request still receives events.
+        const ended = readRequests().then(async () => {
+          if (!signal.aborted) await once(signal, 'abort');
         });
         await Promise.race([ended, stream.failed]);
       } finally {
@@ -64,7 +64,7 @@ class WatchStream {
   readonly #open = new Map<number, AbortController>();
   #nextId = 0;
   #fail: (error: Error) => void = () => undefined;
-  /** Rejects when the stream can't go on. */
+  /** Rejects when the stream can't continue. */
   readonly failed: Promise<never>;
 
   constructor(service: NodeFacts, send: Send, call: Call) {
@@ -77,7 +77,7 @@ class WatchStream {
 
   async create(request: CreateRequest): Promise<void> {
     const id = request.watch_id === 0 ? this.#freeId() : request.watch_id;
-    // As of now: what changes while the watch begins is among its events.
+    // Taken first, so that changes made while the watch starts are among its events.
     const header = { revision: this.#service.etcdRevision() };
     if (this.#open.has(id)) {
       // As in etcd, the refusal has no id, and the watch that has this one continues.
@@ -93,19 +93,19 @@ class WatchStream {
     const end = new AbortController();
     this.#open.set(id, end);
     try {
-      const { query, includes } = watchedBy(request);
+      const { query, includes } = targetOf(request);
       const { start_revision: start, prev_kv: wantsPrevious } = request;
       const from = start === 0 ? undefined : { after: Math.max(0, indexOfRevision(start) - 1), n: 0 };
-      const asked = wantsPrevious ? { ...query, previous: true } : query;
-      const items = await this.#call.service.watch(asked, from, end.signal);
+      const fullQuery = wantsPrevious ? { ...query, previous: true } : query;
+      const items = await this.#call.service.watch(fullQuery, from, end.signal);
       await this.#send({ header, watch_id: id, created: true });
       const isWanted = (item: Event): boolean =>
         revisionOfEvent(item) >= start && includes(item.change.key) && !isFiltered(request, item);
       void this.#forward(id, items, isWanted, request.progress_notify, end.signal);
     } catch (error) {
       const reason = reasonOf(error);
-      // A watch that is cancelled ends for good, while clients resume a stream that has failed.
-      if (this.#call.gone.aborted || etcdErrorOf(error)?.code === UNAVAILABLE) throw error;
+      // A cancelled watch ends for good, whereas clients resume a failed stream.
+      if (this.#call.signal.aborted || etcdErrorOf(error)?.code === UNAVAILABLE) throw error;
       await this.#send({ header, watch_id: id, created: true });
       await this.#end(id, header, reason);
     }
@@ -143,14 +143,14 @@ class WatchStream {
     let events: Event[] = [];
     const flush = async (): Promise<void> => {
       const header = { revision: Math.max(...events.map(revisionOfEvent)) };
-      const shownEvents = events.map(shown);
+      const batch = events.map(toEtcdEvent);
       events = [];
-      await this.#send({ header, watch_id: id, events: shownEvents });
+      await this.#send({ header, watch_id: id, events: batch });
     };
     try {
       let next = items.next();
       while (!end.aborted) {
-        // What is known already comes before the next turn of the event loop.
+        // Collects the events that are ready before the next turn of the event loop.
         const result = await (events.length === 0 ? next : Promise.race([next, nextTurn(undefined)]));
         if (result === undefined) {
           await flush();
@@ -161,8 +161,8 @@ class WatchStream {
         const item = result.value;
         if (item.type === 'event') {
           const last = events.at(-1);
-          const isNext = last === undefined || revisionOfEvent(item) !== revisionOfEvent(last);
-          if (isNext && events.length >= EVENTS_MAX) await flush();
+          const isNewRevision = last === undefined || revisionOfEvent(item) !== revisionOfEvent(last);
+          if (isNewRevision && events.length >= EVENTS_MAX) await flush();
           if (isWanted(item)) events.push(item);
           continue;
         }
@@ -171,7 +171,8 @@ class WatchStream {
           await this.#cutOff(id, item);
           return;
         }
-        if (reportsProgress) await this.#send({ header: { revision: lastOf(item.seen) }, watch_id: id });
+        if (reportsProgress)
+          await this.#send({ header: { revision: lastRevisionOf(item.seen) }, watch_id: id });
       }
     } catch (error) {
       if (!end.aborted) this.#fail(error instanceof Error ? error : new Error(String(error)));
@@ -180,17 +181,17 @@ class WatchStream {
     }
   }
 
-  /** Another node may go on with what this one can't; what is forgotten nobody can. */
+  /** Fails the stream if another node could continue the watch; cancels it if it was compacted. */
   async #cutOff(id: number, { why, seen, oldest = 0 }: CutOff): Promise<void> {
     if (why !== 'revision-compacted') throw new ServiceError(why, 'the watch ends here');
     const compacted = new ServiceError('revision-compacted', '', { oldestRevision: oldest });
-    await this.#end(id, { revision: lastOf(seen) }, reasonOf(compacted));
+    await this.#end(id, { revision: lastRevisionOf(seen) }, reasonOf(compacted));
   }
 }
 
 const DUPLICATE_ID = 'etcdserver: mvcc: duplicate watch ID provided on the WatchStream';
 
-/** Throws what is a fault of ours. */
+/** Why a watch is cancelled. Rethrows an internal error. */
 function reasonOf(error: unknown): Message<'WatchResponse'> {
   const known = etcdErrorOf(error);
   if (known === undefined) throw error;
@@ -201,8 +202,8 @@ function reasonOf(error: unknown): Message<'WatchResponse'> {
   };
 }
 
-/** Every change up to this entry is at or before it. */
-function lastOf(revision: number): number {
+/** The highest etcd revision that a change in this log entry can have. */
+function lastRevisionOf(revision: number): number {
   return etcdRevisionOf({ revision: revision + 1, commandIndex: -1 });
 }
 
@@ -211,7 +212,7 @@ function isFiltered({ filters }: CreateRequest, { change }: Event): boolean {
   return filters.includes(change.kind === 'put' ? NOPUT : NODELETE);
 }
 
-function shown(item: Event): Message<'Event'> {
+function toEtcdEvent(item: Event): Message<'Event'> {
   const { change } = item;
   const entry = entryOf(item);
   const previous = change.replaced && { prev_kv: keyValueOf(change.replaced) };
@@ -223,13 +224,13 @@ function shown(item: Event): Message<'Event'> {
   };
 }
 
-/** Without a key, it is the first one that there may be. */
-function watchedBy({ key, range_end: rangeEnd }: CreateRequest): Watched {
+/** An empty key stands for the first possible key. */
+function targetOf({ key, range_end: rangeEnd }: CreateRequest): WatchTarget {
   const first = key.length === 0 ? Buffer.alloc(1) : key;
   const keys = keysOf(first, rangeEnd);
   if (keys === 'none') throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: mvcc: watcher range is empty');
   if ('key' in keys) return { query: keys, includes: () => true };
   const prefix = prefixOf(first, rangeEnd);
   if (prefix !== undefined) return { query: { prefix }, includes: () => true };
-  return { query: { prefix: '' }, includes: (name) => isWithin(keys, name) };
+  return { query: { prefix: '' }, includes: (name) => rangeContains(keys, name) };
 }

@@ -6,18 +6,18 @@ import type { DeleteResponse, GetResponse, SetResponse, WireValue } from '../../
 import { indexOfRevision } from '../../kv/keys/etcd-revision.js';
 import { type StoredEntry, ServiceError } from '../service/service.js';
 import type { Exchange } from './context.js';
-import { isLong, jsonInTurns } from './turns.js';
+import { isLarge, jsonInTurns } from './turns.js';
 
 export function answerJson(ctx: Exchange, status: number, body: object): void {
   answerBody(ctx, status, JSON.stringify(body));
 }
 
 /**
- * Answers with JSON that has `bytes` of keys and values. If it is long, it is serialized over
+ * Answers with JSON that contains `bytes` of keys and values. A large answer is serialized over
  * several turns of the event loop.
  */
-export async function answerValues(ctx: Exchange, bytes: number, make: () => object): Promise<void> {
-  answerBody(ctx, 200, isLong(bytes) ? await jsonInTurns(make) : JSON.stringify(make()));
+export async function answerValues(ctx: Exchange, bytes: number, build: () => object): Promise<void> {
+  answerBody(ctx, 200, isLarge(bytes) ? await jsonInTurns(build) : JSON.stringify(build()));
 }
 
 export function answerBody(
@@ -31,7 +31,7 @@ export function answerBody(
   ctx.body = body;
 }
 
-export function writeBody(
+export function writeResponse(
   key: string,
   { status, revision }: { readonly status: 'set' | 'deleted' | 'not-found'; readonly revision: number },
 ): SetResponse | DeleteResponse {
@@ -43,8 +43,8 @@ export function keyNotFound(): ServiceError {
   return new ServiceError('key-not-found', 'there is no such key', { field: 'key' });
 }
 
-/** The condition of a write did not hold; 0: there is no such key. */
-export function mismatch(currentRevision: number): ServiceError {
+/** The error for a failed condition; revision 0 means that the key doesn't exist. */
+export function revisionMismatch(currentRevision: number): ServiceError {
   return new ServiceError(
     'revision-mismatch',
     currentRevision === 0 ? 'there is no such key' : `the key is at revision ${currentRevision}`,
@@ -59,11 +59,11 @@ export function wireValue(value: Buffer): WireValue {
 
 /** The body of a GET, and one entry of a listing. */
 export function wireEntry(entry: StoredEntry, isVerbose = false): GetResponse {
-  return { key: entry.key, ...wireValue(entry.value), ...wireFacts(entry, isVerbose) };
+  return { key: entry.key, ...wireValue(entry.value), ...wireMetadata(entry, isVerbose) };
 }
 
 /** The metadata of an entry; `isVerbose`: with its version, creation and lease. */
-export function wireFacts(
+export function wireMetadata(
   { revision, ttlMs, version }: Omit<StoredEntry, 'value'>,
   isVerbose = false,
 ): Omit<GetResponse, 'key' | keyof WireValue> {

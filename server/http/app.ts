@@ -19,7 +19,7 @@ import { bodyBudget, drainBeforeClose, readBody } from './body.js';
 import type { Context, RequestState } from './context.js';
 import { unauthenticated } from './errors.js';
 import { type FastHandler, fastPath } from './fast/fast-path.js';
-import { largeValueCodec } from './fast/long-values.js';
+import { largeValueCodec } from './fast/large-values.js';
 import { type Middleware, createMiddleware } from './middleware.js';
 import { debugRoutes } from './routes/debug.js';
 import { clientRoutes } from './routes/index.js';
@@ -49,7 +49,7 @@ export interface HttpApp {
 /** The application for clients: every route, and `POST /rpc` where it shares their port. */
 export function createHttpApp(options: HttpAppOptions): HttpApp {
   const { service, config, rpc } = options;
-  const { router, busiest } = clientRoutes({
+  const { router, fastRoutes } = clientRoutes({
     ...options,
     ...(config.http.fastPath && { valueCodec: largeValueCodec }),
   });
@@ -57,7 +57,7 @@ export function createHttpApp(options: HttpAppOptions): HttpApp {
   const routers = rpc === undefined ? [router] : [router, rpcRoute(rpc)];
   return {
     listener: koa(middleware, routers, '/openapi.json lists them', options),
-    ...(config.http.fastPath && { fast: fastPath(service, middleware, busiest) }),
+    ...(config.http.fastPath && { fast: fastPath(service, middleware, fastRoutes) }),
   };
 }
 
@@ -105,8 +105,8 @@ function koa(
   for (const router of routers) app.use(router.routes());
   app.use((ctx: Context) => noRoute(ctx, otherRoutes));
   app.on('error', (error: NodeJS.ErrnoException) => {
-    // A failed system call or a stream that its reader left: the connection broke. Anything else is
-    // a bug.
+    // A failed system call, or a stream closed by its reader, means that the connection broke.
+    // Anything else is a bug.
     const isBroken = error.syscall !== undefined || error.code === 'ERR_STREAM_PREMATURE_CLOSE';
     logger[isBroken ? 'debug' : 'error']({ err: error }, 'an HTTP answer could not be written');
   });
@@ -130,17 +130,17 @@ export interface RpcRouteOptions {
   readonly gate?: PeerGate;
 }
 
-/** A longer call is answered 413. */
+/** A larger call is answered with 413. */
 const BODY_BYTES_MAX = 32 * 1024 * 1024;
 
-/** `POST /rpc`. Faults in the body are answered by JSON-RPC with 200, others by an HTTP error. */
+/** `POST /rpc`. Errors in the body get a JSON-RPC error with status 200, others an HTTP error. */
 function rpcRoute({ endpoint, gate }: RpcRouteOptions): Router<RequestState> {
   const router = new Router<RequestState>({ strict: true, sensitive: true });
   const bodies = bodyBudget();
   router.post(PATHS.rpc, async (ctx) => {
     queryOf(ctx, params.none);
-    const lacking = gate?.(ctx.req);
-    if (lacking !== undefined) throw unauthenticated(`the call has no ${lacking}`);
+    const missing = gate?.(ctx.req);
+    if (missing !== undefined) throw unauthenticated(`the call has no ${missing}`);
     const answer = await endpoint(await readBody(ctx.req, BODY_BYTES_MAX, bodies));
     if (answer === undefined) ctx.status = 204;
     else answerBody(ctx, 200, answer);

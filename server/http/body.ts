@@ -6,8 +6,8 @@ import type { Readable } from 'node:stream';
 import { isTree } from '../../configs/tree.js';
 import { duplicateName, hasMoreParts, nestsDeeper } from '../common/json-scan.js';
 import { ServiceError } from '../service/service.js';
-import type { WholeRequest } from './context.js';
-import { ClientGone, shownName } from './errors.js';
+import type { BufferedRequest } from './context.js';
+import { ClientGone, displayName } from './errors.js';
 
 /**
  * After a refusal, up to this much of the body is read and dropped, so that the client gets to read
@@ -37,7 +37,7 @@ export function isOctetStream(request: Pick<IncomingMessage, 'headers'>): boolea
   return type !== undefined && /^\s*application\/octet-stream\s*(?:;|$)/i.test(type);
 }
 
-export function announcesBody(request: Pick<IncomingMessage, 'headers'>): boolean {
+export function hasBody(request: Pick<IncomingMessage, 'headers'>): boolean {
   const length = request.headers['content-length'];
   return request.headers['transfer-encoding'] !== undefined || (length !== undefined && Number(length) > 0);
 }
@@ -48,7 +48,7 @@ export function announcesBody(request: Pick<IncomingMessage, 'headers'>): boolea
  * `ClientGone` if the connection breaks. The server's `requestTimeout` limits the time.
  */
 export async function readBody(
-  request: IncomingMessage | WholeRequest,
+  request: IncomingMessage | BufferedRequest,
   bytesMax: number,
   budget: BodyBudget,
 ): Promise<Buffer> {
@@ -66,11 +66,11 @@ export async function readBody(
     drain(request);
     throw tooLarge(bytesMax);
   }
-  return collect(request, bytesMax, budget, announced);
+  return readStream(request, bytesMax, budget, announced);
 }
 
-/** As `readBody`, of any stream. */
-export function collect(
+/** Like `readBody`, for any stream. */
+export function readStream(
   request: Readable,
   bytesMax: number,
   budget: BodyBudget,
@@ -92,7 +92,7 @@ export function collect(
       else if (start === 0) held = chunk;
       else {
         if (byteCount > held.length) {
-          // Memory that is not written to takes none, so a slow client does not hold it all.
+          // Untouched pages use no memory, so a slow client doesn't occupy the whole buffer.
           const larger = Buffer.allocUnsafeSlow(Math.max(announced, Math.min(2 * byteCount, bytesMax)));
           held.copy(larger);
           held = larger;
@@ -101,26 +101,26 @@ export function collect(
       }
     };
     const refuse = (refusal: Error): void => {
-      leave();
+      release();
       drain(request);
       reject(refusal);
     };
     const onEnd = (): void => {
       resolve(held.subarray(0, byteCount));
-      leave();
+      release();
     };
-    const onGone = (): void => {
-      leave();
+    const onClose = (): void => {
+      release();
       reject(new ClientGone('the connection broke while the body was read'));
     };
     /** Also called for an error after the end. */
-    const leave = (): void => {
+    const release = (): void => {
       budget.heldBytes -= byteCount;
       byteCount = 0;
-      request.off('data', onData).off('end', onEnd).off('close', onGone);
+      request.off('data', onData).off('end', onEnd).off('close', onClose);
     };
-    // The listener of 'error' stays: without one, an error would end the process.
-    request.on('data', onData).on('end', onEnd).on('close', onGone).on('error', onGone);
+    // The 'error' listener stays: without one, an error would end the process.
+    request.on('data', onData).on('end', onEnd).on('close', onClose).on('error', onClose);
   });
 }
 
@@ -134,8 +134,8 @@ function drain(request: Readable): void {
 }
 
 /**
- * Waits for the rest of an unread body if the connection closes after the answer. Closed while the
- * client still sends, it would be reset, and the answer lost (RFC 9112 §9.6).
+ * Waits for the rest of an unread body if the connection closes after the answer. Closing it while
+ * the client is still sending would reset it, and lose the answer (RFC 9112 §9.6).
  */
 export async function drainBeforeClose(request: IncomingMessage, response: ServerResponse): Promise<void> {
   if (response.shouldKeepAlive || request.complete || request.destroyed) return;
@@ -149,7 +149,7 @@ function tooLarge(bytesMax: number): ServiceError {
   });
 }
 
-/** Nested levels: far more than any valid body has, far fewer than what makes a parser slow. */
+/** Far more levels than any valid body has, and far fewer than would slow down the parser. */
 const JSON_LEVELS_MAX = 32;
 
 /**
@@ -174,9 +174,9 @@ export function parseJsonObject(body: Buffer, partsMax = JSON_PARTS_MAX): JsonOb
   if (nestsDeeper(text, JSON_LEVELS_MAX))
     throw badJson(`the body nests deeper than ${JSON_LEVELS_MAX} levels`);
   const parsed = parse(text);
-  const twice = duplicateName(text);
-  if (twice !== undefined) {
-    const name = shownName(twice);
+  const duplicate = duplicateName(text);
+  if (duplicate !== undefined) {
+    const name = displayName(duplicate);
     throw new ServiceError('bad-json', `${name} is given more than once in one object`, { field: name });
   }
   if (!isTree(parsed)) throw badJson('the body must be a JSON object');

@@ -13,19 +13,19 @@ export interface RequestState {
   revision: number | undefined;
   /** The store, restricted to what this client may do. */
   service: JudgedService;
-  /** The client, if it had to show who it is. */
+  /** The client, if it had to authenticate. */
   principal?: Principal | undefined;
 }
 
 export type Context = ParameterizedContext<RequestState> & {
   /** The variable parts of the path, as the router found them. */
   readonly captures?: readonly string[];
-  /** What the routers have for this path, with any method. */
+  /** The routes that match this path, with any method. */
   readonly matched?: readonly { readonly methods: readonly string[] }[];
 };
 
 /** Stands in for an `IncomingMessage` whose body has already been read. */
-export interface WholeRequest {
+export interface BufferedRequest {
   readonly method: string;
   readonly url: string;
   /** By lower-case name. */
@@ -35,16 +35,16 @@ export interface WholeRequest {
 }
 
 /**
- * The part of Koa's context that the routes of the fast path need, which the fast path implements
- * as well.
+ * The part of Koa's context that the middleware and the most frequent routes use. The fast path
+ * implements it as well.
  */
 export interface Exchange {
-  readonly req: IncomingMessage | WholeRequest;
+  readonly req: IncomingMessage | BufferedRequest;
   /** `http` or `https`. */
   readonly protocol: string;
   readonly state: RequestState;
   status: number;
-  /** All of the text, or all of the bytes. */
+  /** A string, a Buffer or an array of Buffers; with Koa, also a stream. */
   body: unknown;
   /** Sets a header of the answer. */
   set(name: string, value: string): void;

@@ -1,19 +1,19 @@
-/** Refused requests, and the answer to any failure. */
+/** Errors for refused requests, and the problem document for any error. */
 
 import { type LeaderHint, type Problem, problemOf } from '../../api/errors.js';
 import { ServiceError } from '../service/service.js';
 
 /**
- * A 400 for one field. `fault` continues a sentence that begins with the field ("must be a
+ * A 400 for one field. `reason` continues a sentence that begins with the field ("must be a
  * string").
  */
-export function badField(field: string, fault: string): ServiceError {
-  const name = shownName(field);
-  return new ServiceError('bad-request', `${name} ${fault}`, { field: name });
+export function badField(field: string, reason: string): ServiceError {
+  const name = displayName(field);
+  return new ServiceError('bad-request', `${name} ${reason}`, { field: name });
 }
 
-/** The name of a field as clients may have chosen it, short enough for a message. */
-export function shownName(name: string): string {
+/** Shortens a field name, which the client may have chosen, for use in a message. */
+export function displayName(name: string): string {
   return name.slice(0, 100).toWellFormed();
 }
 
@@ -29,17 +29,17 @@ export function unauthenticated(detail: string, error?: 'invalid_token'): Servic
   });
 }
 
-/** Runs `work`; an error about a field becomes one about that part of `field`. */
-export function within<T>(field: string, work: () => T): T {
+/** Runs `work`, and prefixes the field in its error with `field`, as in `ops.3.key`. */
+export function withinField<T>(field: string, work: () => T): T {
   try {
     return work();
   } catch (error) {
-    throw faultWithin(field, error);
+    throw errorWithinField(field, error);
   }
 }
 
-/** As `within`, for an error that was caught. Throws any error that isn't a `ServiceError`. */
-export function faultWithin(field: string, error: unknown): ServiceError {
+/** Like `withinField`, for a caught error. Rethrows anything but a `ServiceError`. */
+export function errorWithinField(field: string, error: unknown): ServiceError {
   if (!(error instanceof ServiceError)) throw error;
   const inner = error.details.field;
   return new ServiceError(error.code, `${field}: ${error.message}`, {
@@ -56,10 +56,10 @@ export class ClientGone extends Error {
 const RETRY_AFTER_SECONDS = 1;
 
 /**
- * The answer to a failure, and its headers `Retry-After`, `Allow` and `WWW-Authenticate`. An
- * unexpected error is `internal`; its message stays in the log.
+ * The problem document for an error, and its headers `Retry-After`, `Allow` and `WWW-Authenticate`.
+ * An unexpected error becomes `internal`; its message stays in the log.
  */
-export function answerTo(
+export function problemFor(
   error: unknown,
   requestId: string,
   leader: LeaderHint | undefined,

@@ -14,10 +14,10 @@ import { type Service, ServiceError } from '../service/service.js';
 import { accessCheck } from './guards/access.js';
 import type { Exchange } from './context.js';
 import { crossSiteCheck } from './guards/cross-site.js';
-import { ClientGone, answerTo, badField } from './errors.js';
+import { ClientGone, problemFor, badField } from './errors.js';
 import { parseTarget } from './target.js';
 
-export interface MiddlewareOptions {
+interface MiddlewareOptions {
   readonly service: Service;
   readonly config: Config;
   readonly logger: Logger;
@@ -60,7 +60,7 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
         // A stream, such as a watch, is cut off when the rights of its client change.
         const { socket } = req;
         if (authenticator !== undefined && ctx.body instanceof Readable && 'destroy' in socket) {
-          const unsubscribe = authenticator.follow(req, state.principal, () => socket.destroy());
+          const unsubscribe = authenticator.onRightsChange(req, state.principal, () => socket.destroy());
           ctx.body.once('close', unsubscribe);
         }
       }
@@ -79,18 +79,17 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
   };
 }
 
-/** `host[:port]` as RFC 3986 has it; it may be empty. */
+/** `host[:port]` as in RFC 3986; it may be empty. */
 const HOST = /^(?:\[[0-9a-z:.%_~-]+\]|[\w.~!$&'()*+,;=%-]*)(?::\d*)?$/i;
 
-/** Headers of which node:http drops all but the first. */
+/** Headers whose duplicates node:http silently drops. */
 const SINGLE = ['Host', 'Authorization', 'Content-Type'];
 
 /** Refuses what node:http accepts against RFC 9110 and RFC 9112. */
 function checkHeaders(req: Exchange['req']): void {
   const { host, 'transfer-encoding': coding, 'content-range': range } = req.headers;
   if ('rawHeaders' in req) checkSingle(req);
-  if (host !== undefined && !HOST.test(host))
-    throw badField('Host', 'must be a host, and a port if there is one');
+  if (host !== undefined && !HOST.test(host)) throw badField('Host', 'must be a host with an optional port');
   if (coding !== undefined && coding.trim().toLowerCase() !== 'chunked') {
     const detail = 'chunked is the only transfer coding here; send the body as it is';
     throw new ServiceError('not-implemented', detail, { field: 'Transfer-Encoding' });
@@ -111,7 +110,7 @@ function checkSingle({ headers, headersDistinct, httpVersion }: IncomingMessage)
 /** Answers with a problem document. */
 function answerError(ctx: Exchange, error: unknown, service: Service, logger: Logger): void {
   const { requestId } = ctx.state;
-  const { problem, headers } = answerTo(error, requestId, service.leader());
+  const { problem, headers } = problemFor(error, requestId, service.leader());
   if (problem.code === 'internal') {
     const { method, url } = ctx.req;
     logger.error({ err: error, requestId, method, url }, 'a request failed unexpectedly');
@@ -137,13 +136,13 @@ export function setNodeHeaders(
   if (membersIndex !== undefined) ctx.set(HEADERS.members, String(membersIndex));
 }
 
-const SANE_ID = /^[\w.:/+=@-]{1,128}$/;
+const VALID_ID = /^[\w.:/+=@-]{1,128}$/;
 const PROCESS_ID = randomBytes(6).toString('hex');
 let requestCount = 0;
 
 /** The client's `X-Request-Id` if it is short and printable, else a new one. */
 export function requestIdOf(given?: string | string[]): string {
-  if (typeof given === 'string' && SANE_ID.test(given)) return given;
+  if (typeof given === 'string' && VALID_ID.test(given)) return given;
   requestCount += 1;
   return `${PROCESS_ID}-${requestCount.toString(36)}`;
 }

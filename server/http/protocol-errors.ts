@@ -3,7 +3,7 @@
 import { STATUS_CODES } from 'node:http';
 import { PROBLEM_TYPE } from '../../api/errors.js';
 import { type Service, ServiceError } from '../service/service.js';
-import { answerTo, badField } from './errors.js';
+import { problemFor, badField } from './errors.js';
 import { requestIdOf, setNodeHeaders } from './middleware.js';
 import { NOT_ASCII } from './target.js';
 
@@ -12,7 +12,7 @@ export const HEADER_BYTES_MAX = 16 * 1024;
 /** The complete HTTP response for an error code of node:http. */
 export function malformedAnswer(code: string | undefined, service: Service): string {
   const requestId = requestIdOf();
-  const { problem } = answerTo(refusalOf(code), requestId, service.leader());
+  const { problem } = problemFor(refusalOf(code), requestId, service.leader());
   const body = JSON.stringify(problem);
   let head = `HTTP/1.1 ${problem.status} ${STATUS_CODES[problem.status] ?? ''}\r\n`;
   const set = (name: string, value: string): void => void (head += `${name}: ${value}\r\n`);

@@ -66,7 +66,7 @@ export function createHttpServer(options: HttpServerOptions) {
   const server = boundedServer({ ...options, limits });
   const connected = tls === undefined ? 'connection' : 'secureConnection';
   const [listen] = server.listeners(connected);
-  const readByNode = (socket: Duplex): void => {
+  const handOver = (socket: Duplex): void => {
     if (listen !== undefined) Reflect.apply(listen, server, [socket]);
   };
   const connections = new Map<Duplex, Connection>();
@@ -77,7 +77,7 @@ export function createHttpServer(options: HttpServerOptions) {
     if (!server.listening) response.setHeader('Connection', 'close');
     const connection = connections.get(request.socket) ?? new Connection();
     connections.set(request.socket, connection);
-    connection.take(response, () => {
+    connection.enqueue(response, () => {
       void beginInTurn(() => {
         // If the client has disconnected, its body would never end.
         if (!response.destroyed) listener(request, response);
@@ -91,13 +91,17 @@ export function createHttpServer(options: HttpServerOptions) {
         // The upgrade handler closes it.
         connections.delete(socket);
         upgrade.upgrade(request, socket, head);
-      } else declineUpgrade(request, socket, head, connections.get(socket)?.response, readByNode);
+      } else declineUpgrade(request, socket, head, connections.get(socket)?.response, handOver);
     });
 
   server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
     if (socket.writableEnded) return;
     logger.debug({ err: error }, 'malformed HTTP request');
-    if (error.code === 'ECONNRESET' || !socket.writable || connections.get(socket)?.isAwaited === true) {
+    if (
+      error.code === 'ECONNRESET' ||
+      !socket.writable ||
+      connections.get(socket)?.isAnswerPending === true
+    ) {
       socket.destroy();
       return;
     }
@@ -130,7 +134,7 @@ function declineUpgrade(
   socket: Duplex,
   rest: Buffer,
   earlier: ServerResponse | undefined,
-  readByNode: (socket: Duplex) => void,
+  handOver: (socket: Duplex) => void,
 ): void {
   let head = `${method} ${url} HTTP/${httpVersion}\r\n`;
   for (let at = 0; at < rawHeaders.length; at += 2) {
@@ -146,7 +150,7 @@ function declineUpgrade(
     // node:http leaves these behind.
     socket.removeAllListeners('pause').removeAllListeners('resume');
     socket.unshift(Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), rest]));
-    readByNode(socket);
+    handOver(socket);
     socket.resume();
   };
   if (earlier === undefined || earlier.closed) readAgain();
@@ -163,7 +167,7 @@ export function secureContext(tls: NodeTls): SecureContextOptions {
 
 function boundedServer({ limits, tls, alpnProtocols, upgrade }: HttpServerOptions): Server | TlsServer {
   const { requestTimeoutMs, headersTimeoutMs, keepAliveTimeoutMs, connectionsMax } = limits;
-  const bounds = {
+  const settings = {
     maxHeaderSize: HEADER_BYTES_MAX,
     requestTimeout: requestTimeoutMs,
     headersTimeout: headersTimeoutMs,
@@ -171,16 +175,16 @@ function boundedServer({ limits, tls, alpnProtocols, upgrade }: HttpServerOption
     connectionsCheckingInterval: Math.max(20, Math.min(1000, Math.floor(headersTimeoutMs / 4))),
     // The application answers a missing `Host` itself, with a problem document.
     requireHostHeader: false,
-    // Newer releases of Node.js ignore other offers by this; for older ones see `declineUpgrade`.
+    // Lets newer releases of Node.js ignore other upgrades; for older ones see `declineUpgrade`.
     ...(upgrade !== undefined && {
       shouldUpgradeCallback: ({ headers }: IncomingMessage) => upgrade.accepts(headers.upgrade ?? ''),
     }),
   };
   const server =
     tls === undefined
-      ? createServer(bounds)
+      ? createServer(settings)
       : createTlsServer({
-          ...bounds,
+          ...settings,
           ...secureContext(tls),
           ...(alpnProtocols !== undefined && { ALPNProtocols: alpnProtocols }),
           handshakeTimeout: headersTimeoutMs,
@@ -223,7 +227,7 @@ function stop(
       else if (!isAnySending) server.closeIdleConnections();
       if (connections.size + open.size > 0) return;
       clearInterval(poll);
-      // Ends its regular check of connections, too, which would keep the whole node in memory.
+      // Also stops its periodic check of connections, which would keep the whole node in memory.
       server.close();
       resolve();
     }, 20);
@@ -233,7 +237,7 @@ function stop(
 /** Concurrent reads of one connection. */
 const READS_MAX = 32;
 
-interface Waiting {
+interface QueuedRequest {
   readonly isRead: boolean;
   readonly response: ServerResponse;
   readonly answer: () => void;
@@ -241,30 +245,30 @@ interface Waiting {
 
 /**
  * A connection that node:http reads. Queues pipelined requests: a thousand that arrive in one
- * packet must not block the event loop. Reads run side by side; anything else runs alone, so that
- * requests take effect in their order (RFC 9112 §9.3.2).
+ * packet must not block the event loop. Reads run concurrently; anything else runs alone, so that
+ * requests take effect in order (RFC 9112 §9.3.2).
  */
 class Connection {
-  /** Of the latest request. */
+  /** The response to the latest request. */
   response: ServerResponse | undefined;
   /** A request has arrived before the answer to an earlier one. */
   #isPipelined = false;
   /** Bounded by one read of the socket: node:http stops reading while many answers are due. */
-  readonly #waiting: Waiting[] = [];
-  #answering = 0;
+  readonly #waiting: QueuedRequest[] = [];
+  #activeCount = 0;
   #isWriting = false;
 
   /**
-   * True when a complete request may still get an answer. A refusal written now would be taken for
-   * that answer, and would say `not-applied` of a write that may be applied.
+   * True while a complete request may still get an answer. A refusal written now would be mistaken
+   * for that answer, and would report `not-applied` for a write that may be applied.
    */
-  get isAwaited(): boolean {
+  get isAnswerPending(): boolean {
     if (this.#isPipelined || this.response === undefined) return this.#isPipelined;
     const { writableEnded, headersSent, req } = this.response;
     return !writableEnded && (req.complete || headersSent);
   }
 
-  take(response: ServerResponse, answer: () => void): void {
+  enqueue(response: ServerResponse, answer: () => void): void {
     this.#isPipelined ||= this.response?.writableEnded === false;
     this.response = response;
     const { method } = response.req;
@@ -275,17 +279,17 @@ class Connection {
   #begin(): void {
     for (let [next] = this.#waiting; next !== undefined && this.#mayBegin(next); [next] = this.#waiting) {
       this.#waiting.shift();
-      this.#answering += 1;
+      this.#activeCount += 1;
       this.#isWriting = !next.isRead;
       next.response.once('close', () => {
-        this.#answering -= 1;
+        this.#activeCount -= 1;
         if (this.#waiting.length > 0) setImmediate(() => this.#begin());
       });
       next.answer();
     }
   }
 
-  #mayBegin({ isRead }: Waiting): boolean {
-    return this.#answering === 0 || (isRead && !this.#isWriting && this.#answering < READS_MAX);
+  #mayBegin({ isRead }: QueuedRequest): boolean {
+    return this.#activeCount === 0 || (isRead && !this.#isWriting && this.#activeCount < READS_MAX);
   }
 }

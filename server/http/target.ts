@@ -18,17 +18,17 @@ export const NOT_ASCII = 'may hold ASCII only; the rest must be percent-escaped'
  * without a clear path: rights are checked by path, and the router must not see another one.
  */
 export function parseTarget(url: string): Target {
-  // Later releases of Node.js 20 refuse these bytes before.
+  // Later releases of Node.js 20 already refuse these bytes in the parser.
   if (/[\u0080-\uffff]/.test(url)) throw badField('path', NOT_ASCII);
   let text = url;
   if (!text.startsWith('/')) text = text.replace(/^https?:\/\/[^/?#]*/i, '');
   if (text === '' || text.startsWith('?')) text = `/${text}`;
   if (!text.startsWith('/') && text !== '*') throw badField('path', 'must begin with a "/"');
   if (text.includes('#')) throw badField('path', 'must not hold a "#"; escape it as %23');
-  const mark = text.indexOf('?');
-  return mark < 0
+  const queryAt = text.indexOf('?');
+  return queryAt < 0
     ? { path: text, query: undefined }
-    : { path: text.slice(0, mark), query: text.slice(mark + 1) };
+    : { path: text.slice(0, queryAt), query: text.slice(queryAt + 1) };
 }
 
 /** @param field the field to name in the error */
@@ -49,7 +49,7 @@ export function parseParams(query = ''): Readonly<Record<string, string>> {
     const equals = part.indexOf('=');
     const name = formDecode(equals < 0 ? part : part.slice(0, equals), 'query');
     if (Object.hasOwn(params, name)) throw badField(name, 'is given more than once');
-    // `__proto__`, for one.
+    // An inherited name, such as `__proto__`.
     if (name in params) throw badField(name, 'is unknown here');
     params[name] = equals < 0 ? '' : formDecode(part.slice(equals + 1), name);
   }

@@ -1,33 +1,33 @@
 /**
- * Spreads work on long texts over several turns of the event loop. Clients choose the length, and a
- * leader that blocks for an election timeout is replaced.
+ * Spreads work on large payloads over several turns of the event loop. Clients choose the size, and
+ * a leader that blocks for an election timeout is replaced.
  */
 
 /** A turn starts no more of this work after this time. */
 const TURN_MS_MAX = 10;
-/** Shorter texts are handled at once. */
-const LONG_BYTES = 64 * 1024;
+/** Smaller payloads are handled at once. */
+const LARGE_BYTES = 64 * 1024;
 
-/** For long texts. */
+/** For work on large payloads. */
 export const inTurn = turnQueue();
 
 /**
  * For starting requests and connections, many of which may arrive at once. A queue of its own, so
- * that short requests don't wait for long texts.
+ * that small requests don't wait for large payloads.
  */
 export const beginInTurn = turnQueue();
 
 /** Whether this many bytes or characters are to be handled with `inTurn`. */
-export function isLong(length: number): boolean {
-  return length > LONG_BYTES;
+export function isLarge(length: number): boolean {
+  return length > LARGE_BYTES;
 }
 
-/** Runs the work on a text of this length: now, or with `inTurn` if it is long. */
-export function ifLongInTurn<T>(length: number, work: () => T): T | Promise<T> {
-  return isLong(length) ? inTurn(work) : work();
+/** Runs the work on a payload of this length: now, or with `inTurn` if it is large. */
+export function inTurnIfLarge<T>(length: number, work: () => T): T | Promise<T> {
+  return isLarge(length) ? inTurn(work) : work();
 }
 
-/** Runs work now, or in a later turn if this one has used up its time; in order. */
+/** A queue that runs work in order: now, or in a later turn if this one has used up its time. */
 function turnQueue() {
   const waiting: (() => void)[] = [];
   /** The end of this turn's time; undefined before its first work. */
@@ -62,18 +62,18 @@ function turnQueue() {
 }
 
 /** Characters that are serialized at a time. */
-const PIECE_CHARS = 64 * 1024;
+const CHUNK_CHARS = 64 * 1024;
 
 /**
- * As `JSON.stringify(make())`, over several turns. Any iterable becomes an array, whose elements
- * are requested one by one.
+ * Like `JSON.stringify(build())`, but over several turns. Any iterable becomes an array, whose
+ * elements are requested one by one.
  */
-export async function jsonInTurns(make: () => object | string): Promise<Buffer> {
-  const texts = textsOf(await inTurn(make));
-  const pieces: Buffer[] = [];
-  const nextPiece = (): Buffer => {
+export async function jsonInTurns(build: () => object | string): Promise<Buffer> {
+  const texts = textsOf(await inTurn(build));
+  const chunks: Buffer[] = [];
+  const nextChunk = (): Buffer => {
     let text = '';
-    while (text.length < PIECE_CHARS) {
+    while (text.length < CHUNK_CHARS) {
       const next = texts.next();
       if (next.done === true) break;
       text += next.value;
@@ -81,25 +81,25 @@ export async function jsonInTurns(make: () => object | string): Promise<Buffer> 
     return Buffer.from(text);
   };
   for (;;) {
-    const piece = await inTurn(nextPiece);
-    if (piece.length === 0) break;
-    pieces.push(piece);
+    const chunk = await inTurn(nextChunk);
+    if (chunk.length === 0) break;
+    chunks.push(chunk);
   }
-  const json = Buffer.allocUnsafeSlow(pieces.reduce((sum, piece) => sum + piece.length, 0));
+  const json = Buffer.allocUnsafeSlow(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
   let at = 0;
-  for (const piece of pieces) {
-    await inTurn(() => json.set(piece, at));
-    at += piece.length;
+  for (const chunk of chunks) {
+    await inTurn(() => json.set(chunk, at));
+    at += chunk.length;
   }
   return json;
 }
 
 function* textsOf(value: unknown): Generator<string, void> {
-  if (typeof value === 'string' && value.length > PIECE_CHARS) {
+  if (typeof value === 'string' && value.length > CHUNK_CHARS) {
     yield '"';
     // A surrogate pair that is cut in two is escaped, which decodes to the same character.
-    for (let at = 0; at < value.length; at += PIECE_CHARS)
-      yield JSON.stringify(value.slice(at, at + PIECE_CHARS)).slice(1, -1);
+    for (let at = 0; at < value.length; at += CHUNK_CHARS)
+      yield JSON.stringify(value.slice(at, at + CHUNK_CHARS)).slice(1, -1);
     yield '"';
   } else if (typeof value !== 'object' || value === null) {
     yield JSON.stringify(value);

@@ -10,7 +10,7 @@ import { connect, createServer } from 'node:net';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** By name: each takes a client of its own, of a store that has none of its keys. */
+/** The tests by name. Each gets its own client, and a store that has none of its keys. */
 const CHECKS = {
   async 'put, get, delete'(client) {
     await client.put('a').value('1');
@@ -73,13 +73,13 @@ const CHECKS = {
     const lease = client.lease(2);
     const id = await lease.grant();
     await client.put('over').value('1').lease(id);
-    // The client keeps it alive as long as it has it.
+    // The client keeps the lease alive while it holds it.
     assert.equal(await client.get('over'), '1');
     await lease.revoke();
     await assert.rejects(async () => client.put('over').value('1').lease(id), /lease not found/);
   },
 
-  async 'a watch tells of puts and deletes, and resumes at a revision'(client) {
+  async 'a watch reports puts and deletes, and resumes at a revision'(client) {
     const seen = [];
     const note = (kind) => (kv) => void seen.push(`${kind} ${kv.key.toString()} ${kv.value.toString()}`);
     const watcher = await client.watch().prefix('w/').create();
@@ -107,10 +107,10 @@ const CHECKS = {
 
   async 'a watch misses nothing while its connection is lost'(client) {
     const proxy = await startProxy(hosts[0]);
-    const behind = new Etcd3({ hosts: proxy.address });
+    const proxied = new Etcd3({ hosts: proxy.address });
     try {
       const seen = [];
-      const watcher = await behind.watch().key('r').create();
+      const watcher = await proxied.watch().key('r').create();
       watcher.on('put', (kv) => void seen.push(kv.value.toString()));
       await client.put('r').value('1');
       await until(() => seen.length === 1);
@@ -120,7 +120,7 @@ const CHECKS = {
       await until(() => seen.length === 3);
       assert.deepEqual(seen, ['1', '2', '3']);
     } finally {
-      behind.close();
+      proxied.close();
       proxy.stop();
     }
   },

@@ -29,7 +29,7 @@ async function outputs(product: Product, lists: readonly (readonly [string, read
   }
 }
 
-/** What stands on one side alone, with the command that it belongs to. */
+/** The output of the commands for which the two sides differ. */
 function differences(theirs: readonly string[], ours: readonly string[]): readonly string[] {
   const commands = (lines: readonly string[]): string[][] => {
     const parts: string[][] = [];

@@ -7,37 +7,37 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 
 /**
- * A command of etcdctl, as one types it; `<lease>` stands for the one that was granted last,
- * `<revision>` for that of the last write or read of keys in JSON.
+ * A command of etcdctl, as one types it. `<lease>` stands for the lease that was granted last,
+ * `<revision>` for the revision in the last JSON output.
  */
 export interface Step {
   readonly args: readonly string[];
   readonly input?: string;
   /**
-   * It goes on until it has printed so many lines; what is done meanwhile, once it has begun.
+   * The command is stopped after this many lines; the steps of `meanwhile` run once it has started.
    */
   readonly until?: number;
   readonly meanwhile?: readonly Step[];
 }
 
-/** Its version; undefined where it is not installed. */
+/** The version of etcdctl; undefined if it is not installed. */
 export function etcdctlVersion(): string | undefined {
   const { stdout, error } = spawnSync('etcdctl', ['version'], { encoding: 'utf8' });
   return error === undefined ? /etcdctl version: (\S+)/.exec(stdout)?.[1] : undefined;
 }
 
 const STEP_MS_MAX = 90_000;
-/** A watch or an election has begun by then; there is no output that would tell. */
-const BEGUN_MS = 1500;
+/** A watch or an election has started by then; no output confirms it. */
+const STARTUP_MS = 1500;
 
-/** Where it writes files: it renames them over whatever has their name. */
+/** The working directory of etcdctl, which overwrites existing files. */
 const directory = mkdtempSync(path.join(tmpdir(), 'quorumkv-etcdctl-'));
 process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
 
 let lastLease = '';
 let lastRevision = '';
 
-/** What it prints, with its exit code; its log, which tells of retries, is left out. */
+/** The output and exit code of a step, without the log of etcdctl, which reports retries. */
 export async function run(endpoints: readonly string[], step: Step): Promise<readonly string[]> {
   const args = step.args.map((arg) => arg.replace('<lease>', lastLease).replace('<revision>', lastRevision));
   const child = spawn('etcdctl', ['--endpoints', endpoints.join(','), ...args], {
@@ -56,7 +56,7 @@ export async function run(endpoints: readonly string[], step: Step): Promise<rea
   const ended = once(child, 'close');
   const others: string[] = [];
   if (step.meanwhile !== undefined) {
-    await new Promise((resolve) => setTimeout(resolve, BEGUN_MS));
+    await new Promise((resolve) => setTimeout(resolve, STARTUP_MS));
     for (const one of step.meanwhile) others.push(...(await run(endpoints, one)));
   }
   const [code] = (await ended) as [number | null];
@@ -71,14 +71,14 @@ export async function run(endpoints: readonly string[], step: Step): Promise<rea
 const REVISION = /(revision"?|Revision" :|revision\s)([: ]*)(\d+)/gi;
 
 /**
- * Two products number their revisions, members and leases in their own way: a revision becomes its
- * place among all that were printed, an id the place where it was first seen.
+ * The two products number revisions, members and leases differently. A revision is replaced by its
+ * rank among all printed ones, an id by the order of its first appearance.
  */
 export function comparable(lines: readonly string[], addresses: readonly string[]): readonly string[] {
   const revisions = new Set<number>();
   for (const line of lines)
     for (const [, , , digits] of line.matchAll(REVISION)) revisions.add(Number(digits));
-  const places = new Map([...revisions].sort((a, b) => a - b).map((revision, at) => [revision, at]));
+  const ranks = new Map([...revisions].sort((a, b) => a - b).map((revision, at) => [revision, at]));
   const ids = new Map<string, string>();
   const idOf = (digits: string): string => {
     // Some are printed with leading zeros.
@@ -91,7 +91,7 @@ export function comparable(lines: readonly string[], addresses: readonly string[
     let text = line.replace(
       REVISION,
       (_, name: string, space: string, digits: string) =>
-        `${name}${space}r${places.get(Number(digits)) ?? ''}`,
+        `${name}${space}r${ranks.get(Number(digits)) ?? ''}`,
     );
     for (const [address, name] of addressOf) text = text.replaceAll(address, name);
     return text

@@ -105,9 +105,9 @@ async function roleOf({ rest }: Database): Promise<string | undefined> {
   }
 }
 
-async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
+async function until(what: string, condition: () => Promise<boolean>): Promise<void> {
   const sinceMs = performance.now();
-  while (!(await isSo())) {
+  while (!(await condition())) {
     if (performance.now() - sinceMs > STEP_MS_MAX)
       throw new Error(`not within ${STEP_MS_MAX / 1000} s: ${what}`);
     await delay(POLL_MS);
@@ -125,7 +125,7 @@ function sql({ postgres }: Database, text: string): string {
 }
 
 /** Repeats it until the database accepts writes. */
-async function written(database: Database, text: string): Promise<void> {
+async function write(database: Database, text: string): Promise<void> {
   await until(`${database.name} takes writes`, () => {
     try {
       sql(database, text);
@@ -189,7 +189,7 @@ async function main(): Promise<void> {
     }
     const [one, two] = databases as [Database, Database];
     await until('two is its standby', async () => (await roleOf(two)) === 'replica');
-    await written(one, 'create table if not exists kept (n int); insert into kept values (1)');
+    await write(one, 'create table if not exists kept (n int); insert into kept values (1)');
     await until('the standby has what was written', () =>
       Promise.resolve(sql(two, "select count(*) from pg_class where relname = 'kept'") === '1'),
     );
@@ -197,7 +197,7 @@ async function main(): Promise<void> {
     say('the primary is killed');
     kill(one);
     await until('two is the primary', async () => isPrimary(await roleOf(two)));
-    await written(two, 'insert into kept values (2)');
+    await write(two, 'insert into kept values (2)');
     one.process = start(one);
     await until('one is its standby', async () => (await roleOf(one)) === 'replica');
 

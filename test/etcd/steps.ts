@@ -1,4 +1,4 @@
-/** What etcdctl is asked to do on etcd and on quorumkv; a list is done in order, on one cluster. */
+/** The etcdctl commands to run on etcd and on quorumkv; each list runs in order, on one cluster. */
 
 import type { Step } from './etcdctl.js';
 
@@ -166,7 +166,7 @@ const USERS: readonly Step[] = [
 /** Takes a minute on each. */
 const PERFORMANCE: readonly Step[] = [of('check perf')];
 
-/** Those that take long are only run when asked for. */
+/** The slow lists only run on request. */
 export const LONG_LISTS: readonly string[] = ['performance'];
 
 export const LISTS: Readonly<Record<string, readonly Step[]>> = {

@@ -1,10 +1,10 @@
 import test from 'ava';
 import { startCluster } from '../integration/cluster.js';
-import { FUZZED, fuzz } from './fuzz.js';
+import { FUZZ_CLUSTER, fuzz } from './fuzz.js';
 
 test('thousands of random requests: no 500, no crash, no refused write is stored', async (t) => {
   t.timeout(120_000);
-  const cluster = await startCluster(t, FUZZED);
+  const cluster = await startCluster(t, FUZZ_CLUSTER);
   const report = await fuzz({ cluster, requests: 3000, seed: 1 });
   t.true(cluster.isRunning('n1'));
   for (const status of [200, 201, 204, 400, 403, 404, 405, 409, 412, 415])

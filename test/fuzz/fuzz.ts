@@ -1,7 +1,7 @@
 /**
- * Throws random requests at a real node, and holds it to this: no 500 and no internal error of
- * JSON-RPC, the process lives, its memory does not grow, neither its term nor its members change,
- * and nothing is stored of what it refused.
+ * Sends random requests to a real node, and checks that there is no 500 and no internal error of
+ * JSON-RPC, the process stays alive, its memory doesn't grow, neither its term nor its members
+ * change, and no refused write is stored.
  */
 
 import { Agent, request } from 'node:http';
@@ -19,13 +19,16 @@ const ANSWER_MS = 20_000;
 const IDLE_MS = 10_000;
 
 /**
- * A cluster of one, which neither members nor votes of others can come to. It does not step down
- * when it was kept from running (on a busy machine): whatever changes the term is a request.
+ * A single node, which no other member or vote can reach. It doesn't step down when a busy machine
+ * stalls it, so only a request can change its term.
  */
-export const FUZZED: ClusterOptions = { nodes: 1, raft: { loopStallTimeout: '1h', diskStallTimeout: '1h' } };
+export const FUZZ_CLUSTER: ClusterOptions = {
+  nodes: 1,
+  raft: { loopStallTimeout: '1h', diskStallTimeout: '1h' },
+};
 
 export interface FuzzOptions {
-  /** As `FUZZED`. */
+  /** Configured as `FUZZ_CLUSTER`. */
   readonly cluster: Cluster;
   readonly requests: number;
   readonly seed: number;
@@ -111,7 +114,7 @@ interface Status {
 }
 
 async function checkOne(run: Run, one: FuzzRequest, number: number, seed: number): Promise<void> {
-  const shown = (): string =>
+  const describe = (): string =>
     `request ${number} (chunk seed ${seed}): ${one.method} ${one.target} ${JSON.stringify(one.headers)} ${one.body?.toString() ?? ''}`.slice(
       0,
       2000,
@@ -121,26 +124,26 @@ async function checkOne(run: Run, one: FuzzRequest, number: number, seed: number
   try {
     answer = await exchange(run, one, token);
   } catch (error) {
-    throw new Error(`${String(error)}: ${shown()}`, { cause: error });
+    throw new Error(`${String(error)}: ${describe()}`, { cause: error });
   }
   run.byStatus[answer.status] = (run.byStatus[answer.status] ?? 0) + 1;
   if (answer.status === 500 || answer.status > 507)
-    throw new Error(`${answer.status} ${answer.text}: ${shown()}`);
+    throw new Error(`${answer.status} ${answer.text}: ${describe()}`);
   if (answer.status >= 400 && one.listener === 'http' && one.method !== 'HEAD') {
     const { outcome, code } = JSON.parse(answer.text) as { outcome?: string; code?: string };
     if (outcome === 'not-applied') run.refused.add(token);
     else if (outcome === undefined && !/^\/(?:health|readyz)/.test(one.target))
-      throw new Error(`no outcome, code ${String(code)}: ${shown()}`);
+      throw new Error(`no outcome, code ${String(code)}: ${describe()}`);
   }
-  if (one.target === '/rpc' && answer.status === 200) countRpc(run, answer.text, shown);
+  if (one.target === '/rpc' && answer.status === 200) countRpc(run, answer.text, describe);
 }
 
-function countRpc(run: Run, text: string, shown: () => string): void {
+function countRpc(run: Run, text: string, describe: () => string): void {
   const parsed: unknown = JSON.parse(text);
   for (const response of Array.isArray(parsed) ? (parsed as unknown[]) : [parsed]) {
     const code = (response as { error?: { code: number } }).error?.code ?? 'result';
     run.rpcByCode[code] = (run.rpcByCode[code] ?? 0) + 1;
-    if (code === -32603) throw new Error(`internal error: ${text}: ${shown()}`);
+    if (code === -32603) throw new Error(`internal error: ${text}: ${describe()}`);
   }
 }
 
@@ -191,7 +194,7 @@ async function memoryOf(url: string): Promise<{ resident: number; heap: number }
   return { resident: value('process_resident_memory_bytes'), heap: value('nodejs_heap_size_used_bytes') };
 }
 
-/** Who and where they are, in one line. */
+/** The ids and addresses of the members, in one line. */
 async function membersOf(url: string): Promise<string> {
   const { members } = (await (await fetch(`${url}/cluster/members`)).json()) as {
     members: { id: string; raft: string; rpc: string; http: string; voter: boolean }[];
@@ -199,7 +202,7 @@ async function membersOf(url: string): Promise<string> {
   return JSON.stringify(members.map(({ id, raft, rpc, http, voter }) => [id, raft, rpc, http, voter]));
 }
 
-/** Of all keys and values there are. */
+/** The tokens in all stored keys and values. */
 async function storedTokens(url: string): Promise<Set<string>> {
   const found = new Set<string>();
   let cursor: string | null = '';

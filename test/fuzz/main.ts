@@ -2,11 +2,11 @@
 
 import { Command, InvalidArgumentError } from 'commander';
 import { Cluster } from '../integration/cluster.js';
-import { FUZZED, fuzz } from './fuzz.js';
+import { FUZZ_CLUSTER, fuzz } from './fuzz.js';
 
 /**
- * What resident memory may grow by after the warm-up: the caches of the engine fill until then, and
- * beyond.
+ * The allowed growth of resident memory after the warm-up, since the caches of the engine keep
+ * filling.
  */
 const GROWTH_BYTES_MAX = 128 * 1024 * 1024;
 const HEAP_GROWTH_BYTES_MAX = 64 * 1024 * 1024;
@@ -21,11 +21,11 @@ function whole(text: string): number {
 async function main(): Promise<void> {
   const { requests, seed } = new Command('fuzz')
     .description('Random requests on every route and every method of JSON-RPC of a real node.')
-    .option('--requests <n>', 'so many', whole, 100_000)
+    .option('--requests <n>', 'the number of requests', whole, 100_000)
     .option('--seed <n>', 'replays a run', whole, Math.floor(Date.now() / 1000))
     .parse()
     .opts<{ requests: number; seed: number }>();
-  const cluster = await Cluster.create(FUZZED);
+  const cluster = await Cluster.create(FUZZ_CLUSTER);
   const startMs = performance.now();
   try {
     cluster.startAll();

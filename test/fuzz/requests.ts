@@ -1,6 +1,6 @@
 /**
- * Random requests: right, nearly right and nonsense, for every route of the document and every
- * method of JSON-RPC.
+ * Random requests, valid, nearly valid or nonsense, for every documented route and every JSON-RPC
+ * method.
  */
 
 import fc from 'fast-check';
@@ -11,7 +11,7 @@ import type { Operation } from '../../server/http/schema/openapi.js';
 import { OPERATIONS } from '../../server/http/routes/index.js';
 import { anyCharacter } from '../any-character.js';
 
-/** One request as it goes out; `listener`: the address that it is for. */
+/** A request, and the listener that it is sent to. */
 export interface FuzzRequest {
   readonly listener: 'http' | 'rpc' | 'raft';
   readonly method: string;
@@ -83,13 +83,13 @@ const memberIds = (names: readonly string[]): fc.Arbitrary<string> =>
     { weight: 1, arbitrary: fc.constantFrom('', '%', '%ff', '..', 'n1/promote', 'n'.repeat(65)) },
   );
 /**
- * The one node can't leave, nor become what it is; only another address for it would be a change,
- * so it is asked of others alone.
+ * The only node can't be removed or promoted, but a new address would change it, so `PATCH` only
+ * names other nodes.
  */
 const idOf = ({ method }: Operation): fc.Arbitrary<string> =>
   memberIds(method === 'patch' ? ['n9', 'other'] : ['n1', 'n9']);
 
-/** An object with some of the fields, each mostly good, and now and then one that it can't have. */
+/** An object with some of the fields, each usually valid, and sometimes an unknown one. */
 function objectOf(names: readonly string[], always: readonly string[] = []): fc.Arbitrary<unknown> {
   const shape = Object.fromEntries(names.map((name) => [name, FIELDS[name] ?? junk]));
   return mostly(
@@ -127,7 +127,7 @@ function bodyOf({ body }: Operation): fc.Arbitrary<Buffer | undefined> {
   return fc.oneof({ weight: 9, arbitrary: whole.map(toJson) }, { weight: 1, arbitrary: anyBytes });
 }
 
-/** Without which a body is refused in any case. */
+/** The fields without which a body is always refused. */
 function alwaysOf(names: readonly string[]): readonly string[] {
   if (names.includes('key')) return ['key', ...names.filter((name) => name === 'value')];
   const needed = names.filter((name) => ['value', 'id', 'raft', 'rpc', 'http'].includes(name));
@@ -235,7 +235,7 @@ function requestOf(operation: Operation): fc.Arbitrary<FuzzRequest> {
     .map(({ method, key: name, id, query, headers: given, body }) => {
       const path = operation.path.replace('{key}', () => name).replace('{id}', () => id);
       const target = `${path}${query === '' ? '' : `?${query}`}`;
-      // What is refused before it is parsed has a body, whatever its method.
+      // A refusal from the HTTP parser has a body even for HEAD.
       const sent = target.length > 8000 && method === 'HEAD' ? 'GET' : method;
       return { listener: 'http' as const, method: sent, target, headers: given, body };
     });
@@ -261,9 +261,7 @@ const RPC_METHODS = [
 ];
 const number = fc.oneof(fc.integer(), fc.constantFrom(2 ** 53, -1, 1.5, '1', null));
 
-/**
- * Params that no correct peer sends: each lacks something that a call must have, or has it wrong.
- */
+/** Params that no correct peer sends: a required field is missing or wrong in each. */
 function rpcRequest({ cluster, clusterId, id }: ClusterNames): fc.Arbitrary<FuzzRequest> {
   const identity = objectOrJunk({ id: fc.constantFrom(id, 'other'), incarnation: fc.constantFrom('x', '') });
   const params = mostly(
@@ -318,7 +316,7 @@ export interface ClusterNames {
   readonly id: string;
 }
 
-/** Nothing is wrong with it: so that there is something to be spoilt. */
+/** A valid write, so that the store has data that could be corrupted. */
 const GOOD_SET: FuzzRequest = {
   listener: 'http',
   method: 'POST',
@@ -327,7 +325,6 @@ const GOOD_SET: FuzzRequest = {
   body: Buffer.from(JSON.stringify({ key: `good${TOKEN}`, value: `v${TOKEN}` })),
 };
 
-/** Any request there is. */
 export function anyRequest(names: ClusterNames): fc.Arbitrary<FuzzRequest> {
   return fc.oneof(
     ...OPERATIONS.map((operation) => ({

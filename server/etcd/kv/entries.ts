@@ -33,14 +33,13 @@ export function revisionOfEvent({ revision, n, change }: Event): number {
 
 /** The key after the change; undefined if it was deleted. */
 export function entryOf(event: Event): StoredEntry | undefined {
-  const { kind, key, value = EMPTY, record } = event.change;
+  const { kind, key, value = new Uint8Array(), record } = event.change;
   if (kind !== 'put') return undefined;
   const entry = { key, value: bufferOf(value), revision: event.revision };
   return record === undefined ? entry : { ...entry, version: versionOfRecord(event.revision, record) };
 }
-const EMPTY = Buffer.alloc(0);
 
-/** If a condition did not hold, nothing was changed. */
+/** The etcd revision of a write, or that of the key if the condition failed. */
 export function revisionOfWrite(result: WriteResult): number {
   if (result.status === 'revision-mismatch')
     return etcdRevisionOf({ revision: result.currentRevision, commandIndex: 0 });

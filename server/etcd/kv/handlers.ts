@@ -1,4 +1,4 @@
-/** Keys and values. */
+/** The `KV` service. */
 
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { NodeFacts } from '../../service/service.js';
@@ -41,7 +41,7 @@ export function kvHandlers(service: NodeFacts): Handlers {
       if (deleted === 0) return {};
       return { header: { revision: etcdRevisionOf({ revision, commandIndex: 0 }) }, deleted };
     },
-    /** The store trims its history by itself. */
+    /** Does nothing: the store compacts its history automatically. */
     'etcdserverpb.KV/Compact'({ revision }) {
       if (revision > service.etcdRevision()) throw futureRevision();
       return {};

@@ -1,4 +1,4 @@
-/** `Range`: one key or many, sorted, filtered and cut as the request says. */
+/** `Range`: one key or many, sorted, filtered and limited as requested. */
 
 import { bytesOfKey } from '../../../api/byte-keys.js';
 import type { JudgedService, Moment, StoredEntry } from '../../service/service.js';
@@ -12,7 +12,7 @@ import { keyValueOf, versionOf } from './entries.js';
 
 type RangeRequest = Received<'RangeRequest'>;
 
-/** One answer holds no more keys, and no more bytes; a client that needs more sets a limit. */
+/** The limits of one response; a client that needs more must page with `limit`. */
 const KEYS_MAX = 100_000;
 const BYTES_MAX = 64 * 1024 * 1024;
 
@@ -29,8 +29,8 @@ export async function readRange(service: JudgedService, request: RangeRequest) {
   const at = request.revision > 0 ? positionOfRevision(request.revision) : undefined;
   if ('key' in keys) {
     const { entries, etcdRevision } = await service.read([keys.key], consistency, at);
-    const there = entries.flatMap((entry) => entry ?? []);
-    return { revision: etcdRevision, found: shape(request, there, there.length) };
+    const present = entries.flatMap((entry) => entry ?? []);
+    return { revision: etcdRevision, found: rangeResponse(request, present, present.length) };
   }
   return listRange(service, request, at === undefined ? keys : { ...keys, at }, consistency);
 }
@@ -42,29 +42,33 @@ async function listRange(
   consistency: Consistency,
 ) {
   const { limit } = request;
-  const isCut = limit > 0 && !isSorted(request) && !isFiltered(request);
+  const canStopEarly = limit > 0 && !needsSort(request) && !hasFilters(request);
   const query = { ...range, reverse: false, bytesMax: BYTES_MAX };
   const listed = await service.list(
-    { ...query, limit: isCut ? Math.min(limit + 1, KEYS_MAX) : KEYS_MAX, keysOnly: !needsValues(request) },
+    {
+      ...query,
+      limit: canStopEarly ? Math.min(limit + 1, KEYS_MAX) : KEYS_MAX,
+      keysOnly: !needsValues(request),
+    },
     consistency,
   );
   const revision = listed.etcdRevision;
-  if (!listed.more) return { revision, found: shape(request, listed.entries, listed.entries.length) };
-  if (!isCut || listed.entries.length <= limit) throw tooMuch();
-  // What is applied here by now is as fresh as the first part was.
+  if (!listed.more) return { revision, found: rangeResponse(request, listed.entries, listed.entries.length) };
+  if (!canStopEarly || listed.entries.length <= limit) throw rangeTooLarge();
+  // Counts the keys. The local state is now at least as fresh as the first read was.
   const all = await service.list({ ...query, limit: KEYS_MAX, keysOnly: true }, 'stale');
-  if (all.more) throw tooMuch();
-  return { revision, found: shape(request, listed.entries, all.entries.length) };
+  if (all.more) throw rangeTooLarge();
+  return { revision, found: rangeResponse(request, listed.entries, all.entries.length) };
 }
 
 export function futureRevision(): EtcdError {
   return new EtcdError('OUT_OF_RANGE', 'etcdserver: mvcc: required revision is a future revision');
 }
 
-function tooMuch(): EtcdError {
+function rangeTooLarge(): EtcdError {
   return new EtcdError(
     'RESOURCE_EXHAUSTED',
-    `quorumkv: the range has more than ${KEYS_MAX} keys, or ${BYTES_MAX} bytes; set a limit, and go on behind the last key`,
+    `quorumkv: the range has more than ${KEYS_MAX} keys, or ${BYTES_MAX} bytes; set a limit, and continue after the last key`,
   );
 }
 
@@ -74,15 +78,15 @@ export function checkOptions({ sort_order: order, sort_target: target }: RangeRe
     throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: invalid sort option');
 }
 
-/** What of the entries of the range is answered, `count` being how many there are. */
-export function shape(
+/** Filters, sorts and limits the entries of a range, which has `count` keys in total. */
+export function rangeResponse(
   request: RangeRequest,
   entries: readonly StoredEntry[],
   count: number,
 ): Message<'RangeResponse'> {
   if (request.count_only) return { count };
-  const wanted = isFiltered(request) ? entries.filter((entry) => isWithin(request, entry)) : entries;
-  const sorted = isSorted(request) ? [...wanted].sort(orderOf(request)) : wanted;
+  const wanted = hasFilters(request) ? entries.filter((entry) => matchesFilters(request, entry)) : entries;
+  const sorted = needsSort(request) ? [...wanted].sort(orderOf(request)) : wanted;
   const more = request.limit > 0 && sorted.length > request.limit;
   const kvs = (more ? sorted.slice(0, request.limit) : sorted).map((entry) =>
     keyValueOf(entry, request.keys_only),
@@ -95,8 +99,8 @@ function needsValues(request: RangeRequest): boolean {
   return !request.keys_only || request.sort_target === ENUMS.SortTarget.VALUE;
 }
 
-/** By key, ascending, they are already. */
-function isSorted({ sort_order: order, sort_target: target }: RangeRequest): boolean {
+/** Entries already are in ascending order of their keys. */
+function needsSort({ sort_order: order, sort_target: target }: RangeRequest): boolean {
   return order === ENUMS.SortOrder.DESCEND || target !== ENUMS.SortTarget.KEY;
 }
 
@@ -107,11 +111,11 @@ const FILTERS = [
   'max_create_revision',
 ] as const;
 
-function isFiltered(request: RangeRequest): boolean {
+function hasFilters(request: RangeRequest): boolean {
   return FILTERS.some((field) => request[field] !== 0);
 }
 
-function isWithin(request: RangeRequest, entry: StoredEntry): boolean {
+function matchesFilters(request: RangeRequest, entry: StoredEntry): boolean {
   const { etcdRevision, etcdCreateRevision } = versionOf(entry);
   return (
     etcdRevision >= request.min_mod_revision &&

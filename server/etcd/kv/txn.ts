@@ -1,4 +1,4 @@
-/** `Txn`, and whatever else needs previous values or ranges: one transaction with compares. */
+/** `Txn`, and other calls that need previous values or ranges, as one transaction with compares. */
 
 import type {
   Compare,
@@ -12,11 +12,11 @@ import type {
 } from '../../../kv/compare-txn/command.js';
 import type { JudgedService, StoredEntry } from '../../service/service.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import { bufferOf, isWithin, keyOf, keysOf } from '../keys.js';
+import { bufferOf, rangeContains, keyOf, keysOf } from '../keys.js';
 import { ENUMS, type Message, type Received } from '../protocol/messages.js';
 import { EtcdError, unimplemented } from '../protocol/status.js';
 import { keyValueOf, type KeyValue } from './entries.js';
-import { checkOptions, shape } from './range.js';
+import { checkOptions, rangeResponse } from './range.js';
 
 type RequestOp = Received<'RequestOp'>;
 
@@ -45,7 +45,7 @@ export function runOne(service: JudgedService, op: Partial<RequestOp>): ReturnTy
 
 const NO_KEYS: Keys = { start: '', end: '' };
 
-function namedBy({ key, range_end: rangeEnd }: Pick<Received<'Compare'>, 'key' | 'range_end'>): Keys {
+function keysOfRequest({ key, range_end: rangeEnd }: Pick<Received<'Compare'>, 'key' | 'range_end'>): Keys {
   const keys = keysOf(key, rangeEnd);
   return keys === 'none' ? NO_KEYS : keys;
 }
@@ -57,7 +57,7 @@ const OPERATORS: Readonly<Record<number, Operator>> = {
   [ENUMS.CompareResult.LESS]: '<',
 };
 
-/** What is compared with a number, and the field of the request that has it. */
+/** The numeric targets of a compare, each with the request field that holds the operand. */
 const NUMBERS: Readonly<Record<number, readonly [NumberTarget, keyof Received<'Compare'>]>> = {
   [ENUMS.CompareTarget.VERSION]: ['version', 'version'],
   [ENUMS.CompareTarget.CREATE]: ['etcdCreateRevision', 'create_revision'],
@@ -69,16 +69,16 @@ function compareOf(compare: Received<'Compare'>): Compare {
   const operator = OPERATORS[compare.result];
   if (operator === undefined)
     throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown result of a compare');
-  const named = { ...namedBy(compare), operator };
+  const base = { ...keysOfRequest(compare), operator };
   if (compare.target === ENUMS.CompareTarget.VALUE)
-    return { ...named, target: 'value', operand: bufferOf(compare.value) };
+    return { ...base, target: 'value', operand: bufferOf(compare.value) };
   const [target, field] = NUMBERS[compare.target] ?? [];
   if (target === undefined || field === undefined)
     throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown target of a compare');
   const number = Number(compare[field]);
   if (number < 0) throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: a compare with a negative number');
-  // Nothing is as high, and larger numbers are not exact.
-  return { ...named, target, operand: Math.min(number, Number.MAX_SAFE_INTEGER) };
+  // Larger numbers are not exact, and no stored number is that high.
+  return { ...base, target, operand: Math.min(number, Number.MAX_SAFE_INTEGER) };
 }
 
 function opOf({
@@ -89,11 +89,11 @@ function opOf({
   if (range !== null) {
     checkOptions(range);
     if (range.revision > 0) throw unimplemented('a read at an earlier revision in a transaction');
-    // `shape` sorts and filters, so it needs all entries.
-    return { op: 'get', ...namedBy(range), ...(range.count_only && { limit: 0 }) };
+    // `rangeResponse` sorts and filters, so it needs all entries.
+    return { op: 'get', ...keysOfRequest(range), ...(range.count_only && { limit: 0 }) };
   }
   if (deletion !== null)
-    return { op: 'delete', ...namedBy(deletion), ...(deletion.prev_kv && { previous: true }) };
+    return { op: 'delete', ...keysOfRequest(deletion), ...(deletion.prev_kv && { previous: true }) };
   if (put === null) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: key not found');
   const { ignore_value: keepsValue, ignore_lease: keepsLease } = put;
   if (keepsValue && put.value.length > 0)
@@ -107,7 +107,7 @@ function opOf({
   };
 }
 
-/** As etcd does, refuses what would write a key twice. */
+/** Like etcd, refuses a branch that would write a key twice. */
 function checkBranch(branch: readonly RequestOp[]): void {
   const written = new Set<string>();
   const refuse = (): never => {
@@ -121,7 +121,7 @@ function checkBranch(branch: readonly RequestOp[]): void {
     written.add(key);
   }
   for (const { request_delete_range: deletion } of branch) {
-    const keys = deletion === null ? NO_KEYS : namedBy(deletion);
+    const keys = deletion === null ? NO_KEYS : keysOfRequest(deletion);
     if ([...written].some((key) => includes(keys, key))) refuse();
   }
 }
@@ -129,7 +129,7 @@ function checkBranch(branch: readonly RequestOp[]): void {
 /** As in etcd, a range without an end includes nothing. */
 function includes(keys: Keys, key: string): boolean {
   if ('key' in keys) return keys.key === key;
-  return keys.end !== undefined && isWithin(keys, key);
+  return keys.end !== undefined && rangeContains(keys, key);
 }
 
 function responseOf(
@@ -138,14 +138,23 @@ function responseOf(
   revision: number,
 ): Message<'ResponseOp'> {
   const header = { revision };
-  if (range !== null) return { response_range: { header, ...shape(range, entries.map(storedOf), count) } };
-  const previous = entries.map((entry): KeyValue => keyValueOf(storedOf(entry)));
+  if (range !== null)
+    return { response_range: { header, ...rangeResponse(range, entries.map(storedEntryOf), count) } };
+  const previous = entries.map((entry): KeyValue => keyValueOf(storedEntryOf(entry)));
   if (deletion !== null) return { response_delete_range: { header, deleted: count, prev_kvs: previous } };
   const [first] = previous;
   return { response_put: { header, ...(first !== undefined && { prev_kv: first }) } };
 }
 
-function storedOf({ key, value, revision, commandIndex, created, version, lease }: TxnEntry): StoredEntry {
+function storedEntryOf({
+  key,
+  value,
+  revision,
+  commandIndex,
+  created,
+  version,
+  lease,
+}: TxnEntry): StoredEntry {
   const etcdRevision = etcdRevisionOf({ revision, commandIndex });
   const known = { etcdRevision, etcdCreateRevision: etcdRevisionOf(created), version, lease };
   return { key, value, revision, version: known };

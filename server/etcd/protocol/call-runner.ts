@@ -15,7 +15,7 @@ import { Call } from './call.js';
 import type { Method } from './methods.js';
 import { EtcdError, etcdErrorOf } from './status.js';
 
-export interface CallsOptions {
+export interface CallRunnerOptions {
   readonly service: Service;
   readonly admit: AccessCheck;
   readonly authenticator: Authenticator;
@@ -26,32 +26,32 @@ export interface CallsOptions {
 /** What the transports have in common. */
 export interface TransportOptions {
   readonly methods: readonly Method[];
-  readonly calls: Calls;
+  readonly runner: CallRunner;
   /** The longest message. */
   readonly bytesMax: number;
   readonly bodies: BodyBudget;
 }
 
-/** What a call came with. */
+/** The transport's side of a call. */
 interface Connection {
   readonly headers: IncomingHttpHeaders;
   readonly socket: Socket | null | undefined;
-  /** Takes the answer. */
+  /** The response is written to it. */
   readonly stream: Writable;
 }
 
-export class Calls {
-  readonly #options: CallsOptions;
-  /** It never goes back. */
+export class CallRunner {
+  readonly #options: CallRunnerOptions;
+  /** Cached, since the format of the state never decreases. */
   #hasVersions = false;
 
-  constructor(options: CallsOptions) {
+  constructor(options: CallRunnerOptions) {
     this.#options = options;
   }
 
   /**
-   * Runs a call, and counts it once it is answered or its stream has ended. `refuse` gets the error
-   * for the client, if that is still there.
+   * Runs a call, and records its metrics once it is answered or its stream has ended. `refuse` gets
+   * the error for the client, unless that has disconnected.
    */
   async run(
     method: Method,
@@ -62,7 +62,7 @@ export class Calls {
     const startMs = performance.now();
     let status = 200;
     try {
-      const call = this.#begin(method, tokenOf(headers), socket?.remoteAddress);
+      const call = this.#admit(method, tokenOf(headers), socket?.remoteAddress);
       stream.on('close', () => call.leave());
       await work(call);
     } catch (error) {
@@ -75,21 +75,21 @@ export class Calls {
   }
 
   /** Throws if the client may not make this call. */
-  #begin({ rights }: Pick<Method, 'rights'>, token: string | undefined, remote: string | undefined): Call {
+  #admit({ rights }: Pick<Method, 'rights'>, token: string | undefined, remote: string | undefined): Call {
     if (rights === 'none') return new Call(this.#options.service, { remote });
     this.#checkFormat();
     const { admit, authenticator } = this.#options;
-    const shown = {
+    const request = {
       headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
       socket: { remoteAddress: remote },
     };
     try {
-      // As for the HTTP route whose keys are judged one by one, too.
-      const { service, principal } = admit(shown, PATHS.kv, rights);
+      // Admitted like `/kv`, whose keys are also checked one by one.
+      const { service, principal } = admit(request, PATHS.kv, rights);
       const by = { client: principal?.name, remote };
-      return new Call(service, by, (end) => authenticator.follow(shown, principal, end));
+      return new Call(service, by, (end) => authenticator.onRightsChange(request, principal, end));
     } catch (error) {
-      // etcd has an error of its own for this, at which its clients log in.
+      // etcd has a special error for a missing token, which makes its clients log in.
       if (token !== undefined || !isUnauthenticated(error)) throw error;
       throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: user name is empty', { cause: error });
     }
@@ -103,18 +103,18 @@ export class Calls {
     if (token !== undefined) return token;
     try {
       // Logs and limits wrong passwords like wrong tokens.
-      this.#begin({ rights: 'read' }, password, by.remote).leave();
+      this.#admit({ rights: 'read' }, password, by.remote).leave();
     } catch (error) {
       if (!isUnauthenticated(error)) throw error;
     }
     throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: authentication failed, invalid user ID or password');
   }
 
-  /** Keys have versions from format 2 of the state on. */
+  /** The etcd API needs the versions of keys, which exist from state format 2 on. */
   #checkFormat(): void {
     this.#hasVersions ||= (this.#options.service.status().stateFormat ?? 1) >= 2;
     if (!this.#hasVersions)
-      throw new EtcdError('UNAVAILABLE', 'quorumkv: every node has to run a release that knows this API');
+      throw new EtcdError('UNAVAILABLE', 'quorumkv: every node must run a release that knows this API');
   }
 
   /** Converts an error for the client; internal ones are only logged in detail. */
@@ -126,7 +126,7 @@ export class Calls {
   }
 }
 
-/** etcd's clients send the token of `Authenticate` in one of these headers, as it is. */
+/** etcd's clients send the token from `Authenticate` unchanged in one of these headers. */
 function tokenOf({ token, authorization }: IncomingHttpHeaders): string | undefined {
   return typeof token === 'string' ? token : authorization?.replace(/^Bearer +/i, '').trim();
 }
@@ -135,13 +135,13 @@ function isUnauthenticated(error: unknown): boolean {
   return error instanceof ServiceError && error.code === 'unauthenticated';
 }
 
-/** Resolves when the client has read on, or has left. */
-export function readOn(stream: Writable): Promise<void> {
+/** Resolves when the stream has drained or closed. */
+export function waitForDrain(stream: Writable): Promise<void> {
   return new Promise((resolve) => {
-    const go = (): void => {
-      stream.off('drain', go).off('close', go);
+    const done = (): void => {
+      stream.off('drain', done).off('close', done);
       resolve();
     };
-    stream.on('drain', go).on('close', go);
+    stream.on('drain', done).on('close', done);
   });
 }

@@ -1,36 +1,36 @@
 import type { Caller, JudgedService } from '../../service/service.js';
 
-/** The caller, as far as a method needs to know it. */
+/** The context of one call, as its handler sees it. */
 export class Call {
   /** The store, restricted to what this client may do. */
   readonly service: JudgedService;
-  /** Its name is that of its token. */
+  /** The name and address of the client, for the audit trail. */
   readonly by: Caller;
-  readonly #forget: () => void;
-  #hasLeft = false;
+  readonly #unsubscribe: () => void;
+  #isAborted = false;
   /** Created on demand, since that takes 10 µs, and most calls don't need it. */
-  #leaving: AbortController | undefined;
+  #controller: AbortController | undefined;
 
-  constructor(service: JudgedService, by: Caller = {}, follow: Follow = () => () => undefined) {
+  constructor(service: JudgedService, by: Caller = {}, subscribe: Subscribe = () => () => undefined) {
     this.service = service;
     this.by = by;
-    this.#forget = follow(() => this.leave());
+    this.#unsubscribe = subscribe(() => this.leave());
   }
 
   /** Aborted when the client disconnects, or its rights change. */
-  get gone(): AbortSignal {
-    this.#leaving ??= new AbortController();
-    if (this.#hasLeft) this.#leaving.abort();
-    return this.#leaving.signal;
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#isAborted) this.#controller.abort();
+    return this.#controller.signal;
   }
 
   /** Must be called when the client disconnects. */
   leave(): void {
-    this.#hasLeft = true;
-    this.#forget();
-    this.#leaving?.abort();
+    this.#isAborted = true;
+    this.#unsubscribe();
+    this.#controller?.abort();
   }
 }
 
-/** Calls `end` when the rights of the client change; the result forgets it. */
-type Follow = (end: () => void) => () => void;
+/** Calls `end` when the rights of the client change. Returns a function that unsubscribes. */
+type Subscribe = (end: () => void) => () => void;

@@ -53,7 +53,9 @@ export function toJson(name: MessageName, message: object): JsonObject {
   for (const { name: field, type } of fieldsOf(name)) {
     const value = values[field];
     if (isDefault(value)) continue;
-    json[field] = Array.isArray(value) ? value.map((one) => writtenOne(type, one)) : writtenOne(type, value);
+    json[field] = Array.isArray(value)
+      ? value.map((one) => fieldToJson(type, one))
+      : fieldToJson(type, value);
   }
   return json;
 }
@@ -63,7 +65,7 @@ function isDefault(value: unknown): boolean {
   return isEmpty || value === undefined || value === null || value === 0 || value === false || value === '';
 }
 
-function writtenOne(type: string, value: unknown): unknown {
+function fieldToJson(type: string, value: unknown): unknown {
   if (isMessage(type)) return typeof value === 'object' && value !== null ? toJson(type, value) : {};
   if (isEnum(type)) return Object.entries(ENUMS[type]).find(([, number]) => number === value)?.[0] ?? value;
   if (value instanceof Uint8Array)
@@ -74,55 +76,55 @@ function writtenOne(type: string, value: unknown): unknown {
 /** Returns a `Received` of this name; throws an `EtcdError` that names the field. */
 export function fromJson(name: MessageName, json: unknown): object {
   // Encoding and decoding it gives the same result as a gRPC request.
-  return decode(name, encode(name, read(name, json, name)));
+  return decode(name, encode(name, messageFromJson(name, json, name)));
 }
 
-function read(name: MessageName, json: unknown, where: string): JsonObject {
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw badField(where, 'an object');
+function messageFromJson(name: MessageName, json: unknown, parent: string): JsonObject {
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw badField(parent, 'an object');
   const given: JsonObject = { ...json };
   const message: Record<string, unknown> = {};
   for (const field of fieldsOf(name)) {
     const value = given[field.name] ?? given[camelCase(field.name)];
     if (value === undefined || value === null) continue;
-    const place = `${where}.${field.name}`;
-    if (!field.isRepeated) message[field.name] = readOne(field, value, place);
-    else if (Array.isArray(value)) message[field.name] = value.map((one) => readOne(field, one, place));
-    else throw badField(place, 'an array');
+    const path = `${parent}.${field.name}`;
+    if (!field.isRepeated) message[field.name] = fieldFromJson(field, value, path);
+    else if (Array.isArray(value)) message[field.name] = value.map((one) => fieldFromJson(field, one, path));
+    else throw badField(path, 'an array');
   }
   return message;
 }
 
-function readOne({ type }: FieldType, value: unknown, place: string): unknown {
-  if (isMessage(type)) return read(type, value, place);
+function fieldFromJson({ type }: FieldType, value: unknown, path: string): unknown {
+  if (isMessage(type)) return messageFromJson(type, value, path);
   if (isEnum(type)) {
     const values: Readonly<Record<string, number>> = ENUMS[type];
     const number = typeof value === 'string' && Object.hasOwn(values, value) ? values[value] : value;
     if (Object.values(values).some((known) => known === number)) return number;
-    throw badField(place, `one of ${Object.keys(values).join(', ')}`);
+    throw badField(path, `one of ${Object.keys(values).join(', ')}`);
   }
   switch (type) {
     case 'bytes':
       if (typeof value === 'string' && BASE64.test(value)) return Buffer.from(value, 'base64');
-      throw badField(place, 'bytes in base64');
+      throw badField(path, 'bytes in base64');
     case 'string':
       if (typeof value === 'string') return value;
-      throw badField(place, 'a string');
+      throw badField(path, 'a string');
     case 'bool':
       if (typeof value === 'boolean') return value;
-      throw badField(place, 'true or false');
+      throw badField(path, 'true or false');
     default:
       if (/^-?\d{1,19}$/.test(String(value)) && typeof value !== 'object') return Number(value);
-      throw badField(place, 'a whole number, in a string');
+      throw badField(path, 'a whole number, in a string');
   }
 }
 
-/** Either alphabet. */
+/** Accepts both the standard and the URL-safe alphabet. */
 const BASE64 = /^[\w+/-]*={0,2}$/;
 
 function camelCase(name: string): string {
   return name.replace(/_([a-z])/g, (_, letter: string) => letter.toUpperCase());
 }
 
-function badField(place: string, what: string): EtcdError {
-  return new EtcdError('INVALID_ARGUMENT', `${place} must be ${what}`);
+function badField(path: string, what: string): EtcdError {
+  return new EtcdError('INVALID_ARGUMENT', `${path} must be ${what}`);
 }

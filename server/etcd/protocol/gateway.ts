@@ -1,32 +1,33 @@
 /** The calls as `POST /v3/…` with JSON, compatible with etcd's gateway, and its `GET` routes. */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import { Readable } from 'node:stream';
 import { parseJsonObject, readBody } from '../../http/body.js';
 import type { CrossSiteCheck } from '../../http/guards/cross-site.js';
 import { ClientGone } from '../../http/errors.js';
-import { inTurn, isLong } from '../../http/turns.js';
-import { type TransportOptions, readOn } from './call-runner.js';
+import { inTurn, isLarge } from '../../http/turns.js';
+import { type TransportOptions, waitForDrain } from './call-runner.js';
 import type { Call } from './call.js';
 import { fromJson, toJson } from './codec.js';
 import type { Method } from './methods.js';
 
-export interface GatewayOptions extends TransportOptions {
+interface GatewayOptions extends TransportOptions {
   readonly crossSite: CrossSiteCheck;
   /** Public `GET` routes by path. */
-  readonly facts: ReadonlyMap<string, () => object>;
+  readonly infoRoutes: ReadonlyMap<string, () => object>;
 }
 
 /** A client that reads nothing for this long is disconnected. */
 const STALL_MS = 60_000;
 
 export function createGateway(options: GatewayOptions): RequestListener {
-  const { methods, facts, crossSite } = options;
+  const { methods, infoRoutes, crossSite } = options;
   const byPath = new Map(methods.map((method) => [method.path, method]));
   return (request, response) => {
     const path = pathOf(request.url ?? '');
-    const fact = facts.get(path);
+    const info = infoRoutes.get(path);
     const method = byPath.get(path);
-    if (fact !== undefined) answerJson(response, 200, fact());
+    if (info !== undefined) answerJson(response, 200, info());
     else if (method === undefined) answerText(response, 404, 'Not Found');
     else if (isRefused(crossSite, request, response)) return;
     else if (request.method !== 'POST') answerText(response, 405, 'Method Not Allowed');
@@ -60,25 +61,26 @@ function answer(
   request: IncomingMessage,
   response: ServerResponse,
   method: Method,
-  { calls, bytesMax, bodies }: GatewayOptions,
+  { runner, bytesMax, bodies }: GatewayOptions,
 ): Promise<void> {
   const { socket } = request;
   const work = async (call: Call): Promise<void> => {
     const body = await readBody(request, bytesMax, bodies);
     const read = (): object => fromJson(method.request, body.length === 0 ? {} : parseJsonObject(body));
-    const message = isLong(body.length) ? await inTurn(read) : read();
-    // A call may wait for long, for a lock or a change.
+    const message = isLarge(body.length) ? await inTurn(read) : read();
+    // A call may wait a long time for a lock or a change.
     socket.setTimeout(0);
     if ('unary' in method.handler) {
-      const answered = toJson(method.response, await method.handler.unary(message, call));
+      const json = toJson(method.response, await method.handler.unary(message, call));
       socket.setTimeout(STALL_MS);
-      answerJson(response, 200, answered);
+      answerJson(response, 200, json);
     } else {
-      await method.handler.stream(only(message), (result) => send(response, method, result), call);
+      // The body is the only request of the stream.
+      await method.handler.stream(Readable.from([message]), (result) => send(response, method, result), call);
       response.end();
     }
   };
-  return calls.run(method, { headers: request.headers, socket, stream: response }, work, (failure) => {
+  return runner.run(method, { headers: request.headers, socket, stream: response }, work, (failure) => {
     const { code, httpStatus, message } = failure;
     socket.setTimeout(STALL_MS);
     if (!response.headersSent) answerJson(response, httpStatus, { error: message, message, code });
@@ -89,19 +91,14 @@ function answer(
   });
 }
 
-/** The body is the only request of a stream. */
-async function* only(message: object): AsyncGenerator<object, void> {
-  yield await Promise.resolve(message);
-}
-
-/** Sends a response of a stream, as a line. */
+/** Sends one response of a stream as a line of JSON. */
 async function send(response: ServerResponse, method: Method, result: object): Promise<void> {
-  if (response.destroyed) throw new ClientGone('the client has left its stream');
+  if (response.destroyed) throw new ClientGone('the client has closed its stream');
   if (!response.headersSent)
     response.writeHead(200, { 'Content-Type': 'application/json', 'X-Accel-Buffering': 'no' });
   if (response.write(`${JSON.stringify({ result: toJson(method.response, result) })}\n`)) return;
   response.socket?.setTimeout(STALL_MS);
-  await readOn(response);
+  await waitForDrain(response);
   response.socket?.setTimeout(0);
 }
 

@@ -7,12 +7,12 @@
 import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2';
 import { createServer } from 'node:http2';
 import type { Duplex } from 'node:stream';
-import { collect, type BodyBudget } from '../../http/body.js';
+import { readStream, type BodyBudget } from '../../http/body.js';
 import { ClientGone } from '../../http/errors.js';
-import { type TransportOptions, readOn } from './call-runner.js';
+import { type TransportOptions, waitForDrain } from './call-runner.js';
 import type { Call } from './call.js';
 import { decode, encode } from './codec.js';
-import { HEAD_BYTES, firstMessage, frame, messagesOf } from './frames.js';
+import { PREFIX_BYTES, firstMessage, frame, messagesOf } from './frames.js';
 import type { MessageName } from './messages.js';
 import type { Method } from './methods.js';
 import { EtcdError } from './status.js';
@@ -21,7 +21,7 @@ import { EtcdError } from './status.js';
 const STREAMS_MAX = 1000;
 const HEADER_PAIRS_MAX = 64;
 
-export interface GrpcOptions extends TransportOptions {
+interface GrpcOptions extends TransportOptions {
   /** A connection that is silent for this long gets a ping. */
   readonly keepAliveTimeoutMs: number;
 }
@@ -38,10 +38,10 @@ export function createGrpcServer(options: GrpcOptions) {
     sessions.add(session);
     session.on('close', () => sessions.delete(session));
     session.on('error', () => session.destroy());
-    session.setTimeout(keepAliveTimeoutMs, () => askWhetherThere(session));
+    session.setTimeout(keepAliveTimeoutMs, () => ping(session));
   });
   server.on('stream', (stream, headers) => {
-    // A broken stream is closed as well, and nobody is left to be notified.
+    // A broken stream also emits 'close', and there is nobody to report the error to.
     stream.on('error', () => undefined);
     const type = headers['content-type'] ?? '';
     const method = byPath.get(headers[':path'] ?? '');
@@ -52,8 +52,10 @@ export function createGrpcServer(options: GrpcOptions) {
   });
   return {
     /** Handles a connection that starts with the HTTP/2 preface. */
-    take: (socket: Duplex): void => void server.emit('connection', socket),
-    /** Refuses new calls, and gives pending ones this time. Resolves when all is closed. */
+    accept: (socket: Duplex): void => void server.emit('connection', socket),
+    /**
+     * Refuses new calls, and gives pending ones `graceMs`. Resolves when all sessions are closed.
+     */
     async stop(graceMs: number): Promise<void> {
       const closed = [...sessions].map((session) => new Promise((resolve) => session.once('close', resolve)));
       for (const session of sessions) session.close();
@@ -66,8 +68,8 @@ export function createGrpcServer(options: GrpcOptions) {
   };
 }
 
-/** Closes the session if the previous ping was not answered. */
-function askWhetherThere(session: ServerHttp2Session): void {
+/** Destroys the session unless it answers a ping in time. */
+function ping(session: ServerHttp2Session): void {
   if (session.destroyed) return;
   const end = setTimeout(() => session.destroy(), PING_MS_MAX).unref();
   const isSent = session.ping(() => clearTimeout(end));
@@ -82,37 +84,37 @@ function answer(
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
   method: Method,
-  { calls, bytesMax, bodies }: GrpcOptions,
+  { runner, bytesMax, bodies }: GrpcOptions,
 ): Promise<void> {
   const { request, response, handler } = method;
   const work = async (call: Call): Promise<void> => {
     if ('unary' in handler) {
-      const body = await collect(stream, HEAD_BYTES + bytesMax, bodies);
+      const body = await readStream(stream, PREFIX_BYTES + bytesMax, bodies);
       const message = firstMessage(body);
       if (message === undefined) throw new EtcdError('INTERNAL', 'the call ended without a message');
-      const answered = frame(encode(response, await handler.unary(decodeRequest(request, message), call)));
+      const bytes = frame(encode(response, await handler.unary(decodeRequest(request, message), call)));
       if (stream.destroyed) return;
-      begin(stream);
-      stream.end(answered);
+      sendHeaders(stream);
+      stream.end(bytes);
     } else {
       await handler.stream(requestsOf(stream, request, bodies), (one) => send(stream, response, one), call);
-      if (!stream.headersSent) begin(stream);
+      if (!stream.headersSent) sendHeaders(stream);
       stream.end();
     }
   };
   const connection = { headers, socket: stream.session?.socket, stream };
-  return calls.run(method, connection, work, (failure) => refuse(stream, failure));
+  return runner.run(method, connection, work, (failure) => refuse(stream, failure));
 }
 
 /** The trailers of a stream that failed after it had started. */
 const failures = new WeakMap<ServerHttp2Stream, Readonly<Record<string, string>>>();
 
-function begin(stream: ServerHttp2Stream): void {
+function sendHeaders(stream: ServerHttp2Stream): void {
   stream.respond(HEADERS, { waitForTrailers: true });
   stream.once('wantTrailers', () => stream.sendTrailers(failures.get(stream) ?? OK));
 }
 
-/** And the sign that escapes; clients leave the escapes of others as they are. */
+/** Characters that gRPC requires to be percent-encoded, including `%`; clients decode no others. */
 const UNPRINTABLE = /[^ -$&-~]+/gu;
 
 function refuse(stream: ServerHttp2Stream, { code, message }: EtcdError): void {
@@ -129,9 +131,9 @@ function refuse(stream: ServerHttp2Stream, { code, message }: EtcdError): void {
 }
 
 async function send(stream: ServerHttp2Stream, name: MessageName, response: object): Promise<void> {
-  if (stream.destroyed) throw new ClientGone('the client has left its stream');
-  if (!stream.headersSent) begin(stream);
-  if (!stream.write(frame(encode(name, response)))) await readOn(stream);
+  if (stream.destroyed) throw new ClientGone('the client has closed its stream');
+  if (!stream.headersSent) sendHeaders(stream);
+  if (!stream.write(frame(encode(name, response)))) await waitForDrain(stream);
 }
 
 async function* requestsOf(
@@ -139,9 +141,9 @@ async function* requestsOf(
   name: MessageName,
   bodies: BodyBudget,
 ): AsyncGenerator<object, void> {
-  const pieces = stream.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
+  const chunks = stream.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
   try {
-    for await (const message of messagesOf(pieces, bodies)) yield decodeRequest(name, message);
+    for await (const message of messagesOf(chunks, bodies)) yield decodeRequest(name, message);
   } catch (error) {
     if (!stream.destroyed) throw error;
   }
@@ -151,6 +153,6 @@ function decodeRequest(name: MessageName, message: Buffer): object {
   try {
     return decode(name, message);
   } catch (error) {
-    throw new EtcdError('INTERNAL', `the message is no ${name}`, { cause: error });
+    throw new EtcdError('INTERNAL', `the message is not a valid ${name}`, { cause: error });
   }
 }

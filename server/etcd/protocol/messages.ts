@@ -12,9 +12,9 @@ export const ENUMS = {
   SortTarget: { KEY: 0, VERSION: 1, CREATE: 2, MOD: 3, VALUE: 4 },
 } as const;
 
-const OF_HEADER = { header: 'ResponseHeader 1' } as const;
-const OF_RANGE = { key: 'bytes 1', range_end: 'bytes 2' } as const;
-const OF_LEASE = { ...OF_HEADER, ID: 'int64 2', TTL: 'int64 3' } as const;
+const HEADER = { header: 'ResponseHeader 1' } as const;
+const RANGE = { key: 'bytes 1', range_end: 'bytes 2' } as const;
+const LEASE = { ...HEADER, ID: 'int64 2', TTL: 'int64 3' } as const;
 
 export const MESSAGES = {
   KeyValue: {
@@ -32,11 +32,11 @@ export const MESSAGES = {
     revision: 'int64 3',
     raft_term: 'uint64 4',
   },
-  OnlyHeader: OF_HEADER,
+  OnlyHeader: HEADER,
   Empty: {},
 
   RangeRequest: {
-    ...OF_RANGE,
+    ...RANGE,
     limit: 'int64 3',
     revision: 'int64 4',
     sort_order: 'SortOrder 5',
@@ -49,7 +49,7 @@ export const MESSAGES = {
     min_create_revision: 'int64 12',
     max_create_revision: 'int64 13',
   },
-  RangeResponse: { ...OF_HEADER, kvs: 'repeated KeyValue 2', more: 'bool 3', count: 'int64 4' },
+  RangeResponse: { ...HEADER, kvs: 'repeated KeyValue 2', more: 'bool 3', count: 'int64 4' },
   PutRequest: {
     key: 'bytes 1',
     value: 'bytes 2',
@@ -58,9 +58,9 @@ export const MESSAGES = {
     ignore_value: 'bool 5',
     ignore_lease: 'bool 6',
   },
-  PutResponse: { ...OF_HEADER, prev_kv: 'KeyValue 2' },
-  DeleteRangeRequest: { ...OF_RANGE, prev_kv: 'bool 3' },
-  DeleteRangeResponse: { ...OF_HEADER, deleted: 'int64 2', prev_kvs: 'repeated KeyValue 3' },
+  PutResponse: { ...HEADER, prev_kv: 'KeyValue 2' },
+  DeleteRangeRequest: { ...RANGE, prev_kv: 'bool 3' },
+  DeleteRangeResponse: { ...HEADER, deleted: 'int64 2', prev_kvs: 'repeated KeyValue 3' },
   RequestOp: {
     request_range: 'RangeRequest 1',
     request_put: 'PutRequest 2',
@@ -89,7 +89,7 @@ export const MESSAGES = {
     success: 'repeated RequestOp 2',
     failure: 'repeated RequestOp 3',
   },
-  TxnResponse: { ...OF_HEADER, succeeded: 'bool 2', responses: 'repeated ResponseOp 3' },
+  TxnResponse: { ...HEADER, succeeded: 'bool 2', responses: 'repeated ResponseOp 3' },
   CompactionRequest: { revision: 'int64 1', physical: 'bool 2' },
 
   WatchRequest: {
@@ -98,7 +98,7 @@ export const MESSAGES = {
     progress_request: 'Empty 3',
   },
   WatchCreateRequest: {
-    ...OF_RANGE,
+    ...RANGE,
     start_revision: 'int64 3',
     progress_notify: 'bool 4',
     filters: 'repeated FilterType 5',
@@ -108,7 +108,7 @@ export const MESSAGES = {
   },
   WatchCancelRequest: { watch_id: 'int64 1' },
   WatchResponse: {
-    ...OF_HEADER,
+    ...HEADER,
     watch_id: 'int64 2',
     created: 'bool 3',
     canceled: 'bool 4',
@@ -119,12 +119,12 @@ export const MESSAGES = {
   },
 
   LeaseGrantRequest: { TTL: 'int64 1', ID: 'int64 2' },
-  LeaseGrantResponse: { ...OF_LEASE, error: 'string 4' },
+  LeaseGrantResponse: { ...LEASE, error: 'string 4' },
   LeaseRequest: { ID: 'int64 1' },
-  LeaseKeepAliveResponse: OF_LEASE,
+  LeaseKeepAliveResponse: LEASE,
   LeaseTimeToLiveRequest: { ID: 'int64 1', keys: 'bool 2' },
-  LeaseTimeToLiveResponse: { ...OF_LEASE, grantedTTL: 'int64 4', keys: 'repeated bytes 5' },
-  LeaseLeasesResponse: { ...OF_HEADER, leases: 'repeated LeaseRequest 2' },
+  LeaseTimeToLiveResponse: { ...LEASE, grantedTTL: 'int64 4', keys: 'repeated bytes 5' },
+  LeaseLeasesResponse: { ...HEADER, leases: 'repeated LeaseRequest 2' },
 
   Member: {
     ID: 'uint64 1',
@@ -137,13 +137,13 @@ export const MESSAGES = {
   MemberRequest: { ID: 'uint64 1' },
   MemberUpdateRequest: { ID: 'uint64 1', peerURLs: 'repeated string 2' },
   MemberListRequest: { linearizable: 'bool 1' },
-  MembersResponse: { ...OF_HEADER, members: 'repeated Member 2' },
+  MembersResponse: { ...HEADER, members: 'repeated Member 2' },
 
   AlarmRequest: { action: 'AlarmAction 1', memberID: 'uint64 2', alarm: 'AlarmType 3' },
   AlarmMember: { memberID: 'uint64 1', alarm: 'AlarmType 2' },
-  AlarmResponse: { ...OF_HEADER, alarms: 'repeated AlarmMember 2' },
+  AlarmResponse: { ...HEADER, alarms: 'repeated AlarmMember 2' },
   StatusResponse: {
-    ...OF_HEADER,
+    ...HEADER,
     version: 'string 2',
     dbSize: 'int64 3',
     leader: 'uint64 4',
@@ -155,11 +155,11 @@ export const MESSAGES = {
     isLearner: 'bool 10',
   },
   HashKVRequest: { revision: 'int64 1' },
-  SnapshotResponse: { ...OF_HEADER, remaining_bytes: 'uint64 2', blob: 'bytes 3' },
+  SnapshotResponse: { ...HEADER, remaining_bytes: 'uint64 2', blob: 'bytes 3' },
   MoveLeaderRequest: { targetID: 'uint64 1' },
 
   AuthenticateRequest: { name: 'string 1', password: 'string 2' },
-  AuthenticateResponse: { ...OF_HEADER, token: 'string 2' },
+  AuthenticateResponse: { ...HEADER, token: 'string 2' },
   UserAddOptions: { no_password: 'bool 1' },
   AuthUserAddRequest: { name: 'string 1', password: 'string 2', options: 'UserAddOptions 3' },
   AuthNameRequest: { name: 'string 1' },
@@ -169,50 +169,51 @@ export const MESSAGES = {
   Permission: { permType: 'PermissionType 1', key: 'bytes 2', range_end: 'bytes 3' },
   AuthRoleGrantPermissionRequest: { name: 'string 1', perm: 'Permission 2' },
   AuthRoleRevokePermissionRequest: { role: 'string 1', key: 'bytes 2', range_end: 'bytes 3' },
-  AuthRolesResponse: { ...OF_HEADER, roles: 'repeated string 2' },
-  AuthUserListResponse: { ...OF_HEADER, users: 'repeated string 2' },
-  AuthRoleGetResponse: { ...OF_HEADER, perm: 'repeated Permission 2' },
+  AuthRolesResponse: { ...HEADER, roles: 'repeated string 2' },
+  AuthUserListResponse: { ...HEADER, users: 'repeated string 2' },
+  AuthRoleGetResponse: { ...HEADER, perm: 'repeated Permission 2' },
 
   LockRequest: { name: 'bytes 1', lease: 'int64 2' },
-  LockResponse: { ...OF_HEADER, key: 'bytes 2' },
+  LockResponse: { ...HEADER, key: 'bytes 2' },
   UnlockRequest: { key: 'bytes 1' },
   LeaderKey: { name: 'bytes 1', key: 'bytes 2', rev: 'int64 3', lease: 'int64 4' },
   CampaignRequest: { name: 'bytes 1', lease: 'int64 2', value: 'bytes 3' },
-  CampaignResponse: { ...OF_HEADER, leader: 'LeaderKey 2' },
+  CampaignResponse: { ...HEADER, leader: 'LeaderKey 2' },
   LeaderRequest: { name: 'bytes 1' },
-  LeaderResponse: { ...OF_HEADER, kv: 'KeyValue 2' },
+  LeaderResponse: { ...HEADER, kv: 'KeyValue 2' },
   ResignRequest: { leader: 'LeaderKey 1' },
   ProclaimRequest: { leader: 'LeaderKey 1', value: 'bytes 2' },
 } as const;
 
-/** Integers are numbers: all of this store are exact, and others of a client match nothing. */
+/**
+ * Integers are numbers: this store's are all exact, and larger ones from a client match nothing.
+ */
 interface Scalars {
   readonly bytes: Uint8Array;
   readonly string: string;
   readonly bool: boolean;
   readonly int64: number;
   readonly uint64: number;
-  readonly uint32: number;
 }
 
 export type MessageName = keyof typeof MESSAGES;
 type Fields<Name extends MessageName> = (typeof MESSAGES)[Name];
 
-type One<Type, Way extends 'sent' | 'received'> = Type extends keyof Scalars
+type Element<Type, Direction extends 'sent' | 'received'> = Type extends keyof Scalars
   ? Scalars[Type]
   : Type extends keyof typeof ENUMS
     ? number
     : Type extends MessageName
-      ? { sent: Message<Type>; received: Received<Type> }[Way]
+      ? { sent: Message<Type>; received: Received<Type> }[Direction]
       : never;
 
 type Value<
   Definition,
-  Way extends 'sent' | 'received',
+  Direction extends 'sent' | 'received',
 > = Definition extends `repeated ${infer Type} ${number}`
-  ? readonly One<Type, Way>[]
+  ? readonly Element<Type, Direction>[]
   : Definition extends `${infer Type} ${number}`
-    ? One<Type, Way>
+    ? Element<Type, Direction>
     : never;
 
 /** A message to send; omitted fields have their defaults. */

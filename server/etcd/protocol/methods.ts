@@ -8,11 +8,11 @@ import type { Call } from './call.js';
 import type { Message, MessageName, Received } from './messages.js';
 import { unimplemented } from './status.js';
 
-export const METHODS = {
+const METHODS = {
   'etcdserverpb.KV/Range': 'RangeRequest RangeResponse read /v3/kv/range',
   'etcdserverpb.KV/Put': 'PutRequest PutResponse write /v3/kv/put',
   'etcdserverpb.KV/DeleteRange': 'DeleteRangeRequest DeleteRangeResponse write /v3/kv/deleterange',
-  // Writes in a transaction require more.
+  // The writes in a transaction are checked separately.
   'etcdserverpb.KV/Txn': 'TxnRequest TxnResponse read /v3/kv/txn',
   'etcdserverpb.KV/Compact': 'CompactionRequest OnlyHeader admin /v3/kv/compaction',
 
@@ -69,13 +69,13 @@ export const METHODS = {
   'v3electionpb.Election/Resign': 'ResignRequest OnlyHeader write /v3/election/resign',
 } as const;
 
-export type MethodName = keyof typeof METHODS;
+type MethodName = keyof typeof METHODS;
 
-/** The header of a response needs no more than its revision; absent: the newest one. */
-export type UnaryHandler<Request, Response> = (request: Request, call: Call) => Response;
+/** A handler only sets the revision in the header of its response; the default is the newest. */
+type UnaryHandler<Request, Response> = (request: Request, call: Call) => Response;
 
 /** Resolves when the stream is complete. */
-export type StreamHandler<Request, Response> = (
+type StreamHandler<Request, Response> = (
   /** Ends when the client has sent its last request. */
   requests: AsyncIterable<Request>,
   /** Resolves when the next response may be sent; rejects when the client has disconnected. */
@@ -110,7 +110,7 @@ export interface Method {
     | { readonly stream: StreamHandler<object, object> };
 }
 
-interface Headed {
+interface WithHeader {
   readonly header?: Message<'ResponseHeader'>;
 }
 
@@ -119,17 +119,20 @@ export function methodsOf(
   handlers: Handlers,
   headerOf: (given?: Message<'ResponseHeader'>) => object,
 ): readonly Method[] {
-  const whole = (answer: Headed | undefined): object => ({ ...answer, header: headerOf(answer?.header) });
+  const withHeader = (answer: WithHeader | undefined): object => ({
+    ...answer,
+    header: headerOf(answer?.header),
+  });
   return Object.entries(METHODS).map(([name, definition]: [string, string]) => {
     const words = definition.split(' ');
     const [request, response, rights, path] = words.slice(-4);
     const found = handlers[name as MethodName] ?? (() => Promise.reject(unimplemented(name)));
-    const unary = found as UnaryHandler<object, Headed | Promise<Headed | undefined>>;
+    const unary = found as UnaryHandler<object, WithHeader | Promise<WithHeader | undefined>>;
     const stream = found as StreamHandler<object, object>;
     const handler: Method['handler'] =
       words.length === 5
-        ? { stream: (requests, send, call) => stream(requests, (answer) => send(whole(answer)), call) }
-        : { unary: async (message, call) => whole(await unary(message, call)) };
+        ? { stream: (requests, send, call) => stream(requests, (answer) => send(withHeader(answer)), call) }
+        : { unary: async (message, call) => withHeader(await unary(message, call)) };
     return { name, path, rights, request, response, handler } as Method;
   });
 }

@@ -5,11 +5,9 @@ import { ExpectedError, ServiceError } from '../../service/service.js';
 
 /** The number of each code, and the HTTP status that etcd's gateway uses for it. */
 const CODES = {
-  OK: [0, 200],
   CANCELLED: [1, 408],
   UNKNOWN: [2, 500],
   INVALID_ARGUMENT: [3, 400],
-  DEADLINE_EXCEEDED: [4, 504],
   NOT_FOUND: [5, 404],
   PERMISSION_DENIED: [7, 403],
   RESOURCE_EXHAUSTED: [8, 503],
@@ -22,7 +20,7 @@ const CODES = {
 } as const;
 type CodeName = keyof typeof CODES;
 
-/** Clients send the request again, to another node. */
+/** On this code, clients retry on another node. */
 export const UNAVAILABLE = CODES.UNAVAILABLE[0];
 
 export class EtcdError extends ExpectedError {

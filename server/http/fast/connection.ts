@@ -1,14 +1,14 @@
 /**
  * Reads requests directly from the socket, and answers each with one write, as long as they are
- * simple and arrive in one piece (`whole-request.ts`). At the first other request, the connection
+ * simple and arrive in one piece (`parse-request.ts`). At the first other request, the connection
  * moves to node:http for good.
  */
 
 import type { Server, Socket } from 'node:net';
 import type { Config } from '../../../configs/config.js';
 import { beginInTurn } from '../turns.js';
-import type { FastHandler, WholeAnswer } from './fast-path.js';
-import { wholeRequest } from './whole-request.js';
+import type { FastHandler, SerializedAnswer } from './fast-path.js';
+import { parseRequest } from './parse-request.js';
 
 interface FastOptions {
   readonly handler: FastHandler;
@@ -93,15 +93,15 @@ export class FastConnection {
       this.#queued.push(chunk);
       return;
     }
-    // As node:http, which reads no further request while the client doesn't read its answers.
-    const request = this.#socket.writableNeedDrain ? undefined : wholeRequest(chunk, this.#socket);
+    // Like node:http, reads no further request while the client isn't reading its answers.
+    const request = this.#socket.writableNeedDrain ? undefined : parseRequest(chunk, this.#socket);
     this.#isAnswering = true;
-    const answering = request && this.#options.handler(request);
-    if (answering === undefined) this.#handOverInTurn(chunk);
-    else void answering.then((answer) => this.#send(answer));
+    const pending = request && this.#options.handler(request);
+    if (pending === undefined) this.#handOverInTurn(chunk);
+    else void pending.then((answer) => this.#send(answer));
   };
 
-  #send(answer: WholeAnswer | undefined): void {
+  #send(answer: SerializedAnswer | undefined): void {
     const socket = this.#socket;
     if (socket.destroyed) return;
     if (answer === undefined) {
@@ -136,12 +136,12 @@ export class FastConnection {
   }
 
   /**
-   * In turns, since a thousand clients that connect at once would block a leader for longer than an
-   * election timeout.
+   * Spread over turns of the event loop, since a thousand clients that connect at once would block
+   * a leader for longer than an election timeout.
    */
   #handOverInTurn(chunk: Buffer): void {
     this.#socket.pause();
-    // Right now: the socket emits no 'end' while there is something to read.
+    // Put back at once, since the socket emits no 'end' while there is something to read.
     this.#socket.unshift(chunk);
     void beginInTurn(() => {
       if (!this.#socket.destroyed) this.#handOver();

@@ -8,20 +8,20 @@
 
 import { STATUS_CODES } from 'node:http';
 import type { Service } from '../../service/service.js';
-import type { Exchange, RequestState, WholeRequest } from '../context.js';
+import type { Exchange, RequestState, BufferedRequest } from '../context.js';
 import type { Middleware } from '../middleware.js';
 
-export interface WholeAnswer {
+export interface SerializedAnswer {
   /** Complete lines: the status line, and all headers that don't concern the connection. */
   readonly head: string;
   readonly body: string | Buffer | Buffer[];
 }
 
 /**
- * Undefined: node:http has to answer the request. Resolves with undefined if there is no answer,
- * and the connection has to be closed.
+ * Returns undefined if node:http has to handle the request. Resolves with undefined if there is no
+ * answer, and the connection has to be closed.
  */
-export type FastHandler = (request: WholeRequest) => Promise<WholeAnswer | undefined> | undefined;
+export type FastHandler = (request: BufferedRequest) => Promise<SerializedAnswer | undefined> | undefined;
 
 /** @param routes by method and path, as in `GET /get` */
 export function fastPath(
@@ -42,14 +42,14 @@ export function fastPath(
 
 /** Takes the place of Koa's context, and serializes the answer. */
 class FastExchange implements Exchange {
-  readonly req: WholeRequest;
+  readonly req: BufferedRequest;
   readonly protocol = 'http';
   readonly state: RequestState;
   status = 404;
   body: unknown = '';
   readonly #headers = new Map<string, string>();
 
-  constructor(req: WholeRequest, service: Service) {
+  constructor(req: BufferedRequest, service: Service) {
     this.req = req;
     const target = { path: '', query: undefined };
     this.state = { requestId: '', target, revision: undefined, service };
@@ -63,9 +63,9 @@ class FastExchange implements Exchange {
     this.#headers.delete(name);
   }
 
-  answer(): WholeAnswer {
+  answer(): SerializedAnswer {
     const { status } = this;
-    const body = this.body as WholeAnswer['body'];
+    const body = this.body as SerializedAnswer['body'];
     let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`;
     for (const [name, value] of this.#headers) head += `${name}: ${value}\r\n`;
     const parts = Array.isArray(body) ? body : [body];

@@ -1,20 +1,20 @@
-/** Who may ask for what, and how often. */
+/** Admits requests: authentication, the rights for the route, and the rate limit. */
 
 import type { BaseLogger } from 'pino';
 import type { Config, Rights } from '../../../configs/config.js';
-import type { Authenticator, Shown } from '../../access/authenticator.js';
+import type { Authenticator, AuthRequest } from '../../access/authenticator.js';
 import { GuardedService } from '../../access/guarded-service.js';
 import type { Principal } from '../../access/principal.js';
 import { digestOfBearer } from '../../common/bearer.js';
 import { warnOnce } from '../../common/repeats.js';
 import { type JudgedService, type Service, ServiceError } from '../../service/service.js';
 import { CHALLENGE, unauthenticated } from '../errors.js';
-import { mayAsk, neededRights } from './route-rights.js';
+import { mayUseRoute, requiredRights } from './route-rights.js';
 
-/** A client, and the service as it may use it. */
-export interface Admitted {
+/** An admitted client, and the service restricted to its rights. */
+interface Admission {
   readonly service: JudgedService;
-  /** Undefined: it did not have to show who it is. */
+  /** Undefined if it didn't have to authenticate. */
   readonly principal: Principal | undefined;
 }
 
@@ -24,10 +24,10 @@ export interface Admitted {
  * @param required default: the rights that the HTTP route of this path needs
  */
 export type AccessCheck = (
-  request: Shown & { readonly method?: string | undefined },
+  request: AuthRequest & { readonly method?: string | undefined },
   path: string,
   required?: Rights,
-) => Admitted;
+) => Admission;
 
 export function accessCheck(
   service: Service,
@@ -37,33 +37,33 @@ export function accessCheck(
 ): AccessCheck {
   const rate = new RateLimit();
   const warn = warnOnce(logger);
-  const everybody: Admitted = { service, principal: undefined };
+  const unrestricted: Admission = { service, principal: undefined };
 
   const limit = (client: Principal | undefined, remote: string | undefined): void => {
     const perSecond = client?.requestsPerSecond ?? requestsPerSecond;
     if (perSecond === 0 || client?.isPeer === true) return;
-    const asker = client === undefined ? `address ${remote ?? ''}` : `token ${client.name}`;
-    const waitMs = rate.take(asker, performance.now(), perSecond);
+    const key = client === undefined ? `address ${remote ?? ''}` : `token ${client.name}`;
+    const waitMs = rate.take(key, performance.now(), perSecond);
     if (waitMs <= 0) return;
-    const detail = `this client may make ${perSecond} requests a second (limits.requestsPerSecond, or that of its user)`;
+    const detail = `this client may make ${perSecond} requests per second (limits.requestsPerSecond, or that of its user)`;
     throw new ServiceError('rate-limited', detail, { retryAfterSeconds: waitMs / 1000 });
   };
 
   return (request, path, required) => {
     const { isRequired } = authenticator;
-    if (!isRequired && requestsPerSecond === 0) return everybody;
-    const needed = required ?? neededRights(request.method ?? '', path);
-    if (needed === undefined) return everybody;
+    if (!isRequired && requestsPerSecond === 0) return unrestricted;
+    const needed = required ?? requiredRights(request.method ?? '', path);
+    if (needed === undefined) return unrestricted;
     const client = isRequired ? authenticator.principalOf(request) : undefined;
     const remote = request.socket.remoteAddress;
-    // Before a wrong token is answered: guesses are limited as well.
+    // Before a wrong token is refused, so that guessing is limited as well.
     limit(client, remote);
-    if (!isRequired) return everybody;
+    if (!isRequired) return unrestricted;
     if (client === undefined) {
       const isUnknown = digestOfBearer(request) !== undefined;
-      warn({ remote }, `a request was refused: it shows ${isUnknown ? 'an unknown token' : 'no token'}`);
+      warn({ remote }, `a request was refused: it has ${isUnknown ? 'an unknown token' : 'no token'}`);
       throw isUnknown
-        ? unauthenticated('the token is none of those that this node knows', 'invalid_token')
+        ? unauthenticated('this node does not know the token', 'invalid_token')
         : unauthenticated('this node asks for a token: Authorization: Bearer <token>');
     }
     const refusal = (needs: Rights, where?: string): ServiceError => {
@@ -71,7 +71,7 @@ export function accessCheck(
       warn({ remote, client: name, rights, needs }, 'a request was refused: its token does not allow it');
       return forbidden(client, needs, where);
     };
-    if (!mayAsk(client, needed, path)) throw refusal(needed);
+    if (!mayUseRoute(client, needed, path)) throw refusal(needed);
     return {
       service: client.isAdmin ? service : new GuardedService(service, client, refusal),
       principal: client,
@@ -92,39 +92,36 @@ function forbidden({ name, level }: Principal, needs: Rights, where?: string): S
   });
 }
 
-/**
- * Clients whose requests are counted, at most; the one that was not heard of for longest is
- * forgotten, and may begin anew.
- */
-const COUNTED_MAX = 10_000;
+/** The most clients that are tracked. The least recently seen one is dropped, and starts afresh. */
+const CLIENTS_MAX = 10_000;
 
 const SECOND_MS = 1000;
 
 /**
- * The generic cell rate algorithm, which keeps one number for each client. Of a second's worth a
- * client may make all at once; then it has to wait.
+ * The generic cell rate algorithm (GCRA), which keeps one number per client. A client may send a
+ * burst of one second's worth of requests; then it has to wait.
  */
 export class RateLimit {
   /**
-   * By client: when all that it has asked for is paid off. Invariant: at most `COUNTED_MAX`, the
-   * longest unheard of first.
+   * GCRA's theoretical arrival time by client: when its requests so far would have ended at the
+   * allowed rate. At most `CLIENTS_MAX` entries, the least recently seen first.
    */
-  readonly #paidOffMs = new Map<string, number>();
+  readonly #arrivalMs = new Map<string, number>();
 
   /**
-   * Counts a request of this client at this time (monotonic, in ms); 0 when it may be carried out,
-   * else the ms until one may.
+   * Counts a request at this monotonic time. Returns 0 if it is allowed, else the milliseconds
+   * until the next one is.
    */
   take(client: string, nowMs: number, requestsPerSecond: number): number {
     const intervalMs = SECOND_MS / requestsPerSecond;
-    const freeMs = Math.max(this.#paidOffMs.get(client) ?? 0, nowMs);
+    const freeMs = Math.max(this.#arrivalMs.get(client) ?? 0, nowMs);
     const waitMs = freeMs + intervalMs - nowMs - Math.max(SECOND_MS, intervalMs);
-    // By so little, it is the arithmetic.
+    // Tolerates rounding errors.
     if (waitMs > 1e-6) return waitMs;
-    this.#paidOffMs.delete(client);
-    this.#paidOffMs.set(client, freeMs + intervalMs);
-    const [oldest] = this.#paidOffMs.keys();
-    if (this.#paidOffMs.size > COUNTED_MAX && oldest !== undefined) this.#paidOffMs.delete(oldest);
+    this.#arrivalMs.delete(client);
+    this.#arrivalMs.set(client, freeMs + intervalMs);
+    const [oldest] = this.#arrivalMs.keys();
+    if (this.#arrivalMs.size > CLIENTS_MAX && oldest !== undefined) this.#arrivalMs.delete(oldest);
     return 0;
   }
 }

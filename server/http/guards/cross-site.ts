@@ -15,9 +15,9 @@ const EXPOSED_HEADERS = `${Object.values(HEADERS).join(', ')}, ETag, Retry-After
 const PREFLIGHT_SECONDS = 600;
 
 /** True when it has answered a preflight; throws `cross-site`. */
-export type CrossSiteCheck = (ctx: Asking) => boolean;
+export type CrossSiteCheck = (ctx: CorsExchange) => boolean;
 
-type Asking = Pick<Exchange, 'req' | 'status' | 'set'>;
+type CorsExchange = Pick<Exchange, 'req' | 'status' | 'set'>;
 
 /**
  * @param origins `http.cors`
@@ -43,7 +43,7 @@ function refused(field: string): ServiceError {
   return new ServiceError('cross-site', 'list the origin of the page under http.cors to allow it', { field });
 }
 
-function allow(ctx: Asking, origin: string): boolean {
+function allow(ctx: CorsExchange, origin: string): boolean {
   ctx.set('Access-Control-Allow-Origin', origin);
   ctx.set('Vary', 'Origin');
   ctx.set('Access-Control-Expose-Headers', EXPOSED_HEADERS);

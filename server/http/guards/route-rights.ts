@@ -1,4 +1,4 @@
-/** What each route needs of its client. */
+/** The rights that each route requires. */
 
 import { PATHS } from '../../../api/paths.js';
 import type { Rights } from '../../../configs/config.js';
@@ -6,59 +6,61 @@ import { EVERY_KEY } from '../../access/key-rights.js';
 import type { Principal } from '../../access/principal.js';
 
 /**
- * Probes, the document and the console reveal nothing of what is stored, and clients need no
- * credentials for them. The handler of `/rpc` checks the credentials of nodes itself.
+ * Probes, the OpenAPI document and the console reveal no stored data, so they need no credentials.
+ * The handler of `/rpc` authenticates nodes itself.
  */
-const OPEN: ReadonlySet<string> = new Set([
+const PUBLIC: ReadonlySet<string> = new Set([
   ...[PATHS.health, PATHS.livez, PATHS.readyz],
   ...[PATHS.openapi, PATHS.console, PATHS.rpc],
 ]);
 
-/** A backup is all that there is, whoever it belongs to. */
+/** A backup contains the data of all users. */
 const FOR_ADMINS: ReadonlySet<string> = new Set([PATHS.auth, PATHS.snapshot, '/debug']);
 
 const LEVELS: readonly Rights[] = ['read', 'write', 'admin'];
 
-/** The first part of a path: `/kv` of `/kv/a`. */
-function topOf(path: string): string {
+/** The first segment of a path: `/kv` for `/kv/a`. */
+function firstSegment(path: string): string {
   return /^\/[^/]*/.exec(path)?.[0] ?? '';
 }
 
 /**
- * What a request needs of its client; undefined: nothing. Every route that changes something and is
- * not named here needs `write`.
+ * The rights that a request requires; undefined for a public route. Every route that changes
+ * something and is not named here requires `write`.
  */
-export function neededRights(method: string, path: string): Rights | undefined {
-  const top = topOf(path);
-  if (OPEN.has(top)) return undefined;
+export function requiredRights(method: string, path: string): Rights | undefined {
+  const top = firstSegment(path);
+  if (PUBLIC.has(top)) return undefined;
   if (FOR_ADMINS.has(top)) return 'admin';
-  // Of a pipeline, each operation needs its own.
+  // The operations of a pipeline are checked one by one.
   if (method === 'GET' || method === 'HEAD' || path === PATHS.pipeline) return 'read';
   return top === '/cluster' ? 'admin' : 'write';
 }
 
-/** Routes whose keys are judged one by one (`GuardedService`), with all paths below them. */
+/** Routes whose keys are checked one by one (`GuardedService`), with all paths below them. */
 const BY_KEY: ReadonlySet<string> = new Set([
   ...[PATHS.get, PATHS.set, PATHS.delete, PATHS.kv, PATHS.txn, PATHS.pipeline],
   ...[PATHS.watch, PATHS.sessions, PATHS.leases],
 ]);
 
-/** They describe the cluster, and name no key. */
+/** Routes that describe the cluster, and reveal no keys. */
 const WITHOUT_KEYS: ReadonlySet<string> = new Set([
   ...[PATHS.status, PATHS.clusterStatus, PATHS.members],
   ...[PATHS.metrics, PATHS.vitals, PATHS.alarms],
 ]);
 
-/** Whether everybody who is known may read there, whatever their rights. */
-export function isForEverybody(path: string): boolean {
-  // Of a pipeline, each operation is refused for itself.
+/** Whether every authenticated client may read this route, whatever its rights. */
+export function isForAllUsers(path: string): boolean {
+  // A pipeline is never refused as a whole, only its operations are.
   return WITHOUT_KEYS.has(path) || path === PATHS.pipeline;
 }
 
-/** Whether the route is open to them; what is not named above takes the right for every key. */
-export function mayAsk({ level, isAdmin, keys }: Principal, needed: Rights, path: string): boolean {
+/**
+ * Whether the principal may use the route. One not listed above requires the right to every key.
+ */
+export function mayUseRoute({ level, isAdmin, keys }: Principal, needed: Rights, path: string): boolean {
   if (level !== undefined) return LEVELS.indexOf(level) >= LEVELS.indexOf(needed);
   if (needed === 'admin') return isAdmin;
-  if (BY_KEY.has(topOf(path))) return true;
+  if (BY_KEY.has(firstSegment(path))) return true;
   return (needed === 'read' && WITHOUT_KEYS.has(path)) || keys.allows(needed, EVERY_KEY);
 }

@@ -39,13 +39,13 @@ function filesIn(directory: string): ReadonlyMap<string, Buffer> {
 export function addConsoleRoute(router: Router<RequestState>, directory: string): void {
   let files: ReadonlyMap<string, Buffer> | undefined;
   router.get(new RegExp(`^${PATHS.console}(?:/|$)`), (ctx) => {
-    const { path: asked } = ctx.state.target;
-    if (asked === PATHS.console) {
+    const { path: requested } = ctx.state.target;
+    if (requested === PATHS.console) {
       ctx.redirect(`${PATHS.console}/`);
       return;
     }
     files ??= filesIn(directory);
-    const name = asked === `${PATHS.console}/` ? 'index.html' : asked.slice(PATHS.console.length + 1);
+    const name = requested === `${PATHS.console}/` ? 'index.html' : requested.slice(PATHS.console.length + 1);
     const file = files.get(name);
     if (file === undefined)
       throw new ServiceError(

@@ -1,4 +1,6 @@
-/** All routes for clients. A new one stands in a file beside, with its path in `api/paths.ts`. */
+/**
+ * All routes for clients. A new one goes into a file of this folder, its path into `api/paths.ts`.
+ */
 
 import Router from '@koa/router';
 import { PATHS } from '../../../api/paths.js';
@@ -6,7 +8,7 @@ import { bodyBudget } from '../body.js';
 import type { RequestState } from '../context.js';
 import { openApiDocument } from '../schema/openapi.js';
 import { addConsoleRoute } from './console.js';
-import { OLD_GET, deleteRoute, getRoute, keyRoutes, setRoute } from './kv/keys.js';
+import { LEGACY_GET, deleteRoute, getRoute, keyRoutes, setRoute } from './kv/keys.js';
 import { leaseRoutes } from './kv/leases.js';
 import { manyKeysRoutes, sessionRoute } from './kv/many-keys.js';
 import { memberRoutes, membersRoute } from './members.js';
@@ -46,7 +48,7 @@ export function clientRoutes(
   // Strict: `/set/` is not `/set`.
   const router = new Router<RequestState>({ strict: true, sensitive: true });
   const getOne = handlerOf(getRoute, options);
-  router.get(OLD_GET, (ctx, next) =>
+  router.get(LEGACY_GET, (ctx, next) =>
     /(?:^|&)key(?:=|&|$)/.test(ctx.state.target.query ?? '') ? getOne(ctx) : next(),
   );
   for (const one of OPERATIONS)
@@ -54,16 +56,18 @@ export function clientRoutes(
   if (consoleDirectory !== undefined) addConsoleRoute(router, consoleDirectory);
   // The SDK also asks for a session and the members: any other request takes its connection off the
   // fast path for good.
-  const busiest = new Map(
+  const fastRoutes = new Map(
     [getRoute, setRoute, deleteRoute, pipelineRoute, sessionRoute, membersRoute].map((one) => [
       `${one.method.toUpperCase()} ${one.path}`,
       handlerOf(one, options),
     ]),
   );
-  return { router, busiest };
+  return { router, fastRoutes };
 }
 
-/** A pattern for a variable part, since the router would decode a parameter; see `partOfPath`. */
+/**
+ * A RegExp if the path has parameters, which the router would otherwise decode; see `pathParam`.
+ */
 function patternOf(path: string): string | RegExp {
   if (!path.includes('{')) return path;
   return new RegExp(`^${path.replace('{key}', '(.*)').replace(/\{\w+\}/g, '([^/]+)')}$`);

@@ -4,17 +4,17 @@ import { PATHS } from '../../../api/paths.js';
 import type { ChangeResponse } from '../../../api/types.js';
 import type { ClusterRequest } from '../../members/request.js';
 import { answerJson } from '../answer.js';
-import { announcesBody } from '../body.js';
+import { hasBody } from '../body.js';
 import type { Context, Exchange } from '../context.js';
 import { badField } from '../errors.js';
-import { addressesBody, checked, params, memberBody, memberPath, transferBody } from '../schema/requests.js';
-import { bodyOf, callerOf, partOfPath } from './request.js';
-import { READ, type Route, route } from './route.js';
+import { addressesBody, validate, params, memberBody, memberPath, transferBody } from '../schema/requests.js';
+import { bodyOf, callerOf, pathParam } from './request.js';
+import { READ_ERRORS, type Route, route } from './route.js';
 
 const ONE = `${PATHS.members}/{id}`;
 const CHANGE = {
   answers: { 200: 'ChangeAnswer', 202: 'ChangeAnswer' },
-  errors: [...READ, 'membership-conflict'],
+  errors: [...READ_ERRORS, 'membership-conflict'],
 } as const;
 
 export const membersRoute = route('get', PATHS.members, 'The members of the cluster', {
@@ -27,7 +27,7 @@ export const membersRoute = route('get', PATHS.members, 'The members of the clus
 
 export const memberRoutes: readonly Route[] = [
   membersRoute,
-  route('post', PATHS.members, 'Take a node in: as a learner, and as a voter once it has caught up', {
+  route('post', PATHS.members, 'Add a node as a learner, and promote it once it has caught up', {
     ...CHANGE,
     body: memberBody,
     async answer(ctx, _, options) {
@@ -45,22 +45,22 @@ export const memberRoutes: readonly Route[] = [
     async answer(ctx, _, options) {
       const addresses = await bodyOf(ctx, options, addressesBody);
       if (Object.keys(addresses).length === 0)
-        throw badField('raft', 'is missing, and rpc and http as well; give one at least');
+        throw badField('raft', 'is missing, as are rpc and http; give at least one');
       await change(ctx, { type: 'readdress', id: idOfPath(ctx), addresses });
     },
   }),
   route('post', `${ONE}/promote`, 'Make a learner a voter', {
     ...CHANGE,
     async answer(ctx, _, options) {
-      if (announcesBody(ctx.req)) await bodyOf(ctx, options, params.none);
+      if (hasBody(ctx.req)) await bodyOf(ctx, options, params.none);
       await change(ctx, { type: 'promote', id: idOfPath(ctx) });
     },
   }),
-  route('post', PATHS.transfer, 'Hand leadership over', {
+  route('post', PATHS.transfer, 'Transfer leadership', {
     ...CHANGE,
     body: transferBody,
     async answer(ctx, _, options) {
-      const to = announcesBody(ctx.req) ? await bodyOf(ctx, options, transferBody) : {};
+      const to = hasBody(ctx.req) ? await bodyOf(ctx, options, transferBody) : {};
       await change(ctx, { type: 'transfer', ...to });
     },
   }),
@@ -74,5 +74,5 @@ async function change(ctx: Context, request: ClusterRequest): Promise<void> {
 }
 
 function idOfPath(ctx: Context): string {
-  return checked(memberPath, { id: partOfPath(ctx, 'id') }).id;
+  return validate(memberPath, { id: pathParam(ctx, 'id') }).id;
 }

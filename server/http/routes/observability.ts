@@ -19,21 +19,21 @@ const WAITING_BYTES_MAX = 1024 * 1024;
 const KEEPALIVE_MS = 15_000;
 
 export const observabilityRoutes: readonly Route[] = [
-  route('get', PATHS.events, 'What happened on this node, the oldest first', {
-    details: 'With Accept: text/event-stream it goes on with what happens from then on, one event a message.',
+  route('get', PATHS.events, 'The events of this node, oldest first', {
+    details: 'With Accept: text/event-stream it continues with new events, one per message.',
     query: params.events,
     answers: 'EventsAnswer',
     answer(ctx, query, { observer }) {
       if (ctx.accepts('application/json', 'text/event-stream') !== 'text/event-stream')
         return observer.events(eventQuery(query));
-      // In place of the shorter timeout of requests, after which a quiet stream would be cut.
+      // Replaces the shorter request timeout, which would cut off a quiet stream.
       ctx.req.socket.setTimeout(STALL_MS);
       ctx.set('X-Accel-Buffering', 'no');
       answerBody(ctx, 200, streamOf(observer, eventQuery(query)), 'text/event-stream');
       return undefined;
     },
   }),
-  route('get', PATHS.clusterEvents, 'What happened on all nodes that answer', {
+  route('get', PATHS.clusterEvents, 'The events of all reachable nodes', {
     query: params.events,
     answers: 'EventsAnswer',
     answer: (_, query, { observer }) => observer.clusterEvents(eventQuery(query)),
@@ -43,7 +43,7 @@ export const observabilityRoutes: readonly Route[] = [
     answers: 'VitalsAnswer',
     answer: (_, { since = '0' }, { observer }) => observer.vitals(Number(since)),
   }),
-  route('get', PATHS.alarms, 'What an operator should look at now', {
+  route('get', PATHS.alarms, 'Current problems that need an operator', {
     answers: 'AlarmsAnswer',
     answer: async (_, __, { observer }) => ({ alarms: await observer.alarms() }),
   }),

@@ -15,16 +15,16 @@ import { answerJson } from '../answer.js';
 import {
   type BodyBudget,
   type JsonObject,
-  announcesBody,
+  hasBody,
   isOctetStream,
   parseJsonObject,
   readBody,
 } from '../body.js';
 import type { Context, Exchange } from '../context.js';
 import { badField } from '../errors.js';
-import { checked } from '../schema/requests.js';
+import { validate } from '../schema/requests.js';
 import { parseParams, percentDecode } from '../target.js';
-import { ifLongInTurn } from '../turns.js';
+import { inTurnIfLarge } from '../turns.js';
 
 export interface RouteOptions {
   /** Only describes the node: routes must reach the store through `ctx.state.service`. */
@@ -46,13 +46,13 @@ export interface ValueCodec {
   stringify(before: object, value: Buffer, after: object): Promise<Buffer[] | undefined>;
 }
 
-/** The query, as the schema has checked and converted it. */
+/** The validated and converted query. */
 export function queryOf<Query extends z.ZodObject>({ state }: Exchange, schema: Query): z.output<Query> {
-  return checked(schema, parseParams(state.target.query));
+  return validate(schema, parseParams(state.target.query));
 }
 
-/** A variable part of the path, decoded; `field` is its name in errors. */
-export function partOfPath({ captures = [] }: Context, field: string, at = 0): string {
+/** A decoded parameter of the path; `field` is its name in errors. */
+export function pathParam({ captures = [] }: Context, field: string, at = 0): string {
   return percentDecode(captures[at] ?? '', field);
 }
 
@@ -61,10 +61,10 @@ export function callerOf({ state, req }: Context): Caller {
   return { client: state.principal?.name, remote: req.socket.remoteAddress };
 }
 
-/** The key, if it is valid. */
-export function checkedKey(key: string): string {
-  const fault = keyFault(key);
-  if (fault !== undefined) throw badField('key', fault);
+/** Returns the key; throws if it is invalid. */
+export function validateKey(key: string): string {
+  const reason = keyFault(key);
+  if (reason !== undefined) throw badField('key', reason);
   return key;
 }
 
@@ -95,26 +95,26 @@ export async function readJson(
   bytesMax: number,
 ): Promise<JsonObject> {
   const body = await readBody(req, bytesMax, bodies);
-  return ifLongInTurn(body.length, () => parseJsonObject(body));
+  return inTurnIfLarge(body.length, () => parseJsonObject(body));
 }
 
-/** A client that reads nothing of a stream for this long is disconnected. */
+/** A client that stops reading a stream for this long is disconnected. */
 export const STALL_MS = 60_000;
 
 /** For bodies without values. */
 const FIELDS_BYTES_MAX = 256 * 1024;
 
-/** The JSON body, as the schema has checked and converted it. */
+/** The validated and converted JSON body. */
 export async function bodyOf<Schema extends z.ZodObject>(
   ctx: Exchange,
   options: RouteOptions,
   schema: Schema,
 ): Promise<z.output<Schema>> {
   refuseOctetStream(ctx);
-  return checked(schema, await readJson(ctx, options, FIELDS_BYTES_MAX));
+  return validate(schema, await readJson(ctx, options, FIELDS_BYTES_MAX));
 }
 
-/** A JSON body with a value, which may be apart from it (`fast/long-values.ts`). */
+/** A JSON body; `value` is present if a `ValueCodec` has taken it out of the body. */
 export interface ValueBody {
   readonly body: JsonObject;
   readonly value?: Buffer;
@@ -125,20 +125,19 @@ export async function readValueBody(
   { valueCodec, valueBytesMax, bodies }: RouteOptions,
 ): Promise<ValueBody> {
   const bytes = await readBody(req, bodyBytesMax(valueBytesMax), bodies);
-  return ifLongInTurn(bytes.length, () => valueCodec?.parse(bytes) ?? { body: parseJsonObject(bytes) });
+  return inTurnIfLarge(bytes.length, () => valueCodec?.parse(bytes) ?? { body: parseJsonObject(bytes) });
 }
 
 /** For routes that accept JSON alone. */
 export function refuseOctetStream(ctx: Exchange): void {
   if (!isOctetStream(ctx.req)) return;
-  const detail = `application/octet-stream is taken by ${PATHS.kv}/<key> only; send JSON here`;
+  const detail = `application/octet-stream is only accepted by ${PATHS.kv}/<key>; send JSON here`;
   throw new ServiceError('unsupported-media-type', detail, { field: 'Content-Type' });
 }
 
 /** Refuses a body that the route would ignore: it may contain a condition. */
 export function refuseBody(ctx: Exchange): void {
-  if (announcesBody(ctx.req))
-    throw badField('body', 'is not read by this route; use the query and the headers');
+  if (hasBody(ctx.req)) throw badField('body', 'is not read by this route; use the query and the headers');
 }
 
 /**
@@ -170,9 +169,9 @@ interface ValueFields {
 export function withValue<Fields extends ValueFields>(
   fields: Fields,
   valueBytesMax: number,
-  apart?: Buffer,
+  extracted?: Buffer,
 ): Omit<Fields, keyof ValueFields> & { readonly value: Buffer } {
-  const decoded = { ...fields, value: valueOfBody(fields, valueBytesMax, apart) };
+  const decoded = { ...fields, value: valueOfBody(fields, valueBytesMax, extracted) };
   if (decoded.valueBase64 !== undefined) delete decoded.valueBase64;
   return decoded;
 }
@@ -180,23 +179,23 @@ export function withValue<Fields extends ValueFields>(
 /**
  * The value in `value` or `valueBase64`.
  *
- * @param apart what `value` stands for, where it was taken out of the body
+ * @param extracted the bytes of `value`, if a `ValueCodec` has taken them out of the body
  */
 export function valueOfBody(
   { value, valueBase64 }: ValueFields,
   valueBytesMax: number,
-  apart?: Buffer,
+  extracted?: Buffer,
 ): Buffer {
   if (value !== undefined && valueBase64 !== undefined) {
-    throw badField('valueBase64', 'comes beside value; give one of the two');
+    throw badField('valueBase64', 'conflicts with value; give one of the two');
   }
   if (valueBase64 !== undefined)
-    return checkedLength(Buffer.from(valueBase64, 'base64'), 'valueBase64', valueBytesMax);
+    return validateLength(Buffer.from(valueBase64, 'base64'), 'valueBase64', valueBytesMax);
   if (value === undefined) throw badField('value', 'is missing');
-  return checkedLength(apart ?? Buffer.from(value, 'utf8'), 'value', valueBytesMax);
+  return validateLength(extracted ?? Buffer.from(value, 'utf8'), 'value', valueBytesMax);
 }
 
-export function checkedLength(value: Buffer, field: string, valueBytesMax: number): Buffer {
+export function validateLength(value: Buffer, field: string, valueBytesMax: number): Buffer {
   if (value.length <= valueBytesMax) return value;
   const detail = `${field} must not be longer than ${valueBytesMax} bytes (limits.valueBytes)`;
   throw new ServiceError('too-large', detail, { field });

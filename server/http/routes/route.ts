@@ -1,4 +1,4 @@
-/** What every route is made of: its description, as in `/openapi.json`, and its handler. */
+/** A route: its description for `/openapi.json`, and its handler. */
 
 import type { z } from 'zod';
 import type { ErrorCode } from '../../../api/errors.js';
@@ -17,7 +17,7 @@ export interface Route<Ctx extends Exchange = Context, Query = never> extends Op
 }
 
 /** Errors of everything that needs a leader. */
-export const READ: readonly ErrorCode[] = [
+export const READ_ERRORS: readonly ErrorCode[] = [
   'no-leader',
   'no-quorum',
   'shutting-down',
@@ -25,8 +25,13 @@ export const READ: readonly ErrorCode[] = [
   'leadership-lost',
   'overloaded',
 ];
-export const WRITE: readonly ErrorCode[] = [...READ, 'disk-full', 'session-expired', 'session-conflict'];
-const BODY: readonly ErrorCode[] = [
+export const WRITE_ERRORS: readonly ErrorCode[] = [
+  ...READ_ERRORS,
+  'disk-full',
+  'session-expired',
+  'session-conflict',
+];
+const BODY_ERRORS: readonly ErrorCode[] = [
   'too-large',
   'bad-json',
   'unsupported-media-type',
@@ -40,9 +45,9 @@ interface Details<Ctx extends Exchange, Query extends z.ZodObject> extends Omit<
 > {
   /** Default: no parameters. */
   readonly query?: Query;
-  /** One alone has the status 200. */
+  /** A single answer has the status 200. */
   readonly answers: Answer | Operation['answers'];
-  /** Beside those of its body. */
+  /** In addition to the errors of reading a body. */
   readonly errors?: readonly ErrorCode[];
 }
 
@@ -58,7 +63,7 @@ export function route<Query extends z.ZodObject = typeof params.none, Ctx extend
     ...{ method, path, summary, ...details },
     query: isRedirecting ? object({ ...query?.shape, redirect }) : (query ?? params.none),
     answers: isRedirecting ? { ...own, 307: 'RedirectAnswer' } : own,
-    errors: details.body === undefined ? errors : [...BODY, ...errors],
+    errors: details.body === undefined ? errors : [...BODY_ERRORS, ...errors],
   };
 }
 
@@ -68,13 +73,13 @@ export function handlerOf<Ctx extends Exchange>(
 ): (ctx: Ctx) => Promise<void> {
   const status = Number(Object.keys(answers)[0]);
   return async (ctx) => {
-    const asked = queryOf(ctx, query);
+    const given = queryOf(ctx, query);
     if (toLeader === true) {
-      if (isRedirected(ctx, options, asked['redirect'] as boolean | undefined)) return;
-      delete asked['redirect'];
+      if (isRedirected(ctx, options, given['redirect'] as boolean | undefined)) return;
+      delete given['redirect'];
     }
     if (method === 'delete') refuseBody(ctx);
-    const body = await answer?.(ctx, asked as never, options);
+    const body = await answer?.(ctx, given as never, options);
     if (typeof body === 'object' && body !== null) answerJson(ctx, status, body);
   };
 }

@@ -7,15 +7,15 @@ import { params } from '../schema/requests.js';
 import { STALL_MS, refuseBody } from './request.js';
 import { type Route, route } from './route.js';
 
-/** The timeout while a backup is prepared, which may take a snapshot of much data. */
+/** The timeout while a backup is prepared, which may require a snapshot of a large state. */
 const PREPARE_MS = 600_000;
 
 export const statusRoutes: readonly Route[] = [
-  route('get', PATHS.status, 'This node', {
+  route('get', PATHS.status, 'The status of this node', {
     answers: 'StatusAnswer',
     answer: (_, __, { service }) => service.status(),
   }),
-  route('get', PATHS.clusterStatus, 'This node and every member', {
+  route('get', PATHS.clusterStatus, 'The status of this node and of every member', {
     answers: 'ClusterStatusAnswer',
     answer: async (_, __, { service }) => ({
       ...service.clusterStatus(),
@@ -35,7 +35,7 @@ export const statusRoutes: readonly Route[] = [
       answerJson(ctx, health.status === 'healthy' ? 200 : 503, health);
     },
   }),
-  route('get', PATHS.livez, 'Whether this process lives, whatever other nodes do', {
+  route('get', PATHS.livez, 'Whether this process is alive, regardless of other nodes', {
     answers: 'LivezAnswer',
     answer: () => ({ status: 'alive' }),
   }),
@@ -54,13 +54,13 @@ export const statusRoutes: readonly Route[] = [
     errors: ['no-leader', 'shutting-down'],
     async answer(ctx, _, { service }) {
       refuseBody(ctx);
-      const taken = await ctx.state.service.takeSnapshot();
-      if (taken !== undefined) return { ...taken, node: service.status().id };
+      const snapshot = await ctx.state.service.takeSnapshot();
+      if (snapshot !== undefined) return { ...snapshot, node: service.status().id };
       answerJson(ctx, 202, { waitingFor: 'the snapshot, which is still being created' });
       return undefined;
     },
   }),
-  route('get', PATHS.snapshot, 'A snapshot to keep elsewhere, as a file that checks itself', {
+  route('get', PATHS.snapshot, 'Download a backup: a snapshot file with a checksum', {
     query: params.backup,
     answers: 'bytes',
     errors: ['no-leader', 'shutting-down'],

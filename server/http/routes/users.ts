@@ -1,36 +1,34 @@
 /** Users, roles and tokens of the cluster: `/auth`. */
 
 import { PATHS } from '../../../api/paths.js';
-import type { Asking } from '../../access/user-admin.js';
-import { isName } from '../../access/records.js';
+import type { Requester } from '../../access/user-admin.js';
 import type { Context } from '../context.js';
-import { badField } from '../errors.js';
-import { authBody, quotaBody, roleBody, userBody } from '../schema/requests.js';
-import { bodyOf, callerOf, partOfPath, refuseBody } from './request.js';
-import { READ, type Route, route } from './route.js';
+import { authBody, validate, namePath, quotaBody, roleBody, userBody } from '../schema/requests.js';
+import { bodyOf, callerOf, pathParam, refuseBody } from './request.js';
+import { READ_ERRORS, type Route, route } from './route.js';
 
 const USER = `${PATHS.auth}/users/{name}`;
 const ROLE = `${PATHS.auth}/roles/{name}`;
 const QUOTAS = `${PATHS.auth}/quotas`;
 const CHANGE = {
   answers: 'ChangeAnswer',
-  errors: [...READ, 'upgrade-pending', 'auth-conflict'],
+  errors: [...READ_ERRORS, 'upgrade-pending', 'auth-conflict'],
 } as const;
 
 export const userRoutes: readonly Route[] = [
-  route('get', PATHS.auth, 'Users, roles, and which tokens there are', {
+  route('get', PATHS.auth, 'Users, roles and the ids of tokens', {
     answers: 'AuthAnswer',
     async answer(ctx, _, { users }) {
       await catchUp(ctx);
       return users.list();
     },
   }),
-  route('patch', PATHS.auth, 'Whether every node requires credentials', {
+  route('patch', PATHS.auth, 'Set whether every node requires credentials', {
     ...CHANGE,
     body: authBody,
     async answer(ctx, _, options) {
       const { required } = await bodyOf(ctx, options, authBody);
-      return done(options.users.require(await askingOf(ctx), required));
+      return done(options.users.require(await requesterOf(ctx), required));
     },
   }),
   route('put', USER, 'Create or change a user', {
@@ -38,41 +36,41 @@ export const userRoutes: readonly Route[] = [
     body: userBody,
     async answer(ctx, _, options) {
       const change = await bodyOf(ctx, options, userBody);
-      return done(options.users.changeUser(await askingOf(ctx), nameOfPath(ctx), change));
+      return done(options.users.changeUser(await requesterOf(ctx), nameOfPath(ctx), change));
     },
   }),
   route('delete', USER, 'Delete a user and its tokens', {
     ...CHANGE,
-    answer: async (ctx, _, { users }) => done(users.deleteUser(await askingOf(ctx), nameOfPath(ctx))),
+    answer: async (ctx, _, { users }) => done(users.deleteUser(await requesterOf(ctx), nameOfPath(ctx))),
   }),
   route('post', `${USER}/tokens`, 'Create a token, which is returned only once', {
     ...CHANGE,
     answers: { 201: 'TokenAnswer' },
     async answer(ctx, _, { users }) {
       refuseBody(ctx);
-      return users.createToken(await askingOf(ctx), nameOfPath(ctx));
+      return users.createToken(await requesterOf(ctx), nameOfPath(ctx));
     },
   }),
   route('delete', `${USER}/tokens/{id}`, 'Revoke a token on every node', {
     ...CHANGE,
     answer: async (ctx, _, { users }) =>
-      done(users.revokeToken(await askingOf(ctx), nameOfPath(ctx), partOfPath(ctx, 'id', 1))),
+      done(users.revokeToken(await requesterOf(ctx), nameOfPath(ctx), pathParam(ctx, 'id', 1))),
   }),
   route('put', ROLE, 'Create or change a role: rights by prefix, the longest decides', {
     ...CHANGE,
     body: roleBody,
     async answer(ctx, _, options) {
       const change = await bodyOf(ctx, options, roleBody);
-      return done(options.users.changeRole(await askingOf(ctx), nameOfPath(ctx), change));
+      return done(options.users.changeRole(await requesterOf(ctx), nameOfPath(ctx), change));
     },
   }),
   route('delete', ROLE, 'Delete a role that no user has', {
     ...CHANGE,
-    answer: async (ctx, _, { users }) => done(users.deleteRole(await askingOf(ctx), nameOfPath(ctx))),
+    answer: async (ctx, _, { users }) => done(users.deleteRole(await requesterOf(ctx), nameOfPath(ctx))),
   }),
-  route('get', QUOTAS, 'Quotas of prefixes, and their use', {
+  route('get', QUOTAS, 'Quotas of prefixes, and their usage', {
     answers: 'QuotasAnswer',
-    errors: READ,
+    errors: READ_ERRORS,
     async answer(ctx) {
       const quotas = await ctx.state.service.quotas();
       return {
@@ -84,12 +82,12 @@ export const userRoutes: readonly Route[] = [
       };
     },
   }),
-  route('put', QUOTAS, 'Limit the keys, or the bytes, that begin with a prefix', {
+  route('put', QUOTAS, 'Limit the number or the size of the keys with a prefix', {
     ...CHANGE,
     body: quotaBody,
     async answer(ctx, _, options) {
       const { prefix, keysMax = 0, bytesMax = 0 } = await bodyOf(ctx, options, quotaBody);
-      return done(options.users.setQuota(await askingOf(ctx), { prefix, keysMax, bytesMax }));
+      return done(options.users.setQuota(await requesterOf(ctx), { prefix, keysMax, bytesMax }));
     },
   }),
 ];
@@ -99,18 +97,16 @@ async function done(change: Promise<void>): Promise<object> {
   return { success: true };
 }
 
-/** Until this node knows what was changed on others before the request. */
+/** Waits until this node has applied all changes from before the request. */
 async function catchUp({ state }: Context): Promise<void> {
   await state.service.read([], 'linearizable');
 }
 
-async function askingOf(ctx: Context): Promise<Asking> {
+async function requesterOf(ctx: Context): Promise<Requester> {
   await catchUp(ctx);
   return { service: ctx.state.service, by: callerOf(ctx) };
 }
 
 function nameOfPath(ctx: Context): string {
-  const name = partOfPath(ctx, 'name');
-  if (isName(name)) return name;
-  throw badField('name', 'must be 1 to 64 letters, digits, ".", "_", "@" and "-", a letter or digit first');
+  return validate(namePath, { name: pathParam(ctx, 'name') }).name;
 }

@@ -1,4 +1,6 @@
-/** Schemas of answers, for the OpenAPI document and tests of real answers; unused at run time. */
+/**
+ * Schemas of answers. The OpenAPI document and tests use them; the server doesn't check answers.
+ */
 
 import { z } from 'zod';
 import { ERRORS } from '../../../api/errors.js';
@@ -6,19 +8,23 @@ import { ruleSchema } from '../../access/records.js';
 import { anyRevision, base64Field, each, keyField, valueField } from './fields.js';
 
 const text = z.string();
-const whole = z.int().min(0);
+const uint = z.int().min(0);
 
 const role = z.enum(['leader', 'follower', 'candidate', 'pre-candidate']);
 const leaderHint = z.strictObject({ id: text, http: text });
-const facts = {
-  ...{ key: keyField, revision: anyRevision, ttlMs: whole.optional() },
+const metadata = {
+  ...{ key: keyField, revision: anyRevision, ttlMs: uint.optional() },
   createRevision: anyRevision.meta({ description: 'The revision that created the key' }).optional(),
-  version: whole.meta({ description: 'The writes of the key since then' }).optional(),
+  version: uint.meta({ description: 'The number of writes since then' }).optional(),
   lease: text.optional(),
 };
 
 /** Exactly one of `value` and `valueBase64` is present, except in listings with `keysOnly`. */
-const entry = z.strictObject({ ...facts, value: valueField.optional(), valueBase64: base64Field.optional() });
+const entry = z.strictObject({
+  ...metadata,
+  value: valueField.optional(),
+  valueBase64: base64Field.optional(),
+});
 const setAnswer = z.strictObject({ success: z.literal(true), key: keyField, revision: anyRevision });
 const deleteAnswer = z.strictObject({
   success: z.literal(true),
@@ -32,14 +38,14 @@ const deleteAnswer = z.strictObject({
 const problem = z.strictObject({
   type: text.regex(/^urn:quorumkv:/),
   title: text,
-  status: whole,
+  status: uint,
   detail: text,
   code: z.enum(Object.keys(ERRORS)),
   requestId: text,
   retryable: z.boolean(),
   outcome: z.enum(['not-applied', 'unknown']),
   leader: leaderHint.optional(),
-  field: text.meta({ description: 'bad-request: the field at fault' }).optional(),
+  field: text.meta({ description: 'bad-request: the invalid field' }).optional(),
   currentRevision: anyRevision
     .nullable()
     .meta({ description: 'revision-mismatch: null for a missing key' })
@@ -51,29 +57,29 @@ const problem = z.strictObject({
 
 const progress = z.strictObject({
   phase: z.enum(['making', 'sending', 'receiving', 'restoring']),
-  bytes: whole,
-  totalBytes: whole.nullable(),
+  bytes: uint,
+  totalBytes: uint.nullable(),
 });
-const snapshotShape = { id: text, index: whole, term: whole, bytes: whole };
+const snapshotShape = { id: text, index: uint, term: uint, bytes: uint };
 const shortage = z.enum(['disk', 'quota']).nullable();
 const statusShape = {
   id: text,
   state: z.enum(['LEADER', 'FOLLOWER', 'CANDIDATE', 'PRE-CANDIDATE']),
   role,
-  ...each(whole, 'term', 'currentTerm'),
+  ...each(uint, 'term', 'currentTerm'),
   leader: leaderHint.nullable(),
   leaderId: text.nullable(),
   isLeader: z.boolean(),
-  ...each(whole, 'commitIndex', 'lastApplied', 'lastLogIndex', 'lastLogTerm', 'firstLogIndex'),
+  ...each(uint, 'commitIndex', 'lastApplied', 'lastLogIndex', 'lastLogTerm', 'firstLogIndex'),
   addresses: z.strictObject({ raft: text, rpc: text, http: text }),
   cluster: text,
   clusterId: text.nullable(),
   version: text,
-  stateFormat: whole.optional(),
-  uptimeMs: whole,
+  stateFormat: uint.optional(),
+  uptimeMs: uint,
   snapshot: progress.nullable(),
   snapshots: z.array(z.strictObject(snapshotShape)),
-  space: z.strictObject({ shortOf: shortage, freeBytes: whole.nullable(), dataBytes: whole.nullable() }),
+  space: z.strictObject({ shortOf: shortage, freeBytes: uint.nullable(), dataBytes: uint.nullable() }),
 };
 /** Loose, since the status may get further fields. */
 const status = z.looseObject(statusShape);
@@ -81,13 +87,13 @@ const member = z.looseObject({
   ...each(text, 'id', 'raft', 'rpc', 'http'),
   voter: z.boolean(),
   role: z.enum([...role.options, 'unknown']),
-  matchIndex: whole.nullable(),
+  matchIndex: uint.nullable(),
   lagEntries: z.int().nullable(),
   lagBytes: z.number().nullable(),
-  lastContactMs: whole.nullable(),
+  lastContactMs: uint.nullable(),
   ...each(z.boolean().nullable(), 'reachable', 'receivesSnapshot'),
   version: text.nullable(),
-  stateFormat: whole.nullable().optional(),
+  stateFormat: uint.nullable().optional(),
   etcd: text.optional(),
   snapshot: progress.nullable(),
   shortOf: shortage,
@@ -100,11 +106,11 @@ const event = z.looseObject({
   level: z.enum(['info', 'warning', 'error']),
   message: text,
 });
-const unreachable = z.array(text).meta({ description: 'Nodes that are missing here' }).optional();
+const unreachable = z.array(text).meta({ description: 'Nodes that did not answer' }).optional();
 const vitals = z.strictObject({
   id: text,
-  samples: z.array(z.looseObject({ time: whole, requestsPerSecond: z.number() })),
-  calls: z.array(z.looseObject({ type: text, from: text, to: text, calls: whole })),
+  samples: z.array(z.looseObject({ time: uint, requestsPerSecond: z.number() })),
+  calls: z.array(z.looseObject({ type: text, from: text, to: text, calls: uint })),
 });
 const alarms = z.array(
   z.strictObject({
@@ -114,8 +120,8 @@ const alarms = z.array(
     ...each(text, 'message', 'remedy', 'since'),
   }),
 );
-const leaseShape = { id: text, ttlMs: whole };
-const leaseInfoShape = { ...leaseShape, ttlLeftMs: whole, keyCount: whole };
+const leaseShape = { id: text, ttlMs: uint };
+const leaseInfoShape = { ...leaseShape, ttlLeftMs: uint, keyCount: uint };
 const opAnswer = z.union([setAnswer, deleteAnswer, entry]);
 const user = z.strictObject({
   name: text,
@@ -132,16 +138,17 @@ export const answers = {
   SetAnswer: setAnswer,
   DeleteAnswer: deleteAnswer,
   ListAnswer: z.strictObject({ entries: z.array(entry), cursor: text.nullable(), revision: anyRevision }),
-  DeletePrefixAnswer: z.strictObject({ deleted: whole, revision: anyRevision }),
+  DeletePrefixAnswer: z.strictObject({ deleted: uint, revision: anyRevision }),
   TxnAnswer: z.strictObject({
     succeeded: z.boolean().meta({ description: 'Whether the compares held' }),
     revision: anyRevision,
     results: z.array(
       z.union([
         opAnswer.nullable(),
-        z
-          .strictObject({ count: whole, entries: z.array(entry) })
-          .meta({ description: 'Of then and else: the keys that the operation found, and those it returns' }),
+        z.strictObject({ count: uint, entries: z.array(entry) }).meta({
+          description:
+            'For then and else: the number of keys that the operation found, and the entries it returns',
+        }),
       ]),
     ),
   }),
@@ -149,7 +156,7 @@ export const answers = {
     results: z.array(
       z.union([
         z.strictObject({ status: z.literal(200), result: opAnswer }),
-        z.strictObject({ status: whole, error: problem }),
+        z.strictObject({ status: uint, error: problem }),
       ]),
     ),
   }),
@@ -162,9 +169,9 @@ export const answers = {
     quotas: z.array(
       z.strictObject({
         prefix: text,
-        ...each(whole.optional(), 'keysMax', 'bytesMax'),
-        keys: whole,
-        bytes: whole,
+        ...each(uint.optional(), 'keysMax', 'bytesMax'),
+        keys: uint,
+        bytes: uint,
       }),
     ),
   }),
@@ -180,7 +187,7 @@ export const answers = {
   ChangeAnswer: z.strictObject({ success: z.literal(true), waitingFor: text.optional() }),
   LogAnswer: z.strictObject({
     entries: z.array(
-      z.strictObject({ index: whole, term: whole, type: text, size: whole, key: text.nullable() }),
+      z.strictObject({ index: uint, term: uint, type: text, size: uint, key: text.nullable() }),
     ),
   }),
   EventsAnswer: z.strictObject({ events: z.array(event), unreachable }),
@@ -188,7 +195,7 @@ export const answers = {
   AlarmsAnswer: z.strictObject({ alarms }),
   HealthAnswer: z.strictObject({
     status: z.enum(['healthy', 'unhealthy']),
-    keys: whole,
+    keys: uint,
     role,
     leader: text.nullable(),
     reason: text.optional(),

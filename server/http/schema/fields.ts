@@ -10,23 +10,25 @@ import { CONSISTENCIES } from '../../../api/types.js';
 const REVISION = /^[1-9][0-9]{0,18}$/;
 
 /** What is wrong with a revision; undefined if it is valid. They start at 1: 0 never matches. */
-export function revisionFault(text: unknown): string | undefined {
+export function revisionError(text: unknown): string | undefined {
   if (typeof text !== 'string' || !REVISION.test(text))
     return 'must be a revision: a string of decimal digits, from "1" up, without leading zeros';
   return Number.isSafeInteger(Number(text)) ? undefined : 'is higher than any revision';
 }
 
-/** @param fault returns what is wrong with the input */
-function checkedBy<T>(fault: (input: unknown) => string | undefined): z.ZodCustom<T, T> {
-  return z.custom<T>((value) => fault(value) === undefined, { error: ({ input }) => String(fault(input)) });
+/** @param errorOf returns what is wrong with the input */
+function customField<T>(errorOf: (input: unknown) => string | undefined): z.ZodCustom<T, T> {
+  return z.custom<T>((value) => errorOf(value) === undefined, {
+    error: ({ input }) => String(errorOf(input)),
+  });
 }
 
-/** @param fault returns what else is wrong with the string */
-function text(fault: (text: string) => string | undefined): z.ZodString {
+/** @param errorOf returns what else is wrong with the string */
+function text(errorOf: (text: string) => string | undefined): z.ZodString {
   return z
     .string({ error: ({ input }) => (input === undefined ? 'is missing' : 'must be a string') })
     .check((context) => {
-      const message = fault(context.value);
+      const message = errorOf(context.value);
       if (message !== undefined) context.issues.push({ code: 'custom', message, input: context.value });
     });
 }
@@ -36,23 +38,23 @@ export const keyField = text(keyFault).meta({
   minLength: 1,
 });
 
-/** A bound of a range; an empty one is none. */
+/** A bound of a range; an empty one means no bound. */
 export const boundaryField = text((bound) => (bound === '' ? undefined : keyFault(bound))).meta({
   description: `At most ${KEY_BYTES_MAX} bytes in UTF-8`,
 });
 
 export const valueField = text((value) =>
   value.isWellFormed() ? undefined : 'must not contain a lone surrogate',
-).meta({ description: 'The value, where its bytes are UTF-8; at most limits.valueBytes (1 MiB)' });
+).meta({ description: 'The value, if its bytes are UTF-8; at most limits.valueBytes (1 MiB)' });
 
 export const base64Field = text((value) =>
   // Buffer skips invalid characters, so the value must encode back to the same text.
   Buffer.from(value, 'base64').toString('base64') === value
     ? undefined
     : 'must be base64 (RFC 4648 §4), with padding',
-).meta({ description: 'The value, where its bytes are not UTF-8', contentEncoding: 'base64' });
+).meta({ description: 'The value, if its bytes are not UTF-8', contentEncoding: 'base64' });
 
-export const revisionField = checkedBy<string>(revisionFault)
+export const revisionField = customField<string>(revisionError)
   .meta({
     description: 'A revision: the log index of a write, in decimal',
     type: 'string',
@@ -60,26 +62,30 @@ export const revisionField = checkedBy<string>(revisionFault)
   })
   .transform(Number);
 
-const LEASE_FAULT = 'must be the id of a lease: a string of decimal digits, from "1" up';
-export const leaseField = checkedBy<string>((id) => revisionFault(id) && LEASE_FAULT)
+const LEASE_ERROR = 'must be the id of a lease: a string of decimal digits, from "1" up';
+export const leaseField = customField<string>((id) => revisionError(id) && LEASE_ERROR)
   .meta({ description: 'The id of a lease', type: 'string', pattern: REVISION.source })
   .transform(Number);
 
 /** In answers, where 0 means before the first write. */
 export const anyRevision = z.string().regex(/^(0|[1-9][0-9]*)$/);
 
-export const ttlField = checkedBy<number>(ttlFault).meta({
-  description: 'Milliseconds that the key lives',
+export const ttlField = customField<number>(ttlFault).meta({
+  description: 'Time to live in milliseconds',
   type: 'integer',
   minimum: 1,
   maximum: TTL_MS_MAX,
 });
 
 /** The same in a query, for a body of raw bytes. */
-export const ttlParam = checkedBy<string>((ttlMs) =>
+export const ttlParam = customField<string>((ttlMs) =>
   ttlFault(/^[0-9]+$/.test(String(ttlMs)) ? Number(ttlMs) : ttlMs),
 )
-  .meta({ description: 'Of raw bytes', type: 'string', pattern: '^[1-9][0-9]*$' })
+  .meta({
+    description: 'Time to live in milliseconds, for a body of raw bytes',
+    type: 'string',
+    pattern: '^[1-9][0-9]*$',
+  })
   .transform(Number);
 
 export const booleanField = z.boolean({ error: 'must be true or false' });
@@ -99,8 +105,8 @@ const PORT_MAX = 65_535;
 export const addressField = text((address) =>
   Number(ADDRESS.exec(address)?.[1] ?? Infinity) <= PORT_MAX
     ? undefined
-    : 'must be host:port, as others call it',
-).meta({ description: 'host:port, as others call it' });
+    : 'must be host:port, as others reach it',
+).meta({ description: 'host:port, as others reach it' });
 
 export const sessionField = z.string().meta({
   description: 'clientId/seq/lowestPendingSeq: makes the write take effect once (POST /sessions)',
@@ -118,7 +124,7 @@ export const flagField = z
   .transform((text) => text !== 'false');
 
 /** A whole number in a query. */
-export function count(max: number, description: string) {
+export function countParam(max: number, description: string) {
   const isCount = (text: string): boolean => /^[1-9][0-9]{0,8}$/.test(text) && Number(text) <= max;
   return z
     .string()
@@ -127,7 +133,7 @@ export function count(max: number, description: string) {
     .transform(Number);
 }
 
-/** Fields of one kind. */
+/** A shape in which all these names have the same schema. */
 export function each<Field extends z.ZodType, Name extends string>(field: Field, ...names: Name[]) {
   return Object.fromEntries(names.map((name) => [name, field])) as Record<Name, Field>;
 }

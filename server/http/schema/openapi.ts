@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { ERRORS, type ErrorCode } from '../../../api/errors.js';
 import { HEADERS } from '../../../api/types.js';
-import { isForEverybody, neededRights } from '../guards/route-rights.js';
+import { isForAllUsers, requiredRights } from '../guards/route-rights.js';
 import { type AnswerName, answers } from './answers.js';
 import { keyField, sessionField } from './fields.js';
 
@@ -23,9 +23,9 @@ export interface Operation {
   /** By status. */
   readonly answers: Readonly<Record<number, Answer>>;
   readonly etag?: true;
-  /** Errors beside those that any request may have. */
+  /** Errors in addition to those that any request may have. */
   readonly errors: readonly ErrorCode[];
-  /** A follower may redirect it to the leader, as a further parameter `redirect` says. */
+  /** A follower may redirect it to the leader; adds the parameter `redirect`. */
   readonly toLeader?: true;
 }
 
@@ -37,16 +37,18 @@ type RequestHeader = 'If-Match' | 'If-None-Match' | 'KV-Session' | 'Last-Event-I
 type Json = Record<string, unknown>;
 
 /** Errors of any request. */
-const ANY: readonly ErrorCode[] = ['bad-request', 'cross-site'];
+const COMMON_ERRORS: readonly ErrorCode[] = ['bad-request', 'cross-site'];
 
 /** Errors where `auth.clients` or `limits.requestsPerSecond` is set. */
-const GUARDED: readonly ErrorCode[] = ['unauthenticated', 'rate-limited'];
+const ACCESS_ERRORS: readonly ErrorCode[] = ['unauthenticated', 'rate-limited'];
 
 /** Errors of a request before it reaches its route. */
-export function refusals({ method, path }: Pick<Operation, 'method' | 'path'>): readonly ErrorCode[] {
-  const needed = neededRights(method.toUpperCase(), path);
-  if (needed === undefined) return ANY;
-  return isForEverybody(path) && needed === 'read' ? [...ANY, ...GUARDED] : [...ANY, ...GUARDED, 'forbidden'];
+export function admissionErrors({ method, path }: Pick<Operation, 'method' | 'path'>): readonly ErrorCode[] {
+  const needed = requiredRights(method.toUpperCase(), path);
+  if (needed === undefined) return COMMON_ERRORS;
+  return isForAllUsers(path) && needed === 'read'
+    ? [...COMMON_ERRORS, ...ACCESS_ERRORS]
+    : [...COMMON_ERRORS, ...ACCESS_ERRORS, 'forbidden'];
 }
 
 const REQUEST_HEADERS: Record<RequestHeader, string> = {
@@ -55,7 +57,7 @@ const REQUEST_HEADERS: Record<RequestHeader, string> = {
   'If-None-Match':
     'Only if the key is at none of these: "<revision>" or an ETag, or several; *: only if there is no such key',
   'KV-Session': String(sessionField.meta()?.description),
-  'Last-Event-ID': 'Resume behind this event: <revision>.<n>',
+  'Last-Event-ID': 'Resume after this event: <revision>.<n>',
 };
 
 /** @param version the version of the product */
@@ -85,7 +87,7 @@ export function openApiDocument(operations: readonly Operation[], version: strin
         token: {
           type: 'http',
           scheme: 'bearer',
-          description: 'One of auth.clients; needed where there are any',
+          description: 'A token of auth.clients or of a user; needed if the node requires credentials',
         },
       },
     },
@@ -103,9 +105,9 @@ function responseHeaders(): Json {
     [HEADERS.revision]: text('The applied index that the answer reflects'),
     [HEADERS.leader]: text('Id and HTTP address of the leader, when it is known'),
     [HEADERS.members]: text(
-      'Index of the latest committed configuration that the node knows: a larger one than before says that the members have changed',
+      'Index of the latest committed configuration that the node knows: it increases when the members change',
     ),
-    [HEADERS.requestId]: text('Of the request, for the log of the node'),
+    [HEADERS.requestId]: text('Identifies the request in the log of the node'),
     ETag: text('The revision in double quotes; a hyphen and the name of the representation may follow it'),
     'Retry-After': text('Seconds'),
     'WWW-Authenticate': text('How to authenticate'),
@@ -116,8 +118,8 @@ function responseHeaders(): Json {
 function describe(operation: Operation): Json {
   const { method, path, summary, details } = operation;
   const words = `${method} ${path}`.match(/[a-z]+/g) ?? [];
-  const needed = neededRights(method.toUpperCase(), path);
-  const rights = `Where tokens are asked for: of one with the rights ${needed}.`;
+  const needed = requiredRights(method.toUpperCase(), path);
+  const rights = `If credentials are required, it needs ${needed} rights.`;
   return {
     operationId: words.join('-'),
     summary,
@@ -178,7 +180,7 @@ function responses(operation: Operation): Json {
       ...contentOf(answer, status === '200' && (operation.raw === 'answer' || operation.raw === 'both')),
     };
   }
-  const codes = [...new Set([...refusals(operation), ...operation.errors])];
+  const codes = [...new Set([...admissionErrors(operation), ...operation.errors])];
   for (const status of new Set(codes.map((code) => ERRORS[code].status))) {
     const group = codes.filter((code) => ERRORS[code].status === status);
     result[status] = problemResponse(group, result[status]);
@@ -188,11 +190,11 @@ function responses(operation: Operation): Json {
 }
 
 const DESCRIPTIONS: Readonly<Record<string, string>> = {
-  201: 'Opened',
-  202: 'It goes on',
-  304: 'It still is at that revision',
-  307: 'The leader is to be asked (redirect=true, or http.onFollower: redirect)',
-  503: 'It cannot serve now',
+  201: 'Created',
+  202: 'Still in progress',
+  304: 'The key is still at that revision',
+  307: 'Redirect to the leader (redirect=true, or http.onFollower: redirect)',
+  503: 'The node cannot serve now',
 };
 
 const HEADERS_BY_STATUS: Readonly<Record<number, readonly string[]>> = {
@@ -201,7 +203,7 @@ const HEADERS_BY_STATUS: Readonly<Record<number, readonly string[]>> = {
   503: ['Retry-After'],
 };
 
-/** A status may have an answer of its own beside problem documents. */
+/** `own` is a regular answer that has the same status as these errors. */
 function problemResponse(codes: readonly ErrorCode[], own: Json | undefined): Json {
   const { status } = ERRORS[codes[0] ?? 'internal'];
   const ownContent = typeof own?.['content'] === 'object' ? own['content'] : {};
@@ -225,7 +227,7 @@ function reference(name: string): Json {
   return { $ref: `#/components/schemas/${name}` };
 }
 
-/** Of the answers that are no JSON with a schema. */
+/** The content of the answers that have no JSON schema. */
 const CONTENT: Readonly<Record<string, Json>> = {
   none: {},
   text: { content: { 'text/plain': { schema: { type: 'string' } } } },

@@ -19,14 +19,14 @@ import {
   booleanField,
   boundaryField,
   consistencyField as consistency,
-  count,
+  countParam,
   each,
   flagField,
   keyField,
   leaseField,
   nodeIdField,
   revisionField,
-  revisionFault,
+  revisionError,
   sessionField,
   ttlField,
   ttlParam,
@@ -70,17 +70,17 @@ const conditions = {
   ifAbsent: optional(booleanField.meta({ description: 'Only if there is no such key' })),
 };
 const session = { session: sessionField.optional() };
-const only = { key: keyField };
+const key = { key: keyField };
 
 /**
  * `routes/request.ts` checks that there is exactly one of `value` and `valueBase64`,
  * `routes/kv/conditions.ts` that there is at most one condition.
  */
-export const setBody = object({ ...only, ...value, ...conditions });
+export const setBody = object({ ...key, ...value, ...conditions });
 export const valueBody = object(value);
 export const leaseBody = object({ ttlMs: ttlField, id: leaseField.optional() });
 export const leasePath = object({ id: leaseField });
-export const keyBody = object(only);
+export const keyBody = object(key);
 
 export const memberPath = object({ id: nodeIdField });
 export const memberBody = object({
@@ -91,55 +91,53 @@ export const memberBody = object({
 export const addressesBody = object(each(optional(addressField), 'raft', 'rpc', 'http'));
 export const transferBody = object({ to: optional(nodeIdField) });
 
-/** Whether credentials are asked for. */
+/** Whether credentials are required. */
 export const authBody = object({ required: booleanField });
+export const namePath = object({ name: nameSchema });
 const names = z.array(nameSchema, { error: 'must be a list of roles' });
-/** What is left out stays as it is. */
+/** Omitted fields stay unchanged. */
 export const userBody = object({
-  roles: optional(names.meta({ description: 'In place of those that there are' })),
+  roles: optional(names.meta({ description: 'Replaces all roles' })),
   grant: optional(names),
   revoke: optional(names),
   password: optional(
     z
-      .string({ error: 'must be a text, or null for none' })
+      .string({ error: 'must be a string, or null for none' })
       .min(8, { error: 'must have 8 characters or more' })
       .max(1024)
       .nullable(),
   ),
   requestsPerSecond: optional(
-    z
-      .number({ error: 'must be a number above 0, or null for that of the configuration' })
-      .positive()
-      .nullable(),
+    z.number({ error: 'must be a number above 0, or null for the configured default' }).positive().nullable(),
   ),
 });
 const rules = z.array(ruleSchema, { error: 'must be a list of { prefix, right }' });
 export const roleBody = object({
-  rules: optional(rules.meta({ description: 'In place of those that there are' })),
-  grant: optional(rules.meta({ description: 'Each in place of the one for the same prefix' })),
+  rules: optional(rules.meta({ description: 'Replaces all rules' })),
+  grant: optional(rules.meta({ description: 'Each replaces the rule with the same prefix' })),
   revoke: optional(z.array(z.string()).meta({ description: 'Prefixes' })),
 });
 
 const number = z.int({ error: 'must be a whole number' }).min(0);
-/** Without limits, the quota ends. */
+/** A body without limits removes the quota. */
 export const quotaBody = object({
   prefix: keyField,
   keysMax: number.optional(),
-  bytesMax: number.meta({ description: 'Of keys and values together' }).optional(),
+  bytesMax: number.meta({ description: 'Bytes of keys and values together' }).optional(),
 });
 
-const get = object({ op: z.literal('get'), ...only });
-export const txnOp = z.discriminatedUnion(
+const get = object({ op: z.literal('get'), ...key });
+const txnOp = z.discriminatedUnion(
   'op',
-  [object({ op: z.literal('set'), ...only, ...value }), object({ op: z.literal('delete'), ...only }), get],
+  [object({ op: z.literal('set'), ...key, ...value }), object({ op: z.literal('delete'), ...key }), get],
   { error: OP_ERROR },
 );
 const check = object({
-  ...only,
+  ...key,
   revision: z
     .union([revisionField, z.null()], {
       error: ({ input }) =>
-        input === undefined ? 'is missing; use null for a key that must not exist' : revisionFault(input),
+        input === undefined ? 'is missing; use null for a key that must not exist' : revisionError(input),
     })
     .meta({ description: 'null: there must be no such key' }),
 });
@@ -152,13 +150,15 @@ export const txnBody = object({
 const range = each(boundaryField.optional(), 'prefix', 'start', 'end');
 const keys = { key: keyField.optional(), ...range };
 export type Keys = Partial<Record<keyof typeof keys, string | undefined>>;
-const revisionOrNone = revisionField.nullable().meta({ description: 'null: 0, that of a missing key' });
+const revisionOrNone = revisionField
+  .nullable()
+  .meta({ description: 'null stands for 0, the revision of a missing key' });
 export const compare = object({
   ...keys,
   operator: z.enum(OPERATORS, { error: `must be one of ${OPERATORS.join(' ')}` }).optional(),
   value: valueField.optional(),
   valueBase64: base64Field.optional(),
-  version: number.meta({ description: 'The writes of the key since it was created' }).optional(),
+  version: number.meta({ description: 'The number of writes since the key was created' }).optional(),
   revision: revisionOrNone.optional(),
   createRevision: revisionOrNone.optional(),
   lease: leaseField.nullable().optional(),
@@ -169,7 +169,7 @@ const previous = {
 export const compareTxnOp = z.discriminatedUnion(
   'op',
   [
-    object({ op: z.literal('set'), ...only, ...value, ...previous }),
+    object({ op: z.literal('set'), ...key, ...value, ...previous }),
     object({ op: z.literal('delete'), ...keys, ...previous }),
     object({ op: z.literal('get'), ...keys, limit: optional(number) }),
   ],
@@ -178,8 +178,8 @@ export const compareTxnOp = z.discriminatedUnion(
 const branch = list(compareTxnOp, TXN_OPS_MAX);
 export const compareTxnBody = object({
   compares: list(compare, TXN_CHECKS_MAX).optional(),
-  then: branch.meta({ description: 'Carried out if all compares hold' }).optional(),
-  else: branch.meta({ description: 'Carried out otherwise' }).optional(),
+  then: branch.meta({ description: 'Executed if all compares hold' }).optional(),
+  else: branch.meta({ description: 'Executed otherwise' }).optional(),
 });
 /** `checks` and `ops`, or `compares`, `then` and `else`. */
 export const anyTxnBody = object({ ...txnBody.shape, ...compareTxnBody.shape });
@@ -187,33 +187,33 @@ export const anyTxnBody = object({ ...txnBody.shape, ...compareTxnBody.shape });
 export const pipelineOp = z.discriminatedUnion(
   'op',
   [
-    object({ op: z.literal('set'), ...only, ...value, ...conditions, ...session }),
-    object({ op: z.literal('delete'), ...only, ifRevision: conditions.ifRevision, ...session }),
+    object({ op: z.literal('set'), ...key, ...value, ...conditions, ...session }),
+    object({ op: z.literal('delete'), ...key, ifRevision: conditions.ifRevision, ...session }),
     get,
   ],
   { error: OP_ERROR },
 );
 export const pipelineBody = object({ ops: list(pipelineOp, PIPELINE_OPS_MAX) });
-/** `pipelineBody`, whose operations are still to be checked: each of them fails alone. */
+/** `pipelineBody` with unchecked operations, since each of them fails on its own. */
 export const pipelineList = object({ ops: list(z.unknown(), PIPELINE_OPS_MAX) });
 
 const flag = flagField.optional();
 const verbose = flagField.meta({ description: 'With version, createRevision and lease' }).optional();
 export const redirect = flag;
 const revision = revisionField
-  .meta({ description: 'As it was at this revision, as far back as the history goes (watch.previousValues)' })
+  .meta({ description: 'Read at this revision, as far back as the history goes (watch.previousValues)' })
   .optional();
 
 /** Query parameters by route; others are refused. */
 export const params = {
   none: object({}),
-  get: object({ ...only, consistency, verbose, revision }),
-  delete: object({ ...only, ifRevision: conditions.ifRevision }),
+  get: object({ ...key, consistency, verbose, revision }),
+  delete: object({ ...key, ifRevision: conditions.ifRevision }),
   keyGet: object({ consistency, verbose, revision }),
   keySet: object({ ttlMs: optional(ttlParam) }),
   list: object({
     ...range,
-    limit: count(LIST_LIMIT_MAX, 'Entries of one page, at most').optional(),
+    limit: countParam(LIST_LIMIT_MAX, 'Maximum number of entries per page').optional(),
     reverse: flag,
     cursor: z.string().optional(),
     keysOnly: flag,
@@ -228,18 +228,20 @@ export const params = {
     prefix: boundaryField.optional(),
     fromRevision: revisionField.optional(),
     previous: flagField
-      .meta({ description: 'With what each change replaced, if it is known (watch.previousValues)' })
+      .meta({
+        description: 'Include the entry that each change replaced, if it is known (watch.previousValues)',
+      })
       .optional(),
   }),
-  log: object({ limit: count(LOG_LIMIT_MAX, 'Entries, at most').optional() }),
+  log: object({ limit: countParam(LOG_LIMIT_MAX, 'Maximum number of entries').optional() }),
   backup: object({ consistency }),
   events: object({
-    limit: count(EVENTS_LIMIT_MAX, 'Events, at most: the newest').optional(),
+    limit: countParam(
+      EVENTS_LIMIT_MAX,
+      'Maximum number of events, of which the newest are returned',
+    ).optional(),
     type: z.string().meta({ description: 'Only events of this type' }).optional(),
-    since: z
-      .string()
-      .meta({ description: 'The id of an event, of which only later ones are wanted, or a time (RFC 3339)' })
-      .optional(),
+    since: z.string().meta({ description: 'Only events after this event id or time (RFC 3339)' }).optional(),
     heartbeats: flag,
     calls: flagField.meta({ description: 'false: without calls between nodes' }).optional(),
   }),
@@ -251,17 +253,17 @@ export const params = {
       .optional(),
   }),
   readyz: object({ verbose: flag }),
-  profile: object({ seconds: count(60, 'Seconds').optional() }),
+  profile: object({ seconds: countParam(60, 'Seconds').optional() }),
 };
 
 /** Checks and converts a body or query. Throws for the first invalid field, unknown ones first. */
-export function checked<Schema extends z.ZodType>(schema: Schema, given: unknown): z.output<Schema> {
+export function validate<Schema extends z.ZodType>(schema: Schema, given: unknown): z.output<Schema> {
   const result = schema.safeParse(given);
   if (result.success) return result.data;
   const { issues } = result.error;
   const issue = issues.find(({ code }) => code === 'unrecognized_keys') ?? issues[0];
   const [unknown] = issue?.code === 'unrecognized_keys' ? issue.keys : [];
   const path = [...(issue?.path ?? []), ...(unknown === undefined ? [] : [unknown])];
-  const fault = issue?.message ?? 'is not valid';
-  throw path.length === 0 ? new ServiceError('bad-request', fault) : badField(path.join('.'), fault);
+  const reason = issue?.message ?? 'is not valid';
+  throw path.length === 0 ? new ServiceError('bad-request', reason) : badField(path.join('.'), reason);
 }

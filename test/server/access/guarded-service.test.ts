@@ -1,4 +1,4 @@
-/** The service as somebody sees it who may do only a part. */
+/** The service as seen by a user with limited rights. */
 
 import test from 'ava';
 import { GuardedService } from '../../../server/access/guarded-service.js';
@@ -25,7 +25,7 @@ function guarded() {
 
 const ALL: ListQuery = { limit: 100, reverse: false, keysOnly: false, bytesMax: 1000 };
 
-test('pages of a listing hold what may be read, and neither they nor their ends tell of other keys', async (t) => {
+test('a listing contains only readable keys, and its page boundaries reveal no others', async (t) => {
   const { service } = guarded();
   const visible = ['app/1', 'app/2', 'app/z', 'shared/1'];
   for (const reverse of [false, true])
@@ -51,7 +51,7 @@ test('pages of a listing hold what may be read, and neither they nor their ends 
   await t.throwsAsync(service.list({ ...ALL, prefix: 'b' }, 'stale'), { code: 'forbidden' });
 });
 
-test('a watch tells of the keys that may be read', async (t) => {
+test('a watch reports only readable keys', async (t) => {
   const { memory, service } = guarded();
   const event = (key: string): WatchItem => ({
     ...{ type: 'event', change: { kind: 'delete', key }, revision: 2, n: 1, of: 1 },
@@ -93,7 +93,7 @@ test('a transaction or a prefix is refused as a whole, and nothing is proposed',
   t.like(await service.deletePrefix({ op: 'delete-prefix', prefix: 'app/1' }), { deleted: 1 });
 });
 
-test('of a pipeline, what is refused holds up only what is behind it on its key', async (t) => {
+test('a refused operation of a pipeline only blocks later ones on its key', async (t) => {
   const { service } = guarded();
   const value = Buffer.from('v');
   const { outcomes } = await service.pipeline(

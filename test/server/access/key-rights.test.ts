@@ -1,11 +1,11 @@
-/** Rights by prefix, against the rule as the manual has it. */
+/** Rights by prefix, compared with the rule in the manual. */
 
 import test from 'ava';
 import fc from 'fast-check';
 import type { AccessRule } from '../../../api/types.js';
-import { KeyRights, common, rangeOfPrefix } from '../../../server/access/key-rights.js';
+import { KeyRights, intersection, rangeOfPrefix } from '../../../server/access/key-rights.js';
 
-/** Short, so that prefixes meet; with characters at the borders of UTF-16 and of UTF-8. */
+/** Short, so that prefixes overlap; with characters at the boundaries of UTF-16 and UTF-8. */
 const text = fc
   .array(fc.constantFrom('a', 'b', '/', '\0', 'é', '\ud7ff', '\ue000', '😀', '\u{10ffff}'), { maxLength: 4 })
   .map((characters) => characters.join(''));
@@ -22,7 +22,7 @@ function decided(given: readonly AccessRule[], key: string): string {
 
 const isBefore = (a: string, b: string): boolean => Buffer.compare(Buffer.from(a), Buffer.from(b)) < 0;
 
-test('the longest prefix decides, and of one prefix the strictest rule', (t) => {
+test('the longest prefix decides, and for the same prefix the strictest rule', (t) => {
   fc.assert(
     fc.property(rules, text, (given, key) => {
       const rights = new KeyRights(given);
@@ -33,32 +33,33 @@ test('the longest prefix decides, and of one prefix the strictest rule', (t) => 
   );
 });
 
-test('of a range, exactly the keys that may be read are in its parts, in order', (t) => {
+test('the parts of a range contain exactly its readable keys, in order', (t) => {
   fc.assert(
-    fc.property(rules, range, fc.array(text, { maxLength: 20 }), (given, asked, keys) => {
+    fc.property(rules, range, fc.array(text, { maxLength: 20 }), (given, query, keys) => {
       const rights = new KeyRights(given);
-      const parts = rights.partsOf('read', asked);
+      const parts = rights.partsOf('read', query);
       for (const key of keys) {
-        const isAsked = !isBefore(key, asked.start) && (asked.end === undefined || isBefore(key, asked.end));
+        const isInRange =
+          !isBefore(key, query.start) && (query.end === undefined || isBefore(key, query.end));
         const within = parts.filter(
           ({ start = '', end }) => !isBefore(key, start) && (end === undefined || isBefore(key, end)),
         );
-        t.is(within.length, Number(isAsked && rights.mayRead(key)));
-        if (isAsked && rights.allows('read', asked)) t.true(rights.mayRead(key));
-        if (isAsked && rights.allows('write', asked)) t.true(rights.mayWrite(key));
+        t.is(within.length, Number(isInRange && rights.mayRead(key)));
+        if (isInRange && rights.allows('read', query)) t.true(rights.mayRead(key));
+        if (isInRange && rights.allows('write', query)) t.true(rights.mayWrite(key));
       }
       for (const [at, { start = '' }] of parts.entries())
         t.true(at === 0 || isBefore(parts[at - 1]?.end ?? '\u{10ffff}', start));
-      // What is not allowed as a whole has a gap, or is nothing.
+      // A range that is not allowed as a whole has a gap, or no readable part.
       const [only] = parts;
-      const { start, end } = common(asked);
-      if (!rights.allows('read', asked))
+      const { start, end } = intersection(query);
+      if (!rights.allows('read', query))
         t.false(parts.length === 1 && only?.start === start && only?.end === end);
     }),
   );
 });
 
-test('a prefix is allowed where nothing below it is taken out', (t) => {
+test('a prefix is allowed unless a key below it is denied', (t) => {
   const rights = new KeyRights([
     { prefix: 'app/', right: 'write' },
     { prefix: 'app/secret/', right: 'deny' },

@@ -1,23 +1,23 @@
-/** What a change of users and roles refuses. */
+/** Changes of users and roles that are refused. */
 
 import test from 'ava';
 import { memoryService } from '../http/memory-service.js';
 import { userAdmin } from '../http/harness.js';
 
-test('a record that nodes could not read is refused, and what there was stays', async (t) => {
+test('a record that nodes could not read is refused, and the old one is kept', async (t) => {
   const service = memoryService();
   const admin = userAdmin(service);
-  const asking = { service, by: {} };
+  const requester = { service, by: {} };
   const refused = { code: 'auth-conflict' };
   const rule = (at: number, length: number) =>
     ({ prefix: `${at}/`.padEnd(length, 'x'), right: 'read' }) as const;
   const rules = (count: number, length: number) => Array.from({ length: count }, (_, at) => rule(at, length));
-  await admin.changeRole(asking, 'app', { rules: rules(100, 10) });
-  await t.throwsAsync(admin.changeRole(asking, 'app', { grant: [rule(100, 10)] }), refused);
-  await t.throwsAsync(admin.changeRole(asking, 'app', { rules: rules(100, 1000) }), refused);
+  await admin.changeRole(requester, 'app', { rules: rules(100, 10) });
+  await t.throwsAsync(admin.changeRole(requester, 'app', { grant: [rule(100, 10)] }), refused);
+  await t.throwsAsync(admin.changeRole(requester, 'app', { rules: rules(100, 1000) }), refused);
   t.is(service.users.roles.get('app')?.record.rules.length, 100);
-  await admin.changeUser(asking, 'alice', { roles: ['app'] });
-  for (let at = 0; at < 100; at += 1) await admin.createToken(asking, 'alice');
-  await t.throwsAsync(admin.createToken(asking, 'alice'), refused);
+  await admin.changeUser(requester, 'alice', { roles: ['app'] });
+  for (let at = 0; at < 100; at += 1) await admin.createToken(requester, 'alice');
+  await t.throwsAsync(admin.createToken(requester, 'alice'), refused);
   t.true(service.users.byName('alice')?.keys.mayRead('1/xxxxxxxx'));
 });

@@ -1,4 +1,4 @@
-/** The services `Lock` and `Election` on a cluster in one process. */
+/** The `Lock` and `Election` services on a cluster in one process. */
 
 import test from 'ava';
 import { GuardedService } from '../../../server/access/guarded-service.js';
@@ -18,17 +18,16 @@ const cluster = await startCluster();
 const { clock } = cluster;
 await cluster.leader();
 
-/** A call that has begun. */
-interface Begun<T> {
+interface PendingCall<T> {
   readonly call: Call;
   readonly answer: Promise<T>;
   readonly isAnswered: () => boolean;
 }
 
-function clientOf({ service }: TestNode, judged: JudgedService = service) {
+function clientOf({ service }: TestNode, guarded: JudgedService = service) {
   const handlers = concurrencyHandlers;
-  const begin = <T>(handler: (call: Call) => T | Promise<T>): Begun<T> => {
-    const call = new Call(judged);
+  const begin = <T>(handler: (call: Call) => T | Promise<T>): PendingCall<T> => {
+    const call = new Call(guarded);
     let done = false;
     const answer = Promise.resolve(handler(call)).finally(() => (done = true));
     answer.catch(() => undefined);
@@ -81,7 +80,7 @@ test.serial('a lock has one holder, also among clients without a lease', async (
   const second = two!.lock();
   await clock.run(1000);
   t.false(second.isAnswered());
-  // Each has a lease of its own, which ends by itself.
+  // Each has its own lease, which expires.
   const leases = await clock.until(cluster.nodes[0]!.service.leases(), 'the leases');
   t.deepEqual(
     leases.map(({ ttlMs, keyCount }) => [ttlMs, keyCount]),
@@ -97,7 +96,7 @@ test.serial('a lock has one holder, also among clients without a lease', async (
     await clock.until(cluster.nodes[0]!.service.revokeLease(id), 'the end of the lease');
 });
 
-test.serial('a client that leaves gives up its place, unless it has asked again', async (t) => {
+test.serial('a client that disconnects loses its position, unless it has retried', async (t) => {
   const node = await cluster.leader();
   const client = clientOf(node);
   const leases = [];
@@ -116,8 +115,8 @@ test.serial('a client that leaves gives up its place, unless it has asked again'
   given.call.leave();
   before.call.leave();
   await clock.run(100);
-  await t.throwsAsync(given.answer, { message: /has left/ });
-  await t.throwsAsync(before.answer, { message: /has left/ });
+  await t.throwsAsync(given.answer, { message: /has disconnected/ });
+  await t.throwsAsync(before.answer, { message: /has disconnected/ });
   t.is(await keysOf(node), 3);
   t.is((await clock.until(node.service.leases(), 'the leases')).length, 3, 'it had one of its own');
   await clock.until(client.unlock(key!).answer, 'the release');
@@ -129,7 +128,7 @@ test.serial('a client that leaves gives up its place, unless it has asked again'
   await t.throwsAsync(clock.until(client.lock(1).answer, 'a refusal'), { code: 'lease-not-found' });
 });
 
-test.serial('who may not read all competitors gets no lock, and leaves no key behind', async (t) => {
+test.serial('a client that may not read all contenders gets no lock, and leaves no key behind', async (t) => {
   const node = await cluster.leader();
   const refusal = (): ServiceError => new ServiceError('forbidden', 'too few rights');
   const as = (...rules: AccessRule[]) =>
@@ -146,7 +145,7 @@ test.serial('who may not read all competitors gets no lock, and leaves no key be
   await clock.until(allowed.unlock(key!).answer, 'the release');
 });
 
-test.serial('an election has one leader at a time, of whom observers hear', async (t) => {
+test.serial('an election has one leader at a time, and observers are notified', async (t) => {
   const node = await cluster.leader();
   const client = clientOf(node);
   const leaderValue = async (): Promise<string> =>

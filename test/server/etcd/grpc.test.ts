@@ -1,10 +1,10 @@
-/** What gRPC holds of requests that are still arriving. */
+/** The memory that gRPC uses for incomplete requests. */
 
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { createServer, type AddressInfo } from 'node:net';
 import test from 'ava';
-import { Calls, type CallsOptions } from '../../../server/etcd/protocol/call-runner.js';
+import { CallRunner, type CallRunnerOptions } from '../../../server/etcd/protocol/call-runner.js';
 import { frame } from '../../../server/etcd/protocol/frames.js';
 import { createGrpcServer } from '../../../server/etcd/protocol/grpc.js';
 import type { Method } from '../../../server/etcd/protocol/methods.js';
@@ -21,21 +21,21 @@ const method: Method = {
     },
   },
 };
-const calls = new Calls({
+const calls = new CallRunner({
   service: memoryService(),
   observe: () => () => undefined,
-} as unknown as CallsOptions);
+} as unknown as CallRunnerOptions);
 
 test('incomplete messages of a stream count as bodies until it is closed', async (t) => {
   const bodies = bodyBudget(150);
   const grpc = createGrpcServer({
     methods: [method],
-    calls,
+    runner: calls,
     bytesMax: 100,
     bodies,
     keepAliveTimeoutMs: 5000,
   });
-  const server = createServer((socket) => grpc.take(socket)).listen(0, '127.0.0.1');
+  const server = createServer((socket) => grpc.accept(socket)).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const client = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
   const send = (bytes: Buffer): ReturnType<typeof client.request> => {

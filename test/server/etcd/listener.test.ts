@@ -1,4 +1,4 @@
-/** One port for gRPC and JSON: who is let in, what is refused, and how that is told. */
+/** One port for gRPC and JSON: authentication, refusals, and how they are reported. */
 
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -125,7 +125,7 @@ test('refusals have the codes and texts that clients know', async (t) => {
   });
 });
 
-test('who shows no token, or one with too few rights', async (t) => {
+test('a call without a token, or with too few rights, is refused', async (t) => {
   const sha256 = createHash('sha256').update('secret').digest('hex');
   const auth = { peerSecret: 'p'.repeat(32), clients: [{ name: 'reader', sha256, rights: 'read' }] };
   const address = await listen(t, { auth });
@@ -191,7 +191,7 @@ test('users log in with passwords, and may do what their roles allow', async (t)
   t.is(await put('other', ''), 'ok');
 });
 
-test('TLS carries both', async (t) => {
+test('both protocols work over TLS', async (t) => {
   const { ca, certFile, keyFile } = await certificates(t);
   const tls = { cert: readFileSync(certFile), key: readFileSync(keyFile), ca: undefined };
   const address = await listen(t, {}, tls);
@@ -199,7 +199,7 @@ test('TLS carries both', async (t) => {
   t.like((await call(t, address, STATUS, status, { secure })).json, { version: '3.4.0' });
 });
 
-test('a connection whose first bytes come one by one, and one that says nothing', async (t) => {
+test('a connection whose first bytes arrive one by one, and a silent one', async (t) => {
   const [host = '', port = ''] = (await listen(t)).split(':');
   const slow = connect(Number(port), host).setNoDelay();
   for (const piece of ['P', 'U', 'T /version HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n']) {

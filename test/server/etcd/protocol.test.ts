@@ -1,4 +1,4 @@
-/** Keys, frames and JSON of etcd's API, for whatever comes in. */
+/** Keys, frames and JSON of etcd's API, with arbitrary input. */
 
 import { Readable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
@@ -6,13 +6,13 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import fc from 'fast-check';
-import { headersOf } from '../../../server/etcd/cluster.js';
+import { headerFactory } from '../../../server/etcd/cluster.js';
 import { memoryService } from '../http/memory-service.js';
 import { bytesOfKey, keyFromBytes } from '../../../api/byte-keys.js';
-import { atLeast, isWithin, keysOf } from '../../../server/etcd/keys.js';
+import { firstKeyAtOrAfter, rangeContains, keysOf } from '../../../server/etcd/keys.js';
 import { decode, encode, fromJson, toJson } from '../../../server/etcd/protocol/codec.js';
 import { firstMessage, frame, messagesOf } from '../../../server/etcd/protocol/frames.js';
-import { bodyBudget, collect } from '../../../server/http/body.js';
+import { bodyBudget, readStream } from '../../../server/http/body.js';
 import { EtcdError } from '../../../server/etcd/protocol/status.js';
 import { anyCharacter } from '../../any-character.js';
 
@@ -31,17 +31,17 @@ const character = fc.string({ unit: anyCharacter, minLength: 1, maxLength: 3 });
 test('the end of a range lies between the same keys as text', (t) => {
   fc.assert(
     fc.property(fc.oneof(anyBytes, brokenText), character, (end, key) => {
-      const text = atLeast(end);
+      const text = firstKeyAtOrAfter(end);
       const isBefore = Buffer.compare(Buffer.from(key), end) < 0;
       return isBefore === (text === undefined || Buffer.compare(Buffer.from(key), Buffer.from(text)) < 0);
     }),
     OPTIONS,
   );
   // The end of a prefix that ends with the last character of its length.
-  t.is(atLeast(bytes('a\xc3\xc0')), 'a\u0100');
-  t.is(atLeast(bytes('a\xf5')), 'b');
-  t.is(atLeast(bytes('\xff')), undefined);
-  t.is(atLeast(bytes('\xed\xa0\x80')), '\ue000', 'no surrogate');
+  t.is(firstKeyAtOrAfter(bytes('a\xc3\xc0')), 'a\u0100');
+  t.is(firstKeyAtOrAfter(bytes('a\xf5')), 'b');
+  t.is(firstKeyAtOrAfter(bytes('\xff')), undefined);
+  t.is(firstKeyAtOrAfter(bytes('\xed\xa0\x80')), '\ue000', 'no surrogate');
 });
 
 test('keys that are not UTF-8 come back as they were, and others are the same as text', (t) => {
@@ -61,7 +61,9 @@ test('a prefix includes keys that are not UTF-8, and those can be listed in page
   };
   const hasAll = (start: Buffer, end: Buffer, keys: readonly Buffer[]): boolean => {
     const range = keysOf(start, end);
-    return range !== 'none' && 'start' in range && keys.every((key) => isWithin(range, keyFromBytes(key)));
+    return (
+      range !== 'none' && 'start' in range && keys.every((key) => rangeContains(range, keyFromBytes(key)))
+    );
   };
   const prefix = fc.constantFrom('a', 'a/', '\x7f', '\xc3\xa9', '\xff', 'a\xfe').map(bytes);
   const isListed = fc.property(prefix, anyBytes, (start, rest) => {
@@ -72,7 +74,7 @@ test('a prefix includes keys that are not UTF-8, and those can be listed in page
   t.notThrows(() => fc.assert(isListed, OPTIONS));
 });
 
-test('what key and range_end name', (t) => {
+test('key and range_end select a key, a range or nothing', (t) => {
   t.deepEqual(keysOf(bytes('a'), bytes('')), { key: 'a' });
   t.deepEqual(keysOf(bytes('a'), bytes('b')), { start: 'a', end: 'b' });
   t.deepEqual(keysOf(bytes('a'), bytes('\0')), { start: 'a' });
@@ -83,10 +85,10 @@ test('what key and range_end name', (t) => {
 });
 
 test('an empty store has a revision, which JSON would omit if it were 0', (t) => {
-  t.like(headersOf(memoryService())({ revision: 0 }), { revision: 1 });
+  t.like(headerFactory(memoryService())({ revision: 0 }), { revision: 1 });
 });
 
-/** What arrives in pieces of these sizes. */
+/** The messages parsed from chunks of these sizes. */
 async function* inPieces(stream: Buffer, sizes: readonly number[]): AsyncGenerator<Buffer, void> {
   for (let at = 0, turn = 0; at < stream.length; turn += 1) {
     const size = sizes[turn % sizes.length] ?? 1;
@@ -95,7 +97,7 @@ async function* inPieces(stream: Buffer, sizes: readonly number[]): AsyncGenerat
   }
 }
 
-test('messages arrive whole, in whatever pieces', async (t) => {
+test('messages are reassembled from any chunks', async (t) => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(anyBytes),
@@ -120,7 +122,7 @@ test('messages arrive whole, in whatever pieces', async (t) => {
 test('a message that comes byte by byte takes no more memory than others', async (t) => {
   const stream = new Readable({ read: () => undefined });
   const message = frame(Buffer.alloc(1_000_000));
-  const body = collect(stream, message.length, bodyBudget());
+  const body = readStream(stream, message.length, bodyBudget());
   const push = async (at: number): Promise<void> => {
     stream.push(message.subarray(at, at + 1));
     if (at % 1000 === 0) await nextTurn();
@@ -175,7 +177,7 @@ test('a request is the same by JSON as by gRPC', (t) => {
     );
 });
 
-test('what is no message of the kind is refused', (t) => {
+test('a malformed message is refused', (t) => {
   fc.assert(
     fc.property(anyBytes, (given) => {
       try {

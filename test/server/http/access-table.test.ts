@@ -27,9 +27,9 @@ const clients = LEVELS.map((rights) => ({
 }));
 
 /**
- * A column each: nobody, another node, the tokens of the configuration (read, write, admin); then
- * users of the cluster: without a role, one who may read app/, who may write it, who may write
- * everything else, and an administrator.
+ * One column each for: no credentials, another node, the tokens of the configuration (read, write,
+ * admin); then users of the cluster: one without a role, one who may read app/, one who may write
+ * it, one who may write everything else, and an administrator.
  */
 const USERS = {
   idle: [],
@@ -42,7 +42,9 @@ const USERS = {
 } as const;
 const COLUMNS = [undefined, PEER, ...LEVELS.map(tokenOf), ...[...Object.keys(USERS), 'root'].map(tokenOf)];
 
-/** `.` is 401, `-` is 403, `+` goes on to its route. All ask for app/k, or for all below app/. */
+/**
+ * `.` is 401, `-` is 403, `+` reaches its route. All requests are for app/k, or the prefix app/.
+ */
 const ROUTES: Readonly<Record<string, string>> = {
   'GET /get': '.+ +++ -++-+',
   'POST /set': '.- -++ --+-+',
@@ -99,7 +101,7 @@ const ROUTES: Readonly<Record<string, string>> = {
 };
 
 const op = { op: 'set', key: 'app/k', value: 'v' };
-/** What a request has beside its path. */
+/** The parts of a request other than its path. */
 const SENT: Readonly<Record<string, { readonly query?: string; readonly body?: object }>> = {
   'GET /get': { query: 'key=app/k' },
   'POST /set': { body: { key: 'app/k', value: 'v' } },
@@ -133,13 +135,13 @@ async function startWithUsers(t: ExecutionContext): Promise<Node> {
     },
   });
   const admin = userAdmin(node.service);
-  const asking = { service: node.service, by: {} };
+  const requester = { service: node.service, by: {} };
   for (const [name, rules] of Object.entries(USERS)) {
-    await admin.changeRole(asking, `may-${name}`, { rules });
-    await admin.changeUser(asking, name, { roles: [`may-${name}`] });
-    await admin.addToken(asking, name, createHash('sha256').update(tokenOf(name)).digest('hex'));
+    await admin.changeRole(requester, `may-${name}`, { rules });
+    await admin.changeUser(requester, name, { roles: [`may-${name}`] });
+    await admin.addToken(requester, name, createHash('sha256').update(tokenOf(name)).digest('hex'));
   }
-  await admin.addAdmin(asking, 'root', createHash('sha256').update(tokenOf('root')).digest('hex'));
+  await admin.addAdmin(requester, 'root', createHash('sha256').update(tokenOf('root')).digest('hex'));
   return node;
 }
 
@@ -159,21 +161,21 @@ test('the table has every route, and no other', (t) => {
   t.deepEqual([...routed, 'GET /events (stream)'].toSorted(), Object.keys(ROUTES).toSorted());
 });
 
-test('every route lets in whom it should, with any kind of credentials', async (t) => {
+test('every route admits the right clients, with any kind of credentials', async (t) => {
   const node = await startWithUsers(t);
   const answers: Record<string, string> = {};
   for (const [route, expected] of Object.entries(ROUTES)) {
     let found = '';
     for (const token of COLUMNS) {
       node.service.store.set('app/k', { key: 'app/k', value: Buffer.from('v'), revision: 5 });
-      found += await judged(node, route, token);
+      found += await verdictOf(node, route, token);
     }
     answers[route] = [found.slice(0, 2), found.slice(2, 5), found.slice(5)].join(' ');
     t.is(answers[route], expected, route);
   }
 });
 
-async function judged({ url }: Node, route: string, token: string | undefined): Promise<string> {
+async function verdictOf({ url }: Node, route: string, token: string | undefined): Promise<string> {
   const [method = '', template = '', isStream] = route.split(' ');
   const { query, body } = SENT[route] ?? {};
   const path = template.replace('{key}', 'app/k').replace('{name}', 'nobody').replace('{id}', '7');
@@ -192,7 +194,7 @@ async function judged({ url }: Node, route: string, token: string | undefined): 
   return response.status === 401 ? '.' : response.status === 403 ? '-' : '+';
 }
 
-/** Calls between nodes: none of them is for clients, whatever these may do. */
+/** Calls between nodes are closed to clients, whatever their rights. */
 const CALLS = [
   ...['cluster.change', 'cluster.join', 'cluster.observe', 'cluster.status'],
   ...['kv.propose', 'kv.readIndex', 'kv.space'],
@@ -200,7 +202,7 @@ const CALLS = [
   ...['raft.preVote', 'raft.requestVote', 'raft.timeoutNow'],
 ];
 
-test('calls between nodes take the secret of the nodes', async (t) => {
+test('calls between nodes require the peer secret', async (t) => {
   const nobody = (): never => {
     throw new Error('nobody is asked');
   };

@@ -1,4 +1,4 @@
-/** Tokens, rights and rates: who is let in, with what, how often. */
+/** Tokens, rights and rate limits. */
 
 import test from 'ava';
 import { pino } from 'pino';

@@ -1,6 +1,6 @@
 /**
- * What surrounds an answer: failures of the service, identification, redirects, other sites,
- * status, JSON-RPC.
+ * What all routes share: service errors, request ids, redirects, cross-site requests, status,
+ * JSON-RPC.
  */
 
 import test from 'ava';
@@ -106,7 +106,7 @@ test('a request from another site is refused', async (t) => {
     'Host: 127.0.0.1:1\r\nSec-Fetch-Site: cross-site\r\n',
     'Host: 127.0.0.1:1\r\nSec-Fetch-Site: same-site\r\n',
     'Host: 127.0.0.1:1\r\nOrigin: http://127.0.0.1:1\r\nSec-Fetch-Site: cross-site\r\n',
-    // A name of the attacker's that resolves to this node.
+    // An attacker's domain that resolves to this node.
     'Host: evil.example:1\r\nOrigin: http://evil.example:1\r\n',
   ];
   for (const headers of foreign) {

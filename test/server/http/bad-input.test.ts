@@ -1,4 +1,4 @@
-/** SCENARIOS.md, "Clients and the network": whatever is sent, nothing of it is proposed. */
+/** Invalid requests are refused, and nothing is proposed. */
 
 import test from 'ava';
 import type { ErrorCode } from '../../../api/errors.js';

@@ -1,4 +1,4 @@
-/** Pipelines as bytes. */
+/** The binary form of pipelines. */
 
 import test from 'ava';
 import fc from 'fast-check';
@@ -6,7 +6,7 @@ import { PIPELINE_OPS_MAX, SESSION_WINDOW } from '../../../api/limits.js';
 import { OP_KINDS, type OpKind, PackedWriter } from '../../../api/pipeline-codec.js';
 import type { PipelineResponse } from '../../../api/types.js';
 import { type Node, VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
-import { type JsonOp, jsonResults, packedOps, sessionOf } from './binary-pipeline.js';
+import { type JsonOp, jsonResults, encodeOps, sessionOf } from './binary-pipeline.js';
 
 function post(node: Node, body: Buffer): Promise<Response> {
   const headers = { 'Content-Type': 'application/octet-stream' };
@@ -18,7 +18,7 @@ async function results(response: Response): Promise<unknown[]> {
   return jsonResults(Buffer.from(await response.arrayBuffer()));
 }
 
-interface Told {
+interface JsonResult {
   readonly status: number;
   readonly result?: {
     readonly revision: string;
@@ -30,9 +30,9 @@ interface Told {
 }
 
 /** The parts that both formats have in common. */
-function essence(found: unknown): unknown {
-  const { status, result, error } = found as Told;
-  // Where a fault has its place differs: `ops.0.key` is what bytes have in the body itself.
+function comparable(found: unknown): unknown {
+  const { status, result, error } = found as JsonResult;
+  // The field of an error differs: `ops.0.key` in JSON is the body itself in the binary form.
   return error === undefined
     ? [status, result?.revision, result?.value, result?.valueBase64, result?.ttlMs]
     : [status, error.code];
@@ -41,7 +41,7 @@ function essence(found: unknown): unknown {
 const session = fc.nat(3).map(sessionOf);
 const key = fc.constantFrom('a', 'b', 'é', '\ufffd');
 const value = fc.constantFrom('', 'v', 'é', '\ufffd', '\ufeff');
-/** What there is a short kind for, and anything else. */
+/** Operations that have a binary kind of their own, and others. */
 const operation: fc.Arbitrary<JsonOp> = fc.oneof(
   fc.record({ op: fc.constant('set'), key, value, session }),
   fc.record({ op: fc.constant('delete'), key, session }),
@@ -70,9 +70,9 @@ test('a binary pipeline has the same results as the same one in JSON', async (t)
   const [asBytes, asJson] = [await startNode(t), await startNode(t)];
   await fc.assert(
     fc.asyncProperty(fc.array(operation, { maxLength: 8 }), async (ops) => {
-      const found = await results(await post(asBytes, packedOps(ops)));
+      const found = await results(await post(asBytes, encodeOps(ops)));
       const answer = (await (await postJson(`${asJson.url}/pipeline`, { ops })).json()) as PipelineResponse;
-      t.deepEqual(found.map(essence), answer.results.map(essence));
+      t.deepEqual(found.map(comparable), answer.results.map(comparable));
       t.deepEqual(asBytes.service.pipelines, asJson.service.pipelines);
       t.deepEqual(asBytes.service.store, asJson.service.store);
     }),
@@ -89,7 +89,7 @@ test('values are any bytes, and returned unchanged', async (t) => {
   writer.op(OP_KINDS.set, 2, 'raw', value);
   t.like(await results(await post(node, writer.end())), [{ status: 200 }]);
   t.deepEqual(node.service.store.get('raw')?.value, value);
-  const answer = await post(node, packedOps([{ op: 'get', key: 'raw' }]));
+  const answer = await post(node, encodeOps([{ op: 'get', key: 'raw' }]));
   t.is(answer.headers.get('content-type'), 'application/octet-stream');
   t.deepEqual(Buffer.from(await answer.arrayBuffer()).subarray(-3), value);
   t.like(node.service.pipelines[0]?.[0], { session: { clientId: 7, seq: 3, lowestPending: 1 } });
@@ -97,7 +97,7 @@ test('values are any bytes, and returned unchanged', async (t) => {
 
 test('an invalid binary pipeline is refused as a whole', async (t) => {
   const node = await startNode(t);
-  const whole = packedOps([
+  const whole = encodeOps([
     { op: 'set', key: 'a', value: 'v', session: sessionOf(0) },
     { op: 'get', key: 'b' },
   ]);
@@ -112,14 +112,14 @@ test('an invalid binary pipeline is refused as a whole', async (t) => {
   session.session(2 ** 53, 0);
   await assertProblem(t, await post(node, session.end()), 400, 'bad-request', 'body');
   const get = { op: 'get', key: 'k' };
-  const long = packedOps(Array.from({ length: PIPELINE_OPS_MAX + 1 }, () => get));
+  const long = encodeOps(Array.from({ length: PIPELINE_OPS_MAX + 1 }, () => get));
   await assertProblem(t, await post(node, long), 400, 'bad-request', 'body');
   t.deepEqual(
     node.service.pipelines.flat().map(({ key }) => key),
     ['a'],
   );
   t.is(
-    (await results(await post(node, packedOps(Array(PIPELINE_OPS_MAX).fill(get))))).length,
+    (await results(await post(node, encodeOps(Array(PIPELINE_OPS_MAX).fill(get))))).length,
     PIPELINE_OPS_MAX,
   );
 });
@@ -137,7 +137,7 @@ test('an invalid operation fails, with later ones on its key', async (t) => {
   writer.op(OP_KINDS.get, 0, 'X', '');
   const body = writer.end();
   body[body.length - 1] = 0xff;
-  const found = (await results(await post(node, body))) as Told[];
+  const found = (await results(await post(node, body))) as JsonResult[];
   t.deepEqual(
     found.map(({ error }) => [error?.code, error?.field]),
     [
@@ -161,7 +161,7 @@ test('an operation in JSON contains few values: a pipeline many', async (t) => {
   const writer = new PackedWriter();
   writer.session(7, 1);
   for (const count of [10, 40]) writer.op(OP_KINDS.json, 0, `k${count}`, `{"op":[${'0,'.repeat(count)}0]}`);
-  const found = (await results(await post(node, writer.end()))) as Told[];
+  const found = (await results(await post(node, writer.end()))) as JsonResult[];
   t.is(found[0]?.error?.code, 'bad-request');
   t.is(found[1]?.error?.code, 'bad-json');
 });

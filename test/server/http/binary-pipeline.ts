@@ -1,4 +1,4 @@
-/** Pipelines as bytes, as a client makes and reads them, from and to what they are in JSON. */
+/** Converts pipelines between their JSON and binary forms, as a client does. */
 
 import { isUtf8 } from 'node:buffer';
 import { OP_KINDS, PackedWriter, RESULT_KINDS, readResults } from '../../../api/pipeline-codec.js';
@@ -14,22 +14,20 @@ export interface JsonOp {
 const CLIENT_ID = 7;
 const LOWEST = 100;
 
-/**
- * The session of a write with this number, above the lowest pending one, in a body of `packedOps`.
- */
+/** The session tag of a write with this offset from the lowest pending number, in `encodeOps`. */
 export function sessionOf(number: number): string {
   return `${CLIENT_ID}/${LOWEST + number}/${LOWEST}`;
 }
 
-/** Sets and deletes under that session, and reads, in the short kinds; all others in JSON. */
-export function packedOps(ops: readonly JsonOp[]): Buffer {
+/** Reads, and sets and deletes of that session, get their binary kinds; all others are JSON. */
+export function encodeOps(ops: readonly JsonOp[]): Buffer {
   const writer = new PackedWriter();
   writer.session(CLIENT_ID, LOWEST);
   for (const { key, ...rest } of ops) {
     const { op, value, session, ...more } = rest;
     const number = Number(session?.split('/')[1]) - LOWEST;
     const isTagged = session === sessionOf(number);
-    // What has nothing else, there is a short kind for.
+    // Only an operation without further fields has a binary kind.
     const fields = [...Object.keys(more), value === undefined ? '' : 'value', isTagged ? 'session' : ''].join(
       '',
     );

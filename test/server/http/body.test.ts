@@ -4,7 +4,7 @@ import test from 'ava';
 import { bodyBudget, readBody } from '../../../server/http/body.js';
 import { MIB, sendThenRead, startNode } from './harness.js';
 
-/** As much of a request as a body's reader looks at. */
+/** The parts of a request that `readBody` uses. */
 function request(headers: Record<string, string> = {}): PassThrough & IncomingMessage {
   return Object.assign(new PassThrough(), { headers }) as unknown as PassThrough & IncomingMessage;
 }

@@ -1,5 +1,5 @@
 /**
- * The document of the interface against the interface: every documented request is sent, every
+ * Checks the OpenAPI document against the server: every documented request is sent, and every
  * documented answer is provoked and checked.
  */
 
@@ -12,14 +12,14 @@ import { ERRORS, type ErrorCode } from '../../../api/errors.js';
 import { OPERATIONS, clientRoutes } from '../../../server/http/routes/index.js';
 import type { Operation } from '../../../server/http/schema/openapi.js';
 import { encodeRecord } from '../../../server/access/records.js';
-import { neededRights } from '../../../server/http/guards/route-rights.js';
-import { openApiDocument, refusals } from '../../../server/http/schema/openapi.js';
+import { requiredRights } from '../../../server/http/guards/route-rights.js';
+import { openApiDocument, admissionErrors } from '../../../server/http/schema/openapi.js';
 import { ServiceError } from '../../../server/service/service.js';
 import { CONFIG, METRICS, type Node, rawConnection, startNode, userAdmin } from './harness.js';
 import { memoryService } from './memory-service.js';
-import { NEEDS, type Sent } from './good-requests.js';
+import { VALID_PARTS, type RequestParts } from './good-requests.js';
 import { testObserver } from './observer.js';
-import { packedOps } from './binary-pipeline.js';
+import { encodeOps } from './binary-pipeline.js';
 import { TEMPLATES } from './templates.js';
 
 const sha256 = (token: string): string => createHash('sha256').update(token).digest('hex');
@@ -33,8 +33,8 @@ ajv.addSchema({ $id: 'doc', ...document });
 
 const nameOf = ({ method, path }: Operation): string => `${method} ${path}`;
 
-function goodRequest(operation: Operation): Sent {
-  const needs = NEEDS[nameOf(operation)] ?? {};
+function goodRequest(operation: Operation): RequestParts {
+  const needs = VALID_PARTS[nameOf(operation)] ?? {};
   return {
     path: operation.path.replace('{key}', 'a').replace('{id}', '7').replace('{name}', 'alice'),
     query: { ...needs.query },
@@ -43,7 +43,7 @@ function goodRequest(operation: Operation): Sent {
   };
 }
 
-async function send(node: Node, { method }: Operation, sent: Sent): Promise<Response> {
+async function send(node: Node, { method }: Operation, sent: RequestParts): Promise<Response> {
   const query = new URLSearchParams(sent.query).toString();
   return fetch(`${node.url}${sent.path}${query === '' ? '' : `?${query}`}`, {
     method: method.toUpperCase(),
@@ -63,8 +63,8 @@ function at(json: unknown, ...names: string[]): Json {
 }
 
 /**
- * Answers that were given and found as documented: `<method> <path> <status>`, and the same with
- * the code of a problem.
+ * Answers that were received and matched the document: `<method> <path> <status>`, and the same
+ * with the code of a problem.
  */
 const given = new Set<string>();
 
@@ -110,11 +110,11 @@ async function assertDocumented(
   return body;
 }
 
-/** Of alice, who has no role. */
+/** The token of alice, who has no role. */
 const IDLER = 'idler-idler-idler';
 const TOKEN = { id: '7', sha256: sha256(IDLER), createdMs: 0 };
 
-function seeded(node: Node): void {
+function seed(node: Node): void {
   const { service } = node;
   service.store.clear();
   const records = [
@@ -153,7 +153,7 @@ test('every route is documented, and nothing else', (t) => {
   const routed = router.stack.flatMap(({ path, methods }) =>
     methods
       .map((method) => `${method.toLowerCase()} ${path instanceof RegExp ? templateOf(path) : path}`)
-      // Every GET answers HEAD as well; only of a key it is worth telling.
+      // Every GET answers HEAD as well, which is only documented for keys.
       .filter((route) => !route.startsWith('head ') || route.includes('{key}')),
   );
   const older = ['put /kv/put', 'post /kv/del'];
@@ -169,7 +169,7 @@ test('every valid request is answered as documented, with a body that matches it
   const node = await startNode(t, { metrics: METRICS, observer });
   for (const operation of OPERATIONS) {
     for (const [status, answer] of Object.entries(operation.answers)) {
-      seeded(node);
+      seed(node);
       const sent = goodRequest(operation);
       if (status === '304') sent.headers['If-None-Match'] = '"5"';
       if (status === '307') {
@@ -199,7 +199,7 @@ test('every valid request is answered as documented, with a body that matches it
 test('raw bytes, in both directions', async (t) => {
   const node = await startNode(t);
   for (const operation of OPERATIONS.filter(({ raw }) => raw !== undefined)) {
-    seeded(node);
+    seed(node);
     const sent = goodRequest(operation);
     if (operation.raw === 'answer') sent.headers['Accept'] = 'application/octet-stream';
     else sent.headers['Content-Type'] = 'application/octet-stream';
@@ -207,7 +207,7 @@ test('raw bytes, in both directions', async (t) => {
       sent.body = 'raw';
       sent.query['ttlMs'] = '1000';
     }
-    if (operation.raw === 'both') sent.body = packedOps([{ op: 'get', key: 'a' }]);
+    if (operation.raw === 'both') sent.body = encodeOps([{ op: 'get', key: 'a' }]);
     const response = await send(node, operation, sent);
     t.is(response.status, 200);
     if (operation.raw !== 'body') t.is(response.headers.get('content-type'), 'application/octet-stream');
@@ -221,8 +221,8 @@ const WRITER = 'writer-writer-writer';
 /** Tokens that do not have the rights. */
 const LACKING = { read: IDLER, write: READER, admin: WRITER } as const;
 
-/** Changes a good request, or what answers it, so that it fails with `code`. */
-function provoke(node: Node, operation: Operation, sent: Sent, code: ErrorCode): void {
+/** Changes a valid request, or the service, so that it fails with `code`. */
+function provoke(node: Node, operation: Operation, sent: RequestParts, code: ErrorCode): void {
   switch (code) {
     case 'bad-request':
       sent.query['nope'] = '1';
@@ -254,7 +254,7 @@ function provoke(node: Node, operation: Operation, sent: Sent, code: ErrorCode):
       return;
     case 'forbidden':
       sent.headers['Authorization'] =
-        `Bearer ${LACKING[neededRights(operation.method.toUpperCase(), operation.path) ?? 'read']}`;
+        `Bearer ${LACKING[requiredRights(operation.method.toUpperCase(), operation.path) ?? 'read']}`;
       return;
     default:
       node.service.failure = new ServiceError(code, 'provoked');
@@ -267,18 +267,18 @@ test('every documented failure is answered as documented', async (t) => {
     { name: 'reader', sha256: sha256(READER), rights: 'read' },
     { name: 'writer', sha256: sha256(WRITER), rights: 'write' },
   ] as const;
-  const asking = await startNode(t, { metrics: METRICS, observer, auth: { clients } });
-  seeded(asking);
+  const withAuth = await startNode(t, { metrics: METRICS, observer, auth: { clients } });
+  seed(withAuth);
   const counting = await startNode(t, { metrics: METRICS, observer, requestsPerSecond: 1e-3 });
   t.is((await fetch(`${counting.url}/status`)).status, 200);
   const guarded = (code: ErrorCode): Node | undefined => {
     if (code === 'rate-limited') return counting;
-    return code === 'unauthenticated' || code === 'forbidden' ? asking : undefined;
+    return code === 'unauthenticated' || code === 'forbidden' ? withAuth : undefined;
   };
   for (const operation of OPERATIONS) {
-    for (const code of new Set<ErrorCode>([...refusals(operation), ...operation.errors])) {
+    for (const code of new Set<ErrorCode>([...admissionErrors(operation), ...operation.errors])) {
       if (code === 'request-timeout' || code === 'not-implemented') continue;
-      seeded(node);
+      seed(node);
       const sent = goodRequest(operation);
       provoke(node, operation, sent, code);
       const response = await send(guarded(code) ?? node, operation, sent);
@@ -292,7 +292,7 @@ test('every documented failure is answered as documented', async (t) => {
 test('an internal error is a problem document, too', async (t) => {
   const node = await startNode(t);
   for (const operation of OPERATIONS.filter((one) => !CALM.has(nameOf(one)))) {
-    seeded(node);
+    seed(node);
     node.service.failure = new Error('secret');
     const response = await send(node, operation, goodRequest(operation));
     t.is(response.status, 500, nameOf(operation));
@@ -324,8 +324,8 @@ const CALM = new Set(
 );
 
 /**
- * Every documented answer, and every code that the description of a failure names; by HEAD,
- * problems have no body.
+ * Every documented answer, and every code in the description of a failure. Answers to HEAD have no
+ * body, and so no code.
  */
 function documentedAnswers(): string[] {
   return OPERATIONS.flatMap((operation) => {

@@ -1,4 +1,4 @@
-/** The fast path: its answers are those of Koa, and what is not plain goes the long way. */
+/** The fast path gives the same answers as Koa, and leaves unusual requests to node:http. */
 
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -6,26 +6,26 @@ import type { Socket } from 'node:net';
 import test from 'ava';
 import fc from 'fast-check';
 import type { HttpApp } from '../../../server/http/app.js';
-import { wholeRequest } from '../../../server/http/fast/whole-request.js';
+import { parseRequest } from '../../../server/http/fast/parse-request.js';
 import { waitFor } from '../../integration/wait-for.js';
 import {
   MIB,
   type Node,
   type RawConnection,
   exchange,
-  longValues,
+  largeValueApp,
   rawConnection,
   startNode,
 } from './harness.js';
 
-interface Asked {
+interface TestRequest {
   readonly method: string;
   readonly target: string;
   readonly headers: string;
   readonly body: string;
 }
 
-function textOf({ method, target, headers, body }: Asked): Buffer {
+function textOf({ method, target, headers, body }: TestRequest): Buffer {
   const bytes = Buffer.from(body);
   const length = method === 'POST' ? `Content-Length: ${bytes.length}\r\n` : '';
   return Buffer.concat([
@@ -62,7 +62,7 @@ const body = fc.oneof(
   fc.constantFrom('{"key":"a","value":"v","ifRevision":"2"}', '{"key":"a","value":"v","ttlMs":0}'),
   fc.constant(JSON.stringify({ key: 'a', value: 'x'.repeat(2000) })),
 );
-const asked: fc.Arbitrary<Asked> = fc.oneof(
+const anyRequest: fc.Arbitrary<TestRequest> = fc.oneof(
   fc.record({
     method: fc.constant('GET'),
     target: key.map((one) => `/get?key=${one}`),
@@ -114,13 +114,13 @@ test('a request has the same answer with and without the fast path', async (t) =
     const fast = await startNode(t, { auth });
     const plain = await startNode(t, { auth, http: { fastPath: false } });
     let taken = 0;
-    /** Of those. */
+    /** How many of those reached node:http nevertheless. */
     let passedOn = 0;
     fast.server.on('request', () => (passedOn += 1));
     await fc.assert(
-      fc.asyncProperty(fc.array(asked, { minLength: 1, maxLength: 4 }), async (requests) => {
+      fc.asyncProperty(fc.array(anyRequest, { minLength: 1, maxLength: 4 }), async (requests) => {
         for (const request of requests) {
-          if (wholeRequest(textOf(request), {}) !== undefined) taken += 1;
+          if (parseRequest(textOf(request), {}) !== undefined) taken += 1;
           else passedOn -= 1;
           const answers = await Promise.all([
             answerTo(fast, t, textOf(request)),
@@ -225,7 +225,7 @@ test('a client that resets its connection after a timeout does no harm', async (
 });
 
 test('a client that sends requests without reading answers is not answered endlessly', async (t) => {
-  const { socket, accepted } = await bothEnds(t, await startNode(t, { app: longValues(MIB) }));
+  const { socket, accepted } = await bothEnds(t, await startNode(t, { app: largeValueApp(MIB) }));
   socket.pause();
   // One at a time: several at once are left to node:http anyway.
   for (let sent = GET.length; sent <= 30 * GET.length && !accepted.isPaused(); sent += GET.length) {
@@ -238,13 +238,13 @@ test('a client that sends requests without reading answers is not answered endle
 test('a slow reader gets its whole answer, and then time for the next request', async (t) => {
   // Reader and server share this process, which other tests may block for a second.
   const limits = { requestTimeoutMs: 1000, keepAliveTimeoutMs: 2000 };
-  const { port } = await startNode(t, { app: longValues(32 * MIB), limits });
+  const { port } = await startNode(t, { app: largeValueApp(32 * MIB), limits });
   const { socket } = await rawConnection(t, port);
   let received = 0;
   const startMs = performance.now();
   socket.on('data', (piece: string) => {
     received += piece.length;
-    // Slowly for longer than either limit allows to stand still.
+    // Reads slowly, for longer than either idle timeout.
     if (performance.now() - startMs > 3 * limits.requestTimeoutMs) return;
     socket.pause();
     setTimeout(() => socket.resume(), 5);
@@ -257,7 +257,7 @@ test('a slow reader gets its whole answer, and then time for the next request', 
 });
 
 test('a client that does not read its answer is disconnected', async (t) => {
-  const node = await startNode(t, { app: longValues(32 * MIB), limits: { requestTimeoutMs: 50 } });
+  const node = await startNode(t, { app: largeValueApp(32 * MIB), limits: { requestTimeoutMs: 50 } });
   const { socket, accepted } = await bothEnds(t, node);
   socket.pause();
   socket.write(GET);
@@ -266,12 +266,12 @@ test('a client that does not read its answer is disconnected', async (t) => {
 });
 
 test('after the last answer of a connection, nothing is executed', async (t) => {
-  const { listener, fast } = longValues(32 * MIB);
-  let carriedOut = 0;
+  const { listener, fast } = largeValueApp(32 * MIB);
+  let executed = 0;
   const counted: HttpApp = {
     listener,
     fast(request) {
-      carriedOut += 1;
+      executed += 1;
       return fast?.(request);
     },
   };
@@ -280,23 +280,23 @@ test('after the last answer of a connection, nothing is executed', async (t) => 
   socket.pause();
   void node.stop(60_000);
   socket.write(GET);
-  await waitFor('the first has arrived', () => carriedOut === 1, 5000);
+  await waitFor('the first has arrived', () => executed === 1, 5000);
   socket.write(GET);
   await waitFor('the second has arrived', () => accepted.bytesRead === 2 * GET.length, 5000);
-  t.is(carriedOut, 1);
+  t.is(executed, 1);
 });
 
-const strange: readonly (readonly [name: string, text: string])[] = [
-  ['a part of it', SET.slice(0, -1)],
+const unusual: readonly (readonly [name: string, text: string])[] = [
+  ['an incomplete request', SET.slice(0, -1)],
   ['more than one', SET + GET],
   ['another method', SET.replace('POST', 'PUT')],
   ['a version that closes', SET.replace('1.1', '1.0')],
   ['the absolute form', SET.replace('/set', 'http://x/set')],
   ['a target that is not ASCII', GET.replace('=k', '=\u00e9')],
-  ['a body behind a GET', GET.replace('\r\n\r\n', '\r\nContent-Length: 1\r\n\r\nx')],
-  ['a length that is none', SET.replace('Content-Length: ', 'Content-Length: +')],
+  ['a GET with a body', GET.replace('\r\n\r\n', '\r\nContent-Length: 1\r\n\r\nx')],
+  ['an invalid length', SET.replace('Content-Length: ', 'Content-Length: +')],
   ['a length twice', SET.replace('Host: x', 'Host: x\r\nContent-Length: 23')],
-  ['a coding', SET.replace('Host: x', 'Host: x\r\nTransfer-Encoding: chunked')],
+  ['a transfer coding', SET.replace('Host: x', 'Host: x\r\nTransfer-Encoding: chunked')],
   ['an expectation', SET.replace('Host: x', 'Host: x\r\nExpect: 100-continue')],
   ['a connection to be closed', SET.replace('Host: x', 'Host: x\r\nConnection: close')],
   ['an upgrade', SET.replace('Host: x', 'Host: x\r\nUpgrade: h2c')],
@@ -306,19 +306,19 @@ const strange: readonly (readonly [name: string, text: string])[] = [
   ['a control character', SET.replace('Host: x', 'Host: x\u0001')],
   ['no name', SET.replace('Host: x', 'Host: x\r\n: x')],
   ['a head that is too long', SET.replace('Host: x', `Host: ${'x'.repeat(16 * 1024)}`)],
-  ['the name of no property', SET.replace('Host: x', 'Host: x\r\n__proto__: x')],
+  ['a header named __proto__', SET.replace('Host: x', 'Host: x\r\n__proto__: x')],
   ['no Host', SET.replace('Host: x', 'Accept: x')],
 ];
-for (const [name, text] of strange) {
+for (const [name, text] of unusual) {
   test(`left to node:http: ${name}`, (t) => {
-    t.is(wholeRequest(Buffer.from(text, 'latin1'), {}), undefined);
+    t.is(parseRequest(Buffer.from(text, 'latin1'), {}), undefined);
   });
 }
 
 test('requests in chunks are left to node:http, and others are read as sent', (t) => {
   const bytes = Buffer.from(SET);
-  for (let end = 0; end < bytes.length; end += 1) t.is(wholeRequest(bytes.subarray(0, end), {}), undefined);
-  const taken = wholeRequest(bytes, { remoteAddress: 'there' });
+  for (let end = 0; end < bytes.length; end += 1) t.is(parseRequest(bytes.subarray(0, end), {}), undefined);
+  const taken = parseRequest(bytes, { remoteAddress: 'there' });
   t.like(taken, { method: 'POST', url: '/set', socket: { remoteAddress: 'there' } });
   t.deepEqual({ ...taken?.headers }, { host: 'x', 'content-length': '23' });
   t.is(taken?.body.toString(), '{"key":"k","value":"v"}');

@@ -1,6 +1,6 @@
 /**
- * Whatever is sent to the routes with the richest bodies: a refusal that names what is wrong, or an
- * answer; never a 500.
+ * Random input to the routes with the most complex bodies gets an answer, or a refusal that names
+ * the error; never a 500.
  */
 
 import test from 'ava';
@@ -14,7 +14,7 @@ const scalar = fc.oneof(
   fc.integer(),
   fc.constantFrom(1, 0, -1, 1.5, 1e300, true, false, null),
 );
-/** Nearly right, or not at all. */
+/** Nearly valid, or nonsense. */
 const op = fc.oneof(
   {
     weight: 6,

@@ -1,4 +1,4 @@
-export interface Sent {
+export interface RequestParts {
   path: string;
   query: Record<string, string>;
   headers: Record<string, string>;
@@ -6,8 +6,8 @@ export interface Sent {
 }
 
 const op = { op: 'set', key: 'b', value: 'v' };
-/** What a good request needs, where it needs anything. */
-export const NEEDS: Record<string, Partial<Sent>> = {
+/** The query and body of a valid request, for the routes that need one. */
+export const VALID_PARTS: Record<string, Partial<RequestParts>> = {
   'get /get': { query: { key: 'a', verbose: 'true' } },
   'post /set': { body: { key: 'a', value: 'w', ttlMs: 1000 } },
   'delete /delete': { query: { key: 'a' } },

@@ -53,7 +53,7 @@ export interface NodeOptions {
   readonly metrics?: HttpAppOptions['metrics'];
   readonly observer?: HttpAppOptions['observer'];
   readonly consoleDirectory?: string;
-  /** In place of the application. */
+  /** Replaces the application. */
   readonly app?: HttpApp;
 }
 
@@ -70,7 +70,7 @@ export function metricsOfNothing(): ReturnType<typeof createMetrics> {
 /** Shared by tests that do not depend on the numbers. */
 export const METRICS = metricsOfNothing();
 
-/** A server on a port of the kernel's choice, closed when the test ends. */
+/** Starts a server on a free port, which is closed when the test ends. */
 export async function startNode(t: ExecutionContext, options: NodeOptions = {}): Promise<Node> {
   const service = memoryService();
   const logged: string[] = [];
@@ -119,7 +119,7 @@ export async function problemOf(response: Response): Promise<Problem> {
   return (await response.json()) as Problem;
 }
 
-/** Asserts a problem answer and gives it back. */
+/** Asserts that the answer is this problem, and returns it. */
 export async function assertProblem(
   t: ExecutionContext,
   response: Response,
@@ -144,15 +144,13 @@ export function postJson(url: string, body: unknown, init: RequestInit = {}): Pr
 
 export interface RawConnection {
   readonly socket: Socket;
-  /** All that has come back once the server has closed. */
+  /** Everything that was received, once the server has closed the connection. */
   readonly all: Promise<string>;
-  /**
-   * Resolves when what has come back so far matches. Rejects when the connection closes without.
-   */
+  /** Resolves when the received text matches. Rejects if the connection closes first. */
   until(pattern: RegExp): Promise<string>;
 }
 
-/** Bytes as they are, for what `fetch` refuses to send. */
+/** A raw socket, for what `fetch` refuses to send. */
 export async function rawConnection(t: ExecutionContext, port: number): Promise<RawConnection> {
   const socket = connect(port, '127.0.0.1');
   t.teardown(() => socket.destroy());
@@ -168,17 +166,17 @@ export async function rawConnection(t: ExecutionContext, port: number): Promise<
     all,
     until: (pattern) =>
       new Promise((resolve, reject) => {
-        const look = (): void => {
+        const check = (): void => {
           if (pattern.test(text)) resolve(text);
         };
-        socket.on('data', look);
+        socket.on('data', check);
         socket.on('close', () => reject(new Error(`closed after: ${text}`)));
-        look();
+        check();
       }),
   };
 }
 
-/** Sends `text` and gives back everything until the server closes. */
+/** Sends `text`, and returns everything that is received until the server closes. */
 export async function exchange(t: ExecutionContext, port: number, text: string | Buffer): Promise<string> {
   const connection = await rawConnection(t, port);
   connection.socket.write(text);
@@ -187,7 +185,7 @@ export async function exchange(t: ExecutionContext, port: number, text: string |
 
 export const MIB = 1024 * 1024;
 
-/** As Python's urllib: sends the whole body before it reads, on a connection that then closes. */
+/** Like Python's urllib, sends the whole body before it reads, on a connection that then closes. */
 export async function sendThenRead(
   t: ExecutionContext,
   port: number,
@@ -205,8 +203,8 @@ export async function sendThenRead(
   return all;
 }
 
-/** Answers everything with a value of this length, on either way. */
-export function longValues(valueBytes: number): HttpApp {
+/** Answers every request with a value of this length, on both the plain and the fast path. */
+export function largeValueApp(valueBytes: number): HttpApp {
   const value = Buffer.alloc(valueBytes, 'x');
   return {
     listener: (_, response) => void response.setHeader('Content-Length', valueBytes).end(value),
@@ -215,16 +213,16 @@ export function longValues(valueBytes: number): HttpApp {
   };
 }
 
-/** Which part of the time that `action` takes the event loop stood still at a stretch, at most. */
-export async function longestStretch(action: () => Promise<void>): Promise<number> {
+/** The longest stall of the event loop during `action`, as a fraction of its duration. */
+export async function longestStallFraction(action: () => Promise<void>): Promise<number> {
   const startMs = performance.now();
   let lastMs = startMs;
   let longestMs = 0;
-  const looking = setInterval(() => {
+  const timer = setInterval(() => {
     longestMs = Math.max(longestMs, performance.now() - lastMs);
     lastMs = performance.now();
   }, 1);
   await action();
-  clearInterval(looking);
+  clearInterval(timer);
   return longestMs / (performance.now() - startMs);
 }

@@ -11,7 +11,7 @@ import {
   type Node,
   type RawConnection,
   assertProblem,
-  longValues,
+  largeValueApp,
   rawConnection,
   startNode,
 } from './harness.js';
@@ -32,7 +32,7 @@ test('an address for JSON-RPC serves nothing else', async (t) => {
 });
 
 const BODY = '{"key":"k","value":"v"}';
-/** The first is read off the socket, the second left to node:http. */
+/** The first takes the fast path, the second is left to node:http. */
 const WAYS = { directly: '', 'by node:http': 'TE: trailers\r\n' };
 
 /** A write that is not answered before `service.gate` opens. */
@@ -78,7 +78,7 @@ for (const [way, header] of Object.entries(WAYS)) {
   });
 
   test(`stopping gives a slow reader time to read its answer: ${way}`, async (t) => {
-    const { port, stop } = await startNode(t, { app: longValues(32 * MIB) });
+    const { port, stop } = await startNode(t, { app: largeValueApp(32 * MIB) });
     const idle = await rawConnection(t, port);
     const { socket, all } = await rawConnection(t, port);
     socket.write(`GET /get?key=a HTTP/1.1\r\nHost: x\r\n${header}\r\n`);
@@ -100,7 +100,7 @@ for (const [way, header] of Object.entries(WAYS)) {
   });
 }
 
-test('of pipelined requests, each write is executed separately and in order', async (t) => {
+test('pipelined writes are executed separately and in order', async (t) => {
   const { service, port } = await startNode(t);
   let open = (): void => undefined;
   service.gate = new Promise((resolve) => (open = resolve));
@@ -123,14 +123,14 @@ test('of pipelined requests, each write is executed separately and in order', as
   t.deepEqual(read, values);
 });
 
-test('of pipelined reads, a few are executed at a time', async (t) => {
+test('pipelined reads are executed a few at a time', async (t) => {
   const { service, port } = await startNode(t);
   let open = (): void => undefined;
   const gate = new Promise<void>((resolve) => (open = resolve));
   const read = service.read.bind(service);
-  let begun = 0;
+  let started = 0;
   service.read = async (keys, consistency) => {
-    begun += 1;
+    started += 1;
     await gate;
     return read(keys, consistency);
   };
@@ -138,11 +138,11 @@ test('of pipelined reads, a few are executed at a time', async (t) => {
   const get = 'GET /kv/k HTTP/1.1\r\nHost: x\r\n\r\n';
   const last = 'GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n';
   client.socket.write(get.repeat(100) + last);
-  await waitFor('the first have arrived', () => begun >= 32, 5000);
+  await waitFor('the first have arrived', () => started >= 32, 5000);
   const other = await rawConnection(t, port);
   other.socket.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
   await other.until(/"alive"/);
-  t.is(begun, 32);
+  t.is(started, 32);
   open();
   t.is((await client.all).split('HTTP/1.1 404').length - 1, 100);
 });

@@ -63,7 +63,7 @@ const nameText = fc.constantFrom(
   '__proto__',
 );
 
-/** A string as one of the several texts that mean it. */
+/** One of the several JSON spellings of a string. */
 const literal = (text: fc.Arbitrary<string>): fc.Arbitrary<string> =>
   fc.tuple(text, fc.boolean()).map(([plain, isEscaped]) =>
     isEscaped

@@ -28,7 +28,7 @@ test('lists everything, a prefix, a range, either way, with and without values',
   t.is(all.cursor, null);
   t.is(all.revision, '1');
   t.is(service.lists[0]?.limit, 1000);
-  // What a leader makes into JSON without losing its place.
+  // The most that a leader can serialize without losing its leadership.
   t.is(service.lists[0]?.bytesMax, 1024 * 1024);
   t.deepEqual(keysOf(await list(`${url}/kv?prefix=a%2F`)), ['a/1', 'a/2']);
   t.deepEqual(keysOf(await list(`${url}/kv?start=a/1&end=b`)), ['a/1', 'a/2']);

@@ -33,7 +33,7 @@ export interface MemoryService extends Service {
   readonly lists: ListQuery[];
   readonly store: Map<string, StoredEntry>;
   readonly users: Users;
-  /** Whatever revision the record is at. */
+  /** Applies the command regardless of the record's revision. */
   applyAuth(command: AuthCommand): AuthResult;
   readonly clusterRequests: ClusterRequest[];
   clusterAnswer: ClusterAnswer;

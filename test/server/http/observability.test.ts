@@ -56,7 +56,7 @@ test('a quiet stream outlives the timeout of requests', async (t) => {
   });
   const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
   await reader?.read();
-  // The fault that this test is about needs this time to show: idle sockets end after two timeouts.
+  // Long enough for the timeout to strike: idle sockets are closed after two request timeouts.
   await delay(5 * requestTimeoutMs);
   events.record({ type: 'member-added', level: 'info', message: 'n4 is a member' });
   t.regex((await reader?.read())?.value ?? '', /n4 is a member/);

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { PIPELINE_OPS_MAX } from '../../../api/limits.js';
 import type { PipelineResponse } from '../../../api/types.js';
-import { VALUE_BYTES_MAX, assertProblem, longestStretch, postJson, startNode } from './harness.js';
+import { VALUE_BYTES_MAX, assertProblem, longestStallFraction, postJson, startNode } from './harness.js';
 
 async function results(response: Response): Promise<PipelineResponse['results']> {
   if (response.status !== 200) throw new Error(await response.text());
@@ -41,23 +41,26 @@ test('each operation has the same result as a single request, in order', async (
   t.deepEqual(service.reads, ['lease']);
 });
 
-test.serial('a long answer is encoded while other requests are answered, with the same result', async (t) => {
-  const { url, service } = await startNode(t);
-  const value = '\u0000"'.repeat(512 * 1024);
-  const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
-  for (const key of keys) service.store.set(key, { key, value: Buffer.from(value), revision: 5 });
-  let response: Response | undefined;
-  const part = await longestStretch(async () => {
-    response = await postJson(`${url}/pipeline`, { ops: keys.map((key) => ({ op: 'get', key })) });
-  });
-  t.true(part < 0.7, `the event loop stood still for ${part} of the time`);
-  if (response === undefined) throw new Error('there is no answer');
-  const answer = await results(response);
-  t.deepEqual(
-    answer,
-    keys.map((key) => ({ status: 200, result: { key, value, revision: '5' } })),
-  );
-});
+test.serial(
+  'a large answer is encoded while other requests are answered, with the same result',
+  async (t) => {
+    const { url, service } = await startNode(t);
+    const value = '\u0000"'.repeat(512 * 1024);
+    const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
+    for (const key of keys) service.store.set(key, { key, value: Buffer.from(value), revision: 5 });
+    let response: Response | undefined;
+    const part = await longestStallFraction(async () => {
+      response = await postJson(`${url}/pipeline`, { ops: keys.map((key) => ({ op: 'get', key })) });
+    });
+    t.true(part < 0.7, `the event loop stood still for ${part} of the time`);
+    if (response === undefined) throw new Error('there is no answer');
+    const answer = await results(response);
+    t.deepEqual(
+      answer,
+      keys.map((key) => ({ status: 200, result: { key, value, revision: '5' } })),
+    );
+  },
+);
 
 test('an invalid operation fails, with later ones on its key; the others are executed', async (t) => {
   const { url, service } = await startNode(t);

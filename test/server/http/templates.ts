@@ -1,6 +1,6 @@
 import { PATHS } from '../../../api/paths.js';
 
-/** What the patterns among the routes stand for, as the document of the interface has it. */
+/** The OpenAPI path templates of the routes that are matched by a RegExp. */
 export const TEMPLATES = [
   `${PATHS.leases}/{id}`,
   `${PATHS.leases}/{id}/keep-alive`,

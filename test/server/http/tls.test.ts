@@ -1,4 +1,4 @@
-/** Who may call as a node over TLS: what a resumed session is worth. */
+/** Authentication of nodes over TLS, when a session is resumed. */
 
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:tls';
@@ -13,7 +13,7 @@ const POST = `POST /rpc HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Leng
 
 interface Called {
   readonly status: string | undefined;
-  /** What the server gave to resume with. */
+  /** The session ticket from the server. */
   readonly session: Buffer | undefined;
 }
 
@@ -43,8 +43,8 @@ for (const maxVersion of ['TLSv1.2', 'TLSv1.3']) {
     const first = await call(port, { maxVersion });
     t.is(first.status, '401');
     t.is((await call(port, { maxVersion, session: first.session })).status, '401');
-    const shown = await call(port, { maxVersion, ...own });
-    t.is(shown.status, '200');
-    t.is((await call(port, { maxVersion, ...own, session: shown.session })).status, '200');
+    const withCertificate = await call(port, { maxVersion, ...own });
+    t.is(withCertificate.status, '200');
+    t.is((await call(port, { maxVersion, ...own, session: withCertificate.session })).status, '200');
   });
 }

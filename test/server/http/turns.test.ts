@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import { inTurn, jsonInTurns } from '../../../server/http/turns.js';
 import { waitFor } from '../../integration/wait-for.js';
-import { longestStretch, rawConnection, startNode } from './harness.js';
+import { longestStallFraction, rawConnection, startNode } from './harness.js';
 
 /** Keeps the event loop busy. */
 function work(ms: number): void {
@@ -53,12 +53,12 @@ test('JSON encoded in turns equals JSON.stringify', async (t) => {
 
 /** Returns promises that resolve together, once there are `count`. */
 function together(count: number): () => Promise<void> {
-  let asked = 0;
+  let calls = 0;
   let open: () => void = () => undefined;
   const all = new Promise<void>((resolve) => (open = resolve));
   return () => {
-    asked += 1;
-    if (asked === count) open();
+    calls += 1;
+    if (calls === count) open();
     return all;
   };
 }
@@ -68,13 +68,13 @@ async function readAll(urls: readonly string[]): Promise<void> {
   await Promise.all(answers.map((answer) => answer.arrayBuffer()));
 }
 
-test.serial('long values for many clients are answered in many turns', async (t) => {
+test.serial('large values for many clients are answered in many turns', async (t) => {
   const { url, service } = await startNode(t);
   service.store.set('k', { key: 'k', value: Buffer.alloc(1024 * 1024), revision: 5 });
   const read = service.read.bind(service);
   const arrived = together(16);
-  service.read = (...asked) => arrived().then(() => read(...asked));
-  const part = await longestStretch(() => readAll(Array<string>(16).fill(`${url}/get?key=k`)));
+  service.read = (...args) => arrived().then(() => read(...args));
+  const part = await longestStallFraction(() => readAll(Array<string>(16).fill(`${url}/get?key=k`)));
   t.true(part < 0.25, `${part} of the time`);
 });
 
@@ -84,21 +84,21 @@ test.serial('many changes are sent to many watchers in many turns', async (t) =>
   for (let n = 1; n <= 8; n += 1) service.items.push({ type: 'event', change, revision: 5, n, of: 8 });
   const watch = service.watch.bind(service);
   const arrived = together(16);
-  service.watch = (...asked) => arrived().then(() => watch(...asked));
-  const part = await longestStretch(() => readAll(Array<string>(16).fill(`${url}/watch?key=k`)));
+  service.watch = (...args) => arrived().then(() => watch(...args));
+  const part = await longestStallFraction(() => readAll(Array<string>(16).fill(`${url}/watch?key=k`)));
   t.true(part < 0.25, `${part} of the time`);
 });
 
-/** The first is how a connection begins, the second how its later requests come. */
+/** The first covers a connection's first request, the second its later ones. */
 for (const [way, direct] of Object.entries({
   'new connections': () => false,
   'old connections': undefined,
 })) {
   test.serial(`requests of many clients are started in many turns: ${way}`, async (t) => {
     let turn = 0;
-    const begun = new Map<number, number>();
+    const started = new Map<number, number>();
     const listener: RequestListener = (_, response) => {
-      begun.set(turn, (begun.get(turn) ?? 0) + 1);
+      started.set(turn, (started.get(turn) ?? 0) + 1);
       work(5);
       response.end('done');
     };
@@ -111,7 +111,7 @@ for (const [way, direct] of Object.entries({
     for (const { socket } of clients) socket.write('GET /livez HTTP/1.1\r\nHost: x\r\n\r\n');
     await Promise.all(clients.map((client) => client.until(/done/)));
     clearInterval(counting);
-    const most = Math.max(...begun.values());
+    const most = Math.max(...started.values());
     t.true(most <= 8, `${most} of 20 in one turn`);
   });
 }

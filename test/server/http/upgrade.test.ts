@@ -35,9 +35,9 @@ test('an upgrade to HTTP/2 is answered as HTTP/1.1, however often it is requeste
   // Each wait below is a listener of its own.
   connection.socket.setMaxListeners(0).write(SET);
   await connection.until(/"success":true/);
-  for (let asked = 1; asked <= 15; asked += 1) {
+  for (let count = 1; count <= 15; count += 1) {
     connection.socket.write(GET);
-    await connection.until(new RegExp(`(?:"value":"v"[^]*){${asked}}`));
+    await connection.until(new RegExp(`(?:"value":"v"[^]*){${count}}`));
   }
   connection.socket.write(CLOSE);
   t.regex(await connection.all, /"alive"/);
@@ -46,7 +46,7 @@ test('an upgrade to HTTP/2 is answered as HTTP/1.1, however often it is requeste
 
 /**
  * With `shouldUpgradeCallback`, node:http ignores offers itself, but drops what it has received
- * behind such a request. No known client sends anything there before the answer.
+ * after such a request. No known client sends anything there before the answer.
  */
 const options: object = { shouldUpgradeCallback: () => false };
 const pipelined = 'shouldUpgradeCallback' in createServer(options) ? test.skip : test;

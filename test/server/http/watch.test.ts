@@ -45,7 +45,7 @@ test('the watched keys and the start', async (t) => {
   };
   await watch('?key=a%2Fb');
   await watch('?prefix=a&fromRevision=7');
-  // A client that comes back repeats its URL, but has seen more by now.
+  // A client that reconnects repeats its URL, but has seen more by now.
   await watch('?prefix=&fromRevision=7', '9.2');
   t.deepEqual(service.watched, [
     { query: { key: 'a/b' }, from: undefined },

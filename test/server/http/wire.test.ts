@@ -1,4 +1,4 @@
-/** What only raw sockets can send, and what only a server under bounds must survive. */
+/** Requests that only raw sockets can send, and the limits of the server. */
 
 import test from 'ava';
 import { exchange, rawConnection, startNode } from './harness.js';
@@ -169,8 +169,8 @@ test('invalid data after a pending request does not replace its answer', async (
   service.gate = new Promise((resolve) => (open = resolve));
   const { socket, all } = await rawConnection(t, port);
   socket.write(`${SET}garbage\r\n\r\n`);
-  // The write is carried out if it was begun before the rest was read; an answer that says
-  // `not-applied` would be a lie.
+  // The write is executed if it started before the rest was read, so an answer with `not-applied`
+  // would be wrong.
   t.is(await all, '');
   t.true(service.proposed.length <= 1);
   open();

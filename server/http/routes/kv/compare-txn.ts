@@ -3,32 +3,32 @@
 import type { z } from 'zod';
 import type { CompareTxnResponse } from '../../../../api/types.js';
 import type { Compare, CompareTxnCommand, CompareTxnOp, Keys } from '../../../../kv/compare-txn/command.js';
-import { common, rangeOfPrefix } from '../../../access/key-rights.js';
+import { intersection, rangeOfPrefix } from '../../../access/key-rights.js';
 import type { Compared } from '../../../service/service.js';
 import { wireValue } from '../../answer.js';
 import type { JsonObject } from '../../body.js';
-import { badField, within } from '../../errors.js';
+import { badField, withinField } from '../../errors.js';
 import {
   type Keys as KeysInBody,
-  checked,
+  validate,
   type compare,
   compareTxnBody,
   type compareTxnOp,
 } from '../../schema/requests.js';
 import { valueOfBody, withValue } from '../request.js';
 
-/** Whether it is such a transaction, and not one of `checks` and `ops`. */
+/** Distinguishes such a transaction from one with `checks` and `ops`. */
 export function hasCompares(body: JsonObject): boolean {
   return Object.keys(compareTxnBody.shape).some((name) => Object.hasOwn(body, name));
 }
 
 export function compareTxnOf(body: JsonObject, valueBytesMax: number): CompareTxnCommand {
-  const { compares = [], then = [], else: otherwise = [] } = checked(compareTxnBody, body);
+  const { compares = [], then = [], else: otherwise = [] } = validate(compareTxnBody, body);
   const opsOf = (name: string, ops: typeof then): readonly CompareTxnOp[] =>
-    ops.map((op, at) => within(`${name}.${at}`, () => opOf(op, valueBytesMax)));
+    ops.map((op, at) => withinField(`${name}.${at}`, () => opOf(op, valueBytesMax)));
   return {
     op: 'compare-txn',
-    compares: compares.map((one, at) => within(`compares.${at}`, () => compareOf(one, valueBytesMax))),
+    compares: compares.map((one, at) => withinField(`compares.${at}`, () => compareOf(one, valueBytesMax))),
     then: opsOf('then', then),
     else: opsOf('else', otherwise),
   };
@@ -36,17 +36,17 @@ export function compareTxnOf(body: JsonObject, valueBytesMax: number): CompareTx
 
 function compareOf(fields: z.output<typeof compare>, valueBytesMax: number): Compare {
   const { operator = '=', value, valueBase64 } = fields;
-  const named = { ...keysOf(fields), operator };
+  const base = { ...keysOf(fields), operator };
   const numbers = (['version', 'revision', 'createRevision', 'lease'] as const).flatMap((target) => {
     const operand = fields[target];
-    return operand === undefined ? [] : [{ ...named, target, operand: operand ?? 0 }];
+    return operand === undefined ? [] : [{ ...base, target, operand: operand ?? 0 }];
   });
   const isValue = value !== undefined || valueBase64 !== undefined;
   const [first] = numbers;
   if (numbers.length + Number(isValue) !== 1)
     throw badField('value', 'or one of version, revision, createRevision and lease is needed, and only one');
   if (first !== undefined) return first;
-  return { ...named, target: 'value', operand: valueOfBody(fields, valueBytesMax) };
+  return { ...base, target: 'value', operand: valueOfBody(fields, valueBytesMax) };
 }
 
 function opOf(fields: z.output<typeof compareTxnOp>, valueBytesMax: number): CompareTxnOp {
@@ -57,10 +57,10 @@ function opOf(fields: z.output<typeof compareTxnOp>, valueBytesMax: number): Com
       return { op: 'get', ...keysOf(fields), ...(limit !== undefined && { limit }) };
     }
     case 'delete': {
-      const named = keysOf(fields);
-      if (!('key' in named) && named.start === undefined && named.end === undefined)
+      const keys = keysOf(fields);
+      if (!('key' in keys) && keys.start === undefined && keys.end === undefined)
         throw badField('prefix', 'must not be empty for a delete');
-      return { op: 'delete', ...named, ...previous };
+      return { op: 'delete', ...keys, ...previous };
     }
     case 'set': {
       const { previous: _, ...set } = withValue(fields, valueBytesMax);
@@ -74,10 +74,10 @@ function keysOf({ key, prefix, start, end }: KeysInBody): Keys {
   if ((key !== undefined) === isRange)
     throw badField('key', 'or a range (prefix, start, end) is needed, and only one of the two');
   if (key !== undefined) return { key };
-  return common(rangeOfPrefix(prefix ?? ''), { start, end: end === '' ? undefined : end });
+  return intersection(rangeOfPrefix(prefix ?? ''), { start, end: end === '' ? undefined : end });
 }
 
-export function compareTxnBodyOf({ succeeded, revision, results }: Compared): CompareTxnResponse {
+export function compareTxnResponse({ succeeded, revision, results }: Compared): CompareTxnResponse {
   return {
     succeeded,
     revision: String(revision),

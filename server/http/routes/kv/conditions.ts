@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { StoredEntry } from '../../../service/service.js';
-import { mismatch } from '../../answer.js';
+import { revisionMismatch } from '../../answer.js';
 import { badField } from '../../errors.js';
 
 /** As in a `SetCommand`; at most one is set. */
@@ -28,10 +28,15 @@ export function entityTag({ revision, ttlMs }: StoredEntry, form: 'json' | 'byte
  * Whether the client has this representation of the entry already (`If-None-Match`). Throws
  * `revision-mismatch` if it wants another revision (`If-Match`).
  */
-export function isKnown(headers: IncomingHttpHeaders, entry: StoredEntry, form: 'json' | 'bytes'): boolean {
+export function isNotModified(
+  headers: IncomingHttpHeaders,
+  entry: StoredEntry,
+  form: 'json' | 'bytes',
+): boolean {
   const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = headers;
   const wanted = ifMatch === undefined ? '*' : tagsOf(ifMatch, 'If-Match');
-  if (wanted !== '*' && !revisionsOf(wanted, true).includes(entry.revision)) throw mismatch(entry.revision);
+  if (wanted !== '*' && !revisionsOf(wanted, true).includes(entry.revision))
+    throw revisionMismatch(entry.revision);
   if (ifNoneMatch === undefined) return false;
   const known = parseTags(ifNoneMatch) ?? [];
   if (known === '*') return true;
@@ -46,11 +51,11 @@ export function writeConditions(
 ): Conditions {
   if (ifRevision !== undefined && ifAbsent)
     throw badField('ifRevision', 'contradicts ifAbsent; give one of the two');
-  const demanded = demandOf(headers);
-  if (ifRevision === undefined && !ifAbsent) return demanded?.conditions ?? {};
-  if (demanded === undefined) return ifRevision === undefined ? { ifAbsent } : { ifRevision };
+  const fromHeader = headerConditionOf(headers);
+  if (ifRevision === undefined && !ifAbsent) return fromHeader?.conditions ?? {};
+  if (fromHeader === undefined) return ifRevision === undefined ? { ifAbsent } : { ifRevision };
   const other = ifAbsent ? 'ifAbsent' : 'ifRevision';
-  throw badField(demanded.header, `comes beside ${other}; give one of the two`);
+  throw badField(fromHeader.header, `conflicts with ${other}; give one of the two`);
 }
 
 /** Whether a write may take place at the key's revision; 0: there is no such key. */
@@ -61,17 +66,17 @@ export type Precondition = (revision: number) => boolean;
  * several.
  */
 export function preconditionOf(headers: IncomingHttpHeaders): Precondition | undefined {
-  return demandOf(headers)?.holds;
+  return headerConditionOf(headers)?.holds;
 }
 
-interface Demand {
+interface HeaderCondition {
   readonly header: 'If-Match' | 'If-None-Match';
   /** Either `conditions` or `holds` is set. */
   readonly conditions?: Conditions;
   readonly holds?: Precondition;
 }
 
-function demandOf(headers: IncomingHttpHeaders): Demand | undefined {
+function headerConditionOf(headers: IncomingHttpHeaders): HeaderCondition | undefined {
   const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = headers;
   const text = ifMatch ?? ifNoneMatch;
   if (text === undefined) return undefined;
@@ -105,7 +110,7 @@ const TAG = /((?:W\/)?"[!#-~\u0080-\u00ff]*")[ \t]*(?:,[ \t,]*|$)/y;
 function tagsOf(text: string, header: string): Tags {
   const tags = parseTags(text);
   if (tags !== undefined) return tags;
-  throw badField(header, 'must be * or revisions in double quotes, as ETag gave them: "7", "9"');
+  throw badField(header, 'must be * or revisions in double quotes, as in ETag: "7", "9"');
 }
 
 /** Undefined if it is not a list of tags. */

@@ -10,34 +10,34 @@ import {
   answerJson,
   answerValues,
   keyNotFound,
-  mismatch,
+  revisionMismatch,
   wireEntry,
-  wireFacts,
-  writeBody,
+  wireMetadata,
+  writeResponse,
 } from '../../answer.js';
 import { isOctetStream, readBody } from '../../body.js';
 import type { Context, Exchange } from '../../context.js';
 import { badField } from '../../errors.js';
-import { checked, keyBody, params, setBody, valueBody } from '../../schema/requests.js';
+import { validate, keyBody, params, setBody, valueBody } from '../../schema/requests.js';
 import {
   type Conditions,
   type Precondition,
   entityTag,
-  isKnown,
+  isNotModified,
   preconditionOf,
   writeConditions,
 } from './conditions.js';
 import {
   type RouteOptions,
   type ValueBody,
-  checkedKey,
-  partOfPath,
+  validateKey,
+  pathParam,
   readValueBody,
   refuseOctetStream,
   sessionOf,
   withValue,
 } from '../request.js';
-import { READ, type Route, WRITE, route } from '../route.js';
+import { READ_ERRORS, type Route, WRITE_ERRORS, route } from '../route.js';
 
 const KEY = `${PATHS.kv}/{key}`;
 
@@ -46,26 +46,26 @@ const GET = {
   headers: ['If-Match', 'If-None-Match'],
   answers: { 200: 'Entry', 304: 'none' },
   etag: true,
-  errors: [...READ, 'revision-compacted', 'key-not-found', 'revision-mismatch'],
+  errors: [...READ_ERRORS, 'revision-compacted', 'key-not-found', 'revision-mismatch'],
 } as const;
 const SET = {
   headers: ['If-Match', 'If-None-Match', 'KV-Session'],
   toLeader: true,
   answers: 'SetAnswer',
-  errors: [...WRITE, 'revision-mismatch'],
+  errors: [...WRITE_ERRORS, 'revision-mismatch'],
 } as const;
 const DELETE = {
   headers: ['If-Match', 'KV-Session'],
   toLeader: true,
   answers: 'DeleteAnswer',
-  errors: [...WRITE, 'revision-mismatch'],
+  errors: [...WRITE_ERRORS, 'revision-mismatch'],
 } as const;
 
 export const getRoute = route('get', PATHS.get, 'Read a key', {
   ...GET,
   query: params.get,
-  async answer(ctx: Exchange, { key, verbose, ...asked }, options) {
-    const entry = await readEntry(ctx, key, asked, 'json');
+  async answer(ctx: Exchange, { key, verbose, ...query }, options) {
+    const entry = await readEntry(ctx, key, query, 'json');
     if (entry !== undefined) await answerEntry(ctx, entry, options, verbose);
   },
 });
@@ -82,40 +82,40 @@ export const setRoute = route('post', PATHS.set, 'Set a key', {
 export const deleteRoute = route('delete', PATHS.delete, 'Delete a key', {
   ...DELETE,
   query: params.delete,
-  answer: (ctx: Exchange, { key, ...asked }, options) =>
-    propose(ctx, options, deleteOf(key, ctx.req.headers, asked)),
+  answer: (ctx: Exchange, { key, ...query }, options) =>
+    propose(ctx, options, deleteOf(key, ctx.req.headers, query)),
 });
 
 // `/kv/get`, `/kv/put` and `/kv/del` are older routes, and also valid paths of keys. A parameter or
 // field `key` distinguishes them.
-export const OLD_GET = `${PATHS.kv}/get`;
-const OLD_PUT = `${PATHS.kv}/put`;
-const OLD_DELETE = `${PATHS.kv}/del`;
+export const LEGACY_GET = `${PATHS.kv}/get`;
+const LEGACY_PUT = `${PATHS.kv}/put`;
+const LEGACY_DELETE = `${PATHS.kv}/del`;
 
-const setKeyRoute = route('post', KEY, 'Set a key, from JSON or from bytes as they are', {
+const setKeyRoute = route('post', KEY, 'Set a key, from JSON or raw bytes', {
   ...SET,
   query: params.keySet,
   body: valueBody,
   raw: 'body',
-  async answer(ctx, life, options) {
+  async answer(ctx, expiry, options) {
     const { valueBytesMax, bodies } = options;
     const key = keyOfPath(ctx);
     const { headers } = ctx.req;
     if (isOctetStream(ctx.req)) {
       const value = await readBody(ctx.req, valueBytesMax, bodies);
-      await propose(ctx, options, setOf({ key, value, ...life }, headers));
+      await propose(ctx, options, setOf({ key, value, ...expiry }, headers));
       return;
     }
-    if (life.ttlMs !== undefined) throw badField('ttlMs', 'belongs into the body, unless that is raw bytes');
+    if (expiry.ttlMs !== undefined) throw badField('ttlMs', 'belongs in the body, unless that is raw bytes');
     const read = await readValueBody(ctx, options);
     const { body } = read;
-    const isOld = Object.hasOwn(body, 'key');
-    if (isOld && ctx.method === 'PUT' && ctx.state.target.path === OLD_PUT)
+    const isLegacy = Object.hasOwn(body, 'key');
+    if (isLegacy && ctx.method === 'PUT' && ctx.state.target.path === LEGACY_PUT)
       await propose(ctx, options, setOfBody(ctx, read, options));
-    else if (isOld && ctx.method === 'POST' && ctx.state.target.path === OLD_DELETE)
-      await propose(ctx, options, deleteOf(checked(keyBody, body).key, headers, {}));
+    else if (isLegacy && ctx.method === 'POST' && ctx.state.target.path === LEGACY_DELETE)
+      await propose(ctx, options, deleteOf(validate(keyBody, body).key, headers, {}));
     else {
-      const fields = withValue(checked(valueBody, body), valueBytesMax, read.value);
+      const fields = withValue(validate(valueBody, body), valueBytesMax, read.value);
       await propose(ctx, options, setOf({ key, ...fields }, headers));
     }
   },
@@ -125,13 +125,13 @@ export const keyRoutes: readonly Route[] = [
   getRoute,
   setRoute,
   deleteRoute,
-  route('get', KEY, 'Read a key; its bytes as they are, if Accept prefers application/octet-stream', {
+  route('get', KEY, 'Read a key; as raw bytes if Accept prefers application/octet-stream', {
     ...GET,
     query: params.keyGet,
     raw: 'answer',
-    async answer(ctx, { verbose, ...asked }, options) {
+    async answer(ctx, { verbose, ...query }, options) {
       const form = prefersOctetStream(ctx) ? 'bytes' : 'json';
-      const entry = await readEntry(ctx, keyOfPath(ctx), asked, form);
+      const entry = await readEntry(ctx, keyOfPath(ctx), query, form);
       ctx.vary('Accept');
       if (entry === undefined) return;
       if (form === 'json') {
@@ -142,7 +142,7 @@ export const keyRoutes: readonly Route[] = [
       answerBody(ctx, 200, entry.value, 'application/octet-stream');
     },
   }),
-  route('head', KEY, 'Whether there is a key, and its revision', {
+  route('head', KEY, 'Check whether a key exists, and get its revision', {
     ...GET,
     query: params.keyGet,
     answers: { 200: 'none', 304: 'none' },
@@ -153,28 +153,33 @@ export const keyRoutes: readonly Route[] = [
     ...DELETE,
     answer: (ctx, _, options) => propose(ctx, options, deleteOf(keyOfPath(ctx), ctx.req.headers, {})),
   }),
-  route('get', OLD_GET, 'Older form of GET /get; without the parameter it is the key "get"', {
+  route('get', LEGACY_GET, 'Older form of GET /get; without the parameter it is the key "get"', {
     ...GET,
     query: params.get,
     headers: [],
   }),
-  route('put', OLD_PUT, 'Older form of POST /set; without a key in its body it sets the key "put"', {
+  route('put', LEGACY_PUT, 'Older form of POST /set; without a key in its body it sets the key "put"', {
     ...SET,
     query: params.keySet,
     headers: [],
     body: setBody,
   }),
-  route('post', OLD_DELETE, 'Older form of DELETE /delete; without a key in its body it sets the key "del"', {
-    ...SET,
-    query: params.keySet,
-    headers: [],
-    body: keyBody,
-    answers: DELETE.answers,
-  }),
+  route(
+    'post',
+    LEGACY_DELETE,
+    'Older form of DELETE /delete; without a key in its body it sets the key "del"',
+    {
+      ...SET,
+      query: params.keySet,
+      headers: [],
+      body: keyBody,
+      answers: DELETE.answers,
+    },
+  ),
 ];
 
 function keyOfPath(ctx: Context): string {
-  return checkedKey(partOfPath(ctx, 'key'));
+  return validateKey(pathParam(ctx, 'key'));
 }
 
 function prefersOctetStream(ctx: Context): boolean {
@@ -195,7 +200,7 @@ async function readEntry(
   ctx.state.revision = read.revision;
   const [entry] = read.entries;
   if (entry === undefined) throw keyNotFound();
-  const isSame = isKnown(ctx.req.headers, entry, form);
+  const isSame = isNotModified(ctx.req.headers, entry, form);
   ctx.set('ETag', entityTag(entry, form));
   if (!isSame) return entry;
   ctx.status = 304;
@@ -209,7 +214,7 @@ async function answerEntry(
   isVerbose = false,
 ): Promise<void> {
   const { key, value } = entry;
-  const parts = await valueCodec?.stringify({ key }, value, wireFacts(entry, isVerbose));
+  const parts = await valueCodec?.stringify({ key }, value, wireMetadata(entry, isVerbose));
   if (parts === undefined) await answerValues(ctx, value.length, () => wireEntry(entry, isVerbose));
   else answerBody(ctx, 200, parts);
 }
@@ -217,24 +222,24 @@ async function answerEntry(
 async function propose(ctx: Exchange, { service: node }: RouteOptions, write: Write): Promise<void> {
   const { service } = ctx.state;
   const holds = preconditionOf(ctx.req.headers);
-  const result = await (holds === undefined ? service.write(write) : writeWhere(holds, service, write));
+  const result = await (holds === undefined ? service.write(write) : writeIf(holds, service, write));
   if (result.status === 'revision-mismatch') {
     // The leader may be ahead of this node, whose applied index the answer reflects otherwise.
     ctx.state.revision = Math.max(result.currentRevision, node.revision());
-    throw mismatch(result.currentRevision);
+    throw revisionMismatch(result.currentRevision);
   }
   ctx.state.revision = result.revision;
-  answerJson(ctx, 200, writeBody(write.key, result));
+  answerJson(ctx, 200, writeResponse(write.key, result));
 }
 
-/** How often a write is tried again because others have changed the key meanwhile. */
+/** How often a write is attempted while other clients keep changing the key. */
 const ATTEMPTS_MAX = 20;
 
 /**
  * For a condition that no command can express: checks it here, and writes on condition that the key
  * still has the revision that was checked.
  */
-async function writeWhere(holds: Precondition, service: JudgedService, write: Write): Promise<WriteResult> {
+async function writeIf(holds: Precondition, service: JudgedService, write: Write): Promise<WriteResult> {
   if (write.session !== undefined)
     throw badField(
       HEADERS.session,
@@ -261,7 +266,7 @@ function setOfBody(
   { body, value }: ValueBody,
   { valueBytesMax }: RouteOptions,
 ): SetCommand {
-  return setOf(withValue(checked(setBody, body), valueBytesMax, value), req.headers);
+  return setOf(withValue(validate(setBody, body), valueBytesMax, value), req.headers);
 }
 
 /** With the conditions and the session in the headers. */
@@ -270,8 +275,8 @@ function setOf(fields: Omit<SetCommand, 'op' | 'session'>, headers: IncomingHttp
 }
 
 /** A delete with its condition in the query or the headers. */
-function deleteOf(key: string, headers: IncomingHttpHeaders, asked: Conditions): DeleteCommand {
-  const { ifAbsent, ...conditions } = writeConditions(headers, asked);
+function deleteOf(key: string, headers: IncomingHttpHeaders, query: Conditions): DeleteCommand {
+  const { ifAbsent, ...conditions } = writeConditions(headers, query);
   if (ifAbsent === true) throw badField('If-None-Match', 'has no meaning for a delete; use If-Match');
   return { op: 'delete', key, ...conditions, ...sessionOf(headers) };
 }

@@ -1,19 +1,19 @@
-/** `/leases`: leases, and what their keys depend on. */
+/** `/leases`: granting, renewing, listing and revoking leases. */
 
 import { PATHS } from '../../../../api/paths.js';
 import type { LeaseResponse } from '../../../../api/types.js';
 import type { LeaseInfo } from '../../../service/service.js';
 import type { Context } from '../../context.js';
-import { checked, leaseBody, leasePath } from '../../schema/requests.js';
-import { bodyOf, partOfPath, refuseBody } from '../request.js';
-import { READ, type Route, WRITE, route } from '../route.js';
+import { validate, leaseBody, leasePath } from '../../schema/requests.js';
+import { bodyOf, pathParam, refuseBody } from '../request.js';
+import { READ_ERRORS, type Route, WRITE_ERRORS, route } from '../route.js';
 
 const ONE = `${PATHS.leases}/{id}`;
 
 /** What changes of a lease have in common. */
 const CHANGE = {
   toLeader: true,
-  errors: [...WRITE, 'lease-not-found', 'upgrade-pending'],
+  errors: [...WRITE_ERRORS, 'lease-not-found', 'upgrade-pending'],
 } as const;
 
 export const leaseRoutes: readonly Route[] = [
@@ -21,7 +21,7 @@ export const leaseRoutes: readonly Route[] = [
     toLeader: true,
     body: leaseBody,
     answers: { 201: 'LeaseAnswer' },
-    errors: [...WRITE, 'lease-exists', 'upgrade-pending'],
+    errors: [...WRITE_ERRORS, 'lease-exists', 'upgrade-pending'],
     async answer(ctx, _, options) {
       const { ttlMs, id } = await bodyOf(ctx, options, leaseBody);
       const granted = await ctx.state.service.grantLease(ttlMs, id);
@@ -30,12 +30,12 @@ export const leaseRoutes: readonly Route[] = [
   }),
   route('get', PATHS.leases, 'All leases', {
     answers: 'LeasesAnswer',
-    errors: READ,
+    errors: READ_ERRORS,
     answer: async (ctx) => ({ leases: (await ctx.state.service.leases()).map(leaseOf) }),
   }),
   route('get', ONE, 'A lease with its keys', {
     answers: 'LeaseInfoAnswer',
-    errors: [...READ, 'lease-not-found'],
+    errors: [...READ_ERRORS, 'lease-not-found'],
     async answer(ctx) {
       const found = await ctx.state.service.lease(idOfPath(ctx));
       return { ...leaseOf(found), keys: found.keys };
@@ -66,5 +66,5 @@ function leaseOf({ id, ttlMs, ttlLeftMs, keyCount }: LeaseInfo): LeaseResponse {
 }
 
 function idOfPath(ctx: Context): number {
-  return checked(leasePath, { id: partOfPath(ctx, 'id') }).id;
+  return validate(leasePath, { id: pathParam(ctx, 'id') }).id;
 }

@@ -6,16 +6,16 @@ import { PATHS } from '../../../../api/paths.js';
 import type { ListResponse, TxnResponse } from '../../../../api/types.js';
 import type { TxnCommand, TxnOp, TxnOpResult } from '../../../../kv/command.js';
 import { ServiceError } from '../../../service/service.js';
-import { answerValues, wireEntry, wireFacts, writeBody } from '../../answer.js';
+import { answerValues, wireEntry, wireMetadata, writeResponse } from '../../answer.js';
 import type { JsonObject } from '../../body.js';
 import type { Exchange } from '../../context.js';
-import { badField, within } from '../../errors.js';
-import { anyTxnBody, checked, params, txnBody } from '../../schema/requests.js';
+import { badField, withinField } from '../../errors.js';
+import { anyTxnBody, validate, params, txnBody } from '../../schema/requests.js';
 import { inTurn } from '../../turns.js';
-import { compareTxnBodyOf, compareTxnOf, hasCompares } from './compare-txn.js';
+import { compareTxnResponse, compareTxnOf, hasCompares } from './compare-txn.js';
 import { refuseConditions } from './conditions.js';
 import { readJson, refuseBody, refuseOctetStream, sessionOf, withValue } from '../request.js';
-import { READ, type Route, WRITE, route } from '../route.js';
+import { READ_ERRORS, type Route, WRITE_ERRORS, route } from '../route.js';
 
 /**
  * A page ends early at this size: it is read in one turn of the event loop, and held in memory
@@ -30,7 +30,7 @@ export const sessionRoute = route(
   {
     toLeader: true,
     answers: { 201: 'SessionAnswer' },
-    errors: WRITE,
+    errors: WRITE_ERRORS,
     async answer(ctx: Exchange) {
       refuseBody(ctx);
       return { clientId: String(await ctx.state.service.openSession()) };
@@ -42,7 +42,7 @@ export const manyKeysRoutes: readonly Route[] = [
   route('get', PATHS.kv, 'List keys in byte order, a page at a time', {
     query: params.list,
     answers: 'ListAnswer',
-    errors: [...READ, 'revision-compacted'],
+    errors: [...READ_ERRORS, 'revision-compacted'],
     // Each page is a read of its own.
     async answer(ctx, { consistency, cursor, revision: at, verbose, ...bounds }) {
       const { limit = LIST_LIMIT_MAX, reverse = false, keysOnly = false, end } = bounds;
@@ -56,9 +56,9 @@ export const manyKeysRoutes: readonly Route[] = [
       const last = entries.at(-1);
       const body = (): ListResponse => ({
         entries: entries.map((entry) =>
-          keysOnly ? { key: entry.key, ...wireFacts(entry, verbose) } : wireEntry(entry, verbose),
+          keysOnly ? { key: entry.key, ...wireMetadata(entry, verbose) } : wireEntry(entry, verbose),
         ),
-        cursor: more && last !== undefined ? cursorBehind(last.key, reverse) : null,
+        cursor: more && last !== undefined ? cursorAfter(last.key, reverse) : null,
         revision: String(revision),
       });
       ctx.state.revision = revision;
@@ -66,12 +66,13 @@ export const manyKeysRoutes: readonly Route[] = [
     },
   }),
   route('delete', PATHS.kv, 'Delete every key with a prefix, atomically', {
-    // Not an empty one: more likely an unset variable than a wish to delete everything.
+    // The prefix must not be empty: that is more likely an unset variable than the intent to delete
+    // everything.
     query: params.deletePrefix,
     headers: ['KV-Session'],
     toLeader: true,
     answers: 'DeletePrefixAnswer',
-    errors: [...WRITE, 'too-large'],
+    errors: [...WRITE_ERRORS, 'too-large'],
     async answer(ctx, { prefix }) {
       refuseConditions(ctx.req.headers);
       const command = { op: 'delete-prefix', prefix, ...sessionOf(ctx.req.headers) } as const;
@@ -82,27 +83,27 @@ export const manyKeysRoutes: readonly Route[] = [
   }),
   route('post', PATHS.txn, 'Check keys, then change and read several of them, atomically', {
     details:
-      'Either checks and ops, or compares, then and else, whose keys may be ranges. Only the first are answered with check-failed.',
+      'Either checks and ops, or compares, then and else, whose keys may be ranges. Only the first form can fail with check-failed.',
     headers: ['KV-Session'],
     toLeader: true,
     body: anyTxnBody,
     answers: 'TxnAnswer',
-    errors: [...WRITE, 'check-failed', 'lease-not-found', 'upgrade-pending'],
+    errors: [...WRITE_ERRORS, 'check-failed', 'lease-not-found', 'upgrade-pending'],
     async answer(ctx, _, options) {
       const { valueBytesMax } = options;
       refuseOctetStream(ctx);
       refuseConditions(ctx.req.headers);
-      const tag = sessionOf(ctx.req.headers);
+      const session = sessionOf(ctx.req.headers);
       const body = await readJson(ctx, options, batchBodyBytesMax(valueBytesMax));
       if (hasCompares(body)) {
-        const command = { ...(await inTurn(() => compareTxnOf(body, valueBytesMax))), ...tag };
+        const command = { ...(await inTurn(() => compareTxnOf(body, valueBytesMax))), ...session };
         const compared = await ctx.state.service.compareTxn(command);
         const bytes = bytesOf(compared.results.flatMap(({ entries }) => entries));
         ctx.state.revision = compared.revision;
-        await answerValues(ctx, bytes, () => compareTxnBodyOf(compared));
+        await answerValues(ctx, bytes, () => compareTxnResponse(compared));
         return;
       }
-      const txn: TxnCommand = { ...(await inTurn(() => txnOf(body, valueBytesMax))), ...tag };
+      const txn: TxnCommand = { ...(await inTurn(() => txnOf(body, valueBytesMax))), ...session };
       const result = await ctx.state.service.transact(txn);
       if (result.status === 'check-failed') throw checkFailed(txn, result.failed);
       const { revision, results } = result;
@@ -126,20 +127,20 @@ function bytesOf(entries: readonly { readonly key: string; readonly value: Sized
 }
 
 function txnOf(body: JsonObject, valueBytesMax: number): TxnCommand {
-  const { checks = [], ops = [] } = checked(txnBody, body);
+  const { checks = [], ops = [] } = validate(txnBody, body);
   if (checks.length + ops.length === 0) throw badField('ops', 'and checks are both empty');
   return {
     op: 'txn',
     checks: checks.map(({ key, revision }) => ({ key, revision: revision ?? 0 })),
     ops: ops.map((op, at): TxnOp =>
-      op.op === 'set' ? within(`ops.${at}`, () => withValue(op, valueBytesMax)) : op,
+      op.op === 'set' ? withinField(`ops.${at}`, () => withValue(op, valueBytesMax)) : op,
     ),
   };
 }
 
 function checkFailed({ checks }: TxnCommand, positions: readonly number[]): ServiceError {
   const failed = [...new Set(positions.flatMap((at) => checks[at]?.key ?? []))];
-  return new ServiceError('check-failed', 'a key is not at the revision that was asked for', { failed });
+  return new ServiceError('check-failed', 'a key is not at the expected revision', { failed });
 }
 
 function resultBody(
@@ -153,7 +154,7 @@ function resultBody(
     case 'set':
     case 'deleted':
     case 'not-found':
-      return writeBody(key, { status: result.status, revision });
+      return writeResponse(key, { status: result.status, revision });
     case 'missing':
       return null;
     case undefined:
@@ -161,7 +162,7 @@ function resultBody(
   }
 }
 
-function cursorBehind(key: string, reverse: boolean): string {
+function cursorAfter(key: string, reverse: boolean): string {
   return Buffer.from(`${reverse ? '<' : '>'}${key}`).toString('base64url');
 }
 
@@ -170,7 +171,7 @@ function keyInCursor(cursor: string, reverse: boolean): string {
   const decoded = bytes.toString('utf8');
   const intact = bytes.toString('base64url') === cursor && isUtf8(bytes) && /^[<>]./su.test(decoded);
   if (!intact || bytes.length > KEY_BYTES_MAX + 1)
-    throw badField('cursor', 'must be one that a listing gave');
+    throw badField('cursor', 'must be one that a listing returned');
   if (decoded.startsWith('<') !== reverse)
     throw badField('cursor', 'goes in the other direction; keep reverse as it was');
   return decoded.slice(1);

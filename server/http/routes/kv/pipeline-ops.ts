@@ -3,8 +3,8 @@
 import { PIPELINE_OPS_MAX, SESSION_WINDOW } from '../../../../api/limits.js';
 import {
   OP_KINDS,
-  type PackedOp,
-  type PackedRequest,
+  type BinaryOp,
+  type BinaryRequest,
   type PackedWriter,
   RESULT_KINDS,
   readRequest,
@@ -13,9 +13,9 @@ import type { SessionTag } from '../../../../kv/command.js';
 import type { PipelineOp, PipelineOutcome } from '../../../service/service.js';
 import { JSON_PARTS_MAX, parseJsonObject } from '../../body.js';
 import { badField } from '../../errors.js';
-import { checked, pipelineList, pipelineOp } from '../../schema/requests.js';
+import { validate, pipelineList, pipelineOp } from '../../schema/requests.js';
 import { writeConditions } from './conditions.js';
-import { checkedKey, checkedLength, parseTag, withValue } from '../request.js';
+import { validateKey, validateLength, parseTag, withValue } from '../request.js';
 
 export interface UncheckedOp {
   readonly key: unknown;
@@ -24,7 +24,7 @@ export interface UncheckedOp {
 
 /** The operations of a body in JSON. */
 export function jsonOps(body: Buffer, valueBytesMax: number): UncheckedOp[] {
-  const { ops } = checked(pipelineList, parseJsonObject(body));
+  const { ops } = validate(pipelineList, parseJsonObject(body));
   return ops.map((op) => ({
     key: typeof op === 'object' && op !== null && 'key' in op ? op.key : undefined,
     check: () => opOf(op, valueBytesMax),
@@ -32,7 +32,7 @@ export function jsonOps(body: Buffer, valueBytesMax: number): UncheckedOp[] {
 }
 
 function opOf(raw: unknown, valueBytesMax: number): PipelineOp {
-  const op = checked(pipelineOp, raw);
+  const op = validate(pipelineOp, raw);
   if (op.op === 'get') return op;
   const { session, ...write } = op;
   const tag = session === undefined ? {} : { session: parseTag(session, 'session') };
@@ -41,13 +41,13 @@ function opOf(raw: unknown, valueBytesMax: number): PipelineOp {
 }
 
 /**
- * Values in one operation that comes as JSON: all operations together may have as many as a JSON
- * body.
+ * JSON values in one operation of the binary form, so that all operations together stay within the
+ * limit of a JSON body.
  */
 const OP_PARTS_MAX = Math.floor(JSON_PARTS_MAX / PIPELINE_OPS_MAX);
 
 /** The operations of a body in the binary form. */
-export function packedOps(body: Buffer, valueBytesMax: number): UncheckedOp[] {
+export function binaryOps(body: Buffer, valueBytesMax: number): UncheckedOp[] {
   const request = readRequest(body);
   if (request === undefined) throw badField('body', 'is not a pipeline in the binary form');
   const { clientId, lowestPending, ops } = request;
@@ -55,24 +55,24 @@ export function packedOps(body: Buffer, valueBytesMax: number): UncheckedOp[] {
     throw badField('body', `must not hold more than ${PIPELINE_OPS_MAX} operations`);
   if (!Number.isSafeInteger(clientId) || !Number.isSafeInteger(lowestPending + SESSION_WINDOW))
     throw badField('body', 'begins with an invalid session');
-  return ops.map((op) => ({ key: op.key, check: () => packedOpOf(request, op, valueBytesMax) }));
+  return ops.map((op) => ({ key: op.key, check: () => binaryOpOf(request, op, valueBytesMax) }));
 }
 
-function packedOpOf(request: PackedRequest, op: PackedOp, valueBytesMax: number): PipelineOp {
+function binaryOpOf(request: BinaryRequest, op: BinaryOp, valueBytesMax: number): PipelineOp {
   if (op.key === undefined) throw badField('key', 'is not UTF-8');
-  const key = checkedKey(op.key);
+  const key = validateKey(op.key);
   switch (op.kind) {
     case OP_KINDS.get:
       return { op: 'get', key };
     case OP_KINDS.set: {
-      const value = checkedLength(op.value, 'value', valueBytesMax);
+      const value = validateLength(op.value, 'value', valueBytesMax);
       return { op: 'set', key, value, session: tagOf(request, op) };
     }
     case OP_KINDS.delete:
       return { op: 'delete', key, session: tagOf(request, op) };
     case OP_KINDS.json: {
       const fields = parseJsonObject(op.value, OP_PARTS_MAX);
-      if ('key' in fields) throw badField('key', 'comes twice');
+      if ('key' in fields) throw badField('key', 'is given more than once');
       return opOf({ ...fields, key }, valueBytesMax);
     }
     default:
@@ -80,12 +80,12 @@ function packedOpOf(request: PackedRequest, op: PackedOp, valueBytesMax: number)
   }
 }
 
-function tagOf({ clientId, lowestPending }: PackedRequest, { number }: PackedOp): SessionTag {
+function tagOf({ clientId, lowestPending }: BinaryRequest, { number }: BinaryOp): SessionTag {
   if (number < SESSION_WINDOW) return { clientId, seq: lowestPending + number, lowestPending };
   throw badField('session', `has a number ${SESSION_WINDOW} or more above the lowest pending one`);
 }
 
-const WRITTEN = {
+const WRITE_RESULT_KINDS = {
   set: RESULT_KINDS.set,
   deleted: RESULT_KINDS.deleted,
   'not-found': RESULT_KINDS.absent,
@@ -103,6 +103,6 @@ export function writeOutcome(writer: PackedWriter, outcome: PipelineOutcome): bo
   }
   const { result } = outcome;
   if (result.status === 'revision-mismatch') return false;
-  writer.result(WRITTEN[result.status], result.revision, '');
+  writer.result(WRITE_RESULT_KINDS[result.status], result.revision, '');
   return true;
 }

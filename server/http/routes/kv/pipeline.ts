@@ -5,25 +5,32 @@ import { PATHS } from '../../../../api/paths.js';
 import { PackedWriter, RESULT_KINDS } from '../../../../api/pipeline-codec.js';
 import { HEADERS, type PipelineOpResponse } from '../../../../api/types.js';
 import { type PipelineOp, type PipelineOutcome, ServiceError } from '../../../service/service.js';
-import { answerBody, answerValues, keyNotFound, mismatch, wireEntry, writeBody } from '../../answer.js';
+import {
+  answerBody,
+  answerValues,
+  keyNotFound,
+  revisionMismatch,
+  wireEntry,
+  writeResponse,
+} from '../../answer.js';
 import { isOctetStream, readBody } from '../../body.js';
 import type { Exchange } from '../../context.js';
-import { badField, answerTo, faultWithin } from '../../errors.js';
+import { badField, problemFor, errorWithinField } from '../../errors.js';
 import { params, pipelineBody } from '../../schema/requests.js';
-import { ifLongInTurn, isLong } from '../../turns.js';
+import { inTurnIfLarge, isLarge } from '../../turns.js';
 import { refuseConditions } from './conditions.js';
-import { type UncheckedOp, jsonOps, packedOps, writeOutcome } from './pipeline-ops.js';
+import { type UncheckedOp, jsonOps, binaryOps, writeOutcome } from './pipeline-ops.js';
 import { isRedirected } from '../request.js';
-import { WRITE, route } from '../route.js';
+import { WRITE_ERRORS, route } from '../route.js';
 
 /** See `api/pipeline-codec.ts`. */
-const PACKED = [
-  'As application/octet-stream it takes and answers the same in bytes. Integers are big-endian, text is UTF-8.',
+const BINARY_FORMAT = [
+  'With application/octet-stream, request and response are binary. Integers are big-endian, text is UTF-8.',
   'The body begins with the session of its writes: client id (8 bytes), lowest pending number (8).',
   'Each operation: kind (1), number above the lowest pending one (2), length of the key (2), length of the value (4), key, value.',
   'Kinds: 1 get, 2 set, 3 delete; 0 for everything else: its value is the operation in JSON without its key, and has a session of its own.',
   'Each result: kind (1), revision (8), length (4), bytes.',
-  'Kinds: 1 set, 2 deleted, 3 there was nothing to delete, 4 the value is this, 5 there is no such key; 0: the bytes are what JSON has in results.',
+  'Kinds: 1 set, 2 deleted, 3 there was nothing to delete, 4 the bytes are the value, 5 there is no such key; 0: the bytes are the result in JSON.',
 ].join(' ');
 
 export const pipelineRoute = route(
@@ -31,44 +38,44 @@ export const pipelineRoute = route(
   PATHS.pipeline,
   'Independent operations in one round trip, in order per key',
   {
-    details: PACKED,
+    details: BINARY_FORMAT,
     query: params.pipeline,
     body: pipelineBody,
     raw: 'both',
     answers: { 200: 'PipelineAnswer', 307: 'RedirectAnswer' },
-    errors: WRITE,
+    errors: WRITE_ERRORS,
     async answer(ctx: Exchange, { consistency, redirect }, options) {
       const { state, req } = ctx;
       const { service, valueBytesMax, bodies } = options;
       // This node answers stale reads itself. Whether there are other operations is known only
       // after reading the body.
-      const mayBeOwn = consistency === 'stale';
-      if (!mayBeOwn && isRedirected(ctx, options, redirect)) return;
+      const mayBeLocal = consistency === 'stale';
+      if (!mayBeLocal && isRedirected(ctx, options, redirect)) return;
       refuseConditions(req.headers);
       if (req.headers[HEADERS.session.toLowerCase()] !== undefined)
         throw badField(HEADERS.session, 'has no meaning here; each operation has a session of its own');
-      const isPacked = isOctetStream(req);
+      const isBinary = isOctetStream(req);
       const body = await readBody(req, batchBodyBytesMax(valueBytesMax), bodies);
-      const parse = isPacked ? packedOps : jsonOps;
-      const ops = await ifLongInTurn(body.length, () => parse(body, valueBytesMax));
-      const checked = await ifLongInTurn(body.length, () => checkAll(ops));
-      const good = checked.filter((op): op is PipelineOp => !(op instanceof ServiceError));
-      if (mayBeOwn && good.some(({ op }) => op !== 'get') && isRedirected(ctx, options, redirect)) return;
+      const parse = isBinary ? binaryOps : jsonOps;
+      const ops = await inTurnIfLarge(body.length, () => parse(body, valueBytesMax));
+      const opsOrErrors = await inTurnIfLarge(body.length, () => checkAll(ops));
+      const valid = opsOrErrors.filter((op): op is PipelineOp => !(op instanceof ServiceError));
+      if (mayBeLocal && valid.some(({ op }) => op !== 'get') && isRedirected(ctx, options, redirect)) return;
       const { outcomes, revision } =
-        good.length === 0
+        valid.length === 0
           ? { outcomes: [], revision: undefined }
-          : await state.service.pipeline(good, consistency);
+          : await state.service.pipeline(valid, consistency);
       state.revision = revision;
-      const left = outcomes.values();
-      const results = checked.map((op): Result => {
+      const remaining = outcomes.values();
+      const results = opsOrErrors.map((op): Result => {
         if (op instanceof ServiceError) return { key: '', outcome: { op: 'failed', error: op } };
-        return { key: op.key, outcome: left.next().value as PipelineOutcome };
+        return { key: op.key, outcome: remaining.next().value as PipelineOutcome };
       });
       const failed = (error: ServiceError): PipelineOpResponse => {
-        const { problem } = answerTo(error, state.requestId, service.leader());
+        const { problem } = problemFor(error, state.requestId, service.leader());
         return { status: problem.status, error: problem };
       };
-      if (isPacked) {
+      if (isBinary) {
         const writer = new PackedWriter();
         for (const result of results)
           if (!writeOutcome(writer, result.outcome))
@@ -83,19 +90,19 @@ export const pipelineRoute = route(
       const responses = (function* () {
         for (const result of results) yield responseOf(result, failed);
       })();
-      await answerValues(ctx, bytes, () => ({ results: isLong(bytes) ? responses : [...responses] }));
+      await answerValues(ctx, bytes, () => ({ results: isLarge(bytes) ? responses : [...responses] }));
     },
   },
 );
 
 /**
- * An invalid operation fails alone, with later ones on the same key, which would otherwise run out
- * of order.
+ * An invalid operation fails, and so do later ones on the same key, which would otherwise run out
+ * of order. The others are not affected.
  */
 function checkAll(ops: readonly UncheckedOp[]): (PipelineOp | ServiceError)[] {
-  const faulty = new Map<unknown, ServiceError>();
+  const errorsByKey = new Map<unknown, ServiceError>();
   return ops.map(({ key, check }, at) => {
-    const before = typeof key === 'string' ? faulty.get(key) : undefined;
+    const before = typeof key === 'string' ? errorsByKey.get(key) : undefined;
     if (before !== undefined)
       return new ServiceError(
         before.code,
@@ -105,9 +112,9 @@ function checkAll(ops: readonly UncheckedOp[]): (PipelineOp | ServiceError)[] {
     try {
       return check();
     } catch (error) {
-      const fault = faultWithin(`ops.${at}`, error);
-      faulty.set(key, fault);
-      return fault;
+      const opError = errorWithinField(`ops.${at}`, error);
+      errorsByKey.set(key, opError);
+      return opError;
     }
   });
 }
@@ -117,7 +124,7 @@ interface Result {
   readonly outcome: PipelineOutcome;
 }
 
-/** What the operation would have been answered as a request of its own. */
+/** The answer that the operation would have had as a separate request. */
 function responseOf(
   { key, outcome }: Result,
   failed: (error: ServiceError) => PipelineOpResponse,
@@ -130,8 +137,8 @@ function responseOf(
       return { status: 200, result: wireEntry(outcome.entry) };
     default: {
       const { result } = outcome;
-      if (result.status === 'revision-mismatch') return failed(mismatch(result.currentRevision));
-      return { status: 200, result: writeBody(key, result) };
+      if (result.status === 'revision-mismatch') return failed(revisionMismatch(result.currentRevision));
+      return { status: 200, result: writeResponse(key, result) };
     }
   }
 }

@@ -9,12 +9,12 @@ import type { WatchItem, WatchQuery } from '../../../service/service.js';
 import { wireEntry, wireValue } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
-import { inTurn, isLong, jsonInTurns } from '../../turns.js';
+import { inTurn, isLarge, jsonInTurns } from '../../turns.js';
 import { STALL_MS } from '../request.js';
-import { READ, route } from '../route.js';
+import { READ_ERRORS, route } from '../route.js';
 
 /** Buffered for one client, unless a single event is larger. */
-const HELD_BYTES = 64 * 1024;
+const BUFFER_BYTES = 64 * 1024;
 
 export const watchRoute = route(
   'get',
@@ -24,11 +24,11 @@ export const watchRoute = route(
     query: params.watch,
     headers: ['Last-Event-ID'],
     answers: 'events',
-    errors: [...READ, 'revision-compacted'],
-    async answer(ctx, asked) {
-      const { previous = false, fromRevision } = asked;
-      const query = { ...queryOf(asked), ...(previous && { previous }) };
-      const from = fromOf(fromRevision, ctx.req.headers['last-event-id']);
+    errors: [...READ_ERRORS, 'revision-compacted'],
+    async answer(ctx, given) {
+      const { previous = false, fromRevision } = given;
+      const query = { ...queryOf(given), ...(previous && { previous }) };
+      const from = startOf(fromRevision, ctx.req.headers['last-event-id']);
       if (ctx.method !== 'HEAD') {
         const items = await ctx.state.service.watch(query, from);
         // The stream lasts as long as the connection, which carries no further request.
@@ -36,7 +36,7 @@ export const watchRoute = route(
         // A client that closes its sending side has most likely disconnected, which might otherwise
         // go unnoticed until the next change.
         ctx.req.socket.once('end', () => ctx.req.socket.destroy());
-        ctx.body = Readable.from(textOf(items), { objectMode: false, highWaterMark: HELD_BYTES });
+        ctx.body = Readable.from(textOf(items), { objectMode: false, highWaterMark: BUFFER_BYTES });
       }
       ctx.status = 200;
       // nginx would buffer a few kilobytes of events otherwise.
@@ -47,7 +47,7 @@ export const watchRoute = route(
 
 function queryOf({ key, prefix }: z.output<typeof params.watch>): WatchQuery {
   if (key !== undefined && prefix !== undefined)
-    throw badField('prefix', 'comes beside key; give one of the two');
+    throw badField('prefix', 'conflicts with key; give one of the two');
   if (key !== undefined) return { key };
   if (prefix === undefined) throw badField('key', 'is missing; give a key or a prefix');
   return { prefix };
@@ -56,7 +56,7 @@ function queryOf({ key, prefix }: z.output<typeof params.watch>): WatchQuery {
 const EVENT_ID = /^([0-9]{1,15})\.([0-9]{1,9})$/;
 
 /** `Last-Event-ID` of a client that reconnects takes precedence over `fromRevision`. */
-function fromOf(
+function startOf(
   fromRevision: number | undefined,
   lastEventId: string | string[] | undefined,
 ): { readonly after: number; readonly n: number } | undefined {
@@ -74,7 +74,7 @@ async function* textOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<s
       case 'event': {
         const { kind, value, replaced } = item.change;
         const head = headOf(kind === 'put' ? 'put' : 'delete', `${item.revision}.${item.n}`);
-        if (isLong((value?.length ?? 0) + (replaced?.value.length ?? 0))) {
+        if (isLarge((value?.length ?? 0) + (replaced?.value.length ?? 0))) {
           yield head;
           yield await jsonInTurns(() => eventOf(item));
           yield END;
@@ -85,10 +85,10 @@ async function* textOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<s
       }
       case 'progress':
         // An id without data triggers no event, but sets where the client resumes.
-        yield `: ${progressComment(item.seen + 1)}\nid: ${behind(item)}\n\n`;
+        yield `: ${progressComment(item.seen + 1)}\nid: ${resumeIdOf(item)}\n\n`;
         break;
       case 'cut-off': {
-        const resumeAt = behind(item);
+        const resumeAt = resumeIdOf(item);
         const oldestRevision = item.oldest === undefined ? {} : { oldestRevision: String(item.oldest) };
         const data: WatchCutOff = { code: item.why, resumeAt, ...oldestRevision };
         yield `${headOf('cut-off', resumeAt)}${JSON.stringify(data)}${END}`;
@@ -99,7 +99,7 @@ async function* textOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<s
 }
 
 /** The id that resumes after everything that the client has received. */
-function behind({ seen, n = 0 }: { readonly seen: number; readonly n?: number }): string {
+function resumeIdOf({ seen, n = 0 }: { readonly seen: number; readonly n?: number }): string {
   return `${seen + 1}.${n}`;
 }
 

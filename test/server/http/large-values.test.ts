@@ -1,20 +1,20 @@
-/** Long values without strings: the same as the plain way, or left to it. */
+/** The codec for large values gives the same result as the plain path, or declines. */
 
 import test from 'ava';
 import fc from 'fast-check';
 import { parseJsonObject } from '../../../server/http/body.js';
-import { escapeValue, joinValue, takeValueApart } from '../../../server/http/fast/long-values.js';
+import { escapeValue, joinValue, splitValue } from '../../../server/http/fast/large-values.js';
 
-const LONG = 5000;
+const LARGE = 5000;
 
-/** Mostly nothing to be escaped, and sometimes one thing, anywhere. */
+/** Usually nothing to escape; sometimes one character, at any position. */
 const value = fc
   .record({
     fill: fc.constantFrom('x', 'é', '\u{1f600}', ' '),
     odd: fc.constantFrom('', '', '', '"', '\\', '\n', '\u0000', '\u001f', '\u007f', '\u2028', '{"a":1}'),
-    at: fc.nat(LONG),
+    at: fc.nat(LARGE),
   })
-  .map(({ fill, odd, at }) => fill.repeat(at) + odd + fill.repeat(LONG - at));
+  .map(({ fill, odd, at }) => fill.repeat(at) + odd + fill.repeat(LARGE - at));
 const space = fc.constantFrom('', ' ', '\r\n\t');
 const members = fc.array(
   fc.oneof(
@@ -33,26 +33,26 @@ const members = fc.array(
   { maxLength: 4 },
 );
 
-test('a body whose value is taken out is the one that the parser reads', (t) => {
+test('a split body has the same content as a parsed one', (t) => {
   let taken = 0;
   fc.assert(
     fc.property(members, space, (some, gap) => {
       const bytes = Buffer.from(`{${gap}${some.join(`${gap},`)}${gap}}`);
-      const apart = takeValueApart(bytes);
-      if (apart === undefined) return;
+      const split = splitValue(bytes);
+      if (split === undefined) return;
       taken += 1;
-      t.deepEqual({ ...apart.body, value: apart.value.toString() }, { ...parseJsonObject(bytes) });
+      t.deepEqual({ ...split.body, value: split.value.toString() }, { ...parseJsonObject(bytes) });
     }),
     { numRuns: 500, seed: 25 },
   );
   t.true(taken > 20);
 });
 
-test('an answer with a long value is the one of JSON.stringify', (t) => {
+test('an answer with a large value equals that of JSON.stringify', (t) => {
   let joined = 0;
   fc.assert(
     fc.property(value, fc.nat(7), (text, offset) => {
-      // Wherever it begins in its memory.
+      // At any alignment in memory.
       const bytes = Buffer.from(`${'-'.repeat(offset)}${text}`).subarray(offset);
       const answer = joinValue({ key: 'k' }, bytes, { revision: '1' });
       if (answer === undefined) return;
@@ -62,13 +62,13 @@ test('an answer with a long value is the one of JSON.stringify', (t) => {
     { numRuns: 300, seed: 25 },
   );
   t.true(joined > 50);
-  t.is(joinValue({}, Buffer.from([...Buffer.alloc(LONG, 'x'), 0xff]), {}), undefined);
+  t.is(joinValue({}, Buffer.from([...Buffer.alloc(LARGE, 'x'), 0xff]), {}), undefined);
 });
 
 test('a text with characters to escape is read, and escaped once', async (t) => {
   const text = '"é\\\n\u0000\u{1f600}"'.repeat(10_000);
   const value = Buffer.from(text);
-  t.deepEqual(takeValueApart(Buffer.from(JSON.stringify({ key: 'k', value: text })))?.value, value);
+  t.deepEqual(splitValue(Buffer.from(JSON.stringify({ key: 'k', value: text })))?.value, value);
   t.is(joinValue({ key: 'k' }, value, { revision: '1' }), undefined);
   t.true(await escapeValue(value));
   const answer = joinValue({ key: 'k' }, value, { revision: '1' });
@@ -78,7 +78,7 @@ test('a text with characters to escape is read, and escaped once', async (t) => 
     revision: '1',
   });
   t.false(await escapeValue(Buffer.alloc(50_000, 0xff)));
-  // No text in UTF-8.
-  const lone = `{"key":"k","value":"${'x'.repeat(LONG)}\\ud800"}`;
-  t.is(takeValueApart(Buffer.from(lone)), undefined);
+  // A lone surrogate has no UTF-8 encoding.
+  const lone = `{"key":"k","value":"${'x'.repeat(LARGE)}\\ud800"}`;
+  t.is(splitValue(Buffer.from(lone)), undefined);
 });

@@ -4,7 +4,7 @@
  */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import type { WholeRequest } from '../context.js';
+import type { BufferedRequest } from '../context.js';
 import { HEADER_BYTES_MAX } from '../protocol-errors.js';
 
 /** Method, target in ASCII, and the version that keeps connections open by default. */
@@ -32,33 +32,33 @@ const CR = 0x0d;
 const LF = 0x0a;
 
 /** Undefined for anything but exactly one simple request. */
-export function wholeRequest(piece: Buffer, socket: WholeRequest['socket']): WholeRequest | undefined {
-  const headEnd = endOfHead(piece);
+export function parseRequest(chunk: Buffer, socket: BufferedRequest['socket']): BufferedRequest | undefined {
+  const headEnd = endOfHead(chunk);
   if (headEnd === undefined || headEnd > HEADER_BYTES_MAX) return undefined;
-  const head = piece.toString('latin1', 0, headEnd);
+  const head = chunk.toString('latin1', 0, headEnd);
   const [line, method, url] = REQUEST_LINE.exec(head) ?? [];
   if (line === undefined || method === undefined || url === undefined) return undefined;
-  const headers = headersIn(head, line.length);
+  const headers = parseHeaders(head, line.length);
   // HTTP/1.1 requires a Host (RFC 9112 §3.2); the plain path refuses a request without one.
   if (headers?.host === undefined) return undefined;
   const length = headers['content-length'] ?? '0';
-  const body = piece.subarray(headEnd + 2);
+  const body = chunk.subarray(headEnd + 2);
   if (!LENGTH.test(length) || Number(length) !== body.length) return undefined;
   if (method !== 'POST' && body.length > 0) return undefined;
   return { method, url, headers, socket, body };
 }
 
 /** Where the empty line after the headers begins. */
-function endOfHead(piece: Buffer): number | undefined {
-  for (let at = 3; at < piece.length; at += 1) {
-    if (piece[at] !== LF || piece[at - 1] !== CR) continue;
-    if (piece[at - 2] === LF && piece[at - 3] === CR) return at - 1;
+function endOfHead(chunk: Buffer): number | undefined {
+  for (let at = 3; at < chunk.length; at += 1) {
+    if (chunk[at] !== LF || chunk[at - 1] !== CR) continue;
+    if (chunk[at - 2] === LF && chunk[at - 3] === CR) return at - 1;
   }
   return undefined;
 }
 
 /** Parses the header lines from `start`; undefined if one is unusual or repeated. */
-function headersIn(head: string, start: number): IncomingHttpHeaders | undefined {
+function parseHeaders(head: string, start: number): IncomingHttpHeaders | undefined {
   const headers: IncomingHttpHeaders = {};
   for (HEADER.lastIndex = start; HEADER.lastIndex < head.length;) {
     const [, given, value] = HEADER.exec(head) ?? [];

@@ -1,5 +1,5 @@
 /**
- * Handles long values in JSON without converting them to strings, unless they have escapes. V8
+ * Handles large values in JSON without converting them to strings, unless they have escapes. V8
  * allocates memory from the system for each long string, and returns it soon after, which costs
  * more than all other processing of the value. `http.fastPath: false` switches it off.
  * Measured: reading a body with a value of 512 KiB takes 0.2 ms of CPU time instead of 5, answering
@@ -11,31 +11,31 @@ import { parseJsonObject } from '../body.js';
 import type { ValueBody, ValueCodec } from '../routes/request.js';
 import { jsonInTurns } from '../turns.js';
 
-/** Shorter values gain nothing. */
-const LONG_BYTES = 4096;
+/** Smaller values gain nothing. */
+const LARGE_BYTES = 4096;
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
 export const largeValueCodec: ValueCodec = {
-  parse: takeValueApart,
+  parse: splitValue,
   async stringify(before, value, after) {
-    if (value.length < LONG_BYTES) return undefined;
+    if (value.length < LARGE_BYTES) return undefined;
     const parts = joinValue(before, value, after);
     return parts ?? ((await escapeValue(value)) ? joinValue(before, value, after) : undefined);
   },
 };
 
 /**
- * Undefined unless the body is an object without nested ones, and with a long `value`; also for any
- * error. Then `parseJsonObject` has to parse it.
+ * Splits a body into its `value` and the rest, in which `value` is empty. Returns undefined, and
+ * leaves it to `parseJsonObject`, unless it is a valid, flat object with a large `value`.
  */
-export function takeValueApart(bytes: Buffer): Required<ValueBody> | undefined {
-  if (bytes.length < LONG_BYTES) return undefined;
+export function splitValue(bytes: Buffer): Required<ValueBody> | undefined {
+  if (bytes.length < LARGE_BYTES) return undefined;
   const start = startOfValue(bytes);
   if (start === undefined) return undefined;
   const end = endOfString(bytes, start);
-  if (end < start + LONG_BYTES) return undefined;
+  if (end < start + LARGE_BYTES) return undefined;
   try {
     const value = parseString(bytes.subarray(start, end));
     const body = parseJsonObject(Buffer.concat([bytes.subarray(0, start), bytes.subarray(end)]));
@@ -47,7 +47,7 @@ export function takeValueApart(bytes: Buffer): Required<ValueBody> | undefined {
   }
 }
 
-/** The closing quote; -1: there is none. */
+/** The index of the closing quote, or -1. */
 function endOfString(bytes: Buffer, start: number): number {
   const quote = bytes.indexOf(QUOTE, start);
   if (bytes[quote - 1] !== BACKSLASH) return quote;
@@ -58,7 +58,7 @@ function endOfString(bytes: Buffer, start: number): number {
   return -1;
 }
 
-/** @param json without its quotes. Undefined if it is not UTF-8, or stands for what is not */
+/** Decodes a JSON string without its quotes. Undefined unless it is valid Unicode. */
 function parseString(json: Buffer): Buffer | undefined {
   if (isVerbatim(json)) return json;
   if (!isUtf8(json)) return undefined;
@@ -79,13 +79,13 @@ function startOfValue(bytes: Buffer): number | undefined {
 
 /** The state's cache returns the same Buffer for further reads of a value of this size. */
 const CACHED_BYTES_MIN = 16 * 1024;
-/** What stands for such a value between the quotes of a JSON string. */
+/** The escaped JSON text of such values, without the quotes. */
 const texts = new WeakMap<Buffer, Buffer>();
 
 /**
  * Builds the JSON of an object with the members of `before`, the value, and those of `after`, in
- * parts that are written without copying. Undefined if the value is short, or `escapeValue` was not
- * called for one that needs it.
+ * parts that are written without copying. Undefined if the value needs escaping, and `escapeValue`
+ * was not called for it.
  */
 export function joinValue(before: object, value: Buffer, after: object): Buffer[] | undefined {
   const text = textOf(value);
@@ -101,7 +101,7 @@ function textOf(value: Buffer): Buffer | undefined {
   return value;
 }
 
-/** Returns whether it was done: only for text that may be read again soon. */
+/** Caches the escaped value if it is text that may be read again soon; returns whether it did. */
 export async function escapeValue(value: Buffer): Promise<boolean> {
   if (value.length < CACHED_BYTES_MIN || !isUtf8(value)) return false;
   const json = await jsonInTurns(() => value.toString());
