@@ -1,6 +1,7 @@
 /** Passwords, of which only the scrypt hash is stored, and the tokens that a login returns. */
 
 import { createHmac, randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
+import { promisify } from 'node:util';
 import { isSame } from '../common/bearer.js';
 import { ServiceError } from '../service/service.js';
 
@@ -30,6 +31,7 @@ export async function isPassword(password: string, hashed: HashedPassword | unde
   return timingSafeEqual(derived, Buffer.from(key, 'hex')) && hashed !== undefined;
 }
 
+const scryptAsync = promisify<string, Buffer, number, Buffer>(scrypt);
 let waiting = 0;
 let last: Promise<unknown> = Promise.resolve();
 
@@ -38,12 +40,7 @@ async function derive(password: string, salt: Buffer): Promise<Buffer> {
   if (waiting >= WAITING_MAX)
     throw new ServiceError('overloaded', 'too many passwords are waiting to be checked');
   waiting += 1;
-  const derived = last.then(
-    () =>
-      new Promise<Buffer>((resolve, reject) =>
-        scrypt(password, salt, KEY_BYTES, (error, key) => (error === null ? resolve(key) : reject(error))),
-      ),
-  );
+  const derived = last.then(() => scryptAsync(password, salt, KEY_BYTES));
   last = derived.catch(() => undefined).finally(() => (waiting -= 1));
   return derived;
 }

@@ -6,14 +6,13 @@ import { bytesOfKey } from '../../api/byte-keys.js';
 import { etcdRevisionOf, indexOfRevision } from '../../kv/keys/etcd-revision.js';
 import { ServiceError, type NodeFacts, type WatchItem, type WatchQuery } from '../service/service.js';
 import { rangeContains, keysOf, prefixOf } from './keys.js';
-import { entryOf, keyValueOf, revisionOfEvent } from './kv/entries.js';
+import { type Event, entryOf, keyValueOf, revisionOfEvent } from './kv/entries.js';
 import type { Call } from './protocol/call.js';
 import { ENUMS, type Message, type Received } from './protocol/messages.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError, UNAVAILABLE, etcdErrorOf } from './protocol/status.js';
 
 type CreateRequest = Received<'WatchCreateRequest'>;
-type Event = WatchItem & { readonly type: 'event' };
 type CutOff = WatchItem & { readonly type: 'cut-off' };
 type Send = (response: Message<'WatchResponse'>) => Promise<void>;
 
@@ -34,11 +33,8 @@ export function watchHandlers(service: NodeFacts): Handlers {
       const { signal } = call;
       const stream = new WatchStream(service, send, call);
       const readRequests = async (): Promise<void> => {
-        for await (const {
-          create_request: create,
-          cancel_request: cancel,
-          progress_request: progress,
-        } of requests) {
+        for await (const request of requests) {
+          const { create_request: create, cancel_request: cancel, progress_request: progress } = request;
           if (create !== null) await stream.create(create);
           else if (cancel !== null) await stream.cancel(cancel.watch_id);
           else if (progress !== null) await send({ watch_id: NO_WATCH });
@@ -128,8 +124,7 @@ class WatchStream {
 
   #freeId(): number {
     while (this.#open.has(this.#nextId)) this.#nextId += 1;
-    this.#nextId += 1;
-    return this.#nextId - 1;
+    return this.#nextId++;
   }
 
   /** Sends events until the watch ends. All events of a revision are in one response. */

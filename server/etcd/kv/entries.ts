@@ -8,9 +8,7 @@ import type { KeyVersion, StoredEntry, WatchItem } from '../../service/service.j
 import { bufferOf } from '../keys.js';
 import type { Message } from '../protocol/messages.js';
 
-export type KeyValue = Message<'KeyValue'>;
-
-export function keyValueOf(entry: StoredEntry, keysOnly = false): KeyValue {
+export function keyValueOf(entry: StoredEntry, keysOnly = false): Message<'KeyValue'> {
   const { key, value } = entry;
   const { etcdRevision, etcdCreateRevision, version, lease } = versionOf(entry);
   return {
@@ -25,7 +23,7 @@ export function versionOf({ revision, version }: Pick<StoredEntry, 'revision' | 
   return version ?? { etcdRevision, etcdCreateRevision: etcdRevision, version: 1, lease: 0 };
 }
 
-type Event = WatchItem & { readonly type: 'event' };
+export type Event = WatchItem & { readonly type: 'event' };
 
 export function revisionOfEvent({ revision, n, change }: Event): number {
   return etcdRevisionOf({ revision, commandIndex: change.commandIndex ?? n - 1 });

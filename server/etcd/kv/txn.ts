@@ -15,7 +15,7 @@ import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { bufferOf, rangeContains, keyOf, keysOf } from '../keys.js';
 import { ENUMS, type Message, type Received } from '../protocol/messages.js';
 import { EtcdError, unimplemented } from '../protocol/status.js';
-import { keyValueOf, type KeyValue } from './entries.js';
+import { keyValueOf } from './entries.js';
 import { checkOptions, rangeResponse } from './range.js';
 
 type RequestOp = Received<'RequestOp'>;
@@ -140,7 +140,7 @@ function responseOf(
   const header = { revision };
   if (range !== null)
     return { response_range: { header, ...rangeResponse(range, entries.map(storedEntryOf), count) } };
-  const previous = entries.map((entry): KeyValue => keyValueOf(storedEntryOf(entry)));
+  const previous = entries.map((entry) => keyValueOf(storedEntryOf(entry)));
   if (deletion !== null) return { response_delete_range: { header, deleted: count, prev_kvs: previous } };
   const [first] = previous;
   return { response_put: { header, ...(first !== undefined && { prev_kv: first }) } };

@@ -13,7 +13,7 @@ const right = fc.constantFrom('read', 'write', 'deny');
 const rules = fc.array(fc.record({ prefix: text, right }), { maxLength: 6 });
 const range = fc.record({ start: text, end: fc.option(text, { nil: undefined }) });
 
-function decided(given: readonly AccessRule[], key: string): string {
+function expectedRight(given: readonly AccessRule[], key: string): string {
   const about = given.filter(({ prefix }) => key.startsWith(prefix));
   const longest = Math.max(...about.map(({ prefix }) => prefix.length));
   const rights = about.filter(({ prefix }) => prefix.length === longest).map((one) => one.right);
@@ -26,7 +26,7 @@ test('the longest prefix decides, and for the same prefix the strictest rule', (
   fc.assert(
     fc.property(rules, text, (given, key) => {
       const rights = new KeyRights(given);
-      const expected = decided(given, key);
+      const expected = expectedRight(given, key);
       t.is(rights.mayRead(key), expected !== 'deny');
       t.is(rights.mayWrite(key), expected === 'write');
     }),

@@ -17,13 +17,13 @@ const clients = (['read', 'write', 'admin'] as const).map((rights) => ({
 }));
 const auth = { clients, peerSecret: PEER };
 
-interface Ask {
+interface TestRequest {
   readonly method?: string;
   readonly path: string;
   readonly body?: object;
 }
 
-function ask({ url }: Node, { method = 'GET', path, body }: Ask, token?: string): Promise<Response> {
+function ask({ url }: Node, { method = 'GET', path, body }: TestRequest, token?: string): Promise<Response> {
   return fetch(`${url}${path}`, {
     method,
     headers: token === undefined ? {} : { Authorization: `Bearer ${token}` },
@@ -31,7 +31,7 @@ function ask({ url }: Node, { method = 'GET', path, body }: Ask, token?: string)
   });
 }
 
-const READS: readonly Ask[] = [
+const READS: readonly TestRequest[] = [
   { path: '/get?key=a' },
   { path: '/kv' },
   { path: '/kv/a' },
@@ -41,7 +41,7 @@ const READS: readonly Ask[] = [
   { path: '/cluster/log' },
   { method: 'POST', path: '/pipeline', body: { ops: [{ op: 'get', key: 'a' }] } },
 ];
-const WRITES: readonly Ask[] = [
+const WRITES: readonly TestRequest[] = [
   { method: 'POST', path: '/set', body: { key: 'w', value: 'v' } },
   { method: 'PUT', path: '/kv/w', body: { value: 'v' } },
   { method: 'POST', path: '/kv/w', body: { value: 'v' } },
@@ -53,7 +53,7 @@ const WRITES: readonly Ask[] = [
   { method: 'POST', path: '/txn', body: { ops: [{ op: 'get', key: 'w' }] } },
   { method: 'POST', path: '/sessions' },
 ];
-const CHANGES: readonly Ask[] = [
+const CHANGES: readonly TestRequest[] = [
   { path: '/snapshot' },
   { method: 'POST', path: '/snapshot' },
   { method: 'POST', path: '/cluster/members', body: { id: 'n9', raft: 'h:1', rpc: 'h:2', http: 'h:3' } },

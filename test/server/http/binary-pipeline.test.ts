@@ -61,7 +61,7 @@ const operation: fc.Arbitrary<JsonOp> = fc.oneof(
 );
 
 /** A value that is not UTF-8. */
-const NO_TEXT = [
+const BINARY_VALUE = [
   { op: 'set', key: 'a', valueBase64: '/w==' },
   { op: 'get', key: 'a' },
 ];
@@ -76,7 +76,7 @@ test('a binary pipeline has the same results as the same one in JSON', async (t)
       t.deepEqual(asBytes.service.pipelines, asJson.service.pipelines);
       t.deepEqual(asBytes.service.store, asJson.service.store);
     }),
-    { numRuns: 200, examples: [[NO_TEXT]] },
+    { numRuns: 200, examples: [[BINARY_VALUE]] },
   );
   t.true(asBytes.service.pipelines.flat().length > 100);
 });

@@ -111,8 +111,8 @@ async function assertDocumented(
 }
 
 /** The token of alice, who has no role. */
-const IDLER = 'idler-idler-idler';
-const TOKEN = { id: '7', sha256: sha256(IDLER), createdMs: 0 };
+const NO_ROLE = 'idler-idler-idler';
+const TOKEN = { id: '7', sha256: sha256(NO_ROLE), createdMs: 0 };
 
 function seed(node: Node): void {
   const { service } = node;
@@ -219,7 +219,7 @@ const READER = 'reader-reader-reader';
 const WRITER = 'writer-writer-writer';
 
 /** Tokens that do not have the rights. */
-const LACKING = { read: IDLER, write: READER, admin: WRITER } as const;
+const INSUFFICIENT_TOKENS = { read: NO_ROLE, write: READER, admin: WRITER } as const;
 
 /** Changes a valid request, or the service, so that it fails with `code`. */
 function provoke(node: Node, operation: Operation, sent: RequestParts, code: ErrorCode): void {
@@ -254,7 +254,7 @@ function provoke(node: Node, operation: Operation, sent: RequestParts, code: Err
       return;
     case 'forbidden':
       sent.headers['Authorization'] =
-        `Bearer ${LACKING[requiredRights(operation.method.toUpperCase(), operation.path) ?? 'read']}`;
+        `Bearer ${INSUFFICIENT_TOKENS[requiredRights(operation.method.toUpperCase(), operation.path) ?? 'read']}`;
       return;
     default:
       node.service.failure = new ServiceError(code, 'provoked');
@@ -291,7 +291,7 @@ test('every documented failure is answered as documented', async (t) => {
 
 test('an internal error is a problem document, too', async (t) => {
   const node = await startNode(t);
-  for (const operation of OPERATIONS.filter((one) => !CALM.has(nameOf(one)))) {
+  for (const operation of OPERATIONS.filter((one) => !INFALLIBLE.has(nameOf(one)))) {
     seed(node);
     node.service.failure = new Error('secret');
     const response = await send(node, operation, goodRequest(operation));
@@ -305,7 +305,7 @@ test('an internal error is a problem document, too', async (t) => {
  * These routes only return what the node knows, so they can't fail, although the document allows
  * errors for every request.
  */
-const CALM = new Set(
+const INFALLIBLE = new Set(
   [
     '/status',
     '/cluster/status',
@@ -332,7 +332,8 @@ function documentedAnswers(): string[] {
     const { method, path } = operation;
     const responses = at(document, 'paths', path, method, 'responses');
     return Object.entries(responses).flatMap(([status, response]) => {
-      if (status === 'default') return CALM.has(nameOf(operation)) ? [] : [`${nameOf(operation)} default`];
+      if (status === 'default')
+        return INFALLIBLE.has(nameOf(operation)) ? [] : [`${nameOf(operation)} default`];
       const { description } = response as { description: string };
       const codes = method === 'head' ? [] : [...description.matchAll(/(?:^|; )([a-z-]+): /g)];
       return [

@@ -11,13 +11,13 @@ import { startNode } from './harness.js';
 const CALL = '{"jsonrpc":"2.0","id":1,"method":"x"}';
 const POST = `POST /rpc HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: ${CALL.length}\r\n\r\n${CALL}`;
 
-interface Called {
+interface CallResult {
   readonly status: string | undefined;
   /** The session ticket from the server. */
   readonly session: Buffer | undefined;
 }
 
-function call(port: number, options: object): Promise<Called> {
+function call(port: number, options: object): Promise<CallResult> {
   return new Promise((resolve, reject) => {
     let text = '';
     let session: Buffer | undefined;
