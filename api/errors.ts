@@ -3,10 +3,7 @@
  * whether a write may have been applied.
  */
 
-/**
- * `not-applied`: the request has changed nothing. `unknown`: it may have been applied, or still may
- * be.
- */
+/** `not-applied`: nothing was changed. `unknown`: it may have been applied, or still may be. */
 export type Outcome = 'not-applied' | 'unknown';
 
 export interface ErrorKind {

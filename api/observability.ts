@@ -35,10 +35,7 @@ export interface ClusterEvent {
   readonly details?: Readonly<Record<string, unknown>>;
 }
 
-/**
- * The answer of `GET /events` (one node) and `GET /cluster/events` (all nodes that answer), oldest
- * first.
- */
+/** Answer of `GET /events` (one node) and `GET /cluster/events` (all reachable), oldest first. */
 export interface EventsResponse {
   readonly events: readonly ClusterEvent[];
   /** Nodes whose events are missing. */

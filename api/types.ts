@@ -238,9 +238,7 @@ export interface StatusResponse {
   readonly snapshot: SnapshotProgress | null;
   /** The snapshots on its disk, oldest first. */
   readonly snapshots: readonly SnapshotInfo[];
-  /**
-   * Configuration problems, such as peers that the cluster does not know; absent if there are none.
-   */
+  /** Configuration problems, such as peers unknown to the cluster; absent if there are none. */
   readonly warnings?: readonly string[];
   readonly space: SpaceStatus;
 }
@@ -302,9 +300,7 @@ export interface MembersReport {
 /** The answer of `GET /cluster/status`: the node that answers, and the members as it sees them. */
 export interface ClusterStatusResponse extends StatusResponse, MembersReport {}
 
-/**
- * The answer to a change of the members. With status 202, `waitingFor` says why it is not complete.
- */
+/** The answer to a membership change. With status 202, `waitingFor` says why it is incomplete. */
 export interface ChangeResponse {
   readonly success: true;
   readonly waitingFor?: string;

@@ -9,9 +9,7 @@ export interface Principal {
   readonly keys: KeyRights;
   /** May change members, users and roles, and take backups. */
   readonly isAdmin: boolean;
-  /**
-   * Set for a token of the configuration file (`auth.clients`), whose rights depend on the route.
-   */
+  /** Set for a token of `auth.clients`, whose rights also depend on the route. */
   readonly level?: Rights;
   /** Another node, which is exempt from the rate limit. */
   readonly isPeer?: boolean;

@@ -67,9 +67,7 @@ export const concurrencyHandlers: Handlers = {
   },
 };
 
-/**
- * Resolves once the caller is first in line. If the client disconnects before, its key is deleted.
- */
+/** Resolves once the caller is first in line. Deletes its key if it disconnects before. */
 async function acquire(call: Call, name: string, given: number, value: Buffer) {
   const { service } = call;
   const lease = given === 0 ? (await service.grantLease(LEASE_TTL_MS)).id : given;

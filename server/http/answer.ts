@@ -31,7 +31,7 @@ export function answerBody(
   ctx.body = body;
 }
 
-export function writeResponse(
+export function wireWrite(
   key: string,
   { status, revision }: { readonly status: 'set' | 'deleted' | 'not-found'; readonly revision: number },
 ): SetResponse | DeleteResponse {
@@ -44,7 +44,7 @@ export function keyNotFound(): ServiceError {
 }
 
 /** The error for a failed condition; revision 0 means that the key doesn't exist. */
-export function revisionMismatch(currentRevision: number): ServiceError {
+export function mismatch(currentRevision: number): ServiceError {
   return new ServiceError(
     'revision-mismatch',
     currentRevision === 0 ? 'there is no such key' : `the key is at revision ${currentRevision}`,

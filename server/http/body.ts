@@ -9,10 +9,7 @@ import { ServiceError } from '../service/service.js';
 import type { BufferedRequest } from './context.js';
 import { ClientGone, displayName } from './errors.js';
 
-/**
- * After a refusal, up to this much of the body is read and dropped, so that the client gets to read
- * the answer.
- */
+/** This much of a refused body is read and dropped, so that the client can read the answer. */
 const DRAIN_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
@@ -161,10 +158,7 @@ export const JSON_PARTS_MAX = 32 * 1024;
 /** A parsed body with unchecked values; it has no inherited names. */
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-/**
- * Parses a JSON object. Throws `bad-json` for anything else, and for a name that occurs twice in
- * one object.
- */
+/** Parses a JSON object. Throws `bad-json` for anything else, and for duplicate names. */
 export function parseJsonObject(body: Buffer, partsMax = JSON_PARTS_MAX): JsonObject {
   if (body.length === 0) throw badJson('the body is empty; a JSON object is expected');
   if (!isUtf8(body)) throw badJson('the body is not UTF-8');

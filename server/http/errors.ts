@@ -3,10 +3,7 @@
 import { type LeaderHint, type Problem, problemOf } from '../../api/errors.js';
 import { ServiceError } from '../service/service.js';
 
-/**
- * A 400 for one field. `reason` continues a sentence that begins with the field ("must be a
- * string").
- */
+/** A 400 for one field, whose name is followed by `reason`, such as "must be a string". */
 export function badField(field: string, reason: string): ServiceError {
   const name = displayName(field);
   return new ServiceError('bad-request', `${name} ${reason}`, { field: name });

@@ -55,10 +55,7 @@ const SETTLE_MS = 300;
 
 export type HttpServer = ReturnType<typeof createHttpServer>;
 
-/**
- * Builds a server around an application of `createHttpApp` or `createRpcApp`, which does not listen
- * yet.
- */
+/** Builds a server around an application of `app.ts`. It does not listen yet. */
 export function createHttpServer(options: HttpServerOptions) {
   const { listener, fast, upgrade, tls, service, logger } = options;
   const { headersTimeoutMs, requestTimeoutMs } = options.limits;

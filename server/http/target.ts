@@ -1,6 +1,4 @@
-/**
- * Parses the request target (RFC 9112 §3.2). Not with `URL`, which would normalise the keys in it.
- */
+/** Parses the request target (RFC 9112 §3.2) without `URL`, which would normalise its keys. */
 
 import { badField } from './errors.js';
 

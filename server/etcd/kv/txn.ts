@@ -146,15 +146,8 @@ function responseOf(
   return { response_put: { header, ...(first !== undefined && { prev_kv: first }) } };
 }
 
-function storedEntryOf({
-  key,
-  value,
-  revision,
-  commandIndex,
-  created,
-  version,
-  lease,
-}: TxnEntry): StoredEntry {
+function storedEntryOf(entry: TxnEntry): StoredEntry {
+  const { key, value, revision, commandIndex, created, version, lease } = entry;
   const etcdRevision = etcdRevisionOf({ revision, commandIndex });
   const known = { etcdRevision, etcdCreateRevision: etcdRevisionOf(created), version, lease };
   return { key, value, revision, version: known };

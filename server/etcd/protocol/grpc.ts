@@ -53,9 +53,7 @@ export function createGrpcServer(options: GrpcOptions) {
   return {
     /** Handles a connection that starts with the HTTP/2 preface. */
     accept: (socket: Duplex): void => void server.emit('connection', socket),
-    /**
-     * Refuses new calls, and gives pending ones `graceMs`. Resolves when all sessions are closed.
-     */
+    /** Refuses new calls, and gives pending ones `graceMs`. Resolves once all sessions close. */
     async stop(graceMs: number): Promise<void> {
       const closed = [...sessions].map((session) => new Promise((resolve) => session.once('close', resolve)));
       for (const session of sessions) session.close();

@@ -185,9 +185,7 @@ export const MESSAGES = {
   ProclaimRequest: { leader: 'LeaderKey 1', value: 'bytes 2' },
 } as const;
 
-/**
- * Integers are numbers: this store's are all exact, and larger ones from a client match nothing.
- */
+/** Integers are numbers: the store's are all exact, and a client's larger ones match nothing. */
 interface Scalars {
   readonly bytes: Uint8Array;
   readonly string: string;

@@ -55,9 +55,7 @@ export function isForAllUsers(path: string): boolean {
   return WITHOUT_KEYS.has(path) || path === PATHS.pipeline;
 }
 
-/**
- * Whether the principal may use the route. One not listed above requires the right to every key.
- */
+/** Whether the principal may use the route. Unlisted routes require the right to every key. */
 export function mayUseRoute({ level, isAdmin, keys }: Principal, needed: Rights, path: string): boolean {
   if (level !== undefined) return LEVELS.indexOf(level) >= LEVELS.indexOf(needed);
   if (needed === 'admin') return isAdmin;

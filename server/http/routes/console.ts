@@ -14,9 +14,7 @@ const TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
 };
 
-/**
- * The page runs only its own scripts, and talks to this node alone. The charts need inline styles.
- */
+/** The page runs only its own scripts, and talks only to this node. Charts need inline styles. */
 const POLICY =
   "default-src 'self'; style-src 'self' 'unsafe-inline'; object-src 'none'; base-uri 'none'; frame-ancestors 'none'";
 

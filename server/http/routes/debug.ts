@@ -1,6 +1,4 @@
-/**
- * The routes of `pprofAddr`: CPU profiles and heap snapshots for Chrome DevTools, and the settings.
- */
+/** The routes of `pprofAddr`: CPU profiles and heap snapshots for Chrome DevTools; settings. */
 
 import { Session } from 'node:inspector/promises';
 import type { Readable } from 'node:stream';

@@ -1,6 +1,4 @@
-/**
- * All routes for clients. A new one goes into a file of this folder, its path into `api/paths.ts`.
- */
+/** All routes for clients. A new one goes into this folder, and its path into `api/paths.ts`. */
 
 import Router from '@koa/router';
 import { PATHS } from '../../../api/paths.js';
@@ -8,7 +6,7 @@ import { bodyBudget } from '../body.js';
 import type { RequestState } from '../context.js';
 import { openApiDocument } from '../schema/openapi.js';
 import { addConsoleRoute } from './console.js';
-import { LEGACY_GET, deleteRoute, getRoute, keyRoutes, setRoute } from './kv/keys.js';
+import { OLD_GET, deleteRoute, getRoute, keyRoutes, setRoute } from './kv/keys.js';
 import { leaseRoutes } from './kv/leases.js';
 import { manyKeysRoutes, sessionRoute } from './kv/many-keys.js';
 import { memberRoutes, membersRoute } from './members.js';
@@ -48,7 +46,7 @@ export function clientRoutes(
   // Strict: `/set/` is not `/set`.
   const router = new Router<RequestState>({ strict: true, sensitive: true });
   const getOne = handlerOf(getRoute, options);
-  router.get(LEGACY_GET, (ctx, next) =>
+  router.get(OLD_GET, (ctx, next) =>
     /(?:^|&)key(?:=|&|$)/.test(ctx.state.target.query ?? '') ? getOne(ctx) : next(),
   );
   for (const one of OPERATIONS)
@@ -65,9 +63,7 @@ export function clientRoutes(
   return { router, fastRoutes };
 }
 
-/**
- * A RegExp if the path has parameters, which the router would otherwise decode; see `pathParam`.
- */
+/** A RegExp if the path has parameters, which the router would decode; see `pathParam`. */
 function patternOf(path: string): string | RegExp {
   if (!path.includes('{')) return path;
   return new RegExp(`^${path.replace('{key}', '(.*)').replace(/\{\w+\}/g, '([^/]+)')}$`);

@@ -1,6 +1,4 @@
-/**
- * Schemas of answers. The OpenAPI document and tests use them; the server doesn't check answers.
- */
+/** Schemas of answers, for the OpenAPI document and tests; the server doesn't check answers. */
 
 import { z } from 'zod';
 import { ERRORS } from '../../../api/errors.js';

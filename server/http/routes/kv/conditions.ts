@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { StoredEntry } from '../../../service/service.js';
-import { revisionMismatch } from '../../answer.js';
+import { mismatch } from '../../answer.js';
 import { badField } from '../../errors.js';
 
 /** As in a `SetCommand`; at most one is set. */
@@ -12,6 +12,8 @@ export interface Conditions {
   readonly ifPresent?: boolean;
 }
 
+type Representation = 'json' | 'bytes';
+
 /** No key ever has this revision. */
 const NEVER = Number.MAX_SAFE_INTEGER;
 
@@ -19,7 +21,7 @@ const NEVER = Number.MAX_SAFE_INTEGER;
  * The `ETag` of one representation. JSON contains the remaining time of an entry that expires, so
  * that every answer is another representation. A write accepts any of them as the revision.
  */
-export function entityTag({ revision, ttlMs }: StoredEntry, form: 'json' | 'bytes'): string {
+export function entityTag({ revision, ttlMs }: StoredEntry, form: Representation): string {
   if (form === 'bytes') return `"${revision}-bytes"`;
   return ttlMs === undefined ? `"${revision}"` : `"${revision}-${ttlMs}"`;
 }
@@ -31,12 +33,11 @@ export function entityTag({ revision, ttlMs }: StoredEntry, form: 'json' | 'byte
 export function isNotModified(
   headers: IncomingHttpHeaders,
   entry: StoredEntry,
-  form: 'json' | 'bytes',
+  form: Representation,
 ): boolean {
   const { 'if-match': ifMatch, 'if-none-match': ifNoneMatch } = headers;
   const wanted = ifMatch === undefined ? '*' : tagsOf(ifMatch, 'If-Match');
-  if (wanted !== '*' && !revisionsOf(wanted, true).includes(entry.revision))
-    throw revisionMismatch(entry.revision);
+  if (wanted !== '*' && !revisionsOf(wanted, true).includes(entry.revision)) throw mismatch(entry.revision);
   if (ifNoneMatch === undefined) return false;
   const known = parseTags(ifNoneMatch) ?? [];
   if (known === '*') return true;

@@ -10,10 +10,10 @@ import {
   answerJson,
   answerValues,
   keyNotFound,
-  revisionMismatch,
+  mismatch,
   wireEntry,
   wireMetadata,
-  writeResponse,
+  wireWrite,
 } from '../../answer.js';
 import { isOctetStream, readBody } from '../../body.js';
 import type { Context, Exchange } from '../../context.js';
@@ -88,9 +88,9 @@ export const deleteRoute = route('delete', PATHS.delete, 'Delete a key', {
 
 // `/kv/get`, `/kv/put` and `/kv/del` are older routes, and also valid paths of keys. A parameter or
 // field `key` distinguishes them.
-export const LEGACY_GET = `${PATHS.kv}/get`;
-const LEGACY_PUT = `${PATHS.kv}/put`;
-const LEGACY_DELETE = `${PATHS.kv}/del`;
+export const OLD_GET = `${PATHS.kv}/get`;
+const OLD_PUT = `${PATHS.kv}/put`;
+const OLD_DELETE = `${PATHS.kv}/del`;
 
 const setKeyRoute = route('post', KEY, 'Set a key, from JSON or raw bytes', {
   ...SET,
@@ -109,10 +109,10 @@ const setKeyRoute = route('post', KEY, 'Set a key, from JSON or raw bytes', {
     if (expiry.ttlMs !== undefined) throw badField('ttlMs', 'belongs in the body, unless that is raw bytes');
     const read = await readValueBody(ctx, options);
     const { body } = read;
-    const isLegacy = Object.hasOwn(body, 'key');
-    if (isLegacy && ctx.method === 'PUT' && ctx.state.target.path === LEGACY_PUT)
+    const isOld = Object.hasOwn(body, 'key');
+    if (isOld && ctx.method === 'PUT' && ctx.state.target.path === OLD_PUT)
       await propose(ctx, options, setOfBody(ctx, read, options));
-    else if (isLegacy && ctx.method === 'POST' && ctx.state.target.path === LEGACY_DELETE)
+    else if (isOld && ctx.method === 'POST' && ctx.state.target.path === OLD_DELETE)
       await propose(ctx, options, deleteOf(validate(keyBody, body).key, headers, {}));
     else {
       const fields = withValue(validate(valueBody, body), valueBytesMax, read.value);
@@ -153,29 +153,24 @@ export const keyRoutes: readonly Route[] = [
     ...DELETE,
     answer: (ctx, _, options) => propose(ctx, options, deleteOf(keyOfPath(ctx), ctx.req.headers, {})),
   }),
-  route('get', LEGACY_GET, 'Older form of GET /get; without the parameter it is the key "get"', {
+  route('get', OLD_GET, 'Older form of GET /get; without the parameter it is the key "get"', {
     ...GET,
     query: params.get,
     headers: [],
   }),
-  route('put', LEGACY_PUT, 'Older form of POST /set; without a key in its body it sets the key "put"', {
+  route('put', OLD_PUT, 'Older form of POST /set; without a key in its body it sets the key "put"', {
     ...SET,
     query: params.keySet,
     headers: [],
     body: setBody,
   }),
-  route(
-    'post',
-    LEGACY_DELETE,
-    'Older form of DELETE /delete; without a key in its body it sets the key "del"',
-    {
-      ...SET,
-      query: params.keySet,
-      headers: [],
-      body: keyBody,
-      answers: DELETE.answers,
-    },
-  ),
+  route('post', OLD_DELETE, 'Older form of DELETE /delete; without a key in its body it sets the key "del"', {
+    ...SET,
+    query: params.keySet,
+    headers: [],
+    body: keyBody,
+    answers: DELETE.answers,
+  }),
 ];
 
 function keyOfPath(ctx: Context): string {
@@ -226,10 +221,10 @@ async function propose(ctx: Exchange, { service: node }: RouteOptions, write: Wr
   if (result.status === 'revision-mismatch') {
     // The leader may be ahead of this node, whose applied index the answer reflects otherwise.
     ctx.state.revision = Math.max(result.currentRevision, node.revision());
-    throw revisionMismatch(result.currentRevision);
+    throw mismatch(result.currentRevision);
   }
   ctx.state.revision = result.revision;
-  answerJson(ctx, 200, writeResponse(write.key, result));
+  answerJson(ctx, 200, wireWrite(write.key, result));
 }
 
 /** How often a write is attempted while other clients keep changing the key. */

@@ -6,7 +6,7 @@ import { PATHS } from '../../../../api/paths.js';
 import type { ListResponse, TxnResponse } from '../../../../api/types.js';
 import type { TxnCommand, TxnOp, TxnOpResult } from '../../../../kv/command.js';
 import { ServiceError } from '../../../service/service.js';
-import { answerValues, wireEntry, wireMetadata, writeResponse } from '../../answer.js';
+import { answerValues, wireEntry, wireMetadata, wireWrite } from '../../answer.js';
 import type { JsonObject } from '../../body.js';
 import type { Exchange } from '../../context.js';
 import { badField, withinField } from '../../errors.js';
@@ -154,7 +154,7 @@ function resultBody(
     case 'set':
     case 'deleted':
     case 'not-found':
-      return writeResponse(key, { status: result.status, revision });
+      return wireWrite(key, { status: result.status, revision });
     case 'missing':
       return null;
     case undefined:

@@ -5,14 +5,7 @@ import { PATHS } from '../../../../api/paths.js';
 import { PackedWriter, RESULT_KINDS } from '../../../../api/pipeline-codec.js';
 import { HEADERS, type PipelineOpResponse } from '../../../../api/types.js';
 import { type PipelineOp, type PipelineOutcome, ServiceError } from '../../../service/service.js';
-import {
-  answerBody,
-  answerValues,
-  keyNotFound,
-  revisionMismatch,
-  wireEntry,
-  writeResponse,
-} from '../../answer.js';
+import { answerBody, answerValues, keyNotFound, mismatch, wireEntry, wireWrite } from '../../answer.js';
 import { isOctetStream, readBody } from '../../body.js';
 import type { Exchange } from '../../context.js';
 import { badField, problemFor, errorWithinField } from '../../errors.js';
@@ -137,8 +130,8 @@ function responseOf(
       return { status: 200, result: wireEntry(outcome.entry) };
     default: {
       const { result } = outcome;
-      if (result.status === 'revision-mismatch') return failed(revisionMismatch(result.currentRevision));
-      return { status: 200, result: writeResponse(key, result) };
+      if (result.status === 'revision-mismatch') return failed(mismatch(result.currentRevision));
+      return { status: 200, result: wireWrite(key, result) };
     }
   }
 }
