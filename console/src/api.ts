@@ -5,10 +5,10 @@ import type { Problem } from '../../api/errors.js';
 
 /** The page is at `<base>/ui/`, and the API at `<base>/`. */
 const BASE = new URL('../', document.baseURI);
-const TOKEN = 'kv-token';
+const TOKEN_KEY = 'kv-token';
 const TIMEOUT_MS = 10_000;
 
-/** An error answer, or no answer. */
+/** An error response, or no response at all. */
 export class ApiError extends Error {
   readonly code: string;
   readonly problem: Problem | undefined;
@@ -23,8 +23,8 @@ export class ApiError extends Error {
 export const apiErrorOf = (error: unknown): ApiError =>
   error instanceof ApiError ? error : new ApiError('failed', String(error));
 
-export const token = (): string => sessionStorage.getItem(TOKEN) ?? '';
-export const setToken = (text: string): void => sessionStorage.setItem(TOKEN, text.trim());
+export const token = (): string => sessionStorage.getItem(TOKEN_KEY) ?? '';
+export const setToken = (text: string): void => sessionStorage.setItem(TOKEN_KEY, text.trim());
 
 interface CallOptions {
   readonly method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
@@ -44,7 +44,7 @@ function urlOf(path: string, query: CallOptions['query'] = {}): URL {
 async function request(path: string, options: CallOptions): Promise<Response> {
   const { method = 'GET', query, body, headers, signal } = options;
   if (/[^\x21-\x7e]/.test(token()))
-    throw new ApiError('unauthenticated', 'the token has characters that no token has: copy it again');
+    throw new ApiError('unauthenticated', 'the token contains invalid characters: copy it again');
   const response = await fetch(urlOf(path, query), {
     method,
     headers: {
@@ -61,7 +61,7 @@ async function request(path: string, options: CallOptions): Promise<Response> {
     throw new ApiError('unreachable', `${BASE.host} does not answer`);
   });
   if (response.ok) return response;
-  // The answer of a proxy may be no JSON.
+  // The response of a proxy may not be JSON.
   const problem = (await response.json().catch(() => undefined)) as Problem | undefined;
   throw new ApiError(
     problem?.code ?? String(response.status),
@@ -71,7 +71,7 @@ async function request(path: string, options: CallOptions): Promise<Response> {
 }
 
 /**
- * Returns the parsed answer.
+ * Returns the parsed body of the response.
  *
  * @throws {ApiError}
  */
@@ -100,7 +100,7 @@ export async function stream(
   path: string,
   query: NonNullable<CallOptions['query']>,
   signal: AbortSignal,
-  event: (type: string, data: unknown) => void,
+  onEvent: (type: string, data: unknown) => void,
 ): Promise<void> {
   const { body } = await request(path, { query, signal, headers: { Accept: 'text/event-stream' } });
   if (body === null) return;
@@ -111,6 +111,6 @@ export async function stream(
   for (;;) {
     const { done, value } = await reader.read();
     if (done) return;
-    event(value.event ?? 'message', JSON.parse(value.data));
+    onEvent(value.event ?? 'message', JSON.parse(value.data));
   }
 }

@@ -1,8 +1,8 @@
 /** Formats numbers, sizes and times. */
 
-const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
+const integerFormat = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 
-export const count = (value: number): string => whole.format(value);
+export const count = (value: number): string => integerFormat.format(value);
 
 export function bytes(value: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
@@ -27,10 +27,10 @@ export function duration(ms: number): string {
   return hours < 48 ? `${hours.toFixed(0)} h` : `${(hours / 24).toFixed(0)} days`;
 }
 
-const times = new Intl.DateTimeFormat('en-GB', {
+const timeFormat = new Intl.DateTimeFormat('en-GB', {
   ...{ hour: '2-digit', minute: '2-digit', second: '2-digit' },
   fractionalSecondDigits: 3,
 });
 
 /** In the browser's time zone, with milliseconds. */
-export const clock = (time: string): string => times.format(new Date(time));
+export const clock = (time: string): string => timeFormat.format(new Date(time));

@@ -2,64 +2,64 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, apiErrorOf } from './api.js';
 
 /**
- * Repeats a request `everyMs` after each answer, while the page is visible. Keeps the last answer
- * while later requests fail. `refresh` repeats it now.
+ * Polls `intervalMs` after each response while the page is visible, and keeps the last value when
+ * requests fail. `refresh` polls immediately.
  */
-export function usePolled<T>(ask: (signal: AbortSignal) => Promise<T>, everyMs: number) {
+export function usePolled<T>(fetchValue: (signal: AbortSignal) => Promise<T>, intervalMs: number) {
   const [state, setState] = useState<{ readonly value?: T; readonly error?: ApiError | undefined }>({});
   const [round, setRound] = useState(0);
-  const latest = useRef(ask);
-  latest.current = ask;
+  const latest = useRef(fetchValue);
+  latest.current = fetchValue;
   useEffect(() => {
     const stop = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
-    const turn = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       if (!document.hidden) {
         try {
           const value = await latest.current(AbortSignal.any([stop.signal, AbortSignal.timeout(5_000)]));
           if (!stop.signal.aborted) setState({ value });
         } catch (error) {
           if (stop.signal.aborted) return;
-          const known = error instanceof ApiError ? error : new ApiError('timeout', 'no answer in time');
-          setState((before) => ({ ...before, error: known }));
+          const apiError = error instanceof ApiError ? error : new ApiError('timeout', 'no answer in time');
+          setState((before) => ({ ...before, error: apiError }));
         }
       }
-      if (!stop.signal.aborted) timer = setTimeout(() => void turn(), everyMs);
+      if (!stop.signal.aborted) timer = setTimeout(() => void poll(), intervalMs);
     };
-    void turn();
+    void poll();
     return () => {
       stop.abort();
       clearTimeout(timer);
     };
-  }, [everyMs, round]);
+  }, [intervalMs, round]);
   return { ...state, refresh: () => setRound((before) => before + 1) };
 }
 
 /**
- * The part of the address after `#`, as path and parameters, so that pages can be linked and the
+ * The URL's fragment, as page and parameters, so that pages can be linked and the
  * back button works.
  */
-export interface Place {
+export interface Route {
   readonly page: string;
   readonly params: URLSearchParams;
 }
 
-function placeOf(hash: string): Place {
+function parseRoute(hash: string): Route {
   const [page = '', query = ''] = hash.replace(/^#\/?/, '').split('?');
   return { page: page === '' ? 'overview' : page, params: new URLSearchParams(query) };
 }
 
-export function usePlace(): Place {
-  const [place, setPlace] = useState(() => placeOf(location.hash));
+export function useRoute(): Route {
+  const [route, setRoute] = useState(() => parseRoute(location.hash));
   useEffect(() => {
-    const changed = (): void => setPlace(placeOf(location.hash));
-    addEventListener('hashchange', changed);
-    return () => removeEventListener('hashchange', changed);
+    const onChange = (): void => setRoute(parseRoute(location.hash));
+    addEventListener('hashchange', onChange);
+    return () => removeEventListener('hashchange', onChange);
   }, []);
-  return place;
+  return route;
 }
 
-/** The address of a page; empty parameters are omitted. */
+/** The URL of a page; empty parameters are omitted. */
 export function linkTo(page: string, params: Readonly<Record<string, string>>): string {
   const query = new URLSearchParams(Object.entries(params).filter(([, value]) => value !== ''));
   return `#/${page}${query.size === 0 ? '' : `?${query.toString()}`}`;
@@ -72,11 +72,11 @@ export function goTo(page: string, params: Readonly<Record<string, string>>): vo
 export type Action = ReturnType<typeof useAction>;
 
 /**
- * Runs one action at a time, and has the result of the last one.
+ * Runs one action at a time, and keeps the result of the last one.
  *
- * @param changed is called after each success
+ * @param onSuccess called after each successful action
  */
-export function useAction(changed?: () => void) {
+export function useAction(onSuccess?: () => void) {
   const [isBusy, setBusy] = useState(false);
   const [message, setMessage] = useState<string>();
   const [error, setError] = useState<ApiError>();
@@ -89,7 +89,7 @@ export function useAction(changed?: () => void) {
     setBusy(true);
     try {
       setMessage(await work());
-      changed?.();
+      onSuccess?.();
     } catch (caught) {
       setError(apiErrorOf(caught));
     } finally {

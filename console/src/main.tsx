@@ -6,14 +6,14 @@ import { Access } from './access/access.js';
 import { type ApiError, call, setToken, token } from './api.js';
 import { Overview } from './cluster/overview.js';
 import { Events } from './events/events.js';
-import { usePlace, usePolled } from './hooks.js';
+import { useRoute, usePolled } from './hooks.js';
 import { Keys } from './keys/keys.js';
 import { Members } from './members/members.js';
-import { Field } from './parts.js';
+import { Field } from './components.js';
 import './style.css';
 
-const STATUS_EVERY_MS = 400;
-const MISSING_EVERY_MS = 1_000;
+const STATUS_POLL_MS = 400;
+const UNREACHABLE_POLL_MS = 1_000;
 
 const PAGES = [
   ['overview', 'Overview'],
@@ -24,23 +24,23 @@ const PAGES = [
 ] as const;
 
 function App() {
-  const place = usePlace();
+  const route = useRoute();
   const {
     value: answer,
     error,
     refresh,
-  } = usePolled((signal) => call<ClusterStatusResponse>('cluster/status', { signal }), STATUS_EVERY_MS);
+  } = usePolled((signal) => call<ClusterStatusResponse>('cluster/status', { signal }), STATUS_POLL_MS);
   const status = useReachable(answer);
   const [signIns, setSignIns] = useState(0);
-  // Not rendered again for every status: they may be long.
+  // These pages may be long, so they aren't rendered again for every status update.
   const page = useMemo(() => {
-    if (place.page === 'keys') return <Keys place={place} signIns={signIns} />;
-    if (place.page === 'events') return <Events place={place} />;
-    return place.page === 'access' && <Access />;
-  }, [place, signIns]);
+    if (route.page === 'keys') return <Keys route={route} signIns={signIns} />;
+    if (route.page === 'events') return <Events route={route} />;
+    return route.page === 'access' && <Access />;
+  }, [route, signIns]);
   const isRefused = error?.code === 'unauthenticated' || error?.code === 'forbidden';
-  // What was typed is kept until somebody signs in again, unless they have signed out.
-  const isKept = token() !== '' && status !== undefined;
+  // If a token is revoked, the page is only hidden, so that its input survives the next sign-in.
+  const staysMounted = token() !== '' && status !== undefined;
   const signedIn = (): void => {
     setSignIns((before) => before + 1);
     refresh();
@@ -53,7 +53,7 @@ function App() {
         </a>
         <nav aria-label="Pages">
           {PAGES.map(([page, name]) => (
-            <a key={page} href={`#/${page}`} aria-current={place.page === page ? 'page' : undefined}>
+            <a key={page} href={`#/${page}`} aria-current={route.page === page ? 'page' : undefined}>
               {name}
             </a>
           ))}
@@ -72,11 +72,15 @@ function App() {
         )}
       </header>
       <main class={error ? 'outdated' : undefined}>
-        {isRefused ? <SignIn error={error} onDone={signedIn} /> : <Lost error={error} status={status} />}
-        {(!isRefused || isKept) && (
+        {isRefused ? (
+          <SignIn error={error} onDone={signedIn} />
+        ) : (
+          <UnreachableAlert error={error} status={status} />
+        )}
+        {(!isRefused || staysMounted) && (
           <div hidden={isRefused}>
-            {status && place.page === 'overview' && <Overview status={status} />}
-            {status && place.page === 'members' && <Members status={status} />}
+            {status && route.page === 'overview' && <Overview status={status} />}
+            {status && route.page === 'members' && <Members status={status} />}
             {page}
           </div>
         )}
@@ -88,23 +92,23 @@ function App() {
 /** Without a leader, the status does not say which members are up, so the node asks them. */
 function useReachable(status: ClusterStatusResponse | undefined): ClusterStatusResponse | undefined {
   const hasLeader = status?.leaderId !== null;
-  const { value: missing } = usePolled(async (signal) => {
+  const { value: unreachable } = usePolled(async (signal) => {
     if (hasLeader) return undefined;
     const query = { since: Date.now() };
     return (await call<VitalsResponse>('cluster/vitals', { query, signal })).unreachable ?? [];
-  }, MISSING_EVERY_MS);
-  if (status === undefined || hasLeader || missing === undefined) return status;
-  const members = status.members.map((one) => ({ ...one, reachable: !missing.includes(one.id) }));
+  }, UNREACHABLE_POLL_MS);
+  if (status === undefined || hasLeader || unreachable === undefined) return status;
+  const members = status.members.map((one) => ({ ...one, reachable: !unreachable.includes(one.id) }));
   return { ...status, members };
 }
 
-interface LostProps {
+interface UnreachableAlertProps {
   readonly error: ApiError | undefined;
   readonly status: ClusterStatusResponse | undefined;
 }
 
 /** Shows that this node does not answer, with links to the other ones. */
-function Lost({ error, status }: LostProps) {
+function UnreachableAlert({ error, status }: UnreachableAlertProps) {
   if (error === undefined) return null;
   const others = status?.members.filter(({ id }) => id !== status.id) ?? [];
   return (

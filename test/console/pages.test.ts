@@ -321,7 +321,7 @@ test('that a node does not answer is said once', async (t) => {
     'cluster/events': () => (isUp ? { events: [] } : undefined),
   });
   if (page === undefined) return;
-  await page.getByText('Nothing of this kind').waitFor();
+  await page.getByText('No matching events').waitFor();
   isUp = false;
   const failed = page.waitForEvent('requestfailed', (request) => request.url().includes('cluster/events'));
   await page.getByRole('alert').waitFor();
@@ -334,7 +334,7 @@ test('a manager without events says why', async (t) => {
   const page = await consoleFor(t, 'events', { 'cluster/events': () => ({ events: [], warning }) });
   if (page === undefined) return;
   t.is(await page.getByRole('alert').innerText(), warning);
-  t.is(await page.getByText('Nothing of this kind').count(), 0);
+  t.is(await page.getByText('No matching events').count(), 0);
 });
 
 test('what was typed survives a revoked token, but not signing out', async (t) => {

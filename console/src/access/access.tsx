@@ -2,9 +2,9 @@ import type { ComponentChildren } from 'preact';
 import type { AuthResponse, TokenResponse } from '../../../api/types.js';
 import { call } from '../api.js';
 import { type Action, useAction, usePolled } from '../hooks.js';
-import { ActionButton, Field, Outcome, PolledAlert, Table } from '../parts.js';
+import { ActionButton, Field, Outcome, PolledAlert, Table } from '../components.js';
 
-const EVERY_MS = 2_000;
+const POLL_MS = 2_000;
 
 function pathOf(kind: 'users' | 'roles', name: string): string {
   return `auth/${kind}/${encodeURIComponent(name)}`;
@@ -12,7 +12,7 @@ function pathOf(kind: 'users' | 'roles', name: string): string {
 
 /** Users, their roles and tokens, and what each role may do. */
 export function Access() {
-  const polled = usePolled((signal) => call<AuthResponse>('auth', { signal }), EVERY_MS);
+  const polled = usePolled((signal) => call<AuthResponse>('auth', { signal }), POLL_MS);
   const { value: auth, error, refresh } = polled;
   const action = useAction(refresh);
   if (auth === undefined) return <PolledAlert error={error} />;
@@ -25,7 +25,7 @@ export function Access() {
           ? 'Every node requires credentials.'
           : 'Nodes without auth.clients in their configuration require no credentials.'}{' '}
         <ActionButton action={action} work={() => change('PATCH', 'auth', { required: !auth.required })}>
-          {auth.required ? 'Require none' : 'Require credentials'}
+          {auth.required ? 'Stop requiring credentials' : 'Require credentials'}
         </ActionButton>
       </p>
       <Users auth={auth} action={action} />
@@ -41,15 +41,15 @@ async function change(method: 'PUT' | 'PATCH' | 'DELETE', path: string, body?: o
 
 async function createToken(user: string): Promise<string> {
   const { token } = await call<TokenResponse>(`${pathOf('users', user)}/tokens`, { method: 'POST' });
-  return `The token of ${user}, which is not shown again: ${token}`;
+  return `The token of ${user}, which will not be shown again: ${token}`;
 }
 
-interface PartProps {
+interface SectionProps {
   readonly auth: AuthResponse;
   readonly action: Action;
 }
 
-function Users({ auth, action }: PartProps) {
+function Users({ auth, action }: SectionProps) {
   return (
     <>
       <h2>Users</h2>
@@ -101,7 +101,7 @@ function Users({ auth, action }: PartProps) {
   );
 }
 
-function Roles({ auth, action }: PartProps) {
+function Roles({ auth, action }: SectionProps) {
   return (
     <>
       <h2>Roles</h2>
@@ -152,12 +152,12 @@ function Roles({ auth, action }: PartProps) {
 interface FormProps {
   readonly button: string;
   readonly action: Action;
-  /** @param text of a field, by its name */
+  /** @param text returns the value of a field */
   readonly send: (text: (field: string) => string) => Promise<string>;
   readonly children: ComponentChildren;
 }
 
-/** Is emptied unless the change is refused. */
+/** A form that is cleared after a successful change. */
 function ChangeForm({ button, action, send, children }: FormProps) {
   return (
     <form

@@ -19,11 +19,11 @@ interface ChartProps {
 
 const COLOURS = ['--accent', '--good', '--warn', '--violet', '--bad', '--cyan', '--muted'];
 const HEIGHT = 150;
-/** The samples of nodes arrive one or two steps apart; older ones say nothing about now. */
-const LATEST = 3;
+/** The samples of different nodes arrive up to two steps apart; older ones are out of date. */
+const RECENT_SAMPLES = 3;
 
-/** A value between two gaps would be a line without length. */
-function isolated(chart: uPlot, series: number): number[] {
+/** Values between two gaps get a dot, since their line would have no length. */
+function isolatedPoints(chart: uPlot, series: number): number[] {
   const values = chart.data[series] ?? [];
   const has = (at: number): boolean => typeof values[at] === 'number';
   return [...values.keys()].filter((at) => has(at) && !has(at - 1) && !has(at + 1));
@@ -37,20 +37,20 @@ const clockTime = (seconds: number): string =>
 const colour = (name: string): string =>
   getComputedStyle(document.documentElement).getPropertyValue(name).trim();
 
-/** Of a line. */
+/** The CSS variable with the colour of a line. */
 const colourName = (at: number): string => COLOURS[at % COLOURS.length] ?? '';
 
 /** One line per node over time. */
 export function Chart({ title, times, series, format, isBinary = false }: ChartProps) {
-  const place = useRef<HTMLDivElement>(null);
+  const container = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | null>(null);
-  /** Where the pointer is, on any of the charts. */
-  const [pointed, setPointed] = useState<number | null>();
+  /** The index of the sample under the pointer, synchronised between the charts. */
+  const [hovered, setHovered] = useState<number | null>();
   const data = [times, ...series.map(({ values }) => values)] as unknown as uPlot.AlignedData;
   const names = series.map(({ label }) => label).join(' ');
 
   useEffect(() => {
-    const { current: element } = place;
+    const { current: element } = container;
     if (element === null) return undefined;
     const scheme = matchMedia('(prefers-color-scheme: dark)');
     const draw = (): void => {
@@ -66,19 +66,19 @@ export function Chart({ title, times, series, format, isBinary = false }: ChartP
           height: HEIGHT,
           legend: { show: false },
           cursor: { y: false, points: { show: false }, sync: { key: 'charts' } },
-          hooks: { setCursor: [(chart) => setPointed(chart.cursor.idx)] },
+          hooks: { setCursor: [(chart) => setHovered(chart.cursor.idx)] },
           scales: { y: { range: (_, __, max) => [0, Math.max(max * 1.1, 5)] } },
           axes: [
             {
               ...axis,
               size: 28,
               space: 70,
-              values: (_, marks) => marks.map((seconds) => clockTime(seconds)),
+              values: (_, ticks) => ticks.map((seconds) => clockTime(seconds)),
             },
             {
               ...axis,
               size: 62,
-              values: (_, marks) => marks.map(format),
+              values: (_, ticks) => ticks.map(format),
               ...(isBinary && { incrs: BINARY_STEPS }),
             },
           ],
@@ -88,7 +88,11 @@ export function Chart({ title, times, series, format, isBinary = false }: ChartP
               label,
               stroke: colour(colourName(at)),
               width: 1.5,
-              points: { show: true, size: 4, filter: (chart: uPlot, at: number) => isolated(chart, at) },
+              points: {
+                show: true,
+                size: 4,
+                filter: (chart: uPlot, at: number) => isolatedPoints(chart, at),
+              },
             })),
           ],
         },
@@ -97,42 +101,42 @@ export function Chart({ title, times, series, format, isBinary = false }: ChartP
       );
     };
     draw();
-    const resized = new ResizeObserver(() =>
+    const observer = new ResizeObserver(() =>
       plot.current?.setSize({ width: element.clientWidth, height: HEIGHT }),
     );
-    resized.observe(element);
+    observer.observe(element);
     scheme.addEventListener('change', draw);
     return () => {
-      resized.disconnect();
+      observer.disconnect();
       scheme.removeEventListener('change', draw);
       plot.current?.destroy();
       plot.current = null;
     };
-    // The effect below updates the data; only other lines need a new chart.
+    // The effect below updates the data; only a different set of lines needs a new chart.
   }, [names]);
   useEffect(() => plot.current?.setData(data));
 
   return (
     <figure class="chart">
-      <Caption title={title} times={times} series={series} format={format} pointed={pointed ?? undefined} />
-      <div ref={place} />
+      <Caption title={title} times={times} series={series} format={format} hovered={hovered ?? undefined} />
+      <div ref={container} />
     </figure>
   );
 }
 
-type CaptionProps = Omit<ChartProps, 'isBinary'> & { readonly pointed: number | undefined };
+type CaptionProps = Omit<ChartProps, 'isBinary'> & { readonly hovered: number | undefined };
 
 /** The values at the pointer, or the latest ones. */
-function Caption({ title, times, series, format, pointed }: CaptionProps) {
-  const time = pointed === undefined ? undefined : times[pointed];
+function Caption({ title, times, series, format, hovered }: CaptionProps) {
+  const time = hovered === undefined ? undefined : times[hovered];
   return (
     <figcaption>
       <strong>
         {title} {time !== undefined && <small>at {clockTime(time)}</small>}
       </strong>
       {series.map(({ label, values }, at) => {
-        const latest = values.slice(-LATEST).findLast((value) => value !== null);
-        const shown = time === undefined ? latest : values[pointed ?? 0];
+        const latest = values.slice(-RECENT_SAMPLES).findLast((value) => value !== null);
+        const shown = time === undefined ? latest : values[hovered ?? 0];
         return (
           <span key={label} class="legend" style={{ '--state': `var(${colourName(at)})` }}>
             {label} <b>{typeof shown === 'number' ? format(shown) : '–'}</b>

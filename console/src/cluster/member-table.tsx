@@ -12,8 +12,8 @@ interface TableProps {
 export function MemberTable({ status, actions }: TableProps) {
   const members = [...status.members].sort((a, b) => (a.id < b.id ? -1 : 1));
   const hasLeader = status.leaderId !== null;
-  // On a narrow screen, what may be done comes before figures.
-  const rest = actions === undefined ? '' : 'minor';
+  // On a narrow screen, the numbers are hidden to make space for the buttons.
+  const numberClass = actions === undefined ? '' : 'minor';
   return (
     <div class="scroll">
       <table>
@@ -21,9 +21,9 @@ export function MemberTable({ status, actions }: TableProps) {
           <tr>
             <th>Node</th>
             <th>State</th>
-            <th class="minor">Log held</th>
-            <th class={`number ${rest}`}>Behind</th>
-            <th class={`number ${rest}`}>Last heard</th>
+            <th class="minor">Replicated</th>
+            <th class={`number ${numberClass}`}>Behind</th>
+            <th class={`number ${numberClass}`}>Last heard</th>
             <th class="minor">Clients</th>
             <th class="minor">Version</th>
             {actions && <th>Actions</th>}
@@ -42,10 +42,10 @@ export function MemberTable({ status, actions }: TableProps) {
                 <td class="minor">
                   <Progress member={member} lastIndex={status.commitIndex} />
                 </td>
-                <td class={`number ${rest}`}>
+                <td class={`number ${numberClass}`}>
                   {member.lagEntries === null ? '–' : count(member.lagEntries)}
                 </td>
-                <td class={`number ${rest}`}>
+                <td class={`number ${numberClass}`}>
                   {member.role === 'leader' || member.lastContactMs === null
                     ? '–'
                     : `${duration(member.lastContactMs)} ago`}

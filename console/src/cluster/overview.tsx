@@ -7,18 +7,18 @@ import { usePolled } from '../hooks.js';
 import { Chart } from './chart.js';
 import { summaryOf } from './health.js';
 import { MemberTable } from './member-table.js';
-import { Picture } from './picture.js';
+import { Diagram } from './diagram.js';
 import { linesOf, useVitals, type Vitals } from './vitals.js';
 
-const ALARMS_EVERY_MS = 5_000;
+const ALARMS_POLL_MS = 5_000;
 
 export function Overview({ status }: { readonly status: ClusterStatusResponse }) {
   const { value: alarms } = usePolled(
     (signal) => call<AlarmsResponse>('cluster/alarms', { signal }),
-    ALARMS_EVERY_MS,
+    ALARMS_POLL_MS,
   );
   const vitals = useVitals();
-  // Drawn for new samples only, not for every status.
+  // Redrawn only for new samples, not for every status update.
   const charts = useMemo(
     () => vitals !== undefined && vitals.size > 0 && <Charts vitals={vitals} />,
     [vitals],
@@ -33,7 +33,7 @@ export function Overview({ status }: { readonly status: ClusterStatusResponse })
       </p>
       <Alarms alarms={alarms?.alarms ?? []} />
       <section class="columns">
-        <Picture status={status} />
+        <Diagram status={status} />
         <dl class="facts">
           <Fact name="Leader" value={status.leaderId ?? 'none'} />
           <Fact name="Term" value={count(status.term)} />

@@ -2,24 +2,24 @@ import { useRef } from 'preact/hooks';
 import type { ClusterEvent, EventsResponse } from '../../../api/observability.js';
 import { call } from '../api.js';
 import { clock, duration } from '../format.js';
-import { goTo, type Place, usePolled } from '../hooks.js';
-import { PolledAlert } from '../parts.js';
+import { goTo, type Route, usePolled } from '../hooks.js';
+import { PolledAlert } from '../components.js';
 
-const EVERY_MS = 1_000;
-const KEPT = 500;
+const POLL_MS = 1_000;
+const EVENTS_MAX = 500;
 const OVERLAP_MS = 10_000;
 const HEARTBEATS = 'with heartbeats';
 
-/** The events, newest first, with filters that are part of the address. */
-export function Events({ place: { params } }: { readonly place: Place }) {
-  const given = (name: string): string => params.get(name) ?? '';
-  const filter = { type: given('type'), node: given('node'), level: given('level'), calls: given('calls') };
-  const kept = useRef({ of: '', events: [] as readonly ClusterEvent[] });
-  const asked = `${filter.type} ${filter.calls}`;
+/** The events, newest first, with filters that are part of the URL. */
+export function Events({ route: { params } }: { readonly route: Route }) {
+  const param = (name: string): string => params.get(name) ?? '';
+  const filter = { type: param('type'), node: param('node'), level: param('level'), calls: param('calls') };
+  const cache = useRef({ key: '', events: [] as readonly ClusterEvent[] });
+  const cacheKey = `${filter.type} ${filter.calls}`;
   const { value, error } = usePolled(async (signal) => {
-    const before = kept.current.of === asked ? kept.current.events : [];
+    const before = cache.current.key === cacheKey ? cache.current.events : [];
     const query = {
-      limit: KEPT,
+      limit: EVENTS_MAX,
       type: filter.type === '' ? undefined : filter.type,
       calls: filter.type === '' && filter.calls === '' ? false : undefined,
       heartbeats: filter.calls === HEARTBEATS ? true : undefined,
@@ -30,10 +30,10 @@ export function Events({ place: { params } }: { readonly place: Place }) {
     const known = new Set(before.map(({ id }) => id));
     const events = [...answer.events.filter(({ id }) => !known.has(id)), ...before]
       .sort((a, b) => (a.time < b.time ? 1 : -1))
-      .slice(0, KEPT);
-    kept.current = { of: asked, events };
+      .slice(0, EVENTS_MAX);
+    cache.current = { key: cacheKey, events };
     return { events, unreachable: answer.unreachable ?? [], warning: answer.warning };
-  }, EVERY_MS);
+  }, POLL_MS);
   const events = value?.events ?? [];
   const isShown = (event: ClusterEvent): boolean =>
     [event.node, ''].includes(filter.node) && [event.level, ''].includes(filter.level);
@@ -71,9 +71,7 @@ export function Events({ place: { params } }: { readonly place: Place }) {
         </p>
       )}
       {(value?.unreachable.length ?? 0) > 0 && (
-        <p class="muted">
-          Missing here: the events of {value?.unreachable.join(', ')}, which can’t be reached.
-        </p>
+        <p class="muted">Events of unreachable nodes are missing: {value?.unreachable.join(', ')}.</p>
       )}
       <ol class="timeline">
         {shown.map((event) => (
@@ -81,7 +79,7 @@ export function Events({ place: { params } }: { readonly place: Place }) {
         ))}
       </ol>
       {value !== undefined && value.warning === undefined && shown.length === 0 && (
-        <p class="muted">Nothing of this kind has happened.</p>
+        <p class="muted">No matching events.</p>
       )}
     </>
   );
@@ -97,7 +95,7 @@ function Line({ event }: { readonly event: ClusterEvent }) {
       {client && (
         <small>
           {' '}
-          by {client.name ?? 'somebody'} from {client.address}
+          by {client.name ?? 'an anonymous client'} from {client.address}
         </small>
       )}
     </>

@@ -4,10 +4,10 @@ import { useEffect, useState } from 'preact/hooks';
 import type { WatchCutOff, WatchEvent } from '../../../api/types.js';
 import { ApiError, apiErrorOf, stream } from '../api.js';
 import { linkTo } from '../hooks.js';
-import { Alert } from '../parts.js';
-import { shownOf } from './value.js';
+import { Alert } from '../components.js';
+import { formatValue } from './value.js';
 
-const KEPT = 50;
+const EVENTS_MAX = 50;
 /** Thousands of changes may arrive at once, so the page is updated in batches. */
 const DRAW_MS = 200;
 const TEXT_MAX = 200;
@@ -18,22 +18,26 @@ type Query = Readonly<Record<string, string>>;
  * Reads changes until `signal` is aborted, and rejects when the stream ends. If it can't start at
  * `fromRevision`, it starts at the oldest revision in the history.
  */
-async function follow(query: Query, signal: AbortSignal, change: (event: WatchEvent) => void): Promise<void> {
+async function watchChanges(
+  query: Query,
+  signal: AbortSignal,
+  onChange: (event: WatchEvent) => void,
+): Promise<void> {
   try {
     await stream('watch', query, signal, (type, data) => {
       if (type === 'cut-off') throw new ApiError((data as WatchCutOff).code, 'the node has ended the stream');
-      change(data as WatchEvent);
+      onChange(data as WatchEvent);
     });
     throw new ApiError('ended', 'the node has ended the stream');
   } catch (error) {
     if (!(error instanceof ApiError)) throw new ApiError('ended', 'the connection to the node broke');
     const oldest = error.problem?.oldestRevision;
     if (oldest === undefined || oldest === query['fromRevision']) throw error;
-    await follow({ ...query, fromRevision: oldest }, signal, change);
+    await watchChanges({ ...query, fromRevision: oldest }, signal, onChange);
   }
 }
 
-/** The latest changes, newest first, while `isOn`; and why there are no more. */
+/** Watches while `isOn`. Returns the latest changes, newest first, and any error that ended it. */
 function useChanges(isOn: boolean, query: Query) {
   const [events, setEvents] = useState<readonly WatchEvent[]>([]);
   const [error, setError] = useState<ApiError>();
@@ -41,17 +45,17 @@ function useChanges(isOn: boolean, query: Query) {
   useEffect(() => {
     if (!isOn) return undefined;
     const stop = new AbortController();
-    let waiting: WatchEvent[] = [];
+    let pending: WatchEvent[] = [];
     const draw = (): void => {
-      const newest = waiting.reverse();
-      waiting = [];
-      if (newest.length > 0) setEvents((before) => [...newest, ...before].slice(0, KEPT));
+      const newest = pending.reverse();
+      pending = [];
+      if (newest.length > 0) setEvents((before) => [...newest, ...before].slice(0, EVENTS_MAX));
     };
     const timer = setInterval(draw, DRAW_MS);
     setError(undefined);
-    follow(query, stop.signal, (event) => {
-      waiting.push(event);
-      if (waiting.length > KEPT) waiting.shift();
+    watchChanges(query, stop.signal, (event) => {
+      pending.push(event);
+      if (pending.length > EVENTS_MAX) pending.shift();
     }).catch((caught: unknown) => {
       if (stop.signal.aborted) return;
       draw();
@@ -116,7 +120,7 @@ function ChangeText({ event }: { readonly event: WatchEvent }) {
   const { type, reason, value = '', valueBase64 } = event;
   if (type === 'delete') return <em>{reason === 'expired' ? 'expired' : 'deleted'}</em>;
   const line =
-    valueBase64 === undefined ? value.replace(/\s+/g, ' ') : shownOf({ valueBase64 }).text.slice(10, 60);
+    valueBase64 === undefined ? value.replace(/\s+/g, ' ') : formatValue({ valueBase64 }).text.slice(10, 60);
   if (line === '') return <em>empty</em>;
   return <code>{line.length > TEXT_MAX ? `${line.slice(0, TEXT_MAX)}…` : line}</code>;
 }

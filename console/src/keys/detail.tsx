@@ -3,19 +3,19 @@ import type { DeleteResponse, GetResponse, SetRequest, SetResponse } from '../..
 import { ApiError, call } from '../api.js';
 import { bytes } from '../format.js';
 import { useAction, usePolled } from '../hooks.js';
-import { ActionButton, Alert, Expiry, Field, PolledAlert } from '../parts.js';
+import { ActionButton, Alert, Expiry, Field, PolledAlert } from '../components.js';
 import { History } from './changes.js';
-import { shownOf, withLineBreaksOf } from './value.js';
+import { formatValue, withLineBreaksOf } from './value.js';
 
 interface DetailProps {
   /** Undefined for a new key. */
   readonly name: string | undefined;
-  readonly suggested: string;
+  readonly suggestedKey: string;
   readonly onSaved: (name: string) => void;
   readonly onDeleted: () => void;
 }
 
-const EVERY_MS = 2_000;
+const POLL_MS = 2_000;
 
 async function find(key: string, signal: AbortSignal): Promise<GetResponse | 'missing'> {
   try {
@@ -26,8 +26,8 @@ async function find(key: string, signal: AbortSignal): Promise<GetResponse | 'mi
   }
 }
 
-/** What is being edited, as it was read. */
-interface Edited {
+/** An edit in progress, with the entry as it was when the edit began. */
+interface Draft {
   /** Undefined if the key was missing. */
   readonly entry: GetResponse | undefined;
 }
@@ -35,13 +35,13 @@ interface Edited {
 /**
  * Shows and edits one key. Writes are conditional, so that changes by others are not overwritten.
  */
-export function Detail({ name, suggested, onSaved, onDeleted }: DetailProps) {
+export function Detail({ name, suggestedKey, onSaved, onDeleted }: DetailProps) {
   const {
     value: found,
     error,
     refresh,
-  } = usePolled(async (signal) => (name === undefined ? undefined : find(name, signal)), EVERY_MS);
-  const [edited, setEdited] = useState<Edited | undefined>(
+  } = usePolled(async (signal) => (name === undefined ? undefined : find(name, signal)), POLL_MS);
+  const [draft, setDraft] = useState<Draft | undefined>(
     name === undefined ? { entry: undefined } : undefined,
   );
   const action = useAction();
@@ -51,17 +51,14 @@ export function Detail({ name, suggested, onSaved, onDeleted }: DetailProps) {
   useEffect(() => section.current?.scrollIntoView({ block: 'nearest' }), [name]);
   useEffect(() => {
     if (wasEditing.current) button.current?.focus();
-    wasEditing.current = edited !== undefined;
-  }, [edited]);
+    wasEditing.current = draft !== undefined;
+  }, [draft]);
   const entry = found === 'missing' ? undefined : found;
   const isChanged =
-    edited !== undefined &&
-    found !== undefined &&
-    !action.isBusy &&
-    entry?.revision !== edited.entry?.revision;
+    draft !== undefined && found !== undefined && !action.isBusy && entry?.revision !== draft.entry?.revision;
   const edit = (): void => {
     action.clear();
-    setEdited({ entry });
+    setDraft({ entry });
   };
   const remove = async ({ key, revision: ifRevision }: GetResponse): Promise<string> => {
     await call<DeleteResponse>('delete', { method: 'DELETE', query: { key, ifRevision } });
@@ -71,9 +68,9 @@ export function Detail({ name, suggested, onSaved, onDeleted }: DetailProps) {
   return (
     <section class="detail" aria-label="Key" ref={section}>
       {name !== undefined && <h2>{name}</h2>}
-      {found === 'missing' && <p class="muted">There is no such key (any more).</p>}
+      {found === 'missing' && <p class="muted">This key does not exist.</p>}
       {action.error ? <Alert error={action.error} /> : <PolledAlert error={error} />}
-      {entry !== undefined && (edited === undefined || isChanged) && <Value entry={entry} />}
+      {entry !== undefined && (draft === undefined || isChanged) && <Value entry={entry} />}
       {isChanged && (
         <p>
           Another client has {entry === undefined ? 'deleted this key' : 'written this value'} meanwhile.{' '}
@@ -82,17 +79,17 @@ export function Detail({ name, suggested, onSaved, onDeleted }: DetailProps) {
           </button>
         </p>
       )}
-      {edited !== undefined ? (
+      {draft !== undefined ? (
         <Editor
-          entry={edited.entry}
+          entry={draft.entry}
           name={name}
-          suggested={suggested}
+          suggestedKey={suggestedKey}
           isBusy={action.isBusy}
-          onCancel={() => (name === undefined ? onDeleted() : setEdited(undefined))}
+          onCancel={() => (name === undefined ? onDeleted() : setDraft(undefined))}
           onSave={(body) =>
             action.run(async () => {
               await write(body).finally(refresh);
-              setEdited(undefined);
+              setDraft(undefined);
               onSaved(body.key);
               return 'Saved.';
             })
@@ -121,19 +118,19 @@ export function Detail({ name, suggested, onSaved, onDeleted }: DetailProps) {
 }
 
 function Value({ entry }: { readonly entry: GetResponse }) {
-  const shown = useMemo(() => shownOf(entry), [entry.revision]);
+  const formatted = useMemo(() => formatValue(entry), [entry.revision]);
   return (
     <>
       <p class="muted">
-        {shown.kind}, {bytes(shown.bytes)}, revision {entry.revision}
+        {formatted.kind}, {bytes(formatted.bytes)}, revision {entry.revision}
         {entry.ttlMs !== undefined && (
           <>
             , <Expiry ttlMs={entry.ttlMs} revision={entry.revision} />
           </>
         )}
       </p>
-      <pre class={`value ${shown.kind}`} tabIndex={0}>
-        {shown.text}
+      <pre class={`value ${formatted.kind}`} tabIndex={0}>
+        {formatted.text}
       </pre>
     </>
   );
@@ -153,13 +150,13 @@ interface EditorProps {
   readonly entry: GetResponse | undefined;
   /** Undefined for a new key. */
   readonly name: string | undefined;
-  readonly suggested: string;
+  readonly suggestedKey: string;
   readonly isBusy: boolean;
   readonly onSave: (body: SetRequest) => void;
   readonly onCancel: () => void;
 }
 
-function Editor({ entry, name, suggested, isBusy, onSave, onCancel }: EditorProps) {
+function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: EditorProps) {
   const isBinary = entry?.valueBase64 !== undefined;
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
@@ -180,7 +177,7 @@ function Editor({ entry, name, suggested, isBusy, onSave, onCancel }: EditorProp
         });
       }}
     >
-      {name === undefined && <Field label="Key" name="key" defaultValue={suggested} required />}
+      {name === undefined && <Field label="Key" name="key" defaultValue={suggestedKey} required />}
       {isBinary && <p class="muted">The value is binary. Saving replaces it with the text below.</p>}
       <label>
         Value

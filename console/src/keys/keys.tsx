@@ -1,17 +1,17 @@
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import { type ApiError, apiErrorOf } from '../api.js';
-import { goTo, linkTo, type Place } from '../hooks.js';
-import { Alert, Expiry, Field } from '../parts.js';
+import { goTo, linkTo, type Route } from '../hooks.js';
+import { Alert, Expiry, Field } from '../components.js';
 import { Detail } from './detail.js';
 import { LiveChanges } from './changes.js';
 import { listBelow, type Listing, ROWS } from './listing.js';
 import type { Row } from './rows.js';
 
-/** Lists, shows and edits keys. Prefix and key are part of the address. */
-export function Keys({ place, signIns }: { readonly place: Place; readonly signIns: number }) {
-  const prefix = place.params.get('prefix') ?? '';
-  const key = place.params.get('key') ?? undefined;
-  const isNew = place.params.has('new');
+/** Lists, shows and edits keys. Prefix and key are part of the URL. */
+export function Keys({ route, signIns }: { readonly route: Route; readonly signIns: number }) {
+  const prefix = route.params.get('prefix') ?? '';
+  const key = route.params.get('key') ?? undefined;
+  const isNew = route.params.has('new');
   const { listing, error, more, reload } = useListing(prefix, signIns);
   const open = (name: string): void => goTo('keys', { prefix, key: name });
   return (
@@ -32,7 +32,7 @@ export function Keys({ place, signIns }: { readonly place: Place; readonly signI
           New key
         </button>
       </form>
-      <Path prefix={prefix} />
+      <Breadcrumbs prefix={prefix} />
       <Alert error={error} />
       <div class="columns">
         <section aria-label="Keys">
@@ -55,7 +55,7 @@ export function Keys({ place, signIns }: { readonly place: Place; readonly signI
           <Detail
             key={key ?? ''}
             name={key}
-            suggested={prefix}
+            suggestedKey={prefix}
             onSaved={(name) => {
               reload();
               open(name);
@@ -71,12 +71,12 @@ export function Keys({ place, signIns }: { readonly place: Place; readonly signI
   );
 }
 
-/** @param signIns when it changes, the keys are listed again: another user may read others */
+/** @param signIns a change reloads the list, since another user may see other keys */
 function useListing(prefix: string, signIns: number) {
   const [listing, setListing] = useState<Listing>();
   const [error, setError] = useState<ApiError>();
   const [round, setRound] = useState(0);
-  /** Ends the requests of a list once another takes its place. */
+  /** Aborts the requests of a listing when another one replaces it. */
   const stop = useRef(new AbortController());
   const load = useCallback(
     (before: Listing | undefined, signal: AbortSignal, rowsMin?: number) => {
@@ -109,7 +109,7 @@ function useListing(prefix: string, signIns: number) {
 }
 
 /** Links to each part of the prefix. */
-function Path({ prefix }: { readonly prefix: string }) {
+function Breadcrumbs({ prefix }: { readonly prefix: string }) {
   const parts = prefix.match(/[^/]*\/|[^/]+$/g) ?? [];
   return (
     <nav aria-label="Prefix">

@@ -7,7 +7,7 @@ import { type Row, rowsOf } from './rows.js';
 export const ROWS = 100;
 /** Per listing, to limit the cost of a click. */
 const REQUESTS_MAX = 40;
-const PAGE = 50;
+const PAGE_SIZE = 50;
 
 export interface Listing {
   readonly rows: readonly Row[];
@@ -19,7 +19,7 @@ export interface Listing {
  * Lists what is directly below `prefix`, starting at the key `start`. It reads only the first keys
  * of each folder, so that the size of folders does not matter.
  *
- * @param rowsMin so that a list keeps its length when it is read again
+ * @param rowsMin so that a list keeps its length when it is reloaded
  */
 export async function listBelow(
   prefix: string,
@@ -30,12 +30,12 @@ export async function listBelow(
   const rows: Row[] = [];
   let from = start ?? '';
   for (let requests = 0; requests < REQUESTS_MAX && rows.length < rowsMin; requests += 1) {
-    const query = { prefix, start: from, limit: PAGE, keysOnly: true };
+    const query = { prefix, start: from, limit: PAGE_SIZE, keysOnly: true };
     let page: ListResponse;
     try {
       page = await call<ListResponse>('kv', { query, signal });
     } catch (error) {
-      // Nothing behind the last row may be read.
+      // The user may not read any key after the last row.
       if (from !== '' && error instanceof ApiError && error.code === 'forbidden')
         return { rows, next: undefined };
       throw error;

@@ -13,7 +13,7 @@ export type Row =
     };
 
 /** The first key after the folder `prefix`: "0" follows "/". */
-const behind = (prefix: string): string => `${prefix.slice(0, -1)}0`;
+const keyAfter = (prefix: string): string => `${prefix.slice(0, -1)}0`;
 
 /** The rows up to the first folder, after which the next request continues. */
 export function rowsOf(
@@ -30,7 +30,7 @@ export function rowsOf(
     }
     const folder = `${prefix}${rest.slice(0, slash + 1)}`;
     added.push({ kind: 'folder', prefix: folder, name: rest.slice(0, slash + 1) });
-    return { added, next: behind(folder) };
+    return { added, next: keyAfter(folder) };
   }
   return { added, next: undefined };
 }

@@ -2,19 +2,19 @@
 
 import type { WireValue } from '../../../api/types.js';
 
-export interface Shown {
+interface FormattedValue {
   readonly kind: 'json' | 'text' | 'binary';
   readonly text: string;
   readonly bytes: number;
 }
 
 const HEX_BYTES_MAX = 4096;
-const PER_LINE = 16;
+const BYTES_PER_LINE = 16;
 
-export function shownOf(value: WireValue): Shown {
+export function formatValue(value: WireValue): FormattedValue {
   if (value.valueBase64 !== undefined) {
     const binary = atob(value.valueBase64);
-    return { kind: 'binary', text: hexOf(binary), bytes: binary.length };
+    return { kind: 'binary', text: hexDump(binary), bytes: binary.length };
   }
   const bytes = new TextEncoder().encode(value.value).length;
   const json = prettyJson(value.value);
@@ -30,13 +30,13 @@ function prettyJson(text: string): string | undefined {
     const parsed: unknown = JSON.parse(text);
     const pretty = JSON.stringify(parsed, null, 2);
     // JavaScript changes large numbers and drops duplicate names: then the original text is shown.
-    return squeezed(pretty) === squeezed(text) ? pretty : undefined;
+    return withoutSpaces(pretty) === withoutSpaces(text) ? pretty : undefined;
   } catch {
     return undefined;
   }
 }
 
-const squeezed = (text: string): string => text.replace(/\s+/g, '');
+const withoutSpaces = (text: string): string => text.replace(/\s+/g, '');
 
 /**
  * Text areas turn all line breaks into line feeds. An unchanged text keeps those of the original
@@ -49,13 +49,13 @@ export function withLineBreaksOf(original: string, edited: string): string {
 }
 
 /** Like `hexdump -C`. */
-function hexOf(binary: string): string {
+function hexDump(binary: string): string {
   const lines: string[] = [];
-  for (let at = 0; at < Math.min(binary.length, HEX_BYTES_MAX); at += PER_LINE) {
-    const part = binary.slice(at, at + PER_LINE);
+  for (let at = 0; at < Math.min(binary.length, HEX_BYTES_MAX); at += BYTES_PER_LINE) {
+    const part = binary.slice(at, at + BYTES_PER_LINE);
     const hex = Array.from(part, (char) => char.charCodeAt(0).toString(16).padStart(2, '0')).join(' ');
     const text = part.replace(/[^\x20-\x7e]/g, '.');
-    lines.push(`${at.toString(16).padStart(8, '0')}  ${hex.padEnd(PER_LINE * 3)} ${text}`);
+    lines.push(`${at.toString(16).padStart(8, '0')}  ${hex.padEnd(BYTES_PER_LINE * 3)} ${text}`);
   }
   if (binary.length > HEX_BYTES_MAX) lines.push(`… and ${binary.length - HEX_BYTES_MAX} bytes more`);
   return lines.join('\n');

@@ -10,10 +10,10 @@ import { majorityOf } from '../cluster/health.js';
 import { MemberTable } from '../cluster/member-table.js';
 import { bytes } from '../format.js';
 import { useAction } from '../hooks.js';
-import { Field, Outcome } from '../parts.js';
+import { Field, Outcome } from '../components.js';
 
 /** An action that the user has to confirm. */
-interface Plan {
+interface Prompt {
   /** The label of its button. */
   readonly action: string;
   readonly title: string;
@@ -22,10 +22,10 @@ interface Plan {
   readonly work: () => Promise<string>;
 }
 
-const CHANGE_MS = 30_000;
+const CHANGE_TIMEOUT_MS = 30_000;
 
 async function change(method: 'POST' | 'DELETE', path: string, body?: object): Promise<string> {
-  const signal = AbortSignal.timeout(CHANGE_MS);
+  const signal = AbortSignal.timeout(CHANGE_TIMEOUT_MS);
   const answer = await call<ChangeResponse>(path, { method, signal, ...(body && { body }) });
   return answer.waitingFor === undefined ? 'Done.' : `In progress, waiting for ${answer.waitingFor}.`;
 }
@@ -33,12 +33,12 @@ async function change(method: 'POST' | 'DELETE', path: string, body?: object): P
 /** Adds, removes and changes members. */
 export function Members({ status }: { readonly status: ClusterStatusResponse }) {
   const dialog = useRef<HTMLDialogElement>(null);
-  const [plan, setPlan] = useState<Plan>();
+  const [prompt, setPrompt] = useState<Prompt>();
   const action = useAction();
-  // With its content, of which one button gets the focus.
+  // Opened once its content is rendered, so that the Cancel button gets the focus.
   useEffect(() => {
-    if (plan !== undefined) dialog.current?.showModal();
-  }, [plan]);
+    if (prompt !== undefined) dialog.current?.showModal();
+  }, [prompt]);
   return (
     <>
       <h1>Members</h1>
@@ -49,13 +49,13 @@ export function Members({ status }: { readonly status: ClusterStatusResponse }) 
       <MemberTable
         status={status}
         actions={(member) =>
-          plansOf(member, status).map((one) => (
+          actionsFor(member, status).map((one) => (
             <button
               key={one.title}
               type="button"
               class={one.isDangerous ? 'danger' : undefined}
               disabled={action.isBusy}
-              onClick={() => setPlan(one)}
+              onClick={() => setPrompt(one)}
             >
               {one.action}
             </button>
@@ -64,27 +64,27 @@ export function Members({ status }: { readonly status: ClusterStatusResponse }) 
       />
       <h2>Add a node</h2>
       <p class="muted">
-        Started with <code>--join</code> and the RPC address of a member, it comes in by itself. Or name one
-        that waits:
+        A node that is started with <code>--join</code> and the RPC address of a member joins by itself. Or
+        add a waiting node here:
       </p>
-      <AddForm isBusy={action.isBusy} onAdd={setPlan} />
+      <AddForm isBusy={action.isBusy} onAdd={setPrompt} />
       <h2>Snapshots and backups</h2>
       <p class="buttons">
-        <button type="button" disabled={action.isBusy} onClick={() => setPlan(takeSnapshot(status.id))}>
+        <button type="button" disabled={action.isBusy} onClick={() => setPrompt(takeSnapshot(status.id))}>
           Take a snapshot
         </button>
-        <button type="button" disabled={action.isBusy} onClick={() => setPlan(BACKUP)}>
+        <button type="button" disabled={action.isBusy} onClick={() => setPrompt(BACKUP)}>
           Download a backup
         </button>
       </p>
-      <dialog ref={dialog} aria-labelledby="plan" onClose={() => setPlan(undefined)}>
-        {plan && (
-          <form method="dialog" onSubmit={() => action.run(plan.work)}>
-            <h2 id="plan">{plan.title}</h2>
-            <p>{plan.effect}</p>
+      <dialog ref={dialog} aria-labelledby="prompt" onClose={() => setPrompt(undefined)}>
+        {prompt && (
+          <form method="dialog" onSubmit={() => action.run(prompt.work)}>
+            <h2 id="prompt">{prompt.title}</h2>
+            <p>{prompt.effect}</p>
             <p class="buttons">
-              <button type="submit" class={plan.isDangerous ? 'danger' : undefined}>
-                {plan.action}
+              <button type="submit" class={prompt.isDangerous ? 'danger' : undefined}>
+                {prompt.action}
               </button>
               <button type="button" autofocus onClick={() => dialog.current?.close()}>
                 Cancel
@@ -97,27 +97,27 @@ export function Members({ status }: { readonly status: ClusterStatusResponse }) 
   );
 }
 
-function plansOf(member: MemberStatus, { members, leaderId }: ClusterStatusResponse): readonly Plan[] {
+function actionsFor(member: MemberStatus, { members, leaderId }: ClusterStatusResponse): readonly Prompt[] {
   const { id, voter } = member;
   const path = `cluster/members/${encodeURIComponent(id)}`;
   const voters = members.filter((one) => one.voter).length;
-  const plans: Plan[] = [];
+  const actions: Prompt[] = [];
   if (!voter)
-    plans.push({
+    actions.push({
       action: 'Promote',
       title: `Promote ${id}`,
       effect: `${id} becomes a voter once it has caught up. Of ${voters + 1} voters, ${majorityOf(voters + 1)} must then be up.`,
       work: () => change('POST', `${path}/promote`),
     });
   else if (id !== leaderId)
-    plans.push({
+    actions.push({
       action: 'Make leader',
       title: `Make ${id} the leader`,
       effect: `${leaderId ?? 'The leader'} transfers leadership to ${id}. Requests are delayed by some milliseconds.`,
       work: () => change('POST', 'cluster/transfer', { to: id }),
     });
   if (members.length > 1)
-    plans.push({
+    actions.push({
       action: 'Remove',
       title: `Remove ${id}`,
       isDangerous: true,
@@ -126,16 +126,16 @@ function plansOf(member: MemberStatus, { members, leaderId }: ClusterStatusRespo
         : `${id} leaves the cluster and stops. It has no vote.`,
       work: () => change('DELETE', path),
     });
-  return plans;
+  return actions;
 }
 
-function takeSnapshot(node: string): Plan {
+function takeSnapshot(node: string): Prompt {
   return {
-    action: 'Take it',
+    action: 'Take snapshot',
     title: 'Take a snapshot',
     effect: `${node} writes its state to a file, without interrupting service, and truncates its log.`,
     async work() {
-      const signal = AbortSignal.timeout(CHANGE_MS);
+      const signal = AbortSignal.timeout(CHANGE_TIMEOUT_MS);
       const taken = await call<Partial<SnapshotResponse>>('snapshot', { method: 'POST', signal });
       return taken.bytes === undefined
         ? 'In progress.'
@@ -144,7 +144,7 @@ function takeSnapshot(node: string): Plan {
   };
 }
 
-const BACKUP: Plan = {
+const BACKUP: Prompt = {
   action: 'Download',
   title: 'Download a backup',
   effect: 'A file with the current state of the whole store. Use kv restore to start a new cluster from it.',
@@ -154,7 +154,7 @@ const BACKUP: Plan = {
   },
 };
 
-function AddForm({ isBusy, onAdd }: { readonly isBusy: boolean; readonly onAdd: (plan: Plan) => void }) {
+function AddForm({ isBusy, onAdd }: { readonly isBusy: boolean; readonly onAdd: (prompt: Prompt) => void }) {
   const add = (form: HTMLFormElement): void => {
     const fields = [...new FormData(form)].map(([name, text]) => [name, (text as string).trim()] as const);
     const member = Object.fromEntries(fields);

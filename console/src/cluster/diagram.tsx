@@ -8,23 +8,23 @@ const RADIUS = 105;
 const NODE_RADIUS = 30;
 
 /** Nodes keep their positions when the leader changes. */
-function placeOf(at: number, of: number) {
-  const angle = -Math.PI / 2 + (2 * Math.PI * at) / of;
-  const radius = of === 1 ? 0 : RADIUS;
+function positionOf(at: number, total: number) {
+  const angle = -Math.PI / 2 + (2 * Math.PI * at) / total;
+  const radius = total === 1 ? 0 : RADIUS;
   return { x: WIDTH / 2 + 1.35 * radius * Math.cos(angle), y: HEIGHT / 2 + 4 + radius * Math.sin(angle) };
 }
 
-/** The nodes, and how they follow the leader. */
-export function Picture({ status }: { readonly status: ClusterStatusResponse }) {
+/** The nodes, with a line from the leader to each follower. */
+export function Diagram({ status }: { readonly status: ClusterStatusResponse }) {
   const { leaderId, term } = status;
   const members = [...status.members].sort((a, b) => (a.id < b.id ? -1 : 1));
   const nodes = members.map((member, at) => {
-    return { member, condition: conditionOf(member, leaderId !== null), ...placeOf(at, members.length) };
+    return { member, condition: conditionOf(member, leaderId !== null), ...positionOf(at, members.length) };
   });
   const leader = nodes.find(({ member }) => member.id === leaderId);
   return (
     <svg
-      class={`picture ${leaderId === null ? 'electing' : ''}`}
+      class={`diagram ${leaderId === null ? 'electing' : ''}`}
       viewBox={`0 0 ${WIDTH} ${HEIGHT}`}
       role="img"
       aria-label={`${members.length} nodes, ${leaderId === null ? 'no leader' : `${leaderId} leads`}`}
@@ -35,7 +35,7 @@ export function Picture({ status }: { readonly status: ClusterStatusResponse }) 
           return id !== leaderId && <line key={id} class={`link ${condition}`} {...ends} />;
         })}
       {nodes.map((node) => (
-        <NodeMark key={node.member.id} {...node} />
+        <NodeCircle key={node.member.id} {...node} />
       ))}
       {leaderId === null && (
         <text class="election" x={WIDTH / 2} y={HEIGHT / 2 + 8}>
@@ -46,14 +46,14 @@ export function Picture({ status }: { readonly status: ClusterStatusResponse }) 
   );
 }
 
-interface MarkProps extends ReturnType<typeof placeOf> {
+interface NodeProps extends ReturnType<typeof positionOf> {
   readonly member: MemberStatus;
   readonly condition: Condition;
 }
 
-function NodeMark({ member, condition, x, y }: MarkProps) {
+function NodeCircle({ member, condition, x, y }: NodeProps) {
   const lag = member.lagEntries ?? 0;
-  const note = condition === 'lags' ? `${count(lag)} entries behind` : CONDITION_TEXT[condition];
+  const note = condition === 'lagging' ? `${count(lag)} entries behind` : CONDITION_TEXT[condition];
   return (
     <a href="#/members" class={`node ${condition} ${member.voter ? '' : 'learner'}`}>
       <title>{`${member.id} (${member.http}): ${note}`}</title>

@@ -1,4 +1,4 @@
-/** Elements that several pages have. */
+/** Components that are shared by several pages. */
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
@@ -14,12 +14,12 @@ export function Alert({ error }: { readonly error: ApiError | undefined }) {
   );
 }
 
-/** The error of a repeated request. The top of the page says if the node does not answer. */
+/** The error of a polled request. An unreachable node is already reported at the top. */
 export function PolledAlert({ error }: { readonly error: ApiError | undefined }) {
   return <Alert error={error?.code === 'unreachable' ? undefined : error} />;
 }
 
-/** What became of the last action. */
+/** The result of the last action. */
 export function Outcome({ action }: { readonly action: Action }) {
   if (action.error) return <Alert error={action.error} />;
   return <p role="status">{action.isBusy ? 'Working …' : action.message}</p>;
@@ -28,7 +28,7 @@ export function Outcome({ action }: { readonly action: Action }) {
 interface ActionButtonProps extends Omit<JSX.IntrinsicElements['button'], 'action'> {
   readonly action: Action;
   readonly work: () => Promise<string>;
-  /** Asked before, if there is one. */
+  /** If given, the user has to confirm it first. */
   readonly question?: string;
 }
 
@@ -39,7 +39,7 @@ export function ActionButton({ action, work, question, ...button }: ActionButton
   return <button type="button" disabled={action.isBusy} onClick={start} {...button} />;
 }
 
-/** When a key expires, as of the answer that had this revision. */
+/** When a key expires, computed once per revision. */
 export function Expiry({ ttlMs, revision }: { readonly ttlMs: number; readonly revision: string }) {
   const time = useMemo(() => new Date(Date.now() + ttlMs), [revision]);
   return <time dateTime={time.toISOString()}>expires {time.toLocaleString('en-GB')}</time>;
