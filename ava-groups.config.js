@@ -4,25 +4,26 @@
  */
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import path from 'node:path';
-import plain from './ava.config.js';
+import base from './ava.config.js';
 import { GROUPS, writeGroup } from './scripts/checks/test-groups.mjs';
 
-/** Not the compiled ones, among which may be some whose source is gone. */
+/** The sources are listed, since `dist/` may contain tests that were deleted. */
 const TESTS = path.join(import.meta.dirname, 'test');
 
 const FOLDERS =
   /^(api|bench|cli|client|configs|console|gateway|kv|linearizability|manager|membership|persistence|raft|scripts|server|simulation|snapshot|testing)\/.*\.test\.ts$/;
-/** They take long, or measure their process. */
+/** These are slow, or measure their own process. */
 const ALONE =
   /\/(commands|consensus|console|first-seeds|harness|heap|main|more-commands|more-seeds|separate-clusters|turns)\.test\.ts$/;
 /** Folders with fewer files share a process with the next one. */
 const FILES_MIN = 25;
-/** They run nodes, whose processes the next test uses again (`test/integration/node-host.ts`). */
+/** These start nodes, whose processes the next test reuses (`test/integration/node-host.ts`). */
 const WITH_NODES = /^(fuzz|integration|soak|sweep)\/.*\.test\.ts$/;
 const GROUPS_WITH_NODES = 3;
 
-/** Ava wants all tests of a process declared in one turn. */
-const awaitsFirst = (file) => /^(const .* = \(?)?await /m.test(readFileSync(path.join(TESTS, file), 'utf8'));
+/** Such files can't be grouped: ava needs all tests of a process declared in one tick. */
+const hasTopLevelAwait = (file) =>
+  /^(const .* = \(?)?await /m.test(readFileSync(path.join(TESTS, file), 'utf8'));
 
 const folders = {};
 const withNodes = [];
@@ -30,7 +31,7 @@ for (const found of readdirSync(TESTS, { recursive: true }).sort()) {
   const file = found.replaceAll('\\', '/');
   const compiled = file.replace(/ts$/, 'js');
   if (WITH_NODES.test(file)) withNodes.push(compiled);
-  if (!FOLDERS.test(file) || ALONE.test(file) || awaitsFirst(file)) continue;
+  if (!FOLDERS.test(file) || ALONE.test(file) || hasTopLevelAwait(file)) continue;
   // `server/http/x.test.ts` belongs to `server-http`, `kv/x.test.ts` to `kv`.
   const name = file.split('/').slice(0, -1).slice(0, 2).join('-');
   (folders[name] ??= []).push(compiled);
@@ -39,9 +40,9 @@ for (const found of readdirSync(TESTS, { recursive: true }).sort()) {
 rmSync(GROUPS, { recursive: true, force: true });
 let names = [];
 let files = [];
-for (const [name, those] of Object.entries(folders)) {
+for (const [name, folderFiles] of Object.entries(folders)) {
   names.push(name);
-  files.push(...those);
+  files.push(...folderFiles);
   if (files.length < FILES_MIN && name !== Object.keys(folders).at(-1)) continue;
   writeGroup(names.join('+'), files);
   [names, files] = [[], []];
@@ -54,8 +55,8 @@ for (let group = 0; group < GROUPS_WITH_NODES; group += 1)
 
 const grouped = [...Object.values(folders).flat(), ...withNodes];
 export default {
-  ...plain,
+  ...base,
   // One more than for single files, since a group also waits for its only running test.
   concurrency: 4,
-  files: ['dist/test-groups/*.test.js', ...plain.files, ...grouped.map((file) => `!dist/test/${file}`)],
+  files: ['dist/test-groups/*.test.js', ...base.files, ...grouped.map((file) => `!dist/test/${file}`)],
 };

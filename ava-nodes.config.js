@@ -1,5 +1,5 @@
-/** For `scripts/checks/test-nodes.mjs`: the tests of what depends on the release of Node.js. */
-import plain from './ava.config.js';
+/** For `scripts/checks/test-nodes.mjs`: the tests that depend on the Node.js release. */
+import base from './ava.config.js';
 import { writeGroup } from './scripts/checks/test-groups.mjs';
 
 writeGroup('nodes/all', [
@@ -11,4 +11,4 @@ writeGroup('nodes/all', [
   'client/modules.test.js',
 ]);
 
-export default { ...plain, files: ['dist/test-groups/nodes/*.test.js'] };
+export default { ...base, files: ['dist/test-groups/nodes/*.test.js'] };

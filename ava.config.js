@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { statSync } from 'node:fs';
 import path from 'node:path';
 
-// The tests start the bundled programs; after `tsc` alone, those are behind.
+// The tests start the bundled programs; after `tsc` alone, those are outdated.
 const changedMs = (file) => statSync(new URL(file, import.meta.url), { throwIfNoEntry: false })?.mtimeMs ?? 0;
 if (changedMs('dist/bundle/LICENSES.txt') < changedMs('dist/.tsbuildinfo')) {
   execFileSync(process.execPath, ['scripts/bundle.mjs'], { cwd: import.meta.dirname, stdio: 'inherit' });
@@ -16,7 +16,7 @@ const byName = (a, b) => (path.basename(a) < path.basename(b) ? -1 : 1);
 
 export default {
   files: ['dist/test/**/*.test.js'],
-  // The binding of rocksdb loads once a process only: a thread a file would be one too many.
+  // The rocksdb binding can only be loaded once per process, which rules out a thread per file.
   workerThreads: false,
   timeout: '2m',
   // Most code of a test runs too seldom to be worth optimizing, which Node.js 20 does early.

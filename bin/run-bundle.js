@@ -1,7 +1,7 @@
 import './node-version.js';
 import { existsSync } from 'node:fs';
 
-/** Loads a program of the build. A clone that is not built gets one line, not a stack trace. */
+/** Loads a bundled program. Without a build, it prints one line instead of a stack trace. */
 export async function runBundle(name) {
   const file = new URL(`../dist/bundle/${name}.js`, import.meta.url);
   if (!existsSync(file)) {

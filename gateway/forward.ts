@@ -1,4 +1,4 @@
-/** Forwards a request to the leader, and repeats it on other nodes while that is safe. */
+/** Forwards a request to the leader, and retries it on other nodes while that is safe. */
 
 import type { OutgoingHttpHeaders } from 'node:http';
 import { type ErrorCode, type Outcome, PROBLEM_TYPE } from '../api/errors.js';
@@ -9,11 +9,11 @@ import { interpret, type Failure } from '../client/transport/response.js';
 import { Sessions } from '../client/calls/session.js';
 import type { Exchange } from '../client/transport/transport.js';
 import { sleep } from '../client/transport/signals.js';
-import { numbersOf } from './numbers.js';
+import { createSequenceNumbers } from './sequence-numbers.js';
 import type { RequestKind } from './request-kind.js';
 import type { Streaming, Upstream } from './upstream.js';
 
-export interface Forwarding {
+export interface ForwardRequest {
   readonly method: string;
   /** Including the query. */
   readonly path: string;
@@ -25,32 +25,32 @@ export interface Forwarding {
   readonly signal: AbortSignal;
 }
 
-type Answered = Extract<Exchange, { readonly kind: 'response' }>;
+type NodeResponse = Extract<Exchange, { readonly kind: 'response' }>;
 
-/** The answer for the client. */
+/** The response for the client. */
 export type Reply =
-  | Answered
+  | NodeResponse
   | Streaming
   | { readonly kind: 'problem'; readonly code: ErrorCode; readonly detail: string };
 
-export type Forward = (forwarding: Forwarding) => Promise<Reply>;
+export type Forward = (request: ForwardRequest) => Promise<Reply>;
 
 export function problem(code: ErrorCode, detail: string): Reply {
   return { kind: 'problem', code, detail };
 }
 
-/** These concern the session of a write, not the node. */
+/** Errors that are about the session of a write, not about the node. */
 const SESSION_CODES: ReadonlySet<string> = new Set(['session-expired', 'session-conflict']);
 const now = (): number => performance.now();
 
-/** @param onRetry called when an attempt on this node has failed, and the request is repeated */
+/** @param onRetry called when an attempt on this node has failed and the request will be retried */
 export function createForwarder(
   channel: Channel,
   upstream: Upstream,
   onRetry: (origin: string, code: string) => void,
 ): Forward {
   const { nodes, retry } = channel;
-  const nextNumber = numbersOf(new Sessions(channel));
+  const nextNumber = createSequenceNumbers(new Sessions(channel));
   return async ({ kind, signal, timeoutMs, headers, ...request }) => {
     const startMs = now();
     const endMs = startMs + timeoutMs;
@@ -63,20 +63,20 @@ export function createForwarder(
       for (;;) {
         const origin = nodes.pick(state.nodeRequest());
         const remainingMs = Math.max(1, endMs - now());
-        const exchange = await upstream.ask({
+        const exchange = await upstream.send({
           ...{ ...request, url: origin, signal, isStream: kind.isStream, remainingMs },
           headers: sequence === undefined ? headers : { ...headers, [HEADERS.session]: sequence.header() },
           phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
-          // A request that can't be retried may wait for its answer until the end.
+          // A request that can't be retried may wait for its response until the deadline.
           answerMs: kind.isStream || (kind.isWrite && sequence === undefined) ? remainingMs : undefined,
         });
         if (exchange.kind === 'streaming') return exchange;
         const result = interpret(origin, [], exchange);
-        const isFine = exchange.kind === 'response' && exchange.status < 400 && exchange.status !== 307;
-        const failure = isFine || !('failure' in result) ? undefined : result.failure;
+        const isSuccess = exchange.kind === 'response' && exchange.status < 400 && exchange.status !== 307;
+        const failure = isSuccess || !('failure' in result) ? undefined : result.failure;
         if (signal.aborted) return problem('timeout', 'the client has disconnected');
         recordOutcome(nodes, origin, result, failure);
-        if (failure === undefined) return exchange as Answered;
+        if (failure === undefined) return exchange as NodeResponse;
         state.failed(failure);
         let resumeMs: number | undefined;
         if (sequence !== undefined && SESSION_CODES.has(failure.code)) {
@@ -85,7 +85,7 @@ export function createForwarder(
           resumeMs = state.nextSessionMs(failure);
           const next = resumeMs === undefined ? undefined : await nextNumber(kind, endMs, signal);
           sequence = next === undefined || 'failure' in next ? undefined : next;
-          // Without a number, the nodes could not recognise the earlier attempts.
+          // Without a sequence number, the nodes could not deduplicate a retry.
           if (sequence === undefined) return finalReply(exchange, failure, state);
         } else resumeMs = state.nextAttemptMs(nodes, { origin, failure });
         if (resumeMs === undefined || resumeMs >= endMs) return finalReply(exchange, failure, state);
@@ -99,8 +99,8 @@ export function createForwarder(
 }
 
 /**
- * The answer after a final failure: that of the node, with the outcome of earlier attempts taken
- * into account.
+ * The reply once no retry is left: the node's response, with the outcome `unknown` if an earlier
+ * attempt may have been applied.
  */
 function finalReply(exchange: Exchange, failure: Failure, state: RetryState): Reply {
   const { message, outcome } = state.toError(failure);
@@ -108,9 +108,9 @@ function finalReply(exchange: Exchange, failure: Failure, state: RetryState): Re
     return problem(outcome === 'unknown' ? 'timeout' : 'no-leader', message);
   const isProblem = exchange.headers['content-type']?.startsWith(PROBLEM_TYPE) === true;
   if (outcome !== 'unknown' || !isProblem) return exchange;
-  const said = JSON.parse(exchange.body.toString()) as object;
+  const body = JSON.parse(exchange.body.toString()) as object;
   return {
     ...exchange,
-    body: Buffer.from(JSON.stringify({ ...said, outcome: 'unknown' satisfies Outcome })),
+    body: Buffer.from(JSON.stringify({ ...body, outcome: 'unknown' satisfies Outcome })),
   };
 }

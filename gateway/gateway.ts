@@ -12,28 +12,28 @@ import { Nodes } from '../client/transport/nodes.js';
 import { MemberSearch } from '../client/transport/member-search.js';
 import { createTransport } from '../client/transport/transport.js';
 import { createForwarder } from './forward.js';
-import { createListener, type OwnRoutes } from './listener.js';
+import { createListener, type LocalRoutes } from './listener.js';
 import { createMetrics } from './metrics.js';
 import type { GatewaySettings } from './settings.js';
 import { createUpstream } from './upstream.js';
 
 export interface Gateway {
   readonly port: number;
-  /** Presents this certificate to new connections; without TLS, nothing happens. */
-  renew(tls: GatewaySettings['tls']): void;
+  /** Uses this certificate for new connections. Does nothing without TLS. */
+  setCertificate(tls: GatewaySettings['tls']): void;
   /** Lets pending requests finish for up to `graceMs`. */
   stop(graceMs: number): Promise<void>;
 }
 
 const CONNECTIONS_MAX = 20_000;
-const HEADERS_MS = 10_000;
+const HEADERS_TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_MS = 60_000;
 
 /** @throws ConfigError if the address is not available */
 export async function startGateway(
   settings: GatewaySettings,
   logger: Logger,
-  own?: OwnRoutes,
+  localRoutes?: LocalRoutes,
 ): Promise<Gateway> {
   const { client, listen, tls } = settings;
   const nodes = new Nodes(client.endpoints);
@@ -51,10 +51,10 @@ export async function startGateway(
     transport.destroy();
     upstream.destroy();
   };
-  const listener = createListener({ settings, forward, metrics, logger, own });
+  const listener = createListener({ settings, forward, metrics, logger, localRoutes });
   const options = {
-    requestTimeout: settings.timeoutMs + HEADERS_MS,
-    headersTimeout: HEADERS_MS,
+    requestTimeout: settings.timeoutMs + HEADERS_TIMEOUT_MS,
+    headersTimeout: HEADERS_TIMEOUT_MS,
     keepAliveTimeout: KEEP_ALIVE_MS,
   };
   const server =
@@ -69,7 +69,7 @@ export async function startGateway(
   }
   return {
     port: (server.address() as AddressInfo).port,
-    renew(next) {
+    setCertificate(next) {
       if (next !== undefined && server instanceof TlsServer) server.setSecureContext(next);
     },
     async stop(graceMs) {

@@ -1,4 +1,4 @@
-/** Answers the requests of clients: itself, or by forwarding them. */
+/** The gateway's request listener: it serves a few routes itself and forwards the rest. */
 
 import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
@@ -13,58 +13,58 @@ import { kindOf, type Target } from './request-kind.js';
 import type { GatewaySettings } from './settings.js';
 import { endToEnd } from './upstream.js';
 
-/** Answers a request without the nodes; undefined if the route is not its own. */
-export type OwnRoutes = (target: Target, request: IncomingMessage) => Promise<Reply | undefined>;
+/** Serves a request without forwarding it; resolves with undefined for other routes. */
+export type LocalRoutes = (target: Target, request: IncomingMessage) => Promise<Reply | undefined>;
 
-export interface ListenerOptions {
+interface ListenerOptions {
   readonly settings: Pick<GatewaySettings, 'timeoutMs' | 'bodyBytes'>;
   readonly forward: Forward;
   readonly metrics: GatewayMetrics;
   readonly logger: Logger;
-  readonly own: OwnRoutes | undefined;
+  readonly localRoutes: LocalRoutes | undefined;
 }
 
 /** Pending requests; further ones are answered `overloaded`. */
 const REQUESTS_MAX = 10_000;
 /** The bodies of all pending requests. */
-const HELD_BYTES_MAX = 256 * 1024 * 1024;
+const BUFFERED_BYTES_MAX = 256 * 1024 * 1024;
 /** Short, since probes have short timeouts. */
-const PROBE_MS = 2000;
+const PROBE_TIMEOUT_MS = 2000;
 const PROBES: ReadonlySet<string> = new Set([PATHS.readyz, PATHS.health]);
 /**
  * Up to this much of a refused body is read, so that a client that sends everything before it reads
  * gets the answer.
  */
-const DROPPED_BYTES_MAX = 32 * 1024 * 1024;
+const DISCARDED_BYTES_MAX = 32 * 1024 * 1024;
 
 export function createListener({
   settings: { timeoutMs, bodyBytes },
   forward,
   metrics,
   logger,
-  own,
+  localRoutes,
 }: ListenerOptions): RequestListener {
   const pending = { requests: 0, bytes: 0 };
 
-  /** @param hold counts bytes of the body; returns whether they may be held */
+  /** @param reserve accounts for bytes of the body; returns false if there is no space for them */
   async function replyTo(
     request: IncomingMessage,
     signal: AbortSignal,
-    hold: (bytes: number) => boolean,
+    reserve: (bytes: number) => boolean,
   ): Promise<Reply> {
     const { method = 'GET', url = '/', headers } = request;
-    const target = targetOf(url);
+    const target = parseTarget(url);
     if (target === undefined) return problem('bad-request', 'the target of the request is not a URL');
     const { pathname, path } = target;
     if (pathname === PATHS.livez) return textReply(200, 'application/json', '{"status":"alive"}');
     if (pathname === PATHS.metrics) return textReply(200, metrics.contentType, await metrics.text());
-    const known = await own?.(target, request);
-    if (known !== undefined) return known;
+    const localReply = await localRoutes?.(target, request);
+    if (localReply !== undefined) return localReply;
     if (pathname === PATHS.rpc)
       return problem('no-such-route', '/rpc is for nodes, which call each other directly');
     if (pending.requests > REQUESTS_MAX)
       return problem('overloaded', `this gateway has ${REQUESTS_MAX} pending requests`);
-    const body = await bodyOf(request, bodyBytes, hold);
+    const body = await readBody(request, bodyBytes, reserve);
     if (!Buffer.isBuffer(body)) return body;
     return forward({
       method,
@@ -72,45 +72,45 @@ export function createListener({
       headers: { ...endToEnd(headers), ...forwardedHeaders(request), 'content-length': body.length },
       body,
       kind: kindOf(method, target, headers),
-      timeoutMs: PROBES.has(pathname) ? PROBE_MS : timeoutMs,
+      timeoutMs: PROBES.has(pathname) ? PROBE_TIMEOUT_MS : timeoutMs,
       signal,
     });
   }
 
-  async function answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const gone = new AbortController();
-    response.once('close', () => gone.abort());
-    let heldBytes = 0;
+  async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const disconnected = new AbortController();
+    response.once('close', () => disconnected.abort());
+    let reservedBytes = 0;
     pending.requests += 1;
     try {
-      const reply = await replyTo(request, gone.signal, (bytes) => {
-        heldBytes += bytes;
+      const reply = await replyTo(request, disconnected.signal, (bytes) => {
+        reservedBytes += bytes;
         pending.bytes += bytes;
-        return pending.bytes <= Math.max(HELD_BYTES_MAX, bodyBytes);
+        return pending.bytes <= Math.max(BUFFERED_BYTES_MAX, bodyBytes);
       });
-      if (!gone.signal.aborted) await send(request, response, reply);
+      if (!disconnected.signal.aborted) await send(request, response, reply);
     } finally {
       pending.requests -= 1;
-      pending.bytes -= heldBytes;
+      pending.bytes -= reservedBytes;
     }
   }
 
   return (request, response) => {
     const end = metrics.begin(request.method ?? '');
     response.once('close', () => end(response.statusCode));
-    answer(request, response).catch((error: unknown) => {
-      // The connection to the client or to the node broke during the answer.
-      logger.debug({ err: error }, 'an answer was interrupted');
+    handle(request, response).catch((error: unknown) => {
+      // The connection to the client or to the node broke during the response.
+      logger.debug({ err: error }, 'a response was interrupted');
       response.destroy();
     });
   };
 }
 
 /**
- * Not parsed with `URL`, which would remove `.` and `..` from the keys in paths. Undefined if it is
- * not valid.
+ * Returns undefined for an invalid URL. Doesn't use `URL`, which would remove `.` and `..` from
+ * keys in the path.
  */
-function targetOf(url: string): Target | undefined {
+function parseTarget(url: string): Target | undefined {
   if (!url.startsWith('/') && !URL.canParse(url)) return undefined;
   const text = url.startsWith('/') ? url : url.replace(/^\w+:\/\/[^/?]*/, '');
   const path = text.startsWith('/') ? text : `/${text}`;
@@ -118,11 +118,11 @@ function targetOf(url: string): Target | undefined {
   return { path, pathname, searchParams: new URLSearchParams(path.slice(pathname.length)) };
 }
 
-/** The body, or why it is refused. */
-async function bodyOf(
+/** Resolves with the body, or with the reply that refuses it. */
+async function readBody(
   request: IncomingMessage,
   bytesMax: number,
-  hold: (bytes: number) => boolean,
+  reserve: (bytes: number) => boolean,
 ): Promise<Buffer | Reply> {
   const chunks: Buffer[] = [];
   let length = 0;
@@ -131,15 +131,15 @@ async function bodyOf(
     length += chunk.length;
     if (length > bytesMax)
       refusal ??= problem('too-large', `the body must not be longer than ${bytesMax} bytes`);
-    else if (!hold(chunk.length))
+    else if (!reserve(chunk.length))
       refusal ??= problem('overloaded', 'this gateway has too many large requests pending');
     if (refusal === undefined) chunks.push(chunk);
-    else if (length > bytesMax + DROPPED_BYTES_MAX) break;
+    else if (length > bytesMax + DISCARDED_BYTES_MAX) break;
   }
   return refusal ?? Buffer.concat(chunks);
 }
 
-/** The client's address and protocol for the nodes, as proxies report them. */
+/** Passes the client's address, protocol and host on to the node, as other proxies do. */
 function forwardedHeaders({ headers, socket }: IncomingMessage): Record<string, string> {
   const before = headers['x-forwarded-for'];
   const address = socket.remoteAddress ?? 'unknown';
@@ -160,11 +160,11 @@ export function textReply(status: number, type: string, text: string, headers = 
 
 async function send(request: IncomingMessage, response: ServerResponse, reply: Reply): Promise<void> {
   if (reply.kind === 'streaming') {
-    const { response: source, held } = reply;
+    const { response: source, received } = reply;
     response.writeHead(source.statusCode ?? 200, endToEnd(source.headers));
-    // The client of a watch learns at once that it has started.
+    // So that the client knows at once that its watch has started.
     response.flushHeaders();
-    for (const chunk of held) response.write(chunk);
+    for (const chunk of received) response.write(chunk);
     await pipeline(source, response);
     return;
   }

@@ -18,12 +18,12 @@ Sends each request to the leader, and retries it on other nodes while that is sa
 the nodes require tokens, set KV_TOKEN to one with the right to write, so that the gateway can retry writes.
 /livez and /metrics are about the gateway itself, /readyz is about the cluster.
 
-SIGHUP has a running gateway read --cert and --key again.
+SIGHUP reloads --cert and --key.
 
 Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration or usage, 70 a fault of this program (please report it).`;
 
 const GRACE_MS = 10_000;
-const TIMEOUT = { min: 100, max: 3_600_000 };
+const TIMEOUT_RANGE = { min: 100, max: 3_600_000 };
 
 function parseArguments(): GatewayOptions {
   return new Command('kv-gateway')
@@ -34,8 +34,8 @@ function parseArguments(): GatewayOptions {
     .option('--env-file <file>', 'file of environment variables, one NAME=value per line')
     .option(
       '--timeout <duration>',
-      'of one request, including retries; default: 10s',
-      durationOption('--timeout', TIMEOUT),
+      'time limit of a request, including retries; default: 10s',
+      durationOption('--timeout', TIMEOUT_RANGE),
     )
     .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https')
     .option('--cert <file>', 'certificate for this address, in PEM; enables https')
@@ -62,10 +62,10 @@ async function main(): Promise<void> {
   };
   stopOnSignals(stop, () => {
     try {
-      gateway.renew(gatewaySettings(options, process.env, process.cwd()).tls);
-      logger.info('the certificate is read again');
+      gateway.setCertificate(gatewaySettings(options, process.env, process.cwd()).tls);
+      logger.info('reloaded the certificate');
     } catch (error) {
-      logger.error({ err: error }, 'the certificate stays as it was');
+      logger.error({ err: error }, 'could not reload the certificate; keeping the old one');
     }
   });
 }

@@ -1,28 +1,28 @@
-/** The gateway's own metrics for Prometheus; the nodes have others. */
+/** The gateway's own Prometheus metrics. */
 
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 
 export type GatewayMetrics = ReturnType<typeof createMetrics>;
 
 const METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'POST', 'PUT', 'DELETE', 'PATCH', 'OPTIONS']);
-const SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+const BUCKETS_SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
 export function createMetrics() {
   const register = new Registry();
   const registers = [register];
-  const underWay = new Gauge({
+  const inFlight = new Gauge({
     name: 'quorumkv_gateway_requests_in_flight',
     help: 'Pending requests, including watches.',
     registers,
   });
-  const seconds = new Histogram({
+  const duration = new Histogram({
     name: 'quorumkv_gateway_request_duration_seconds',
     help: 'Time from the headers of a request to the end of its answer.',
     labelNames: ['method', 'status'],
-    buckets: SECONDS,
+    buckets: BUCKETS_SECONDS,
     registers,
   });
-  const repetitions = new Counter({
+  const retries = new Counter({
     name: 'quorumkv_gateway_retries_total',
     help: 'Failed attempts that were repeated, by node and error code.',
     labelNames: ['node', 'code'],
@@ -31,16 +31,16 @@ export function createMetrics() {
   return {
     contentType: register.contentType,
     text: () => register.metrics(),
-    /** The returned function is to be called with the status once the answer has been sent. */
+    /** Starts timing a request; call the returned function once the response has been sent. */
     begin(method: string): (status: number) => void {
       const startMs = performance.now();
-      underWay.inc();
+      inFlight.inc();
       return (status) => {
-        underWay.dec();
+        inFlight.dec();
         const labels = { method: METHODS.has(method) ? method : 'other', status: String(status) };
-        seconds.observe(labels, (performance.now() - startMs) / 1000);
+        duration.observe(labels, (performance.now() - startMs) / 1000);
       };
     },
-    onRetry: (node: string, code: string) => repetitions.inc({ node, code }),
+    onRetry: (node: string, code: string) => retries.inc({ node, code }),
   };
 }

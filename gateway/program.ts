@@ -1,4 +1,4 @@
-/** What the programs of this folder and of `manager/` have in common, beside their options. */
+/** Shared by `kv-gateway` and `kv-manager`: duration options, signals and exit codes. */
 
 import { constants } from 'node:os';
 import { CommanderError } from 'commander';
@@ -8,7 +8,7 @@ import { readDurationMs, type Range } from '../configs/checks/units.js';
 
 const EXIT = Object.freeze({ clean: 0, usage: 1, bug: 70 });
 
-/** Parses the value of an option; digits alone are milliseconds. */
+/** Parses the value of an option; a plain number is in milliseconds. */
 export function durationOption(option: string, range: Range): (text: string) => number {
   return (text) => {
     const reading = readDurationMs(/^\d+$/.test(text) ? Number(text) : text, 'ms', range);
@@ -36,7 +36,7 @@ export function stopOnSignals(
   process.on('SIGHUP', () => (hasLostTerminal() ? exit('SIGHUP') : reload()));
 }
 
-/** Reports an error of the start on standard error, and exits. */
+/** Prints a startup error to stderr and exits. */
 export function failWith(program: string, error: unknown): never {
   if (error instanceof CommanderError) process.exit(error.exitCode === 0 ? EXIT.clean : EXIT.usage);
   const isUsage =

@@ -1,4 +1,4 @@
-/** Classifies requests: which node they are for, and whether they may be repeated. */
+/** Classifies requests: which node they are for, and whether they may be retried. */
 
 import { PATHS } from '../api/paths.js';
 import { HEADERS } from '../api/types.js';
@@ -13,23 +13,28 @@ export interface Target {
 }
 
 export interface RequestKind extends Pick<Operation<unknown>, 'isWrite' | 'isUnguarded' | 'route'> {
-  /** A write that can have a number in a session, and has none yet. */
+  /** A write that supports sessions, and came without one. */
   readonly takesSession: boolean;
-  /** A watch, a stream of events or a backup: the answer may take any time, and have any length. */
+  /** A watch, a stream of events or a backup: the response has no limit in time or size. */
   readonly isStream: boolean;
 }
 
-/** Writes on these paths and below `/kv/` can have a number (`KV-Session`). */
-const NUMBERED: ReadonlySet<string> = new Set([PATHS.set, PATHS.delete, PATHS.kv, PATHS.txn]);
-const STREAMS: ReadonlySet<string> = new Set([PATHS.watch, PATHS.snapshot]);
+/** Writes on these paths and below `/kv/` support sessions (`KV-Session`). */
+const SESSION_PATHS: ReadonlySet<string> = new Set([PATHS.set, PATHS.delete, PATHS.kv, PATHS.txn]);
+const STREAM_PATHS: ReadonlySet<string> = new Set([PATHS.watch, PATHS.snapshot]);
 /** Every node can answer these. */
-const OF_ANY_NODE: ReadonlySet<string> = new Set([PATHS.openapi, PATHS.readyz, PATHS.health, PATHS.status]);
+const ANY_NODE_PATHS: ReadonlySet<string> = new Set([
+  PATHS.openapi,
+  PATHS.readyz,
+  PATHS.health,
+  PATHS.status,
+]);
 
 /**
- * Whether a node has to check the conditions of a write before it proposes it. Such a write can't
- * have a number.
+ * Whether a node has to evaluate the preconditions of a write before it proposes it. Such a write
+ * can't use a session.
  */
-function needsCheckFirst(headers: Readonly<Record<string, unknown>>): boolean {
+function needsReadFirst(headers: Readonly<Record<string, unknown>>): boolean {
   const { 'if-match': ifMatch = '*', 'if-none-match': ifNoneMatch = '*' } = headers;
   return String(ifMatch).includes(',') || String(ifNoneMatch).trim() !== '*';
 }
@@ -41,17 +46,17 @@ export function kindOf(
 ): RequestKind {
   if (['GET', 'HEAD', 'OPTIONS'].includes(method)) {
     const isEvents = pathname === PATHS.events && String(headers['accept']).includes('text/event-stream');
-    const isStream = isEvents || STREAMS.has(pathname);
+    const isStream = isEvents || STREAM_PATHS.has(pathname);
     const isStale = searchParams.get('consistency') === 'stale';
-    const isOfAnyNode = isStream || isStale || OF_ANY_NODE.has(pathname) || method === 'OPTIONS';
-    const route = isOfAnyNode ? 'any' : 'leader';
+    const isForAnyNode = isStream || isStale || ANY_NODE_PATHS.has(pathname) || method === 'OPTIONS';
+    const route = isForAnyNode ? 'any' : 'leader';
     return { isWrite: false, route, takesSession: false, isStream: isStream && method === 'GET' };
   }
-  const others = { route: 'leader', isStream: false } as const;
-  // Not a write: if it is opened twice, the extra session expires.
-  if (pathname === PATHS.sessions) return { ...others, isWrite: false, takesSession: false };
-  const isNumbered = headers[HEADERS.session.toLowerCase()] !== undefined;
-  const canBeNumbered = NUMBERED.has(pathname) || pathname.startsWith(`${PATHS.kv}/`);
-  const takesSession = !isNumbered && canBeNumbered && !needsCheckFirst(headers);
-  return { ...others, isWrite: true, takesSession, isUnguarded: !isNumbered && !takesSession };
+  const common = { route: 'leader', isStream: false } as const;
+  // Safe to retry like a read: if a session is opened twice, the extra one expires.
+  if (pathname === PATHS.sessions) return { ...common, isWrite: false, takesSession: false };
+  const hasSession = headers[HEADERS.session.toLowerCase()] !== undefined;
+  const supportsSession = SESSION_PATHS.has(pathname) || pathname.startsWith(`${PATHS.kv}/`);
+  const takesSession = !hasSession && supportsSession && !needsReadFirst(headers);
+  return { ...common, isWrite: true, takesSession, isUnguarded: !hasSession && !takesSession };
 }

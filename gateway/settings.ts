@@ -33,9 +33,9 @@ export interface GatewaySettings {
 }
 
 const DEFAULT_LISTEN = '127.0.0.1:8000';
-const DOT_ENV_NAMES = ['GATEWAY_ADDR'];
+const DOT_ENV_VARIABLES = ['GATEWAY_ADDR'];
 
-function fileOf(path: string | undefined, option: string): Buffer | undefined {
+function readPemOption(path: string | undefined, option: string): Buffer | undefined {
   if (path === undefined) return undefined;
   try {
     return option === '--ca' ? readAuthorities(path) : readPem(path);
@@ -45,8 +45,7 @@ function fileOf(path: string | undefined, option: string): Buffer | undefined {
   }
 }
 
-/** Whether the endpoint is the gateway's own address. */
-function isItself(listen: Address, endpoint: string): boolean {
+function isOwnAddress(listen: Address, endpoint: string): boolean {
   const url = new URL(endpoint);
   const names = [
     listen.host,
@@ -62,8 +61,8 @@ export function gatewaySettings(
   env: NodeJS.ProcessEnv,
   directory: string,
 ): GatewaySettings {
-  const isDescribed = options.config !== undefined || options.endpoints !== undefined;
-  const envFile = options.envFile ?? (isDescribed ? undefined : findDotEnv(directory, DOT_ENV_NAMES));
+  const hasNodeOptions = options.config !== undefined || options.endpoints !== undefined;
+  const envFile = options.envFile ?? (hasNodeOptions ? undefined : findDotEnv(directory, DOT_ENV_VARIABLES));
   const { variables, notes, origins } = withEnvFile(env, envFile);
   const config = loadConfig(options.config, variables, {}, { origins, withoutId: true });
   const address = lookUp(variables, 'GATEWAY_ADDR');
@@ -75,27 +74,28 @@ export function gatewaySettings(
   }
   const listen = reading.value;
   const endpoints = options.endpoints ?? lookUp(variables, 'KV_ENDPOINTS')?.text;
-  const ca = fileOf(options.ca ?? (config.tls.caFile || undefined), '--ca');
+  const ca = readPemOption(options.ca ?? (config.tls.caFile || undefined), '--ca');
   const { peers, peerUrls } = config.cluster;
-  const named = endpoints === undefined ? [...peers.map(({ http }) => http), ...peerUrls] : items(endpoints);
-  if (named.length === 0)
+  const addresses =
+    endpoints === undefined ? [...peers.map(({ http }) => http), ...peerUrls] : items(endpoints);
+  if (addresses.length === 0)
     throw new ConfigError([
       'no node is given; use --endpoints host:port,host:port, or --config with the configuration file of the cluster',
     ]);
   const token = lookUp(variables, 'KV_TOKEN')?.text;
   const isTls = ca !== undefined || config.tls.certFile !== '';
   const client = settingsOf({
-    endpoints: isTls ? named.map((endpoint) => endpoint.replace(/^(?!\w+:\/\/)/, 'https://')) : named,
+    endpoints: isTls ? addresses.map((endpoint) => endpoint.replace(/^(?!\w+:\/\/)/, 'https://')) : addresses,
     ...(token !== undefined && { auth: { token } }),
     ...(ca !== undefined && { tls: { ca } }),
   });
-  const own = client.endpoints.find((endpoint) => isItself(listen, endpoint));
+  const own = client.endpoints.find((endpoint) => isOwnAddress(listen, endpoint));
   if (own !== undefined)
     throw new ConfigError([
       `${formatAddress(listen)} is the address of a node (${own}); give the gateway one of its own with --listen or GATEWAY_ADDR`,
     ]);
-  const cert = fileOf(options.cert, '--cert');
-  const key = fileOf(options.key, '--key');
+  const cert = readPemOption(options.cert, '--cert');
+  const key = readPemOption(options.key, '--key');
   if ((cert === undefined) !== (key === undefined))
     throw new ConfigError(['--cert and --key need each other; give both, or none']);
   return {

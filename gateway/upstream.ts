@@ -1,6 +1,6 @@
 /**
- * Sends one request to one node. Short answers are returned as a whole, so that the request can be
- * repeated if the connection breaks; longer ones are streamed.
+ * Sends one request to one node. Small responses are buffered, so that the request can be retried
+ * if the connection breaks; larger ones are streamed.
  */
 
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
@@ -16,24 +16,23 @@ import {
 } from '../client/transport/http.js';
 import type { Exchange } from '../client/transport/transport.js';
 
-/** Answers up to this size are returned as a whole. */
-const HELD_BYTES_MAX = 256 * 1024;
+const BUFFERED_BYTES_MAX = 256 * 1024;
 /** Connections per node. */
 const CONNECTIONS_MAX = 256;
 /** Watches and backups per node. */
 const STREAMS_MAX = 4096;
 
-export interface UpstreamRequest extends Message, Limits {
-  /** Its answer may be endless: a successful one is streamed from its head on. */
+interface UpstreamRequest extends Message, Limits {
+  /** The response may be endless, so a successful one is streamed as soon as its headers arrive. */
   readonly isStream: boolean;
 }
 
-/** An answer that has not ended yet. */
+/** A response that has not ended yet. */
 export interface Streaming {
   readonly kind: 'streaming';
   readonly response: IncomingMessage;
   /** The part of the body that has been received already. */
-  readonly held: readonly Buffer[];
+  readonly received: readonly Buffer[];
 }
 
 export type Upstream = ReturnType<typeof createUpstream>;
@@ -43,26 +42,26 @@ export function createUpstream(ca: Buffer | undefined) {
   const agents = agentsOf({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: IDLE_MS_MAX }, tls);
   const streamAgents = agentsOf({ maxSockets: STREAMS_MAX }, tls);
   return {
-    ask: (request: UpstreamRequest) => ask(request, request.isStream ? streamAgents : agents),
+    send: (request: UpstreamRequest) => attempt(request, request.isStream ? streamAgents : agents),
     destroy: () => closeAll(agents, streamAgents),
   };
 }
 
-async function ask(request: UpstreamRequest, agents: Agents): Promise<Exchange | Streaming> {
+async function attempt(request: UpstreamRequest, agents: Agents): Promise<Exchange | Streaming> {
   const timeouts = new Timeouts(request);
   try {
     const response = await send(agents, request, timeouts);
     const { statusCode: status = 0, headers } = response;
-    const held: Buffer[] = [];
-    const streaming = { kind: 'streaming', response, held } as const;
+    const received: Buffer[] = [];
+    const streaming = { kind: 'streaming', response, received } as const;
     if (request.isStream && status === 200) return streaming;
     let length = 0;
     for await (const chunk of response.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-      held.push(chunk);
+      received.push(chunk);
       length += chunk.length;
-      if (length > HELD_BYTES_MAX) return streaming;
+      if (length > BUFFERED_BYTES_MAX) return streaming;
     }
-    return { kind: 'response', status, headers, body: Buffer.concat(held) };
+    return { kind: 'response', status, headers, body: Buffer.concat(received) };
   } catch (error) {
     return timeouts.failure(error);
   } finally {
@@ -78,8 +77,8 @@ const HOP_BY_HOP: ReadonlySet<string> = new Set([
 
 /** The headers to forward. */
 export function endToEnd(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
-  const named = (headers.connection ?? '').toLowerCase().split(/\s*,\s*/);
+  const listed = (headers.connection ?? '').toLowerCase().split(/\s*,\s*/);
   return Object.fromEntries(
-    Object.entries(headers).filter(([name]) => !HOP_BY_HOP.has(name) && !named.includes(name)),
+    Object.entries(headers).filter(([name]) => !HOP_BY_HOP.has(name) && !listed.includes(name)),
   );
 }

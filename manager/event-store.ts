@@ -1,4 +1,4 @@
-/** The events of all nodes in one SQLite file, and without heartbeats in a text file per day. */
+/** Stores the events of all nodes in SQLite, and all but heartbeats also in a file per day. */
 
 import { rmdirSync, statSync } from 'node:fs';
 import { appendFile, mkdir, readdir, rm } from 'node:fs/promises';
@@ -63,12 +63,12 @@ export function recordOf(event: ClusterEvent): EventRecord {
   };
 }
 
-export interface StoredQuery {
-  /** The number of latest events. */
+export interface EventQuery {
+  /** Only this many of the latest events are returned. */
   readonly limit: number;
   readonly type: string | undefined;
   readonly heartbeats: boolean;
-  /** False: no calls between nodes. */
+  /** Whether to include calls between nodes. */
   readonly calls: boolean;
   /** RFC 3339; may be empty. */
   readonly since: string;
@@ -97,19 +97,19 @@ export class EventStore {
   static async open(file: string, directory: string): Promise<EventStore> {
     for (const folder of [path.dirname(path.resolve(file)), directory])
       await mkdir(folder, { recursive: true });
-    await freeLock(file);
+    await waitForLock(file);
     return new EventStore(file, directory);
   }
 
-  /** The id of the last event that was stored for a node; undefined: none. */
+  /** The id of the last event that was stored for a node, if any. */
   lastIdOf(node: string): string | undefined {
     const row = this.#database.get('SELECT LastId FROM cursors WHERE Node = ?', [node]);
     return row === null ? undefined : textOf(row['LastId']);
   }
 
   /**
-   * Stores the events of one node, in order, and the id of the last one, in one transaction. Those
-   * that are new are written to the files, too.
+   * Stores a node's events and the id of the last one in one transaction. New events are also
+   * appended to the daily files.
    */
   async add(node: string, events: readonly ClusterEvent[]): Promise<void> {
     const last = events.at(-1);
@@ -141,7 +141,7 @@ export class EventStore {
   }
 
   /** The matching events, oldest first. */
-  find({ limit, type, heartbeats, calls, since }: StoredQuery): readonly ClusterEvent[] {
+  find({ limit, type, heartbeats, calls, since }: EventQuery): readonly ClusterEvent[] {
     const conditions = [
       'Timestamp >= ?',
       ...(type === undefined ? [] : ['Type = ?']),
@@ -153,11 +153,6 @@ export class EventStore {
       [since, ...(type === undefined ? [] : [type]), limit],
     );
     return rows.map((row) => JSON.parse(textOf(row['Event'])) as ClusterEvent).reverse();
-  }
-
-  /** The matching events in the format of the table. */
-  records(query: StoredQuery): readonly EventRecord[] {
-    return this.find(query).map(recordOf);
   }
 
   /** Statistics without heartbeats. */
@@ -194,7 +189,7 @@ export class EventStore {
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 
 /** Waits until the lock is released, and removes a stale one. */
-async function freeLock(file: string): Promise<void> {
+async function waitForLock(file: string): Promise<void> {
   const lock = `${file}.lock`;
   for (;;) {
     const stats = statSync(lock, { throwIfNoEntry: false });

@@ -1,4 +1,4 @@
-/** The latest lines of the manager's own log, for its prompt, where they are not printed. */
+/** Keeps the latest lines of the manager's log, which isn't printed while the prompt is open. */
 
 import type { LogResponse } from '../api/observability.js';
 

@@ -24,8 +24,8 @@ to one with the right to read.
 Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration or usage, 70 a fault of this program (please report it).`;
 
 const GRACE_MS = 5_000;
-const KEPT_MS = 30 * 24 * 3_600_000;
-const KEPT = { min: 60_000, max: 3_650 * 24 * 3_600_000 };
+const RETENTION_MS = 30 * 24 * 3_600_000;
+const RETENTION_RANGE = { min: 60_000, max: 3_650 * 24 * 3_600_000 };
 
 interface Options extends Pick<GatewayOptions, 'config' | 'endpoints' | 'listen' | 'ca'> {
   readonly db?: string;
@@ -44,7 +44,11 @@ function parseArguments(): Options {
     .option('-l, --listen <host:port>', 'address for clients and the console; default: manager.httpAddr')
     .option('--db <file>', 'SQLite file for events; default: manager.dbPath')
     .option('--output-dir <dir>', 'directory for files events_*.log; default: manager.outputDir')
-    .option('--keep <duration>', 'time to keep events; default: 30d', durationOption('--keep', KEPT))
+    .option(
+      '--keep <duration>',
+      'time to keep events; default: 30d',
+      durationOption('--keep', RETENTION_RANGE),
+    )
     .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https')
     .allowExcessArguments(false)
     .showHelpAfterError('(kv-manager --help shows the options)')
@@ -59,11 +63,11 @@ async function start(): Promise<void> {
   const { manager: section } = loadConfig(file, process.env, {}, { withoutId: true });
   const options = { listen: listen ?? section.httpAddr, config: file, endpoints, ca };
   const gateway = gatewaySettings(options, process.env, process.cwd());
-  const isPrompt = process.stdin.isTTY && process.stdout.isTTY;
+  const hasPrompt = process.stdin.isTTY && process.stdout.isTTY;
   const log = new LogTail();
   const logger = pino(
     { base: { program: 'kv-manager' } },
-    pino.multistream([{ stream: log }, ...(isPrompt ? [] : [{ stream: process.stdout }])]),
+    pino.multistream([{ stream: log }, ...(hasPrompt ? [] : [{ stream: process.stdout }])]),
   );
   const { KV_TOKEN: token } = process.env;
   const manager = await startManager(
@@ -72,7 +76,7 @@ async function start(): Promise<void> {
       token: token === '' ? undefined : token,
       dbPath: db ?? section.dbPath,
       outputDir: outputDir ?? section.outputDir,
-      keptMs: keep ?? KEPT_MS,
+      retentionMs: keep ?? RETENTION_MS,
     },
     logger,
     log,
@@ -82,11 +86,11 @@ async function start(): Promise<void> {
   stopOnSignals(() => manager.stop(GRACE_MS));
   // The prompt needs a host to connect to.
   const host = isEveryInterface(gateway.listen.host) ? '127.0.0.1' : gateway.listen.host;
-  if (isPrompt) converse(manager, formatAddress({ host, port: manager.port }));
+  if (hasPrompt) openPrompt(manager, formatAddress({ host, port: manager.port }));
 }
 
 /** Runs the prompt of `kv`, connected to the manager. */
-function converse(manager: Manager, address: string): void {
+function openPrompt(manager: Manager, address: string): void {
   const url = `http://${address}`;
   process.stdout.write(`The manager listens on ${url}; its console is ${url}/ui/\n`);
   const program = fileURLToPath(new URL('../../bin/kv.js', import.meta.url));

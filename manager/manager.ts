@@ -1,21 +1,15 @@
-/**
- * Creates a manager: it collects the events of all nodes, and answers requests about the cluster.
- */
+/** A manager is a gateway that also collects the events of all nodes, and serves them. */
 
 import type { Logger } from 'pino';
 import { startGateway } from '../gateway/gateway.js';
-import type { GatewaySettings } from '../gateway/settings.js';
 import { EventStore } from './event-store.js';
 import { LogTail } from './log-tail.js';
-import { NodeWatch } from './node-watch.js';
+import { type CollectorSettings, EventCollector } from './event-collector.js';
 import { managerRoutes } from './routes.js';
 
-export interface ManagerSettings {
-  readonly gateway: GatewaySettings;
-  readonly token: string | undefined;
+interface ManagerSettings extends CollectorSettings {
   readonly dbPath: string;
   readonly outputDir: string;
-  readonly keptMs: number;
 }
 
 export interface Manager {
@@ -32,13 +26,13 @@ export async function startManager(
   const { gateway, dbPath, outputDir } = settings;
   const store = await EventStore.open(dbPath, outputDir);
   try {
-    const watch = new NodeWatch(settings, store, logger);
-    const server = await startGateway(gateway, logger, managerRoutes({ watch, store, log }));
-    watch.start();
+    const collector = new EventCollector(settings, store, logger);
+    const server = await startGateway(gateway, logger, managerRoutes({ collector, store, log }));
+    collector.start();
     return {
       port: server.port,
       async stop(graceMs) {
-        await Promise.all([server.stop(graceMs), watch.stop()]);
+        await Promise.all([server.stop(graceMs), collector.stop()]);
         store.close();
       },
     };

@@ -1,46 +1,44 @@
-/** The routes that the manager answers itself; others, the console included, go to the nodes. */
+/** The routes that the manager serves itself. All others, even the console, are forwarded. */
 
 import { EVENTS_LIMIT, EVENTS_LIMIT_MAX } from '../api/limits.js';
 import { PATHS } from '../api/paths.js';
 import type { MemberStatus } from '../api/types.js';
 import type { Reply } from '../gateway/forward.js';
-import { type OwnRoutes, textReply } from '../gateway/listener.js';
-import type { EventStore, StoredQuery } from './event-store.js';
+import { type LocalRoutes, textReply } from '../gateway/listener.js';
+import { type EventQuery, type EventStore, recordOf } from './event-store.js';
 import type { LogTail } from './log-tail.js';
-import type { NodeWatch } from './node-watch.js';
+import type { EventCollector } from './event-collector.js';
 
-/**
- * Credentials that a node has accepted are not checked again for this time, a revocation included.
- */
-const ADMITTED_MS = 500;
-const ADMITTED_MAX = 1_000;
+/** How long accepted credentials are cached; a revocation takes effect that much later. */
+const AUTH_CACHE_MS = 500;
+const AUTH_CACHE_SIZE_MAX = 1_000;
 
 interface Sources {
-  readonly watch: NodeWatch;
+  readonly collector: EventCollector;
   readonly store: EventStore;
   readonly log: LogTail;
 }
 
-export function managerRoutes(sources: Sources): OwnRoutes {
-  const { watch } = sources;
-  const admitted = new Map<string, number>();
-  const isAdmitted = async (authorization = ''): Promise<boolean | undefined> => {
-    const untilMs = admitted.get(authorization);
+export function managerRoutes(sources: Sources): LocalRoutes {
+  const { collector } = sources;
+  const acceptedUntil = new Map<string, number>();
+  const isAuthorized = async (authorization = ''): Promise<boolean | undefined> => {
+    const untilMs = acceptedUntil.get(authorization);
     if (untilMs !== undefined && untilMs > Date.now()) return true;
-    const answer = await watch.admits(authorization === '' ? undefined : authorization);
-    // Events are needed most when all nodes are down, so their last answer is used.
-    if (answer === undefined) return untilMs === undefined ? undefined : true;
-    admitted.delete(authorization);
-    if (!answer) return false;
-    if (admitted.size >= ADMITTED_MAX) admitted.clear();
-    admitted.set(authorization, Date.now() + ADMITTED_MS);
+    const isAccepted = await collector.isAuthorized(authorization === '' ? undefined : authorization);
+    // Events are needed most when all nodes are down, so an expired cache entry counts then.
+    if (isAccepted === undefined) return untilMs === undefined ? undefined : true;
+    acceptedUntil.delete(authorization);
+    if (!isAccepted) return false;
+    if (acceptedUntil.size >= AUTH_CACHE_SIZE_MAX) acceptedUntil.clear();
+    acceptedUntil.set(authorization, Date.now() + AUTH_CACHE_MS);
     return true;
   };
   return async ({ pathname, searchParams }, request) => {
-    const answer = request.method === 'GET' ? answerOf(pathname, searchParams, sources) : undefined;
-    if (answer === undefined) return undefined;
-    const isAllowed = await isAdmitted(request.headers.authorization);
-    if (isAllowed === true) return json(...answer());
+    const handler = request.method === 'GET' ? findHandler(pathname, searchParams, sources) : undefined;
+    if (handler === undefined) return undefined;
+    const isAllowed = await isAuthorized(request.headers.authorization);
+    if (isAllowed === true) return json(...handler());
     if (isAllowed === undefined)
       return json(503, { code: 'unavailable', detail: 'no node is reachable to check the credentials' });
     const detail = 'the nodes refuse these credentials';
@@ -52,18 +50,18 @@ function json(status: number, body: object, headers = {}): Reply {
   return textReply(status, 'application/json', JSON.stringify(body), headers);
 }
 
-type Answer = () => readonly [status: number, body: object];
+type Handler = () => readonly [status: number, body: object];
 
-function answerOf(
+function findHandler(
   pathname: string,
   params: URLSearchParams,
-  { watch, store, log }: Sources,
-): Answer | undefined {
+  { collector, store, log }: Sources,
+): Handler | undefined {
   const members = (): readonly object[] =>
-    (watch.status?.members ?? []).map((member) => nodeOf(member, watch));
+    (collector.status?.members ?? []).map((member) => nodeOf(member, collector));
   if (pathname === PATHS.status)
     return () => {
-      const { status, isCurrent, warning } = watch;
+      const { status, isCurrent, warning } = collector;
       const leader = isCurrent ? (status?.leaderId ?? null) : null;
       const detail = warning ?? (isCurrent ? undefined : 'no node answers');
       return [isCurrent ? 200 : 503, { leader, term: status?.term ?? null, nodes: members(), detail }];
@@ -72,36 +70,45 @@ function answerOf(
   if (pathname.startsWith('/nodes/'))
     return () => {
       const id = pathname.slice('/nodes/'.length);
-      const found = watch.status?.members.find((member) => member.id === id);
+      const found = collector.status?.members.find((member) => member.id === id);
       return found === undefined
         ? [404, { code: 'no-such-node', detail: `${id} is not a member; GET /nodes lists them` }]
-        : [200, nodeOf(found, watch)];
+        : [200, nodeOf(found, collector)];
     };
-  const found = (body: (query: StoredQuery) => object): Answer => {
-    const query = queryOf(params);
+  const withQuery = (body: (query: EventQuery) => object): Handler => {
+    const query = parseQuery(params);
     const detail = `limit must be a number from 1 to ${EVENTS_LIMIT_MAX}, since a time: 2026-01-31T12:00:00Z`;
     return () => (query === undefined ? [400, { code: 'bad-request', detail }] : [200, body(query)]);
   };
-  if (pathname === PATHS.events) return found((query) => store.records(query));
+  if (pathname === PATHS.events) return withQuery((query) => store.find(query).map(recordOf));
   if (pathname === PATHS.clusterEvents)
-    return found((query) => ({
+    return withQuery((query) => ({
       events: store.find(query),
-      ...(watch.unreachable.length > 0 && { unreachable: watch.unreachable }),
-      ...(watch.warning !== undefined && { warning: watch.warning }),
+      ...(collector.unreachable.length > 0 && { unreachable: collector.unreachable }),
+      ...(collector.warning !== undefined && { warning: collector.warning }),
     }));
-  if (pathname === PATHS.log) return found(({ limit }) => ({ lines: log.last(limit) }));
+  if (pathname === PATHS.log) return withQuery(({ limit }) => ({ lines: log.last(limit) }));
   if (pathname === '/events/stats') return () => [200, store.stats()];
   return undefined;
 }
 
-function nodeOf(member: MemberStatus, watch: NodeWatch): object {
+function nodeOf(member: MemberStatus, collector: EventCollector): object {
   const { id, http, rpc, raft, role, voter, matchIndex, lagEntries, version } = member;
   const addresses = { httpAddr: http, rpcAddr: rpc, raftAddr: raft };
-  return { id, ...addresses, role, voter, matchIndex, lagEntries, version, answers: watch.answers(member) };
+  return {
+    id,
+    ...addresses,
+    role,
+    voter,
+    matchIndex,
+    lagEntries,
+    version,
+    answers: collector.isReachable(member),
+  };
 }
 
 /** Undefined if `limit` or `since` is not valid. */
-function queryOf(params: URLSearchParams): StoredQuery | undefined {
+function parseQuery(params: URLSearchParams): EventQuery | undefined {
   const limit = Number(params.get('limit') ?? EVENTS_LIMIT);
   if (!Number.isInteger(limit) || limit < 1 || limit > EVENTS_LIMIT_MAX) return undefined;
   const heartbeats = params.get('heartbeats');

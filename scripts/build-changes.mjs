@@ -1,6 +1,6 @@
 /**
- * npm runs this at each `npm install` and `npm pack`, and at the first `npx kv` in a clone, which
- * would otherwise build everything beside a running cluster.
+ * The `prepare` script, which npm runs at each `npm install` and `npm pack`, and at the first
+ * `npx kv` in a clone. It only builds after a change, since a cluster may be running from `dist/`.
  */
 import { ensureBuilt } from './prepare.mjs';
 

@@ -14,7 +14,7 @@ const BUNDLES = {
   kv: 'cli/main.ts',
   testing: 'testing/index.ts',
 };
-/** Only there if the user has installed it. */
+/** Optional: installed by the user. */
 const EXTERNAL = ['rocksdb'];
 /** Files that dependencies load from their own folder, here the bundle's, and their licenses. */
 const BINARIES = {
@@ -24,18 +24,18 @@ const BINARIES = {
   'node-sqlite3-wasm.wasm': 'node-sqlite3-wasm/dist/node-sqlite3-wasm.wasm',
 };
 const OUTPUT = path.join(ROOT, 'dist/bundle');
-/** Of koffi, which looks for it in `build/koffi`, and is only needed on Linux. */
+/** The binary of koffi, which loads it from `build/koffi`. Only needed on Linux. */
 const KOFFI = path.join(ROOT, `node_modules/@koromix/koffi-linux-${process.arch}/linux_${process.arch}`);
 
 /**
  * Reduces what Node.js parses and runs at each start by a sixth: V8 parses ASCII text faster, and
- * most of the media types that Koa brings are of vendors.
+ * most of the media types that Koa bundles are vendor-specific.
  */
 const fasterStart = {
   name: 'faster-start',
   generateBundle(_, files) {
     for (const file of Object.values(files))
-      if (file.type === 'chunk') file.code = file.code.replace(/[\u0080-\uffff]/g, escaped);
+      if (file.type === 'chunk') file.code = file.code.replace(/[\u0080-\uffff]/g, escapeUnicode);
   },
   transform: {
     filter: { id: /mime-db[\\/]db\.json$/ },
@@ -43,7 +43,7 @@ const fasterStart = {
   },
 };
 
-const escaped = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
+const escapeUnicode = (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`;
 
 function withoutVendors(types) {
   return Object.fromEntries(Object.entries(types).filter(([type]) => !/\/(vnd\.|x-|prs\.)/.test(type)));

@@ -6,7 +6,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { GetResponse, StatusResponse } from '../api/types.js';
 import type { ClusterNode } from '../bench/systems/cluster.js';
-import { expect, readFrom, rehearse, step } from './rehearsal.js';
+import { expect, readFrom, runScenario, step } from './scenario.js';
 
 const KEYS = 100;
 const CAUGHT_UP_MS_MAX = 30_000;
@@ -21,7 +21,7 @@ const valueOf = (key: string): string => `value of ${key}`;
  * every key.
  */
 async function catchUp(node: ClusterNode, leader: ClusterNode, keys: readonly string[]): Promise<number> {
-  const statusOf = (of: ClusterNode) => readFrom<StatusResponse>(of, '/status');
+  const statusOf = (target: ClusterNode) => readFrom<StatusResponse>(target, '/status');
   const { commitIndex } = await statusOf(leader);
   const deadlineMs = performance.now() + CAUGHT_UP_MS_MAX;
   for (let applied = 0; applied < commitIndex; applied = (await statusOf(node)).lastApplied) {
@@ -37,7 +37,7 @@ async function catchUp(node: ClusterNode, leader: ClusterNode, keys: readonly st
   return commitIndex;
 }
 
-await rehearse('The leader of a cluster of three is killed:', async ({ cluster, kv }) => {
+await runScenario('The leader of a cluster of three is killed:', async ({ cluster, kv }) => {
   const write = (keys: readonly string[]) => Promise.all(keys.map((key) => kv.set(key, valueOf(key))));
   const [before, after] = [keysOf('before'), keysOf('after')];
   await step(`write ${KEYS} keys`, () => write(before));
@@ -61,6 +61,6 @@ await rehearse('The leader of a cluster of three is killed:', async ({ cluster, 
   await step(
     `${old.id} has every key`,
     () => catchUp(old, leader, [...before, ...after]),
-    (index) => `level at index ${index}`,
+    (index) => `caught up to index ${index}`,
   );
 });

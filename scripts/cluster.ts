@@ -29,11 +29,11 @@ const READY_HINT_MS = 15_000;
 /** On a terminal, one Ctrl-C arrives twice: directly, and forwarded by npm. */
 const SAME_SIGNAL_MS = 500;
 
-/** Of the nodes, in the log. */
+/** For the prefixes of the nodes' log lines. */
 const COLOURS = ['cyan', 'magenta', 'blue', 'yellow', 'green'] as const;
 
 /** The environment of every node. */
-const NODE_ENV = Object.fromEntries(
+const SHARED_ENV = Object.fromEntries(
   Object.entries(process.env).filter(([name]) => !PER_NODE_VARIABLES.includes(name)),
 );
 
@@ -45,7 +45,7 @@ interface RunningNode {
 
 let stopping = false;
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
@@ -61,28 +61,28 @@ async function main(): Promise<void> {
   if (program.args.length === 0 && describesNode(process.env, process.cwd())) {
     if (data !== undefined || fresh === true)
       throw new Error('--data and --fresh are for nodes with a file; this one keeps its data in KV_DATA_DIR');
-    await runOne();
+    await runSingleNode();
     return;
   }
 
   const configs = files.map((file) => {
-    const config = loadConfig(file, NODE_ENV);
+    const config = loadConfig(file, SHARED_ENV);
     if (data === undefined) return config;
-    return loadConfig(file, NODE_ENV, { dataDir: path.join(data, config.raft.nodeID) });
+    return loadConfig(file, SHARED_ENV, { dataDir: path.join(data, config.raft.nodeID) });
   });
-  await refusePortsInUse(configs);
+  await checkPortsFree(configs);
   if (fresh === true) for (const { raft } of configs) rmSync(raft.dataDir, { recursive: true, force: true });
 
   const nodes = configs.map(start);
   stopOnSignals(nodes);
-  const allGone = Promise.all(nodes.map(watchExit));
-  await Promise.race([allGone, Promise.all(nodes.map(untilReady)).then(() => introduce(nodes))]);
-  await allGone;
+  const allExited = Promise.all(nodes.map(watchExit));
+  await Promise.race([allExited, Promise.all(nodes.map(waitUntilReady)).then(() => printOverview(nodes))]);
+  await allExited;
   if (!stopping) throw new Error('every node has ended');
 }
 
-/** Runs the node that the environment configures; it reads that itself. */
-async function runOne(): Promise<void> {
+/** Runs one node, which reads its configuration from the environment. */
+async function runSingleNode(): Promise<void> {
   const stdio = process.stdout.isTTY ? 'pipe' : 'inherit';
   const child = spawn(process.execPath, [SERVER], { stdio: ['ignore', stdio, stdio], detached: true });
   printLog(child);
@@ -92,43 +92,43 @@ async function runOne(): Promise<void> {
 }
 
 /** The address for clients on this machine. */
-function reachable(address: string): string {
+function localAddress(address: string): string {
   const { host, port } = parseAddress(address);
   return formatAddress({ host: isEveryInterface(host) ? 'localhost' : host, port });
 }
 
-async function refusePortsInUse(configs: readonly Config[]): Promise<void> {
-  const faults: string[] = [];
+async function checkPortsFree(configs: readonly Config[]): Promise<void> {
+  const problems: string[] = [];
   for (const config of configs)
     await checkAddresses(config).catch((error: unknown) => {
       if (!(error instanceof ListenError)) throw error;
-      faults.push(error.message);
+      problems.push(error.message);
     });
-  if (faults.length > 0)
-    throw new Error([...faults, 'An earlier `npm start` may still be running.'].join('\n'));
+  if (problems.length > 0)
+    throw new Error([...problems, 'An earlier `npm start` may still be running.'].join('\n'));
 }
 
 function start(config: Config, position: number): RunningNode {
   const id = config.raft.nodeID;
   const child = spawn(process.execPath, [SERVER, '--config', config.source], {
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...NODE_ENV, KV_DATA_DIR: config.raft.dataDir },
+    env: { ...SHARED_ENV, KV_DATA_DIR: config.raft.dataDir },
     // In its own process group, so that only the launcher gets the terminal's Ctrl-C, and can stop
     // the nodes one after the other.
     detached: true,
   });
   const prefix = styleText(COLOURS[position % COLOURS.length] ?? 'cyan', `${id} |`);
   printLog(child, `${prefix} `);
-  child.once('error', (error) => say(`${prefix} could not be started: ${error.message}`));
+  child.once('error', (error) => print(`${prefix} could not be started: ${error.message}`));
   return { id, config, child };
 }
 
 async function watchExit({ id, config, child }: RunningNode): Promise<void> {
   const how = await ended(child);
-  if (stopping) say(`${id} stopped (${how})`);
+  if (stopping) print(`${id} stopped (${how})`);
   else {
-    say(styleText('red', `${id} ended unexpectedly: ${how}; the others continue`));
-    say(`To start it again: npx kv-server --config ${config.source} --data-dir ${config.raft.dataDir}`);
+    print(styleText('red', `${id} ended unexpectedly: ${how}; the others continue`));
+    print(`To start it again: npx kv-server --config ${config.source} --data-dir ${config.raft.dataDir}`);
   }
 }
 
@@ -139,9 +139,10 @@ function stopOnSignals(nodes: readonly Pick<RunningNode, 'id' | 'child'>[]): voi
     if (!stopping) {
       stopping = true;
       firstMs = nowMs;
-      say('Stopping (again Ctrl-C: at once) ...');
+      print('Stopping (press Ctrl-C again to kill) ...');
       for (const { id, child } of nodes) {
-        const onKill = (): void => say(`${id} did not stop within ${STOP_TIMEOUT_MS / 1000} s and is killed`);
+        const onKill = (): void =>
+          print(`${id} did not stop within ${STOP_TIMEOUT_MS / 1000} s and is killed`);
         void stopChild(child, STOP_TIMEOUT_MS, onKill);
       }
     } else if (nowMs - firstMs > SAME_SIGNAL_MS) {
@@ -153,46 +154,46 @@ function stopOnSignals(nodes: readonly Pick<RunningNode, 'id' | 'child'>[]): voi
     if (hasLostTerminal()) onSignal();
     else for (const { child } of nodes) child.kill('SIGHUP');
   });
-  // No node must outlive this process.
+  // No node may outlive this process.
   process.on('exit', () => {
     for (const { child } of nodes) if (isRunning(child)) child.kill('SIGKILL');
   });
 }
 
-async function untilReady({ id, config, child }: RunningNode): Promise<void> {
+async function waitUntilReady({ id, config, child }: RunningNode): Promise<void> {
   let hintMs = performance.now() + READY_HINT_MS;
   while (isRunning(child) && !stopping) {
-    const fault = await notReady(config);
-    if (fault === undefined) return;
+    const reason = await whyNotReady(config);
+    if (reason === undefined) return;
     if (performance.now() > hintMs) {
       hintMs = Infinity;
-      say(`${id} is not ready yet: ${fault}`);
+      print(`${id} is not ready yet: ${reason}`);
     }
     await delay(READY_POLL_MS);
   }
 }
 
 /** Undefined when the node answers /readyz with 200; otherwise the reason. */
-async function notReady({ httpAddr }: Config): Promise<string | undefined> {
+async function whyNotReady({ httpAddr }: Config): Promise<string | undefined> {
   try {
-    const answer = await ask(httpAddr, '/readyz');
+    const answer = await get(httpAddr, '/readyz');
     return answer.ok ? undefined : `/readyz answers ${answer.status} ${(await answer.text()).trim()}`;
   } catch (error) {
     return `/readyz does not answer (${error instanceof Error ? error.message : String(error)})`;
   }
 }
 
-function ask(httpAddr: string, route: string): Promise<Response> {
-  return fetch(`http://${reachable(httpAddr)}${route}`, { signal: AbortSignal.timeout(2_000) });
+function get(httpAddr: string, route: string): Promise<Response> {
+  return fetch(`http://${localAddress(httpAddr)}${route}`, { signal: AbortSignal.timeout(2_000) });
 }
 
-async function introduce(nodes: readonly RunningNode[]): Promise<void> {
+async function printOverview(nodes: readonly RunningNode[]): Promise<void> {
   const alive = nodes.filter(({ child }) => isRunning(child));
   const [first] = alive;
   if (stopping || first === undefined) return;
   const { httpAddr, source } = first.config;
-  const address = reachable(httpAddr);
-  const status = (await ask(httpAddr, '/status').then(
+  const address = localAddress(httpAddr);
+  const status = (await get(httpAddr, '/status').then(
     (answer) => answer.json(),
     () => undefined,
   )) as { readonly leaderId?: string | null } | undefined;
@@ -200,12 +201,12 @@ async function introduce(nodes: readonly RunningNode[]): Promise<void> {
   // By default, kv connects to the nodes of the shipped files.
   const kv = FILES.includes(source) ? 'npx kv' : `npx kv --endpoints ${address}`;
   const lines = alive.map(({ id, config: { httpAddr: http, rpcAddr, raft }, child }) => {
-    return `  ${id}: http://${reachable(http)}   raft ${raft.bindAddr}   rpc ${rpcAddr}   data ${raft.dataDir}   pid ${child.pid}`;
+    return `  ${id}: http://${localAddress(http)}   raft ${raft.bindAddr}   rpc ${rpcAddr}   data ${raft.dataDir}   pid ${child.pid}`;
   });
   const head =
     alive.length === nodes.length ? 'The cluster is up' : `${alive.length} of ${nodes.length} are up`;
   // The folder is named, since npx would fetch another package of the same name elsewhere.
-  say(`
+  print(`
 ${styleText('green', head)}; ${leader ? `${leader} leads` : 'no leader is known yet'}.
 ${lines.join('\n')}
 

@@ -1,8 +1,8 @@
 /** `npm run demo`: starts a cluster of three, writes to it, reads from it, and stops it. */
 
-import { expect, readFrom, rehearse, step } from './rehearsal.js';
+import { expect, readFrom, runScenario, step } from './scenario.js';
 
-await rehearse('A cluster of three nodes on this machine:', async ({ cluster, kv }) => {
+await runScenario('A cluster of three nodes on this machine:', async ({ cluster, kv }) => {
   const { revision } = await step(
     'set colour = blue',
     () => kv.set('colour', 'blue'),

@@ -12,7 +12,7 @@ await prepare();
 const { describesNode } = await import('../dist/configs/sources/env-file.js');
 const { ended, isRunning, printLog } = await import('../dist/scripts/processes.js');
 
-/** In a process group, since compiler and node are processes below the ones that are started. */
+/** Each gets a process group, since both watchers start further processes. */
 const start = (args, output) =>
   spawn(process.execPath, args, { cwd: ROOT, stdio: ['ignore', output, output], detached: true });
 

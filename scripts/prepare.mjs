@@ -64,7 +64,7 @@ export function temporaryFolder(name) {
 /** Installs and builds what is outdated; on failure, ends the process with the reason. */
 export async function prepare() {
   try {
-    await alone(async () => {
+    await withLock(async () => {
       await ensureInstalled();
       await ensureBuilt();
     });
@@ -75,8 +75,8 @@ export async function prepare() {
   }
 }
 
-/** Nodes that are started at the same time in several terminals must not install concurrently. */
-async function alone(action) {
+/** Commands that are started in several terminals at once must not install concurrently. */
+async function withLock(action) {
   const lock = path.join(ROOT, '.preparing');
   for (let tries = 0; !tryLock(lock); tries += 1) {
     if (tries === 0) console.log('Waiting for another process that installs or builds here ...');
@@ -107,9 +107,7 @@ function tryLock(lock) {
   return false;
 }
 
-/**
- * Why `npm ci` is needed, in a few words; undefined when node_modules matches package-lock.json.
- */
+/** Why an installation is needed; undefined if node_modules matches package-lock.json. */
 export function installReason() {
   if (!existsSync(INSTALLED)) return 'there is no node_modules yet';
   const wanted = readPackages(path.join(ROOT, 'package-lock.json'));
@@ -145,8 +143,8 @@ export async function ensureInstalled(options = {}) {
 }
 
 /**
- * Since package-lock.json names no URLs, npm would ask the registry about each of the packages,
- * although it has them in its cache. Only if that lacks a version, it has to.
+ * Tries npm's cache first, and the registry only if that fails. Since package-lock.json has no
+ * URLs, npm would otherwise query the registry for every package, even a cached one.
  */
 export async function install(command, options = {}) {
   // Hides npm's report; errors are still printed. Install scripts are not needed: packages with
@@ -156,7 +154,7 @@ export async function install(command, options = {}) {
   return code === 0 ? code : run(full, options);
 }
 
-/** Without compiling it, which takes minutes. */
+/** Uses the prebuilt binary, since compiling takes minutes. */
 export async function installRocksDB(options = {}) {
   if (existsSync(path.join(ROOT, 'node_modules/rocksdb'))) return;
   const { peerDependencies } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'));
@@ -173,8 +171,8 @@ export async function installRocksDB(options = {}) {
 /** Compiles changed files, and removes compiled files whose source was deleted. */
 export async function ensureBuilt(options = {}) {
   const removed = OUTPUTS.map(removeOrphans).some(Boolean);
-  const [beganMs, endedMs] = BUILT.map(changedMs);
-  if (!removed && newestSourceMs() < beganMs && beganMs <= endedMs) return;
+  const [startedMs, endedMs] = BUILT.map(changedMs);
+  if (!removed && newestSourceMs() < startedMs && startedMs <= endedMs) return;
   console.log('Building ...');
   const code = await run(npmCommand(['run', '--silent', 'build']), options);
   if (code !== 0) throw new PrepareError(`npm run build failed with exit code ${code}`);
@@ -205,7 +203,7 @@ export function removeOrphans(outputs) {
     const stem = /^(.+?)(\.d\.ts|\.js|\.js\.map)$/.exec(entry.name)?.[1];
     if (!entry.isFile() || stem === undefined) continue;
     const folder = path.relative(outputs, entry.parentPath);
-    // Who fills these folders also empties them.
+    // These folders are cleaned by the tools that write them.
     if (/^(bundle|test-groups|ui)\b/.test(folder) || existsSync(path.join(ROOT, folder, `${stem}.ts`)))
       continue;
     rmSync(path.join(entry.parentPath, entry.name));
@@ -214,7 +212,7 @@ export function removeOrphans(outputs) {
   return found;
 }
 
-/** Running nodes keep the former binaries; if those were overwritten, the nodes would crash. */
+/** Unlinks the old files first: overwriting a binary would crash the nodes that have it loaded. */
 export function replaceFiles(from, to) {
   rmSync(to, { recursive: true, force: true });
   cpSync(from, to, { recursive: true });

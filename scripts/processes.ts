@@ -8,17 +8,17 @@ export function isRunning(child: ChildProcess): boolean {
   return child.exitCode === null && child.signalCode === null;
 }
 
-const readable = prettyFactory({
+const prettify = prettyFactory({
   singleLine: true,
   ignore: 'node,pid,hostname',
   translateTime: 'SYS:HH:MM:ss.l',
 });
 
-/** Prints the log of a node for people; what is not JSON stays as it is. */
+/** Pretty-prints the log of a node; lines that aren't JSON are printed unchanged. */
 export function printLog({ stdout, stderr }: ChildProcess, prefix = ''): void {
   for (const input of [stdout, stderr])
     if (input !== null)
-      createInterface({ input }).on('line', (line) => process.stdout.write(prefix + readable(line)));
+      createInterface({ input }).on('line', (line) => process.stdout.write(prefix + prettify(line)));
 }
 
 /** Resolves when the child has ended, with the reason: `exit code 1` or `signal SIGKILL`. */

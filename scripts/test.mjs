@@ -23,16 +23,16 @@ const KILL_AFTER_MS = 5_000;
  * Longer than any test may take. Ava's own `timeout` no longer works after a test has set its own
  * one, and then a hanging test process would block the run forever.
  */
-const SILENCE_MAX_MS = 360_000;
+const STALL_TIMEOUT_MS = 360_000;
 
 let passed = 0;
 let failed = 0;
 /** Running commands; each leads a process group, so that its child processes end with it. */
 const running = new Set();
 
-const options = { detached: true, onSpawn: watch };
+const options = { detached: true, onSpawn: track };
 
-function watch(child) {
+function track(child) {
   running.add(child);
   // Its remaining child processes must not delay the run.
   child.once('exit', () => {
@@ -63,25 +63,25 @@ function killGroup(child, signal) {
 
 async function check(name, action) {
   const startMs = performance.now();
-  let fault;
+  let failure;
   try {
-    fault = await action();
+    failure = await action();
   } catch (error) {
     if (!(error instanceof PrepareError)) console.log(error.stack);
-    fault = error.message;
+    failure = error.message;
   }
   const tookSeconds = ((performance.now() - startMs) / 1000).toFixed(1);
-  if (fault === undefined) passed += 1;
+  if (failure === undefined) passed += 1;
   else failed += 1;
-  console.log(fault === undefined ? `ok ${name} (${tookSeconds} s)` : `FAILED ${name}: ${fault}`);
-  return fault === undefined;
+  console.log(failure === undefined ? `ok ${name} (${tookSeconds} s)` : `FAILED ${name}: ${failure}`);
+  return failure === undefined;
 }
 
-/** Prints its output at once, since tests report at the same time. */
+/** Buffers the output of the command, so that it doesn't interleave with that of the tests. */
 async function tool(command) {
   let output = '';
   const onSpawn = (child) => {
-    watch(child);
+    track(child);
     for (const stream of [child.stdout, child.stderr])
       stream.setEncoding('utf8').on('data', (text) => (output += text));
   };
@@ -99,15 +99,15 @@ async function checkAndTest() {
   const built = await check('build', () => ensureBuilt(options));
   await formatted;
   const args = process.argv.slice(2);
-  const isWhole = built && args.length === 0;
-  // For the releases of Node.js; while tests run, an installation would disturb them.
-  if (isWhole) await installRocksDB(options);
-  // One after the other, so that no processor is idle at the end.
+  const isFullRun = built && args.length === 0;
+  // Needed by test-nodes.mjs, and installed now because that would disturb running tests.
+  if (isFullRun) await installRocksDB(options);
+  // The checks run one after the other alongside the tests, so that no CPU is idle at the end.
   const checked = (async () => {
     await check('lint', () => tool([bin('oxlint'), '--type-aware', '--deny-warnings']));
     await check('module boundaries', () => tool(npmCommand(['run', '--silent', 'modules'])));
     await check('width of comments', () => script('scripts/checks/check-width.mjs'));
-    if (!isWhole) return;
+    if (!isFullRun) return;
     await check('packages', () => script('scripts/checks/check-packages.mjs', '--quick'));
     await check('releases of Node.js', () => script('scripts/checks/test-nodes.mjs'));
   })();
@@ -129,22 +129,22 @@ async function runTests(args) {
     stdio: ['ignore', 'pipe', 'inherit'],
     detached: true,
     onSpawn(child) {
-      watch(child);
-      const overdue = setTimeout(() => {
-        console.log(`No test has ended for ${SILENCE_MAX_MS / 1000} s. What still runs:`);
+      track(child);
+      const watchdog = setTimeout(() => {
+        console.log(`No test has ended for ${STALL_TIMEOUT_MS / 1000} s. What still runs:`);
         // The child processes of a hanging test tell which one it is.
         const { stdout } = spawnSync('ps', ['-A', '-o', 'pgid=,args='], { encoding: 'utf8' });
         for (const line of (stdout ?? '').split('\n'))
           if (Number.parseInt(line, 10) === child.pid) console.log(`  ${line}`);
         killGroup(child, 'SIGKILL');
-      }, SILENCE_MAX_MS);
-      child.once('exit', () => clearTimeout(overdue));
+      }, STALL_TIMEOUT_MS);
+      child.once('exit', () => clearTimeout(watchdog));
       createInterface({ input: child.stdout }).on('line', (line) => {
-        overdue.refresh();
+        watchdog.refresh();
         console.log(line);
-        // Ava marks tests, and with a cross also files that have ended early.
-        const [, mark] = /^ *([✔√✘×]) /.exec(stripVTControlCharacters(line)) ?? [];
-        if (mark !== undefined) counts[/[✔√]/.test(mark) ? 'passed' : 'failed'] += 1;
+        // Ava prints a symbol for each test, and a cross for each file that exits early.
+        const [, symbol] = /^ *([✔√✘×]) /.exec(stripVTControlCharacters(line)) ?? [];
+        if (symbol !== undefined) counts[/[✔√]/.test(symbol) ? 'passed' : 'failed'] += 1;
       });
     },
   });

@@ -9,7 +9,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { npmCommand, prepare, ROOT, temporaryFolder } from '../prepare.mjs';
-import { clientFiles, jestTest, typescriptProjects } from './packages-in-use.mjs';
+import { clientFiles, jestTest, typescriptProjects } from './sample-programs.mjs';
 
 const EXPECTED = 'hello revision-mismatch v';
 const isQuick = process.argv.includes('--quick');
@@ -56,18 +56,18 @@ function pack(directory) {
 /** Starts the node installed in `directory`, and calls `action` with its address. */
 async function withNode(directory, action, programs = path.join(directory, 'node_modules/.bin')) {
   const [address] = await freeAddresses(1);
-  // Outside of the folder: Jest would take the node's snapshots for its own.
+  // Outside of the folder: Jest would mistake the node's snapshots for its own.
   const options = ['--id', 'n1', '--listen', address, '--data-dir', `${directory}-data`];
   const server = spawn(path.join(programs, 'kv-server'), options, {
     cwd: directory,
     stdio: ['ignore', 'ignore', 'inherit'],
   });
-  const gone = new Promise((resolve) => server.once('exit', resolve));
+  const exited = new Promise((resolve) => server.once('exit', resolve));
   try {
     action(address, programs);
   } finally {
     server.kill('SIGTERM');
-    await gone;
+    await exited;
   }
 }
 
@@ -79,7 +79,7 @@ function useCommandLine(what, directory, address, programs) {
   check(`${what}: kv-server and kv`, run(directory, [kv, 'get', 'colour'], env), 'blue');
 }
 
-/** With import and require, and compiled under every module resolution. */
+/** Uses the client with import and require, and compiled under every module resolution. */
 function useClient(what, directory, address, packageName) {
   const env = { KV_ENDPOINTS: address };
   for (const [name, text] of Object.entries(clientFiles(packageName)))
@@ -106,13 +106,15 @@ const server = pack(ROOT);
 const client = pack(path.join(ROOT, 'client'));
 const tools = isQuick ? undefined : installTools();
 
-/** What brings which packages. */
-const ways = [['npm, packed', npmCommand([...npmInstall, server, client]), ['quorumkv', 'quorumkv-client']]];
+/** A name, the command, and the packages that it installs. */
+const installations = [
+  ['npm, packed', npmCommand([...npmInstall, server, client]), ['quorumkv', 'quorumkv-client']],
+];
 if (!isQuick) {
   const { pnpm, yarn } = tools;
   // The committed state.
   const url = `git+file://${run(ROOT, ['git', 'rev-parse', '--path-format=absolute', '--git-common-dir']).trim()}#${run(ROOT, ['git', 'rev-parse', 'HEAD']).trim()}`;
-  ways.push(
+  installations.push(
     ['pnpm, packed', [...pnpm, server, client], ['quorumkv', 'quorumkv-client']],
     ['yarn, packed', [...yarn, server, client], ['quorumkv', 'quorumkv-client']],
     ['npm, git', npmCommand([...npmInstall, url]), ['quorumkv']],
@@ -122,7 +124,7 @@ if (!isQuick) {
   );
 }
 
-for (const [what, command, packages] of ways) {
+for (const [what, command, packages] of installations) {
   const directory = emptyFolder(what.replace(', ', '-'));
   try {
     // Yarn fails if a repository that it has cached has changed its branches.
@@ -135,7 +137,7 @@ for (const [what, command, packages] of ways) {
       }
     });
   } catch (error) {
-    // A registry that does not answer one of them shall not hide the others.
+    // Carry on, so that one failed download doesn't hide the results of the others.
     console.log(`FAILED ${what}: ${error.message}`);
     process.exitCode = 1;
   }

@@ -8,7 +8,7 @@ import { ROOT } from '../prepare.mjs';
 
 const COLUMNS = 100;
 /** Compiled, installed and generated files. */
-const LEFT_OUT = /^(?:\.|dist|data$|node_modules)|(?:^|\/)(?:dist|node_modules|results)(?:\/|$)/;
+const IGNORED = /^(?:\.|dist|data$|node_modules)|(?:^|\/)(?:dist|node_modules|results)(?:\/|$)/;
 
 const isComment = (line) => /^\s*(\/\/|\/?\*)/.test(line);
 
@@ -25,15 +25,15 @@ function longLines(file, text) {
 }
 
 const files = readdirSync(ROOT, { withFileTypes: true })
-  .filter(({ name }) => !LEFT_OUT.test(name))
+  .filter(({ name }) => !IGNORED.test(name))
   .flatMap((entry) => {
     if (entry.isFile()) return entry.name;
     const names = readdirSync(path.join(ROOT, entry.name), { recursive: true });
-    return names.map((name) => path.join(entry.name, name)).filter((name) => !LEFT_OUT.test(name));
+    return names.map((name) => path.join(entry.name, name)).filter((name) => !IGNORED.test(name));
   })
   .filter((file) => /\.(tsx?|[cm]?js|md)$/.test(file));
 const found = files.flatMap((file) =>
   longLines(file, readFileSync(path.join(ROOT, file), 'utf8')).map((line) => `${file}:${line}`),
 );
-for (const place of found) console.log(`${place}: longer than ${COLUMNS} columns`);
+for (const location of found) console.log(`${location}: longer than ${COLUMNS} columns`);
 process.exitCode = found.length === 0 ? 0 : 1;

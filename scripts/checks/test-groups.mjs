@@ -12,7 +12,7 @@ export function writeGroup(name, files) {
   const tests = path.relative(folder, path.join(ROOT, 'dist/test')).replaceAll('\\', '/');
   const imports = ['one-at-a-time.js', ...files].map((file) => `import '${tests}/${file}';\n`);
   writeFileSync(path.join(GROUPS, `${name}.js`), imports.join(''));
-  // This helper awaits, and is therefore loaded before: ava wants all tests declared in one turn.
+  // This helper has a top-level await, so it loads first: ava needs all tests declared in one tick.
   writeFileSync(
     path.join(GROUPS, `${name}.test.js`),
     `await import('${tests}/persistence/engines.js');\nawait import('./${path.basename(name)}.js');\n`,

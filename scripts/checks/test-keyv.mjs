@@ -37,7 +37,7 @@ const SUITES = [
 
 const directory = temporaryFolder('keyv');
 
-async function must(command, options) {
+async function runOrThrow(command, options) {
   if ((await run(command, options)) !== 0) throw new Error(`failed: ${command.join(' ')}`);
 }
 
@@ -46,10 +46,12 @@ async function install({ packages, sources, test }, endpoint) {
   mkdirSync(home);
   writeFileSync(path.join(home, 'package.json'), '{"type": "module"}');
   // Only tests of other stores need compiled dependencies.
-  await must(npmCommand(['install', '--prefix', home, '--ignore-scripts', '--loglevel=error', ...packages]));
+  await runOrThrow(
+    npmCommand(['install', '--prefix', home, '--ignore-scripts', '--loglevel=error', ...packages]),
+  );
   if (sources !== undefined) {
     const clone = path.join(directory, 'clone');
-    await must(['git', 'clone', '--quiet', '--depth=1', repository, clone]);
+    await runOrThrow(['git', 'clone', '--quiet', '--depth=1', repository, clone]);
     cpSync(path.join(clone, sources), path.join(home, 'suite'), { recursive: true });
   }
   const store = `

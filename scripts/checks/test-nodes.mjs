@@ -1,9 +1,9 @@
 /**
  * `npm run test:nodes [-- major ...]`, part of `npm test`: tests what depends on the release of
  * Node.js (storage engines, start of a node and of `npm start`, import and require of the client)
- * under every supported release beside the running one; then, whether those continue a cluster that
- * Node.js 20 stored with RocksDB. The releases are downloaded from the npm registry and kept in
- * node_modules.
+ * under every supported release other than the running one. Then checks that they can take over a
+ * cluster whose data Node.js 20 wrote with RocksDB. The releases are downloaded from the npm
+ * registry and kept in node_modules.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -47,8 +47,8 @@ async function passes(major) {
   return (await run([node, ava, '--config', 'ava-nodes.config.js'], { env })) === 0;
 }
 
-/** Under the other releases, one node each. */
-async function continuesRocksDB() {
+/** Each of the other releases runs one node. */
+async function takesOverRocksDB() {
   nodes.set(running, process.execPath);
   const others = [...nodes].filter(([major]) => major !== WITH_ROCKSDB).map(([, node]) => node);
   if (others.length === 0) return true;
@@ -61,7 +61,7 @@ async function continuesRocksDB() {
 
 await prepare();
 const failed = [];
-/** Downloaded at the same time, since that hardly needs the processor. */
+/** Downloaded concurrently, since that needs little CPU time. */
 const paths = await Promise.all(majors.map(nodeOf));
 const nodes = new Map(majors.map((major, at) => [major, paths[at]]).filter(([, node]) => node !== undefined));
 for (const major of majors) {
@@ -69,7 +69,7 @@ for (const major of majors) {
     console.log(`FAILED ${packageName}@${major} can't be installed from the npm registry`);
   if (!nodes.has(major) || !(await passes(major))) failed.push(major);
 }
-if (!(await continuesRocksDB())) failed.push('RocksDB');
+if (!(await takesOverRocksDB())) failed.push('RocksDB');
 const verdict =
   failed.length === 0 ? `passed under ${majors.join(', ')}` : `FAILED under ${failed.join(', ')}`;
 console.log(`\nNode.js: ${verdict}`);

@@ -45,7 +45,7 @@ async function managerFor(t: ExecutionContext, cluster: Cluster): Promise<Manage
       token: undefined,
       dbPath: path.join(cluster.folder, 'events.db'),
       outputDir: path.join(cluster.folder, 'events_output'),
-      keptMs: 3_600_000,
+      retentionMs: 3_600_000,
     },
     pino({ level: 'silent' }),
   );

@@ -35,22 +35,22 @@ test('SIGHUP renews the certificate, and an invalid one changes nothing', async 
   };
   await logged('listening');
   const port = /"http":"[^"]*:(\d+)"/.exec(output)?.[1];
-  const shown = async (): Promise<string | undefined> => {
-    const asking = request({ host: OWN_HOST, port, path: '/livez', ca, agent: false }).end();
-    const [response] = (await once(asking, 'response')) as [{ socket: TLSSocket; resume(): void }];
+  const presented = async (): Promise<string | undefined> => {
+    const outgoing = request({ host: OWN_HOST, port, path: '/livez', ca, agent: false }).end();
+    const [response] = (await once(outgoing, 'response')) as [{ socket: TLSSocket; resume(): void }];
     response.resume();
     return response.socket.getPeerX509Certificate()?.toString().trim();
   };
-  const first = await shown();
+  const first = await presented();
   const renewed = (await renew()).trim();
   gateway.kill('SIGHUP');
-  await logged('the certificate is read again');
-  t.not(await shown(), first);
-  t.is(await shown(), renewed);
+  await logged('reloaded the certificate');
+  t.not(await presented(), first);
+  t.is(await presented(), renewed);
   writeFileSync(certFile, 'none');
   gateway.kill('SIGHUP');
-  await logged('the certificate stays as it was');
-  t.is(await shown(), renewed);
+  await logged('could not reload the certificate');
+  t.is(await presented(), renewed);
   gateway.kill('SIGTERM');
   t.deepEqual(await once(gateway, 'exit'), [0, null]);
 });

@@ -89,7 +89,7 @@ test('events of a node that is cut off arrive once, and the manager may be away 
       token: TOKEN,
       dbPath: path.join(folder, 'events.db'),
       outputDir: path.join(folder, 'events_output'),
-      keptMs: 3_600_000,
+      retentionMs: 3_600_000,
     };
     const manager = await startManager(settings, pino({}, stream), log);
     t.teardown(() => manager.stop(0).catch(() => undefined));

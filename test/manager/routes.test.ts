@@ -19,7 +19,7 @@ async function managerOf(t: ExecutionContext, endpoints: string, log: LogTail): 
       token: undefined,
       dbPath: path.join(folder, 'events.db'),
       outputDir: folder,
-      keptMs: 3_600_000,
+      retentionMs: 3_600_000,
     },
     pino({}, log),
     log,

@@ -1,4 +1,4 @@
-/** Collects the events of all nodes, later also those from when a node or the manager was down. */
+/** Polls the events of all nodes, and catches up after a node or the manager was down. */
 
 import { createHash, timingSafeEqual } from 'node:crypto';
 import got, { type Got, HTTPError } from 'got';
@@ -8,10 +8,17 @@ import type { EventsResponse } from '../api/observability.js';
 import { PATHS } from '../api/paths.js';
 import { sleep } from '../client/transport/signals.js';
 import type { ClusterStatusResponse, MemberStatus } from '../api/types.js';
+import type { GatewaySettings } from '../gateway/settings.js';
 import type { EventStore } from './event-store.js';
-import type { ManagerSettings } from './manager.js';
 
-const EVERY_MS = 1_000;
+export interface CollectorSettings {
+  readonly gateway: GatewaySettings;
+  readonly token: string | undefined;
+  /** Older events are removed. */
+  readonly retentionMs: number;
+}
+
+const POLL_MS = 1_000;
 const TIMEOUT_MS = 5_000;
 const REMOVE_EVERY_MS = 3_600_000;
 
@@ -19,34 +26,35 @@ type Failure = 'unreachable' | 'refused';
 
 const NEEDS_TOKEN = 'set KV_TOKEN to a token that may read every key';
 
-export class NodeWatch {
-  readonly #settings: ManagerSettings;
+export class EventCollector {
+  readonly #settings: CollectorSettings;
   readonly #store: EventStore;
   readonly #logger: Logger;
   readonly #client: Got;
   readonly #scheme: string;
   /** The configured nodes by `host:port`; the others are discovered. */
-  readonly #named: ReadonlySet<string>;
-  readonly #watched: Set<string>;
+  readonly #configured: ReadonlySet<string>;
+  /** All nodes that are polled. */
+  #hosts: ReadonlySet<string>;
   /** Nodes whose events could not be fetched. */
   readonly #failed = new Map<string, Failure>();
   /** The members as last seen by the leader; undefined before the first answer. */
   status: ClusterStatusResponse | undefined;
   /** Whether a node has confirmed `status` in the last round. */
   isCurrent = false;
-  #removedMs = 0;
+  #lastRemovalMs = 0;
   readonly #stopping = new AbortController();
   #running: Promise<void> | undefined;
 
-  constructor(settings: ManagerSettings, store: EventStore, logger: Logger) {
+  constructor(settings: CollectorSettings, store: EventStore, logger: Logger) {
     this.#settings = settings;
     this.#store = store;
     this.#logger = logger;
     const { token, gateway } = settings;
     const { client, ca } = gateway;
     this.#scheme = client.endpoints.some((endpoint) => endpoint.startsWith('https:')) ? 'https' : 'http';
-    this.#named = new Set(client.endpoints.map((endpoint) => new URL(endpoint).host));
-    this.#watched = new Set(this.#named);
+    this.#configured = new Set(client.endpoints.map((endpoint) => new URL(endpoint).host));
+    this.#hosts = this.#configured;
     this.#client = got.extend({
       retry: { limit: 0 },
       timeout: { request: TIMEOUT_MS },
@@ -69,12 +77,12 @@ export class NodeWatch {
       await this.#poll().catch((error: unknown) => {
         this.#logger.error({ err: error }, 'events could not be stored or removed; trying again');
       });
-      await sleep(EVERY_MS, this.#stopping.signal);
+      await sleep(POLL_MS, this.#stopping.signal);
     }
   }
 
   /** Whether the node answered the last request. */
-  answers({ http }: MemberStatus): boolean {
+  isReachable({ http }: MemberStatus): boolean {
     return this.#failed.get(http) !== 'unreachable';
   }
 
@@ -93,21 +101,21 @@ export class NodeWatch {
 
   #nodesWith(failure: Failure): readonly string[] {
     return [...this.#failed]
-      .filter(([host, known]) => known === failure && this.#watched.has(host))
+      .filter(([host, known]) => known === failure && this.#hosts.has(host))
       .map(([host]) => this.status?.members.find(({ http }) => http === host)?.id ?? host)
       .sort();
   }
 
   async #poll(): Promise<void> {
-    await Promise.all([...this.#watched].map((host) => this.#follow(host)));
+    await Promise.all([...this.#hosts].map((host) => this.#fetchEvents(host)));
     await this.#findMembers();
     const now = Date.now();
-    if (now - this.#removedMs < REMOVE_EVERY_MS) return;
-    this.#removedMs = now;
-    await this.#store.removeBefore(new Date(now - this.#settings.keptMs));
+    if (now - this.#lastRemovalMs < REMOVE_EVERY_MS) return;
+    this.#lastRemovalMs = now;
+    await this.#store.removeBefore(new Date(now - this.#settings.retentionMs));
   }
 
-  async #follow(host: string): Promise<void> {
+  async #fetchEvents(host: string): Promise<void> {
     try {
       const since = this.#store.lastIdOf(host);
       const { events } = await this.#get<EventsResponse>(host, PATHS.events, {
@@ -122,7 +130,7 @@ export class NodeWatch {
       const failure = isRefusal ? 'refused' : 'unreachable';
       if (this.#failed.get(host) === failure) return;
       this.#failed.set(host, failure);
-      // The error itself contains the request with its token.
+      // Only the message is logged: the error contains the request, including its token.
       const why = isRefusal
         ? `it refuses the credentials; ${NEEDS_TOKEN}`
         : error instanceof Error
@@ -133,19 +141,19 @@ export class NodeWatch {
   }
 
   async #findMembers(): Promise<void> {
-    const status = await this.#first((host) => this.#get<ClusterStatusResponse>(host, PATHS.clusterStatus));
+    const status = await this.#firstResponse((host) =>
+      this.#get<ClusterStatusResponse>(host, PATHS.clusterStatus),
+    );
     this.isCurrent = status !== undefined;
     if (status === undefined) return;
     this.status = status;
-    const known = new Set(status.members.map(({ http }) => http));
-    for (const member of known) this.#watched.add(member);
-    // Nodes that left the cluster are no longer asked, except for the configured endpoints.
-    for (const one of this.#watched) if (!known.has(one) && !this.#named.has(one)) this.#watched.delete(one);
+    // Nodes that left the cluster are dropped, unless they are configured endpoints.
+    this.#hosts = new Set([...this.#configured, ...status.members.map(({ http }) => http)]);
   }
 
-  /** The first answer; undefined if no node gives one. */
-  async #first<T>(ask: (host: string) => Promise<T | undefined>): Promise<T | undefined> {
-    for (const host of this.#watched) {
+  /** Tries one reachable node after the other; undefined if none responds. */
+  async #firstResponse<T>(ask: (host: string) => Promise<T | undefined>): Promise<T | undefined> {
+    for (const host of this.#hosts) {
       if (this.#failed.get(host) === 'unreachable') continue;
       const answer = await ask(host).catch(() => undefined);
       if (answer !== undefined) return answer;
@@ -158,11 +166,11 @@ export class NodeWatch {
   }
 
   /**
-   * Whether the nodes accept these credentials for reading events. If none answers: true for the
-   * manager's own, else undefined.
+   * Whether the nodes accept these credentials for reading events. If no node responds, the result
+   * is true for the manager's own token and undefined for any other.
    */
-  async admits(authorization: string | undefined): Promise<boolean | undefined> {
-    const answer = await this.#first(async (host) => {
+  async isAuthorized(authorization: string | undefined): Promise<boolean | undefined> {
+    const answer = await this.#firstResponse(async (host) => {
       const { statusCode } = await this.#client(`${this.#scheme}://${host}${PATHS.events}`, {
         throwHttpErrors: false,
         headers: { authorization },
@@ -170,16 +178,15 @@ export class NodeWatch {
       });
       return { 200: true, 401: false, 403: false }[statusCode];
     });
-    return answer ?? (this.#isOwn(authorization) ? true : undefined);
+    return answer ?? (this.#isOwnToken(authorization) ? true : undefined);
   }
 
-  /** Whether these are the credentials with which the manager collects events itself. */
-  #isOwn(authorization = ''): boolean {
+  #isOwnToken(authorization = ''): boolean {
     const { token } = this.#settings;
-    return timingSafeEqual(digestOf(authorization), digestOf(token === undefined ? '' : `Bearer ${token}`));
+    return timingSafeEqual(sha256(authorization), sha256(token === undefined ? '' : `Bearer ${token}`));
   }
 }
 
-function digestOf(text: string): Buffer {
+function sha256(text: string): Buffer {
   return createHash('sha256').update(text).digest();
 }

@@ -7,7 +7,7 @@ import { ask, startCluster, type Cluster, type ClusterNode } from '../bench/syst
 
 const NODES = 3;
 
-export interface Stage {
+interface Context {
   readonly cluster: Cluster;
   readonly kv: KVClient;
 }
@@ -32,11 +32,11 @@ export async function step<T>(
 }
 
 /** @throws Error with the expected and the actual value */
-export function expect(what: string, actual: unknown, wanted: unknown): void {
-  if (actual !== wanted) throw new Error(`${what}: ${String(actual)} instead of ${String(wanted)}`);
+export function expect(what: string, actual: unknown, expected: unknown): void {
+  if (actual !== expected) throw new Error(`${what}: ${String(actual)} instead of ${String(expected)}`);
 }
 
-/** The JSON that this node answers. */
+/** Fetches JSON from this node. */
 export async function readFrom<T>(node: ClusterNode, path: string): Promise<T> {
   const { ok, text } = await ask(node, path);
   if (!ok) throw new Error(`${node.id} refuses ${path}: ${text}`);
@@ -44,9 +44,9 @@ export async function readFrom<T>(node: ClusterNode, path: string): Promise<T> {
 }
 
 /** Starts three nodes, runs the steps, and always stops the nodes. Sets the exit code. */
-export async function rehearse(title: string, play: (stage: Stage) => Promise<void>): Promise<void> {
+export async function runScenario(title: string, steps: (context: Context) => Promise<void>): Promise<void> {
   console.log(title);
-  // At the exit of this process, nodes that still run are killed, and their data is removed.
+  // On exit, the cluster kills any remaining nodes and removes their data.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(1));
   try {
     const cluster = await step(
@@ -55,7 +55,7 @@ export async function rehearse(title: string, play: (stage: Stage) => Promise<vo
       ({ nodes }) => nodes.map(({ id, http }) => `${id} http://${http}`).join(', '),
     );
     const kv = new KVClient(cluster.nodes.map(({ http }) => `http://${http}`));
-    await play({ cluster, kv });
+    await steps({ cluster, kv });
     await kv.close();
     await step('stop the nodes and remove their data', () => cluster.stop());
     console.log(styleText('green', 'Everything worked as expected.'));

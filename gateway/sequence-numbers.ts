@@ -1,6 +1,6 @@
 /**
- * Sequence numbers for writes that have none, from sessions of the gateway (thesis §6.3), so that
- * these writes can be repeated.
+ * Gives sequence numbers from the gateway's own sessions (thesis §6.3) to writes that have none, so
+ * that they can be retried.
  */
 
 import type { FailedAttempt } from '../client/calls/operation.js';
@@ -9,14 +9,14 @@ import { sleep, within } from '../client/transport/signals.js';
 import type { RequestKind } from './request-kind.js';
 
 /** The pause between attempts to open a session while there is no leader. */
-const GAP_MS = 50;
+const RETRY_MS = 50;
 
-export function numbersOf(sessions: Sessions) {
+export function createSequenceNumbers(sessions: Sessions) {
   /** The nodes require a token that the gateway does not have. */
   let isRefused = false;
   /**
-   * The number for a write; undefined: it is sent without one. A failure: time ran out before there
-   * was a session.
+   * Resolves with the next number, with undefined if the write has to be sent without one, or with
+   * a failure if no session could be opened before `endMs`.
    */
   return async (
     { takesSession, route }: RequestKind,
@@ -36,7 +36,7 @@ export function numbersOf(sessions: Sessions) {
       const { code, retryable, retryAfterMs = 0 } = sequence.failure;
       isRefused = code === 'unauthenticated' || code === 'forbidden';
       if (!retryable) break;
-      const waitMs = Math.max(GAP_MS, retryAfterMs);
+      const waitMs = Math.max(RETRY_MS, retryAfterMs);
       if (signal.aborted || performance.now() + waitMs >= endMs) return sequence;
       await sleep(waitMs, signal);
     }
