@@ -44,7 +44,7 @@ export function failoverOptions(args: readonly string[]): Options {
 }
 
 /** Records the last successful write, and the longest gap since `reset`. */
-class Successes {
+export class Successes {
   lastMs = performance.now();
   longestGapMs = 0;
 
@@ -101,13 +101,22 @@ function put(agent: Agent, address: string, body: string): Promise<boolean> {
   });
 }
 
-async function failover(cluster: Cluster, successes: Successes): Promise<number> {
+/** Kills the leader once, and returns the longest time without a write. */
+export async function failover(
+  cluster: Cluster,
+  successes: Successes,
+  gapMsMax = GAP_MS_MAX,
+): Promise<number> {
   await delay(QUIET_MS);
   const leader = await cluster.leader();
   successes.reset();
   await cluster.kill(leader);
   const killedMs = performance.now();
-  while (successes.lastMs < killedMs && performance.now() - killedMs < GAP_MS_MAX) await delay(5);
+  while (successes.lastMs < killedMs) {
+    if (performance.now() - killedMs > gapMsMax)
+      throw new Error(`no write succeeded within ${gapMsMax} ms after the leader was killed`);
+    await delay(5);
+  }
   // A further gap just after the first success would belong to the same failover.
   await delay(QUIET_MS);
   const gapMs = successes.longestGapMs;

@@ -8,9 +8,15 @@ import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { ROOT } from '../../bench/systems/cluster.js';
+import { type Cluster, ROOT } from '../../bench/systems/cluster.js';
 import { watchCpu } from '../../bench/probes/cpu.js';
-import { failoverOptions, failoverTable, measureFailovers } from '../../bench/failover.js';
+import {
+  failover,
+  failoverOptions,
+  failoverTable,
+  measureFailovers,
+  Successes,
+} from '../../bench/failover.js';
 import { followerOptions, followerTable, measureFollowers } from '../../bench/follower.js';
 import { idleOptions, idleTable, watchIdle } from '../../bench/idle.js';
 import { loadTool } from '../../bench/load/load.js';
@@ -75,6 +81,12 @@ test.serial('the leader is killed', async (t) => {
   const options = failoverOptions(['--kills', '1', '--dir', directory(t)]);
   const all = await measureFailovers(options, never, quiet);
   t.regex(failoverTable(all).join('\n'), /\| quorumkv \| 1 \| \d+ \| \d+ \| \d+ \|/);
+});
+
+test('a failover after which no write succeeds is an error, not a short gap', async (t) => {
+  const done = (): Promise<void> => Promise.resolve();
+  const cluster = { leader: done, kill: done, restart: done } as unknown as Cluster;
+  await t.throwsAsync(failover(cluster, new Successes(), 10), { message: /no write succeeded/ });
 });
 
 test.serial("one dimension at a time; a point that can't be measured has a reason", async (t) => {
