@@ -149,22 +149,15 @@ async function clusterWithClock(
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-clock-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const file = path.join(folder, 'clock');
-  process.env['NODE_OPTIONS'] = `--import=${preload}`;
-  process.env['KV_TEST_CLOCK'] = file;
-  try {
-    const cluster = await startCluster(t, { raft: CALM });
-    return {
-      cluster,
-      async setClock(ms) {
-        writeFileSync(file, String(ms));
-        // Until every process has checked its clock again, which is not observable from outside.
-        await delay(100);
-      },
-    };
-  } finally {
-    delete process.env['NODE_OPTIONS'];
-    delete process.env['KV_TEST_CLOCK'];
-  }
+  const env = () => ({ NODE_OPTIONS: `--import=${preload}`, KV_TEST_CLOCK: file });
+  return {
+    cluster: await startCluster(t, { raft: CALM, env }),
+    async setClock(ms) {
+      writeFileSync(file, String(ms));
+      // Until every process has checked its clock again, which is not observable from outside.
+      await delay(100);
+    },
+  };
 }
 
 test.serial(
@@ -192,6 +185,11 @@ test.serial(
       t.is(await get('long'), 200);
       const { ttlMs } = (await (await fetch(`${url}/get?key=long`)).json()) as { ttlMs: number };
       t.true(ttlMs > 500_000 && ttlMs <= 600_000, `${ttlMs} ms are left`);
+      // A reload is logged, with the time of the node's clock.
+      cluster.reload(leader, (file) => file);
+      const hasJumped = (line: string): boolean =>
+        Math.round((Number(/"time":(\d+)/.exec(line)?.[1]) - Date.now()) / 3_600_000) === hours;
+      await cluster.waitFor('the clock has jumped', () => cluster.logs(leader).some(hasJumped), 10_000);
     }
     t.is((await statusOf(url)).term, term, 'no election');
     t.is(await cluster.leader(), leader);
