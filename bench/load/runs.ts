@@ -5,7 +5,7 @@ import { isRunning, startProduct, type Cluster } from '../systems/cluster.js';
 import { watchCpu, type CpuUse } from '../probes/cpu.js';
 import { preload, putBeside, runLoad, type Load, type Measured, type Tool } from './load.js';
 import type { Options } from './options.js';
-import { profiled, PROFILER_FLAGS } from '../probes/profile.js';
+import { profiled, PROFILED_SERVER } from '../probes/profile.js';
 import { watchStages, type WriteTimes } from '../probes/stages.js';
 import { systemNamed, type System, type SystemName } from '../systems/systems.js';
 import { randomValue, type Data, type Workload } from './workloads.js';
@@ -63,7 +63,7 @@ export async function runAll(
   signal: AbortSignal,
   print: (line: string) => void,
 ): Promise<Run[]> {
-  const flags = options.profile === undefined ? [] : PROFILER_FLAGS;
+  const program = options.profile === undefined ? undefined : PROFILED_SERVER;
   const names: SystemName[] = ['quorumkv', ...(options.peer === undefined ? [] : [options.peer])];
   const runs: Run[] = [];
   for (const valueBytes of options.sizes) {
@@ -71,7 +71,7 @@ export async function runAll(
     const running: Running[] = [];
     try {
       for (const name of names) {
-        const system = systemNamed(name, flags);
+        const system = systemNamed(name, program);
         const cluster = await startProduct(system.product, options.nodes, options.dir, signal);
         running.push({ system, cluster });
         print(`${name}: loading ${data.keys} keys of ${valueBytes} B ...`);

@@ -7,10 +7,13 @@ import Table from 'cli-table3';
 import { z } from 'zod';
 import { ROOT, type Cluster, type ClusterNode } from '../systems/cluster.js';
 
-/** Flags for the Node.js of a server: SIGUSR2 starts a profile, and ends it. */
-export const PROFILER_FLAGS: readonly string[] = [
-  '--import',
-  `file://${path.join(ROOT, 'dist/bench/probes/profiler.js')}`,
+/**
+ * Node.js arguments for a server that SIGUSR2 profiles. It runs from its modules, since a profile
+ * of the bundle would attribute everything to one file.
+ */
+export const PROFILED_SERVER: readonly string[] = [
+  ...['--import', new URL('profiler.js', import.meta.url).href],
+  path.join(ROOT, 'dist/server/main.js'),
 ];
 
 /** The file that a server writes into its working directory. */

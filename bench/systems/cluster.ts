@@ -65,7 +65,7 @@ export interface Product {
  * @param signal cancels the start with an error, and removes everything
  */
 export function startCluster(size: number, parent: string, signal?: AbortSignal): Promise<Cluster> {
-  return startProduct(quorumkv([]), size, parent, signal);
+  return startProduct(quorumkv(), size, parent, signal);
 }
 
 /** The same for any product. */
@@ -120,15 +120,15 @@ export async function startProduct(
 
 /**
  * quorumkv as built here.
- * @param nodeFlags for Node.js
+ * @param program the Node.js arguments that start a server
  */
-export function quorumkv(nodeFlags: readonly string[]): Product {
+export function quorumkv(program: readonly string[] = [path.join(ROOT, 'bin/kv-server.js')]): Product {
   return {
     name: 'quorumkv',
     command(self, peers, directory) {
-      const program = [path.join(ROOT, 'bin/kv-server.js'), '--config', writeConfig(directory, self, peers)];
+      const config = writeConfig(directory, self, peers);
       // Tests run with flags that suit short-lived processes.
-      return [process.execPath, ...process.execArgv, ...nodeFlags, ...program];
+      return [process.execPath, ...process.execArgv, ...program, '--config', config];
     },
     async notReady(node) {
       const answer = await ask(node, PATHS.readyz);

@@ -55,10 +55,10 @@ const CONSISTENCIES: Readonly<Record<Workload, Consistency>> = {
 const ourEntry = z.object({ value: z.string() });
 const ourStatus = z.object({ lastApplied: z.number() });
 
-function ours(nodeFlags: readonly string[]): System {
+function ours(program?: readonly string[]): System {
   return {
     name: 'quorumkv',
-    product: quorumkv(nodeFlags),
+    product: quorumkv(program),
     keyEncoding: 'plain',
     answerBytesMin: (valueBytes) => valueBytes,
     put: ({ value }) => ({
@@ -167,9 +167,9 @@ function overSockets(name: keyof typeof SOCKET_PEERS): System {
 /** The encoded placeholder of a key, without padding. */
 const MARK64 = '~'.repeat((KEY_MARK.length / 3) * 4);
 
-/** @param nodeFlags for the Node.js of quorumkv's servers */
-export function systemNamed(name: SystemName, nodeFlags: readonly string[] = []): System {
-  if (name === 'quorumkv') return ours(nodeFlags);
+/** @param program the Node.js arguments that start a server of quorumkv */
+export function systemNamed(name: SystemName, program?: readonly string[]): System {
+  if (name === 'quorumkv') return ours(program);
   return name === 'etcd' ? etcdSystem : overSockets(name);
 }
 

@@ -5,7 +5,7 @@
 
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -41,6 +41,20 @@ test('a short run: every workload, counted and checked', async (t) => {
     t.true(measured.requests > 0);
     t.true(measured.p99Ms >= measured.p50Ms);
   }
+});
+
+test('--profile attributes CPU time to the modules of the source', async (t) => {
+  const dir = mkdtempSync(path.join(tmpdir(), 'quorumkv-bench-'));
+  t.teardown(() => rmSync(dir, { recursive: true, force: true }));
+  const options = parseOptions([
+    ...['--workloads', 'put', '--connections', '1', '--profile', dir],
+    ...['--keys', '50', '--nodes', '1', '--seconds', '1', '--dir', dir],
+  ]);
+  const { log } = console;
+  console.log = () => undefined;
+  t.teardown(() => (console.log = log));
+  await runAll({ ...options, warmUp: 0 }, loadTool(), never, () => undefined);
+  t.regex(readFileSync(path.join(dir, 'put-1-leader.txt'), 'utf8'), /│ server\/\w+/);
 });
 
 /** Answers everything with 200 and what `answer` says; where it says nothing, with 503. */
