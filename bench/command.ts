@@ -1,10 +1,8 @@
-/**
- * Shared by the benchmark commands: a clean end after Ctrl-C or the time limit, and saving of
- * results.
- */
+/** Shared by the benchmark commands: stopping on Ctrl-C or the time limit, and saving results. */
 
 import { mkdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import type { Origin } from './report/format.js';
 import { ROOT } from './systems/cluster.js';
 
 export const RESULTS = path.join(ROOT, 'bench/results');
@@ -21,27 +19,26 @@ export async function runBenchmark(
   minutesMax: number,
   work: (signal: AbortSignal) => Promise<number>,
 ): Promise<never> {
-  const ending = new AbortController();
+  const stop = new AbortController();
   const interrupt = new AbortController();
   for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
     process.on(name, () => {
       if (interrupt.signal.aborted) process.exit(130);
       interrupt.abort();
       console.log('Stopping ...');
-      ending.abort(new Error(`interrupted by ${name}`));
+      stop.abort(new Error(`interrupted by ${name}`));
     });
   }
   const limit = setTimeout(() => {
-    ending.abort(new Error(`not done after ${minutesMax} minutes; raise --limit`));
+    stop.abort(new Error(`not done after ${minutesMax} minutes; raise --limit`));
     setTimeout(() => process.exit(1), GRACE_MS);
   }, minutesMax * 60_000);
   let code: number;
   try {
-    code = await work(ending.signal);
+    code = await work(stop.signal);
   } catch (error) {
     code = 1;
-    if (!interrupt.signal.aborted)
-      console.error(messageOf(ending.signal.aborted ? ending.signal.reason : error));
+    if (!interrupt.signal.aborted) console.error(messageOf(stop.signal.aborted ? stop.signal.reason : error));
   }
   clearTimeout(limit);
   process.exit(interrupt.signal.aborted ? 130 : code);
@@ -51,9 +48,11 @@ export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-/** The command as typed. */
-export function commandLine(script: string, args: readonly string[]): string {
-  return [`npm run ${script}`, ...(args.length === 0 ? [] : ['--', ...args])].join(' ');
+/** Describes this invocation of `npm run <script>`. */
+export function originOf(script: string, machine: string): Origin {
+  const args = process.argv.slice(2);
+  const command = [`npm run ${script}`, ...(args.length === 0 ? [] : ['--', ...args])].join(' ');
+  return { machine, command, date: new Date().toISOString() };
 }
 
 /** Writes `bench/results/NAME.md` and, as data, `NAME.json`. */

@@ -1,23 +1,24 @@
 /**
- * `npm run bench:console`: what a console and a manager that look at a cluster cost its puts: the
- * CPU time of the servers for each, by turns with and without them.
+ * `npm run bench:console`: measures the overhead of an open console and a manager, as the servers'
+ * CPU time per put, alternately with and without them.
  */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Command } from 'commander';
 import { PATHS } from '../api/paths.js';
 import { runBenchmark } from './command.js';
 import { ask, ROOT, startProduct, type Cluster } from './systems/cluster.js';
 import { loadTool, preload, runLoad } from './load/load.js';
-import { DIRECTORY, positive } from './load/options.js';
+import { benchCommand, positive } from './load/options.js';
+import { medianOf } from './report/compare.js';
+import { tableHead, tableRow } from './report/format.js';
 import { processUse } from './probes/processes.js';
-import { systemNamed } from './systems/systems.js';
+import { getSystem } from './systems/systems.js';
 import { randomValue } from './load/workloads.js';
 
-export interface ConsoleOptions {
+interface ConsoleOptions {
   readonly rounds: number;
   readonly seconds: number;
   readonly connections: number;
@@ -26,7 +27,7 @@ export interface ConsoleOptions {
   readonly limit: number;
 }
 
-/** The manager first fetches all events that there are. */
+/** Time for the manager to fetch the existing events. */
 const SETTLE_MS = 3_000;
 
 /** The requests of the page, and their intervals. */
@@ -40,21 +41,19 @@ const POLLS: readonly (readonly [path: () => string, everyMs: number])[] = [
   [() => PATHS.alarms, 5_000],
 ];
 
-export function consoleOptions(args: readonly string[]): ConsoleOptions {
-  return new Command('npm run bench:console --')
-    .description('What puts cost the servers while a console and a manager are open, and without them.')
-    .option('--rounds <n>', 'turns of each', positive, 5)
-    .option('--seconds <n>', 'of one turn', positive, 10)
-    .option('--connections <n>', 'with one put at a time each', positive, 64)
-    .option('--keys <n>', 'that are written', positive, 10_000)
-    .option('--dir <path>', 'where the data is kept meanwhile; on a real disk', DIRECTORY)
-    .option('--limit <minutes>', 'it is ended after so long', positive, 30)
+function consoleOptions(args: readonly string[]): ConsoleOptions {
+  return benchCommand('bench:console', 'The cost of puts with and without an open console and a manager.')
+    .option('--rounds <n>', 'runs of each kind', positive, 5)
+    .option('--seconds <n>', 'how long each run takes', positive, 10)
+    .option('--connections <n>', 'connections, each with one put at a time', positive, 64)
+    .option('--keys <n>', 'number of keys', positive, 10_000)
+    .option('--limit <minutes>', 'time limit', positive, 30)
     .parse(args, { from: 'user' })
     .opts<ConsoleOptions>();
 }
 
-/** Opens both; the result closes them. */
-async function watched({ nodes, directory }: Cluster): Promise<() => Promise<void>> {
+/** Starts a manager and polls like a console; the returned function stops both. */
+async function startObservers({ nodes, directory }: Cluster): Promise<() => Promise<void>> {
   const endpoints = nodes.map(({ http }) => http).join(',');
   const files = ['--db', path.join(directory, 'events.db'), '--output-dir', path.join(directory, 'events')];
   const manager = spawn(
@@ -62,10 +61,10 @@ async function watched({ nodes, directory }: Cluster): Promise<() => Promise<voi
     [path.join(ROOT, 'bin/kv-manager.js'), '--endpoints', endpoints, '--listen', '127.0.0.1:0', ...files],
     { stdio: ['ignore', 'pipe', 'inherit'] },
   );
-  const gone = once(manager, 'exit');
+  const exited = once(manager, 'exit');
   await Promise.race([
     once(manager.stdout, 'data'),
-    gone.then(() => Promise.reject(new Error('no manager'))),
+    exited.then(() => Promise.reject(new Error('the manager exited'))),
   ]);
   const [first] = nodes;
   const timers = POLLS.map(([pathOf, everyMs]) =>
@@ -74,66 +73,61 @@ async function watched({ nodes, directory }: Cluster): Promise<() => Promise<voi
   return async () => {
     timers.forEach(clearInterval);
     manager.kill();
-    await gone;
+    await exited;
   };
 }
 
-export interface Turn {
-  readonly isWatched: boolean;
+interface Run {
+  readonly isObserved: boolean;
   readonly putsPerSecond: number;
   readonly cpuMicrosPerPut: number;
 }
 
-export async function measureConsole(options: ConsoleOptions, signal: AbortSignal): Promise<readonly Turn[]> {
-  const system = systemNamed('quorumkv');
+async function measureConsole(options: ConsoleOptions, signal: AbortSignal): Promise<readonly Run[]> {
+  const system = getSystem('quorumkv');
   const data = { keys: options.keys, value: randomValue(256) };
   const cluster = await startProduct(system.product, 3, options.dir, signal);
   const cpuSeconds = (): number =>
     cluster.nodes.reduce((sum, { process: { pid = 0 } }) => sum + processUse(pid).cpuSeconds, 0);
-  const turns: Turn[] = [];
+  const runs: Run[] = [];
   try {
     await preload(system, await cluster.leader(), data, signal);
-    // The first one, of a cold cluster, does not count.
-    for (let turn = -1; turn < 2 * options.rounds; turn += 1) {
-      // With, without, without, with: whatever changes with time is in both alike.
-      const isWatched = turn % 4 === 0 || turn % 4 === 3;
-      const close = isWatched ? await watched(cluster) : undefined;
+    // The first run warms the cluster up, and does not count.
+    for (let run = -1; run < 2 * options.rounds; run += 1) {
+      // With, without, without, with: a drift over time affects both equally.
+      const isObserved = run % 4 === 0 || run % 4 === 3;
+      const close = isObserved ? await startObservers(cluster) : undefined;
       await delay(SETTLE_MS, undefined, { signal });
       const before = cpuSeconds();
       const load = { system, workload: 'put', data, targets: [await cluster.leader()], ...options } as const;
       const { requests, warmUpRequests, seconds } = await runLoad(loadTool(), load, signal);
       const cpuMicrosPerPut = ((cpuSeconds() - before) * 1e6) / (requests + warmUpRequests);
       await close?.();
-      if (turn >= 0) turns.push({ isWatched, putsPerSecond: requests / seconds, cpuMicrosPerPut });
+      if (run >= 0) runs.push({ isObserved, putsPerSecond: requests / seconds, cpuMicrosPerPut });
     }
   } finally {
     await cluster.stop();
   }
-  return turns;
+  return runs;
 }
 
-export function consoleTable(turns: readonly Turn[]): string[] {
-  const medianOf = (isWatched: boolean, of: (turn: Turn) => number): number => {
-    const values = turns.filter((turn) => turn.isWatched === isWatched).map(of);
-    return values.sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? Number.NaN;
-  };
-  const row = (name: string, of: (turn: Turn) => number): string => {
-    const [without, open] = [medianOf(false, of), medianOf(true, of)];
+function consoleTable(runs: readonly Run[]): string[] {
+  const median = (isObserved: boolean, of: (run: Run) => number): number =>
+    medianOf(runs.filter((run) => run.isObserved === isObserved).map(of));
+  const row = (name: string, of: (run: Run) => number): string => {
+    const [without, open] = [median(false, of), median(true, of)];
     const change = (100 * (open / without - 1)).toFixed(1);
-    return `| ${name} | ${without.toFixed(0)} | ${open.toFixed(0)} | ${change} % |`;
+    return tableRow([name, without.toFixed(0), open.toFixed(0), `${change} %`]);
   };
   return [
-    '| medians | without | console and manager open | change |',
-    '| --- | --- | --- | --- |',
+    ...tableHead(['medians', 'without', 'console and manager open', 'change']),
     row('CPU time of the servers for a put, µs', ({ cpuMicrosPerPut }) => cpuMicrosPerPut),
     row('puts/s', ({ putsPerSecond }) => putsPerSecond),
   ];
 }
 
-if (process.argv[1] === import.meta.filename) {
-  const options = consoleOptions(process.argv.slice(2));
-  await runBenchmark(options.limit, async (signal) => {
-    console.log(consoleTable(await measureConsole(options, signal)).join('\n'));
-    return 0;
-  });
-}
+const options = consoleOptions(process.argv.slice(2));
+await runBenchmark(options.limit, async (signal) => {
+  console.log(consoleTable(await measureConsole(options, signal)).join('\n'));
+  return 0;
+});

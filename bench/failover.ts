@@ -6,12 +6,12 @@
 
 import { Agent, request } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Command, Option } from 'commander';
-import { runBenchmark, commandLine, saveResults } from './command.js';
+import { runBenchmark, originOf, saveResults } from './command.js';
 import { startProduct, type Cluster, type ClusterNode } from './systems/cluster.js';
 import { machine } from './probes/machine.js';
-import { DIRECTORY, positive } from './load/options.js';
-import { PEERS, fill, systemNamed, type System, type SystemName } from './systems/systems.js';
+import { positive, reportCommand, type ReportOptions, systemsToMeasure } from './load/options.js';
+import { heading, tableHead, tableRow } from './report/format.js';
+import { withKey, getSystem, type System, type SystemName } from './systems/systems.js';
 
 const NODES = 3;
 const WRITERS = 8;
@@ -21,24 +21,14 @@ const QUIET_MS = 700;
 /** A longer time without a write is an error. */
 const GAP_MS_MAX = 30_000;
 
-interface Options {
-  readonly peer?: (typeof PEERS)[number];
+interface Options extends ReportOptions {
   readonly kills: number;
-  readonly save: boolean;
-  readonly dir: string;
-  readonly limit: number;
 }
 
 export function failoverOptions(args: readonly string[]): Options {
-  return new Command('npm run bench:failover --')
-    .description(
-      `Kills the leader of ${NODES} nodes under the load of ${WRITERS} writers: shipped defaults, fsync on.`,
-    )
-    .addOption(new Option('--peer <name>', 'the same with this system').choices(PEERS))
-    .option('--kills <n>', 'how often', positive, 30)
-    .option('--no-save', 'does not change bench/results/')
-    .option('--dir <path>', 'directory for the data; on a real disk', DIRECTORY)
-    .option('--limit <minutes>', 'time limit', positive, 60)
+  const description = `Kills the leader of ${NODES} nodes under the load of ${WRITERS} writers: shipped defaults, fsync on.`;
+  return reportCommand('bench:failover', description, 60)
+    .option('--kills <n>', 'how often the leader is killed', positive, 30)
     .parse(args, { from: 'user' })
     .opts<Options>();
 }
@@ -48,7 +38,7 @@ export class Successes {
   lastMs = performance.now();
   longestGapMs = 0;
 
-  note(): void {
+  record(): void {
     const nowMs = performance.now();
     this.longestGapMs = Math.max(this.longestGapMs, nowMs - this.lastMs);
     this.lastMs = nowMs;
@@ -72,9 +62,13 @@ async function writer(
   for (let count = 0; !stop.aborted; count += 1) {
     const node = nodes[at % nodes.length];
     if (node === undefined) return;
-    const form = system.put({ keys: 1, value: `${count}` });
-    const { path: where, body = '' } = fill(system, form, `${name}-${String(count % 1e9).padStart(9, '0')}`);
-    if (await put(agent, `${node.http}${where}`, body)) successes.note();
+    const template = system.put({ keys: 1, value: `${count}` });
+    const { path: where, body = '' } = withKey(
+      system,
+      template,
+      `${name}-${String(count % 1e9).padStart(9, '0')}`,
+    );
+    if (await put(agent, `${node.http}${where}`, body)) successes.record();
     else {
       at += 1;
       await delay(5);
@@ -85,19 +79,19 @@ async function writer(
 
 function put(agent: Agent, address: string, body: string): Promise<boolean> {
   return new Promise((resolve) => {
-    const sending = request(`http://${address}`, {
+    const outgoing = request(`http://${address}`, {
       method: 'POST',
       agent,
       timeout: ATTEMPT_TIMEOUT_MS,
     });
-    sending.on('timeout', () => sending.destroy());
-    sending.on('error', () => resolve(false));
-    sending.on('response', (response) => {
+    outgoing.on('timeout', () => outgoing.destroy());
+    outgoing.on('error', () => resolve(false));
+    outgoing.on('response', (response) => {
       response.resume();
       response.on('error', () => resolve(false));
       response.on('end', () => resolve(response.statusCode === 200));
     });
-    sending.end(body);
+    outgoing.end(body);
   });
 }
 
@@ -133,7 +127,7 @@ interface Running {
 
 /** Starts a cluster under the load of its writers. */
 async function start(name: SystemName, dir: string, signal: AbortSignal): Promise<Running> {
-  const system = systemNamed(name);
+  const system = getSystem(name);
   const cluster = await startProduct(system.product, NODES, dir, signal);
   const stopWriting = new AbortController();
   const successes = new Successes();
@@ -166,7 +160,7 @@ export async function measureFailovers(
   print: (line: string) => void,
 ): Promise<Gaps[]> {
   const all: Gaps[] = [];
-  for (const name of ['quorumkv', ...(peer === undefined ? [] : [peer])] as const) {
+  for (const name of systemsToMeasure(peer)) {
     const running = await start(name, dir, signal);
     const { cluster, successes, gapsMs } = running;
     try {
@@ -185,16 +179,14 @@ export async function measureFailovers(
 
 /** A Markdown table. */
 export function failoverTable(all: readonly Gaps[]): string[] {
-  const at = (gapsMs: readonly number[], share: number): number =>
+  const quantile = (gapsMs: readonly number[], share: number): number =>
     Math.round(gapsMs.toSorted((a, b) => a - b)[Math.floor(share * (gapsMs.length - 1))] ?? 0);
-  const [ours, theirs] = all.map(({ gapsMs }) => at(gapsMs, 0.5));
+  const [ours, theirs] = all.map(({ gapsMs }) => quantile(gapsMs, 0.5));
   return [
-    '| system | kills | median ms without a write | 90th percentile | worst |',
-    '| --- | --- | --- | --- | --- |',
-    ...all.map(({ system, gapsMs }) => {
-      const cells = [system, gapsMs.length, ...[0.5, 0.9, 1].map((share) => at(gapsMs, share))];
-      return `| ${cells.join(' | ')} |`;
-    }),
+    ...tableHead(['system', 'kills', 'median ms without a write', '90th percentile', 'worst']),
+    ...all.map(({ system, gapsMs }) =>
+      tableRow([system, gapsMs.length, ...[0.5, 0.9, 1].map((share) => quantile(gapsMs, share))]),
+    ),
     '',
     ...(ours === undefined || theirs === undefined
       ? []
@@ -202,30 +194,23 @@ export function failoverTable(all: readonly Gaps[]): string[] {
   ];
 }
 
-async function main(args: readonly string[], options: Options, signal: AbortSignal): Promise<number> {
-  const described = machine(undefined, options.peer === 'etcd');
-  console.log(described);
+async function main(options: Options, signal: AbortSignal): Promise<number> {
+  const machineInfo = machine(undefined, options.peer === 'etcd');
+  console.log(machineInfo);
   const all = await measureFailovers(options, signal, (line) => console.log(line));
-  const command = commandLine('bench:failover', args);
-  const date = new Date().toISOString();
+  const origin = originOf('bench:failover', machineInfo);
   const text = [
-    '# Without a leader',
-    '',
-    `Written by \`${command}\` on ${date}.`,
-    '',
-    `${described}.`,
-    '',
+    ...heading('# Without a leader', origin),
     `${NODES} nodes with their defaults, fsync on, under ${WRITERS} writers; the leader is killed with \`kill -9\`, and comes back before the next kill.`,
     '',
     ...failoverTable(all),
   ].join('\n');
   console.log(`\n${text}`);
-  if (options.save) saveResults('failover', text, { machine: described, command, date, all });
+  if (options.save) saveResults('failover', text, { ...origin, all });
   return 0;
 }
 
 if (process.argv[1] === import.meta.filename) {
-  const args = process.argv.slice(2);
-  const options = failoverOptions(args);
-  await runBenchmark(options.limit, (signal) => main(args, options, signal));
+  const options = failoverOptions(process.argv.slice(2));
+  await runBenchmark(options.limit, (signal) => main(options, signal));
 }

@@ -6,15 +6,14 @@
 import { execFile } from 'node:child_process';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { Command } from 'commander';
 import { z } from 'zod';
-import { ROOT, startProduct, type Cluster, type Product } from './systems/cluster.js';
+import { ROOT, startProduct, type Cluster } from './systems/cluster.js';
 import { etcd, quorumkvAsEtcd } from './systems/etcd.js';
-import { DIRECTORY, positive } from './load/options.js';
-import { cpuTicks } from './probes/processes.js';
+import { benchCommand, positive } from './load/options.js';
+import { cpuTicks, TICKS_PER_SECOND } from './probes/processes.js';
+import { tableHead, tableRow } from './report/format.js';
 
 const CALLS = ['put', 'get'] as const;
-const MS_PER_TICK = 10;
 
 interface Options {
   readonly connections: number;
@@ -31,19 +30,19 @@ const result = z.object({
 });
 
 function parseOptions(): Options {
-  return new Command('npm run bench:grpc --')
-    .description('Put and get by gRPC, of etcd and quorumkv in turns: shipped defaults, values of 256 bytes.')
-    .option('--connections <n>', 'each with one call at a time', positive, 64)
-    .option('--nodes <n>', 'of each cluster', positive, 3)
+  const description =
+    'Put and get over gRPC, alternately on etcd and quorumkv: shipped defaults, values of 256 bytes.';
+  return benchCommand('bench:grpc', description)
+    .option('--connections <n>', 'connections, each with one call at a time', positive, 64)
+    .option('--nodes <n>', 'number of nodes', positive, 3)
     .option('--seconds <n>', 'how long each run takes', positive, 5)
-    .option('--warm-up <n>', 'seconds before it', positive, 3)
+    .option('--warm-up <n>', 'seconds of warm-up before each run', positive, 3)
     .option('--rounds <n>', 'runs of each kind', positive, 3)
-    .option('--dir <path>', 'directory for the data; on a real disk', DIRECTORY)
     .parse()
     .opts<Options>();
 }
 
-async function measure(cluster: Cluster, call: string, options: Options): Promise<string> {
+async function measure(cluster: Cluster, call: string, options: Options): Promise<(string | number)[]> {
   const { connections, seconds, warmUp } = options;
   const leader = await cluster.leader();
   const load = path.join(ROOT, 'dist/bench/load/grpc-load.js');
@@ -55,20 +54,20 @@ async function measure(cluster: Cluster, call: string, options: Options): Promis
   // Including the warm-up, for both products.
   const all = (calls * (seconds + warmUp)) / seconds;
   const perCall = (ms: number): string => ((ms * 1000) / all).toFixed(0);
-  const servers = perCall((ticks() - before) * MS_PER_TICK);
-  return `${perSecond} | ${p50Ms.toFixed(1)} | ${p99Ms.toFixed(1)} | ${servers} | ${perCall(cpuMs)} | ${errors}`;
+  const servers = perCall(((ticks() - before) * 1000) / TICKS_PER_SECOND);
+  return [perSecond, p50Ms.toFixed(1), p99Ms.toFixed(1), servers, perCall(cpuMs), errors];
 }
 
 async function main(): Promise<void> {
   const options = parseOptions();
-  console.log('| call | product | calls/s | p50 ms | p99 ms | servers µs/call | client µs/call | errors |');
-  console.log('| ---- | ------- | ------- | ------ | ------ | --------------- | -------------- | ------ |');
+  const columns = ['calls/s', 'p50 ms', 'p99 ms', 'servers µs/call', 'client µs/call', 'errors'];
+  console.log(tableHead(['call', 'product', ...columns]).join('\n'));
   for (let round = 0; round < options.rounds; round += 1) {
-    for (const product of [etcd, quorumkvAsEtcd] satisfies Product[]) {
+    for (const product of [etcd, quorumkvAsEtcd]) {
       const cluster = await startProduct(product, options.nodes, options.dir);
       try {
         for (const call of CALLS)
-          console.log(`| ${call} | ${product.name} | ${await measure(cluster, call, options)} |`);
+          console.log(tableRow([call, product.name, ...(await measure(cluster, call, options))]));
       } finally {
         await cluster.stop();
       }

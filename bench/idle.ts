@@ -4,32 +4,27 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { Command, Option } from 'commander';
-import { runBenchmark, commandLine, saveResults } from './command.js';
+import { runBenchmark, originOf, saveResults } from './command.js';
 import { startProduct, type Cluster, type ClusterNode } from './systems/cluster.js';
-import { watchCpu } from './probes/cpu.js';
+import { trackCpu } from './probes/cpu.js';
 import { preload } from './load/load.js';
 import { machine } from './probes/machine.js';
-import { DIRECTORY, positive } from './load/options.js';
+import { positive, reportCommand, type ReportOptions, systemsToMeasure } from './load/options.js';
 import { processUse, type ProcessUse } from './probes/processes.js';
-import { whole } from './report/report.js';
+import { heading, integer, mebibytes, percent, tableHead, tableRow } from './report/format.js';
 import { sentBetween } from './probes/sockets.js';
-import { PEERS, systemNamed, type SystemName } from './systems/systems.js';
+import { getSystem, type SystemName } from './systems/systems.js';
 import { randomValue } from './load/workloads.js';
 
-export interface IdleOptions {
-  readonly peer?: (typeof PEERS)[number];
+interface IdleOptions extends ReportOptions {
   readonly nodes: number;
   readonly keys: number;
   readonly size: number;
   readonly seconds: number;
   readonly settle: number;
-  readonly save: boolean;
-  readonly dir: string;
-  readonly limit: number;
 }
 
-/** Of one node, per second. */
+/** What one node uses per second. */
 export interface IdleNode {
   readonly system: SystemName;
   readonly id: string;
@@ -46,22 +41,18 @@ export interface IdleNode {
 }
 
 export function idleOptions(args: readonly string[]): IdleOptions {
-  return new Command('npm run bench:idle --')
-    .description('What an idle cluster with its defaults costs: needs /proc, and ss for the traffic.')
-    .addOption(new Option('--peer <name>', 'the same of this system, afterwards').choices(PEERS))
-    .option('--nodes <n>', 'of the cluster', positive, 3)
-    .option('--keys <n>', 'keys that it holds', positive, 10_000)
+  const description = 'The resources that an idle cluster uses: needs /proc, and ss for the traffic.';
+  return reportCommand('bench:idle', description, 15)
+    .option('--nodes <n>', 'number of nodes', positive, 3)
+    .option('--keys <n>', 'number of keys, loaded first', positive, 10_000)
     .option('--size <n>', 'bytes of a value', positive, 256)
     .option('--seconds <n>', 'duration of the measurement', positive, 30)
     .option('--settle <seconds>', 'pause after loading', positive, 10)
-    .option('--no-save', 'does not change bench/results/')
-    .option('--dir <path>', 'directory for the data; on a real disk', DIRECTORY)
-    .option('--limit <minutes>', 'time limit', positive, 15)
     .parse(args, { from: 'user' })
     .opts<IdleOptions>();
 }
 
-interface Look {
+interface Sample {
   readonly atMs: number;
   readonly uses: readonly ProcessUse[];
   readonly sent: ReturnType<typeof sentBetween>;
@@ -69,7 +60,7 @@ interface Look {
 
 const pidOf = (node: ClusterNode): number => node.process.pid ?? 0;
 
-function look({ nodes }: Cluster): Look {
+function sample({ nodes }: Cluster): Sample {
   return {
     atMs: performance.now(),
     uses: nodes.map((node) => processUse(pidOf(node))),
@@ -83,26 +74,30 @@ export interface Idle {
   readonly others: number | undefined;
 }
 
-/** Measures a separate cluster. */
-export async function watchIdle(name: SystemName, options: IdleOptions, signal: AbortSignal): Promise<Idle> {
-  const system = systemNamed(name);
+/** Starts a cluster, and measures it while it is idle. */
+export async function measureIdle(
+  name: SystemName,
+  options: IdleOptions,
+  signal: AbortSignal,
+): Promise<Idle> {
+  const system = getSystem(name);
   const cluster = await startProduct(system.product, options.nodes, options.dir, signal);
   try {
     const leader = await cluster.leader();
     await preload(system, leader, { keys: options.keys, value: randomValue(options.size) }, signal);
     await delay(options.settle * 1000, undefined, { signal });
-    const endCpu = watchCpu(cluster.nodes.map(pidOf));
-    const before = look(cluster);
+    const endCpu = trackCpu(cluster.nodes.map(pidOf));
+    const before = sample(cluster);
     await delay(options.seconds * 1000, undefined, { signal });
-    const after = look(cluster);
+    const after = sample(cluster);
     const cpu = endCpu();
-    const leads = (await cluster.leader()).id;
+    const leaderId = (await cluster.leader()).id;
     const nodes = cluster.nodes.map((node, at): IdleNode => {
       return {
         system: name,
         id: node.id,
-        role: node.id === leads ? 'leader' : 'follower',
-        ...between(before, after, pidOf(node), at),
+        role: node.id === leaderId ? 'leader' : 'follower',
+        ...usageBetween(before, after, pidOf(node), at),
       };
     });
     return { nodes, others: cpu?.others };
@@ -111,9 +106,9 @@ export async function watchIdle(name: SystemName, options: IdleOptions, signal: 
   }
 }
 
-function between(
-  before: Look,
-  after: Look,
+function usageBetween(
+  before: Sample,
+  after: Sample,
   pid: number,
   at: number,
 ): Omit<IdleNode, 'system' | 'id' | 'role'> {
@@ -137,61 +132,50 @@ function between(
 
 /** A Markdown table. */
 export function idleTable(all: readonly Idle[]): string[] {
-  const or = (value: number | undefined): string => (value === undefined ? '?' : whole(value));
+  const format = (value: number | undefined): string => (value === undefined ? '?' : integer(value));
   const others = Math.max(0, ...all.flatMap((one) => one.others ?? []));
   return [
-    '| system | node | CPU % of a core | context switches/s | bytes/s to other nodes | TCP segments/s to them | bytes/s to disk | resident MiB |',
-    `|${' --- |'.repeat(8)}`,
+    ...tableHead([
+      ...['system', 'node', 'CPU % of a core', 'context switches/s', 'bytes/s to other nodes'],
+      ...['TCP segments/s to them', 'bytes/s to disk', 'resident MiB'],
+    ]),
     ...all
       .flatMap(({ nodes }) => nodes)
-      .map((node) => {
-        const cells = [
-          ...[
-            node.system,
-            `${node.id}, ${node.role}`,
-            node.cpuPercent.toFixed(2),
-            whole(node.contextSwitches),
-          ],
-          ...[or(node.sentBytes), or(node.sentSegments), whole(node.writtenBytes)],
-          (node.residentBytes / 2 ** 20).toFixed(0),
-        ];
-        return `| ${cells.join(' | ')} |`;
-      }),
+      .map((node) =>
+        tableRow([
+          ...[node.system, `${node.id}, ${node.role}`, node.cpuPercent.toFixed(2)],
+          ...[node.contextSwitches, node.sentBytes, node.sentSegments, node.writtenBytes].map(format),
+          mebibytes(node.residentBytes),
+        ]),
+      ),
     '',
-    `Others used up to ${(100 * others).toFixed(0)} % of all cores meanwhile.`,
+    `Others used up to ${percent(others)} of all cores meanwhile.`,
     '',
   ];
 }
 
-async function main(args: readonly string[], options: IdleOptions, signal: AbortSignal): Promise<number> {
+async function main(options: IdleOptions, signal: AbortSignal): Promise<number> {
   const { peer, nodes, keys, size, seconds, save } = options;
-  const described = machine(undefined, peer === 'etcd');
-  console.log(described);
+  const machineInfo = machine(undefined, peer === 'etcd');
+  console.log(machineInfo);
   const all: Idle[] = [];
-  for (const name of ['quorumkv', ...(peer === undefined ? [] : [peer])] as const) {
-    console.log(`${name}: ${seconds} s of nothing ...`);
-    all.push(await watchIdle(name, options, signal));
+  for (const name of systemsToMeasure(peer)) {
+    console.log(`${name}: idle for ${seconds} s ...`);
+    all.push(await measureIdle(name, options, signal));
   }
-  const command = commandLine('bench:idle', args);
-  const date = new Date().toISOString();
+  const origin = originOf('bench:idle', machineInfo);
   const text = [
-    '# An idle cluster',
-    '',
-    `Written by \`${command}\` on ${date}.`,
-    '',
-    `${described}.`,
-    '',
-    `${nodes} nodes with their defaults, ${whole(keys)} keys of ${size} B, watched for ${seconds} s. Bytes between nodes are those that TCP carried, without its own headers.`,
+    ...heading('# An idle cluster', origin),
+    `${nodes} nodes with their defaults, ${integer(keys)} keys of ${size} B, watched for ${seconds} s. Bytes between nodes are those that TCP carried, without its own headers.`,
     '',
     ...idleTable(all),
   ].join('\n');
   console.log(`\n${text}`);
-  if (save) saveResults('idle', text, { machine: described, command, date, all });
+  if (save) saveResults('idle', text, { ...origin, all });
   return 0;
 }
 
 if (process.argv[1] === import.meta.filename) {
-  const args = process.argv.slice(2);
-  const options = idleOptions(args);
-  await runBenchmark(options.limit, (signal) => main(args, options, signal));
+  const options = idleOptions(process.argv.slice(2));
+  await runBenchmark(options.limit, (signal) => main(options, signal));
 }

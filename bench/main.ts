@@ -3,7 +3,7 @@
  * alone or alternately with another system.
  */
 
-import { runBenchmark, commandLine, saveResults } from './command.js';
+import { runBenchmark, originOf, saveResults } from './command.js';
 import { etcdVersion } from './systems/etcd.js';
 import { loadTool } from './load/load.js';
 import { machine } from './probes/machine.js';
@@ -26,31 +26,28 @@ const PACKAGES: Readonly<Record<PeerName, string>> = {
   nats: 'nats-server',
 };
 
-async function bench(options: Options, args: readonly string[], signal: AbortSignal): Promise<number> {
+async function bench(options: Options, signal: AbortSignal): Promise<number> {
   const { peer, nodes, keys, target, seconds, warmUp } = options;
   if (peer !== undefined && !IS_INSTALLED[peer]())
     throw new Error(`${peer} is not installed; Debian's package is ${PACKAGES[peer]}`);
   const tool = loadTool(peer);
-  if (tool === 'bench/load/callers.ts' && options.beside !== undefined)
+  if (tool === 'bench/load/socket-load.ts' && options.beside !== undefined)
     throw new Error(`--beside needs HTTP, which ${peer} does not use`);
   if (peer === 'nats' && nodes < REPLICAS)
     throw new Error(`the bucket of NATS needs --nodes ${REPLICAS} or more`);
-  const described = machine(tool, peer === 'etcd');
-  console.log(described);
+  const machineInfo = machine(tool, peer === 'etcd');
+  console.log(machineInfo);
   const runs = await runAll(options, tool, signal, (line) => console.log(line));
-  const command = commandLine('bench', args);
-  const date = new Date().toISOString();
   const measured = { nodes, keys, target, seconds, warmUp, peer, runs };
-  const results: Results = { machine: described, command, date, ...measured };
+  const results: Results = { ...originOf('bench', machineInfo), ...measured };
   const text = markdown(results);
   console.log(`\n${text}`);
-  // The documents show what the latest run alone or with etcd has measured.
+  // The documents show the latest run without a peer or with etcd.
   const isLatest = peer === undefined || peer === 'etcd';
   if (options.save) saveResults(isLatest ? 'latest' : peer, text, results);
   if (options.save && isLatest) updateReadme();
   return 0;
 }
 
-const args = process.argv.slice(2);
-const options = parseOptions(args);
-await runBenchmark(options.limit, (signal) => bench(options, args, signal));
+const options = parseOptions(process.argv.slice(2));
+await runBenchmark(options.limit, (signal) => bench(options, signal));

@@ -3,19 +3,19 @@
  * compared with etcd.
  */
 
-import { readFileSync } from 'node:fs';
-import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Command, Option } from 'commander';
-import { ROOT, startProduct, type ClusterNode } from './systems/cluster.js';
-import { spreadOf } from './report/compare.js';
+import { Option } from 'commander';
+import { startProduct } from './systems/cluster.js';
+import { medianOf } from './report/compare.js';
+import { mebibytes } from './report/format.js';
+import { processUse } from './probes/processes.js';
 import { checkSample, preload } from './load/load.js';
-import { positive } from './load/options.js';
-import { PEERS, systemNamed, type SystemName } from './systems/systems.js';
+import { benchCommand, positive, systemsToMeasure } from './load/options.js';
+import { PEERS, getSystem, type SystemName } from './systems/systems.js';
 import { randomValue } from './load/workloads.js';
 
 const NODES = 3;
-/** Time for the nodes to write and free what loading has left. */
+/** Time for the nodes to flush and free their buffers after loading. */
 const SETTLE_MS = 15_000;
 
 interface Options {
@@ -25,23 +25,19 @@ interface Options {
   readonly dir: string;
 }
 
-const options = new Command('npm run bench:memory --')
-  .description(`Resident memory of each of ${NODES} nodes with their defaults, after loading.`)
-  .addOption(new Option('--peer <name>', 'the same of this system').choices(PEERS))
-  .option('--keys <n>', 'how many', positive, 1_000_000)
+const options = benchCommand(
+  'bench:memory',
+  `Resident memory of each of ${NODES} nodes with their defaults, after loading.`,
+)
+  .addOption(new Option('--peer <name>', 'also measures this system').choices(PEERS))
+  .option('--keys <n>', 'number of keys', positive, 1_000_000)
   .option('--size <n>', 'bytes of a value', positive, 64)
-  .option('--dir <path>', 'directory for the data; on a real disk', path.join(ROOT, 'data'))
   .parse()
   .opts<Options>();
 
-function residentMiB(node: ClusterNode): number {
-  const status = readFileSync(`/proc/${node.process.pid ?? 0}/status`, 'utf8');
-  return Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1] ?? Number.NaN) / 1024;
-}
-
-/** In MiB, of each node. */
+/** The resident bytes of each node. */
 async function residentOf(name: SystemName): Promise<number[]> {
-  const system = systemNamed(name);
+  const system = getSystem(name);
   const data = { keys: options.keys, value: randomValue(options.size) };
   const cluster = await startProduct(system.product, NODES, options.dir);
   try {
@@ -49,17 +45,17 @@ async function residentOf(name: SystemName): Promise<number[]> {
     await preload(system, leader, data, new AbortController().signal);
     await checkSample({ system, workload: 'get', data, targets: [await cluster.leader()] });
     await delay(SETTLE_MS);
-    return cluster.nodes.map(residentMiB);
+    return cluster.nodes.map(({ process: { pid = 0 } }) => processUse(pid).residentBytes);
   } finally {
     await cluster.stop();
   }
 }
 
 const medians: number[] = [];
-for (const name of ['quorumkv', ...(options.peer === undefined ? [] : [options.peer])] as const) {
+for (const name of systemsToMeasure(options.peer)) {
   const resident = await residentOf(name);
-  medians.push(spreadOf(resident)?.median ?? Number.NaN);
-  const each = resident.map((mebibytes) => mebibytes.toFixed(0)).join(', ');
+  medians.push(medianOf(resident));
+  const each = resident.map(mebibytes).join(', ');
   console.log(`${name}: ${options.keys} keys of ${options.size} B: ${each} MiB resident`);
 }
 const [ours, theirs] = medians;

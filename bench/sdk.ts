@@ -3,10 +3,11 @@
  * fresh cluster of three nodes.
  */
 
-import path from 'node:path';
-import { Command, InvalidArgumentError } from 'commander';
 import { KVClient } from 'quorumkv-client';
-import { ROOT, startCluster } from './systems/cluster.js';
+import { percentiles } from './load/generator.js';
+import { benchCommand, positive } from './load/options.js';
+import { tableHead, tableRow } from './report/format.js';
+import { startCluster } from './systems/cluster.js';
 
 const NODES = 3;
 const VALUE = 'x'.repeat(256);
@@ -34,17 +35,10 @@ const CALLS: Readonly<Record<string, Call>> = {
 };
 
 function parseOptions(): Options {
-  const positive = (text: string): number => {
-    if (!/^[1-9]\d{0,4}$/.test(text)) throw new InvalidArgumentError('It must be a whole number from 1 up.');
-    return Number(text);
-  };
-  return new Command('npm run bench:sdk --')
-    .description(
-      `Calls of one client on ${NODES} nodes: shipped defaults, fsync on, values of ${VALUE.length} bytes.`,
-    )
+  const description = `Calls of one client on ${NODES} nodes: shipped defaults, fsync on, values of ${VALUE.length} bytes.`;
+  return benchCommand('bench:sdk', description)
     .option('--calls <n>', 'concurrent calls', positive, 256)
     .option('--seconds <n>', 'how long each run takes', positive, 10)
-    .option('--dir <path>', 'directory for the data; on a real disk', path.join(ROOT, 'data'))
     .parse()
     .opts<Options>();
 }
@@ -53,20 +47,17 @@ function parseOptions(): Options {
 async function measure(kv: KVClient, call: Call, { calls, seconds }: Options): Promise<Measured> {
   const startMs = performance.now() + WARM_UP_MS;
   const endMs = startMs + seconds * 1000;
-  const tookMs: number[] = [];
+  const latenciesMs: number[] = [];
   const loop = async (): Promise<void> => {
     for (;;) {
       const sentMs = performance.now();
       if (sentMs >= endMs) return;
       await call(kv, `key${Math.floor(Math.random() * KEYS)}`);
-      if (sentMs >= startMs) tookMs.push(performance.now() - sentMs);
+      if (sentMs >= startMs) latenciesMs.push(performance.now() - sentMs);
     }
   };
   await Promise.all(Array.from({ length: calls }, loop));
-  const sorted = Float64Array.from(tookMs).sort();
-  const quantile = (share: number) =>
-    sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? 0;
-  return { perSecond: Math.round(sorted.length / seconds), p50Ms: quantile(0.5), p99Ms: quantile(0.99) };
+  return { perSecond: Math.round(latenciesMs.length / seconds), ...percentiles(latenciesMs) };
 }
 
 async function main(): Promise<void> {
@@ -75,8 +66,7 @@ async function main(): Promise<void> {
   try {
     await cluster.leader();
     console.log(`${options.calls} concurrent calls of one client\n`);
-    console.log('| call | autoPipeline | calls/s | p50 ms | p99 ms |');
-    console.log('| ---- | ------------ | ------- | ------ | ------ |');
+    console.log(tableHead(['call', 'autoPipeline', 'calls/s', 'p50 ms', 'p99 ms']).join('\n'));
     for (const [name, call] of Object.entries(CALLS)) {
       const rates: number[] = [];
       for (const autoPipeline of [false, true]) {
@@ -85,7 +75,7 @@ async function main(): Promise<void> {
         await kv.close();
         rates.push(perSecond);
         console.log(
-          `| ${name} | ${autoPipeline ? 'on' : 'off'} | ${perSecond} | ${p50Ms.toFixed(1)} | ${p99Ms.toFixed(1)} |`,
+          tableRow([name, autoPipeline ? 'on' : 'off', perSecond, p50Ms.toFixed(1), p99Ms.toFixed(1)]),
         );
       }
       const [off = 1, on = 0] = rates;

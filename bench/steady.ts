@@ -4,21 +4,21 @@
  */
 
 import path from 'node:path';
-import { Command, Option } from 'commander';
-import { runBenchmark, commandLine, saveResults } from './command.js';
+import { Option } from 'commander';
+import { runBenchmark, originOf, saveResults } from './command.js';
 import { startProduct, type Cluster } from './systems/cluster.js';
 import { loadTool, preload, runLoad, type Load, type Measured, type Tool } from './load/load.js';
 import { machine } from './probes/machine.js';
-import { DIRECTORY, positive, workload } from './load/options.js';
+import { benchCommand, oneOf, positive, targetOption } from './load/options.js';
 import { diskBytes, processUse } from './probes/processes.js';
-import { whole } from './report/report.js';
-import { pidsOf, warmUp, type Running } from './load/runs.js';
-import { driftTable, HEAD, minuteRow, type Minute } from './report/steady-report.js';
-import { PEERS, systemNamed } from './systems/systems.js';
-import { watchCpu } from './probes/cpu.js';
-import { randomValue, TITLES, type Workload } from './load/workloads.js';
+import { heading, integer } from './report/format.js';
+import { pidsOf, warmUp, type RunningSystem } from './load/runs.js';
+import { driftTable, HEAD, intervalRow, type Interval } from './report/steady-report.js';
+import { PEERS, getSystem } from './systems/systems.js';
+import { trackCpu } from './probes/cpu.js';
+import { randomValue, TITLES, WORKLOADS, type Workload } from './load/workloads.js';
 
-export interface SteadyOptions {
+interface SteadyOptions {
   readonly system: 'quorumkv' | (typeof PEERS)[number];
   readonly minutes: number;
   readonly every: number;
@@ -38,52 +38,44 @@ export interface SteadyOptions {
 const EXTRA_MINUTES = 15;
 
 export function steadyOptions(args: readonly string[]): SteadyOptions {
-  return new Command('npm run bench:steady --')
-    .description(
-      'One load for long on a fresh cluster: a line a minute, and the drift from the first third to the last.',
-    )
-    .option('--minutes <n>', 'how long', positive, 30)
+  const description =
+    'A long load on a fresh cluster: one line per minute, and the drift from the first third to the last.';
+  return benchCommand('bench:steady', description)
+    .option('--minutes <n>', 'duration', positive, 30)
     .option('--every <seconds>', 'interval of the lines', positive, 60)
-    .option(
-      '--rate <n>',
-      'requests per second, sent on time; without it each connection sends when it has its answer',
-      positive,
-    )
-    .option('--workload <name>', 'one of those of npm run bench', workload, 'put')
+    .option('--rate <n>', 'requests per second; default: as fast as possible', positive)
+    .option('--workload <name>', 'as for npm run bench', oneOf(WORKLOADS), 'put')
     .option('--connections <n>', 'keep-alive connections, each with one request at a time', positive, 64)
     .option('--keys <n>', 'number of keys, loaded first', positive, 100_000)
     .option('--size <n>', 'bytes of a value', positive, 256)
-    .option('--nodes <n>', 'of the cluster', positive, 3)
+    .option('--nodes <n>', 'number of nodes', positive, 3)
+    .addOption(targetOption())
     .addOption(
-      new Option('--target <who>', 'the leader alone, or all nodes in equal shares')
-        .choices(['leader', 'all'])
-        .default('leader'),
-    )
-    .addOption(
-      new Option('--system <name>', 'what is measured').choices(['quorumkv', ...PEERS]).default('quorumkv'),
+      new Option('--system <name>', 'the system to measure')
+        .choices(['quorumkv', ...PEERS])
+        .default('quorumkv'),
     )
     .option('--no-save', 'does not change bench/results/')
-    .option('--dir <path>', 'directory for the data; on a real disk', DIRECTORY)
     .option('--limit <minutes>', `time limit; default: ${EXTRA_MINUTES} more than --minutes`, positive)
     .parse(args, { from: 'user' })
     .opts<SteadyOptions>();
 }
 
 /**
- * Limit in one line: each change fails the pending writes, one per connection. With more, the load
- * is not steady.
+ * Per interval. Each change fails the pending writes, one per connection; with more changes, the
+ * load is not steady.
  */
 const LEADER_CHANGES_MAX = 2;
 
 /** `print` is called after each line, so that results before an error are not lost. */
-export async function measureSteadily(
+export async function measureSteady(
   options: SteadyOptions,
   tool: Tool,
   signal: AbortSignal,
-  print: (minute: Minute) => void,
+  print: (interval: Interval) => void,
 ): Promise<void> {
   const { nodes, dir, keys, size, minutes, every } = options;
-  const system = systemNamed(options.system);
+  const system = getSystem(options.system);
   const data = { keys, value: randomValue(size) };
   const cluster = await startProduct(system.product, nodes, dir, signal);
   const one = { system, cluster };
@@ -100,16 +92,21 @@ export async function measureSteadily(
         errorsMax: LEADER_CHANGES_MAX * connections,
         ...(rate !== undefined && { rate }),
       };
-      const endCpu = watchCpu(pidsOf(one));
+      const endCpu = trackCpu(pidsOf(one));
       const measured = await runLoad(tool, load, signal);
-      print(look(line, one, measured, endCpu()?.others));
+      print(intervalOf(line, one, measured, endCpu()?.others));
     }
   } finally {
     await cluster.stop();
   }
 }
 
-function look(line: number, one: Running, measured: Measured, others: number | undefined): Minute {
+function intervalOf(
+  line: number,
+  one: RunningSystem,
+  measured: Measured,
+  others: number | undefined,
+): Interval {
   const { cluster } = one;
   return {
     line,
@@ -118,68 +115,54 @@ function look(line: number, one: Running, measured: Measured, others: number | u
     p99Ms: measured.p99Ms,
     errors: measured.errors,
     residentBytes: pidsOf(one).map((pid) => processUse(pid).residentBytes),
-    diskBytes: disksOf(cluster),
+    diskBytes: diskUsage(cluster),
     others,
   };
 }
 
-const disksOf = ({ nodes, directory }: Cluster): number[] =>
+const diskUsage = ({ nodes, directory }: Cluster): number[] =>
   nodes.map(({ id }) => diskBytes(path.join(directory, id)));
 
-async function main(args: readonly string[], options: SteadyOptions, signal: AbortSignal): Promise<number> {
+async function main(options: SteadyOptions, signal: AbortSignal): Promise<number> {
   const tool = loadTool();
-  const described = machine(
+  const machineInfo = machine(
     options.rate === undefined ? tool : 'Node.js at its own pace',
     options.system === 'etcd',
   );
-  const minutes: Minute[] = [];
-  console.log(`${described}\n\n${HEAD.join('\n')}`);
+  const intervals: Interval[] = [];
+  console.log(`${machineInfo}\n\n${HEAD.join('\n')}`);
   try {
-    await measureSteadily(options, tool, signal, (minute) => {
-      minutes.push(minute);
-      console.log(minuteRow(minute));
+    await measureSteady(options, tool, signal, (interval) => {
+      intervals.push(interval);
+      console.log(intervalRow(interval));
     });
   } finally {
-    if (minutes.length > 0) conclude(args, options, described, minutes);
+    if (intervals.length > 0) report(options, machineInfo, intervals);
   }
   return 0;
 }
 
 /** Also reports what was measured before an error, or Ctrl-C. */
-function conclude(
-  args: readonly string[],
-  options: SteadyOptions,
-  described: string,
-  minutes: readonly Minute[],
-): void {
+function report(options: SteadyOptions, machineInfo: string, intervals: readonly Interval[]): void {
   const { system, workload: name, rate, connections, keys, size, nodes, target, every, save } = options;
-  const command = commandLine('bench:steady', args);
-  const date = new Date().toISOString();
-  const sent = rate === undefined ? 'as fast as they are answered' : `${whole(rate)} per second`;
+  const origin = originOf('bench:steady', machineInfo);
+  const sent = rate === undefined ? 'as fast as they are answered' : `${integer(rate)} per second`;
   const text = [
-    '# A steady load',
-    '',
-    `Written by \`${command}\` on ${date}.`,
-    '',
-    `${described}.`,
-    '',
+    ...heading('# A steady load', origin),
     `${system}, ${nodes} nodes with their defaults, fsync on; ${TITLES[name]}, ${sent}, ${connections} connections to ${target === 'leader' ? 'the leader' : 'all nodes'};`,
-    `${whole(keys)} keys of ${size} B; a line is ${every} s. Memory and disk are in MiB, of each node. Errors are those of a change of leaders, which fails what is under way.`,
+    `${integer(keys)} keys of ${size} B; a line is ${every} s. Memory and disk are in MiB, of each node. Errors are requests that were pending during a leader change.`,
     '',
     ...HEAD,
-    ...minutes.map(minuteRow),
+    ...intervals.map(intervalRow),
     '',
-    ...driftTable(minutes),
+    ...driftTable(intervals),
     '',
   ].join('\n');
-  console.log(`\n${driftTable(minutes).join('\n')}`);
-  if (save) saveResults('steady', text, { machine: described, command, date, minutes });
+  console.log(`\n${driftTable(intervals).join('\n')}`);
+  if (save) saveResults('steady', text, { ...origin, minutes: intervals });
 }
 
 if (process.argv[1] === import.meta.filename) {
-  const args = process.argv.slice(2);
-  const options = steadyOptions(args);
-  await runBenchmark(options.limit ?? options.minutes + EXTRA_MINUTES, (signal) =>
-    main(args, options, signal),
-  );
+  const options = steadyOptions(process.argv.slice(2));
+  await runBenchmark(options.limit ?? options.minutes + EXTRA_MINUTES, (signal) => main(options, signal));
 }

@@ -1,4 +1,4 @@
-/** The part of autocannon that `generate.ts` uses; it ships no types. */
+/** The part of autocannon that `autocannon-load.ts` uses; it ships no types. */
 declare module 'autocannon' {
   interface Request {
     method: string;

@@ -1,15 +1,16 @@
 /**
- * Runs the load of one run with gRPC, in a separate process: each connection sends its next call
- * after the answer. `<endpoint> <put or get> <connections> <seconds> <warm-up>`
+ * Generates gRPC load, with one call in flight per connection. Unlike the other generators, it
+ * takes arguments: `<endpoint> <put or get> <connections> <seconds> <warm-up>`.
  */
 
 import { credentials, makeGenericClientConstructor } from '@grpc/grpc-js';
 import { encode } from '../../server/etcd/protocol/codec.js';
+import { percentiles } from './generator.js';
 
 const [endpoint = '', call = '', connections = '', seconds = '', warmUp = ''] = process.argv.slice(2);
 const KEYS = 10_000;
 const VALUE = Buffer.alloc(256, 'x');
-const as = (path: string) => ({
+const unaryMethod = (path: string) => ({
   path,
   ...{ requestStream: false, responseStream: false },
   requestSerialize: (bytes: Buffer) => bytes,
@@ -18,7 +19,7 @@ const as = (path: string) => ({
   responseDeserialize: (bytes: Buffer) => bytes,
 });
 const Client = makeGenericClientConstructor(
-  { put: as('/etcdserverpb.KV/Put'), get: as('/etcdserverpb.KV/Range') },
+  { put: unaryMethod('/etcdserverpb.KV/Put'), get: unaryMethod('/etcdserverpb.KV/Range') },
   'KV',
 );
 
@@ -32,7 +33,7 @@ const requests = Array.from({ length: KEYS }, (_, at) => {
 
 const startMs = performance.now() + Number(warmUp) * 1000;
 const endMs = startMs + Number(seconds) * 1000;
-const tookMs: number[] = [];
+const latenciesMs: number[] = [];
 let errors = 0;
 
 function loop(): Promise<void> {
@@ -49,7 +50,7 @@ function loop(): Promise<void> {
       const request = requests[Math.floor(Math.random() * KEYS)];
       client[call]?.(request, (error: Error | null) => {
         if (error !== null) errors += 1;
-        else if (sentMs >= startMs) tookMs.push(performance.now() - sentMs);
+        else if (sentMs >= startMs) latenciesMs.push(performance.now() - sentMs);
         next();
       });
     };
@@ -58,15 +59,12 @@ function loop(): Promise<void> {
 }
 
 await Promise.all(Array.from({ length: Number(connections) }, loop));
-const sorted = Float64Array.from(tookMs).sort();
-const quantile = (share: number): number => sorted[Math.floor((sorted.length - 1) * share)] ?? 0;
 const { user, system } = process.cpuUsage();
 process.stdout.write(
   `${JSON.stringify({
-    calls: sorted.length,
-    perSecond: Math.round(sorted.length / Number(seconds)),
-    p50Ms: quantile(0.5),
-    p99Ms: quantile(0.99),
+    calls: latenciesMs.length,
+    perSecond: Math.round(latenciesMs.length / Number(seconds)),
+    ...percentiles(latenciesMs),
     errors,
     cpuMs: (user + system) / 1000,
   })}\n`,

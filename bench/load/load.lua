@@ -1,8 +1,8 @@
--- What wrk sends. Everything comes from a file that load.ts wrote, and that BENCH_LOAD names.
+-- The script for wrk. It reads its task from the file that BENCH_LOAD names, written by load.ts.
 
 local threads = 0
 
--- Each thread has a target, and numbers of its own.
+-- Each thread has its own target and random seed.
 function setup(thread)
   local targets = dofile(os.getenv("BENCH_LOAD")).targets
   local host, port = targets[threads % #targets + 1]:match("^(.*):(%d+)$")
@@ -13,7 +13,7 @@ end
 
 local alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
 
--- Of a text whose length is a multiple of three.
+-- Only for texts whose length is a multiple of three.
 local function base64(text)
   return (text:gsub("...", function(three)
     local a, b, c = three:byte(1, 3)
@@ -34,7 +34,7 @@ end
 local load, encode, put, get
 local names = {}
 
--- A request is made from its key by joining three strings: the marked template has the length of the real one.
+-- Splits a request at the key's placeholder, which is as long as a key, so Content-Length is right.
 local function template(form)
   local raw = wrk.format(form.method, form.path, nil, form.body)
   local first, last = raw:find("~+")
@@ -63,7 +63,7 @@ function request()
   return form[1] .. name(math.random(0, load.keys - 1)) .. form[2]
 end
 
--- `status` counts what was not 2xx or 3xx; nothing here is ever redirected.
+-- `status` counts responses other than 2xx and 3xx; these requests are never redirected.
 function done(summary, latency)
   local errors = summary.errors
   io.write(string.format(

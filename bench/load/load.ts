@@ -1,7 +1,7 @@
 /**
  * Generates load on a cluster: with `wrk` if installed, which uses the least CPU time, otherwise
- * with autocannon; with `callers.ts` beside a peer without HTTP; with `sdk-load.ts` for the SDK.
- * Wrong answers are errors and don't count.
+ * with autocannon; with `socket-load.ts` if a peer doesn't speak HTTP; with `sdk-load.ts` for the
+ * SDK. Wrong responses are errors and don't count.
  */
 
 import { spawn, spawnSync } from 'node:child_process';
@@ -10,21 +10,22 @@ import { Agent, request as httpRequest } from 'node:http';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { z } from 'zod';
+import type { z } from 'zod';
 import { ROOT, type ClusterNode } from '../systems/cluster.js';
-import { Session } from '../systems/sessions.js';
-import { ALL_PEERS, fill, systemNamed, type PeerName, type System } from '../systems/systems.js';
+import { Connection } from '../systems/connection.js';
+import { withKey, getSystem, type PeerName, type System } from '../systems/systems.js';
 import {
   READ_PERCENT,
   keyAt,
   randomKey,
   randomValue,
   type Data,
-  type RequestForm,
+  type RequestTemplate,
   type Workload,
 } from './workloads.js';
+import { resultSchema, type Task } from './generator.js';
 
-export type Tool = 'wrk' | 'autocannon' | 'bench/load/callers.ts';
+export type Tool = 'wrk' | 'autocannon' | 'bench/load/socket-load.ts';
 
 export interface Load {
   readonly system: System;
@@ -35,33 +36,19 @@ export interface Load {
   /** Persistent, with one request at a time each; for the SDK: concurrent calls. */
   readonly connections: number;
   readonly seconds: number;
-  /**
-   * Requests per second, sent at fixed times; without it, each connection sends after its answer.
-   */
+  /** Requests per second. Without it, each connection sends as soon as it has a response. */
   readonly rate?: number;
   /** Number of requests that may fail, for example during a change of leaders; default: none. */
   readonly errorsMax?: number;
 }
 
-const measured = z.object({
-  requests: z.number(),
-  /** Before the measurement; they used CPU time, too. */
-  warmUpRequests: z.number().default(0),
-  seconds: z.number().positive(),
-  p50Ms: z.number(),
-  p99Ms: z.number(),
-  /** Broken connections, requests without an answer, and wrong answers. */
-  errors: z.number(),
-  /** Of all responses, including headers. */
-  bytes: z.number(),
-});
+type Result = z.infer<typeof resultSchema>;
 
-export type Measured = Omit<z.infer<typeof measured>, 'bytes'>;
+export type Measured = Omit<Result, 'bytes'>;
 
 const PRELOAD_CONNECTIONS = 8;
 /** Number of keys whose values are checked before and after each run. */
-const SAMPLE = 32;
-/** A server that does not answer is not waited for without end. */
+const SAMPLE_SIZE = 32;
 const SEND_TIMEOUT_MS = 30_000;
 /**
  * Requests that are not measured (loading, checking values) are retried, for example after a change
@@ -74,7 +61,7 @@ const APPLIED_TIMEOUT_MS = 2000;
 const APPLIED_POLL_MS = 100;
 
 export function loadTool(peer?: PeerName): Tool {
-  if (peer !== undefined && systemNamed(peer).protocol !== undefined) return 'bench/load/callers.ts';
+  if (peer !== undefined && getSystem(peer).protocol !== undefined) return 'bench/load/socket-load.ts';
   return spawnSync('wrk', ['-v'], { stdio: 'ignore' }).error === undefined ? 'wrk' : 'autocannon';
 }
 
@@ -95,7 +82,7 @@ export async function preload(
     while (next < data.keys) {
       const first = next;
       next = Math.min(data.keys, first + step);
-      await sendPatiently(sender, system.load(first, next, data), signal);
+      await sendWithRetries(sender, system.load(first, next, data), signal);
     }
   };
   try {
@@ -105,16 +92,16 @@ export async function preload(
   }
 }
 
-type Sender = Pick<Session, 'send' | 'close'>;
+type Sender = Pick<Connection, 'send' | 'close'>;
 
 async function openSender({ protocol }: System, target: ClusterNode): Promise<Sender> {
-  if (protocol !== undefined) return Session.open(target.http, protocol());
+  if (protocol !== undefined) return Connection.open(target.http, protocol());
   const agent = new Agent({ keepAlive: true });
-  return { send: (form) => send(target, agent, form), close: () => agent.destroy() };
+  return { send: (request) => send(target, agent, request), close: () => agent.destroy() };
 }
 
 /** A response other than 200. */
-class Refused extends Error {
+class StatusError extends Error {
   readonly status: number;
 
   constructor(status: number, message: string) {
@@ -124,25 +111,33 @@ class Refused extends Error {
 }
 
 /** 429: the servers are temporarily overloaded. */
-const isPassing = (status: number): boolean => status >= 500 || status === 429;
+const isRetryable = (status: number): boolean => status >= 500 || status === 429;
 
-async function sendPatiently(sender: Sender, form: RequestForm, signal: AbortSignal): Promise<string> {
+async function sendWithRetries(
+  sender: Sender,
+  request: RequestTemplate,
+  signal: AbortSignal,
+): Promise<string> {
   for (let attempt = 1; ; attempt += 1) {
     signal.throwIfAborted();
     try {
-      return await sender.send(form);
+      return await sender.send(request);
     } catch (error) {
-      if (attempt === ATTEMPTS || (error instanceof Refused && !isPassing(error.status))) throw error;
+      if (attempt === ATTEMPTS || (error instanceof StatusError && !isRetryable(error.status))) throw error;
       await delay(ATTEMPT_PAUSE_MS);
     }
   }
 }
 
 /** Resolves with the body; rejects unless the status is 200. */
-export function send(target: Pick<ClusterNode, 'http'>, agent: Agent, form: RequestForm): Promise<string> {
-  const { method, path: where, body } = form;
+export function send(
+  target: Pick<ClusterNode, 'http'>,
+  agent: Agent,
+  request: RequestTemplate,
+): Promise<string> {
+  const { method, path: where, body } = request;
   return new Promise((resolve, reject) => {
-    const request = httpRequest(`http://${target.http}${where}`, { agent, method }, (response) => {
+    const outgoing = httpRequest(`http://${target.http}${where}`, { agent, method }, (response) => {
       let text = '';
       response.setEncoding('utf8').on('data', (piece: string) => (text += piece));
       response.once('error', reject);
@@ -150,34 +145,34 @@ export function send(target: Pick<ClusterNode, 'http'>, agent: Agent, form: Requ
         if (response.statusCode === 200) resolve(text);
         else {
           const status = response.statusCode ?? 0;
-          reject(new Refused(status, `${method} ${where} was answered ${status}: ${text}`));
+          reject(new StatusError(status, `${method} ${where} was answered ${status}: ${text}`));
         }
       });
     });
-    request.once('error', reject);
-    request.setTimeout(SEND_TIMEOUT_MS, () =>
-      request.destroy(new Error(`${method} ${where} was not answered within ${SEND_TIMEOUT_MS} ms`)),
+    outgoing.once('error', reject);
+    outgoing.setTimeout(SEND_TIMEOUT_MS, () =>
+      outgoing.destroy(new Error(`${method} ${where} was not answered within ${SEND_TIMEOUT_MS} ms`)),
     );
-    request.end(body);
+    outgoing.end(body);
   });
 }
 
 /** Puts values of this size, one at a time, until the returned function is called. */
-export function putBeside(
+export function startBackgroundPuts(
   system: System,
   target: ClusterNode,
   { keys }: Data,
   valueBytes: number,
 ): () => Promise<void> {
   const agent = new Agent({ keepAlive: true });
-  const form = fill(system, system.put({ keys, value: randomValue(valueBytes) }), keyAt(keys));
-  const over = new AbortController();
-  const putting = (async (): Promise<void> => {
-    while (!over.signal.aborted) await send(target, agent, form);
+  const request = withKey(system, system.put({ keys, value: randomValue(valueBytes) }), keyAt(keys));
+  const stop = new AbortController();
+  const loop = (async (): Promise<void> => {
+    while (!stop.signal.aborted) await send(target, agent, request);
   })();
   return async () => {
-    over.abort();
-    await putting.finally(() => agent.destroy());
+    stop.abort();
+    await loop.finally(() => agent.destroy());
   };
 }
 
@@ -186,14 +181,14 @@ export async function checkSample(
   { system, workload, data, targets }: Pick<Load, 'system' | 'workload' | 'data' | 'targets'>,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<void> {
-  const form = system.get(workload);
-  if (form === undefined) return;
+  const template = system.get(workload);
+  if (template === undefined) return;
   const check = async (target: ClusterNode): Promise<void> => {
     const sender = await openSender(system, target);
     try {
-      for (let count = 0; count < SAMPLE / targets.length; count += 1) {
+      for (let count = 0; count < SAMPLE_SIZE / targets.length; count += 1) {
         const key = randomKey(data);
-        const answer = await sendPatiently(sender, fill(system, form, key), signal);
+        const answer = await sendWithRetries(sender, withKey(system, template, key), signal);
         if (system.valueOf(answer) !== data.value)
           throw new Error(`${system.name} gives a wrong value for ${key}: ${answer.slice(0, 200)}`);
       }
@@ -211,15 +206,15 @@ export async function runLoad(tool: Tool, load: Load, signal: AbortSignal): Prom
   if (target === undefined) throw new Error('there is no target');
   const before = await load.system.revision(target);
   const { bytes, ...result } = await generate(tool, load, signal);
-  const written = (await revisionSoon(load.system, target, before + writesMin(load, result))) - before;
+  const written = (await waitForRevision(load.system, target, before + writesMin(load, result))) - before;
   await checkSample(load, signal);
-  const fault = faultOf(load, result, bytes, written);
-  if (fault !== undefined) throw new Error(`${load.system.name}, ${load.workload}: ${fault}`);
+  const mismatch = findMismatch(load, result, bytes, written);
+  if (mismatch !== undefined) throw new Error(`${load.system.name}, ${load.workload}: ${mismatch}`);
   return result;
 }
 
 /** The revision once it has reached `goal`, or the latest one after a timeout. */
-async function revisionSoon(system: System, target: ClusterNode, goal: number): Promise<number> {
+async function waitForRevision(system: System, target: ClusterNode, goal: number): Promise<number> {
   const deadlineMs = performance.now() + APPLIED_TIMEOUT_MS;
   for (;;) {
     const revision = await system.revision(target);
@@ -235,69 +230,48 @@ async function revisionSoon(system: System, target: ClusterNode, goal: number): 
 const DEVIATIONS = 6;
 
 /** The smallest plausible number of requests with this share. */
-function leastOf(requests: number, share: number): number {
+function lowerBound(requests: number, share: number): number {
   const deviation = Math.sqrt(requests * share * (1 - share));
   return Math.max(0, Math.floor(share * requests - DEVIATIONS * deviation));
 }
 
 /** The smallest number of writes that must have been applied; failed requests may be among them. */
 function writesMin({ workload }: Load, { requests, errors }: Measured): number {
-  return leastOf(Math.max(0, requests - errors), 1 - READ_PERCENT[workload] / 100);
+  return lowerBound(Math.max(0, requests - errors), 1 - READ_PERCENT[workload] / 100);
 }
 
-/** Evidence that some of the counted answers are wrong. */
-function faultOf(load: Load, result: Measured, bytes: number, written: number): string | undefined {
+/** Returns the evidence, if any, that some of the counted responses were wrong. */
+function findMismatch(load: Load, result: Measured, bytes: number, written: number): string | undefined {
   const { requests, errors } = result;
   if (errors > (load.errorsMax ?? 0))
     return `${errors} of ${requests} requests had no answer, or a wrong one`;
   if (written < writesMin(load, result))
     return `${requests} requests were answered, but only ${written} writes were applied`;
-  const reads = leastOf(Math.max(0, requests - errors), READ_PERCENT[load.workload] / 100);
-  const bytesMin = reads * load.system.answerBytesMin(load.data.value.length);
+  const reads = lowerBound(Math.max(0, requests - errors), READ_PERCENT[load.workload] / 100);
+  const bytesMin = reads * load.system.responseBytesMin(load.data.value.length);
   if (bytes < bytesMin) return `${bytes} bytes of answers do not hold the values of ${requests} requests`;
   return undefined;
 }
 
-async function generate(tool: Tool, load: Load, signal: AbortSignal): Promise<z.infer<typeof measured>> {
+async function generate(tool: Tool, load: Load, signal: AbortSignal): Promise<Result> {
   const directory = mkdtempSync(path.join(tmpdir(), 'quorumkv-load-'));
   try {
     const file = path.join(directory, 'load');
     const output = await run(commandOf(tool, load, file), { ...process.env, BENCH_LOAD: file }, signal);
     const last = output.trimEnd().split('\n').at(-1) ?? '';
-    return measured.parse(JSON.parse(last));
+    return resultSchema.parse(JSON.parse(last));
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
 }
 
-const method = z.enum(['GET', 'POST', 'PUT']);
-const requestForm = z.object({ method, path: z.string(), body: z.string().optional() });
-
-/**
- * The content of the file in BENCH_LOAD for the programs that generate load; `load.lua` gets the
- * same in Lua.
- */
-export const loadFile = z.object({
-  system: z.enum(['quorumkv', ...ALL_PEERS]),
-  targets: z.array(z.string()),
-  connections: z.number(),
-  seconds: z.number(),
-  rate: z.number().optional(),
-  keys: z.number(),
-  value: z.string(),
-  readPercent: z.number(),
-  keyEncoding: z.enum(['plain', 'base64']),
-  /** Each with a placeholder for the key. */
-  put: requestForm,
-  get: requestForm,
-});
-
+/** Writes the task into `file`, and returns the command of the generator. */
 function commandOf(tool: Tool, load: Load, file: string): string[] {
   const { system, workload, data, targets, connections, seconds, rate } = load;
   const get = system.get(workload);
   if (get === undefined) throw new Error(`${system.name} has no ${workload}`);
   const viaSdk = workload.startsWith('sdk-') && system.name === 'quorumkv';
-  const described: z.infer<typeof loadFile> = {
+  const task: Task = {
     ...{ connections, seconds, keys: data.keys, value: data.value },
     system: system.name,
     targets: targets.map(({ http }) => http),
@@ -308,12 +282,12 @@ function commandOf(tool: Tool, load: Load, file: string): string[] {
     ...(rate !== undefined && { rate }),
   };
   if (tool === 'wrk' && !viaSdk && rate === undefined) {
-    writeFileSync(file, asLua(described));
+    writeFileSync(file, asLua(task));
     return wrk(targets, connections, seconds);
   }
-  writeFileSync(file, JSON.stringify(described));
-  const generator = tool === 'bench/load/callers.ts' ? 'callers.js' : 'generate.js';
-  const program = viaSdk ? 'sdk-load.js' : rate === undefined ? generator : 'fixed-rate.js';
+  writeFileSync(file, JSON.stringify(task));
+  const generator = tool === 'bench/load/socket-load.ts' ? 'socket-load.js' : 'autocannon-load.js';
+  const program = viaSdk ? 'sdk-load.js' : rate === undefined ? generator : 'fixed-rate-load.js';
   return [process.execPath, path.join(ROOT, 'dist/bench/load', program)];
 }
 

@@ -1,15 +1,20 @@
-/** The command line of `npm run bench`. */
+/** The options that the benchmark commands share, and those of `npm run bench`. */
 
 import path from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { ROOT } from '../systems/cluster.js';
-import { ALL_PEERS, type PeerName } from '../systems/systems.js';
+import { ALL_PEERS, PEERS, type PeerName, type SystemName } from '../systems/systems.js';
 import { WORKLOADS, type Workload } from './workloads.js';
 
-export const DIRECTORY = path.join(ROOT, 'data');
-
-export interface Options {
+export interface ReportOptions {
   readonly peer?: PeerName;
+  readonly save: boolean;
+  readonly dir: string;
+  /** In minutes. */
+  readonly limit: number;
+}
+
+export interface Options extends ReportOptions {
   readonly workloads: readonly Workload[];
   readonly connections: readonly number[];
   readonly sizes: readonly number[];
@@ -21,12 +26,9 @@ export interface Options {
   readonly beside?: number;
   readonly rounds: number;
   readonly profile?: string;
-  readonly save: boolean;
-  readonly dir: string;
-  readonly limit: number;
 }
 
-/** Rounds with a peer: a median of fewer is not reliable. */
+/** The median of fewer rounds is not reliable. */
 const ROUNDS_WITH_PEER = 5;
 
 export function positive(text: string): number {
@@ -34,43 +36,68 @@ export function positive(text: string): number {
   return Number(text);
 }
 
-export const list = (text: string): number[] => text.split(',').map(positive);
-
-export function workload(name: string): Workload {
-  const known = WORKLOADS.find((one) => one === name);
-  if (known === undefined) throw new InvalidArgumentError(`The workloads are ${WORKLOADS.join(', ')}.`);
-  return known;
+export function oneOf<T extends string>(choices: readonly T[]): (text: string) => T {
+  return (text) => {
+    const choice = choices.find((name) => name === text);
+    if (choice === undefined) throw new InvalidArgumentError(`Allowed choices are ${choices.join(', ')}.`);
+    return choice;
+  };
 }
 
-export const workloadList = (text: string): Workload[] => text.split(',').map(workload);
+export function listOf<T>(parse: (text: string) => T): (text: string) => T[] {
+  return (text) => text.split(',').map(parse);
+}
+
+export const targetOption = (): Option =>
+  new Option('--target <who>', 'the leader only, or all nodes evenly')
+    .choices(['leader', 'all'])
+    .default('leader');
+
+export function benchCommand(script: string, description: string): Command {
+  return new Command(`npm run ${script} --`)
+    .description(description)
+    .option('--dir <path>', 'directory for the data; on a real disk', path.join(ROOT, 'data'));
+}
+
+/** A command with the `ReportOptions`: it can compare with a peer, and saves its results. */
+export function reportCommand(
+  script: string,
+  description: string,
+  limitMinutes: number,
+  peers: readonly PeerName[] = PEERS,
+): Command {
+  return benchCommand(script, description)
+    .addOption(new Option('--peer <name>', 'also measures this system').choices(peers))
+    .option('--no-save', 'does not change bench/results/')
+    .option('--limit <minutes>', 'time limit', positive, limitMinutes);
+}
+
+export const systemsToMeasure = (peer: PeerName | undefined): SystemName[] =>
+  peer === undefined ? ['quorumkv'] : ['quorumkv', peer];
 
 export function parseOptions(args: readonly string[]): Options {
-  const given = new Command('npm run bench --')
-    .description('Measures a fresh cluster on this machine: shipped defaults, real disk, fsync on.')
-    .addOption(new Option('--peer <name>', 'compares with this system, alternating').choices(ALL_PEERS))
-    .option('--workloads <list>', `of ${WORKLOADS.join(', ')}`, workloadList, ['put', 'get', 'mix'])
+  const description = 'Measures a fresh cluster on this machine: shipped defaults, real disk, fsync on.';
+  const given = reportCommand('bench', description, 120, ALL_PEERS)
+    .option('--workloads <list>', `any of ${WORKLOADS.join(', ')}`, listOf(oneOf(WORKLOADS)), [
+      'put',
+      'get',
+      'mix',
+    ])
     .option(
       '--connections <list>',
       'keep-alive connections, each with one request at a time',
-      list,
+      listOf(positive),
       [1, 64, 256],
     )
-    .option('--sizes <list>', 'bytes of a value', list, [256])
+    .option('--sizes <list>', 'bytes of a value', listOf(positive), [256])
     .option('--keys <n>', 'number of keys, loaded first', positive, 100_000)
-    .option('--nodes <n>', 'of the cluster', positive, 3)
-    .addOption(
-      new Option('--target <who>', 'the leader alone, or all nodes in equal shares')
-        .choices(['leader', 'all'])
-        .default('leader'),
-    )
+    .option('--nodes <n>', 'number of nodes', positive, 3)
+    .addOption(targetOption())
     .option('--seconds <n>', 'how long each run takes', positive, 3)
     .option('--warm-up <n>', 'seconds of warm-up for each workload', positive, 30)
     .option('--beside <bytes>', 'during each run, also puts values of this size, one at a time', positive)
     .option('--rounds <n>', `runs of each kind; default: 1, with a peer ${ROUNDS_WITH_PEER}`, positive)
     .option('--profile <directory>', 'writes CPU profiles of the leader and of a follower there')
-    .option('--no-save', 'does not change bench/results/')
-    .option('--dir <path>', 'directory for the data; on a real disk', DIRECTORY)
-    .option('--limit <minutes>', 'time limit', positive, 120)
     .parse(args, { from: 'user' })
     .opts<Omit<Options, 'rounds'> & { rounds?: number }>();
   return { ...given, rounds: given.rounds ?? (given.peer === undefined ? 1 : ROUNDS_WITH_PEER) };

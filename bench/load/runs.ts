@@ -2,12 +2,13 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { isRunning, startProduct, type Cluster } from '../systems/cluster.js';
-import { watchCpu, type CpuUse } from '../probes/cpu.js';
-import { preload, putBeside, runLoad, type Load, type Measured, type Tool } from './load.js';
-import type { Options } from './options.js';
-import { profiled, PROFILED_SERVER } from '../probes/profile.js';
-import { watchStages, type WriteTimes } from '../probes/stages.js';
-import { systemNamed, type System, type SystemName } from '../systems/systems.js';
+import { trackCpu, type CpuUse } from '../probes/cpu.js';
+import { preload, startBackgroundPuts, runLoad, type Load, type Measured, type Tool } from './load.js';
+import { type Options, systemsToMeasure } from './options.js';
+import { withProfiles, PROFILED_SERVER } from '../probes/profile.js';
+import { trackStages, type WriteTimes } from '../probes/stages.js';
+import { integer, percent } from '../report/format.js';
+import { getSystem, type System, type SystemName } from '../systems/systems.js';
 import { randomValue, type Data, type Workload } from './workloads.js';
 
 /** Identifies the runs that are compared. */
@@ -31,7 +32,7 @@ export interface Run extends Cell {
 /** The result of one run, without its cell and round. */
 export type Outcome = Pick<Run, 'system' | 'measured' | 'cpu' | 'leaderChanged' | 'writeTimes'>;
 
-export interface Running {
+export interface RunningSystem {
   readonly system: System;
   readonly cluster: Cluster;
 }
@@ -43,15 +44,15 @@ export const PAUSE_MS = 300;
  * Limits the default number of connections for large values: with more, requests would time out and
  * leaders change.
  */
-const UNDER_WAY_BYTES_MAX = 4 * 2 ** 20;
+const IN_FLIGHT_BYTES_MAX = 4 * 2 ** 20;
 
 export function connectionsFor(valueBytes: number, connectionsMax: number): number {
-  return Math.max(1, Math.min(connectionsMax, Math.floor(UNDER_WAY_BYTES_MAX / valueBytes)));
+  return Math.max(1, Math.min(connectionsMax, Math.floor(IN_FLIGHT_BYTES_MAX / valueBytes)));
 }
 
 const WARM_UP_CONNECTIONS = 64;
 
-/** Idle servers use less of all cores for so long. */
+/** Servers count as idle once they have used less than this share of all cores for `IDLE_MS`. */
 const IDLE_SHARE = 0.2;
 const IDLE_MS = 1000;
 const IDLE_WAIT_MS_MAX = 180_000;
@@ -64,21 +65,20 @@ export async function runAll(
   print: (line: string) => void,
 ): Promise<Run[]> {
   const program = options.profile === undefined ? undefined : PROFILED_SERVER;
-  const names: SystemName[] = ['quorumkv', ...(options.peer === undefined ? [] : [options.peer])];
   const runs: Run[] = [];
   for (const valueBytes of options.sizes) {
     const data = { keys: options.keys, value: randomValue(valueBytes) };
-    const running: Running[] = [];
+    const running: RunningSystem[] = [];
     try {
-      for (const name of names) {
-        const system = systemNamed(name, program);
+      for (const name of systemsToMeasure(options.peer)) {
+        const system = getSystem(name, program);
         const cluster = await startProduct(system.product, options.nodes, options.dir, signal);
         running.push({ system, cluster });
         print(`${name}: loading ${data.keys} keys of ${valueBytes} B ...`);
         await preload(system, await cluster.leader(), data, signal);
-        await untilIdle({ system, cluster }, signal);
+        await waitUntilIdle({ system, cluster }, signal);
       }
-      await inTurns(running, data, options, tool, signal, print, (run) => {
+      await runAlternately(running, data, options, tool, signal, print, (run) => {
         runs.push(run);
         print(lineOf(run));
       });
@@ -89,20 +89,19 @@ export async function runAll(
   return runs;
 }
 
-async function inTurns(
-  running: readonly Running[],
+async function runAlternately(
+  running: readonly RunningSystem[],
   data: Data,
   options: Options,
   tool: Tool,
   signal: AbortSignal,
   print: (line: string) => void,
-  took: (run: Run) => void,
+  onRun: (run: Run) => void,
 ): Promise<void> {
-  const { target, seconds, profile, beside } = options;
   for (const workload of options.workloads) {
     for (const one of running) {
       if (one.system.get(workload) === undefined || options.warmUp === 0) continue;
-      print(`${one.system.name}: ${options.warmUp} s of ${workload} that are not counted ...`);
+      print(`${one.system.name}: ${options.warmUp} s of ${workload} to warm up ...`);
       await warmUp(one, { data, workload, seconds: options.warmUp }, tool, signal);
     }
     for (const connections of options.connections) {
@@ -112,30 +111,20 @@ async function inTurns(
           if (one.system.get(workload) === undefined) continue;
           await delay(PAUSE_MS, undefined, { signal });
           const others = running.filter((other) => other !== one);
-          const plan = {
-            workload,
-            data,
-            connections,
-            target,
-            seconds,
-            ...(profile !== undefined && { profile }),
-            ...(beside !== undefined && { beside }),
-          };
-          took({ ...cell, ...(await measure(one, others, plan, tool, signal)), round });
+          const plan = { ...options, workload, data, connections };
+          onRun({ ...cell, ...(await measure(one, others, plan, tool, signal)), round });
         }
       }
     }
   }
 }
 
-/**
- * After a load, snapshots and compactions go on for up to minutes, which would be measured as well.
- */
-async function untilIdle(one: Running, signal: AbortSignal): Promise<void> {
+/** After loading, snapshots and compactions can go on for minutes, and would distort a run. */
+async function waitUntilIdle(one: RunningSystem, signal: AbortSignal): Promise<void> {
   const deadlineMs = performance.now() + IDLE_WAIT_MS_MAX;
   let idleSince = performance.now();
   while (performance.now() < Math.min(deadlineMs, idleSince + IDLE_MS)) {
-    const endCpu = watchCpu(pidsOf(one));
+    const endCpu = trackCpu(pidsOf(one));
     await delay(PAUSE_MS, undefined, { signal });
     const cpu = endCpu();
     if (cpu === undefined) return;
@@ -155,7 +144,7 @@ export interface Plan extends Pick<Options, 'target' | 'seconds' | 'profile' | '
  * compiled while it runs, and V8 needs a minute for functions that run a hundred times a second.
  */
 export async function warmUp(
-  { system, cluster }: Running,
+  { system, cluster }: RunningSystem,
   { data, workload, seconds }: Pick<Load, 'data' | 'workload' | 'seconds'>,
   tool: Tool,
   signal: AbortSignal,
@@ -166,8 +155,8 @@ export async function warmUp(
   await runLoad(tool, load, signal);
 }
 
-/** Of the running nodes, suspended ones included. */
-export const pidsOf = ({ cluster }: Running): number[] =>
+/** The ids of the running processes, including suspended ones. */
+export const pidsOf = ({ cluster }: RunningSystem): number[] =>
   cluster.nodes.flatMap((node) => (isRunning(node.process) ? (node.process.pid ?? []) : []));
 
 /**
@@ -175,8 +164,8 @@ export const pidsOf = ({ cluster }: Running): number[] =>
  * @param others idle clusters of the benchmark
  */
 export async function measure(
-  one: Running,
-  others: readonly Running[],
+  one: RunningSystem,
+  others: readonly RunningSystem[],
   { workload, data, connections, target, seconds, profile, beside }: Plan,
   tool: Tool,
   signal: AbortSignal,
@@ -186,18 +175,19 @@ export async function measure(
   const leader = await cluster.leader();
   const targets = target === 'leader' ? [leader] : cluster.nodes;
   const load = { system, workload, data, targets, connections, seconds };
-  const endStages = isOurs && workload === 'put' ? await watchStages(cluster, leader) : undefined;
-  const endCpu = watchCpu(pidsOf(one), others.flatMap(pidsOf));
+  const endStages = isOurs && workload === 'put' ? await trackStages(cluster, leader) : undefined;
+  const endCpu = trackCpu(pidsOf(one), others.flatMap(pidsOf));
   const run = async (): Promise<Measured> => {
-    const endBeside = beside === undefined ? undefined : putBeside(system, leader, data, beside);
+    const stopBackgroundPuts =
+      beside === undefined ? undefined : startBackgroundPuts(system, leader, data, beside);
     const result = await runLoad(tool, load, signal);
-    await endBeside?.();
+    await stopBackgroundPuts?.();
     return result;
   };
   const measured =
     profile === undefined || !isOurs
       ? await run()
-      : await profiled(cluster, leader, profile, `${workload}-${connections}`, run);
+      : await withProfiles(cluster, leader, profile, `${workload}-${connections}`, run);
   const cpu = endCpu();
   const writeTimes = await endStages?.();
   const leaderChanged = (await cluster.leader()).id !== leader.id;
@@ -210,7 +200,5 @@ export async function measure(
 
 function lineOf({ system, workload, valueBytes, connections, round, measured, cpu }: Run): string {
   const { requests, seconds, p50Ms, p99Ms } = measured;
-  const others = cpu === undefined ? '?' : `${(100 * cpu.others).toFixed(0)} %`;
-  const perSecond = Math.round(requests / seconds).toLocaleString('en');
-  return `${workload} ${valueBytes} B x ${connections}, round ${round}, ${system}: ${perSecond}/s, p50 ${p50Ms.toFixed(2)} ms, p99 ${p99Ms.toFixed(2)} ms; others on the CPU: ${others}`;
+  return `${workload} ${valueBytes} B x ${connections}, round ${round}, ${system}: ${integer(requests / seconds)}/s, p50 ${p50Ms.toFixed(2)} ms, p99 ${p99Ms.toFixed(2)} ms; others on the CPU: ${percent(cpu?.others)}`;
 }

@@ -11,7 +11,7 @@ export type Workload = (typeof WORKLOADS)[number];
 
 /**
  * The first calls of a process that uses the SDK are not counted: connections are opened, and code
- * is compiled. In the first second a call takes twice the CPU time that it takes from the third on.
+ * is compiled. A call takes twice as much CPU time in the first second as from the third on.
  */
 export const SDK_WARM_UP_MS = 3000;
 
@@ -44,18 +44,18 @@ export interface Data {
   readonly value: string;
 }
 
-/** `KEY_MARK` is the placeholder of the key. */
-export interface RequestForm {
+/** A request, which may have `KEY_PLACEHOLDER` instead of its key. */
+export interface RequestTemplate {
   readonly method: 'GET' | 'POST' | 'PUT';
   readonly path: string;
   readonly body?: string;
 }
 
-/** Equals the length of the placeholder, so that a template has the final length. */
-export const KEY_CHARS = 12;
-export const KEY_MARK = '~'.repeat(KEY_CHARS);
+/** Keys are as long as their placeholder, so that a template has the final length. */
+const KEY_CHARS = 12;
+export const KEY_PLACEHOLDER = '~'.repeat(KEY_CHARS);
 
-/** Characters without escapes in JSON, and hardly compressible. */
+/** A value that needs no escaping in JSON, and hardly compresses. */
 export function randomValue(bytes: number): string {
   return randomBytes(bytes).toString('base64url').slice(0, bytes);
 }

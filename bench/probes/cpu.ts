@@ -3,7 +3,7 @@
  */
 
 import { readFileSync } from 'node:fs';
-import { cpuTicks } from './processes.js';
+import { cpuTicks, TICKS_PER_SECOND } from './processes.js';
 
 /** Shares of the CPU time of all cores, 0 to 1. */
 export interface CpuUse {
@@ -21,30 +21,28 @@ interface Reading {
   readonly total: number;
   readonly busy: number;
   readonly servers: number;
-  readonly idlers: number;
+  readonly idleServers: number;
   readonly load: number;
 }
 
-const TICKS_PER_SECOND = 100;
-
 /**
- * Starts measuring; the returned function ends it. Child processes count for the load if they have
+ * Starts measuring; the returned function ends it. Child processes count as `load` if they have
  * ended by then. Undefined without /proc.
  * @param servers the measured processes
- * @param idlers other processes of the benchmark
+ * @param idleServers other processes of the benchmark
  */
-export function watchCpu(
+export function trackCpu(
   servers: readonly number[],
-  idlers: readonly number[] = [],
+  idleServers: readonly number[] = [],
 ): () => CpuUse | undefined {
-  const before = read(servers, idlers);
+  const before = read(servers, idleServers);
   return () => {
-    const after = read(servers, idlers);
+    const after = read(servers, idleServers);
     if (before === undefined || after === undefined) return undefined;
     const used = (part: keyof Reading): number => Math.max(0, after[part] - before[part]);
     const total = used('total');
     if (total <= 0) return undefined;
-    const others = used('busy') - used('servers') - used('idlers') - used('load');
+    const others = used('busy') - used('servers') - used('idleServers') - used('load');
     return {
       servers: used('servers') / total,
       load: used('load') / total,
@@ -55,7 +53,7 @@ export function watchCpu(
 }
 
 /** In clock ticks. */
-function read(servers: readonly number[], idlers: readonly number[]): Reading | undefined {
+function read(servers: readonly number[], idleServers: readonly number[]): Reading | undefined {
   try {
     const line = readFileSync('/proc/stat', 'utf8').split('\n', 1)[0] ?? '';
     const [user = 0, nice = 0, system = 0, idle = 0, iowait = 0, irq = 0, softirq = 0, steal = 0] = line
@@ -69,7 +67,7 @@ function read(servers: readonly number[], idlers: readonly number[]): Reading | 
       total: busy + idle + iowait + irq + softirq,
       busy,
       servers: sum(servers),
-      idlers: sum(idlers),
+      idleServers: sum(idleServers),
       load: cpuTicks(process.pid),
     };
   } catch {

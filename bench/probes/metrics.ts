@@ -57,7 +57,7 @@ export function since(before: Histogram | undefined, after: Histogram): Histogra
 }
 
 /** Adds the histograms of several processes. */
-export function merged([first, ...others]: readonly Histogram[]): Histogram | undefined {
+export function merge([first, ...others]: readonly Histogram[]): Histogram | undefined {
   return others.reduce((sum: Histogram | undefined, one): Histogram | undefined => {
     return (
       sum && {

@@ -12,7 +12,7 @@ export interface ProcessUse {
   readonly residentBytes: number;
 }
 
-const TICKS_PER_SECOND = 100;
+export const TICKS_PER_SECOND = 100;
 
 const numberIn = (text: string, pattern: RegExp): number => Number(pattern.exec(text)?.[1] ?? Number.NaN);
 
@@ -39,7 +39,7 @@ export function cpuTicks(pid: number): number {
 function contextSwitches(pid: number): number {
   let sum = 0;
   for (const thread of readdirSync(`/proc/${pid}/task`)) {
-    const text = readUnlessGone(`/proc/${pid}/task/${thread}/status`);
+    const text = readIfExists(`/proc/${pid}/task/${thread}/status`);
     if (text === undefined) continue;
     sum += numberIn(text, /^voluntary_ctxt_switches:\s+(\d+)/m);
     sum += numberIn(text, /^nonvoluntary_ctxt_switches:\s+(\d+)/m);
@@ -47,17 +47,17 @@ function contextSwitches(pid: number): number {
   return sum;
 }
 
-function readUnlessGone(file: string): string | undefined {
+function readIfExists(file: string): string | undefined {
   try {
     return readFileSync(file, 'utf8');
   } catch (error) {
-    if (isGone(error)) return undefined;
+    if (isNotFound(error)) return undefined;
     throw error;
   }
 }
 
 /** `ESRCH`: the thread has ended while its file was read. */
-function isGone(error: unknown): boolean {
+function isNotFound(error: unknown): boolean {
   return error instanceof Error && 'code' in error && (error.code === 'ENOENT' || error.code === 'ESRCH');
 }
 
@@ -68,7 +68,7 @@ export function diskBytes(directory: string): number {
   try {
     entries = readdirSync(directory, { withFileTypes: true });
   } catch (error) {
-    if (isGone(error)) return 0;
+    if (isNotFound(error)) return 0;
     throw error;
   }
   return entries.reduce((sum, entry) => {

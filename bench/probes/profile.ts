@@ -16,16 +16,13 @@ export const PROFILED_SERVER: readonly string[] = [
   path.join(ROOT, 'dist/server/main.js'),
 ];
 
-/** The file that a server writes into its working directory. */
-export const PROFILE_NAME = (pid: number): string => `profile-${pid}.json`;
-
 const TIMEOUT_MS = 20_000;
 const ROWS_MAX = 25;
 /** Rows to print; the files contain all. */
 const PRINTED_ROWS_MAX = 15;
 
-/** The native function of the inspector: starting it takes a large part of a second. */
-const PROFILERS_OWN = 'dispatch';
+/** The inspector's own native function is left out: starting it takes much of a second. */
+const INSPECTOR_FUNCTION = 'dispatch';
 
 const profileSchema = z.object({
   nodes: z.array(
@@ -44,7 +41,7 @@ type Profile = z.infer<typeof profileSchema>;
  * Runs `work` while profiling the leader and one follower, writes the profiles and tables into
  * `directory`, and prints both by module, package and file.
  */
-export async function profiled<T>(
+export async function withProfiles<T>(
   cluster: Cluster,
   leader: ClusterNode,
   directory: string,
@@ -52,16 +49,16 @@ export async function profiled<T>(
   work: () => Promise<T>,
 ): Promise<T> {
   const follower = cluster.nodes.find(({ id }) => id !== leader.id);
-  const watched = [
+  const targets = [
     { role: 'leader', node: leader },
     ...(follower === undefined ? [] : [{ role: 'follower', node: follower }]),
   ];
-  for (const { node } of watched) node.process.kill('SIGUSR2');
+  for (const { node } of targets) node.process.kill('SIGUSR2');
   const result = await work();
   mkdirSync(directory, { recursive: true });
   const columns: Column[] = [];
-  for (const { role, node } of watched) {
-    const text = await ended(cluster, node);
+  for (const { role, node } of targets) {
+    const text = await stopProfiler(cluster, node);
     const file = path.join(directory, `${name}-${role}`);
     writeFileSync(`${file}.cpuprofile`, text);
     const times = selfTimes(profileSchema.parse(JSON.parse(text)));
@@ -72,8 +69,9 @@ export async function profiled<T>(
   return result;
 }
 
-async function ended(cluster: Cluster, node: ClusterNode): Promise<string> {
-  const name = PROFILE_NAME(node.process.pid ?? 0);
+async function stopProfiler(cluster: Cluster, node: ClusterNode): Promise<string> {
+  // `profiler.ts` writes it into the working directory of the server.
+  const name = `profile-${node.process.pid ?? 0}.json`;
   const watcher = watch(cluster.directory, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   try {
     node.process.kill('SIGUSR2');
@@ -95,7 +93,7 @@ export interface SelfTimes {
   readonly busyUs: number;
   readonly idleUs: number;
   /** By module, package, Node.js module, or garbage collection. */
-  readonly places: Shares;
+  readonly modules: Shares;
   readonly files: Shares;
   readonly functions: Shares;
 }
@@ -108,7 +106,7 @@ interface Column {
 export function selfTimes({ nodes, samples, timeDeltas }: Profile): SelfTimes {
   const selfUs = new Map<number, number>();
   samples.forEach((id, at) => selfUs.set(id, (selfUs.get(id) ?? 0) + (timeDeltas[at] ?? 0)));
-  const places = new Map<string, number>();
+  const modules = new Map<string, number>();
   const files = new Map<string, number>();
   const functions = new Map<string, number>();
   let busyUs = 0;
@@ -122,45 +120,45 @@ export function selfTimes({ nodes, samples, timeDeltas }: Profile): SelfTimes {
       idleUs += us;
       continue;
     }
-    if (functionName === PROFILERS_OWN && url === '') continue;
+    if (functionName === INSPECTOR_FUNCTION && url === '') continue;
     busyUs += us;
-    const place = placeOf(functionName, url);
-    add(places, place, us);
-    add(files, fileOf(place, url, functionName), us);
+    const module = moduleOf(functionName, url);
+    add(modules, module, us);
+    add(files, fileOf(module, url, functionName), us);
     const where = url === '' ? '' : ` ${path.basename(url)}:${lineNumber + 1}`;
-    add(functions, `${functionName === '' ? '(anonymous)' : functionName}${where} [${place}]`, us);
+    add(functions, `${functionName === '' ? '(anonymous)' : functionName}${where} [${module}]`, us);
   }
-  return { busyUs, idleUs, places, files, functions };
+  return { busyUs, idleUs, modules, files, functions };
 }
 
 /** Self time by module or package, by file, and by function. */
 export function summarize(times: SelfTimes): string {
   const column = [{ role: 'self', times }];
-  const tables = (['places', 'files', 'functions'] as const).map((part) => table(part, column, ROWS_MAX));
-  return `${used(times)}\n${tables.join('\n')}\n`;
+  const tables = (['modules', 'files', 'functions'] as const).map((part) => table(part, column, ROWS_MAX));
+  return `${utilization(times)}\n${tables.join('\n')}\n`;
 }
 
 /** The top rows of all columns, in one table for modules and one for files. */
 export function sideBySide(columns: readonly Column[]): string {
-  const heads = columns.map(({ role, times }) => `${role} ${used(times)}`);
-  const tables = (['places', 'files'] as const).map((part) => table(part, columns, PRINTED_ROWS_MAX));
+  const heads = columns.map(({ role, times }) => `${role} ${utilization(times)}`);
+  const tables = (['modules', 'files'] as const).map((part) => table(part, columns, PRINTED_ROWS_MAX));
   return `${heads.join('; ')}\n${tables.join('\n')}\n`;
 }
 
-function used({ busyUs, idleUs }: SelfTimes): string {
+function utilization({ busyUs, idleUs }: SelfTimes): string {
   const allUs = busyUs + idleUs;
   return `busy ${((100 * busyUs) / Math.max(1, allUs)).toFixed(0)} % of ${(allUs / 1e6).toFixed(1)} s`;
 }
 
 /** Native functions (system calls, JSON parsing) are listed by name. */
-function fileOf(place: string, url: string, functionName: string): string {
+function fileOf(module: string, url: string, functionName: string): string {
   if (url === '' && !functionName.startsWith('('))
     return `native ${functionName === '' ? '(anonymous)' : functionName}`;
   const [, inDist] = /\/dist\/(.*)$/.exec(url) ?? [];
-  return url.includes('/node_modules/') || inDist === undefined ? place : inDist;
+  return url.includes('/node_modules/') || inDist === undefined ? module : inDist;
 }
 
-function placeOf(functionName: string, url: string): string {
+function moduleOf(functionName: string, url: string): string {
   if (functionName.startsWith('(')) return functionName;
   if (url === '') return 'V8 and bindings';
   if (url.startsWith('node:')) return `node:${url.slice(5).split('/').slice(0, 2).join('/')}`;
@@ -171,14 +169,14 @@ function placeOf(functionName: string, url: string): string {
 }
 
 const TITLES = {
-  places: 'module or package',
+  modules: 'module or package',
   files: 'file or native function',
   functions: 'function',
 } as const;
 
 /** Sorted by the largest value of any column. */
 function table(part: keyof typeof TITLES, columns: readonly Column[], rowsMax: number): string {
-  const drawn = new Table({
+  const output = new Table({
     head: [TITLES[part], ...columns.map(({ role }) => `${role} %`)],
     colAligns: ['left', ...columns.map(() => 'right' as const)],
     style: { head: [], border: [], compact: true },
@@ -188,9 +186,9 @@ function table(part: keyof typeof TITLES, columns: readonly Column[], rowsMax: n
     const shares = columns.map(
       ({ times }) => (100 * (times[part].get(name) ?? 0)) / Math.max(1, times.busyUs),
     );
-    return { name, shares, most: Math.max(...shares) };
+    return { name, shares, max: Math.max(...shares) };
   });
-  const first = rows.toSorted((a, b) => b.most - a.most).slice(0, rowsMax);
-  for (const { name, shares } of first) drawn.push([name, ...shares.map((share) => share.toFixed(1))]);
-  return drawn.toString();
+  const first = rows.toSorted((a, b) => b.max - a.max).slice(0, rowsMax);
+  for (const { name, shares } of first) output.push([name, ...shares.map((share) => share.toFixed(1))]);
+  return output.toString();
 }

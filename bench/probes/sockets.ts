@@ -19,22 +19,22 @@ export function sentBetween(
     encoding: 'utf8',
   });
   if (error !== undefined || status !== 0) return undefined;
-  return sentIn(stdout, new Set(nodes.flatMap(({ rpc, raft }) => [rpc, raft])));
+  return parseSent(stdout, new Set(nodes.flatMap(({ rpc, raft }) => [rpc, raft])));
 }
 
 /**
  * Parses lines of `ss -tinpHO`.
  * @param addresses those that nodes use for each other
  */
-export function sentIn(text: string, addresses: ReadonlySet<string>): Map<number, Sent> | undefined {
+export function parseSent(text: string, addresses: ReadonlySet<string>): Map<number, Sent> | undefined {
   const sent = new Map<number, Sent>();
-  let counts = false;
+  let hasCounters = false;
   for (const line of text.split('\n')) {
-    const [, , own = '', other = ''] = line.trim().split(/\s+/);
+    const [, , local = '', remote = ''] = line.trim().split(/\s+/);
     const bytes = /\bbytes_sent:(\d+)/.exec(line)?.[1];
-    counts ||= bytes !== undefined;
+    hasCounters ||= bytes !== undefined;
     const pid = /\bpid=(\d+)/.exec(line)?.[1];
-    if (pid === undefined || !(addresses.has(own) || addresses.has(other))) continue;
+    if (pid === undefined || !(addresses.has(local) || addresses.has(remote))) continue;
     const before = sent.get(Number(pid));
     const segments = /\bdata_segs_out:(\d+)/.exec(line)?.[1] ?? '0';
     sent.set(Number(pid), {
@@ -42,5 +42,5 @@ export function sentIn(text: string, addresses: ReadonlySet<string>): Map<number
       segments: (before?.segments ?? 0) + Number(segments),
     });
   }
-  return counts ? sent : undefined;
+  return hasCounters ? sent : undefined;
 }

@@ -2,7 +2,8 @@
 
 import { PATHS } from '../../api/paths.js';
 import { ask, type Cluster, type ClusterNode } from '../systems/cluster.js';
-import { histogramsIn, merged, since, timesOf, type Histogram, type Times } from './metrics.js';
+import { percent, tableHead, tableRow } from '../report/format.js';
+import { histogramsIn, merge, since, timesOf, type Histogram, type Times } from './metrics.js';
 
 const STAGES = 'kv_write_stage_seconds';
 const REQUESTS = 'kv_http_request_duration_seconds';
@@ -18,7 +19,7 @@ export interface WriteTimes {
   readonly followerSync: Times | undefined;
 }
 
-interface Look {
+interface Scrape {
   readonly leader: string;
   readonly followers: readonly string[];
 }
@@ -27,21 +28,21 @@ interface Look {
  * Reads the histograms; the returned function reads them again and returns the difference.
  * Undefined if there is none.
  */
-export async function watchStages(
+export async function trackStages(
   { nodes }: Cluster,
   leader: ClusterNode,
 ): Promise<() => Promise<WriteTimes | undefined>> {
-  const look = async (): Promise<Look> => {
+  const scrape = async (): Promise<Scrape> => {
     const metricsOf = async (node: ClusterNode): Promise<string> => (await ask(node, PATHS.metrics)).text;
     const followers = nodes.filter(({ id }) => id !== leader.id);
     const [own, ...others] = await Promise.all([leader, ...followers].map(metricsOf));
     return { leader: own ?? '', followers: others };
   };
-  const before = await look();
-  return async () => writeTimes(before, await look());
+  const before = await scrape();
+  return async () => writeTimes(before, await scrape());
 }
 
-export function writeTimes(before: Look, after: Look): WriteTimes | undefined {
+export function writeTimes(before: Scrape, after: Scrape): WriteTimes | undefined {
   const between = (early: string, late: string, name: string): Map<string, Histogram> => {
     const old = histogramsIn(early, name);
     return new Map(
@@ -58,8 +59,8 @@ export function writeTimes(before: Look, after: Look): WriteTimes | undefined {
   const syncs = after.followers.flatMap((text, at) => {
     return [...between(before.followers[at] ?? '', text, FSYNC).values()];
   });
-  const together = merged(syncs);
-  return { stages, request, followerSync: together && timesOf(together) };
+  const followerSyncs = merge(syncs);
+  return { stages, request, followerSync: followerSyncs && timesOf(followerSyncs) };
 }
 
 /** As shown in tables. */
@@ -71,27 +72,27 @@ const TITLES: Readonly<Record<string, string>> = {
 };
 
 /** Stages that run in parallel with others, and don't add to the total. */
-const BESIDE = ['sync'];
+const PARALLEL_STAGES = ['sync'];
 
 interface Row {
   readonly what: string;
   readonly times: Times | undefined;
   readonly meanMs: number;
-  readonly isBeside: boolean;
+  readonly isParallel: boolean;
 }
 
 function rows({ stages, request, followerSync }: WriteTimes): Row[] {
-  const sequence = stages.filter(({ stage }) => !BESIDE.includes(stage));
+  const sequence = stages.filter(({ stage }) => !PARALLEL_STAGES.includes(stage));
   const restMs = sequence.reduce((left, { times }) => left - times.meanMs, request.meanMs);
-  const row = (what: string, times: Times, isBeside: boolean): Row => {
-    return { what, times, meanMs: times.meanMs, isBeside };
+  const row = (what: string, times: Times, isParallel: boolean): Row => {
+    return { what, times, meanMs: times.meanMs, isParallel };
   };
   return [
-    ...stages.map(({ stage, times }) => row(TITLES[stage] ?? stage, times, BESIDE.includes(stage))),
+    ...stages.map(({ stage, times }) => row(TITLES[stage] ?? stage, times, PARALLEL_STAGES.includes(stage))),
     ...(followerSync === undefined
       ? []
       : [row("one batch on a follower's disk, fsync included", followerSync, true)]),
-    { what: 'the rest: parse, check, propose, reply', times: undefined, meanMs: restMs, isBeside: false },
+    { what: 'the rest: parse, check, propose, reply', times: undefined, meanMs: restMs, isParallel: false },
     row('the whole request in the server', request, false),
   ];
 }
@@ -99,18 +100,16 @@ function rows({ stages, request, followerSync }: WriteTimes): Row[] {
 /** A Markdown table of one run. */
 export function stagesTable(times: WriteTimes): string[] {
   return [
-    '| stage | mean ms | p50 ms | p99 ms | share of the mean |',
-    '| --- | --- | --- | --- | --- |',
-    ...rows(times).map(({ what, times: own, meanMs, isBeside }) => {
-      const share = isBeside ? 'beside' : `${((100 * meanMs) / times.request.meanMs).toFixed(0)} %`;
-      const cells = [
+    ...tableHead(['stage', 'mean ms', 'p50 ms', 'p99 ms', 'share of the mean']),
+    ...rows(times).map(({ what, times: own, meanMs, isParallel }) => {
+      const share = isParallel ? 'beside' : percent(meanMs / times.request.meanMs);
+      return tableRow([
         what,
         meanMs.toFixed(2),
         own?.p50Ms.toFixed(2) ?? '',
         own?.p99Ms.toFixed(2) ?? '',
         share,
-      ];
-      return `| ${cells.join(' | ')} |`;
+      ]);
     }),
   ];
 }

@@ -17,7 +17,7 @@ export interface SystemFigures {
   readonly cpuMsPerRequest: Spread | undefined;
 }
 
-export interface Compared extends Cell {
+export interface Comparison extends Cell {
   readonly rounds: number;
   readonly systems: Readonly<Partial<Record<SystemName, SystemFigures>>>;
   /** The ratio of quorumkv to the peer in the same round. */
@@ -37,10 +37,12 @@ export function spreadOf(values: readonly number[]): Spread | undefined {
   return { median: (low + high) / 2, min, max };
 }
 
+export const medianOf = (values: readonly number[]): number => spreadOf(values)?.median ?? Number.NaN;
+
 export const rateOf = ({ measured }: Pick<Run, 'measured'>): number => measured.requests / measured.seconds;
 
 /** One result for each cell, in the order of the first runs. */
-export function compare(runs: readonly Run[]): Compared[] {
+export function compare(runs: readonly Run[]): Comparison[] {
   const cells = new Map<string, Run[]>();
   for (const run of runs) {
     const name = `${run.workload} ${run.valueBytes} ${run.connections}`;
@@ -51,7 +53,7 @@ export function compare(runs: readonly Run[]): Compared[] {
   return [...cells.values()].flatMap((all) => comparedOf(all) ?? []);
 }
 
-function comparedOf(runs: readonly Run[]): Compared | undefined {
+function comparedOf(runs: readonly Run[]): Comparison | undefined {
   const [first] = runs;
   if (first === undefined) return undefined;
   const { workload, valueBytes, connections } = first;
@@ -76,10 +78,10 @@ function comparedOf(runs: readonly Run[]): Compared | undefined {
   };
 }
 
-const NOTHING: Spread = { median: 0, min: 0, max: 0 };
+const ZERO: Spread = { median: 0, min: 0, max: 0 };
 
 function figuresOf(runs: readonly Run[]): SystemFigures {
-  const spread = (of: (run: Run) => number): Spread => spreadOf(runs.map(of)) ?? NOTHING;
+  const spread = (of: (run: Run) => number): Spread => spreadOf(runs.map(of)) ?? ZERO;
   return {
     perSecond: spread(rateOf),
     p50Ms: spread(({ measured }) => measured.p50Ms),

@@ -2,23 +2,23 @@
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import { ROOT } from '../systems/cluster.js';
-import { compare, type Compared, type Spread, type SystemFigures } from './compare.js';
+import { RESULTS } from '../command.js';
+import { compare, type Comparison, type Spread, type SystemFigures } from './compare.js';
 import { barChart, type Bar } from './plot.js';
 import type { Results } from './report.js';
-import type { SystemName } from '../systems/systems.js';
+import { systemsToMeasure } from '../load/options.js';
 import { TITLES } from '../load/workloads.js';
 
 /**
  * One chart per workload and size, with a group of bars for each number of connections. Maps file
  * names to SVG.
  */
-export function charts({ runs, peer }: Pick<Results, 'runs' | 'peer'>): Map<string, string> {
-  const compared = compare(runs);
-  const series: SystemName[] = peer === undefined ? ['quorumkv'] : ['quorumkv', 'etcd'];
-  const drawn = new Map<string, string>();
-  for (const kind of new Set(compared.map(kindOf))) {
-    const cells = compared.filter((one) => kindOf(one) === kind);
+function charts({ runs, peer }: Pick<Results, 'runs' | 'peer'>): Map<string, string> {
+  const comparisons = compare(runs);
+  const series = systemsToMeasure(peer);
+  const files = new Map<string, string>();
+  for (const kind of new Set(comparisons.map(kindOf))) {
+    const cells = comparisons.filter((one) => kindOf(one) === kind);
     const [first] = cells;
     if (first === undefined) continue;
     const chart = (unit: string, of: (figures: SystemFigures) => Spread): string =>
@@ -31,19 +31,19 @@ export function charts({ runs, peer }: Pick<Results, 'runs' | 'peer'>): Map<stri
           bars: series.map((name) => barOf(systems[name], of)),
         })),
       });
-    drawn.set(
+    files.set(
       `${kind}-per-second.svg`,
       chart('per second by connections', ({ perSecond }) => perSecond),
     );
-    drawn.set(
+    files.set(
       `${kind}-p99.svg`,
       chart('p99 in ms by connections', ({ p99Ms }) => p99Ms),
     );
   }
-  return drawn;
+  return files;
 }
 
-const kindOf = ({ workload, valueBytes }: Compared): string => `${workload}-${valueBytes}`;
+const kindOf = ({ workload, valueBytes }: Comparison): string => `${workload}-${valueBytes}`;
 
 function barOf(figures: SystemFigures | undefined, of: (figures: SystemFigures) => Spread): Bar | undefined {
   if (figures === undefined) return undefined;
@@ -60,5 +60,5 @@ export function draw(directory: string): string[] {
 }
 
 if (process.argv[1] === import.meta.filename) {
-  for (const name of draw(path.join(ROOT, 'bench/results'))) console.log(`bench/results/${name}`);
+  for (const name of draw(RESULTS)) console.log(`bench/results/${name}`);
 }

@@ -1,16 +1,16 @@
-/** Bar charts as SVG, by hand: nothing but rectangles and text. */
+/** Draws bar charts as SVG. */
 
 export interface Bar {
   readonly label: string;
   readonly value: number;
-  /** Where the smallest and the largest run were. */
+  /** The range of the runs. */
   readonly min: number;
   readonly max: number;
 }
 
 export interface Group {
   readonly label: string;
-  /** One a series, in their order. */
+  /** One for each series, in the same order. */
   readonly bars: readonly (Bar | undefined)[];
 }
 
@@ -28,21 +28,21 @@ const HEIGHT = 220;
 const TOP = 56;
 const LEFT = 70;
 
-const escaped = (text: string): string =>
+const escapeXml = (text: string): string =>
   text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
 
-const text = (x: number, y: number, words: string, more = ''): string =>
-  `<text x="${x.toFixed(1)}" y="${y.toFixed(1)}" ${more}>${escaped(words)}</text>`;
+const text = (x: number, y: number, content: string, attributes = ''): string =>
+  `<text x="${x.toFixed(1)}" y="${y.toFixed(1)}" ${attributes}>${escapeXml(content)}</text>`;
 
 /** The next 1, 2 or 5 times a power of ten. */
-function roundedUp(value: number): number {
+function roundUp(value: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(value, 1e-9)));
   return power * ([1, 2, 5].find((step) => value <= step * power) ?? 10);
 }
 
 export function barChart({ title, unit, series, groups }: Chart): string {
-  const most = Math.max(0, ...groups.flatMap(({ bars }) => bars.map((bar) => bar?.max ?? 0)));
-  const scale = roundedUp(most);
+  const largest = Math.max(0, ...groups.flatMap(({ bars }) => bars.map((bar) => bar?.max ?? 0)));
+  const scale = roundUp(largest);
   const groupWidth = series.length * BAR + GAP;
   const width = LEFT + Math.max(groups.length * groupWidth, 260) + GAP;
   const bottom = TOP + HEIGHT;
@@ -55,7 +55,7 @@ export function barChart({ title, unit, series, groups }: Chart): string {
     `<rect x="${LEFT + at * 110}" y="30" width="12" height="12" fill="${COLOURS[at % COLOURS.length] ?? ''}"/>`,
     text(LEFT + at * 110 + 17, 40, name),
   ]);
-  const drawn = groups.flatMap(({ label, bars }, group) => {
+  const shapes = groups.flatMap(({ label, bars }, group) => {
     const left = LEFT + GAP / 2 + group * groupWidth;
     return [
       ...bars.flatMap((bar, at) => (bar === undefined ? [] : drawBar(bar, left + at * BAR, at, yOf, bottom))),
@@ -68,7 +68,7 @@ export function barChart({ title, unit, series, groups }: Chart): string {
     text(LEFT, 18, `${title}, ${unit}`, 'font-size="14" font-weight="bold"'),
     ...legend,
     ...lines,
-    ...drawn,
+    ...shapes,
     '</svg>',
     '',
   ].join('\n');
@@ -84,7 +84,7 @@ function drawBar(
   const y = yOf(value);
   const middle = x + BAR / 2 - 1;
   return [
-    `<rect x="${x}" y="${y.toFixed(1)}" width="${BAR - 2}" height="${(bottom - y).toFixed(1)}" fill="${COLOURS[at % COLOURS.length] ?? ''}"><title>${escaped(label)}</title></rect>`,
+    `<rect x="${x}" y="${y.toFixed(1)}" width="${BAR - 2}" height="${(bottom - y).toFixed(1)}" fill="${COLOURS[at % COLOURS.length] ?? ''}"><title>${escapeXml(label)}</title></rect>`,
     `<line x1="${middle}" x2="${middle}" y1="${yOf(min).toFixed(1)}" y2="${yOf(max).toFixed(1)}" stroke="#222"/>`,
   ];
 }

@@ -8,8 +8,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { saveResults, RESULTS } from '../command.js';
 import { ROOT } from '../systems/cluster.js';
-import { compare, type Compared, type SystemFigures } from './compare.js';
-import { markdown, times, whole, type Results } from './report.js';
+import { compare, type Comparison, type SystemFigures } from './compare.js';
+import { integer, tableHead, tableRow } from './format.js';
+import { markdown, ratioText, type Results } from './report.js';
 import { TITLES } from '../load/workloads.js';
 
 /** Formatters ignore the text between them. */
@@ -35,8 +36,8 @@ export function headlineBlock({ runs, peer, machine, date }: Results): string {
   const rows = compare(runs).flatMap((one) =>
     HEADLINES.some((wanted) => wanted.workload === one.workload && wanted.connections === one.connections)
       ? [
-          `| ${TITLES[one.workload]}, ${one.connections} at once | ${whole(one.systems.quorumkv?.perSecond.median ?? 0)} |` +
-            (peer === undefined ? '' : ` ${times(one.ratio)} |`),
+          `| ${TITLES[one.workload]}, ${one.connections} at once | ${integer(one.systems.quorumkv?.perSecond.median ?? 0)} |` +
+            (peer === undefined ? '' : ` ${ratioText(one.ratio)} |`),
         ]
       : [],
   );
@@ -61,10 +62,9 @@ export function performanceBlock({ runs, peer, machine, command, date, nodes, ke
   ];
   return [
     '',
-    `\`${command}\`, ${date.slice(0, 10)}: ${nodes} nodes, ${whole(keys)} keys, fsync on; ${machine}.`,
+    `\`${command}\`, ${date.slice(0, 10)}: ${nodes} nodes, ${integer(keys)} keys, fsync on; ${machine}.`,
     '',
-    `| ${names.join(' | ')} |`,
-    `|${' --- |'.repeat(names.length)}`,
+    ...tableHead(names),
     ...compare(runs).map((one) => row(one, peer)),
     '',
     '',
@@ -72,16 +72,16 @@ export function performanceBlock({ runs, peer, machine, command, date, nodes, ke
 }
 
 function row(
-  { workload, valueBytes, connections, systems, ratio, p99Ratio }: Compared,
+  { workload, valueBytes, connections, systems, ratio, p99Ratio }: Comparison,
   peer?: string,
 ): string {
   const figures = (of: SystemFigures | undefined): string[] =>
-    of === undefined ? ['', ''] : [whole(of.perSecond.median), of.p99Ms.median.toFixed(1)];
+    of === undefined ? ['', ''] : [integer(of.perSecond.median), of.p99Ms.median.toFixed(1)];
   const cells = [
     ...[TITLES[workload], `${valueBytes} B`, `${connections}`, ...figures(systems.quorumkv)],
-    ...(peer === undefined ? [] : [...figures(systems.etcd), times(ratio), times(p99Ratio)]),
+    ...(peer === undefined ? [] : [...figures(systems.etcd), ratioText(ratio), ratioText(p99Ratio)]),
   ];
-  return `| ${cells.join(' | ')} |`;
+  return tableRow(cells);
 }
 
 /** The text between the markers of `document`; throws unless there is exactly one pair. */
@@ -99,7 +99,7 @@ export function withBlock(document: string, block: string): string {
   return document.replace(`${begin}${blockIn(document)}${end}`, () => `${begin}${block}${end}`);
 }
 
-/** From the last saved results. */
+/** Rewrites the documents from the last saved results. */
 export function updateReadme(): void {
   const results = latestResults();
   saveResults('latest', markdown(results), results);

@@ -1,20 +1,16 @@
 /** Formats the results. */
 
-import { compare, type Compared, type Spread, type SystemFigures } from './compare.js';
+import { compare, type Comparison, type Spread, type SystemFigures } from './compare.js';
+import { heading, integer, type Origin, percent, tableHead, tableRow } from './format.js';
 import type { Run } from '../load/runs.js';
 import { stagesTable, type WriteTimes } from '../probes/stages.js';
 import type { PeerName } from '../systems/systems.js';
 import { SDK_WARM_UP_MS, TITLES } from '../load/workloads.js';
 
-/** Smaller shares disturb less than runs differ anyway. */
+/** Less load from other processes is within the noise between runs. */
 const DISTURBED_SHARE = 0.05;
 
-export interface Results {
-  readonly machine: string;
-  /** As typed. */
-  readonly command: string;
-  /** ISO 8601. */
-  readonly date: string;
+export interface Results extends Origin {
   readonly nodes: number;
   readonly keys: number;
   readonly target: string;
@@ -25,24 +21,21 @@ export interface Results {
   readonly runs: readonly Run[];
 }
 
-/** How the peers are called, and what they promise less. */
-const CALLED: Readonly<Record<PeerName, string>> = Object.freeze({
+/** The API that is used for each peer, and where its guarantees are weaker. */
+const PEER_NOTES: Readonly<Record<PeerName, string>> = Object.freeze({
   etcd: 'its HTTP JSON gateway',
   zookeeper: 'its own protocol; its reads are compared with stale ones',
   nats: 'a key-value bucket; puts are acknowledged before they are synced, so a power cut may lose them',
 });
 
-/** Rounded, with thousands separators. */
-export const whole = (value: number): string => Math.round(value).toLocaleString('en');
-
 /** The range, unless it is a single value. */
-export const between = ({ min, max }: Spread, digits: (value: number) => string): string =>
+const rangeText = ({ min, max }: Spread, digits: (value: number) => string): string =>
   min === max ? '' : ` (${digits(min)} to ${digits(max)})`;
 
-function figures(of: SystemFigures | undefined): string[] {
+export function figureCells(of: SystemFigures | undefined): string[] {
   if (of === undefined) return ['', '', '', ''];
   return [
-    `${whole(of.perSecond.median)}${between(of.perSecond, whole)}`,
+    `${integer(of.perSecond.median)}${rangeText(of.perSecond, integer)}`,
     of.p50Ms.median.toFixed(2),
     of.p99Ms.median.toFixed(2),
     of.cpuMsPerRequest?.median.toFixed(3) ?? '?',
@@ -50,21 +43,21 @@ function figures(of: SystemFigures | undefined): string[] {
 }
 
 /** A ratio with its range; the median is bold. */
-export function times(spread: Spread | undefined): string {
+export function ratioText(spread: Spread | undefined): string {
   if (spread === undefined) return '';
   const digits = (value: number): string => value.toFixed(2);
-  return `**${digits(spread.median)}**${between(spread, digits)}`;
+  return `**${digits(spread.median)}**${rangeText(spread, digits)}`;
 }
 
-function row(compared: Compared, peer: PeerName | undefined): string {
+function row(compared: Comparison, peer: PeerName | undefined): string {
   const { workload, valueBytes, connections, systems, ratio, p99Ratio, others } = compared;
   const cells = [
     ...[TITLES[workload], `${valueBytes}`, `${connections}`],
-    ...figures(systems.quorumkv),
-    ...(peer === undefined ? [] : [...figures(systems[peer]), times(ratio), times(p99Ratio)]),
-    others === undefined ? '?' : `${(100 * others).toFixed(0)} %`,
+    ...figureCells(systems.quorumkv),
+    ...(peer === undefined ? [] : [...figureCells(systems[peer]), ratioText(ratio), ratioText(p99Ratio)]),
+    percent(others),
   ];
-  return `| ${cells.join(' | ')} |`;
+  return tableRow(cells);
 }
 
 function head(peer: string | undefined): string[] {
@@ -80,23 +73,18 @@ function head(peer: string | undefined): string[] {
     ...(peer === undefined ? [] : [...of(peer), 'ratio', 'ratio of p99']),
     'others on the CPU, at most',
   ];
-  return [`| ${names.join(' | ')} |`, `|${' --- |'.repeat(names.length)}`];
+  return tableHead(names);
 }
 
 /** The contents of `latest.md`. */
 export function markdown(results: Results): string {
-  const { command, date, machine, peer, nodes, keys, target, seconds, warmUp, runs } = results;
+  const { peer, nodes, keys, target, seconds, warmUp, runs } = results;
   const compared = compare(runs);
   const rounds = Math.max(1, ...compared.map((one) => one.rounds));
   return [
-    '# Latest results',
-    '',
-    `Written by \`${command}\` on ${date}.`,
-    '',
-    `${machine}.`,
-    '',
-    `${nodes} nodes with their defaults, fsync on; ${whole(keys)} keys, drawn at random; ${target === 'leader' ? 'requests to the leader alone' : 'requests to all nodes'};`,
-    `runs of ${seconds} s, ${rounds} of each kind${peer === undefined ? '' : `, quorumkv and ${peer} (${CALLED[peer]}) in turns`}. Figures are medians, with the smallest and the largest.`,
+    ...heading('# Latest results', results),
+    `${nodes} nodes with their defaults, fsync on; ${integer(keys)} keys, drawn at random; ${target === 'leader' ? 'requests to the leader alone' : 'requests to all nodes'};`,
+    `runs of ${seconds} s, ${rounds} of each kind${peer === undefined ? '' : `, quorumkv and ${peer} (${PEER_NOTES[peer]}) in turns`}. Figures are medians, with the smallest and the largest.`,
     'An answer that is wrong, or none, ends the benchmark with an error.',
     `Each workload began with ${warmUp} s that are not counted, nor are the first ${SDK_WARM_UP_MS / 1000} s of a process that uses the SDK.`,
     '',
@@ -104,12 +92,12 @@ export function markdown(results: Results): string {
     ...compared.map((one) => row(one, peer)),
     '',
     ...warnings(runs).flatMap((line) => [line, '']),
-    ...writesInTime(runs),
+    ...writeStages(runs),
   ].join('\n');
 }
 
 /** A table for each kind of put: the median run by the server's time for a request. */
-function writesInTime(runs: readonly Run[]): string[] {
+function writeStages(runs: readonly Run[]): string[] {
   const kinds = new Map<string, WriteTimes[]>();
   for (const { valueBytes, connections, writeTimes } of runs) {
     if (writeTimes === undefined) continue;
@@ -137,7 +125,7 @@ export function warnings(runs: readonly Pick<Run, 'cpu' | 'leaderChanged'>[]): s
   if (disturbed.length > 0) {
     const most = Math.max(...disturbed.map(({ cpu }) => cpu?.others ?? 0));
     lines.push(
-      `Warning: something else used the CPU during ${disturbed.length} of ${runs.length} runs (up to ${(100 * most).toFixed(0)} % of all cores): the figures are too low.`,
+      `Warning: something else used the CPU during ${disturbed.length} of ${runs.length} runs (up to ${percent(most)} of all cores): the figures are too low.`,
     );
   }
   const changed = runs.filter((run) => run.leaderChanged).length;

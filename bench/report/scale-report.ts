@@ -1,7 +1,8 @@
 /** Formats the results of `npm run bench:scale`: one table per dimension. */
 
-import { compare, type Compared, type SystemFigures } from './compare.js';
-import { between, times, warnings, whole } from './report.js';
+import { compare, type Comparison } from './compare.js';
+import { heading, integer, type Origin, percent, tableHead, tableRow } from './format.js';
+import { figureCells, ratioText, warnings } from './report.js';
 import type { Run } from '../load/runs.js';
 import type { SystemName } from '../systems/systems.js';
 import { TITLES } from '../load/workloads.js';
@@ -18,13 +19,9 @@ export interface Point {
 }
 
 /** One dimension, with the fixed values of the others. */
-export interface Scaled {
+export interface DimensionResult extends Origin {
   readonly dimension: Dimension;
   readonly points: readonly Point[];
-  readonly machine: string;
-  readonly command: string;
-  /** ISO 8601. */
-  readonly date: string;
   readonly nodes: number;
   readonly keys: number;
   readonly size: number;
@@ -36,9 +33,9 @@ export interface Scaled {
 }
 
 /** The content of `scale.json`. */
-export type ScaleResults = readonly Scaled[];
+export type ScaleResults = readonly DimensionResult[];
 
-const HEADS: Readonly<Record<Dimension, string>> = {
+const DIMENSION_TITLES: Readonly<Record<Dimension, string>> = {
   nodes: 'nodes',
   keys: 'keys',
   values: 'value bytes',
@@ -50,13 +47,13 @@ export function scaleMarkdown(all: ScaleResults): string {
   return ['# One dimension at a time', '', ...all.flatMap(section)].join('\n');
 }
 
-function section(scaled: Scaled): string[] {
-  const { dimension, points, peer, machine, command, date, target, seconds, rounds } = scaled;
+function section(result: DimensionResult): string[] {
+  const { dimension, points, peer, target, seconds, rounds } = result;
   const runs = points.flatMap((point) => point.runs);
   const of = (name: string): string[] => [`${name} per second`, 'p50 ms', 'p99 ms', 'CPU ms per request'];
   const names = [
     ...[
-      HEADS[dimension],
+      DIMENSION_TITLES[dimension],
       ...(dimension === 'values' ? ['keys', 'connections'] : []),
       'workload',
       ...of('quorumkv'),
@@ -67,27 +64,21 @@ function section(scaled: Scaled): string[] {
     'runs in which the leader changed',
   ];
   return [
-    `## By ${HEADS[dimension]}`,
-    '',
-    `Written by \`${command}\` on ${date}.`,
-    '',
-    `${machine}.`,
-    '',
-    `Fresh clusters with their defaults, fsync on${held(scaled)}; requests to ${target === 'leader' ? 'the leader alone' : 'all nodes'};`,
+    ...heading(`## By ${DIMENSION_TITLES[dimension]}`, result),
+    `Fresh clusters with their defaults, fsync on${fixedValues(result)}; requests to ${target === 'leader' ? 'the leader alone' : 'all nodes'};`,
     `runs of ${seconds} s, ${rounds} of each kind. Figures are medians, with the smallest and the largest.`,
     '',
-    `| ${names.join(' | ')} |`,
-    `|${' --- |'.repeat(names.length)}`,
-    ...rows(scaled),
+    ...tableHead(names),
+    ...rows(result),
     '',
     ...warnings(runs).flatMap((line) => [line, '']),
   ];
 }
 
-function held({ dimension, nodes, keys, size, connections }: Scaled): string {
+function fixedValues({ dimension, nodes, keys, size, connections }: DimensionResult): string {
   const parts = {
     nodes: `${nodes} nodes`,
-    keys: `${whole(keys)} keys${dimension === 'values' ? ' or less' : ''}`,
+    keys: `${integer(keys)} keys${dimension === 'values' ? ' or less' : ''}`,
     values: `values of ${size} B`,
     connections: `${connections} connections${dimension === 'values' ? ' or less' : ''}`,
   };
@@ -97,39 +88,29 @@ function held({ dimension, nodes, keys, size, connections }: Scaled): string {
     .join('');
 }
 
-function rows({ dimension, points, peer }: Scaled): string[] {
+function rows({ dimension, points, peer }: DimensionResult): string[] {
   const firsts = new Map<string, number>();
   return points.flatMap(({ value, keys, connections, runs, fault }) => {
-    const point = [whole(value), ...(dimension === 'values' ? [whole(keys), whole(connections)] : [])];
-    if (fault !== undefined)
-      return [`| ${[...point, `not measured: ${fault.replaceAll('|', '/')}`].join(' | ')} |`];
-    return compare(runs).map((compared) => {
-      const perSecond = compared.systems.quorumkv?.perSecond.median ?? 0;
-      const first = firsts.get(compared.workload) ?? perSecond;
-      firsts.set(compared.workload, first);
-      const changes = runs.filter((run) => run.workload === compared.workload && run.leaderChanged).length;
-      return `| ${[...point, ...cells(compared, perSecond / first, peer), `${changes}`].join(' | ')} |`;
+    const point = [integer(value), ...(dimension === 'values' ? [integer(keys), integer(connections)] : [])];
+    if (fault !== undefined) return [tableRow([...point, `not measured: ${fault.replaceAll('|', '/')}`])];
+    return compare(runs).map((comparison) => {
+      const perSecond = comparison.systems.quorumkv?.perSecond.median ?? 0;
+      const first = firsts.get(comparison.workload) ?? perSecond;
+      firsts.set(comparison.workload, first);
+      const changes = runs.filter((run) => run.workload === comparison.workload && run.leaderChanged).length;
+      return tableRow([...point, ...cells(comparison, perSecond / first, peer), changes]);
     });
   });
 }
 
 function cells(
-  { workload, systems, ratio, others }: Compared,
+  { workload, systems, ratio, others }: Comparison,
   toFirst: number,
   peer: SystemName | undefined,
 ): string[] {
   return [
-    ...[TITLES[workload], ...figures(systems.quorumkv), toFirst.toFixed(2)],
-    ...(peer === undefined ? [] : [...figures(systems[peer]), times(ratio)]),
-    others === undefined ? '?' : `${(100 * others).toFixed(0)} %`,
-  ];
-}
-
-function figures(of: SystemFigures | undefined): string[] {
-  if (of === undefined) return ['', '', '', ''];
-  const { perSecond, p50Ms, p99Ms, cpuMsPerRequest } = of;
-  return [
-    `${whole(perSecond.median)}${between(perSecond, whole)}`,
-    ...[p50Ms.median.toFixed(2), p99Ms.median.toFixed(2), cpuMsPerRequest?.median.toFixed(3) ?? '?'],
+    ...[TITLES[workload], ...figureCells(systems.quorumkv), toFirst.toFixed(2)],
+    ...(peer === undefined ? [] : [...figureCells(systems[peer]), ratioText(ratio)]),
+    percent(others),
   ];
 }

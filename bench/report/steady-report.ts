@@ -1,10 +1,10 @@
 /** Formats the result of a steady load: its lines, and its drift. */
 
 import { spreadOf } from './compare.js';
-import { whole } from './report.js';
+import { integer, mebibytes, percent, tableHead, tableRow } from './format.js';
 
-/** One line; a minute by default. */
-export interface Minute {
+/** The figures of one interval, a minute by default. */
+export interface Interval {
   /** From 1. */
   readonly line: number;
   readonly perSecond: number;
@@ -19,45 +19,43 @@ export interface Minute {
   readonly others: number | undefined;
 }
 
-export const HEAD: readonly string[] = [
-  '| line | per second | p50 ms | p99 ms | errors | resident MiB | disk MiB | others on the CPU |',
-  `|${' --- |'.repeat(8)}`,
-];
+export const HEAD: readonly string[] = tableHead([
+  ...['line', 'per second', 'p50 ms', 'p99 ms', 'errors'],
+  ...['resident MiB', 'disk MiB', 'others on the CPU'],
+]);
 
-const mebibytes = (bytes: number): string => (bytes / 2 ** 20).toFixed(0);
-
-export function minuteRow(minute: Minute): string {
-  const { line, perSecond, p50Ms, p99Ms, errors, residentBytes, diskBytes, others } = minute;
+export function intervalRow(interval: Interval): string {
+  const { line, perSecond, p50Ms, p99Ms, errors, residentBytes, diskBytes, others } = interval;
   const cells = [
-    ...[`${line}`, whole(perSecond), p50Ms.toFixed(2), p99Ms.toFixed(2), whole(errors)],
+    ...[`${line}`, integer(perSecond), p50Ms.toFixed(2), p99Ms.toFixed(2), integer(errors)],
     ...[residentBytes, diskBytes].map((bytes) => bytes.map(mebibytes).join(', ')),
-    others === undefined ? '?' : `${(100 * others).toFixed(0)} %`,
+    percent(others),
   ];
-  return `| ${cells.join(' | ')} |`;
+  return tableRow(cells);
 }
 
 /** Medians of the first and of the last third. */
-export function driftTable(minutes: readonly Minute[]): string[] {
-  const third = Math.floor(minutes.length / 3);
-  if (third === 0) return [`${minutes.length} lines are too few to tell a drift from chance; it takes 3.`];
-  const [first, last] = [minutes.slice(0, third), minutes.slice(-third)];
+export function driftTable(intervals: readonly Interval[]): string[] {
+  const third = Math.floor(intervals.length / 3);
+  if (third === 0) return [`${intervals.length} lines are too few to tell a drift from chance; it takes 3.`];
+  const [first, last] = [intervals.slice(0, third), intervals.slice(-third)];
   const row = (
     name: string,
-    of: (minute: Minute) => number | undefined,
-    shown: (value: number) => string,
+    of: (interval: Interval) => number | undefined,
+    format: (value: number) => string,
   ): string => {
     const [early, late] = [first, last].map(
-      (part) => spreadOf(part.flatMap((minute) => of(minute) ?? []))?.median,
+      (part) => spreadOf(part.flatMap((interval) => of(interval) ?? []))?.median,
     );
     if (early === undefined || late === undefined) return `| ${name} | ? | ? | ? |`;
-    return `| ${name} | ${shown(early)} | ${shown(late)} | ${(late / early).toFixed(2)} |`;
+    return `| ${name} | ${format(early)} | ${format(late)} | ${(late / early).toFixed(2)} |`;
   };
   const twoDigits = (value: number): string => value.toFixed(2);
-  const nodes = minutes[0]?.residentBytes ?? [];
+  const nodes = intervals[0]?.residentBytes ?? [];
   return [
     `| drift | first ${third} | last ${third} | ratio |`,
     '| --- | --- | --- | --- |',
-    row('per second', ({ perSecond }) => perSecond, whole),
+    row('per second', ({ perSecond }) => perSecond, integer),
     row('p50 ms', ({ p50Ms }) => p50Ms, twoDigits),
     row('p99 ms', ({ p99Ms }) => p99Ms, twoDigits),
     ...nodes.map((_, at) =>

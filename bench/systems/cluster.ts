@@ -19,18 +19,17 @@ const START_TIMEOUT_MS = 300_000;
 const STOP_TIMEOUT_MS = 10_000;
 const POLL_MS = 50;
 
-export interface ClusterNode {
+export interface NodeAddresses {
   readonly id: string;
   readonly http: string;
   readonly rpc: string;
   readonly raft: string;
-  /** Only for quorumkv; others are configured by arguments. */
-  readonly configFile: string;
+}
+
+export interface ClusterNode extends NodeAddresses {
   /** The current process of the node. */
   process: ChildProcess;
 }
-
-export type Peer = Pick<ClusterNode, 'id' | 'http' | 'rpc' | 'raft'>;
 
 export interface Cluster {
   readonly nodes: readonly ClusterNode[];
@@ -46,29 +45,24 @@ export interface Cluster {
   stop(): Promise<void>;
 }
 
-/** How to start the servers of a product, and to check them. */
+/** How to start and query the servers of a product. */
 export interface Product {
   readonly name: string;
   /**
    * Writes the node's configuration into `directory`, and returns the command; called for each
    * start.
    */
-  command(self: Peer, peers: readonly Peer[], directory: string): readonly string[];
+  command(self: NodeAddresses, peers: readonly NodeAddresses[], directory: string): readonly string[];
   /** Undefined once the node is ready; otherwise the reason. */
-  notReady(node: Peer): Promise<string | undefined>;
-  leads(node: Peer): Promise<boolean>;
+  notReady(node: NodeAddresses): Promise<string | undefined>;
+  leads(node: NodeAddresses): Promise<boolean>;
 }
 
 /**
- * Starts `size` nodes with default settings, and resolves when all are ready.
+ * Starts `size` nodes of a product with default settings, and resolves when all are ready.
  * @param parent where the directory is created: on a real disk, otherwise fsync costs nothing
  * @param signal cancels the start with an error, and removes everything
  */
-export function startCluster(size: number, parent: string, signal?: AbortSignal): Promise<Cluster> {
-  return startProduct(quorumkv(), size, parent, signal);
-}
-
-/** The same for any product. */
 export async function startProduct(
   product: Product,
   size: number,
@@ -77,17 +71,15 @@ export async function startProduct(
 ): Promise<Cluster> {
   mkdirSync(parent, { recursive: true });
   const directory = mkdtempSync(path.join(parent, 'bench-'));
-  const peers = await addresses(size);
-  const start = (peer: Peer): ChildProcess =>
+  const peers = await allocateAddresses(size);
+  const start = (peer: NodeAddresses): ChildProcess =>
     startNode(directory, peer.id, product.command(peer, peers, directory));
-  const nodes = peers.map((peer): ClusterNode => {
-    return { ...peer, configFile: configFileOf(directory, peer.id), process: start(peer) };
-  });
+  const nodes = peers.map((peer): ClusterNode => ({ ...peer, process: start(peer) }));
   const killAll = (): void => {
     for (const node of nodes) node.process.kill('SIGKILL');
     rmSync(directory, { recursive: true, force: true });
   };
-  // No node must outlive this process.
+  // No node may outlive this process.
   process.once('exit', killAll);
 
   const stop = async (): Promise<void> => {
@@ -96,7 +88,7 @@ export async function startProduct(
     rmSync(directory, { recursive: true, force: true });
   };
   try {
-    await Promise.all(nodes.map((node) => untilReady(product, node, directory, signal)));
+    await Promise.all(nodes.map((node) => waitUntilReady(product, node, directory, signal)));
   } catch (error) {
     await stop();
     throw error;
@@ -107,15 +99,19 @@ export async function startProduct(
     leader: () => findLeader(product, nodes),
     stop,
     async kill({ process: child }) {
-      const gone = once(child, 'exit');
+      const exited = once(child, 'exit');
       child.kill('SIGKILL');
-      await gone;
+      await exited;
     },
     async restart(node) {
       node.process = start(node);
-      await untilReady(product, node, directory, signal);
+      await waitUntilReady(product, node, directory, signal);
     },
   };
+}
+
+export function startCluster(size: number, parent: string): Promise<Cluster> {
+  return startProduct(quorumkv(), size, parent);
 }
 
 /**
@@ -141,7 +137,7 @@ export function quorumkv(program: readonly string[] = [path.join(ROOT, 'bin/kv-s
   };
 }
 
-async function addresses(size: number): Promise<readonly Peer[]> {
+async function allocateAddresses(size: number): Promise<readonly NodeAddresses[]> {
   const free = await freeAddresses(3 * size);
   return Array.from({ length: size }, (_, at) => {
     const [http = '', rpc = '', raft = ''] = free.slice(3 * at);
@@ -149,10 +145,8 @@ async function addresses(size: number): Promise<readonly Peer[]> {
   });
 }
 
-const configFileOf = (directory: string, id: string): string => path.join(directory, `${id}.json`);
-
-function writeConfig(directory: string, self: Peer, peers: readonly Peer[]): string {
-  const file = configFileOf(directory, self.id);
+function writeConfig(directory: string, self: NodeAddresses, peers: readonly NodeAddresses[]): string {
+  const file = path.join(directory, `${self.id}.json`);
   const config = {
     httpAddr: self.http,
     rpcAddr: self.rpc,
@@ -181,7 +175,7 @@ function startNode(directory: string, id: string, [command = '', ...args]: reado
 
 const logFile = (directory: string, id: string): string => path.join(directory, `${id}.log`);
 
-async function untilReady(
+async function waitUntilReady(
   product: Product,
   node: ClusterNode,
   directory: string,
@@ -192,9 +186,9 @@ async function untilReady(
   while (performance.now() < deadlineMs) {
     signal?.throwIfAborted();
     if (!isRunning(node.process)) throw new Error(`${node.id} ended: ${lastLine(directory, node.id)}`);
-    const missing = await product.notReady(node);
-    if (missing === undefined) return;
-    why = missing;
+    const reason = await product.notReady(node);
+    if (reason === undefined) return;
+    why = reason;
     await delay(POLL_MS);
   }
   throw new Error(`${product.name} ${node.id} is not ready after ${START_TIMEOUT_MS} ms: ${why}`);
@@ -204,12 +198,12 @@ async function findLeader(product: Product, nodes: readonly ClusterNode[]): Prom
   const deadlineMs = performance.now() + START_TIMEOUT_MS;
   while (performance.now() < deadlineMs) {
     // Concurrently, since a suspended node does not answer.
-    const asked = nodes.map(async (node) => {
+    const checks = nodes.map(async (node) => {
       if (!isRunning(node.process) || !(await product.leads(node)))
         throw new Error(`${node.id} does not lead`);
       return node;
     });
-    const leader = await Promise.any(asked).catch(() => undefined);
+    const leader = await Promise.any(checks).catch(() => undefined);
     if (leader !== undefined) return leader;
     await delay(POLL_MS);
   }
@@ -217,11 +211,10 @@ async function findLeader(product: Product, nodes: readonly ClusterNode[]): Prom
 }
 
 /**
- * Never rejects.
- * @param body of a POST
+ * Sends a GET, or with a body a POST. Never rejects.
  */
 export async function ask(
-  node: Pick<Peer, 'http'>,
+  node: Pick<NodeAddresses, 'http'>,
   where: string,
   body?: string,
 ): Promise<{ readonly ok: boolean; readonly text: string }> {
@@ -246,9 +239,9 @@ function lastLine(directory: string, id: string): string {
 
 async function stopProcess(child: ChildProcess): Promise<void> {
   if (!isRunning(child)) return;
-  const gone = new Promise((resolve) => child.once('exit', resolve));
+  const exited = new Promise((resolve) => child.once('exit', resolve));
   const kill = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS);
   child.kill('SIGTERM');
-  await gone;
+  await exited;
   clearTimeout(kill);
 }

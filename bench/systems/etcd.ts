@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { z } from 'zod';
-import { ROOT, ask, type Peer, type Product } from './cluster.js';
+import { ROOT, ask, type NodeAddresses, type Product } from './cluster.js';
 
 const COMMAND = 'etcd';
 const RANGE = '/v3/kv/range';
@@ -18,7 +18,7 @@ export function etcdVersion(): string | undefined {
 
 const status = z.object({ leader: z.string().optional(), header: z.object({ member_id: z.string() }) });
 
-/** `etcd`: three addresses a node, of which it uses two. */
+/** Uses two of the three addresses of each node. */
 export const etcd: Product = {
   name: 'etcd',
   command(self, peers, directory) {
@@ -42,7 +42,7 @@ export const etcd: Product = {
     const { ok, text } = await ask(node, RANGE, JSON.stringify({ key: base64('ready') }));
     return ok ? undefined : text;
   },
-  async leads(node: Peer) {
+  async leads(node: NodeAddresses) {
     const { ok, text } = await ask(node, '/v3/maintenance/status', '{}');
     if (!ok) return false;
     const { leader, header } = status.parse(JSON.parse(text));
@@ -50,7 +50,7 @@ export const etcd: Product = {
   },
 };
 
-/** quorumkv with requests of etcd's API, at its `http` addresses. */
+/** quorumkv, serving etcd's API at the `http` addresses. */
 export const quorumkvAsEtcd: Product = {
   ...etcd,
   name: 'quorumkv',
@@ -68,7 +68,7 @@ export const quorumkvAsEtcd: Product = {
   },
 };
 
-/** Encodes keys and values for its gateway. */
+/** Encodes keys and values for etcd's JSON gateway. */
 export function base64(text: string): string {
   return Buffer.from(text).toString('base64');
 }

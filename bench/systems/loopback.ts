@@ -14,7 +14,7 @@ export const OWN_HOST =
     : '127.0.0.1';
 
 /** Addresses in use; the kernel would assign them again while a node is down. */
-const given = new Set<string>();
+const allocated = new Set<string>();
 
 /** Returns `count` different `host:port`, with ports chosen by the kernel. */
 export async function freeAddresses(count: number, host = OWN_HOST): Promise<readonly string[]> {
@@ -24,8 +24,8 @@ export async function freeAddresses(count: number, host = OWN_HOST): Promise<rea
     await once(server, 'listening');
     const address = `${host}:${(server.address() as AddressInfo).port}`;
     await new Promise((resolve) => server.close(resolve));
-    if (given.has(address)) continue;
-    given.add(address);
+    if (allocated.has(address)) continue;
+    allocated.add(address);
     addresses.push(address);
   }
   return addresses;

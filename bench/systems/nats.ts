@@ -8,8 +8,8 @@ import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { z } from 'zod';
-import type { Peer, Product } from './cluster.js';
-import { askOnce, type Protocol, type SocketPeer } from './sessions.js';
+import type { NodeAddresses, Product } from './cluster.js';
+import { sendOnce, type Protocol, type SocketPeer } from './connection.js';
 
 const COMMAND = 'nats-server';
 
@@ -17,7 +17,7 @@ export const hasNats = (): boolean => spawnSync(COMMAND, ['--version']).error ==
 
 const STREAM = 'KV_bench';
 const KEYS = '$KV.bench';
-/** Of the bucket; it needs as many nodes. */
+/** The replicas of the bucket; the cluster needs at least as many nodes. */
 export const REPLICAS = 3;
 
 const product: Product = {
@@ -32,7 +32,7 @@ const product: Product = {
     writeFileSync(file, JSON.stringify(config));
     return [COMMAND, '--config', file];
   },
-  /** Creates the bucket, or finds that it is there. */
+  /** Creates the bucket unless it exists. */
   async notReady(node) {
     const bucket = { name: STREAM, subjects: [`${KEYS}.>`], max_msgs_per_subject: 1, allow_direct: true };
     const answer = await api(node, 'CREATE', { ...bucket, num_replicas: REPLICAS });
@@ -51,17 +51,17 @@ const streamInfo = z.object({
 
 /** Never rejects. */
 async function api(
-  node: Pick<Peer, 'http'>,
+  node: Pick<NodeAddresses, 'http'>,
   call: 'CREATE' | 'INFO',
   config: object,
 ): Promise<z.infer<typeof streamInfo> | { readonly error: string }> {
-  const form = {
+  const request = {
     method: 'PUT',
     path: `$JS.API.STREAM.${call}.${STREAM}`,
     body: JSON.stringify(config),
   } as const;
   try {
-    return streamInfo.parse(JSON.parse(await askOnce(node, protocol(), form)));
+    return streamInfo.parse(JSON.parse(await sendOnce(node, protocol(), request)));
   } catch (error) {
     return { error: String(error) };
   }
@@ -102,7 +102,8 @@ export const nats: SocketPeer = {
   protocol,
   async revision(node) {
     const answer = await api(node, 'INFO', {});
-    if ('error' in answer) throw new Error(`${node.id} does not say what it has stored: ${answer.error}`);
+    if ('error' in answer)
+      throw new Error(`${node.id} does not report its last sequence number: ${answer.error}`);
     return answer.state.last_seq;
   },
 };

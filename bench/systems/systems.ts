@@ -6,13 +6,13 @@ import type { Consistency } from '../../api/types.js';
 import { ask, quorumkv, type ClusterNode, type Product } from './cluster.js';
 import { base64, etcd } from './etcd.js';
 import { nats } from './nats.js';
-import type { Protocol } from './sessions.js';
-import { KEY_MARK, keyAt, type Data, type RequestForm, type Workload } from '../load/workloads.js';
+import type { Protocol } from './connection.js';
+import { KEY_PLACEHOLDER, keyAt, type Data, type RequestTemplate, type Workload } from '../load/workloads.js';
 import { zookeeper } from './zookeeper.js';
 
 /** Systems with an HTTP API, which every benchmark can measure. */
 export const PEERS = ['etcd'] as const;
-/** Those that `bench/load/callers.ts` calls over their own protocols. */
+/** Those that `bench/load/socket-load.ts` calls over their own protocols. */
 const SOCKET_PEERS = Object.freeze({ zookeeper, nats });
 export const ALL_PEERS = Object.freeze(['etcd', 'zookeeper', 'nats'] as const);
 export type PeerName = (typeof ALL_PEERS)[number];
@@ -26,13 +26,13 @@ export interface System {
   /** Encoding of keys in requests. */
   readonly keyEncoding: 'plain' | 'base64';
   /** The smallest answer to a read that can contain the value. */
-  readonly answerBytesMin: (valueBytes: number) => number;
-  readonly put: (data: Data) => RequestForm;
+  readonly responseBytesMin: (valueBytes: number) => number;
+  readonly put: (data: Data) => RequestTemplate;
   /** Undefined if the system has no comparable request. */
-  readonly get: (workload: Workload) => RequestForm | undefined;
+  readonly get: (workload: Workload) => RequestTemplate | undefined;
   /** Sets the keys from `first` to before `end` in one request. */
-  readonly load: (first: number, end: number, data: Data) => RequestForm;
-  /** Most keys in one such request. */
+  readonly load: (first: number, end: number, data: Data) => RequestTemplate;
+  /** The maximum number of keys in such a request. */
   readonly loadMax: number;
   /** The value in the answer to a read. */
   readonly valueOf: (answer: string) => string | undefined;
@@ -52,24 +52,24 @@ const CONSISTENCIES: Readonly<Record<Workload, Consistency>> = {
   'sdk-get': 'linearizable',
 };
 
-const ourEntry = z.object({ value: z.string() });
-const ourStatus = z.object({ lastApplied: z.number() });
+const quorumkvEntry = z.object({ value: z.string() });
+const quorumkvStatus = z.object({ lastApplied: z.number() });
 
-function ours(program?: readonly string[]): System {
+function quorumkvSystem(program?: readonly string[]): System {
   return {
     name: 'quorumkv',
     product: quorumkv(program),
     keyEncoding: 'plain',
-    answerBytesMin: (valueBytes) => valueBytes,
+    responseBytesMin: (valueBytes) => valueBytes,
     put: ({ value }) => ({
       method: 'POST',
       path: PATHS.set,
-      body: JSON.stringify({ key: KEY_MARK, value }),
+      body: JSON.stringify({ key: KEY_PLACEHOLDER, value }),
     }),
     get(workload) {
       const consistency = CONSISTENCIES[workload];
       const suffix = consistency === 'linearizable' ? '' : `&consistency=${consistency}`;
-      return { method: 'GET', path: `${PATHS.get}?key=${KEY_MARK}${suffix}` };
+      return { method: 'GET', path: `${PATHS.get}?key=${KEY_PLACEHOLDER}${suffix}` };
     },
     load: (first, end, { value }) => ({
       method: 'POST',
@@ -80,26 +80,26 @@ function ours(program?: readonly string[]): System {
       }),
     }),
     loadMax: 500,
-    valueOf: (answer) => ourEntry.parse(JSON.parse(answer)).value,
+    valueOf: (answer) => quorumkvEntry.parse(JSON.parse(answer)).value,
     async position(node) {
-      return ourStatus.parse(JSON.parse(await answerOf(node, PATHS.status))).lastApplied;
+      return quorumkvStatus.parse(JSON.parse(await askWithRetries(node, PATHS.status))).lastApplied;
     },
     async revision(node) {
       // Concurrent writes may share a revision.
-      const text = await answerOf(node, PATHS.metrics);
+      const text = await askWithRetries(node, PATHS.metrics);
       const count = /^kv_commands_applied_total (\d+)$/m.exec(text)?.[1];
-      if (count === undefined) throw new Error('the metrics do not say how many commands were applied');
+      if (count === undefined) throw new Error('the metric kv_commands_applied_total is missing');
       return Number(count);
     },
   };
 }
 
 /** A server may need several attempts just after a load. */
-const LOOKS = 5;
+const ATTEMPTS = 5;
 
-async function answerOf(node: ClusterNode, where: string, body?: string): Promise<string> {
+async function askWithRetries(node: ClusterNode, where: string, body?: string): Promise<string> {
   let reason = '';
-  for (let look = 1; look <= LOOKS; look += 1) {
+  for (let attempt = 1; attempt <= ATTEMPTS; attempt += 1) {
     const { ok, text } = await ask(node, where, body);
     if (ok) return text;
     reason = text;
@@ -117,16 +117,20 @@ const etcdSystem: System = {
   name: 'etcd',
   product: etcd,
   keyEncoding: 'base64',
-  answerBytesMin: (valueBytes) => Math.ceil(valueBytes / 3) * 4,
+  responseBytesMin: (valueBytes) => Math.ceil(valueBytes / 3) * 4,
   put: ({ value }) => ({
     method: 'POST',
     path: '/v3/kv/put',
-    body: JSON.stringify({ key: MARK64, value: base64(value) }),
+    body: JSON.stringify({ key: PLACEHOLDER_BASE64, value: base64(value) }),
   }),
   get(workload) {
     if (workload === 'lease') return undefined;
     const serializable = CONSISTENCIES[workload] === 'stale' ? { serializable: true } : {};
-    return { method: 'POST', path: RANGE, body: JSON.stringify({ key: MARK64, ...serializable }) };
+    return {
+      method: 'POST',
+      path: RANGE,
+      body: JSON.stringify({ key: PLACEHOLDER_BASE64, ...serializable }),
+    };
   },
   load(first, end, { value }) {
     const value64 = base64(value);
@@ -143,21 +147,21 @@ const etcdSystem: System = {
   },
   position: (node) => etcdSystem.revision(node),
   async revision(node) {
-    const text = await answerOf(node, RANGE, JSON.stringify({ key: base64('none') }));
+    const text = await askWithRetries(node, RANGE, JSON.stringify({ key: base64('none') }));
     return etcdRange.parse(JSON.parse(text)).header.revision;
   },
 };
 
-/** Its nodes answer reads from what they have, as quorumkv does `stale` ones. */
-function overSockets(name: keyof typeof SOCKET_PEERS): System {
+/** These systems serve reads from the local state of a node, like quorumkv's `stale` reads. */
+function socketSystem(name: keyof typeof SOCKET_PEERS): System {
   const { product, protocol, revision } = SOCKET_PEERS[name];
   return {
     ...{ name, product, protocol, revision, position: revision },
     keyEncoding: 'plain',
-    answerBytesMin: (valueBytes) => valueBytes,
-    put: ({ value }) => ({ method: 'POST', path: KEY_MARK, body: value }),
+    responseBytesMin: (valueBytes) => valueBytes,
+    put: ({ value }) => ({ method: 'POST', path: KEY_PLACEHOLDER, body: value }),
     get: (workload) =>
-      workload === 'put' || workload === 'stale' ? { method: 'GET', path: KEY_MARK } : undefined,
+      workload === 'put' || workload === 'stale' ? { method: 'GET', path: KEY_PLACEHOLDER } : undefined,
     load: (first, _end, { value }) => ({ method: 'PUT', path: keyAt(first), body: value }),
     loadMax: 1,
     valueOf: (answer) => answer,
@@ -165,26 +169,27 @@ function overSockets(name: keyof typeof SOCKET_PEERS): System {
 }
 
 /** The encoded placeholder of a key, without padding. */
-const MARK64 = '~'.repeat((KEY_MARK.length / 3) * 4);
+const PLACEHOLDER_BASE64 = '~'.repeat((KEY_PLACEHOLDER.length / 3) * 4);
 
 /** @param program the Node.js arguments that start a server of quorumkv */
-export function systemNamed(name: SystemName, program?: readonly string[]): System {
-  if (name === 'quorumkv') return ours(program);
-  return name === 'etcd' ? etcdSystem : overSockets(name);
+export function getSystem(name: SystemName, program?: readonly string[]): System {
+  if (name === 'quorumkv') return quorumkvSystem(program);
+  return name === 'etcd' ? etcdSystem : socketSystem(name);
 }
 
 /** The request for one key. */
-export function fill(
+export function withKey(
   { keyEncoding }: Pick<System, 'keyEncoding'>,
-  form: RequestForm,
+  template: RequestTemplate,
   key: string,
-): RequestForm {
-  const [mark, name] = keyEncoding === 'base64' ? [MARK64, base64(key)] : [KEY_MARK, key];
-  const { method, path, body } = form;
+): RequestTemplate {
+  const [placeholder, name] =
+    keyEncoding === 'base64' ? [PLACEHOLDER_BASE64, base64(key)] : [KEY_PLACEHOLDER, key];
+  const { method, path, body } = template;
   return {
     method,
-    path: path.replace(mark, name),
-    ...(body !== undefined && { body: body.replace(mark, name) }),
+    path: path.replace(placeholder, name),
+    ...(body !== undefined && { body: body.replace(placeholder, name) }),
   };
 }
 

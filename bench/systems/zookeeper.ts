@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
-import type { Peer, Product } from './cluster.js';
-import { ANSWER_MS, type Protocol, type SocketPeer } from './sessions.js';
+import type { NodeAddresses, Product } from './cluster.js';
+import { RESPONSE_TIMEOUT_MS, type Protocol, type SocketPeer } from './connection.js';
 
 const JAR = '/usr/share/java/zookeeper.jar';
 
@@ -16,10 +16,10 @@ const product: Product = {
   command(self, peers, directory) {
     const dataDir = path.join(directory, self.id);
     const [host, port] = self.http.split(':');
-    const numberOf = ({ id }: Peer): number => peers.findIndex((peer) => peer.id === id) + 1;
+    const numberOf = ({ id }: NodeAddresses): number => peers.findIndex((peer) => peer.id === id) + 1;
     const settings = {
       ...{ tickTime: 2000, initLimit: 10, syncLimit: 5, dataDir, clientPortAddress: host, clientPort: port },
-      // Unlimited: all callers have the same address.
+      // Unlimited: all connections come from the same address.
       maxClientCnxns: 0,
       'admin.enableServer': false,
       ...Object.fromEntries(
@@ -45,20 +45,20 @@ const product: Product = {
 };
 
 /** The answer to the command `srvr`; never rejects. */
-async function statusOf({ http }: Pick<Peer, 'http'>): Promise<string> {
+async function statusOf({ http }: Pick<NodeAddresses, 'http'>): Promise<string> {
   const [host, port] = http.split(':');
   const socket = connect(Number(port), host);
-  socket.setTimeout(ANSWER_MS, () => socket.destroy(new Error('no answer')));
+  socket.setTimeout(RESPONSE_TIMEOUT_MS, () => socket.destroy(new Error('no answer')));
   socket.write('srvr');
   return text(socket).catch((error: unknown) => String(error));
 }
 
-/** Numbers have four bytes, long ones eight; texts follow their length. */
-function packed(...fields: readonly (number | bigint | string | Buffer)[]): Buffer {
+/** A number takes four bytes and a bigint eight; strings and buffers are length-prefixed. */
+function pack(...fields: readonly (number | bigint | string | Buffer)[]): Buffer {
   const parts = fields.flatMap((field) => {
     if (typeof field === 'string' || Buffer.isBuffer(field)) {
       const bytes = Buffer.from(field);
-      return [packed(bytes.length), bytes];
+      return [pack(bytes.length), bytes];
     }
     const number = Buffer.alloc(typeof field === 'bigint' ? 8 : 4);
     if (typeof field === 'bigint') number.writeBigInt64BE(field);
@@ -76,12 +76,12 @@ const OPEN_ACL = [1, 31, 'world', 'anyone'] as const;
 const [ERROR_AT, FIELDS_AT] = [16, 20];
 
 const protocol: Protocol = {
-  greeting: packed(packed(0, 0n, SESSION_TIMEOUT_MS, 0n, Buffer.alloc(16))),
+  greeting: pack(pack(0, 0n, SESSION_TIMEOUT_MS, 0n, Buffer.alloc(16))),
   encode({ method, path: key, body = '' }) {
     const node = `/${key}`;
-    if (method === 'GET') return packed(Buffer.concat([packed(1, GET_DATA, node), Buffer.from([0])]));
-    if (method === 'POST') return packed(packed(1, SET_DATA, node, body, -1));
-    return packed(packed(1, CREATE, node, body, ...OPEN_ACL, 0));
+    if (method === 'GET') return pack(Buffer.concat([pack(1, GET_DATA, node), Buffer.from([0])]));
+    if (method === 'POST') return pack(pack(1, SET_DATA, node, body, -1));
+    return pack(pack(1, CREATE, node, body, ...OPEN_ACL, 0));
   },
   lengthOf: (received) => (received.length < 4 ? undefined : 4 + received.readInt32BE(0)),
   decode(message) {
@@ -97,8 +97,8 @@ export const zookeeper: SocketPeer = {
   protocol: () => protocol,
   async revision(node) {
     const zxid = /Zxid: 0x([0-9a-f]+)/.exec(await statusOf(node))?.[1];
-    if (zxid === undefined) throw new Error(`${node.id} does not say what it has applied`);
-    // The upper half counts leaders.
+    if (zxid === undefined) throw new Error(`${node.id} does not report its zxid`);
+    // The upper 32 bits are the epoch.
     return Number(BigInt(`0x${zxid}`) & 0xffffffffn);
   },
 };

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { type Cluster, ROOT } from '../../bench/systems/cluster.js';
-import { watchCpu } from '../../bench/probes/cpu.js';
+import { trackCpu } from '../../bench/probes/cpu.js';
 import {
   failover,
   failoverOptions,
@@ -18,13 +18,13 @@ import {
   Successes,
 } from '../../bench/failover.js';
 import { followerOptions, followerTable, measureFollowers } from '../../bench/follower.js';
-import { idleOptions, idleTable, watchIdle } from '../../bench/idle.js';
+import { idleOptions, idleTable, measureIdle } from '../../bench/idle.js';
 import { loadTool } from '../../bench/load/load.js';
 import { diskBytes, processUse } from '../../bench/probes/processes.js';
 import { measureDimension, scaleOptions } from '../../bench/scale.js';
 import { scaleMarkdown } from '../../bench/report/scale-report.js';
-import { driftTable, minuteRow, type Minute } from '../../bench/report/steady-report.js';
-import { measureSteadily, steadyOptions } from '../../bench/steady.js';
+import { driftTable, intervalRow, type Interval } from '../../bench/report/steady-report.js';
+import { measureSteady, steadyOptions } from '../../bench/steady.js';
 
 const never = new AbortController().signal;
 const quiet = (): void => undefined;
@@ -126,7 +126,7 @@ test.serial("one dimension at a time; a point that can't be measured has a reaso
 test.serial('an idle cluster', async (t) => {
   t.timeout(TIMEOUT_MS);
   const options = idleOptions(['--seconds', '1', '--settle', '1', '--keys', '50', '--dir', directory(t)]);
-  const idle = await watchIdle('quorumkv', options, never);
+  const idle = await measureIdle('quorumkv', options, never);
   t.is(idle.nodes.length, 3);
   t.is(idle.nodes.filter(({ role }) => role === 'leader').length, 1);
   for (const { residentBytes, contextSwitches, sentBytes } of idle.nodes) {
@@ -144,10 +144,10 @@ test.serial('a steady load, with and without a fixed rate', async (t) => {
     const args = ['--minutes', '1', '--every', '1', '--nodes', '1', '--keys', '50', '--connections', '1'];
     const options = steadyOptions([...args, ...pace, '--dir', directory(t)]);
     const enough = new AbortController();
-    const lines: Minute[] = [];
+    const lines: Interval[] = [];
     await t.throwsAsync(
-      measureSteadily(options, loadTool(), enough.signal, (minute) => {
-        lines.push(minute);
+      measureSteady(options, loadTool(), enough.signal, (interval) => {
+        lines.push(interval);
         enough.abort(new Error('enough'));
       }),
     );
@@ -161,16 +161,16 @@ test.serial('a steady load, with and without a fixed rate', async (t) => {
 });
 
 test('the drift compares the last third with the first', (t) => {
-  const minutes = Array.from({ length: 7 }, (_, at): Minute => {
+  const intervals = Array.from({ length: 7 }, (_, at): Interval => {
     const bytes = [(at + 1) * 2 ** 20];
     const figures = { perSecond: 1000 - 100 * at, p50Ms: 1, p99Ms: 2, errors: 0, others: 0 };
     return { line: at + 1, ...figures, residentBytes: bytes, diskBytes: bytes };
   });
-  const text = driftTable(minutes).join('\n');
+  const text = driftTable(intervals).join('\n');
   t.regex(text, /\| per second \| 950 \| 450 \| 0\.47 \|/);
   t.regex(text, /\| resident MiB of node1 \| 2 \| 7 \| 4\.33 \|/);
-  t.regex(driftTable(minutes.slice(0, 2)).join('\n'), /too few/);
-  t.is(minutes.slice(0, 1).map(minuteRow).join(''), '| 1 | 1,000 | 1.00 | 2.00 | 0 | 1 | 1 | 0 % |');
+  t.regex(driftTable(intervals.slice(0, 2)).join('\n'), /too few/);
+  t.is(intervals.slice(0, 1).map(intervalRow).join(''), '| 1 | 1,000 | 1.00 | 2.00 | 0 | 1 | 1 | 0 % |');
 });
 
 test('a busy process beside the servers is reported, a server is not', async (t) => {
@@ -178,8 +178,8 @@ test('a busy process beside the servers is reported, a server is not', async (t)
   t.teardown(() => busy.kill('SIGKILL'));
   await once(busy.stdout, 'data');
   const pid = busy.pid ?? 0;
-  const endAsOther = watchCpu([]);
-  const endAsServer = watchCpu([pid]);
+  const endAsOther = trackCpu([]);
+  const endAsServer = trackCpu([pid]);
   const before = processUse(pid).cpuSeconds;
   const used = (): number => processUse(pid).cpuSeconds - before;
   // By its own time: how long that takes hangs on who else is there.

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { ROOT } from '../../bench/systems/cluster.js';
-import { histogramsIn, merged, since, timesOf } from '../../bench/probes/metrics.js';
+import { histogramsIn, merge, since, timesOf } from '../../bench/probes/metrics.js';
 import {
   blockIn,
   headlineBlock,
@@ -17,7 +17,7 @@ import {
   withBlock,
 } from '../../bench/report/readme.js';
 import { markdown } from '../../bench/report/report.js';
-import { sentIn } from '../../bench/probes/sockets.js';
+import { parseSent } from '../../bench/probes/sockets.js';
 import { stagesTable, writeTimes } from '../../bench/probes/stages.js';
 
 function histogram(
@@ -49,8 +49,8 @@ test('the difference of two histogram samples', (t) => {
   t.is(times?.p50Ms.toFixed(3), '6.625');
   t.is(times?.p99Ms, 10, 'above the last bound');
   t.is(timesOf(since(after, after)), undefined);
-  t.is(merged([after, after])?.count, 22);
-  t.is(merged([]), undefined);
+  t.is(merge([after, after])?.count, 22);
+  t.is(merge([]), undefined);
 });
 
 const request = (count: number, sum: number): string =>
@@ -90,13 +90,13 @@ test('traffic between nodes is counted per process', (t) => {
     '0 0 127.0.0.1:1 127.0.0.1:9 bytes_sent:5',
   ].join('\n');
   t.deepEqual(
-    [...(sentIn(text, new Set(['127.0.0.1:1', '127.0.0.1:2'])) ?? [])],
+    [...(parseSent(text, new Set(['127.0.0.1:1', '127.0.0.1:2'])) ?? [])],
     [
       [7, { bytes: 110, segments: 6 }],
       [8, { bytes: 1, segments: 3 }],
     ],
   );
-  t.is(sentIn('0 0 127.0.0.1:1 127.0.0.1:9 users:(("node",pid=7,fd=9)) cubic', new Set()), undefined);
+  t.is(parseSent('0 0 127.0.0.1:1 127.0.0.1:9 users:(("node",pid=7,fd=9)) cubic', new Set()), undefined);
 });
 
 test('the README and docs/performance.md show the latest results', (t) => {

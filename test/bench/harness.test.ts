@@ -18,7 +18,7 @@ import { parseOptions } from '../../bench/load/options.js';
 import { selfTimes, sideBySide, summarize } from '../../bench/probes/profile.js';
 import { markdown, type Results } from '../../bench/report/report.js';
 import { runAll, type Run } from '../../bench/load/runs.js';
-import { systemNamed, type SystemName } from '../../bench/systems/systems.js';
+import { getSystem, type SystemName } from '../../bench/systems/systems.js';
 
 const never = new AbortController().signal;
 
@@ -88,7 +88,7 @@ test('an answer without the value is an error', async (t) => {
   });
   t.teardown(() => server.close());
   const load = {
-    ...{ system: systemNamed('quorumkv'), workload: 'get' as const, data: { keys: 9, value } },
+    ...{ system: getSystem('quorumkv'), workload: 'get' as const, data: { keys: 9, value } },
     ...{ targets: [target], connections: 1, seconds: 1 },
   };
   await t.throwsAsync(runLoad(loadTool(), load, never), { message: /wrong value|do not hold the values/ });
@@ -100,7 +100,7 @@ test('a write that is acknowledged but not applied is an error', async (t) => {
   );
   t.teardown(() => server.close());
   const load = {
-    ...{ system: systemNamed('quorumkv'), workload: 'put' as const, data: { keys: 9, value } },
+    ...{ system: getSystem('quorumkv'), workload: 'put' as const, data: { keys: 9, value } },
     ...{ targets: [target], connections: 1, seconds: 1 },
   };
   await t.throwsAsync(runLoad(loadTool(), load, never), { message: /only 0 writes were applied/ });
@@ -117,7 +117,7 @@ test('requests may fail only as often as the load allows', async (t) => {
     });
     t.teardown(() => server.close());
     const load = {
-      ...{ system: systemNamed('quorumkv'), workload: 'get' as const, data: { keys: 9, value } },
+      ...{ system: getSystem('quorumkv'), workload: 'get' as const, data: { keys: 9, value } },
       ...{ targets: [target], connections: 1, seconds: 1, ...(errorsMax !== undefined && { errorsMax }) },
     };
     const running = runLoad(loadTool(), load, never);
@@ -139,7 +139,7 @@ test('in a mix, reads have no parts of the previous write, with every load gener
       if (method === 'GET' && headers['content-length'] !== undefined) readsWithBody += 1;
     });
     const load = {
-      ...{ system: systemNamed('quorumkv'), workload: 'mix' as const, data: { keys: 9, value } },
+      ...{ system: getSystem('quorumkv'), workload: 'mix' as const, data: { keys: 9, value } },
       ...{ targets: [target], connections: 16, seconds: 1 },
     };
     await runLoad(tool, load, never);

@@ -7,7 +7,7 @@ import test from 'ava';
 import { startProduct } from '../../bench/systems/cluster.js';
 import { loadTool, preload, runLoad } from '../../bench/load/load.js';
 import { hasNats } from '../../bench/systems/nats.js';
-import { systemNamed } from '../../bench/systems/systems.js';
+import { getSystem } from '../../bench/systems/systems.js';
 import { hasZookeeper } from '../../bench/systems/zookeeper.js';
 
 const never = new AbortController().signal;
@@ -21,7 +21,7 @@ for (const { name, isInstalled, nodes } of peers) {
   (isInstalled ? test : test.skip)(`${name}: puts and reads are counted and checked`, async (t) => {
     const dir = mkdtempSync(path.join(tmpdir(), 'quorumkv-bench-'));
     t.teardown(() => rmSync(dir, { recursive: true, force: true }));
-    const system = systemNamed(name);
+    const system = getSystem(name);
     const cluster = await startProduct(system.product, nodes, dir);
     t.teardown(() => cluster.stop());
     const leader = await cluster.leader();

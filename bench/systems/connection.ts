@@ -1,27 +1,27 @@
 /** Connections with one request at a time, for systems whose clients don't use HTTP. */
 
 import { connect, type Socket } from 'node:net';
-import type { ClusterNode, Peer, Product } from './cluster.js';
-import type { RequestForm } from '../load/workloads.js';
+import type { ClusterNode, NodeAddresses, Product } from './cluster.js';
+import type { RequestTemplate } from '../load/workloads.js';
 
 /**
- * How requests are written, and answers read. Requests have the form of HTTP: `GET` reads the key
+ * Encodes requests and decodes responses. Requests are written as for HTTP: `GET` reads the key
  * in `path`, `POST` sets it, `PUT` creates it.
  */
 export interface Protocol {
   /** Sent first. The next message of the server, whatever it is, completes the connection. */
   readonly greeting?: string | Buffer;
-  encode(form: RequestForm): string | Buffer;
+  encode(request: RequestTemplate): string | Buffer;
   /** Length of the first message in `received`; undefined if its header is incomplete. */
   lengthOf(received: Buffer): number | undefined;
   /**
-   * The value, or what the server says about a write; undefined if the message is no answer.
+   * The value, or the response to a write; undefined if the message is not a response.
    * @throws Error if the server refuses
    */
   decode(message: Buffer): string | undefined;
 }
 
-/** A system with a protocol of its own. */
+/** A system that has its own protocol. */
 export interface SocketPeer {
   readonly product: Product;
   /** For one connection. */
@@ -31,37 +31,37 @@ export interface SocketPeer {
 }
 
 /** A server that is starting may accept a connection and never answer. */
-export const ANSWER_MS = 5000;
+export const RESPONSE_TIMEOUT_MS = 5000;
 
-export class Session {
+export class Connection {
   readonly #socket: Socket;
   readonly #protocol: Protocol;
   #isGreeted: boolean;
   #received: Buffer = Buffer.alloc(0);
-  #waiting: { answer: (text: string) => void; failed: (error: unknown) => void } | undefined;
+  #pending: { resolve: (text: string) => void; reject: (error: unknown) => void } | undefined;
 
   private constructor(socket: Socket, protocol: Protocol) {
     this.#socket = socket;
     this.#protocol = protocol;
     this.#isGreeted = protocol.greeting === undefined;
     socket.setNoDelay(true);
-    socket.setTimeout(ANSWER_MS, () => socket.destroy());
+    socket.setTimeout(RESPONSE_TIMEOUT_MS, () => socket.destroy());
     socket.on('data', (chunk) => this.#onData(chunk));
-    socket.on('error', (error) => this.#waiting?.failed(error));
-    socket.on('close', () => this.#waiting?.failed(new Error('the server closed the connection')));
+    socket.on('error', (error) => this.#pending?.reject(error));
+    socket.on('close', () => this.#pending?.reject(new Error('the server closed the connection')));
   }
 
   /** @param address `host:port` */
-  static async open(address: string, protocol: Protocol): Promise<Session> {
+  static async open(address: string, protocol: Protocol): Promise<Connection> {
     const [host, port] = address.split(':');
-    const session = new Session(connect(Number(port), host), protocol);
-    if (protocol.greeting !== undefined) await session.#exchange(protocol.greeting);
-    return session;
+    const connection = new Connection(connect(Number(port), host), protocol);
+    if (protocol.greeting !== undefined) await connection.#exchange(protocol.greeting);
+    return connection;
   }
 
   /** Resolves with the answer. Must not be called again before that. */
-  send(form: RequestForm): Promise<string> {
-    return this.#exchange(this.#protocol.encode(form));
+  send(request: RequestTemplate): Promise<string> {
+    return this.#exchange(this.#protocol.encode(request));
   }
 
   close(): void {
@@ -69,8 +69,8 @@ export class Session {
   }
 
   #exchange(request: string | Buffer): Promise<string> {
-    return new Promise((answer, failed) => {
-      this.#waiting = { answer, failed };
+    return new Promise((resolve, reject) => {
+      this.#pending = { resolve, reject };
       this.#socket.write(request);
     });
   }
@@ -85,24 +85,24 @@ export class Session {
       try {
         const text = this.#isGreeted ? this.#protocol.decode(message) : '';
         this.#isGreeted = true;
-        if (text !== undefined) this.#waiting?.answer(text);
+        if (text !== undefined) this.#pending?.resolve(text);
       } catch (error) {
-        this.#waiting?.failed(error);
+        this.#pending?.reject(error);
       }
     }
   }
 }
 
-/** A request and its answer over a connection of its own. */
-export async function askOnce(
-  { http }: Pick<Peer, 'http'>,
+/** Sends one request over a new connection. */
+export async function sendOnce(
+  { http }: Pick<NodeAddresses, 'http'>,
   protocol: Protocol,
-  form: RequestForm,
+  request: RequestTemplate,
 ): Promise<string> {
-  const session = await Session.open(http, protocol);
+  const connection = await Connection.open(http, protocol);
   try {
-    return await session.send(form);
+    return await connection.send(request);
   } finally {
-    session.close();
+    connection.close();
   }
 }
