@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 
-/** They are no characters of their own. */
+/** Surrogates are not characters by themselves. */
 const SURROGATES = { first: 0xd800, count: 0x800 };
 
 /**
- * Any code point, as `unit: 'binary'`, for which fast-check lists all of them first: more than a
- * second of CPU time a process.
+ * Any code point. Replaces `unit: 'binary'`, for which fast-check first lists all code points: that
+ * costs more than a second of CPU time per process.
  */
 export const anyCharacter = fc.nat(0x10_ffff - SURROGATES.count).map(
   (at) => String.fromCodePoint(at < SURROGATES.first ? at : at + SURROGATES.count),

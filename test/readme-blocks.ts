@@ -1,10 +1,10 @@
-/** The README as data: its fenced blocks, and what its shell blocks promise. */
+/** Parses the fenced blocks of a document, and the expected output in its shell blocks. */
 
 export interface Block {
   /** The fence's info string; may be empty. */
   readonly language: string;
   readonly text: string;
-  /** Of the opening fence, from 1. */
+  /** The line of the opening fence, from 1. */
   readonly line: number;
 }
 
@@ -30,10 +30,7 @@ export function blocksOf(markdown: string): readonly Block[] {
   return blocks;
 }
 
-/**
- * The commands of a shell block, in order; the comments behind a command are the output that it
- * shows.
- */
+/** The commands of a shell block, in order; the comments after a command are its output. */
 export function stepsOf(text: string): readonly Step[] {
   const steps: { command: string; shown?: string[] }[] = [];
   for (const line of text.replaceAll('\\\n', ' ').split('\n')) {

@@ -1,4 +1,4 @@
-/** Everything that the manual shows is run, against three real nodes that `npm start` started. */
+/** Runs every example of the manual against three real nodes, started by `npm start`. */
 
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -24,7 +24,7 @@ import { blocksOf, matches, stepsOf } from './readme-blocks.js';
 const UP_MS = 90_000;
 const COMMAND_MS = 30_000;
 
-/** In the order of a reader: later pages use what earlier ones have stored. */
+/** In reading order: later pages use what earlier ones have stored. */
 const RUN = ['README.md', 'docs/http-api.md', 'docs/configuration.md', 'docs/security.md', 'docs/cli.md'];
 
 const read = (document: string): string => readFileSync(path.join(ROOT, document), 'utf8');
@@ -37,11 +37,11 @@ const manifest = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'
   readonly bin: Readonly<Record<string, string>>;
 };
 
-/** Pictures; nothing in them can be run. */
-const PICTURES = ['mermaid'];
+/** Nothing in these can be run. */
+const DIAGRAMS = ['mermaid'];
 
 test('every code block has a language that is tested', (t) => {
-  const checked = ['sh', 'ts', 'yaml', ...PICTURES];
+  const checked = ['sh', 'ts', 'yaml', ...DIAGRAMS];
   for (const { language, where } of blocks) {
     t.true(checked.includes(language), `${where}: nothing checks a block of "${language}"`);
   }
@@ -70,7 +70,7 @@ test('links in the documents are valid', (t) => {
   }
 });
 
-/** The names by which links know the headings of a document. */
+/** The anchors of a document's headings. */
 function headingsOf(document: string): readonly string[] {
   return [...read(document).matchAll(/^#+ (.*)$/gm)].map(([, title = '']) =>
     title
@@ -109,25 +109,25 @@ test('the single node without a file has valid options', (t) => {
 
 test('the commands and snippets print what they show', async (t) => {
   t.timeout(4 * UP_MS);
-  const place = await prepare();
-  t.teardown(() => rmSync(place.folder, { recursive: true, force: true }));
-  const launcher = await launch(place);
+  const workspace = await prepare();
+  t.teardown(() => rmSync(workspace.folder, { recursive: true, force: true }));
+  const launcher = await launch(workspace);
   t.teardown(() => launcher.stop());
   t.true(launcher.output().includes(`in another terminal, in ${ROOT}:`), launcher.output());
 
   for (const [at, { language, text, where }] of blocks.entries()) {
     if (language === 'sh') {
       for (const { command, shown } of stepsOf(text)) {
-        const output = await runInShell(place, command);
+        const output = await runInShell(workspace, command);
         t.is(output.code, 0, `${where}: ${command}: ${output.stderr}`);
         if (shown !== undefined) checkLines(t, `${where}: ${command}`, shown, output.stdout);
       }
     } else if (language === 'ts') {
-      const file = path.join(place.folder, `block-${at}.ts`);
-      writeFileSync(file, place.here(text));
-      const compiled = await run(process.execPath, [compiler(), '-p', place.folder], place);
+      const file = path.join(workspace.folder, `block-${at}.ts`);
+      writeFileSync(file, workspace.localize(text));
+      const compiled = await run(process.execPath, [compiler(), '-p', workspace.folder], workspace);
       t.is(compiled.code, 0, `${where}: ${compiled.stdout}`);
-      const output = await run(process.execPath, [file.replace(/ts$/, 'js')], place);
+      const output = await run(process.execPath, [file.replace(/ts$/, 'js')], workspace);
       t.is(output.code, 0, `${where}: ${output.stderr}`);
       const shown = [...text.matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map((match) => match[1] ?? '');
       checkLines(t, where, shown, output.stdout);
@@ -140,27 +140,27 @@ test('the commands and snippets print what they show', async (t) => {
   }
 });
 
-interface Place {
+interface Workspace {
   readonly folder: string;
   readonly env: NodeJS.ProcessEnv;
   readonly configFiles: readonly string[];
   /** The text with the addresses of the three nodes instead of the documented ones. */
-  readonly here: (text: string) => string;
+  readonly localize: (text: string) => string;
 }
 
-/** A folder with what the README takes for granted, and free addresses for its 8080 to 8102. */
-async function prepare(): Promise<Place> {
+/** A folder with what the README assumes, and free addresses instead of ports 8080 to 8102. */
+async function prepare(): Promise<Workspace> {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-readme-'));
   const documented = [8080, 8081, 8082, 8090, 8091, 8092, 8100, 8101, 8102];
   const free = await freeAddresses(documented.length);
-  const here = (text: string): string =>
+  const localize = (text: string): string =>
     text.replace(/\b(?:localhost|127\.0\.0\.1):(\d{4})\b/g, (address, port: string) => {
       const at = documented.indexOf(Number(port));
       return at < 0 ? address : (free[at] ?? '');
     });
   const configFiles = [1, 2, 3].map((number) => {
     const file = path.join(folder, `config${number}.yaml`);
-    writeFileSync(file, here(readFileSync(path.join(ROOT, `configs/config${number}.yaml`), 'utf8')));
+    writeFileSync(file, localize(readFileSync(path.join(ROOT, `configs/config${number}.yaml`), 'utf8')));
     return file;
   });
   for (const name of ['node_modules', 'configs']) symlinkSync(path.join(ROOT, name), path.join(folder, name));
@@ -175,10 +175,10 @@ async function prepare(): Promise<Place> {
       include: ['*.ts'],
     }),
   );
-  // What this process was started with must not reach the nodes.
+  // The nodes must not inherit this process's environment.
   const { PATH, HOME } = process.env;
-  const endpoints = [8080, 8090, 8100].map((port) => here(`localhost:${port}`)).join(',');
-  return { folder, configFiles, here, env: { PATH, HOME, KV_ENDPOINTS: endpoints } };
+  const endpoints = [8080, 8090, 8100].map((port) => localize(`localhost:${port}`)).join(',');
+  return { folder, configFiles, localize, env: { PATH, HOME, KV_ENDPOINTS: endpoints } };
 }
 
 function compiler(): string {
@@ -187,21 +187,21 @@ function compiler(): string {
 
 interface Launcher {
   readonly output: () => string;
-  /** As Ctrl-C does; the exit code. */
+  /** Sends SIGINT, like Ctrl-C; resolves with the exit code. */
   readonly stop: () => Promise<number | null>;
 }
 
 /** What `npm start` does, with other files; resolves when the cluster is up. */
-async function launch(place: Place): Promise<Launcher> {
+async function launch(workspace: Workspace): Promise<Launcher> {
   // It would reinstall the dependencies while other tests are using them.
   const prepareScript: unknown = await import(pathToFileURL(path.join(ROOT, 'scripts/prepare.mjs')).href);
   const reason = (prepareScript as { installReason: () => string | undefined }).installReason();
   if (reason !== undefined) throw new Error(`run npm install first: ${reason}`);
 
   const script = path.join(ROOT, 'scripts/run.mjs');
-  const child = spawn(process.execPath, [script, 'dist/scripts/cluster.js', ...place.configFiles], {
-    cwd: place.folder,
-    env: place.env,
+  const child = spawn(process.execPath, [script, 'dist/scripts/cluster.js', ...workspace.configFiles], {
+    cwd: workspace.folder,
+    env: workspace.env,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   let output = '';
@@ -215,17 +215,17 @@ async function launch(place: Place): Promise<Launcher> {
     return child.exitCode;
   };
   const up = new Promise<void>((resolve, reject) => {
-    const late = setTimeout(() => reject(new Error(`npm start is not up in time:\n${output}`)), UP_MS);
+    const timer = setTimeout(() => reject(new Error(`npm start is not up in time:\n${output}`)), UP_MS);
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding('utf8').on('data', (text: string) => {
         output += text;
         if (!output.includes('The cluster is up')) return;
-        clearTimeout(late);
+        clearTimeout(timer);
         resolve();
       });
     }
     child.once('exit', () => {
-      clearTimeout(late);
+      clearTimeout(timer);
       reject(new Error(`npm start ended:\n${output}`));
     });
   });
@@ -249,18 +249,18 @@ interface Output {
 }
 
 /**
- * One line of a shell block. `npx` would ask the registry; the package's own commands are what it
- * finds.
+ * Runs one line of a shell block. The real `npx` would ask the registry, so a shell function maps
+ * it to the package's own commands.
  */
-async function runInShell(place: Place, command: string): Promise<Output> {
+async function runInShell(workspace: Workspace, command: string): Promise<Output> {
   const bins = Object.entries(manifest.bin).map(
     ([name, file]) => `${name}) shift; "${process.execPath}" "${path.join(ROOT, file)}" "$@";;`,
   );
   const npx = `npx() { case "$1" in ${bins.join(' ')} *) echo "there is no command $1" >&2; return 127;; esac; }`;
-  return run('bash', ['-c', `${npx}\n${place.here(command)}`], place);
+  return run('bash', ['-c', `${npx}\n${workspace.localize(command)}`], workspace);
 }
 
-async function run(command: string, args: readonly string[], { folder, env }: Place): Promise<Output> {
+async function run(command: string, args: readonly string[], { folder, env }: Workspace): Promise<Output> {
   const child = spawn(command, args, {
     cwd: folder,
     env,

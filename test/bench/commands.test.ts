@@ -1,6 +1,4 @@
-/**
- * Each command of the benchmarks in a tiny form, on real processes, and what it makes of figures.
- */
+/** Runs each benchmark command briefly on real processes, and checks its report. */
 
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
@@ -28,7 +26,7 @@ import { measureSteady, steadyOptions } from '../../bench/steady.js';
 
 const never = new AbortController().signal;
 const quiet = (): void => undefined;
-/** Nodes start and are killed beside other tests. */
+/** Nodes start and are killed while other tests run. */
 const TIMEOUT_MS = 120_000;
 
 function directory(t: ExecutionContext): string {
@@ -173,7 +171,7 @@ test('the drift compares the last third with the first', (t) => {
   t.is(intervals.slice(0, 1).map(intervalRow).join(''), '| 1 | 1,000 | 1.00 | 2.00 | 0 | 1 | 1 | 0 % |');
 });
 
-test('a busy process beside the servers is reported, a server is not', async (t) => {
+test('another busy process is reported as other load, a server is not', async (t) => {
   const busy = spawn(process.execPath, ['-e', 'process.stdout.write("on"); for (;;);'], { stdio: 'pipe' });
   t.teardown(() => busy.kill('SIGKILL'));
   await once(busy.stdout, 'data');
@@ -182,7 +180,7 @@ test('a busy process beside the servers is reported, a server is not', async (t)
   const endAsServer = trackCpu([pid]);
   const before = processUse(pid).cpuSeconds;
   const used = (): number => processUse(pid).cpuSeconds - before;
-  // By its own time: how long that takes hangs on who else is there.
+  // Waits for CPU time, since the wall-clock time depends on other load.
   while (used() < 0.5) await new Promise((resolve) => setImmediate(resolve));
   const [asOther, asServer] = [endAsOther(), endAsServer()];
   if (asOther === undefined || asServer === undefined) throw new Error('there is no /proc');

@@ -1,7 +1,4 @@
-/**
- * What the benchmarks make of histograms and of counts of the kernel, and that the documents show
- * what was measured.
- */
+/** Evaluation of histograms and kernel counters, and that the documents show the saved results. */
 
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -41,7 +38,7 @@ test('the difference of two histogram samples', (t) => {
     histogram('h', 'stage="queue"', [1, 1, 1], 0.0005),
     histogram('h', 'stage="queue"', [1, 9, 11], 0.1),
   ].map((text) => histogramsIn(`${text}\n${histogram('h2', '', [5, 5, 5], 1)}`, 'h').get('stage="queue"'));
-  if (after === undefined) throw new Error('it is not found');
+  if (after === undefined) throw new Error('the histogram is missing');
   const times = timesOf(since(before, after));
   t.is(times?.count, 10);
   t.is(times?.meanMs.toFixed(2), '9.95');
@@ -65,7 +62,7 @@ test('the stages of a write add up, except for concurrent ones', (t) => {
     stage('apply', 1, 0.002),
   ].join('\n');
   const times = writeTimes({ leader: '', followers: ['', ''] }, { leader: after, followers: [fsync, fsync] });
-  if (times === undefined) throw new Error('there is nothing');
+  if (times === undefined) throw new Error('no stages were found');
   const text = stagesTable(times).join('\n');
   t.regex(text, /\(queue\) \| 1\.00 \|.*\| 10 % \|/);
   t.regex(text, /\(sync\) \| 4\.00 \|.*\| beside \|/);

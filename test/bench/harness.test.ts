@@ -1,6 +1,6 @@
 /**
- * The benchmark itself: a short run on real processes, wrong answers that it must not count, and
- * what it makes of figures.
+ * The benchmark itself: a short run on real processes, wrong responses that it must not count, and
+ * its statistics.
  */
 
 import { createServer, type IncomingMessage, type Server } from 'node:http';
@@ -57,8 +57,8 @@ test('--profile attributes CPU time to the modules of the source', async (t) => 
   t.regex(readFileSync(path.join(dir, 'put-1-leader.txt'), 'utf8'), /│ server\/\w+/);
 });
 
-/** Answers everything with 200 and what `answer` says; where it says nothing, with 503. */
-async function liar(
+/** Responds with 200 and the result of `answer`, or with 503 if that is undefined. */
+async function fakeServer(
   answer: (url: string) => string | undefined,
 ): Promise<{ server: Server; target: ClusterNode }> {
   const server = createServer((request, response) => {
@@ -66,25 +66,25 @@ async function liar(
     const text = answer(request.url ?? '');
     response.statusCode = text === undefined ? 503 : 200;
     response.setHeader('Content-Type', 'application/json');
-    // As over a network: with answers at once, a second of load would be one of CPU time.
+    // Without a delay, a second of load would cost a second of CPU time.
     setTimeout(() => response.end(text), 2);
   });
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  return { server, target: { id: 'liar', http: `127.0.0.1:${port}` } as ClusterNode };
+  return { server, target: { id: 'fakeServer', http: `127.0.0.1:${port}` } as ClusterNode };
 }
 
 const metrics = 'kv_commands_applied_total 1\n';
 const value = 'v'.repeat(64);
 
 test('an answer without the value is an error', async (t) => {
-  let asked = 0;
-  // Right for the first who look, wrong for the load.
-  const { server, target } = await liar((url) => {
+  let requestCount = 0;
+  // Correct for the sample that is checked first, wrong for the load.
+  const { server, target } = await fakeServer((url) => {
     if (url.startsWith('/metrics')) return metrics;
-    asked += 1;
-    return JSON.stringify({ value: asked <= 32 ? value : '' });
+    requestCount += 1;
+    return JSON.stringify({ value: requestCount <= 32 ? value : '' });
   });
   t.teardown(() => server.close());
   const load = {
@@ -95,7 +95,7 @@ test('an answer without the value is an error', async (t) => {
 });
 
 test('a write that is acknowledged but not applied is an error', async (t) => {
-  const { server, target } = await liar((url) =>
+  const { server, target } = await fakeServer((url) =>
     url.startsWith('/metrics') ? metrics : JSON.stringify({ value }),
   );
   t.teardown(() => server.close());
@@ -108,12 +108,12 @@ test('a write that is acknowledged but not applied is an error', async (t) => {
 
 test('requests may fail only as often as the load allows', async (t) => {
   for (const errorsMax of [undefined, 1, 2]) {
-    let asked = 0;
-    const { server, target } = await liar((url) => {
+    let requestCount = 0;
+    const { server, target } = await fakeServer((url) => {
       if (url.startsWith('/metrics')) return metrics;
-      asked += 1;
-      // Behind those who look first.
-      return asked === 33 || asked === 34 ? undefined : JSON.stringify({ value });
+      requestCount += 1;
+      // After the sample that is checked first.
+      return requestCount === 33 || requestCount === 34 ? undefined : JSON.stringify({ value });
     });
     t.teardown(() => server.close());
     const load = {
@@ -129,7 +129,7 @@ test('requests may fail only as often as the load allows', async (t) => {
 test('in a mix, reads have no parts of the previous write, with every load generator', async (t) => {
   for (const tool of new Set([loadTool(), 'autocannon' as const, loadTool('zookeeper')])) {
     let [reads, writes, readsWithBody] = [0, 0, 0];
-    const { server, target } = await liar((url) =>
+    const { server, target } = await fakeServer((url) =>
       url.startsWith('/metrics') ? `kv_commands_applied_total ${writes}\n` : JSON.stringify({ value }),
     );
     t.teardown(() => server.close());

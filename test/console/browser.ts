@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import type { ExecutionContext } from 'ava';
 import { type Browser, chromium, type Page } from 'playwright-core';
 
-/** Where a browser is installed; undefined: this machine has none. */
+/** The path of an installed browser, if any. */
 export function browserPath(): string | undefined {
   const given = process.env['CHROMIUM'];
   if (given !== undefined && given !== '') return given;
@@ -12,7 +12,7 @@ export function browserPath(): string | undefined {
     try {
       return execFileSync('which', [name], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] }).trim();
     } catch {
-      // Another one may be there.
+      // Try the next name.
     }
   return undefined;
 }
@@ -20,7 +20,7 @@ export function browserPath(): string | undefined {
 export function launch(executablePath: string): Promise<Browser> {
   return chromium.launch({
     executablePath,
-    // It would call home at every start.
+    // Otherwise it contacts its vendor's servers at every start.
     args: [
       '--disable-background-networking',
       '--disable-component-update',
@@ -30,7 +30,7 @@ export function launch(executablePath: string): Promise<Browser> {
   });
 }
 
-/** A page without what others have stored; an error in it fails the test. */
+/** A page with empty storage; an uncaught error in it fails the test. */
 export async function pageOf(t: ExecutionContext, browser: Browser): Promise<Page> {
   const page = await browser.newPage();
   t.teardown(() => page.close());

@@ -19,7 +19,7 @@ const WAIT_MS = 20_000;
 const SEEN_MS_MAX = 1_000;
 const SCRIPT = '<script>document.title = "broken"</script>';
 
-/** Has the page remember when it showed which leader. */
+/** Makes the page record when it showed which leader. */
 const REMEMBER_LEADERS = `
   window.leaders = [];
   new MutationObserver(() => {
@@ -53,7 +53,7 @@ async function managerFor(t: ExecutionContext, cluster: Cluster): Promise<Manage
   return { ...manager, url: `http://127.0.0.1:${manager.port}` };
 }
 
-test.serial('the manager fetches the events of a node that was away, each once', async (t) => {
+test.serial('the manager fetches the events of a node that was paused, exactly once', async (t) => {
   const cluster = await startCluster(t);
   const { url } = await managerFor(t, cluster);
   const records = async (): Promise<readonly EventRecord[]> =>
@@ -64,20 +64,20 @@ test.serial('the manager fetches the events of a node that was away, each once',
     WAIT_MS,
   );
   const leader = await cluster.leader();
-  const away = cluster.ids.find((id) => id !== leader) ?? '';
-  cluster.pause(away);
+  const paused = cluster.ids.find((id) => id !== leader) ?? '';
+  cluster.pause(paused);
   await waitFor(
-    'the manager sees that it is away',
+    'the manager sees that it is unreachable',
     async () => {
       // There is no such field until the manager knows the members.
-      const node = (await (await fetch(`${url}/nodes/${away}`)).json()) as { answers?: boolean };
+      const node = (await (await fetch(`${url}/nodes/${paused}`)).json()) as { answers?: boolean };
       return node.answers === false;
     },
     WAIT_MS,
   );
-  cluster.resume(away);
+  cluster.resume(paused);
   const own = async (): Promise<readonly string[]> => {
-    const answer = await fetch(`${cluster.url(away)}/events?limit=10000&heartbeats`);
+    const answer = await fetch(`${cluster.url(paused)}/events?limit=10000&heartbeats`);
     return ((await answer.json()) as EventsResponse).events.map(({ id }) => id);
   };
   const before = await own();
@@ -87,7 +87,7 @@ test.serial('the manager fetches the events of a node that was away, each once',
       const answer = (await (
         await fetch(`${url}/cluster/events?limit=10000&heartbeats`)
       ).json()) as EventsResponse;
-      const ids = answer.events.filter(({ node }) => node === away).map(({ id }) => id);
+      const ids = answer.events.filter(({ node }) => node === paused).map(({ id }) => id);
       return before.every((id) => ids.includes(id)) && ids;
     },
     WAIT_MS,
@@ -115,31 +115,31 @@ test.serial('an election is shown, and keys and members can be edited', async (t
   t.teardown(() => browser.close());
   const page = await pageOf(t, browser);
   const leaderShown = page.locator('.facts dd').first();
-  /** Elections come by themselves on a busy machine: what counts is that the page knows. */
-  const agreed = (than?: string): Promise<string> =>
+  /** A busy machine causes extra elections, so the page only has to show the current leader. */
+  const waitForLeaderOnPage = (previous?: string): Promise<string> =>
     waitFor(
       'the leader on the page',
       async () => {
         const [shown, leader] = [await leaderShown.textContent(), await cluster.leader()];
-        return shown === leader && leader !== than && leader;
+        return shown === leader && leader !== previous && leader;
       },
       WAIT_MS,
     );
   let [other = ''] = cluster.ids;
   await page.goto(`${cluster.url(other)}/ui/`);
-  const leader = await agreed();
+  const leader = await waitForLeaderOnPage();
   if (leader === other) {
     other = cluster.ids.find((id) => id !== leader) ?? '';
     await page.goto(`${cluster.url(other)}/ui/`);
   }
   await page.evaluate(REMEMBER_LEADERS);
   await cluster.kill9(leader);
-  let seenMs = await seenAfterMs(page, cluster.url(other), await agreed(leader));
-  // Others keep the machine busy now and then, but not at every election.
+  let seenMs = await seenAfterMs(page, cluster.url(other), await waitForLeaderOnPage(leader));
+  // Other load on the machine may delay one election's display, but not all of them.
   for (let more = 5; more > 0 && !(seenMs < SEEN_MS_MAX); more -= 1) {
     const before = await cluster.leader();
     await fetch(`${cluster.url(other)}/cluster/transfer`, { method: 'POST', body: '{}' });
-    seenMs = await seenAfterMs(page, cluster.url(other), await agreed(before));
+    seenMs = await seenAfterMs(page, cluster.url(other), await waitForLeaderOnPage(before));
   }
   t.true(seenMs < SEEN_MS_MAX, `the election is seen after ${seenMs} ms`);
   await page.getByRole('alert').or(page.locator('.summary.bad')).first().waitFor();
@@ -177,7 +177,7 @@ test.serial('an election is shown, and keys and members can be edited', async (t
   const [raft = '', rpc = '', http = ''] = await freeAddresses(3);
   const file = path.join(cluster.folder, 'n4.yaml');
   const node = { nodeID: 'n4', bindAddr: raft, dataDir: path.join(cluster.folder, 'n4') };
-  // It waits for the cluster: whom it would ask is not there.
+  // It waits to be added, since nothing listens at the address that it tries to join.
   const join = { name: 'test', join: ['127.0.0.1:1'] };
   writeFileSync(file, JSON.stringify({ httpAddr: http, rpcAddr: rpc, raft: node, cluster: join }));
   const added = new ServerProcess(file);

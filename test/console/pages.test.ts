@@ -1,4 +1,4 @@
-/** The pages of the console, with a node that answers what each test says. */
+/** The pages of the console, with a node whose responses each test specifies. */
 
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -39,7 +39,7 @@ test.before(async () => {
 test.after.always(() => browser?.close());
 
 /** Undefined: this machine has no browser. */
-async function consoleFor(t: ExecutionContext, place: string, given: Answers): Promise<Page | undefined> {
+async function consoleFor(t: ExecutionContext, hash: string, given: Answers): Promise<Page | undefined> {
   if (browser === undefined) {
     t.log('no browser is installed; CI has one');
     t.pass();
@@ -61,7 +61,7 @@ async function consoleFor(t: ExecutionContext, place: string, given: Answers): P
     if (answer === undefined) return route.abort();
     return route.fulfill({ json: answer, status: 'status' in answer ? answer.status : 200 });
   });
-  await page.goto(`${NODE}/ui/#/${place}`);
+  await page.goto(`${NODE}/ui/#/${hash}`);
   return page;
 }
 
@@ -114,7 +114,7 @@ test('a value that another client writes is shown, and replaced only on request'
   ]);
 });
 
-test('rows are those of the prefix and of now, as far as they may be read', async (t) => {
+test('the list shows the current keys of the prefix that the user may read', async (t) => {
   const long = 'k'.repeat(4_000);
   let keys = ['app/1', 'b'];
   const page = await consoleFor(t, 'keys', {
@@ -142,7 +142,7 @@ test('rows are those of the prefix and of now, as far as they may be read', asyn
   t.is(await page.locator('.rows a').count(), 0);
 });
 
-test('long names leave the buttons of a narrow window in view, and dumps have a row a line', async (t) => {
+test('long names leave the buttons of a narrow window in view, and hex dumps do not wrap', async (t) => {
   const long = 'x'.repeat(60);
   const page = await consoleFor(t, 'access', {
     auth: () => ({
@@ -245,7 +245,7 @@ test('what is out of date is not shown as current', async (t) => {
   t.false(await page.locator('.summary').isVisible());
 });
 
-test('a single node that stops answering leaves data that is marked', async (t) => {
+test('a single node that stops answering has its data marked as out of date', async (t) => {
   let isUp = true;
   const page = await consoleFor(t, 'keys', {
     'cluster/status': () => (isUp ? statusOf(MEMBERS.slice(0, 1)) : undefined),
@@ -269,7 +269,7 @@ test('a stream that ends is reported', async (t) => {
   t.false(await page.getByLabel('Live changes').isChecked());
 });
 
-test('a dialog begins at its harmless button, and returns the focus', async (t) => {
+test('a dialog focuses its Cancel button, and restores the focus afterwards', async (t) => {
   const page = await consoleFor(t, 'members', {});
   if (page === undefined) return;
   const remove = page.getByRole('row', { name: 'node3' }).getByRole('button', { name: 'Remove' });
@@ -298,7 +298,7 @@ test('a token can be corrected, and exchanged for another one', async (t) => {
   t.is(await page.getByLabel('Token').inputValue(), '');
 });
 
-test('without a leader, members that do not answer are told from those that do', async (t) => {
+test('without a leader, unreachable members are distinguished from reachable ones', async (t) => {
   const unknown = { role: 'unknown', reachable: null, matchIndex: null, lagEntries: null } as const;
   const members = [member('node1', unknown), member('node2', unknown), member('node3', unknown)];
   const page = await consoleFor(t, 'members', {
@@ -314,7 +314,7 @@ test('without a leader, members that do not answer are told from those that do',
   ]);
 });
 
-test('that a node does not answer is said once', async (t) => {
+test('an unreachable node is reported only once', async (t) => {
   let isUp = true;
   const page = await consoleFor(t, 'events', {
     'cluster/status': () => (isUp ? statusOf(MEMBERS) : undefined),

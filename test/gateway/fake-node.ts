@@ -1,4 +1,4 @@
-/** A node that answers as a test says, and remembers what it was asked. */
+/** A node that responds as the test specifies, and records its requests. */
 
 import type { ExecutionContext } from 'ava';
 import { once } from 'node:events';
@@ -9,7 +9,7 @@ import { pino } from 'pino';
 import { startGateway } from '../../gateway/gateway.js';
 import { gatewaySettings } from '../../gateway/settings.js';
 
-export interface Asked {
+interface RecordedRequest {
   readonly method: string;
   readonly url: string;
   readonly headers: IncomingMessage['headers'];
@@ -18,20 +18,20 @@ export interface Asked {
 
 export interface FakeNode {
   readonly address: string;
-  /** By clients; the gateway itself asks for sessions and members. */
-  readonly asked: readonly Asked[];
+  /** Only those of clients, not the gateway's own for sessions and members. */
+  readonly requests: readonly RecordedRequest[];
   close(): void;
 }
 
-export type Handler = (asked: Asked, response: ServerResponse, attempt: number) => void;
+export type Handler = (request: RecordedRequest, response: ServerResponse, attempt: number) => void;
 
-/** `opensSessions`: or it asks for a token before. */
+/** @param opensSessions if false, opening a session fails for lack of a token */
 export async function fakeNode(
   t: ExecutionContext,
   handle: Handler,
   opensSessions = true,
 ): Promise<FakeNode> {
-  const asked: Asked[] = [];
+  const requests: RecordedRequest[] = [];
   let sessions = 0;
   const answer = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { method = '', url = '', headers } = request;
@@ -40,8 +40,8 @@ export async function fakeNode(
     if (isOwn && url !== '/sessions') response.writeHead(200).end('{"members":[]}');
     else if (!isOwn) {
       const one = { method, url, headers, body };
-      asked.push(one);
-      handle(one, response, asked.length);
+      requests.push(one);
+      handle(one, response, requests.length);
     } else if (opensSessions) response.writeHead(201).end(`{"clientId":"${(sessions += 1)}"}`);
     else problem(response, 401, 'unauthenticated', 'not-applied');
   };
@@ -53,7 +53,7 @@ export async function fakeNode(
     server.closeAllConnections();
   };
   t.teardown(close);
-  return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, asked, close };
+  return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, requests, close };
 }
 
 /** The URL of a gateway for these nodes; it ends with the test. */
@@ -75,6 +75,6 @@ export async function gatewayFor(
 }
 
 export function problem(response: ServerResponse, status: number, code: string, outcome: string): void {
-  const body = { code, status, outcome, retryable: status >= 500, detail: 'said by a test' };
+  const body = { code, status, outcome, retryable: status >= 500, detail: 'from the fake node' };
   response.writeHead(status, { 'content-type': 'application/problem+json' }).end(JSON.stringify(body));
 }

@@ -20,9 +20,9 @@ test("a request is forwarded with its credentials and the client's address", asy
   });
   t.is(response.headers.get('kv-revision'), '7');
   t.is(await response.text(), OK);
-  const [asked] = node.asked;
-  t.like(asked, { method: 'PUT', url: '/kv/a%2Fb?x=1', body: '{"value":"ä"}' });
-  t.like(asked!.headers, {
+  const [forwarded] = node.requests;
+  t.like(forwarded, { method: 'PUT', url: '/kv/a%2Fb?x=1', body: '{"value":"ä"}' });
+  t.like(forwarded!.headers, {
     authorization: 'Bearer abc',
     'if-match': '"3"',
     'x-forwarded-for': '10.1.1.1, 127.0.0.1',
@@ -48,55 +48,55 @@ test('dots in a path are part of the key, and forwarded unchanged', async (t) =>
     response.resume();
   }
   t.deepEqual(
-    node.asked.map(({ url }) => url),
+    node.requests.map(({ url }) => url),
     paths,
   );
 });
 
-test('a write whose answer is lost is retried with its number', async (t) => {
+test('a write whose answer is lost is retried with its sequence number', async (t) => {
   const node = await fakeNode(t, (_, response, attempt) => {
     if (attempt === 1) response.destroy();
     else response.end(OK);
   });
   t.is((await post(`${await gatewayFor(t, [node.address])}/set`)).status, 200);
   t.deepEqual(
-    node.asked.map(({ headers }) => headers['kv-session']),
+    node.requests.map(({ headers }) => headers['kv-session']),
     ['1/0/0', '1/0/0'],
   );
 });
 
-test('a write without a number is retried only if it was certainly not applied', async (t) => {
+test('a write without a sequence number is retried only if it was certainly not applied', async (t) => {
   const lost = await fakeNode(t, (_, response) => response.destroy());
   const answer = await post(`${await gatewayFor(t, [lost.address])}/pipeline`);
   t.is(answer.status, 504);
   t.like(await answer.json(), { code: 'timeout', outcome: 'unknown' });
-  t.is(lost.asked.length, 1);
+  t.is(lost.requests.length, 1);
 
   const refusing = await fakeNode(t, (_, response, attempt) => {
     if (attempt === 1) problem(response, 503, 'no-leader', 'not-applied');
     else response.end(OK);
   });
   t.is((await post(`${await gatewayFor(t, [refusing.address])}/pipeline`)).status, 200);
-  t.is(refusing.asked.length, 2);
+  t.is(refusing.requests.length, 2);
 });
 
-test('a write whose condition is checked by the node has no number, and is not retried', async (t) => {
+test('a write whose condition is checked by the node has no sequence number, and is not retried', async (t) => {
   const node = await fakeNode(t, (_, response) => response.destroy());
   const url = `${await gatewayFor(t, [node.address])}/kv/a`;
   for (const headers of [{ 'if-match': '"3", "5"' }, { 'if-none-match': '"3"' }])
     t.is((await fetch(url, { method: 'PUT', headers, body: '{"value":"v"}' })).status, 504);
   t.deepEqual(
-    node.asked.map((asked) => asked.headers['kv-session']),
+    node.requests.map((forwarded) => forwarded.headers['kv-session']),
     [undefined, undefined],
   );
 });
 
-test('if nodes require a token that the gateway lacks, writes have no number', async (t) => {
+test('if nodes require a token that the gateway lacks, writes have no sequence number', async (t) => {
   const node = await fakeNode(t, (_, response) => response.destroy(), false);
   const url = await gatewayFor(t, [node.address]);
   t.is((await post(`${url}/set`)).status, 504);
   t.deepEqual(
-    node.asked.map(({ headers }) => headers['kv-session']),
+    node.requests.map(({ headers }) => headers['kv-session']),
     [undefined],
   );
 });
@@ -108,17 +108,17 @@ test('an expired session is replaced, unless an earlier attempt may have been ap
   });
   t.is((await post(`${await gatewayFor(t, [node.address])}/set`)).status, 200);
   t.deepEqual(
-    node.asked.map(({ headers }) => headers['kv-session']),
+    node.requests.map(({ headers }) => headers['kv-session']),
     ['1/0/0', '2/0/0'],
   );
-  const doubtful = await fakeNode(t, (_, response, attempt) => {
+  const uncertain = await fakeNode(t, (_, response, attempt) => {
     if (attempt === 1) response.destroy();
     else problem(response, 409, 'session-expired', 'not-applied');
   });
-  const answer = await post(`${await gatewayFor(t, [doubtful.address])}/set`);
+  const answer = await post(`${await gatewayFor(t, [uncertain.address])}/set`);
   t.is(answer.status, 409);
   t.like(await answer.json(), { code: 'session-expired', outcome: 'unknown' });
-  t.is(doubtful.asked.length, 2);
+  t.is(uncertain.requests.length, 2);
 });
 
 test('reads are retried on another node if one is down, and on the leader that a node names', async (t) => {
@@ -131,7 +131,7 @@ test('reads are retried on another node if one is down, and on the leader that a
   const url = await gatewayFor(t, [down.address, follower.address]);
   t.is(await (await fetch(`${url}/get?key=a`)).text(), '{"value":"1"}');
   t.is(await (await fetch(`${url}/get?key=a`)).text(), '{"value":"1"}');
-  t.is(follower.asked.length, 1);
+  t.is(follower.requests.length, 1);
 });
 
 test('a final answer of a node is passed on unchanged', async (t) => {
@@ -139,7 +139,7 @@ test('a final answer of a node is passed on unchanged', async (t) => {
   const url = await gatewayFor(t, [node.address]);
   const answer = await fetch(`${url}/get?key=a`);
   t.is(answer.status, 404);
-  t.like(await answer.json(), { detail: 'said by a test' });
+  t.like(await answer.json(), { detail: 'from the fake node' });
   t.is((await fetch(`${url}/get?key=a`, { method: 'HEAD' })).status, 404);
 });
 
@@ -192,5 +192,5 @@ test('requests that the gateway answers itself', async (t) => {
       .end();
   });
   t.is(bad, 400);
-  t.deepEqual(node.asked, []);
+  t.deepEqual(node.requests, []);
 });

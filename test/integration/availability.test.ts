@@ -5,10 +5,7 @@ import test from 'ava';
 import { startCluster, type Cluster } from './cluster.js';
 import { shared } from './shared.js';
 
-/**
- * `http.requestTimeout` in these tests; an answer must be there by then, give or take a busy
- * machine.
- */
+/** `http.requestTimeout` in these tests; a busy machine may add `SLACK_MS`. */
 const REQUEST_TIMEOUT_MS = 2_000;
 const SLACK_MS = 1_000;
 
@@ -68,7 +65,7 @@ test.serial(
     for (const id of cluster.ids) {
       await cluster.waitFor(`${id} serves`, () => writesAndReads(cluster, id, `after/${id}`), 10_000);
     }
-    // Refused as certainly not applied: so it must not be there.
+    // The write was refused as `not-applied`, so it must have had no effect.
     t.is((await cluster.http.get(url, 'key')).body['value'], 'old');
   },
 );

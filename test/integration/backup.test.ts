@@ -3,8 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { startCluster } from './cluster.js';
-import { Cluster } from './cluster.js';
+import { Cluster, startCluster } from './cluster.js';
 
 const run = promisify(execFile);
 const kv = (...args: string[]): Promise<{ stdout: string; stderr: string }> =>
@@ -21,7 +20,7 @@ test.serial('a backup is restored into a new cluster, whose revisions start high
     return Number(answer.body['revision']);
   };
   for (let at = 0; at < 50; at += 1) await set(url!, `key${at}`, `value${at}`);
-  await set(url!, 'fleeting', 'x', 3_600_000);
+  await set(url!, 'expiring', 'x', 3_600_000);
   // The first two values are only in the history, which is not restored.
   for (const letter of ['x', 'y', 'z']) await set(url!, 'long', letter.repeat(20_000));
   await set(url!, 'longer', 'l'.repeat(200_000));
@@ -29,7 +28,7 @@ test.serial('a backup is restored into a new cluster, whose revisions start high
   const file = path.join(old.folder, 'monday.snap');
   const output = await kv('--endpoints', old.urls.join(','), '--output', 'json', 'backup', file);
   t.is((JSON.parse(output.stdout) as { bytes: number }).bytes, readFileSync(file).length);
-  const last = await set(url!, 'key0', 'written behind the backup');
+  const last = await set(url!, 'key0', 'written after the backup');
 
   const fresh = await Cluster.create({});
   t.teardown(() => fresh.close());
@@ -51,7 +50,7 @@ test.serial('a backup is restored into a new cluster, whose revisions start high
     t.is((await fresh.http.get(fresh.url(id), 'long', 'stale')).body['value'], 'z'.repeat(20_000));
   }
   const [on] = fresh.urls;
-  t.like((await fresh.http.get(on!, 'fleeting')).body, { value: 'x' });
+  t.like((await fresh.http.get(on!, 'expiring')).body, { value: 'x' });
   t.true((await set(on!, 'key0', 'new')) > last);
   await set(on!, 'long', 'n'.repeat(30_000));
   // A client of the old cluster learns that this is another one, and so does a watcher.

@@ -15,17 +15,15 @@ export interface Certificates {
   readonly caFile: string;
   readonly certFile: string;
   readonly keyFile: string;
-  /**
-   * Puts another certificate of the same authority into `certFile` and `keyFile`, and returns it.
-   */
+  /** Writes a new certificate of the same authority to `certFile` and `keyFile`, and returns it. */
   readonly renew: () => Promise<string>;
-  /** Another certificate of the same authority, for whoever has this common name. */
+  /** Issues another certificate of the same authority, with this common name. */
   readonly issue: (name: string) => Promise<{ readonly cert: string; readonly key: string }>;
 }
 
 const KEYS = { keyType: 'ec', algorithm: 'sha256' } as const;
 
-/** An authority, and a certificate of it for `OWN_HOST`; the files go with the test. */
+/** Creates an authority and a certificate for `OWN_HOST`; the files are removed after the test. */
 export async function certificates(t: Scope, { days = 365 } = {}): Promise<Certificates> {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-tls-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));

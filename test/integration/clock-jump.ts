@@ -1,7 +1,6 @@
 /**
- * Loaded into a node before its program: the wall clock is off by what the file named by
- * KV_TEST_CLOCK says, in milliseconds. The monotonic clock is untouched, as when an operator sets
- * the time.
+ * Preloaded into a node: shifts its wall clock by the milliseconds in the file that KV_TEST_CLOCK
+ * names. The monotonic clock is untouched, as when an operator sets the time.
  */
 
 import { readFileSync } from 'node:fs';

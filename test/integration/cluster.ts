@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { parse, stringify } from 'yaml';
 import { freeAddresses } from '../../bench/systems/loopback.js';
-import { tellGuard } from './guarded.js';
+import { notifyReaper } from './reaper-client.js';
 import { HttpClient } from './http.js';
 import { ServerProcess } from './server-process.js';
 import type { Scope } from './shared.js';
@@ -29,13 +29,13 @@ export interface ClusterOptions {
   /** Further keys at the top of every configuration file. */
   readonly settings?: Readonly<Record<string, unknown>>;
   /**
-   * Where the others are to reach a node for consensus, by its id and the address that it listens
-   * on; default: there.
+   * Returns the Raft address that a node advertises, given its id and the address that it listens
+   * on. Default: that same address.
    */
   readonly raftAddress?: (id: string, bound: string) => Promise<string>;
-  /** Further variables of a node's environment; asked for at each start. */
+  /** Further variables of a node's environment; called at each start. */
   readonly env?: (id: string) => Readonly<Record<string, string>>;
-  /** The Node.js that runs a node; asked for at each start. Default: that of the tests. */
+  /** The Node.js that runs a node; called at each start. Default: that of the tests. */
   readonly nodePath?: (id: string) => string;
   /** Further keys under `raft`. */
   readonly raft?: Readonly<Record<string, unknown>>;
@@ -53,7 +53,7 @@ interface Member {
   readonly url: string;
   readonly configFile: string;
   process: ServerProcess | undefined;
-  /** Of its last start. */
+  /** The flags of its last start. */
   flags: readonly string[];
 }
 
@@ -67,7 +67,7 @@ export async function startCluster(t: Scope, options: ClusterOptions = {}): Prom
       await cluster.ready();
       return cluster;
     } catch (error) {
-      const portTaken = cluster.ids.some((id) => cluster.foundPortTaken(id));
+      const portTaken = cluster.ids.some((id) => cluster.hadPortConflict(id));
       if (!portTaken || attempt === STARTS_MAX) throw error;
       await cluster.close();
     }
@@ -89,10 +89,10 @@ export class Cluster {
     this.#env = options.env ?? (() => ({}));
     this.#nodePath = options.nodePath ?? (() => process.execPath);
     this.#members = new Map(members.map((member) => [member.id, member]));
-    tellGuard(`folder ${folder}`);
+    notifyReaper(`folder ${folder}`);
   }
 
-  /** The files of a cluster that does not run yet. */
+  /** Writes the configuration files, without starting the nodes. */
   static async create(options: ClusterOptions): Promise<Cluster> {
     const count = options.nodes ?? 3;
     const free = await freeAddresses(count * 3);
@@ -131,10 +131,7 @@ export class Cluster {
     return new Cluster(folder, members, options);
   }
 
-  /**
-   * The files of one more node, on new ports, that asks these nodes to be taken in; with further
-   * keys under `raft`.
-   */
+  /** Configures another node, on new ports, that joins through the nodes in `join`. */
   async addNode(id: string, join: readonly string[], raftKeys: object = {}): Promise<Addresses> {
     const [raft = '', rpc = '', http = ''] = await freeAddresses(3);
     this.#configure(
@@ -146,7 +143,7 @@ export class Cluster {
     return { raft, rpc, http };
   }
 
-  /** Other addresses for nodes that are down, in all of their files. */
+  /** Gives all nodes, which must be down, new addresses in every file. */
   async moveAll(): Promise<void> {
     const free = await freeAddresses(this.ids.length * 3);
     const peers = this.ids.map((id, at) => {
@@ -156,7 +153,7 @@ export class Cluster {
     for (const { id, ...addresses } of peers) this.#configure(id, addresses, { name: 'test', peers });
   }
 
-  /** Other addresses for one node that is down; the other files do not know of it. */
+  /** Gives one stopped node new addresses, in its own file only. */
   async move(id: string): Promise<void> {
     const [raft = '', rpc = '', http = ''] = await freeAddresses(3);
     const peers = this.ids.map((other) => ({
@@ -210,13 +207,13 @@ export class Cluster {
     return this.#member(id).url;
   }
 
-  /** The newest lines that the node's present, or last, process logged. */
+  /** The newest lines logged by the node's current or last process. */
   logs(id: string): readonly string[] {
     return this.#member(id).process?.lines ?? [];
   }
 
-  /** Whether the node's present, or last, process found another one on one of its ports. */
-  foundPortTaken(id: string): boolean {
+  /** Whether the node's current or last process found one of its ports in use. */
+  hadPortConflict(id: string): boolean {
     return this.logs(id).some((line) => line.includes('another process listens there'));
   }
 
@@ -231,12 +228,12 @@ export class Cluster {
   start(id: string, flags: readonly string[] = []): void {
     const member = this.#member(id);
     if (this.#closed) throw new Error('the cluster is closed');
-    if (member.process?.running === true) throw new Error(`${id} runs already`);
+    if (member.process?.running === true) throw new Error(`${id} is already running`);
     const started = new ServerProcess(member.configFile, flags, this.#env(id), this.#nodePath(id));
     member.process = started;
     member.flags = flags;
-    tellGuard(`pid ${started.pid ?? 0}`);
-    void started.ended().then(() => tellGuard(`gone ${started.pid ?? 0}`));
+    notifyReaper(`pid ${started.pid ?? 0}`);
+    void started.ended().then(() => notifyReaper(`gone ${started.pid ?? 0}`));
   }
 
   /** Starts a node that is down, and waits until it is ready. */
@@ -254,16 +251,20 @@ export class Cluster {
 
   /** Resolves once a process has exited, with its exit code. */
   async exitCode(id: string, deadlineMs = READY_MS): Promise<number | null> {
-    await this.waitFor(`${id} ends`, () => !this.isRunning(id) && !this.#triesAgain(id), deadlineMs);
+    await this.waitFor(
+      `${id} ends`,
+      () => !this.isRunning(id) && !this.#restartAfterPortConflict(id),
+      deadlineMs,
+    );
     return this.#member(id).process?.ended() ?? null;
   }
 
   /**
-   * Where `OWN_HOST` is everyone's, a test beside this one may be handed a node's port while that
-   * is down: try again.
+   * Where `OWN_HOST` is shared, a concurrent test may get the port of a node that is down. Then the
+   * node is started again.
    */
-  #triesAgain(id: string): boolean {
-    if (!this.foundPortTaken(id)) return false;
+  #restartAfterPortConflict(id: string): boolean {
+    if (!this.hadPortConflict(id)) return false;
     this.start(id, this.#member(id).flags);
     return true;
   }
@@ -277,7 +278,7 @@ export class Cluster {
     return running.ended();
   }
 
-  /** Changes a node's file, and has the node read it again. */
+  /** Changes a node's file, and makes the node reload it. */
   reload(id: string, change: (file: Record<string, unknown>) => object): void {
     const { configFile, process: running } = this.#member(id);
     const file = parse(readFileSync(configFile, 'utf8')) as Record<string, unknown>;
@@ -297,14 +298,14 @@ export class Cluster {
   async ready(ids: readonly string[] = this.#running(), deadlineMs = READY_MS): Promise<void> {
     const probe = async (id: string): Promise<boolean> => {
       const { url } = this.#member(id);
-      if (!this.isRunning(id)) return !this.#triesAgain(id);
+      if (!this.isRunning(id)) return !this.#restartAfterPortConflict(id);
       const { status, body } = await this.http.call(url, 'GET', '/readyz', undefined, 2_000);
       if (status !== 200) throw new Error(`/readyz answers ${status} ${JSON.stringify(body)}`);
       return true;
     };
     await Promise.all(ids.map((id) => this.waitFor(`${id} is ready`, () => probe(id), deadlineMs)));
     const down = ids.filter((id) => !this.isRunning(id));
-    if (down.length > 0) throw new Error(`ended at once: ${down.join(', ')}\n${this.#state()}`);
+    if (down.length > 0) throw new Error(`exited during startup: ${down.join(', ')}\n${this.#state()}`);
   }
 
   /** The id of the leader that a majority of the cluster agrees on; waits for one. */

@@ -85,20 +85,20 @@ test.serial('a state that was found damaged while running is rebuilt at the next
   const cluster = await busyNodes();
   await fill(cluster, 0, 100);
   t.is(await cluster.stop('n2'), 0);
-  const mark = path.join(cluster.folder, 'n2', 'state.unusable');
+  const markerFile = path.join(cluster.folder, 'n2', 'state.unusable');
   for (const kind of ['damaged', 'diverged']) {
-    writeFileSync(mark, JSON.stringify({ kind, what: 'the row 6b is damaged' }));
+    writeFileSync(markerFile, JSON.stringify({ kind, what: 'the row 6b is damaged' }));
     await cluster.restart('n2');
     t.true(cluster.logs('n2').some((line) => line.includes('the row 6b is damaged')));
-    t.false(existsSync(mark));
+    t.false(existsSync(markerFile));
     t.deepEqual(await missing(cluster, 'n2', 100), []);
     t.is(await cluster.stop('n2'), 0);
   }
-  writeFileSync(mark, JSON.stringify({ kind: 'disputed', what: 'the states of the nodes differ' }));
+  writeFileSync(markerFile, JSON.stringify({ kind: 'disputed', what: 'the states of the nodes differ' }));
   cluster.start('n2');
   await cluster.waitFor('n2 ends', () => !cluster.isRunning('n2'), 10_000);
   t.true(cluster.logs('n2').some((line) => /^kv-server: .*the states of the nodes differ/.test(line)));
-  rmSync(mark);
+  rmSync(markerFile);
   await cluster.restart('n2');
 });
 
@@ -118,7 +118,7 @@ test.serial('a snapshot can be requested, and appears in the status', async (t) 
 });
 
 /** Replaces a row of a closed state by invalid content with a correct checksum. */
-async function makeAbsurd(dataDir: string): Promise<void> {
+async function corruptRow(dataDir: string): Promise<void> {
   const [generation] = readdirSync(path.join(dataDir, 'state'));
   const database = await openDatabase({
     engine: await loadEngine('classic-level'),
@@ -139,7 +139,7 @@ test.serial(
     const cluster = await busyNodes();
     await fill(cluster, 0, 50);
     t.is(await cluster.stop('n3'), 0);
-    await makeAbsurd(cluster.dataDir('n3'));
+    await corruptRow(cluster.dataDir('n3'));
     cluster.start('n3');
     t.is(await cluster.exitCode('n3'), 70);
     cluster.start('n3');
@@ -152,7 +152,7 @@ test.serial(
     t.deepEqual(await missing(cluster, 'n3', 50), []);
 
     for (const id of cluster.ids) await cluster.kill9(id);
-    for (const id of cluster.ids) await makeAbsurd(cluster.dataDir(id));
+    for (const id of cluster.ids) await corruptRow(cluster.dataDir(id));
     for (const round of [1, 2]) {
       cluster.startAll();
       for (const id of cluster.ids) {

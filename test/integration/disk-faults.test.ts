@@ -1,4 +1,4 @@
-/** What befalls disks, on real processes, while clients write. */
+/** Disk faults on real processes, while clients write. */
 
 import { execFileSync } from 'node:child_process';
 import {
@@ -13,11 +13,11 @@ import {
 import path from 'node:path';
 import test from 'ava';
 import { Cluster, startCluster } from './cluster.js';
-import { loadFaults, startLoad } from './load.js';
+import { checkWrites, startLoad } from './load.js';
 import { ServerProcess } from './server-process.js';
 import { shared } from './shared.js';
 
-/** A snapshot whenever there is something new, and a log that is cut off right behind it. */
+/** A snapshot whenever there is something new, and a log that is compacted right after it. */
 const BUSY_SNAPSHOTS = { snapshotInterval: 0.2, snapshotThreshold: 1024, trailingLog: 8192, maxSnapshots: 2 };
 
 /** False where the machine forbids it. */
@@ -38,12 +38,12 @@ function newestLog(dataDir: string): string {
   return path.join(dataDir, 'log', files.sort().at(-1)!);
 }
 
-/** Behind them a file of the log has zeros. */
+/** The rest of a log file is filled with zeros. */
 function usedBytes(file: string): number {
   return readFileSync(file).findLastIndex((byte) => byte !== 0) + 1;
 }
 
-function spoil(file: string): void {
+function flipByte(file: string): void {
   const bytes = readFileSync(file);
   const at = Math.floor(usedBytes(file) / 2);
   writeFileSync(file, bytes.fill(bytes.readUInt8(at) ^ 1, at, at + 1));
@@ -57,7 +57,7 @@ test.serial(
     t.teardown(() => cluster.close());
     const directory = path.join(cluster.folder, 'n2');
     if (!mountSmallDisk(directory, 24)) {
-      t.pass('this machine lets nobody mount a small file system');
+      t.pass('skipped: this machine does not allow mounting a file system');
       return;
     }
     t.teardown(() => execFileSync('umount', ['--lazy', directory]));
@@ -71,9 +71,9 @@ test.serial(
     }
     t.false(cluster.isRunning('n2'));
     t.is(await cluster.exitCode('n2'), 3, cluster.logs('n2').slice(-3).join('\n'));
-    const complaints = cluster.logs('n2').filter((line) => line.startsWith('kv-server: '));
-    t.is(complaints.length, 1, complaints.join('\n'));
-    t.regex(complaints[0]!, /No space left|ENOSPC/i);
+    const errorLines = cluster.logs('n2').filter((line) => line.startsWith('kv-server: '));
+    t.is(errorLines.length, 1, errorLines.join('\n'));
+    t.regex(errorLines[0]!, /No space left|ENOSPC/i);
     // The cluster goes on.
     const leader = cluster.url(await cluster.leader());
     await cluster.http.store(leader, 'behind', 'it');
@@ -104,16 +104,16 @@ test.serial('repeated kill -9, with constant snapshots and compaction, loses not
   for (const [round, fault] of [...faults, ...faults].entries()) {
     const victim = cluster.ids[round % cluster.ids.length]!;
     const before = load.acknowledged();
-    await cluster.waitFor('the load is on its way', () => load.acknowledged() > before + 100, 20_000);
+    await cluster.waitFor('writes are acknowledged', () => load.acknowledged() > before + 100, 20_000);
     await cluster.kill9(victim);
     fault(victim);
     await cluster.restart(victim);
   }
   await load.stop();
   await cluster.caughtUp();
-  t.deepEqual(await loadFaults(cluster, load, 'n1', 'linearizable'), []);
+  t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
   for (const id of cluster.ids) {
-    t.deepEqual(await loadFaults(cluster, load, id, 'stale'), [], `as ${id} itself has it`);
+    t.deepEqual(await checkWrites(cluster, load, id, 'stale'), [], `the local state of ${id}`);
     t.true((await cluster.statusNumber(id, 'firstLogIndex')) > 1, `${id} has compacted its log`);
     const files = readdirSync(path.join(cluster.folder, id, 'snapshots'));
     t.true(files.filter((name) => name.endsWith('.snap')).length <= 3, files.join());
@@ -122,12 +122,12 @@ test.serial('repeated kill -9, with constant snapshots and compaction, loses not
 
 const threeNodes = shared((scope) => startCluster(scope));
 
-test.serial("a log that has lost its end is restored by the leader, with the node's votes", async (t) => {
+test.serial('a truncated log is restored by the leader, and the node keeps its votes', async (t) => {
   t.timeout(90_000);
   const cluster = await threeNodes();
   const damages: Readonly<Record<string, (file: string) => void>> = {
     'its end is torn': (file) => truncateSync(file, usedBytes(file) - 20),
-    'a half of it is missing': (file) => truncateSync(file, Math.floor(usedBytes(file) / 2)),
+    'half of it is missing': (file) => truncateSync(file, Math.floor(usedBytes(file) / 2)),
   };
   for (const [what, damage] of Object.entries(damages)) {
     for (let at = 0; at < 20; at += 1) {
@@ -155,7 +155,7 @@ test.serial('a node with a missing or damaged log has lost its votes: it rejoins
   const cluster = await threeNodes();
   const damages: Readonly<Record<string, (dataDir: string) => void>> = {
     'the log is deleted': (dataDir) => rmSync(path.join(dataDir, 'log'), { recursive: true }),
-    'a byte in the middle of it is damaged': (dataDir) => spoil(newestLog(dataDir)),
+    'a byte in the middle of it is damaged': (dataDir) => flipByte(newestLog(dataDir)),
     'the watermark is deleted': (dataDir) => {
       for (const slot of [0, 1]) rmSync(path.join(dataDir, `watermark.${slot}`));
     },
@@ -181,7 +181,7 @@ async function isVoter(cluster: Cluster, url: string, id: string): Promise<boole
 test.serial('damaged data is not moved while another process uses it', async (t) => {
   const cluster = await threeNodes();
   // Another process, with the same data.
-  spoil(newestLog(cluster.dataDir('n3')));
+  flipByte(newestLog(cluster.dataDir('n3')));
   const second = new ServerProcess(path.join(cluster.folder, 'n3.yaml'));
   t.is(await second.ended(), 2);
   t.true(second.lines.some((line) => /^kv-server: .* is in use by a running process/.test(line)));

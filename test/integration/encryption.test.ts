@@ -1,4 +1,4 @@
-/** A node's disk shows none of its keys and values, whatever befalls the node. */
+/** No key or value is readable on a node's disk, whatever happens to the node. */
 
 import { execFile } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
@@ -14,7 +14,7 @@ const run = promisify(execFile);
 const kv = (...args: string[]): Promise<{ stdout: string; stderr: string }> =>
   run(process.execPath, ['bin/kv.js', ...args]);
 
-/** In every key and value; letters, so that it stays what it is in JSON and in a URL. */
+/** In every key and value; alphanumeric, so that JSON and URLs don't escape it. */
 const SECRETS = ['key', 'value'].map((what) => `${what}${randomBytes(24).toString('hex')}`);
 const [KEY = '', VALUE = ''] = SECRETS;
 
@@ -28,25 +28,23 @@ const NEEDLES = SECRETS.flatMap((secret) => {
   return [...parts, ...base64, Buffer.from(secret, 'utf16le').subarray(0, 40)];
 });
 
-const shownIn = (files: readonly string[]): readonly string[] => filesWith(NEEDLES, files);
+const withPlaintext = (files: readonly string[]): readonly string[] => filesWith(NEEDLES, files);
 
-/**
- * Ends a node as a fault of its process would, where core dumps are allowed. Returns their files.
- */
+/** Aborts a node with core dumps allowed, and returns the core files. */
 async function crash(cluster: Cluster, id: string): Promise<readonly string[]> {
   const pid = Number(/"pid":(\d+)/.exec(cluster.logs(id).join('\n'))?.[1]);
   // Systems without this program need no limit to be raised, or write them elsewhere.
   await run('prlimit', ['--pid', String(pid), '--core=unlimited']).catch(() => undefined);
   process.kill(pid, 'SIGABRT');
-  await cluster.exitCode(id, PATIENCE_MS);
+  await cluster.exitCode(id, TIMEOUT_MS);
   return readdirSync('.').filter((name) => /^core(\.\d+)?$/.test(name));
 }
 
-/** Whatever else the machine does. */
-const PATIENCE_MS = 60_000;
+/** Generous, for a busy machine. */
+const TIMEOUT_MS = 60_000;
 
 test.serial(
-  'no key or value is found on an encrypted disk; its key is exchanged, and given up',
+  'no key or value is found on an encrypted disk; its key can be rotated and removed',
   async (t) => {
     t.timeout(300_000);
     const raft = {
@@ -60,10 +58,10 @@ test.serial(
     const [first, second] = [randomBytes(32).toString('hex'), randomBytes(32).toString('hex')];
     const encrypt = (id: string, encryption: object): void =>
       cluster.reload(id, (file) => ({ ...file, storage: { encryption } }));
-    const shown = (id: string): readonly string[] => shownIn(filesBelow(cluster.dataDir(id)));
+    const plaintextFiles = (id: string): readonly string[] => withPlaintext(filesBelow(cluster.dataDir(id)));
     const restart = async (id: string): Promise<void> => {
       cluster.start(id);
-      await cluster.ready([id], PATIENCE_MS);
+      await cluster.ready([id], TIMEOUT_MS);
     };
     writeFileSync(keyFile, `${first}\n`);
     encrypt('n1', { keyFile });
@@ -75,7 +73,7 @@ test.serial(
         cluster.waitFor(
           `${method} ${route}`,
           async () => (await http.call(cluster.url('n1'), method, route, body)).status === 200,
-          PATIENCE_MS,
+          TIMEOUT_MS,
         );
       for (let at = 0; at < 12; at += 1) {
         const [key, value] = [`${KEY}${at}`, `${round} ${VALUE}`.repeat([1, 4, 700, 6000][at % 4]!)];
@@ -93,29 +91,29 @@ test.serial(
     };
     for (let round = 0; round < 4; round += 1) await write(round);
     const backup = path.join(cluster.folder, 'backup.snap');
-    const told = await kv('--endpoints', cluster.url('n1'), 'backup', backup);
-    t.regex(told.stdout, /it is encrypted: to restore it, nodes need the key [0-9a-f]{8}/);
+    const output = await kv('--endpoints', cluster.url('n1'), 'backup', backup);
+    t.regex(output.stdout, /it is encrypted: to restore it, nodes need the key [0-9a-f]{8}/);
     const bundle = path.join(cluster.folder, 'bundle.json.gz');
     await kv('--endpoints', cluster.url('n1'), 'debug', 'bundle', bundle);
     t.false(gunzipSync(readFileSync(bundle)).includes(VALUE.slice(0, 10)));
     t.deepEqual(await crash(cluster, 'n1'), [], 'its memory is in a file');
-    t.deepEqual([...shown('n1'), ...shownIn([backup])], []);
+    t.deepEqual([...plaintextFiles('n1'), ...withPlaintext([backup])], []);
     await restart('n1');
     await check('n1');
 
-    // Another key beside it, for a running node; then that one alone.
+    // A second key is added while the node runs; then the first one is removed.
     writeFileSync(keyFile, `# new first\r\n${second.toUpperCase()}\r\n${first}\r\n`);
     cluster.reload('n1', (file) => file);
     const hasRotated = (): boolean => cluster.logs('n1').some((line) => line.includes('no longer needed'));
-    await cluster.waitFor('the key is rotated', hasRotated, PATIENCE_MS);
+    await cluster.waitFor('the key is rotated', hasRotated, TIMEOUT_MS);
     writeFileSync(keyFile, second);
     await cluster.stop('n1');
     await restart('n1');
     await check('n1');
 
-    // A wrong one changes nothing.
+    // A wrong key changes nothing.
     await cluster.stop('n1');
-    // The lock of the directory is taken all the same.
+    // The directory is locked even so.
     const contents = (): (readonly [string, string])[] =>
       filesBelow(cluster.dataDir('n1'))
         .filter((file) => path.basename(path.dirname(file)) !== 'lock')
@@ -127,26 +125,26 @@ test.serial(
     ] as const) {
       writeFileSync(keyFile, content);
       cluster.start('n1');
-      t.is(await cluster.exitCode('n1', PATIENCE_MS), exitCode);
+      t.is(await cluster.exitCode('n1', TIMEOUT_MS), exitCode);
       const lines = cluster.logs('n1').filter((line) => line.startsWith('kv-server: '));
       t.is(lines.length, 1);
       t.regex(lines[0] ?? '', message);
     }
     t.deepEqual(contents(), before);
 
-    // Decrypted, and encrypted from what was readable.
+    // The data is decrypted, and then encrypted again.
     writeFileSync(keyFile, `plain\n${second}\n`);
     await restart('n1');
     await check('n1');
-    t.true(shown('n1').length > 1);
+    t.true(plaintextFiles('n1').length > 1);
     await cluster.stop('n1');
     encrypt('n1', { keyCommand: `cat '${keyFile}'` });
     writeFileSync(keyFile, second);
     await restart('n1');
     await check('n1');
-    t.deepEqual(shown('n1'), []);
+    t.deepEqual(plaintextFiles('n1'), []);
 
-    // Beside a plain node, which gets a snapshot of it.
+    // An unencrypted node joins, and gets a snapshot from the encrypted one.
     await cluster.addNode('n2', ['n1'], raft);
     await restart('n2');
     await write(4);
@@ -156,22 +154,22 @@ test.serial(
         const { body } = await http.get(cluster.url('n2'), `${KEY}11`, 'stale');
         return body['value'] === values.get(`${KEY}11`);
       },
-      PATIENCE_MS,
+      TIMEOUT_MS,
     );
     await check('n2');
-    t.true(shown('n2').length > 1);
-    t.deepEqual(shown('n1'), []);
+    t.true(plaintextFiles('n2').length > 1);
+    t.deepEqual(plaintextFiles('n1'), []);
 
     const fresh = await Cluster.create({ nodes: 1, settings: { storage: { encryption: { keyFile } } } });
     t.teardown(() => fresh.close());
     await kv('restore', backup, '--data-dir', fresh.dataDir('n1'));
     fresh.start('n1');
-    t.is(await fresh.exitCode('n1', PATIENCE_MS), 2);
+    t.is(await fresh.exitCode('n1', TIMEOUT_MS), 2);
     t.regex(fresh.logs('n1').join('\n'), /it is encrypted with the key [0-9a-f]{8}; storage.encryption must/);
     writeFileSync(keyFile, `${second}\n${first}`);
     fresh.start('n1');
-    await fresh.ready(['n1'], PATIENCE_MS);
+    await fresh.ready(['n1'], TIMEOUT_MS);
     t.is((await http.get(fresh.url('n1'), `${KEY}0`)).body['value'], `3 ${VALUE}`);
-    t.deepEqual(shownIn(filesBelow(fresh.dataDir('n1'))), []);
+    t.deepEqual(withPlaintext(filesBelow(fresh.dataDir('n1'))), []);
   },
 );

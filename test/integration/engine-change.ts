@@ -16,7 +16,7 @@ const READY_MS = 60_000;
 let nodePath: (id: string) => string = () => writer;
 const cluster = await Cluster.create({
   settings: { storage: { engine: 'rocksdb' } },
-  // The log is cut off behind a snapshot, so that it alone does not bring everything back.
+  // The log is compacted after a snapshot, so that replaying it can't restore everything.
   raft: { trailingLog: 1024, electionTimeout: ['1s', '2s'] },
   nodePath: (id) => nodePath(id),
 });
@@ -37,7 +37,7 @@ async function put(prefix: string): Promise<void> {
     await call('POST', '/set', { key: `${prefix}${length}`, value: prefix.repeat(length).slice(0, length) });
 }
 
-/** The entries that each node has itself, with digests in place of values. */
+/** The local entries of each node, with digests instead of values. */
 function contents(): Promise<string[][]> {
   return Promise.all(
     cluster.urls.map(async (base) => {
@@ -59,7 +59,7 @@ try {
   for (const id of cluster.ids) {
     await call('POST', '/snapshot', undefined, cluster.url(id));
     await cluster.waitFor(
-      `the log of ${id} is cut off`,
+      `the log of ${id} is compacted`,
       async () => (await cluster.statusNumber(id, 'firstLogIndex')) > 1,
       20_000,
     );

@@ -23,13 +23,13 @@ interface Txn {
 
 /** With these, etcd's clients may be sure that nothing was written. */
 const NOT_APPLIED = /: (no leader|unhealthy cluster|too many requests|.* knows this API)$/;
-const CHANGES_AN_ENTRY = 1024;
+const CHANGES_PER_ENTRY = 1024;
 
 export class EtcdClient {
   readonly #http: HttpClient;
   /**
-   * The revisions that this client has seen, as the etcd API has them, by key and revision: writes
-   * of different keys may share an entry.
+   * The etcd revisions that this client has seen, by revision and key, since writes of different
+   * keys may be batched into one entry.
    */
   readonly #seen = new Map<string, string>();
 
@@ -37,7 +37,7 @@ export class EtcdClient {
     this.#http = http;
   }
 
-  /** As that of `HttpClient`. */
+  /** Like `HttpClient.perform`. */
   async perform(base: string, key: string, action: Action): Promise<Outcome> {
     try {
       const range = { key: base64(key) };
@@ -101,7 +101,7 @@ export class EtcdClient {
   }
 
   #revisionOf(key: string, etcdRevision: string): number {
-    const revision = Math.floor(Number(etcdRevision) / CHANGES_AN_ENTRY);
+    const revision = Math.floor(Number(etcdRevision) / CHANGES_PER_ENTRY);
     this.#seen.set(`${revision} ${key}`, etcdRevision);
     return revision;
   }

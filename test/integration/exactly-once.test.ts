@@ -17,7 +17,7 @@ const COUNTERS = ['count/a', 'count/b', 'count/c'];
 const KILLS = 3;
 /** Acknowledged writes between two kills. */
 const BETWEEN_KILLS = 60;
-/** Of one call: much longer than a change of leaders on a busy machine. */
+/** The timeout of a call: much longer than a change of leaders on a busy machine. */
 const CALL_MS = 30_000;
 
 const threeNodes = shared((scope) => startCluster(scope));
@@ -36,7 +36,7 @@ interface Tally {
  * Nobody else writes the key, so the chain breaks if a write is applied twice, or a retry gets
  * another result than the first attempt.
  */
-async function link(kv: KVClient, name: string, tally: Tally): Promise<void> {
+async function extendChain(kv: KVClient, name: string, tally: Tally): Promise<void> {
   const revisions = tally.chains.get(name) ?? [];
   tally.chains.set(name, revisions);
   const last = revisions.at(-1);
@@ -66,12 +66,12 @@ async function increment(kv: KVClient, key: string, tally: Tally): Promise<void>
 async function runWriter(kv: KVClient, name: string, tally: Tally, isOver: () => boolean): Promise<void> {
   for (let number = 0; !isOver(); number += 1) {
     try {
-      if (number % 2 === 0) await link(kv, name, tally);
+      if (number % 2 === 0) await extendChain(kv, name, tally);
       else await increment(kv, COUNTERS[(number >> 1) % COUNTERS.length]!, tally);
       tally.acknowledged += 1;
     } catch (error) {
-      const said = error instanceof KVError ? `${error.name} (${error.outcome})` : 'no KVError';
-      tally.faults.push(`${name}, step ${number}: ${said}: ${String(error)}`);
+      const kind = error instanceof KVError ? `${error.name} (${error.outcome})` : 'not a KVError';
+      tally.faults.push(`${name}, step ${number}: ${kind}: ${String(error)}`);
       return;
     }
     await rest();
@@ -177,26 +177,26 @@ test.serial(
       write(3, 'DELETE', '/delete?key=k'),
       write(4, 'POST', '/set', { key: 'k', value: 'second', ifAbsent: true }),
     ];
-    const shown = ({ status, body }: Answer) => {
+    const resultOf = ({ status, body }: Answer) => {
       // The leader and the request id are not part of the result.
       const { requestId: _, leader: __, ...rest } = body;
       return { status, ...rest };
     };
     const first: unknown[] = [];
-    for (const sent of writes) first.push(shown(await send(cluster, node!, sent)));
+    for (const sent of writes) first.push(resultOf(await send(cluster, node!, sent)));
     t.deepEqual(
       first.map((answer) => (answer as { status: unknown }).status),
       [200, 412, 'deleted', 'not-found', 200],
     );
-    // Another client writes meanwhile: a repeat that was applied would be seen.
+    // Another client writes meanwhile, so that a retry that is applied again would be noticed.
     await cluster.http.store(cluster.url(node!), 'k', 'of another');
     const { body: before } = await cluster.http.get(cluster.url(node!), 'k');
 
-    const repeatsAreKnown = async (when: string): Promise<void> => {
+    const checkRetries = async (when: string): Promise<void> => {
       for (const id of cluster.ids) {
         for (const [at, sent] of writes.entries()) {
           t.deepEqual(
-            shown(await send(cluster, id, sent)),
+            resultOf(await send(cluster, id, sent)),
             first[at],
             `${when}, ${sent.session}, asked of ${id}`,
           );
@@ -204,21 +204,21 @@ test.serial(
         t.deepEqual((await cluster.http.get(cluster.url(id), 'k')).body, before, when);
       }
     };
-    await repeatsAreKnown('at once');
+    await checkRetries('at once');
 
     const leader = await cluster.leader();
     await cluster.kill9(leader);
     await cluster.waitFor('another node leads', async () => (await cluster.leader()) !== leader, 15_000);
     await cluster.restart(leader);
     await cluster.caughtUp();
-    await repeatsAreKnown('after a change of leaders');
+    await checkRetries('after a change of leaders');
 
     await Promise.all(cluster.ids.map((id) => cluster.kill9(id)));
     cluster.startAll();
     await cluster.ready();
-    await repeatsAreKnown('after a restart of all nodes');
+    await checkRetries('after a restart of all nodes');
 
-    // The session goes on, and forgets what its client says that it has.
+    // The session continues, and drops the results that its client has acknowledged.
     const next: Sent = { ...writes[4]!, session: `${clientId}/5/5`, body: { key: 'k', value: 'third' } };
     t.is((await send(cluster, node!, next)).status, 200);
     const forgotten = await send(cluster, node!, writes[0]!);

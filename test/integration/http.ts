@@ -77,8 +77,8 @@ export class HttpClient {
   }
 
   /**
-   * Sets until it is acknowledged, as a client does: on a busy machine the leader may change under
-   * a write, which is then answered 504.
+   * Retries a set until it is acknowledged, as a client does: on a busy machine the leader may
+   * change during a write, which then gets a 504.
    */
   async store(base: string, key: string, value: string): Promise<void> {
     const isStored = async (): Promise<boolean> => {
@@ -89,7 +89,7 @@ export class HttpClient {
     await waitFor(`${key} is set`, isStored, STORE_MS);
   }
 
-  /** Carries an operation of a history out; the outcome is what a client may conclude. */
+  /** Performs an operation of a history; the outcome is what a client may conclude. */
   async perform(base: string, key: string, action: Action): Promise<Outcome> {
     try {
       return outcomeOf(action, await this.#send(base, key, action));

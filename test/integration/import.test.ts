@@ -20,7 +20,7 @@ interface Running {
 
 function kv(t: ExecutionContext, args: readonly string[]): Running {
   const child = spawn(process.execPath, [CLI, ...args], { stdio: ['pipe', 'pipe', 'pipe'] });
-  // One that waits for more lines when the test has failed would never end.
+  // After a failure, it would wait for more input forever.
   t.teardown(() => child.kill());
   // The exit code is checked instead of the broken pipe.
   child.stdin.on('error', () => undefined);
@@ -46,7 +46,7 @@ function mimeLines(): readonly string[] {
     .map((key) => `${JSON.stringify({ key, value: JSON.stringify(types[key]) })}\n`);
 }
 
-/** Keys that a node knows of. */
+/** The number of keys on a node. */
 async function keysOn(cluster: Cluster, id: string): Promise<number> {
   const { body } = await cluster.http.call(cluster.url(id), 'GET', '/health');
   return Number(body['keys']);
@@ -65,15 +65,15 @@ test.serial('mime-db is imported while the leader is killed, and exported from e
   let over = false;
   void importing.finished.finally(() => (over = true));
   importing.write(lines.slice(0, half));
-  // Killed with writes on their way: the second half comes while the first is not through.
+  // The leader is killed with writes in flight: the second half is sent before the first is done.
   await cluster.waitFor(
-    'half of a half is in',
+    'a quarter is imported',
     async () => (await keysOn(cluster, leader)) > half / 2,
     20_000,
   );
   importing.write(lines.slice(half));
   importing.end();
-  await cluster.waitFor('half is in', async () => (await keysOn(cluster, leader)) > half, 20_000);
+  await cluster.waitFor('half is imported', async () => (await keysOn(cluster, leader)) > half, 20_000);
   await cluster.kill9(leader);
   t.false(over, 'the import ended before the leader was killed');
 
@@ -88,6 +88,6 @@ test.serial('mime-db is imported while the leader is killed, and exported from e
     exporting.end();
     const exported = await exporting.finished;
     t.is(exported.code, 0, exported.stderr);
-    t.true(exported.stdout === lines.join(''), `${id} gives back other bytes than were imported`);
+    t.true(exported.stdout === lines.join(''), `${id} exports different bytes than were imported`);
   }
 });

@@ -1,4 +1,4 @@
-/** Writes and syncs that fail, and power that is cut, on real processes under load. */
+/** Failing writes and syncs, and power failures, on real processes under load. */
 
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,7 @@ import { ShimmedDisk, compileShim } from '../faults/disk-shim.js';
 import type { Cluster } from './cluster.js';
 import { startCluster } from './cluster.js';
 import type { Load } from './load.js';
-import { loadFaults, startLoad } from './load.js';
+import { checkWrites, startLoad } from './load.js';
 
 /** A snapshot whenever there is something new, so that the state is synced, too. */
 const BUSY_SNAPSHOTS = { snapshotInterval: 0.2, snapshotThreshold: 1024, trailingLog: 8192, maxSnapshots: 2 };
@@ -37,12 +37,12 @@ async function shimmedCluster(t: ExecutionContext, nodes = 3): Promise<Shimmed |
   return { cluster, disks, load: startLoad(t, cluster, 4) };
 }
 
-async function more(cluster: Cluster, load: Load, count: number): Promise<void> {
+async function waitForWrites(cluster: Cluster, load: Load, count: number): Promise<void> {
   const before = load.acknowledged();
-  await cluster.waitFor('the load is on its way', () => load.acknowledged() >= before + count, 30_000);
+  await cluster.waitFor('writes are acknowledged', () => load.acknowledged() >= before + count, 30_000);
 }
 
-const ROWS: readonly (DiskRule & { readonly victim: 'leader' | 'follower' })[] = [
+const RULES: readonly (DiskRule & { readonly victim: 'leader' | 'follower' })[] = [
   { call: 'sync', error: 'EIO', part: '/log/', victim: 'leader' },
   { call: 'write', error: 'ENOSPC', part: '/log/', victim: 'leader' },
   { call: 'write', error: 'EIO', part: '/state/', victim: 'follower' },
@@ -57,29 +57,29 @@ test.serial(
     const shimmed = await shimmedCluster(t);
     if (shimmed === undefined) return;
     const { cluster, disks, load } = shimmed;
-    for (const rule of ROWS) {
+    for (const rule of RULES) {
       const what = `${rule.error} at a ${rule.call} in ${rule.part}`;
       const leader = await cluster.leader();
       const victim = rule.victim === 'leader' ? leader : cluster.ids.find((id) => id !== leader)!;
       const disk = disks.get(victim)!;
-      await more(cluster, load, 20);
+      await waitForWrites(cluster, load, 20);
       disk.fail(rule);
-      // The state stores a long value in a file of its own.
-      const long = cluster.http.set(cluster.url(victim), 'long', 'x'.repeat(10_000)).catch(() => undefined);
+      // The state stores a large value as a blob, in a separate file.
+      const large = cluster.http.set(cluster.url(victim), 'large', 'x'.repeat(10_000)).catch(() => undefined);
       t.is(await cluster.exitCode(victim, 60_000), 3, what);
-      await long;
-      const complaints = cluster.logs(victim).filter((line) => line.startsWith('kv-server: '));
-      t.is(complaints.length, 1, `${what}\n${complaints.join('\n')}`);
+      await large;
+      const errorLines = cluster.logs(victim).filter((line) => line.startsWith('kv-server: '));
+      t.is(errorLines.length, 1, `${what}\n${errorLines.join('\n')}`);
       t.deepEqual(disk.failures().length, 1, `${what}: ${disk.failures().join()}`);
       // The others go on.
-      await more(cluster, load, 20);
+      await waitForWrites(cluster, load, 20);
       disk.heal();
       await cluster.restart(victim);
     }
     await load.stop();
     await cluster.caughtUp();
-    t.deepEqual(await loadFaults(cluster, load, 'n1', 'linearizable'), []);
-    for (const id of cluster.ids) t.deepEqual(await loadFaults(cluster, load, id, 'stale'), [], id);
+    t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
+    for (const id of cluster.ids) t.deepEqual(await checkWrites(cluster, load, id, 'stale'), [], id);
   },
 );
 
@@ -88,14 +88,14 @@ test.serial('a single node acknowledges nothing that a failed sync has lost', as
   const shimmed = await shimmedCluster(t, 1);
   if (shimmed === undefined) return;
   const { cluster, disks, load } = shimmed;
-  await more(cluster, load, 50);
+  await waitForWrites(cluster, load, 50);
   disks.get('n1')!.fail({ call: 'sync', error: 'EIO', part: '/log/' });
   t.is(await cluster.exitCode('n1'), 3);
   t.regex(cluster.logs('n1').join('\n'), /^kv-server: .*EIO.*; make room on that disk, or replace it/m);
   disks.get('n1')!.heal();
   await load.stop();
   await cluster.restart('n1');
-  t.deepEqual(await loadFaults(cluster, load, 'n1', 'linearizable'), []);
+  t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
 });
 
 test.serial('SIGTERM ends a node whose disk hangs, and no acknowledged write is lost', async (t) => {
@@ -103,16 +103,16 @@ test.serial('SIGTERM ends a node whose disk hangs, and no acknowledged write is 
   const shimmed = await shimmedCluster(t, 1);
   if (shimmed === undefined) return;
   const { cluster, disks, load } = shimmed;
-  await more(cluster, load, 20);
+  await waitForWrites(cluster, load, 20);
   const disk = disks.get('n1')!;
   disk.fail({ call: 'write', error: 'hang', part: '/log/' });
-  await cluster.waitFor('a write stands still', () => disk.failures().length > 0, 30_000);
+  await cluster.waitFor('a write hangs', () => disk.failures().length > 0, 30_000);
   t.is(await cluster.stop('n1', 30_000), null);
   t.regex(cluster.logs('n1').join('\n'), /its disk does not answer/);
   disk.heal();
   await load.stop();
   await cluster.restart('n1');
-  t.deepEqual(await loadFaults(cluster, load, 'n1', 'linearizable'), []);
+  t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
 });
 
 test.serial("a snapshot that can't be written is removed and reported, and the node continues", async (t) => {
@@ -128,7 +128,7 @@ test.serial("a snapshot that can't be written is removed and reported, and the n
   ] as const) {
     disk.fail({ call, error, part: '/snapshots/' });
     await cluster.waitFor('a snapshot fails', () => disk.failures().length > 0, 30_000);
-    await more(cluster, load, 20);
+    await waitForWrites(cluster, load, 20);
     disk.heal();
     await cluster.waitFor(
       'the part is removed',
@@ -139,7 +139,7 @@ test.serial("a snapshot that can't be written is removed and reported, and the n
   await load.stop();
   t.true(cluster.isRunning('n1'));
   t.true(cluster.logs('n1').some((line) => /snapshot/.test(line) && /"level":[45]0/.test(line)));
-  t.deepEqual(await loadFaults(cluster, load, 'n1', 'linearizable'), []);
+  t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
 });
 
 test.serial('acknowledged writes survive repeated power failures of all nodes', async (t) => {
@@ -150,7 +150,7 @@ test.serial('acknowledged writes survive repeated power failures of all nodes', 
   const terms = new Map<string, number>();
   let lost = 0;
   for (let round = 0; round < 3; round += 1) {
-    await more(cluster, load, 150);
+    await waitForWrites(cluster, load, 150);
     for (const id of cluster.ids) terms.set(id, await cluster.statusNumber(id, 'term'));
     await Promise.all(cluster.ids.map((id) => cluster.kill9(id)));
     for (const [id, disk] of disks) lost += disk.cutPower(cluster.dataDir(id)).bytes;
@@ -160,7 +160,7 @@ test.serial('acknowledged writes survive repeated power failures of all nodes', 
   }
   await load.stop();
   await cluster.caughtUp();
-  t.true(lost > 0, 'something was not synced, or the cut takes nothing away');
-  t.deepEqual(await loadFaults(cluster, load, 'n1', 'linearizable'), []);
-  for (const id of cluster.ids) t.deepEqual(await loadFaults(cluster, load, id, 'stale'), [], id);
+  t.true(lost > 0, 'the power failures must have dropped some unsynced data');
+  t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
+  for (const id of cluster.ids) t.deepEqual(await checkWrites(cluster, load, id, 'stale'), [], id);
 });

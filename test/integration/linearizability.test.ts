@@ -34,8 +34,8 @@ async function record(
 }
 
 /**
- * Stops the leader (SIGSTOP) until another one has acknowledged writes, asks the sleeping one for
- * what was written, and wakes it: it must not answer from what it knew.
+ * Pauses the leader (SIGSTOP) until its successor has acknowledged writes, sends it reads of those
+ * keys, and resumes it: it must not return stale values.
  */
 async function pauseLeader(cluster: Cluster, history: Operation[]): Promise<void> {
   const paused = await cluster.leader();
@@ -148,7 +148,7 @@ test.serial(
     const verdict = checkHistory(history);
     t.is(verdict.type, 'linearizable', verdict.type === 'linearizable' ? '' : verdict.report);
     for (const kind of ['value', 'missing', 'written', 'deleted', 'mismatch'] as const) {
-      t.true(kinds.has(kind), `no operation ended as ${kind}: the test tests too little`);
+      t.true(kinds.has(kind), `no operation ended as ${kind}: the history covers too little`);
     }
   },
 );

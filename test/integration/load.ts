@@ -1,4 +1,4 @@
-/** Writers that go on through failures and remember what was acknowledged. */
+/** Writers that keep going through failures, and record what was acknowledged. */
 
 import type { ExecutionContext } from 'ava';
 import { NoAnswer } from './http.js';
@@ -10,13 +10,13 @@ export interface WrittenKey {
   readonly key: string;
   /** The newest acknowledged number; 0: none yet. */
   acknowledged: number;
-  /** The newest number that may be there: sent, its outcome not known. */
+  /** The newest number that was sent, and may thus be stored. */
   attempted: number;
 }
 
 export interface Load {
   readonly keys: readonly WrittenKey[];
-  /** Writes acknowledged by now. */
+  /** The number of writes acknowledged so far. */
   acknowledged(): number;
   /** Ends the writers; resolves once the last one has its answer. */
   stop(): Promise<void>;
@@ -63,29 +63,29 @@ export function startLoad(t: ExecutionContext, cluster: Cluster, writers: number
   return { keys, acknowledged: () => acknowledged, stop };
 }
 
-/** Undefined when `value` can be there after the load; else what is wrong. */
-export function loadFault(written: WrittenKey, value: unknown): string | undefined {
+/** Returns what is wrong with `value`; undefined if the load may have left it. */
+function checkKey(written: WrittenKey, value: unknown): string | undefined {
   const { key, acknowledged, attempted } = written;
   if (value === undefined)
-    return acknowledged === 0 ? undefined : `${key}: ${acknowledged} is lost, nothing is there`;
+    return acknowledged === 0 ? undefined : `${key}: ${acknowledged} is lost, the key is missing`;
   const found = Number(value);
-  if (found < acknowledged) return `${key}: ${acknowledged} was acknowledged, ${found} is there`;
-  return found > attempted ? `${key}: ${found} is there, ${attempted} was the last one sent` : undefined;
+  if (found < acknowledged) return `${key}: ${acknowledged} was acknowledged, ${found} is stored`;
+  return found > attempted ? `${key}: ${found} is stored, ${attempted} was the last one sent` : undefined;
 }
 
-/** What is wrong with the loaded keys as one node shows them. */
-export async function loadFaults(
+/** Reads the written keys from one node, and returns what is wrong with them. */
+export async function checkWrites(
   cluster: Cluster,
   load: Load,
   id: string,
   consistency: string,
 ): Promise<readonly string[]> {
-  const faults = await Promise.all(
+  const problems = await Promise.all(
     load.keys.map(async (written) => {
       const { status, body } = await cluster.http.get(cluster.url(id), written.key, consistency);
       if (status !== 200 && status !== 404) return `${written.key}: ${status} ${JSON.stringify(body)}`;
-      return loadFault(written, body['value']);
+      return checkKey(written, body['value']);
     }),
   );
-  return faults.filter((fault) => fault !== undefined);
+  return problems.filter((problem) => problem !== undefined);
 }

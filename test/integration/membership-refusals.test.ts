@@ -1,7 +1,4 @@
-/**
- * What an operator sees of changes that can't be made, that are lost half-way, and of nodes that
- * were given up.
- */
+/** What an operator sees of impossible and interrupted membership changes, and removed nodes. */
 
 import { rmSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
@@ -25,7 +22,7 @@ function asker(cluster: Cluster): Ask {
     cluster.http.call(cluster.url(at ?? (await cluster.leader())), method, path, body, 8_000);
 }
 
-async function isReachable(cluster: Cluster, ask: Ask, id: string, wanted: boolean): Promise<void> {
+async function waitForReachability(cluster: Cluster, ask: Ask, id: string, wanted: boolean): Promise<void> {
   await cluster.waitFor(
     `${id} is ${wanted ? '' : 'not '}reachable`,
     async () => {
@@ -36,15 +33,15 @@ async function isReachable(cluster: Cluster, ask: Ask, id: string, wanted: boole
   );
 }
 
-function isConflict(t: ExecutionContext, { status, body }: Answer, detail: RegExp): void {
+function assertConflict(t: ExecutionContext, { status, body }: Answer, detail: RegExp): void {
   t.is(status, 409);
   t.is(body['code'], 'membership-conflict');
   t.is(body['outcome'], 'not-applied');
   t.regex(String(body['detail']), detail);
 }
 
-/** The processes' own lines, not those of a logger. */
-function complaints(cluster: Cluster, id: string): readonly string[] {
+/** The process's fatal errors, which it prints without the logger. */
+function errorLines(cluster: Cluster, id: string): readonly string[] {
   return cluster.logs(id).filter((line) => line.startsWith('kv-server: '));
 }
 
@@ -59,25 +56,29 @@ test.serial(
     const leader = await cluster.leader();
     const [first = '', second = ''] = cluster.ids.filter((id) => id !== leader);
 
-    isConflict(
+    assertConflict(
       t,
       await ask('DELETE', '/cluster/members/n9'),
       /^there is no member n9; the members are n1, n2, n3/,
     );
-    const stranger = { id: 'n9', raft: '127.0.0.1:1', rpc: '127.0.0.1:1', http: '127.0.0.1:1' };
-    isConflict(t, await ask('POST', '/cluster/members', stranger), /^n9 does not answer at 127\.0\.0\.1:1/);
+    const unknownNode = { id: 'n9', raft: '127.0.0.1:1', rpc: '127.0.0.1:1', http: '127.0.0.1:1' };
+    assertConflict(
+      t,
+      await ask('POST', '/cluster/members', unknownNode),
+      /^n9 does not answer at 127\.0\.0\.1:1/,
+    );
 
     links.cut(second);
-    await isReachable(cluster, ask, second, false);
+    await waitForReachability(cluster, ask, second, false);
     const noQuorum = new RegExp(
       `^no majority of the voters before and after the change answers: ${second} missing; bring them back first`,
     );
-    isConflict(t, await ask('DELETE', `/cluster/members/${first}`), noQuorum);
-    const said = await kv(t, cluster.url(leader), ['members', 'remove', first]);
-    t.is(said.code, 1);
-    t.regex(said.stderr, new RegExp(`${second} missing; bring them back first`));
+    assertConflict(t, await ask('DELETE', `/cluster/members/${first}`), noQuorum);
+    const result = await kv(t, cluster.url(leader), ['members', 'remove', first]);
+    t.is(result.code, 1);
+    t.regex(result.stderr, new RegExp(`${second} missing; bring them back first`));
     // The old leader goes on.
-    isConflict(
+    assertConflict(
       t,
       await ask('POST', '/cluster/transfer', { to: second }),
       new RegExp(`^${second} did not take over in time; it may be down`),
@@ -85,7 +86,7 @@ test.serial(
     t.is(await cluster.leader(), leader);
     await cluster.http.store(cluster.url(first), 'k', 'v');
     links.heal();
-    await isReachable(cluster, ask, second, true);
+    await waitForReachability(cluster, ask, second, true);
 
     // The leader does not know yet, so it begins the change.
     links.cut(first);
@@ -100,7 +101,7 @@ test.serial(
         SETTLE_MS,
       );
     }
-    t.true([202, 503, 504].includes((await removal).status), 'nobody says that it is done');
+    t.true([202, 503, 504].includes((await removal).status), 'the change is not reported as done');
     links.heal();
     t.is(await cluster.exitCode(second, SETTLE_MS), 0);
     t.true(
@@ -117,9 +118,9 @@ test.serial(
     rmSync(cluster.dataDir(second), { recursive: true });
     cluster.start(second);
     t.is(await cluster.exitCode(second, SETTLE_MS), 2);
-    t.is(complaints(cluster, second).length, 1);
+    t.is(errorLines(cluster, second).length, 1);
     t.regex(
-      complaints(cluster, second)[0] ?? '',
+      errorLines(cluster, second)[0] ?? '',
       new RegExp(
         `${second} was removed from the cluster; to take it in, name the rpc addresses of members in cluster.join`,
       ),
@@ -140,7 +141,7 @@ test.serial('a node that is killed before its first entry still joins', async (t
   await cluster.addNode('n2', ['n1'], { advertisedAddr: '127.0.0.1:1' });
   cluster.start('n2');
   await cluster.waitFor(
-    'n2 is a member, of which only the cluster knows',
+    'n2 has joined, but has no entry yet',
     () => cluster.logs('n2').some((line) => line.includes('joined the cluster')),
     SETTLE_MS,
   );

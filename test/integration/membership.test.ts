@@ -7,7 +7,7 @@ import { KVClient } from 'quorumkv-client';
 import type { Cluster } from './cluster.js';
 import { startCluster } from './cluster.js';
 import { shared } from './shared.js';
-import { areVoters } from './voters.js';
+import { waitForVoters } from './voters.js';
 import { rest } from './wait-for.js';
 
 const SETTLE_MS = 20_000;
@@ -59,7 +59,7 @@ test.serial('a node that reaches no member in its cluster.join can be added by h
     SETTLE_MS,
   );
   await client.cluster.addMember({ id: 'n2', ...addresses });
-  await areVoters(cluster, ['n1', 'n2']);
+  await waitForVoters(cluster, ['n1', 'n2']);
   await cluster.ready(['n2']);
   t.deepEqual(await votersOf(client), ['n1', 'n2']);
 });
@@ -73,10 +73,10 @@ test.serial('a cluster of one grows to three and shrinks back; removed nodes exi
   const until = { over: false };
   t.teardown(() => (until.over = true));
   const writing = keepWriting(client, until);
-  // Told where it is awaited; until then it must not end the process.
+  // Awaited below; until then, a failure must not count as unhandled.
   writing.catch(() => undefined);
   for (const id of ['n2', 'n3']) cluster.start(id);
-  await areVoters(cluster, ['n1', 'n2', 'n3']);
+  await waitForVoters(cluster, ['n1', 'n2', 'n3']);
   await cluster.ready();
   t.is((await cluster.http.get(cluster.url('n3'), 'k')).body['value'], 'before');
   const warnings = cluster.logs('n1').filter((line) => line.includes('n1.yaml names no other member'));
@@ -110,7 +110,7 @@ test.serial('a copy from before the cluster grew rejoins if the file lists the o
     await cluster.addNode(id, ['n1']);
     cluster.start(id);
   }
-  await areVoters(cluster, ['n1', 'n2', 'n3']);
+  await waitForVoters(cluster, ['n1', 'n2', 'n3']);
   await client.set('k', 'v');
   await cluster.stop('n1');
   rmSync(cluster.dataDir('n1'), { recursive: true });
@@ -118,7 +118,7 @@ test.serial('a copy from before the cluster grew rejoins if the file lists the o
   await cluster.addNode('n1', ['n2', 'n3']);
   await cluster.restart('n1');
   t.true(readdirSync(cluster.dataDir('n1')).includes('set-aside-1'));
-  await areVoters(cluster, ['n1', 'n2', 'n3']);
+  await waitForVoters(cluster, ['n1', 'n2', 'n3']);
   t.is((await cluster.http.get(cluster.url('n1'), 'k')).body['value'], 'v');
 });
 
@@ -138,9 +138,9 @@ test.serial('one survivor becomes a cluster of its own, whose revisions start hi
   t.is(await client.get('k'), 'v');
   const after = await client.set('k', 'w');
   t.true(BigInt(after.revision) > BigInt(revision) + 99_999n);
-  // The others are strangers to it, until they come back without what they had.
+  // It refuses the other nodes until they discard their data and rejoin.
   cluster.start('n1', ['--rejoin']);
-  await areVoters(cluster, ['n1', 'n2']);
+  await waitForVoters(cluster, ['n1', 'n2']);
   cluster.start('n3');
   const reason = /no leader is known: n[12] refuses this node: .* cluster with the id .* --rejoin/;
   await cluster.waitFor(
@@ -155,7 +155,7 @@ test.serial('one survivor becomes a cluster of its own, whose revisions start hi
 /** Each of the following tests leaves all three running. */
 const threeNodes = shared((scope) => startCluster(scope));
 
-/** Puts a copy where the directory was of a node that is down. */
+/** Replaces the data directory of a stopped node by a copy. */
 function copyInPlace(cluster: Cluster, id: string): void {
   const dataDir = cluster.dataDir(id);
   const original = `${dataDir}-original`;
@@ -164,7 +164,7 @@ function copyInPlace(cluster: Cluster, id: string): void {
   cpSync(original, dataDir, { recursive: true });
 }
 
-test.serial('a completely copied cluster waits, and continues without its birthmarks', async (t) => {
+test.serial('a completely copied cluster waits, and continues once birthmark.json is removed', async (t) => {
   const cluster = await threeNodes();
   await cluster.http.store(cluster.url('n1'), 'k', 'v');
   for (const id of cluster.ids) await cluster.stop(id);
@@ -172,7 +172,7 @@ test.serial('a completely copied cluster waits, and continues without its birthm
   cluster.startAll();
   for (const id of cluster.ids)
     await cluster.waitFor(
-      `${id} waits, and tells the way out`,
+      `${id} waits, and logs the remedy`,
       () => cluster.logs(id).some((line) => line.includes('remove birthmark.json from each copy')),
       SETTLE_MS,
     );
@@ -194,7 +194,7 @@ test.serial(
     cluster.startAll();
     await cluster.ready();
     t.is((await cluster.http.get(cluster.url('n1'), 'k')).body['value'], 'v');
-    await isFoundAtItsAddresses(cluster);
+    await waitForAddresses(cluster);
   },
 );
 
@@ -212,9 +212,9 @@ test.serial('a node with a wiped disk rejoins under its old id', async (t) => {
     statuses.add(status);
     return status === 200;
   };
-  await cluster.waitFor('n2 has what there is', reads, 30_000);
-  t.false(statuses.has(404), 'what it lacks yet does not pass for what is not there');
-  await areVoters(cluster, ['n1', 'n2', 'n3']);
+  await cluster.waitFor('n2 has caught up', reads, 30_000);
+  t.false(statuses.has(404), 'a key that it has not received yet is not reported as missing');
+  await waitForVoters(cluster, ['n1', 'n2', 'n3']);
   t.is((await cluster.http.get(cluster.url('n2'), 'k', 'stale')).body['value'], 'v');
   // It counts again: with it and one other there is a majority.
   const other = (await cluster.leader()) === 'n1' ? 'n1' : 'n3';
@@ -237,7 +237,7 @@ test.serial('a copied data directory is detected, and its node rejoins as a new 
   cpSync(copy, cluster.dataDir('n3'), { recursive: true });
   await cluster.restart('n3');
   t.true(readdirSync(cluster.dataDir('n3')).includes('set-aside-1'));
-  await areVoters(cluster, ['n1', 'n2', 'n3']);
+  await waitForVoters(cluster, ['n1', 'n2', 'n3']);
   t.is((await cluster.http.get(cluster.url('n3'), 'k')).body['value'], 'w');
   // The new directory must be distinguishable from a copy immediately, not only after the next
   // start.
@@ -245,13 +245,13 @@ test.serial('a copied data directory is detected, and its node rejoins as a new 
   copyInPlace(cluster, 'n3');
   await cluster.restart('n3');
   t.true(readdirSync(cluster.dataDir('n3')).includes('set-aside-2'));
-  await areVoters(cluster, ['n1', 'n2', 'n3']);
+  await waitForVoters(cluster, ['n1', 'n2', 'n3']);
   // The same with `--rejoin`, if the copy can't be detected.
   await cluster.stop('n3');
   cluster.start('n3', ['--rejoin']);
   await cluster.ready(['n3']);
   t.true(readdirSync(cluster.dataDir('n3')).includes('set-aside-3'));
-  await areVoters(cluster, ['n1', 'n2', 'n3']);
+  await waitForVoters(cluster, ['n1', 'n2', 'n3']);
 });
 
 test.serial('a node with new addresses announces them; the files of the others need no change', async (t) => {
@@ -259,11 +259,11 @@ test.serial('a node with new addresses announces them; the files of the others n
   await cluster.kill9('n3');
   await cluster.move('n3');
   await cluster.restart('n3');
-  await isFoundAtItsAddresses(cluster);
+  await waitForAddresses(cluster);
   t.pass();
 });
 
-async function isFoundAtItsAddresses(cluster: Cluster): Promise<void> {
+async function waitForAddresses(cluster: Cluster): Promise<void> {
   const client = new KVClient({ endpoints: cluster.urls });
   const wanted = cluster.ids.map((id) => ({ id, ...cluster.addresses(id) }));
   try {

@@ -1,4 +1,4 @@
-/** What clients and networks do to a real cluster (SCENARIOS.md, "Clients and the network"). */
+/** A real cluster under slow clients, malformed calls, restarts and clock jumps. */
 
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -22,20 +22,20 @@ interface Addresses {
 }
 
 /** Long timeouts, so that elections are caused by the test and not by the load of the machine. */
-const CALM = {
+const LONG_TIMEOUTS = {
   electionTimeout: ['2s', '4s'],
   heartbeatInterval: '200ms',
   diskStallTimeout: '10s',
   loopStallTimeout: '10s',
 };
 
-const calmNodes = shared((scope) => startCluster(scope, { raft: CALM }));
+const stableNodes = shared((scope) => startCluster(scope, { raft: LONG_TIMEOUTS }));
 
 async function statusOf(url: string): Promise<{ term: number; addresses: Addresses }> {
   return (await (await fetch(`${url}/status`)).json()) as { term: number; addresses: Addresses };
 }
 
-async function opened(t: ExecutionContext, address: string, text: string): Promise<Socket> {
+async function openSocket(t: ExecutionContext, address: string, text: string): Promise<Socket> {
   const [host = '', port = ''] = address.split(':');
   const socket = connect({ host, port: Number(port) });
   socket.on('error', () => undefined);
@@ -47,7 +47,7 @@ async function opened(t: ExecutionContext, address: string, text: string): Promi
 
 test.serial('thousands of slow and idle connections on every port do not affect consensus', async (t) => {
   t.timeout(120_000);
-  const cluster = await calmNodes();
+  const cluster = await stableNodes();
   const leader = await cluster.leader();
   const { term, addresses } = await statusOf(cluster.url(leader));
   const texts = [
@@ -58,22 +58,22 @@ test.serial('thousands of slow and idle connections on every port do not affect 
   const slow: Socket[] = [];
   for (let i = 0; i < 2400; i += 120) {
     const some = Array.from({ length: 120 }, (_, at) =>
-      opened(t, Object.values(addresses)[at % 3] as string, texts[(i + at) % texts.length] ?? ''),
+      openSocket(t, Object.values(addresses)[at % 3] as string, texts[(i + at) % texts.length] ?? ''),
     );
     slow.push(...(await Promise.all(some)));
   }
-  t.is(slow.filter(({ destroyed }) => destroyed).length, 0, 'they are taken');
+  t.is(slow.filter(({ destroyed }) => destroyed).length, 0, 'all are accepted');
   const startMs = performance.now();
   for (let i = 0; i < 100; i += 1)
     t.is((await cluster.http.set(cluster.url(leader), `k${i}`, 'v')).status, 200);
-  t.true(performance.now() - startMs < 10_000, 'a hundred writes while they are there');
+  t.true(performance.now() - startMs < 10_000, 'a hundred writes while they are open');
   t.is((await statusOf(cluster.url(leader))).term, term, 'no election');
   for (const socket of slow) socket.destroy();
 });
 
 test.serial('malformed JSON-RPC: the codes of its specification, and the term does not change', async (t) => {
   t.timeout(60_000);
-  const cluster = await calmNodes();
+  const cluster = await stableNodes();
   const url = cluster.url(await cluster.leader());
   const { term, addresses } = await statusOf(url);
   const post = async (address: string, body: unknown): Promise<unknown> => {
@@ -114,7 +114,7 @@ test.serial('SIGTERM of each node in turn, under load: no errors for the client'
   const kv = new KVClient({ endpoints: cluster.urls, timeoutMs: CALL_MS });
   t.teardown(() => kv.close());
   let stopping = false;
-  // Else a failed test would go on collecting errors until the memory is full.
+  // Otherwise a failed test would collect errors until it runs out of memory.
   t.teardown(() => (stopping = true));
   let done = 0;
   const errors: unknown[] = [];
@@ -151,7 +151,7 @@ async function clusterWithClock(
   const file = path.join(folder, 'clock');
   const env = () => ({ NODE_OPTIONS: `--import=${preload}`, KV_TEST_CLOCK: file });
   return {
-    cluster: await startCluster(t, { raft: CALM, env }),
+    cluster: await startCluster(t, { raft: LONG_TIMEOUTS, env }),
     async setClock(ms) {
       writeFileSync(file, String(ms));
       // Until every process has checked its clock again, which is not observable from outside.

@@ -24,16 +24,16 @@ async function hostNodes(): Promise<void> {
     closeConnections();
     for (const output of [process.stdout, process.stderr]) output.write(`${STOPPED}\n`);
   }) as typeof process.exit;
-  const orders = createInterface({ input: process.stdin });
-  orders.on('line', (configFile) => {
+  const commands = createInterface({ input: process.stdin });
+  commands.on('line', (configFile) => {
     process.argv = [process.execPath, 'kv-server', '--config', configFile];
     void main();
   });
   // The tests have ended.
-  orders.on('close', () => exit(1));
+  commands.on('close', () => exit(1));
 }
 
-/** As the end of a process does with those on which a request arrived too late. */
+/** Closes connections whose request arrived too late, as the exit of the process would. */
 function closeConnections(): void {
   const { _getActiveHandles: handles } = process as unknown as { _getActiveHandles: () => unknown[] };
   const own: unknown[] = [process.stdin, process.stdout, process.stderr];

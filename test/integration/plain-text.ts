@@ -1,9 +1,9 @@
-/** Searches the files of a node for what encryption is to hide. */
+/** Searches the files of a node for plaintext that encryption should hide. */
 
 import { readFileSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 
-/** With those in folders below. */
+/** Lists files recursively. */
 export function filesBelow(folder: string): readonly string[] {
   const entries = unlessDeleted(() => readdirSync(folder, { withFileTypes: true })) ?? [];
   return entries.flatMap((entry) => {

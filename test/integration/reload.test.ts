@@ -17,8 +17,8 @@ const OLD = 'old-token-0123456789';
 const NEW = 'new-token-0123456789';
 const SETTLE_MS = 60_000;
 
-/** What a server shows on this address. */
-function shownAt(address: string): Promise<string> {
+/** The fingerprint of the certificate at this address. */
+function fingerprintAt(address: string): Promise<string> {
   const { host, port } = parseAddress(address);
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port, rejectUnauthorized: false }, () => {
@@ -42,8 +42,8 @@ test.serial('SIGHUP applies changed settings without a failed request', async (t
   t.teardown(() => cluster.close());
   cluster.startAll();
 
-  const kept = new Agent({ keepAlive: true, ca });
-  t.teardown(() => kept.destroy());
+  const keepAlive = new Agent({ keepAlive: true, ca });
+  t.teardown(() => keepAlive.destroy());
   const call = (
     id: string,
     token: string,
@@ -54,16 +54,17 @@ test.serial('SIGHUP applies changed settings without a failed request', async (t
     const path = body === undefined ? '/get?key=k' : '/set';
     const headers = { Authorization: `Bearer ${token}` };
     return new Promise((resolve, reject) => {
-      const asking = request({ host, port, path, method: body ? 'POST' : 'GET', headers, agent, ca });
-      asking.on('response', (response) => {
+      const outgoing = request({ host, port, path, method: body ? 'POST' : 'GET', headers, agent, ca });
+      outgoing.on('response', (response) => {
         response.resume();
         response.on('end', () => resolve(response.statusCode ?? 0));
       });
-      asking.on('error', reject);
-      asking.end(body && JSON.stringify(body));
+      outgoing.on('error', reject);
+      outgoing.end(body && JSON.stringify(body));
     });
   };
-  const set = (id: string, token: string): Promise<number> => call(id, token, { key: 'k', value: id }, kept);
+  const set = (id: string, token: string): Promise<number> =>
+    call(id, token, { key: 'k', value: id }, keepAlive);
   for (const id of cluster.ids)
     await cluster.waitFor(`${id} serves`, async () => (await set(id, OLD)) === 200, SETTLE_MS);
 
@@ -73,7 +74,7 @@ test.serial('SIGHUP applies changed settings without a failed request', async (t
   const outcomes = new Map<string, number>();
   const answered = (): number => outcomes.get('200') ?? 0;
   const load = cluster.ids.flatMap((id) =>
-    [kept, false as const].map(async (agent) => {
+    [keepAlive, false as const].map(async (agent) => {
       for (let at = 0; !isOver; at += 1) {
         const body = at % 2 === 0 ? { key: 'k', value: String(at) } : undefined;
         const outcome = await call(id, token, body, agent).catch((error: unknown) => String(error));
@@ -101,7 +102,7 @@ test.serial('SIGHUP applies changed settings without a failed request', async (t
   await reload('certificate', (file) => file);
   for (const id of cluster.ids) {
     const { http, rpc, raft } = cluster.addresses(id);
-    for (const address of [http, rpc, raft]) t.is(await shownAt(address), renewed);
+    for (const address of [http, rpc, raft]) t.is(await fingerprintAt(address), renewed);
   }
   const peerSecret = 'peers-two-0123456789';
   await reload('peer secret', (file) => ({ ...file, auth: { ...auth, peerSecret } }));
@@ -123,8 +124,8 @@ test.serial('SIGHUP applies changed settings without a failed request', async (t
   t.deepEqual([...outcomes.keys()], ['200'], JSON.stringify([...outcomes]));
   for (const id of cluster.ids) t.is(await set(id, OLD), 401, 'the old token is gone');
 
-  // It knows the new secret alone.
+  // After a restart, it only knows the new secret.
   await cluster.stop('n3');
   cluster.start('n3');
-  await cluster.waitFor('n3 is let in', async () => (await set('n3', NEW)) === 200, SETTLE_MS);
+  await cluster.waitFor('n3 is accepted', async () => (await set('n3', NEW)) === 200, SETTLE_MS);
 });

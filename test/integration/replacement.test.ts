@@ -9,13 +9,13 @@ import { checkHistory } from '../linearizability/checker.js';
 import type { Operation } from '../linearizability/history.js';
 import type { Cluster } from './cluster.js';
 import { startCluster } from './cluster.js';
-import { areVoters } from './voters.js';
+import { waitForVoters } from './voters.js';
 import { rest } from './wait-for.js';
 
 const SETTLE_MS = 30_000;
 const CLIENTS = 4;
 const SHARED_KEYS = ['a', 'b'];
-/** Operations between two changes, at least: each change meets clients at work. */
+/** The minimum of operations between two changes, so that every change happens under load. */
 const BETWEEN_CHANGES = 40;
 
 /** The operations of the clients, and their results. */
@@ -75,7 +75,7 @@ test.serial(
   async (t) => {
     t.timeout(180_000);
     const cluster = await startCluster(t);
-    // Clients and operator know the first nodes alone; all of these will be gone.
+    // Clients and operator only know the original nodes, all of which will be removed.
     const endpoints = cluster.urls;
     const operator = new KVClient({ endpoints });
     t.teardown(() => operator.close());
@@ -98,17 +98,17 @@ test.serial(
     await progress();
     for (const id of ['n4', 'n5']) await add(cluster, id, ['n1', 'n2', 'n3']);
     let voters = ['n1', 'n2', 'n3', 'n4', 'n5'];
-    await areVoters(cluster, voters);
+    await waitForVoters(cluster, voters);
     for (const gone of ['n1', 'n2', 'n3']) {
       await progress();
       if (gone === 'n1') {
         await add(cluster, 'n6', ['n4', 'n5']);
         voters = [...voters, 'n6'];
-        await areVoters(cluster, voters);
+        await waitForVoters(cluster, voters);
       }
       await operator.cluster.removeMember(gone);
       voters = voters.filter((id) => id !== gone);
-      await areVoters(cluster, voters);
+      await waitForVoters(cluster, voters);
       t.is(await cluster.exitCode(gone, SETTLE_MS), 0, cluster.logs(gone).slice(-8).join('\n'));
       t.true(
         cluster.logs(gone).some((line) => line.includes(`${gone} was removed from the cluster and stops`)),

@@ -1,7 +1,4 @@
-/**
- * The client on real nodes: shared round trips through a change of leaders, locks, transactions,
- * prefixes.
- */
+/** The SDK on real nodes: pipelining across a leader change, locks, transactions, watches. */
 
 import test from 'ava';
 import { ConflictError, KVClient, type WatchEvent } from 'quorumkv-client';
@@ -142,7 +139,7 @@ test('a watch continues through kills of the leader, without gaps or duplicates'
     for (const [at, { revision: now, n, of }] of events.entries()) {
       const before = events[at - 1];
       const follows = before?.revision === now ? n > before.n : Number(now) > Number(before?.revision ?? 0);
-      t.true(follows, `${now}.${n} behind ${before?.revision}.${before?.n}`);
+      t.true(follows, `${now}.${n} after ${before?.revision}.${before?.n}`);
       t.true(n <= of);
     }
   }

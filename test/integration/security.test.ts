@@ -38,7 +38,7 @@ interface Secured {
   readonly client: (token: string | (() => string) | undefined) => KVClient;
 }
 
-async function secured(t: Scope, limits: object = {}): Promise<Secured> {
+async function startSecured(t: Scope, limits: object = {}): Promise<Secured> {
   const files = await certificates(t);
   const { caFile, certFile, keyFile } = files;
   const auth = { clients: CLIENTS, peerSecret: PEERS };
@@ -64,42 +64,42 @@ async function secured(t: Scope, limits: object = {}): Promise<Secured> {
   };
 }
 
-const securedNodes = shared((scope) => secured(scope));
+const securedNodes = shared((scope) => startSecured(scope));
 
 interface Call {
   readonly address: string;
   readonly secret?: string;
-  readonly shown?: { readonly cert: Buffer; readonly key: Buffer };
+  readonly certificate?: { readonly cert: Buffer; readonly key: Buffer };
   readonly upgrade?: boolean;
 }
 
 /** The status of a call between nodes: `POST /rpc`, or an upgrade to a persistent connection. */
-function callAsNode({ address, secret, shown, upgrade = false }: Call, body: object): Promise<number> {
+function callAsNode({ address, secret, certificate, upgrade = false }: Call, body: object): Promise<number> {
   const [host, port] = address.split(':');
   return new Promise((resolve, reject) => {
-    const asking = request({
+    const outgoing = request({
       host,
       port,
       path: '/rpc',
       method: upgrade ? 'GET' : 'POST',
       agent: false,
       rejectUnauthorized: false,
-      ...shown,
+      ...certificate,
       headers: {
         ...(upgrade && { Connection: 'Upgrade', Upgrade: RPC_PROTOCOL }),
         ...(secret !== undefined && { Authorization: `Bearer ${secret}` }),
       },
     });
-    asking.on('response', (response) => {
+    outgoing.on('response', (response) => {
       response.resume();
       resolve(response.statusCode ?? 0);
     });
-    asking.on('upgrade', (_response, socket: Socket) => {
+    outgoing.on('upgrade', (_response, socket: Socket) => {
       socket.destroy();
       resolve(101);
     });
-    asking.on('error', reject);
-    asking.end(upgrade ? undefined : JSON.stringify(body));
+    outgoing.on('error', reject);
+    outgoing.end(upgrade ? undefined : JSON.stringify(body));
   });
 }
 
@@ -131,18 +131,18 @@ test.serial(
     const watched = reader.watch({ key: 'a' });
     const first: Promise<IteratorResult<WatchEvent, unknown>> = watched.next();
     await writer.set('a', 'watched');
-    // It may begin behind that one.
+    // The watch may have started after that write.
     const later = setInterval(() => void writer.set('a', 'watched'), 500);
     const event = await first;
     t.true(event.done !== true && event.value.key === 'a');
     clearInterval(later);
     await watched.return?.(undefined);
-    t.is(await writer.get('a'), 'watched', 'nothing of what was refused is there');
+    t.is(await writer.get('a'), 'watched', 'no refused write was applied');
 
-    const stranger = new KVClient({ endpoints, auth: { token: WRITER }, tls: {}, timeoutMs: 1000 });
-    const unbelieved = await t.throwsAsync(stranger.set('a', 'w'), { instanceOf: KVError });
-    t.is(unbelieved.outcome, 'not-applied', 'nothing is sent to whom the client does not believe');
-    await stranger.close();
+    const distrustful = new KVClient({ endpoints, auth: { token: WRITER }, tls: {}, timeoutMs: 1000 });
+    const untrusted = await t.throwsAsync(distrustful.set('a', 'w'), { instanceOf: KVError });
+    t.is(untrusted.outcome, 'not-applied', 'nothing is sent to an untrusted server');
+    await distrustful.close();
 
     const status = await writer.cluster.status();
     const own = { cert: readFileSync(files.certFile), key: readFileSync(files.keyFile) };
@@ -159,10 +159,10 @@ test.serial(
             callAsNode({ address, upgrade, ...call }, vote);
           t.is(await as({}), 401);
           t.is(await as({ secret: PEERS }), 401, 'no certificate');
-          t.is(await as({ secret: PEERS, shown: foreign }), 401, 'of another authority');
-          t.is(await as({ shown: own }), 401, 'no secret');
-          t.is(await as({ secret: ADMIN, shown: own }), 401, 'the token of a client');
-          t.is(await as({ secret: PEERS, shown: own }), upgrade ? 101 : 200);
+          t.is(await as({ secret: PEERS, certificate: foreign }), 401, 'of another authority');
+          t.is(await as({ certificate: own }), 401, 'no secret');
+          t.is(await as({ secret: ADMIN, certificate: own }), 401, 'the token of a client');
+          t.is(await as({ secret: PEERS, certificate: own }), upgrade ? 101 : 200);
         }
       }
     }
@@ -194,7 +194,7 @@ test.serial('a node that discards its data authenticates to rejoin', async (t) =
 
 test.serial('a client with too many requests is asked to wait, and waits', async (t) => {
   t.timeout(90_000);
-  const { client } = await secured(t, { requestsPerSecond: 5 });
+  const { client } = await startSecured(t, { requestsPerSecond: 5 });
   const writer = client(WRITER);
   await writer.set('a', 'v');
   const busy = client(READER);

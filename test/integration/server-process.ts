@@ -13,11 +13,11 @@ type Child = ChildProcessByStdio<Writable, Readable, Readable>;
 const SERVER = 'bin/kv-server.js';
 const HOST = path.join(import.meta.dirname, 'node-host.js');
 const LINES_MAX = 500;
-/** Longer than nodes need that stop together. */
+/** Long enough for nodes that stop at the same time. */
 const STOP_MS_MAX = 5_000;
 /**
- * `server/v8-flags.ts` has Node.js 20 optimize code early, which took a quarter of the CPU time of
- * nodes that live for seconds.
+ * `server/v8-flags.ts` makes Node.js 20 optimize code early, which takes a quarter of the CPU time
+ * of nodes that live for seconds.
  */
 export const SHORT_LIVED = process.versions.node.startsWith('20.') ? ['--interrupt-budget=270000'] : [];
 
@@ -55,7 +55,7 @@ export class ServerProcess {
       });
     if (this.#isHost) {
       this.#child.stdin.write(`${configFile}\n`);
-      keepsTestsRunning(this.#child, true);
+      setRef(this.#child, true);
     }
     this.#ended = this.#end();
   }
@@ -66,12 +66,12 @@ export class ServerProcess {
     const stopped = await Promise.all([stdout, stderr].map((output) => this.#read(output)));
     this.#hasStopped = stopped.every(Boolean);
     if (!this.#hasStopped) {
-      // Not 'exit': what it said last shall be read by then.
+      // Not 'exit', which may come before its last output has been read.
       await closed;
       return;
     }
     this.#child.removeAllListeners();
-    keepsTestsRunning(this.#child, false);
+    setRef(this.#child, false);
     idleHosts.push(this.#child);
   }
 
@@ -100,7 +100,7 @@ export class ServerProcess {
     return !this.#hasStopped && this.#child.exitCode === null && this.#child.signalCode === null;
   }
 
-  /** Its newest lines of log. */
+  /** Its latest log lines. */
   get lines(): readonly string[] {
     return this.#lines;
   }
@@ -121,24 +121,24 @@ export class ServerProcess {
 
   /** For a node whose data is not needed any more. */
   async end(): Promise<void> {
-    const overdue = setTimeout(() => this.signal('SIGKILL'), this.#isHost ? STOP_MS_MAX : 0);
+    const killTimer = setTimeout(() => this.signal('SIGKILL'), this.#isHost ? STOP_MS_MAX : 0);
     if (this.#isHost) this.signal('SIGTERM');
     await this.#ended;
-    clearTimeout(overdue);
+    clearTimeout(killTimer);
   }
 
   describe(): string {
     if (this.running) return 'running';
     return this.#exitCode === null
-      ? `ended by ${this.#child.signalCode ?? 'nothing known'}`
+      ? `ended by ${this.#child.signalCode ?? 'an unknown signal'}`
       : `ended with exit code ${this.#exitCode}`;
   }
 }
 
-function keepsTestsRunning(child: Child, doesKeep: boolean): void {
+function setRef(child: Child, isReferenced: boolean): void {
   const handles = [child, ...([child.stdin, child.stdout, child.stderr] as unknown as Socket[])];
   for (const handle of handles) {
-    if (doesKeep) handle.ref();
+    if (isReferenced) handle.ref();
     else handle.unref();
   }
 }

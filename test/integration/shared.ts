@@ -1,25 +1,25 @@
-/** What the tests of a file share, since each node that starts costs CPU time. */
+/** Fixtures that the tests of a file share, since starting a node costs CPU time. */
 
 import test from 'ava';
 
 /** The part of a test's context that cleaning up needs. */
 export interface Scope {
-  teardown(end: () => unknown): void;
+  teardown(teardown: () => unknown): void;
 }
 
-/** To clean up what is shared at present. */
-let ends: (() => unknown)[] = [];
+/** The teardowns of the current fixture. */
+let teardowns: (() => unknown)[] = [];
 let owner: object | undefined;
 
 async function cleanUp(): Promise<void> {
-  const [...latest] = ends;
-  ends = [];
-  for (const end of latest.toReversed()) await end();
+  const [...latest] = teardowns;
+  teardowns = [];
+  for (const teardown of latest.toReversed()) await teardown();
 }
 
 /**
- * For the top of a file: returns what `create` has created for the first test that asked. It is
- * cleaned up after the last test, or when another file in the same process asks for its own.
+ * Declares a fixture, at the top level of a file. It is created on first use, and cleaned up after
+ * the last test, or when another fixture is used in the same process.
  */
 export function shared<T>(create: (scope: Scope) => Promise<T>): () => Promise<T> {
   const self = {};
@@ -29,7 +29,7 @@ export function shared<T>(create: (scope: Scope) => Promise<T>): () => Promise<T
     if (owner !== self) {
       owner = self;
       await cleanUp();
-      created = create({ teardown: (end) => void ends.push(end) });
+      created = create({ teardown: (teardown) => void teardowns.push(teardown) });
     }
     return created!;
   };

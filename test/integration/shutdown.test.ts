@@ -1,6 +1,6 @@
 import test from 'ava';
 import { startCluster } from './cluster.js';
-import { loadFaults, startLoad } from './load.js';
+import { checkWrites, startLoad } from './load.js';
 import { shared } from './shared.js';
 
 const STOP_MS = 5_000;
@@ -12,7 +12,7 @@ for (const victim of ['the leader', 'a follower'] as const) {
     t.timeout(60_000);
     const cluster = await threeNodes();
     const load = startLoad(t, cluster, 12);
-    await cluster.waitFor('the load is on its way', () => load.acknowledged() > 200, 10_000);
+    await cluster.waitFor('writes are acknowledged', () => load.acknowledged() > 200, 10_000);
     const leader = await cluster.leader();
     const stopped = victim === 'the leader' ? leader : cluster.ids.find((id) => id !== leader)!;
 
@@ -23,7 +23,7 @@ for (const victim of ['the leader', 'a follower'] as const) {
     await load.stop();
     await cluster.restart(stopped);
     await cluster.caughtUp();
-    t.deepEqual(await loadFaults(cluster, load, stopped, 'stale'), []);
+    t.deepEqual(await checkWrites(cluster, load, stopped, 'stale'), []);
   });
 }
 
@@ -31,10 +31,10 @@ test.serial('SIGTERM under load ends all three nodes with exit code 0 in time', 
   t.timeout(60_000);
   const cluster = await threeNodes();
   const load = startLoad(t, cluster, 12);
-  await cluster.waitFor('the load is on its way', () => load.acknowledged() > 200, 10_000);
+  await cluster.waitFor('writes are acknowledged', () => load.acknowledged() > 200, 10_000);
   t.deepEqual(await Promise.all(cluster.ids.map((id) => cluster.stop(id, STOP_MS))), [0, 0, 0]);
   await load.stop();
   cluster.startAll();
   await cluster.ready();
-  for (const id of cluster.ids) t.deepEqual(await loadFaults(cluster, load, id, 'linearizable'), []);
+  for (const id of cluster.ids) t.deepEqual(await checkWrites(cluster, load, id, 'linearizable'), []);
 });

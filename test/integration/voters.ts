@@ -1,11 +1,11 @@
-/** Who votes in a cluster, as its leader has it. */
+/** The voters of a cluster, according to its leader. */
 
 import type { Cluster } from './cluster.js';
 
 const ANSWER_MS = 2_000;
 const SETTLE_MS = 30_000;
 
-/** What `/cluster/status` of the newest leader says; undefined while none answers. */
+/** `/cluster/status` of the newest leader; undefined while none answers. */
 async function leaderStatus(cluster: Cluster): Promise<Record<string, unknown> | undefined> {
   const asked = cluster.ids
     .filter((id) => cluster.isRunning(id))
@@ -21,7 +21,7 @@ async function leaderStatus(cluster: Cluster): Promise<Record<string, unknown> |
  * decide that: it may not know yet that the configuration is joint, in which the previous members
  * vote, too.
  */
-export async function areVoters(cluster: Cluster, ids: readonly string[]): Promise<void> {
+export async function waitForVoters(cluster: Cluster, ids: readonly string[]): Promise<void> {
   const wanted = [...ids].sort().join();
   await cluster.waitFor(
     `the members are the voters ${wanted}`,

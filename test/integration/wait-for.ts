@@ -1,4 +1,4 @@
-/** Waiting for a state, never for a time. */
+/** Tests wait for a condition, never for a fixed time. */
 
 import { setTimeout as delay } from 'node:timers/promises';
 
@@ -8,7 +8,7 @@ const REST_MS = 15;
 /**
  * Resolves with the first answer of `probe` that is not undefined, false or null. Rejects after
  * `deadlineMs` with `description`, and with the last error of `probe`, which may throw as long as
- * the state is not there.
+ * the condition does not hold.
  */
 export async function waitFor<T>(
   description: string,
@@ -16,20 +16,20 @@ export async function waitFor<T>(
   deadlineMs: number,
 ): Promise<NonNullable<Exclude<T, false>>> {
   const endMs = performance.now() + deadlineMs;
-  let fault: unknown;
+  let lastError: unknown;
   for (;;) {
     try {
       const answer = await probe();
       if (answer !== undefined && answer !== null && answer !== false) {
         return answer as NonNullable<Exclude<T, false>>;
       }
-      fault = undefined;
+      lastError = undefined;
     } catch (error) {
-      fault = error;
+      lastError = error;
     }
     if (performance.now() > endMs) {
-      const why = fault === undefined ? '' : `: ${messageOf(fault)}`;
-      throw new Error(`not within ${deadlineMs} ms: ${description}${why}`, { cause: fault });
+      const why = lastError === undefined ? '' : `: ${messageOf(lastError)}`;
+      throw new Error(`not within ${deadlineMs} ms: ${description}${why}`, { cause: lastError });
     }
     await delay(POLL_MS);
   }

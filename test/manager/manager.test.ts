@@ -18,13 +18,13 @@ const TOKEN = 'token-of-the-manager';
 
 interface Node {
   readonly address: string;
-  /** So many more things happen to it. */
-  happen(count: number): void;
-  /** What becomes of requests for events. */
+  /** Records this many more events. */
+  addEvents(count: number): void;
+  /** How it handles requests for events. */
   mode: 'answers' | 'is cut off' | 'loses its answer';
 }
 
-/** Tells its events as a node does, while it can be reached. */
+/** A fake node that serves events. */
 async function nodeOf(t: ExecutionContext): Promise<Node> {
   const events: ClusterEvent[] = [];
   const server = createServer(({ url = '' }, response) => {
@@ -50,7 +50,7 @@ async function nodeOf(t: ExecutionContext): Promise<Node> {
   const node: Node = {
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     mode: 'answers',
-    happen(count) {
+    addEvents(count) {
       for (let left = count; left > 0; left -= 1) {
         const number = events.length;
         const call = { type: 'AppendEntries', from: 'n1', to: 'c', durationMs: 1.5 } as const;
@@ -72,7 +72,7 @@ async function nodeOf(t: ExecutionContext): Promise<Node> {
 
 const send = (response: ServerResponse, body: object): void => void response.end(JSON.stringify(body));
 
-test('events of a node that is cut off arrive once, and the manager may be away as well', async (t) => {
+test('events of a node that is cut off arrive once, also across restarts of the manager', async (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-manager-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const node = await nodeOf(t);
@@ -98,7 +98,7 @@ test('events of a node that is cut off arrive once, and the manager may be away 
   const ask = async <T>(url: string): Promise<T> => (await (await fetch(url)).json()) as T;
   const idsAt = async (url: string): Promise<readonly string[]> =>
     (await ask<EventsResponse>(`${url}/cluster/events?limit=10000&heartbeats`)).events.map(({ id }) => id);
-  const arrive = async (url: string, count: number): Promise<void> => {
+  const expectEvents = async (url: string, count: number): Promise<void> => {
     const ids = await waitFor(
       'the events',
       async () => (await idsAt(url)).length >= count && idsAt(url),
@@ -111,14 +111,14 @@ test('events of a node that is cut off arrive once, and the manager may be away 
   };
 
   const first = await start();
-  node.happen(30);
-  await arrive(first.url, 30);
+  node.addEvents(30);
+  await expectEvents(first.url, 30);
   node.mode = 'is cut off';
-  node.happen(570);
+  node.addEvents(570);
   const lines = (): Promise<LogResponse> => ask(`${first.url}/log`);
-  const isMissed = async (): Promise<boolean> =>
+  const hasWarned = async (): Promise<boolean> =>
     (await lines()).lines.some(({ level }) => level === 'warning');
-  await waitFor('a warning in its log', isMissed, WAIT_MS);
+  await waitFor('a warning in its log', hasWarned, WAIT_MS);
   node.mode = 'loses its answer';
   t.is((await idsAt(first.url)).length, 30);
   await first.stop();
@@ -129,9 +129,9 @@ test('events of a node that is cut off arrive once, and the manager may be away 
   t.is(await asked({}), 503);
   await meanwhile.stop();
   node.mode = 'answers';
-  node.happen(30);
+  node.addEvents(30);
   const { url, stop } = await start();
-  await arrive(url, 630);
+  await expectEvents(url, 630);
 
   const records = await ask<readonly EventRecord[]>(`${url}/events?limit=2`);
   t.deepEqual(

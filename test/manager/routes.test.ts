@@ -83,6 +83,6 @@ test('the manager works while all nodes are down, for clients that were accepted
     },
     10_000,
   );
-  // What it knew of the leader is out of date.
+  // Its last known leader is out of date.
   t.is(await status('/status'), 503);
 });

@@ -11,7 +11,7 @@ import { freeAddresses } from '../../bench/systems/loopback.js';
 type Step = readonly [text: string, signal: NodeJS.Signals];
 
 /** Sends each signal when its text has been printed. */
-async function signalled(
+async function sendSignals(
   launcher: ChildProcessWithoutNullStreams,
   ...steps: readonly Step[]
 ): Promise<{ code: unknown; output: string }> {
@@ -52,7 +52,11 @@ test('custom files: the suggested commands reach their nodes; SIGHUP reloads, Ct
   writeFileSync(file, JSON.stringify({ httpAddr: address, rpcAddr: address, raft }));
   const launcher = spawn(process.execPath, ['dist/scripts/cluster.js', file], { stdio: 'pipe' });
   t.teardown(() => launcher.kill('SIGTERM'));
-  const { code, output } = await signalled(launcher, ['Ctrl-C stops', 'SIGHUP'], ['is read again', 'SIGINT']);
+  const { code, output } = await sendSignals(
+    launcher,
+    ['Ctrl-C stops', 'SIGHUP'],
+    ['is read again', 'SIGINT'],
+  );
   t.is(code, 0, output);
   t.true(output.includes(`  npx kv --endpoints ${address} status\n`), output);
   t.regex(output, /^ {2}n1: .* pid \d+$/m);
@@ -63,11 +67,11 @@ test('a single node configured by the environment; Ctrl-C ends it', async (t) =>
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const [address = '', rpc, raft] = await freeAddresses(3);
   const port = address.slice(address.lastIndexOf(':') + 1);
-  const places = { KV_RPC_ADDR: rpc, KV_RAFT_ADDR: raft, KV_DATA_DIR: folder };
-  const env = { ...process.env, ...places, NODE_ID: 'lone', HTTP_PORT: port };
+  const paths = { KV_RPC_ADDR: rpc, KV_RAFT_ADDR: raft, KV_DATA_DIR: folder };
+  const env = { ...process.env, ...paths, NODE_ID: 'lone', HTTP_PORT: port };
   const launcher = spawn(process.execPath, ['dist/scripts/cluster.js'], { stdio: 'pipe', env });
   t.teardown(() => launcher.kill('SIGTERM'));
-  const { code, output } = await signalled(launcher, ['"msg":"ready"', 'SIGINT']);
+  const { code, output } = await sendSignals(launcher, ['"msg":"ready"', 'SIGINT']);
   t.is(code, 0, output);
   t.true(output.includes('"node":"lone"'), output);
 });

@@ -36,7 +36,7 @@ test('only compiled files without a source are removed, so that a complete build
   t.deepEqual(left.sort(), kept);
 });
 
-test('a build beside a running node leaves it the binaries that it uses', (t) => {
+test('a build does not overwrite the binaries that a running node has open', (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-binaries-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const [from, to] = [path.join(folder, 'installed'), path.join(folder, 'built')];

@@ -11,21 +11,20 @@ export class Links {
   readonly #sockets = new Set<Socket>();
   readonly #cut = new Set<string>();
 
-  /** An address that leads to `target`, as long as the way to `id` is not cut. */
+  /** Returns the address of a proxy to `target`, which works until the link to `id` is cut. */
   async open(id: string, target: string): Promise<string> {
     const [host = '', port = ''] = target.split(':');
-    const server = createServer((near) => {
-      const far = connect({ host, port: Number(port) });
+    const server = createServer((client) => {
+      const upstream = connect({ host, port: Number(port) });
       for (const [from, to] of [
-        [near, far],
-        [far, near],
+        [client, upstream],
+        [upstream, client],
       ] as const) {
         this.#sockets.add(from);
         from.on('data', (chunk: Buffer) => {
           if (!this.#cut.has(id)) to.write(chunk);
-          // Bytes that are missing from the middle of a stream would be another fault than a
-          // partition.
-          else this.#lose(near, far);
+          // A partition never drops bytes from the middle of a stream.
+          else this.#stall(client, upstream);
         });
         from.on('error', () => undefined);
         from.on('close', () => {
@@ -43,7 +42,7 @@ export class Links {
     this.#cut.add(id);
   }
 
-  /** What was on its way is lost; new connections get through. */
+  /** Data in flight is lost; new connections get through. */
   heal(): void {
     this.#cut.clear();
   }
@@ -53,15 +52,15 @@ export class Links {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Silent until the way is free again, broken then. */
-  #lose(near: Socket, far: Socket): void {
-    near.pause();
-    far.pause();
+  /** The connection hangs until the partition heals, and is then closed. */
+  #stall(client: Socket, upstream: Socket): void {
+    client.pause();
+    upstream.pause();
     const poll = setInterval(() => {
-      if (this.#cut.size > 0 && !near.destroyed) return;
+      if (this.#cut.size > 0 && !client.destroyed) return;
       clearInterval(poll);
-      near.destroy();
-      far.destroy();
+      client.destroy();
+      upstream.destroy();
     }, 50);
   }
 }

@@ -11,16 +11,16 @@ function positive(text: string): number {
 
 const { minutes, seed } = new Command('soak:watch')
   .description(
-    'Watches through kills of the leader, restarts, pauses and cut links: no gap, no repeat, no other order.',
+    'Watches through kills of the leader, restarts, pauses and cut links: no gaps, duplicates or reordering.',
   )
-  .option('--minutes <m>', 'so long', positive, 5)
-  .option('--seed <n>', 'of the faults', positive, Math.floor(Date.now() / 1000))
+  .option('--minutes <m>', 'duration', positive, 5)
+  .option('--seed <n>', 'seed of the faults', positive, Math.floor(Date.now() / 1000))
   .parse()
   .opts<{ minutes: number; seed: number }>();
 try {
   const report = await soakWatches(minutes * 60, seed, (line) => console.log(line));
   console.log(JSON.stringify({ seed, ...report }, undefined, 2));
-  console.log('no gap, no repeat, no other order');
+  console.log('no gaps, duplicates or reordering');
 } catch (error) {
   console.error(`seed ${seed}: ${error instanceof Error ? error.message : String(error)}`);
   process.exitCode = 1;

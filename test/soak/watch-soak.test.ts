@@ -1,7 +1,7 @@
 import test from 'ava';
 import { soakWatches } from './watch-soak.js';
 
-test('watches during kills, restarts, pauses and partitions: no gap, no duplicate, no other order', async (t) => {
+test('watches during kills, restarts, pauses and partitions: no gaps, duplicates or reordering', async (t) => {
   t.timeout(180_000);
   const { faults, acknowledged, events, comparedWithLog } = await soakWatches(12, 1);
   t.true(Object.keys(faults).length >= 3, JSON.stringify(faults));

@@ -12,8 +12,8 @@ import { Links } from './links.js';
 const PREFIX = 'soak/';
 const WRITERS = 5;
 /**
- * Between two writes of one writer: the history holds 10,000 revisions at least, and is read in
- * whole at the end.
+ * Between two writes of one writer, so that all of them fit into the history of 10,000 revisions,
+ * which is read completely at the end.
  */
 const PAUSE_MS = 160;
 const WATCHES = 4;
@@ -29,9 +29,9 @@ export interface SoakReport {
 }
 
 /** A change as returned by a watch. */
-interface Told {
+interface Change {
   readonly revision: number;
-  /** Its place among what the revision changed. */
+  /** Its position among the changes of the revision. */
   readonly n: number;
   readonly line: string;
 }
@@ -47,7 +47,7 @@ interface Soak {
 export async function soakWatches(
   seconds: number,
   seed: number,
-  say: (line: string) => void = () => undefined,
+  print: (line: string) => void = () => undefined,
 ): Promise<SoakReport> {
   const links = new Links();
   const cluster = await Cluster.create({ raftAddress: (id, bound) => links.open(id, bound) });
@@ -56,7 +56,7 @@ export async function soakWatches(
     cluster.startAll();
     await cluster.ready();
     const soak = { cluster, links, random: randomFrom(seed), faults: {} };
-    return await run(soak, kv, seconds, say);
+    return await run(soak, kv, seconds, print);
   } finally {
     await kv.close();
     links.close();
@@ -68,14 +68,14 @@ async function run(
   soak: Soak,
   kv: KVClient,
   seconds: number,
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): Promise<SoakReport> {
   const { cluster } = soak;
   const { revision: first } = await kv.set(`${PREFIX}first`, '0');
-  /** The revision of each write: no two of them are alike. */
+  /** The revision of each write: all writes are distinct. */
   const acknowledged = new Map<string, number>([[line('put', `${PREFIX}first`, '0'), Number(first)]]);
   const attempted = new Set<string>(acknowledged.keys());
-  const watches = Array.from({ length: WATCHES }, () => follow(kv, first));
+  const watches = Array.from({ length: WATCHES }, () => startWatcher(kv, first));
   const startMs = performance.now();
   let stopping = false;
   const write = async (writer: number): Promise<void> => {
@@ -92,8 +92,8 @@ async function run(
   // Awaited at the end; an earlier failure must not count as unhandled.
   writers.catch(() => undefined);
   while (performance.now() - startMs < seconds * 1000) {
-    await oneFault(soak);
-    say(
+    await injectFault(soak);
+    print(
       `${Math.round((performance.now() - startMs) / 1000)} s, ${acknowledged.size} writes, ${JSON.stringify(soak.faults)}`,
     );
   }
@@ -102,14 +102,14 @@ async function run(
   const end = Number((await kv.set(`${PREFIX}end`, 'end')).revision);
   acknowledged.set(line('put', `${PREFIX}end`, 'end'), end);
   attempted.add(line('put', `${PREFIX}end`, 'end'));
-  const told = await Promise.all([...watches, follow(kv, first)].map((watch) => watch.done()));
-  told.forEach((events, at) => judge(events, acknowledged, attempted, `watch ${at}`));
-  const comparedWithLog = await compareWithLog(cluster, told[0] ?? []);
+  const reported = await Promise.all([...watches, startWatcher(kv, first)].map((watch) => watch.done()));
+  reported.forEach((events, at) => checkEvents(events, acknowledged, attempted, `watch ${at}`));
+  const comparedWithLog = await compareWithLog(cluster, reported[0] ?? []);
   return {
     seconds: Math.round((performance.now() - startMs) / 1000),
     faults: soak.faults,
     acknowledged: acknowledged.size,
-    events: told[0]?.length ?? 0,
+    events: reported[0]?.length ?? 0,
     comparedWithLog,
   };
 }
@@ -118,18 +118,18 @@ function line(type: string, key: string, value: string): string {
   return `${type} ${key} ${value}`;
 }
 
-interface Follower {
+interface Watcher {
   /** Everything up to the last write. */
-  done(): Promise<readonly Told[]>;
+  done(): Promise<readonly Change[]>;
 }
 
-function follow(kv: KVClient, fromRevision: string): Follower {
-  const told: Told[] = [];
+function startWatcher(kv: KVClient, fromRevision: string): Watcher {
+  const reported: Change[] = [];
   const finished = (async () => {
     for await (const event of kv.watch({ prefix: PREFIX }, { fromRevision })) {
       const { type, key, revision, n } = event;
       const value = event.type === 'put' ? event.value : '';
-      told.push({ revision: Number(revision), n, line: line(type, key, value) });
+      reported.push({ revision: Number(revision), n, line: line(type, key, value) });
       if (key === `${PREFIX}end`) return;
     }
   })();
@@ -138,35 +138,37 @@ function follow(kv: KVClient, fromRevision: string): Follower {
     async done() {
       const inTime = await Promise.race([finished.then(() => true), delay(END_MS, false, { ref: false })]);
       if (!inTime)
-        throw new Error(`a watch has not come to the end; its last is ${JSON.stringify(told.at(-1))}`);
-      return told;
+        throw new Error(
+          `a watch has not reached the last write; its last event is ${JSON.stringify(reported.at(-1))}`,
+        );
+      return reported;
     },
   };
 }
 
-/** No gap, no repeat, no other order, nothing made up. */
-function judge(
-  events: readonly Told[],
+/** Throws on a gap, a duplicate, a wrong order, or an event that was never written. */
+function checkEvents(
+  events: readonly Change[],
   acknowledged: ReadonlyMap<string, number>,
   attempted: ReadonlySet<string>,
   who: string,
 ): void {
   let before = { revision: 0, n: 0 };
   const seen = new Map<string, number>();
-  for (const { revision, n, line: told } of events) {
+  for (const { revision, n, line: reported } of events) {
     const follows = revision > before.revision || (revision === before.revision && n > before.n);
     if (!follows)
-      throw new Error(`${who}: ${revision}.${n} (${told}) came behind ${before.revision}.${before.n}`);
-    if (!attempted.has(told)) throw new Error(`${who}: ${revision} (${told}) was never written`);
-    if (seen.has(told)) throw new Error(`${who}: ${revision} (${told}) came again`);
+      throw new Error(`${who}: ${revision}.${n} (${reported}) came after ${before.revision}.${before.n}`);
+    if (!attempted.has(reported)) throw new Error(`${who}: ${revision} (${reported}) was never written`);
+    if (seen.has(reported)) throw new Error(`${who}: ${revision} (${reported}) is a duplicate`);
     before = { revision, n };
-    seen.set(told, revision);
+    seen.set(reported, revision);
   }
   for (const [written, revision] of acknowledged) {
-    const told = seen.get(written);
-    if (told !== revision)
+    const reported = seen.get(written);
+    if (reported !== revision)
       throw new Error(
-        `${who}: ${written} is told at ${told ?? 'no revision'}, and was acknowledged at ${revision}`,
+        `${who}: ${written} is reported at ${reported ?? 'no revision'}, and was acknowledged at ${revision}`,
       );
   }
 }
@@ -175,7 +177,7 @@ function judge(
  * The newest entries of a log: every set of a watched key is an event at its index, and every event
  * is such an entry.
  */
-async function compareWithLog(cluster: Cluster, events: readonly Told[]): Promise<number> {
+async function compareWithLog(cluster: Cluster, events: readonly Change[]): Promise<number> {
   const url = cluster.url(await cluster.leader());
   const response = await fetch(`${url}/cluster/log?limit=1000`);
   const { entries } = (await response.json()) as {
@@ -186,22 +188,22 @@ async function compareWithLog(cluster: Cluster, events: readonly Told[]): Promis
     .filter(({ index, type, key }) => index > oldest && type === 'set' && key?.startsWith(PREFIX) === true)
     .map(({ index, key }) => `${index} ${key ?? ''}`)
     .toReversed();
-  const told = events
-    // Of the oldest entry some lines may be cut off.
+  const reported = events
+    // Some lines of the oldest entry may be missing.
     .filter(({ revision }) => revision > oldest)
     .map(({ revision, line: text }) => `${revision} ${text.split(' ')[1] ?? ''}`);
-  const toldSet = new Set(told);
+  const reportedSet = new Set(reported);
   const logSet = new Set(inLog);
-  // A retry that met its first attempt's entry is an entry without a change.
-  const untold = inLog.filter((entry) => !toldSet.has(entry));
-  const invented = told.filter((entry) => !logSet.has(entry));
+  // A deduplicated retry has a log entry, but no event.
+  const unreported = inLog.filter((entry) => !reportedSet.has(entry));
+  const invented = reported.filter((entry) => !logSet.has(entry));
   if (invented.length > 0) throw new Error(`not in the log: ${invented.join(', ')}`);
-  const sessions = untold.length;
-  if (sessions > inLog.length / 2) throw new Error(`${sessions} entries of the log were told by no watch`);
-  return told.length;
+  const retries = unreported.length;
+  if (retries > inLog.length / 2) throw new Error(`${retries} entries of the log were reported by no watch`);
+  return reported.length;
 }
 
-async function oneFault({ cluster, links, random, faults }: Soak): Promise<void> {
+async function injectFault({ cluster, links, random, faults }: Soak): Promise<void> {
   const leader = await cluster.leader();
   const others = cluster.ids.filter((id) => id !== leader);
   const any = cluster.ids[Math.floor(random() * cluster.ids.length)] ?? leader;
@@ -244,8 +246,8 @@ function randomFrom(seed: number): () => number {
   let state = seed >>> 0;
   return () => {
     state = (state + 0x6d2b79f5) >>> 0;
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
+    let bits = Math.imul(state ^ (state >>> 15), state | 1);
+    bits ^= bits + Math.imul(bits ^ (bits >>> 7), bits | 61);
+    return ((bits ^ (bits >>> 14)) >>> 0) / 2 ** 32;
   };
 }
