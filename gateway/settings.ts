@@ -25,6 +25,7 @@ export interface GatewayOptions {
 export interface GatewaySettings {
   readonly listen: Address;
   readonly client: Settings<unknown>;
+  readonly token: string | undefined;
   readonly ca: Buffer | undefined;
   readonly tls: { readonly cert: Buffer; readonly key: Buffer } | undefined;
   readonly timeoutMs: number;
@@ -101,6 +102,7 @@ export function gatewaySettings(
   return {
     listen,
     client,
+    token,
     ca,
     tls: cert === undefined || key === undefined ? undefined : { cert, key },
     timeoutMs: options.timeout ?? DEFAULTS.timeoutMs,

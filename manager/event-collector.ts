@@ -13,7 +13,6 @@ import type { EventStore } from './event-store.js';
 
 export interface CollectorSettings {
   readonly gateway: GatewaySettings;
-  readonly token: string | undefined;
   /** Older events are removed. */
   readonly retentionMs: number;
 }
@@ -50,8 +49,7 @@ export class EventCollector {
     this.#settings = settings;
     this.#store = store;
     this.#logger = logger;
-    const { token, gateway } = settings;
-    const { client, ca } = gateway;
+    const { client, token, ca } = settings.gateway;
     this.#scheme = client.endpoints.some((endpoint) => endpoint.startsWith('https:')) ? 'https' : 'http';
     this.#configured = new Set(client.endpoints.map((endpoint) => new URL(endpoint).host));
     this.#hosts = this.#configured;
@@ -182,7 +180,7 @@ export class EventCollector {
   }
 
   #isOwnToken(authorization = ''): boolean {
-    const { token } = this.#settings;
+    const { token } = this.#settings.gateway;
     return timingSafeEqual(sha256(authorization), sha256(token === undefined ? '' : `Bearer ${token}`));
   }
 }

@@ -69,18 +69,8 @@ async function start(): Promise<void> {
     { base: { program: 'kv-manager' } },
     pino.multistream([{ stream: log }, ...(hasPrompt ? [] : [{ stream: process.stdout }])]),
   );
-  const { KV_TOKEN: token } = process.env;
-  const manager = await startManager(
-    {
-      gateway,
-      token: token === '' ? undefined : token,
-      dbPath: db ?? section.dbPath,
-      outputDir: outputDir ?? section.outputDir,
-      retentionMs: keep ?? RETENTION_MS,
-    },
-    logger,
-    log,
-  );
+  const files = { dbPath: db ?? section.dbPath, outputDir: outputDir ?? section.outputDir };
+  const manager = await startManager({ gateway, ...files, retentionMs: keep ?? RETENTION_MS }, logger, log);
   const address = formatAddress({ ...gateway.listen, port: manager.port });
   logger.info({ http: address, nodes: gateway.client.endpoints }, 'listening');
   stopOnSignals(() => manager.stop(GRACE_MS));

@@ -42,7 +42,6 @@ async function managerFor(t: ExecutionContext, cluster: Cluster): Promise<Manage
   const manager = await startManager(
     {
       gateway: gatewaySettings({ listen: '127.0.0.1:0', endpoints }, {}, cluster.folder),
-      token: undefined,
       dbPath: path.join(cluster.folder, 'events.db'),
       outputDir: path.join(cluster.folder, 'events_output'),
       retentionMs: 3_600_000,

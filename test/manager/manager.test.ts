@@ -85,8 +85,11 @@ test('events of a node that is cut off arrive once, also across restarts of the 
       },
     };
     const settings = {
-      gateway: gatewaySettings({ listen: '127.0.0.1:0', endpoints: node.address }, {}, folder),
-      token: TOKEN,
+      gateway: gatewaySettings(
+        { listen: '127.0.0.1:0', endpoints: node.address },
+        { KV_TOKEN: TOKEN },
+        folder,
+      ),
       dbPath: path.join(folder, 'events.db'),
       outputDir: path.join(folder, 'events_output'),
       retentionMs: 3_600_000,

@@ -1,3 +1,5 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
@@ -16,7 +18,6 @@ async function managerOf(t: ExecutionContext, endpoints: string, log: LogTail): 
   const manager = await startManager(
     {
       gateway: gatewaySettings({ listen: '127.0.0.1:0', endpoints }, {}, folder),
-      token: undefined,
       dbPath: path.join(folder, 'events.db'),
       outputDir: folder,
       retentionMs: 3_600_000,
@@ -35,6 +36,25 @@ test('the log of a manager without the token that nodes require says what to set
   const warned = () => log.last(10).find(({ level }) => level === 'warning');
   const line = await waitFor('a warning', warned, 10_000);
   t.regex(line.message, /refuses the credentials; set KV_TOKEN/);
+});
+
+test('kv-manager collects events with a KV_TOKEN that ends with a line break', async (t) => {
+  const node = await fakeNode(t, (_, response) => response.end('{"events":[],"members":[]}'));
+  const folder = mkdtempSync(path.join(tmpdir(), 'manager-'));
+  t.teardown(() => rmSync(folder, { recursive: true }));
+  const args = ['--endpoints', node.address, '--listen', '127.0.0.1:0'];
+  const files = ['--db', path.join(folder, 'events.db'), '--output-dir', folder];
+  const manager = spawn(process.execPath, ['bin/kv-manager.js', ...args, ...files], {
+    env: { ...process.env, KV_TOKEN: 'secret\n' },
+    stdio: 'ignore',
+  });
+  const exited = once(manager, 'exit');
+  t.teardown(async () => {
+    manager.kill('SIGKILL');
+    await exited;
+  });
+  const { headers } = await waitFor('a request for events', () => node.requests[0], 20_000);
+  t.is(headers.authorization, 'Bearer secret');
 });
 
 test('a manager whose token the nodes refuse says so to clients that they accept', async (t) => {
