@@ -75,7 +75,6 @@ export async function startGateway(
     async stop(graceMs) {
       const closed = once(server, 'close');
       server.close();
-      server.closeIdleConnections();
       const timer = setTimeout(() => server.closeAllConnections(), graceMs);
       await closed;
       clearTimeout(timer);

@@ -40,7 +40,6 @@ function parseArguments(): GatewayOptions {
     .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https')
     .option('--cert <file>', 'certificate for this address, in PEM; enables https')
     .option('--key <file>', 'private key of --cert, in PEM')
-    .allowExcessArguments(false)
     .showHelpAfterError('(kv-gateway --help shows the options)')
     .addHelpText('after', HELP)
     .exitOverride()

@@ -22,13 +22,8 @@ export interface RequestKind extends Pick<Operation<unknown>, 'isWrite' | 'isUng
 /** Writes on these paths and below `/kv/` support sessions (`KV-Session`). */
 const SESSION_PATHS: ReadonlySet<string> = new Set([PATHS.set, PATHS.delete, PATHS.kv, PATHS.txn]);
 const STREAM_PATHS: ReadonlySet<string> = new Set([PATHS.watch, PATHS.snapshot]);
-/** Every node can answer these. */
-const ANY_NODE_PATHS: ReadonlySet<string> = new Set([
-  PATHS.openapi,
-  PATHS.readyz,
-  PATHS.health,
-  PATHS.status,
-]);
+/** Every node answers these from its local state. */
+const LOCAL_PATHS: ReadonlySet<string> = new Set([PATHS.openapi, PATHS.readyz, PATHS.health, PATHS.status]);
 
 /**
  * Whether a node has to evaluate the preconditions of a write before it proposes it. Such a write
@@ -48,7 +43,7 @@ export function kindOf(
     const isEvents = pathname === PATHS.events && String(headers['accept']).includes('text/event-stream');
     const isStream = isEvents || STREAM_PATHS.has(pathname);
     const isStale = searchParams.get('consistency') === 'stale';
-    const isForAnyNode = isStream || isStale || ANY_NODE_PATHS.has(pathname) || method === 'OPTIONS';
+    const isForAnyNode = isStream || isStale || LOCAL_PATHS.has(pathname) || method === 'OPTIONS';
     const route = isForAnyNode ? 'any' : 'leader';
     return { isWrite: false, route, takesSession: false, isStream: isStream && method === 'GET' };
   }

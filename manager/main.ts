@@ -50,7 +50,6 @@ function parseArguments(): Options {
       durationOption('--keep', RETENTION_RANGE),
     )
     .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https')
-    .allowExcessArguments(false)
     .showHelpAfterError('(kv-manager --help shows the options)')
     .addHelpText('after', HELP)
     .exitOverride()
@@ -84,9 +83,7 @@ function openPrompt(manager: Manager, address: string): void {
   const url = `http://${address}`;
   process.stdout.write(`The manager listens on ${url}; its console is ${url}/ui/\n`);
   const program = fileURLToPath(new URL('../../bin/kv.js', import.meta.url));
-  const child = spawn(process.execPath, [program, '--endpoints', url], {
-    stdio: 'inherit',
-  });
+  const child = spawn(process.execPath, [program, '--endpoints', url], { stdio: 'inherit' });
   child.once('exit', () => void manager.stop(GRACE_MS).then(() => process.exit()));
 }
 

@@ -95,16 +95,8 @@ function findHandler(
 function nodeOf(member: MemberStatus, collector: EventCollector): object {
   const { id, http, rpc, raft, role, voter, matchIndex, lagEntries, version } = member;
   const addresses = { httpAddr: http, rpcAddr: rpc, raftAddr: raft };
-  return {
-    id,
-    ...addresses,
-    role,
-    voter,
-    matchIndex,
-    lagEntries,
-    version,
-    answers: collector.isReachable(member),
-  };
+  const answers = collector.isReachable(member);
+  return { id, ...addresses, role, voter, matchIndex, lagEntries, version, answers };
 }
 
 /** Undefined if `limit` or `since` is not valid. */

@@ -45,10 +45,6 @@ interface RunningNode {
 
 let stopping = false;
 
-function print(line: string): void {
-  process.stdout.write(`${line}\n`);
-}
-
 async function main(): Promise<void> {
   const program = new Command('npm start --')
     .description('Runs a cluster of nodes in the foreground; Ctrl-C stops it.')
@@ -119,16 +115,18 @@ function start(config: Config, position: number): RunningNode {
   });
   const prefix = styleText(COLOURS[position % COLOURS.length] ?? 'cyan', `${id} |`);
   printLog(child, `${prefix} `);
-  child.once('error', (error) => print(`${prefix} could not be started: ${error.message}`));
+  child.once('error', (error) => console.log(`${prefix} could not be started: ${error.message}`));
   return { id, config, child };
 }
 
 async function watchExit({ id, config, child }: RunningNode): Promise<void> {
   const how = await ended(child);
-  if (stopping) print(`${id} stopped (${how})`);
+  if (stopping) console.log(`${id} stopped (${how})`);
   else {
-    print(styleText('red', `${id} ended unexpectedly: ${how}; the others continue`));
-    print(`To start it again: npx kv-server --config ${config.source} --data-dir ${config.raft.dataDir}`);
+    console.log(styleText('red', `${id} ended unexpectedly: ${how}; the others continue`));
+    console.log(
+      `To start it again: npx kv-server --config ${config.source} --data-dir ${config.raft.dataDir}`,
+    );
   }
 }
 
@@ -139,10 +137,10 @@ function stopOnSignals(nodes: readonly Pick<RunningNode, 'id' | 'child'>[]): voi
     if (!stopping) {
       stopping = true;
       firstMs = nowMs;
-      print('Stopping (press Ctrl-C again to kill) ...');
+      console.log('Stopping (press Ctrl-C again to kill) ...');
       for (const { id, child } of nodes) {
         const onKill = (): void =>
-          print(`${id} did not stop within ${STOP_TIMEOUT_MS / 1000} s and is killed`);
+          console.log(`${id} did not stop within ${STOP_TIMEOUT_MS / 1000} s and is killed`);
         void stopChild(child, STOP_TIMEOUT_MS, onKill);
       }
     } else if (nowMs - firstMs > SAME_SIGNAL_MS) {
@@ -167,7 +165,7 @@ async function waitUntilReady({ id, config, child }: RunningNode): Promise<void>
     if (reason === undefined) return;
     if (performance.now() > hintMs) {
       hintMs = Infinity;
-      print(`${id} is not ready yet: ${reason}`);
+      console.log(`${id} is not ready yet: ${reason}`);
     }
     await delay(READY_POLL_MS);
   }
@@ -206,7 +204,7 @@ async function printOverview(nodes: readonly RunningNode[]): Promise<void> {
   const head =
     alive.length === nodes.length ? 'The cluster is up' : `${alive.length} of ${nodes.length} are up`;
   // The folder is named, since npx would fetch another package of the same name elsewhere.
-  print(`
+  console.log(`
 ${styleText('green', head)}; ${leader ? `${leader} leads` : 'no leader is known yet'}.
 ${lines.join('\n')}
 

@@ -18,9 +18,8 @@ import {
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 
-export const ROOT = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
+export const ROOT = path.dirname(import.meta.dirname);
 
 /** `process.versions.modules` of Node.js 20. */
 const ROCKSDB_ABI = '115';

@@ -5,7 +5,7 @@ import { useMemo } from 'preact/hooks';
 import type { ApiError } from './api.js';
 import type { Action } from './hooks.js';
 
-export function Alert({ error }: { readonly error: ApiError | undefined }) {
+export function Alert({ error }: { readonly error: Pick<Error, 'message'> | undefined }) {
   if (error === undefined) return null;
   return (
     <p class="error" role="alert">
@@ -66,6 +66,18 @@ export function Table({
       </table>
     </div>
   );
+}
+
+/** Returns the value of a form's field. */
+export type FieldReader = (name: string) => string;
+
+/** Creates the `onSubmit` handler of a form that the page handles itself. */
+export function submitTo(handle: (field: FieldReader, form: HTMLFormElement) => void) {
+  return (event: Event & { readonly currentTarget: HTMLFormElement }): void => {
+    event.preventDefault();
+    const data = new FormData(event.currentTarget);
+    handle((name) => data.get(name) as string, event.currentTarget);
+  };
 }
 
 export function Field({ label, ...input }: { readonly label: string } & JSX.IntrinsicElements['input']) {

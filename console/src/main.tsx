@@ -9,7 +9,7 @@ import { Events } from './events/events.js';
 import { useRoute, usePolled } from './hooks.js';
 import { Keys } from './keys/keys.js';
 import { Members } from './members/members.js';
-import { Field } from './components.js';
+import { Field, submitTo } from './components.js';
 import './style.css';
 
 const STATUS_POLL_MS = 400;
@@ -25,12 +25,9 @@ const PAGES = [
 
 function App() {
   const route = useRoute();
-  const {
-    value: answer,
-    error,
-    refresh,
-  } = usePolled((signal) => call<ClusterStatusResponse>('cluster/status', { signal }), STATUS_POLL_MS);
-  const status = useReachable(answer);
+  const fetchStatus = (signal: AbortSignal) => call<ClusterStatusResponse>('cluster/status', { signal });
+  const { value, error, refresh } = usePolled(fetchStatus, STATUS_POLL_MS);
+  const status = useReachable(value);
   const [signIns, setSignIns] = useState(0);
   // These pages may be long, so they aren't rendered again for every status update.
   const page = useMemo(() => {
@@ -126,15 +123,12 @@ function UnreachableAlert({ error, status }: UnreachableAlertProps) {
 }
 
 function SignIn({ error, onDone }: { readonly error: ApiError; readonly onDone: () => void }) {
+  const signIn = submitTo((field) => {
+    setToken(field('token'));
+    onDone();
+  });
   return (
-    <form
-      class="sign-in"
-      onSubmit={(event) => {
-        event.preventDefault();
-        setToken(new FormData(event.currentTarget).get('token') as string);
-        onDone();
-      }}
-    >
+    <form class="sign-in" onSubmit={signIn}>
       <h1>Sign in</h1>
       <p>
         {token() === ''

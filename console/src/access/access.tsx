@@ -2,7 +2,15 @@ import type { ComponentChildren } from 'preact';
 import type { AuthResponse, TokenResponse } from '../../../api/types.js';
 import { call } from '../api.js';
 import { type Action, useAction, usePolled } from '../hooks.js';
-import { ActionButton, Field, Outcome, PolledAlert, Table } from '../components.js';
+import {
+  ActionButton,
+  Field,
+  type FieldReader,
+  Outcome,
+  PolledAlert,
+  submitTo,
+  Table,
+} from '../components.js';
 
 const POLL_MS = 2_000;
 
@@ -89,9 +97,11 @@ function Users({ auth, action }: SectionProps) {
       <ChangeForm
         button="Save"
         action={action}
-        send={(text) => {
-          const roles = text('roles').split(/[\s,]+/);
-          return change('PUT', pathOf('users', text('name')), { roles: roles.filter((role) => role !== '') });
+        send={(field) => {
+          const roles = field('roles').split(/[\s,]+/);
+          return change('PUT', pathOf('users', field('name')), {
+            roles: roles.filter((role) => role !== ''),
+          });
         }}
       >
         <Field label="User" name="name" required />
@@ -129,9 +139,9 @@ function Roles({ auth, action }: SectionProps) {
       <ChangeForm
         button="Add"
         action={action}
-        send={(text) => {
-          const grant = [{ prefix: text('prefix'), right: text('right') }];
-          return change('PUT', pathOf('roles', text('name')), { grant });
+        send={(field) => {
+          const grant = [{ prefix: field('prefix'), right: field('right') }];
+          return change('PUT', pathOf('roles', field('name')), { grant });
         }}
       >
         <Field label="Role" name="name" required />
@@ -152,27 +162,21 @@ function Roles({ auth, action }: SectionProps) {
 interface FormProps {
   readonly button: string;
   readonly action: Action;
-  /** @param text returns the value of a field */
-  readonly send: (text: (field: string) => string) => Promise<string>;
+  readonly send: (field: FieldReader) => Promise<string>;
   readonly children: ComponentChildren;
 }
 
 /** A form that is cleared after a successful change. */
 function ChangeForm({ button, action, send, children }: FormProps) {
+  const submit = submitTo((field, form) =>
+    action.run(async () => {
+      const message = await send(field);
+      form.reset();
+      return message;
+    }),
+  );
   return (
-    <form
-      class="fields"
-      onSubmit={(event) => {
-        event.preventDefault();
-        const form = event.currentTarget;
-        const fields = new FormData(form);
-        action.run(async () => {
-          const message = await send((field) => fields.get(field) as string);
-          form.reset();
-          return message;
-        });
-      }}
-    >
+    <form class="fields" onSubmit={submit}>
       {children}
       <button type="submit" disabled={action.isBusy}>
         {button}

@@ -69,12 +69,7 @@ export function Chart({ title, times, series, format, isBinary = false }: ChartP
           hooks: { setCursor: [(chart) => setHovered(chart.cursor.idx)] },
           scales: { y: { range: (_, __, max) => [0, Math.max(max * 1.1, 5)] } },
           axes: [
-            {
-              ...axis,
-              size: 28,
-              space: 70,
-              values: (_, ticks) => ticks.map((seconds) => clockTime(seconds)),
-            },
+            { ...axis, size: 28, space: 70, values: (_, ticks) => ticks.map(clockTime) },
             {
               ...axis,
               size: 62,
@@ -88,11 +83,7 @@ export function Chart({ title, times, series, format, isBinary = false }: ChartP
               label,
               stroke: colour(colourName(at)),
               width: 1.5,
-              points: {
-                show: true,
-                size: 4,
-                filter: (chart: uPlot, at: number) => isolatedPoints(chart, at),
-              },
+              points: { show: true, size: 4, filter: isolatedPoints },
             })),
           ],
         },

@@ -5,16 +5,9 @@ import type { ClusterStatusResponse, MemberStatus } from '../../../api/types.js'
 /** A follower under load always lags by some entries. */
 const NORMAL_LAG_ENTRIES_MAX = 1_000;
 
-export type Condition =
-  | 'leader'
-  | 'current'
-  | 'lagging'
-  | 'restoring'
-  | 'unreachable'
-  | 'leaderless'
-  | 'unknown';
+export type Condition = keyof typeof CONDITION_TEXT;
 
-export const CONDITION_TEXT: Readonly<Record<Condition, string>> = {
+export const CONDITION_TEXT = {
   leader: 'leader',
   current: 'up to date',
   lagging: 'lagging',

@@ -3,7 +3,7 @@ import type { ClusterEvent, EventsResponse } from '../../../api/observability.js
 import { call } from '../api.js';
 import { clock, duration } from '../format.js';
 import { goTo, type Route, usePolled } from '../hooks.js';
-import { PolledAlert } from '../components.js';
+import { Alert, PolledAlert } from '../components.js';
 
 const POLL_MS = 1_000;
 const EVENTS_MAX = 500;
@@ -65,11 +65,7 @@ export function Events({ route: { params } }: { readonly route: Route }) {
         ))}
       </div>
       <PolledAlert error={error} />
-      {value?.warning !== undefined && (
-        <p class="error" role="alert">
-          {value.warning}
-        </p>
-      )}
+      {value?.warning !== undefined && <Alert error={{ message: value.warning }} />}
       {(value?.unreachable.length ?? 0) > 0 && (
         <p class="muted">Events of unreachable nodes are missing: {value?.unreachable.join(', ')}.</p>
       )}

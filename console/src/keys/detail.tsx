@@ -3,7 +3,7 @@ import type { DeleteResponse, GetResponse, SetRequest, SetResponse } from '../..
 import { ApiError, call } from '../api.js';
 import { bytes } from '../format.js';
 import { useAction, usePolled } from '../hooks.js';
-import { ActionButton, Alert, Expiry, Field, PolledAlert } from '../components.js';
+import { ActionButton, Alert, Expiry, Field, PolledAlert, submitTo } from '../components.js';
 import { History } from './changes.js';
 import { formatValue, withLineBreaksOf } from './value.js';
 
@@ -160,23 +160,19 @@ function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: EditorP
   const isBinary = entry?.valueBase64 !== undefined;
   const form = useRef<HTMLFormElement>(null);
   useEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
+  const save = submitTo((field) => {
+    // Forms send CRLF, whatever was entered.
+    const text = (fieldName: string): string => field(fieldName).replace(/\r\n/g, '\n');
+    const seconds = Number(text('seconds'));
+    onSave({
+      key: name ?? text('key'),
+      value: withLineBreaksOf(entry?.value ?? '', text('value')),
+      ...(seconds > 0 && { ttlMs: Math.round(seconds * 1000) }),
+      ...(entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision }),
+    });
+  });
   return (
-    <form
-      ref={form}
-      onSubmit={(event) => {
-        event.preventDefault();
-        const fields = new FormData(event.currentTarget);
-        // Forms send CRLF, whatever was entered.
-        const text = (field: string): string => (fields.get(field) as string).replace(/\r\n/g, '\n');
-        const seconds = Number(text('seconds'));
-        onSave({
-          key: name ?? text('key'),
-          value: withLineBreaksOf(entry?.value ?? '', text('value')),
-          ...(seconds > 0 && { ttlMs: Math.round(seconds * 1000) }),
-          ...(entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision }),
-        });
-      }}
-    >
+    <form ref={form} onSubmit={save}>
       {name === undefined && <Field label="Key" name="key" defaultValue={suggestedKey} required />}
       {isBinary && <p class="muted">The value is binary. Saving replaces it with the text below.</p>}
       <label>

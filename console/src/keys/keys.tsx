@@ -1,7 +1,7 @@
 import { useCallback, useEffect, useRef, useState } from 'preact/hooks';
 import { type ApiError, apiErrorOf } from '../api.js';
 import { goTo, linkTo, type Route } from '../hooks.js';
-import { Alert, Expiry, Field } from '../components.js';
+import { Alert, Expiry, Field, submitTo } from '../components.js';
 import { Detail } from './detail.js';
 import { LiveChanges } from './changes.js';
 import { listBelow, type Listing, ROWS } from './listing.js';
@@ -14,18 +14,14 @@ export function Keys({ route, signIns }: { readonly route: Route; readonly signI
   const isNew = route.params.has('new');
   const { listing, error, more, reload } = useListing(prefix, signIns);
   const open = (name: string): void => goTo('keys', { prefix, key: name });
+  const search = submitTo((field) => {
+    reload();
+    goTo('keys', { prefix: field('prefix') });
+  });
   return (
     <>
       <h1>Keys</h1>
-      <form
-        class="fields"
-        role="search"
-        onSubmit={(event) => {
-          event.preventDefault();
-          reload();
-          goTo('keys', { prefix: new FormData(event.currentTarget).get('prefix') as string });
-        }}
-      >
+      <form class="fields" role="search" onSubmit={search}>
         <Field label="Keys with prefix" name="prefix" value={prefix} key={prefix} />
         <button type="submit">Show</button>
         <button type="button" onClick={() => goTo('keys', { prefix, new: '1' })}>

@@ -10,7 +10,7 @@ import { majorityOf } from '../cluster/health.js';
 import { MemberTable } from '../cluster/member-table.js';
 import { bytes } from '../format.js';
 import { useAction } from '../hooks.js';
-import { Field, Outcome } from '../components.js';
+import { Field, Outcome, submitTo } from '../components.js';
 
 /** An action that the user has to confirm. */
 interface Prompt {
@@ -155,9 +155,10 @@ const BACKUP: Prompt = {
 };
 
 function AddForm({ isBusy, onAdd }: { readonly isBusy: boolean; readonly onAdd: (prompt: Prompt) => void }) {
-  const add = (form: HTMLFormElement): void => {
-    const fields = [...new FormData(form)].map(([name, text]) => [name, (text as string).trim()] as const);
-    const member = Object.fromEntries(fields);
+  const add = submitTo((field) => {
+    const member = Object.fromEntries(
+      ['id', 'raft', 'rpc', 'http'].map((name) => [name, field(name).trim()]),
+    );
     onAdd({
       action: 'Add',
       title: `Add ${member['id'] ?? ''}`,
@@ -165,15 +166,9 @@ function AddForm({ isBusy, onAdd }: { readonly isBusy: boolean; readonly onAdd: 
         'The node must be running already, with an empty data directory and the name of this cluster. It receives all data, and becomes a voter once it has caught up.',
       work: () => change('POST', 'cluster/members', member),
     });
-  };
+  });
   return (
-    <form
-      class="fields"
-      onSubmit={(event) => {
-        event.preventDefault();
-        add(event.currentTarget);
-      }}
-    >
+    <form class="fields" onSubmit={add}>
       <Field label="Id" name="id" placeholder="node4" required />
       <Field label="Raft address" name="raft" placeholder="host4:8082" required />
       <Field label="RPC address" name="rpc" placeholder="host4:8081" required />
