@@ -2,6 +2,7 @@ import test from 'ava';
 import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
 import { pino } from 'pino';
+import { freeAddresses } from '../../bench/systems/loopback.js';
 import { startGateway } from '../../gateway/gateway.js';
 import { gatewaySettings } from '../../gateway/settings.js';
 import { MIB, sendThenRead } from '../server/http/harness.js';
@@ -122,13 +123,12 @@ test('an expired session is replaced, unless an earlier attempt may have been ap
 });
 
 test('reads are retried on another node if one is down, and on the leader that a node names', async (t) => {
-  const down = await fakeNode(t, () => undefined);
-  down.close();
+  const [down = ''] = await freeAddresses(1);
   const leader = await fakeNode(t, (_, response) => response.end('{"value":"1"}'));
   const follower = await fakeNode(t, (_, response) => {
     response.writeHead(307, { location: `http://${leader.address}/get?key=a` }).end('{}');
   });
-  const url = await gatewayFor(t, [down.address, follower.address]);
+  const url = await gatewayFor(t, [down, follower.address]);
   t.is(await (await fetch(`${url}/get?key=a`)).text(), '{"value":"1"}');
   t.is(await (await fetch(`${url}/get?key=a`)).text(), '{"value":"1"}');
   t.is(follower.requests.length, 1);
@@ -144,14 +144,13 @@ test('a final answer of a node is passed on unchanged', async (t) => {
 });
 
 test('no node answers: an error in time that names the nodes', async (t) => {
-  const down = await fakeNode(t, () => undefined);
-  down.close();
-  const answer = await post(`${await gatewayFor(t, [down.address], { timeout: 300 })}/set`);
+  const [down = ''] = await freeAddresses(1);
+  const answer = await post(`${await gatewayFor(t, [down], { timeout: 300 })}/set`);
   t.is(answer.status, 503);
   t.is(answer.headers.get('retry-after'), '1');
   const { code, outcome, detail } = (await answer.json()) as Record<string, string>;
   t.deepEqual([code, outcome], ['no-leader', 'not-applied']);
-  t.true(detail!.includes(down.address), detail);
+  t.true(detail!.includes(down), detail);
 });
 
 test('event streams are forwarded as they arrive, and closed with the client', async (t) => {
