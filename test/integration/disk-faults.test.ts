@@ -109,6 +109,11 @@ test.serial('repeated kill -9, with constant snapshots and compaction, loses not
     fault(victim);
     await cluster.restart(victim);
   }
+  // Only a new snapshot compacts a log, and only further writes make one due.
+  for (const id of cluster.ids) {
+    const hasCompacted = async (): Promise<boolean> => (await cluster.statusNumber(id, 'firstLogIndex')) > 1;
+    await cluster.waitFor(`${id} compacts its log`, hasCompacted, 20_000);
+  }
   await load.stop();
   await cluster.caughtUp();
   t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
