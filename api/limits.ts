@@ -50,13 +50,13 @@ export const EVENTS_LIMIT = 100;
 export const EVENTS_LIMIT_MAX = 10_000;
 
 /** What is wrong with a time to live, to follow the name of the field; undefined if it is valid. */
-export function ttlFault(ttlMs: unknown): string | undefined {
+export function ttlError(ttlMs: unknown): string | undefined {
   const fits = Number.isSafeInteger(ttlMs) && Number(ttlMs) >= 1 && Number(ttlMs) <= TTL_MS_MAX;
   return fits ? undefined : `must be a whole number of milliseconds from 1 to ${TTL_MS_MAX}`;
 }
 
 /** What is wrong with a key, to be appended to the name of the field; undefined if it is valid. */
-export function keyFault(key: string): string | undefined {
+export function keyError(key: string): string | undefined {
   if (key.length === 0) return 'must not be empty';
   if (!key.isWellFormed()) return 'must not contain a lone surrogate';
   // A UTF-16 unit takes at most three bytes in UTF-8, so short keys need not be encoded.

@@ -115,7 +115,7 @@ export interface Alarm {
 }
 
 /** Answer of a manager's `GET /log`: its own log, the newest line last. */
-export interface LogResponse {
+export interface ManagerLogResponse {
   readonly lines: readonly Pick<ClusterEvent, 'time' | 'level' | 'message'>[];
 }
 

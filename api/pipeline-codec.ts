@@ -38,7 +38,7 @@ const UNIT_BYTES_MAX = 3;
 const SCRATCH = Buffer.allocUnsafeSlow(256 * 1024);
 
 /** Writes one body. Writers share scratch memory, so there must be no `await` before `end`. */
-export class PackedWriter {
+export class BinaryWriter {
   #bytes = SCRATCH;
   #end = 0;
 
@@ -137,7 +137,7 @@ export function readRequest(body: Buffer): BinaryRequest | undefined {
     ops.push({
       kind: body.readUInt8(at),
       number: body.readUInt16BE(at + 1),
-      key: textAt(body, keyAt, valueAt),
+      key: utf8At(body, keyAt, valueAt),
       value: body.subarray(valueAt, end),
     });
     at = end;
@@ -146,7 +146,7 @@ export function readRequest(body: Buffer): BinaryRequest | undefined {
 }
 
 /** A result as received. */
-export interface PackedResult {
+export interface BinaryResult {
   readonly kind: number;
   readonly revision: number;
   /** Shares memory with the body. */
@@ -154,8 +154,8 @@ export interface PackedResult {
 }
 
 /** Undefined if the body is malformed. */
-export function readResults(body: Buffer): readonly PackedResult[] | undefined {
-  const results: PackedResult[] = [];
+export function readResults(body: Buffer): readonly BinaryResult[] | undefined {
+  const results: BinaryResult[] = [];
   let at = 0;
   while (at < body.length) {
     const start = at + RESULT_HEADER_BYTES;
@@ -173,7 +173,7 @@ export function readResults(body: Buffer): readonly PackedResult[] | undefined {
 const EMPTY = Buffer.alloc(0);
 
 /** The bytes as text; undefined if they are not UTF-8. */
-export function textAt(bytes: Buffer, start: number, end: number): string | undefined {
+export function utf8At(bytes: Buffer, start: number, end: number): string | undefined {
   const text = bytes.toString('utf8', start, end);
   // Invalid UTF-8 decodes to U+FFFD, which is cheaper to find than checking all bytes. Valid text
   // may contain it as well.

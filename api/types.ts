@@ -13,7 +13,7 @@ export type WireValue =
   | { readonly valueBase64: string; readonly value?: never };
 
 /** A stored key. */
-export interface KeyFacts {
+export interface KeyMetadata {
   /** In the SDK: without the prefix of the namespace. */
   readonly key: string;
   /**
@@ -31,7 +31,7 @@ export interface KeyFacts {
   readonly lease?: string;
 }
 
-export type GetResponse = KeyFacts & WireValue;
+export type GetResponse = KeyMetadata & WireValue;
 
 export interface SetRequest {
   readonly key: string;
@@ -59,7 +59,7 @@ export interface DeleteResponse {
 }
 
 /** An entry of a listing; without a value if `keysOnly` was requested. */
-export type ListEntry = GetResponse | KeyFacts;
+export type ListEntry = GetResponse | KeyMetadata;
 
 export interface ListResponse {
   readonly entries: readonly ListEntry[];

@@ -2,9 +2,10 @@
 
 import { addAbortSignal } from 'node:stream';
 import { ConflictError, KVClient, type Consistency } from 'quorumkv-client';
-import { readAuthorities, readPem } from '../configs/system/certificates.js';
+import { messageOf } from '../configs/problem.js';
+import { readCaCertificates, readPem } from '../configs/system/certificates.js';
 import { decodeText } from '../configs/system/text.js';
-import { printable, messageOf, remedyOf, type Format } from './output.js';
+import { printable, remedyOf, type Format } from './output.js';
 import { valueCodec, type Value } from './value.js';
 
 export interface GlobalOptions {
@@ -126,7 +127,7 @@ function accessOf({ token, ca, cert, key }: GlobalOptions): Access {
 
 function pemOf(option: string, file: string): Buffer {
   try {
-    return option === '--ca' ? readAuthorities(file) : readPem(file);
+    return option === '--ca' ? readCaCertificates(file) : readPem(file);
   } catch (error) {
     throw new Error(`${option}: ${messageOf(error)}`, { cause: error });
   }

@@ -2,10 +2,11 @@
 
 import type { IncomingMessage } from 'node:http';
 import { text as textOf } from 'node:stream/consumers';
+import { messageOf } from '../configs/problem.js';
 import { PATHS } from '../api/paths.js';
-import { agentsOf, send, Timeouts } from '../client/transport/http.js';
+import { createAgents, send, Timeouts } from '../client/transport/http.js';
 import type { Access, Context } from './context.js';
-import { messageOf, remedyOf, warn } from './output.js';
+import { remedyOf, warn } from './output.js';
 
 type RequestContext = Pick<Context, 'endpoints' | 'access' | 'timeoutMs' | 'signal'>;
 
@@ -126,7 +127,7 @@ export async function openStream(
   const headers = auth === undefined ? {} : { authorization: `Bearer ${auth.token}` };
   const timeouts = new Timeouts({ remainingMs: headMsMax, phaseMs: headMsMax, signal });
   try {
-    const response = await send(agentsOf({}, tls), { method: 'GET', url: url.href, headers }, timeouts);
+    const response = await send(createAgents({}, tls), { method: 'GET', url: url.href, headers }, timeouts);
     timeouts.clear();
     return response.once('close', () => timeouts.end());
   } catch (error) {

@@ -2,7 +2,7 @@
 
 import { InvalidArgumentError } from 'commander';
 import { TTL_MS_MAX } from '../api/limits.js';
-import { items } from '../configs/sources/peers.js';
+import { splitList } from '../configs/sources/peers.js';
 import { readDurationMs, readSizeBytes } from '../configs/checks/units.js';
 
 export const FILE_FORMATS = ['jsonl', 'csv', 'tsv'] as const;
@@ -42,7 +42,7 @@ export const parseRoles = listOf('role');
 
 function listOf(what: string): (text: string) => string[] {
   return (text) => {
-    const list = items(text);
+    const list = splitList(text);
     if (list.length === 0) throw new InvalidArgumentError(`Name at least one ${what}.`);
     return list;
   };

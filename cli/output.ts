@@ -41,10 +41,6 @@ export function jsonLine(document: unknown): string {
   return `${JSON.stringify(document)}\n`;
 }
 
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
-}
-
 /**
  * Suggests a remedy for refused credentials, certificates or connections; undefined for other
  * errors. Follows the chain of causes, which may end in a node's problem document.

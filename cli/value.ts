@@ -1,8 +1,8 @@
 /** Values on the command line: text if they are UTF-8, else bytes. */
 
 import { codecs, type Codec } from 'quorumkv-client';
+import { messageOf } from '../configs/problem.js';
 import type { WireValue } from '../api/types.js';
-import { messageOf } from './output.js';
 
 export type Value = string | Uint8Array;
 

@@ -5,11 +5,11 @@ import { Call, type ClientContext } from './calls/call.js';
 import { CallRegistry } from './calls/call-registry.js';
 import type { Codec } from './codec.js';
 import { RequestQueue } from './calls/request-queue.js';
-import { MemberSearch } from './transport/member-search.js';
-import { Nodes } from './transport/nodes.js';
+import { MemberDiscovery } from './transport/member-discovery.js';
+import { NodePool } from './transport/nodes.js';
 import type { Operation } from './calls/operation.js';
 import type { CallOptions, KVClientOptions, ReadOptions } from './options.js';
-import { checkOptions, consistencyOf, duration, type Settings } from './settings.js';
+import { checkOptions, consistencyOf, checkDuration, type Settings } from './settings.js';
 import { Sessions } from './calls/session.js';
 import { createTransport } from './transport/transport.js';
 
@@ -70,7 +70,7 @@ export class Namespace<V> implements KVClientOptions<V> {
 
   /** Throws for invalid options. Rejects with a `KVError`. */
   call<T>(operation: Operation<T>, { signal, timeoutMs: given }: CallOptions): Promise<T> {
-    const timeoutMs = duration('timeoutMs', given, this.settings.timeoutMs);
+    const timeoutMs = checkDuration('timeoutMs', given, this.settings.timeoutMs);
     return new Call(this.context, operation, { timeoutMs, signal, closed: this.closed }).run();
   }
 
@@ -90,14 +90,14 @@ export class Namespace<V> implements KVClientOptions<V> {
 
 function createContext(settings: Settings<unknown>): ClientContext {
   const channel = {
-    nodes: new Nodes(settings.endpoints),
+    nodes: new NodePool(settings.endpoints),
     transport: createTransport(settings),
     retry: settings.retry,
   };
   const shared = { ...channel, sessions: new Sessions(channel) };
   return {
     ...shared,
-    members: new MemberSearch(channel),
+    members: new MemberDiscovery(channel),
     queues: {
       leader: new RequestQueue(shared, LEADER_REQUESTS_MAX, true),
       // Stale reads have no order, and are spread over the nodes, with one request for each.

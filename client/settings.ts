@@ -51,18 +51,18 @@ export function settingsOf<V>(options: KVClientOptions<V>) {
   checkKnownOptions(retry, RETRY_OPTIONS, 'retry.');
   if (options.codec !== undefined) checkCodec(options.codec);
   const retryMs = (name: 'backoffBaseMs' | 'backoffMaxMs' | 'attemptTimeoutMs'): number =>
-    duration(`retry.${name}`, retry[name], DEFAULTS.retry[name]);
+    checkDuration(`retry.${name}`, retry[name], DEFAULTS.retry[name]);
   return {
     endpoints: endpointsOf(options.endpoints, options.tls === undefined ? 'http' : 'https'),
     auth: authOf(options.auth),
     tls: tlsOf(options.tls),
-    timeoutMs: duration('timeoutMs', options.timeoutMs, DEFAULTS.timeoutMs),
+    timeoutMs: checkDuration('timeoutMs', options.timeoutMs, DEFAULTS.timeoutMs),
     consistency: consistencyOf(options.consistency, 'linearizable'),
-    autoPipeline: flag('autoPipeline', options.autoPipeline, true),
+    autoPipeline: checkFlag('autoPipeline', options.autoPipeline, true),
     // Without a codec, `V` is string, which the type can't express.
     codec: options.codec ?? (codecs.string as unknown as Codec<V>),
     retry: {
-      attemptsMax: count('retry.attemptsMax', retry.attemptsMax) ?? DEFAULTS.retry.attemptsMax,
+      attemptsMax: checkCount('retry.attemptsMax', retry.attemptsMax) ?? DEFAULTS.retry.attemptsMax,
       backoffBaseMs: retryMs('backoffBaseMs'),
       backoffMaxMs: retryMs('backoffMaxMs'),
       attemptTimeoutMs: retryMs('attemptTimeoutMs'),
@@ -95,19 +95,19 @@ export function checkOptions(kind: keyof typeof CALL_OPTIONS, options: object): 
   }
 }
 
-export function duration(name: string, value: unknown, fallback: number): number {
+export function checkDuration(name: string, value: unknown, fallback: number): number {
   if (value === undefined) return fallback;
   if (typeof value === 'number' && value >= 1 && value <= TIMER_MS_MAX) return value;
   throw invalidArgument(name, `${name} must be a number of milliseconds from 1 to ${TIMER_MS_MAX}`);
 }
 
-export function flag(name: string, value: unknown, fallback: boolean): boolean {
+export function checkFlag(name: string, value: unknown, fallback: boolean): boolean {
   if (value === undefined) return fallback;
   if (typeof value === 'boolean') return value;
   throw invalidArgument(name, `${name} must be true or false`);
 }
 
-export function count(name: string, value: unknown): number | undefined {
+export function checkCount(name: string, value: unknown): number | undefined {
   if (value === undefined) return undefined;
   if (typeof value === 'number' && Number.isSafeInteger(value) && value > 0) return value;
   throw invalidArgument(name, `${name} must be a positive integer`);

@@ -5,7 +5,7 @@
 import type {
   AuthResponse,
   ClusterStatusResponse,
-  KeyFacts,
+  KeyMetadata,
   LeaseResponse,
   LogEntrySummary,
   MemberStatus,
@@ -18,7 +18,7 @@ import type {
 import type { CallOptions, CampaignOptions, SetOptions, WatchOptions } from './options.js';
 
 /** A stored key. */
-export type KVKey = KeyFacts;
+export type KVKey = KeyMetadata;
 
 /** A stored entry. */
 export interface KVEntry<V = string> extends KVKey {

@@ -79,7 +79,7 @@ export function formatAddress({ host, port }: Address): string {
 }
 
 /** Whether this host is a wildcard, which listens on all interfaces. */
-export function isEveryInterface(host: string | undefined): boolean {
+export function isWildcardHost(host: string | undefined): boolean {
   if (host === undefined) return true;
   if (isIPv4(host)) return host === '0.0.0.0';
   return isIPv6(host) && /^[0:]+$/.test(host);
@@ -88,7 +88,7 @@ export function isEveryInterface(host: string | undefined): boolean {
 /** The address at which others probably reach this one: the host name replaces a wildcard. */
 export function reachableAddress(text: string): string {
   const { host, port } = parseAddress(text);
-  return formatAddress({ host: isEveryInterface(host) ? hostname() : host, port });
+  return formatAddress({ host: isWildcardHost(host) ? hostname() : host, port });
 }
 
 /** Parses an address for other nodes to connect to, which needs a specific host. */
@@ -96,7 +96,7 @@ export function readReachableAddress(value: unknown, allowPort0: boolean): Parse
   const result = readAddress(value);
   if (!result.ok) return result;
   const { host, port } = result.value;
-  if (isEveryInterface(host))
+  if (isWildcardHost(host))
     return bad(`${show(value)} names no machine; give the host that other nodes reach it by`);
   if (port === 0 && !allowPort0)
     return bad(`${show(value)} has port 0, which nobody can connect to; give the real port`);
@@ -104,7 +104,7 @@ export function readReachableAddress(value: unknown, allowPort0: boolean): Parse
 }
 
 /** Why a server can't listen on this address, and what to do about it. */
-export function listenFault(address: string, { code, message }: NodeJS.ErrnoException): string {
+export function listenProblem(address: string, { code, message }: NodeJS.ErrnoException): string {
   const remedies: Readonly<Record<string, string>> = {
     EADDRINUSE: 'another process listens there; stop it, or give another address',
     EADDRNOTAVAIL:

@@ -50,7 +50,7 @@ export function messageOf(error: unknown): string {
 }
 
 /** The lines to print when a program can't start. */
-export function linesOf(error: unknown): readonly string[] {
+export function errorLines(error: unknown): readonly string[] {
   return error instanceof ConfigError ? error.problems : [messageOf(error)];
 }
 

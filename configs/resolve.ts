@@ -7,13 +7,16 @@ import { createHash } from 'node:crypto';
 import { reachableAddress } from './address.js';
 import { type Config, DEFAULTS, type Peer } from './config.js';
 import type { FileConfig } from './schema.js';
-import { isTree, type Tree } from './tree.js';
+import { isPlainObject, type Tree } from './tree.js';
 
 /** Renames the settings to the keys of `Config`, and fills in defaults. */
 function withDefaults<Section extends object>(settings: Tree, defaults: Section): Section {
   const entries = Object.entries(defaults).map(([name, value]: [string, unknown]) => {
     const given = settings[name] ?? settings[name.replace(/(Ms|Bytes)$/, '')];
-    return [name, isTree(given) && isTree(value) ? withDefaults(given, value) : (given ?? value)];
+    return [
+      name,
+      isPlainObject(given) && isPlainObject(value) ? withDefaults(given, value) : (given ?? value),
+    ];
   });
   return Object.fromEntries(entries) as Section;
 }

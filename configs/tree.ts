@@ -4,7 +4,7 @@ import type { Path } from './problem.js';
 
 export type Tree = Record<string, unknown>;
 
-export function isTree(value: unknown): value is Tree {
+export function isPlainObject(value: unknown): value is Tree {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
@@ -20,7 +20,7 @@ export function deepFreeze<T>(value: T): Frozen<T> {
 
 function child(parent: unknown, step: string | number): unknown {
   if (Array.isArray(parent)) return typeof step === 'number' ? (parent as unknown[])[step] : undefined;
-  return isTree(parent) && Object.hasOwn(parent, step) ? parent[step] : undefined;
+  return isPlainObject(parent) && Object.hasOwn(parent, step) ? parent[step] : undefined;
 }
 
 /** The value at a path; undefined if there is none. */
@@ -39,13 +39,13 @@ export function withValueAt(root: unknown, [step, ...rest]: Path, value: unknown
     return root.map((item: unknown, index) => (index === step ? withValueAt(item, rest, value) : item));
   }
   const tree = root ?? {};
-  return isTree(tree) ? { ...tree, [step]: withValueAt(child(tree, step), rest, value) } : root;
+  return isPlainObject(tree) ? { ...tree, [step]: withValueAt(child(tree, step), rest, value) } : root;
 }
 
 /** Copies the tree without the last key of the path, or without the list that contains it. */
 export function withoutKeyAt(root: unknown, [step, ...rest]: Path): unknown {
   if (step === undefined) return undefined;
-  if (!isTree(root) || !Object.hasOwn(root, step)) return root;
+  if (!isPlainObject(root) || !Object.hasOwn(root, step)) return root;
   const kept = Object.entries(root).filter(([key]) => key !== step);
   if (rest.length > 0 && typeof rest[0] !== 'number')
     kept.push([String(step), withoutKeyAt(root[step], rest)]);

@@ -57,8 +57,8 @@ export function createForwarder(
     const first = await nextNumber(kind, endMs, signal);
     if (first !== undefined && 'failure' in first) return problem('no-leader', first.failure.message);
     let sequence = first;
-    const isUnguarded = kind.isUnguarded === true || (kind.takesSession && first === undefined);
-    const state = new RetryState({ ...kind, isUnguarded }, retry, startMs);
+    const isAtMostOnce = kind.isAtMostOnce === true || (kind.takesSession && first === undefined);
+    const state = new RetryState({ ...kind, isAtMostOnce }, retry, startMs);
     try {
       for (;;) {
         const origin = nodes.pick(state.nodeRequest());
@@ -68,7 +68,7 @@ export function createForwarder(
           headers: sequence === undefined ? headers : { ...headers, [HEADERS.session]: sequence.header() },
           phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
           // A request that can't be retried may wait for its response until the deadline.
-          answerMs: kind.isStream || (kind.isWrite && sequence === undefined) ? remainingMs : undefined,
+          responseMs: kind.isStream || (kind.isWrite && sequence === undefined) ? remainingMs : undefined,
         });
         if (exchange.kind === 'streaming') return exchange;
         const result = interpret(origin, [], exchange);
@@ -77,7 +77,7 @@ export function createForwarder(
         if (signal.aborted) return problem('timeout', 'the client has disconnected');
         recordOutcome(nodes, origin, result, failure);
         if (failure === undefined) return exchange as NodeResponse;
-        state.failed(failure);
+        state.recordFailure(failure);
         let resumeMs: number | undefined;
         if (sequence !== undefined && SESSION_CODES.has(failure.code)) {
           sequence.session.end();

@@ -6,10 +6,10 @@ import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import type { Logger } from 'pino';
-import { formatAddress, listenFault } from '../configs/address.js';
+import { formatAddress, listenProblem } from '../configs/address.js';
 import { ConfigError } from '../configs/problem.js';
-import { Nodes } from '../client/transport/nodes.js';
-import { MemberSearch } from '../client/transport/member-search.js';
+import { NodePool } from '../client/transport/nodes.js';
+import { MemberDiscovery } from '../client/transport/member-discovery.js';
 import { createTransport } from '../client/transport/transport.js';
 import { createForwarder } from './forward.js';
 import { createListener, type LocalRoutes } from './listener.js';
@@ -36,10 +36,10 @@ export async function startGateway(
   localRoutes?: LocalRoutes,
 ): Promise<Gateway> {
   const { client, listen, tls } = settings;
-  const nodes = new Nodes(client.endpoints);
+  const nodes = new NodePool(client.endpoints);
   const transport = createTransport(client);
   const channel = { nodes, transport, retry: client.retry };
-  const members = new MemberSearch(channel);
+  const members = new MemberDiscovery(channel);
   const upstream = createUpstream(settings.ca);
   const metrics = createMetrics();
   const forward = createForwarder(channel, upstream, (origin, code) => {
@@ -65,7 +65,7 @@ export async function startGateway(
     await once(server, 'listening');
   } catch (error) {
     close();
-    throw new ConfigError([listenFault(formatAddress(listen), error as NodeJS.ErrnoException)]);
+    throw new ConfigError([listenProblem(formatAddress(listen), error as NodeJS.ErrnoException)]);
   }
   return {
     port: (server.address() as AddressInfo).port,

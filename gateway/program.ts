@@ -2,7 +2,7 @@
 
 import { constants } from 'node:os';
 import { CommanderError } from 'commander';
-import { ConfigError, linesOf } from '../configs/problem.js';
+import { ConfigError, errorLines } from '../configs/problem.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
 import { readDurationMs, type Range } from '../configs/checks/units.js';
 
@@ -42,6 +42,6 @@ export function failWith(program: string, error: unknown): never {
   const isUsage =
     error instanceof ConfigError ||
     (error instanceof Error && ('syscall' in error || error.name === 'InvalidArgumentError'));
-  for (const line of linesOf(error)) process.stderr.write(`${program}: ${line}\n`);
+  for (const line of errorLines(error)) process.stderr.write(`${program}: ${line}\n`);
   process.exit(isUsage ? EXIT.usage : EXIT.bug);
 }

@@ -12,7 +12,7 @@ export interface Target {
   readonly searchParams: URLSearchParams;
 }
 
-export interface RequestKind extends Pick<Operation<unknown>, 'isWrite' | 'isUnguarded' | 'route'> {
+export interface RequestKind extends Pick<Operation<unknown>, 'isWrite' | 'isAtMostOnce' | 'route'> {
   /** A write that supports sessions, and came without one. */
   readonly takesSession: boolean;
   /** A watch, a stream of events or a backup: the response has no limit in time or size. */
@@ -53,5 +53,5 @@ export function kindOf(
   const hasSession = headers[HEADERS.session.toLowerCase()] !== undefined;
   const supportsSession = SESSION_PATHS.has(pathname) || pathname.startsWith(`${PATHS.kv}/`);
   const takesSession = !hasSession && supportsSession && !needsReadFirst(headers);
-  return { ...common, isWrite: true, takesSession, isUnguarded: !hasSession && !takesSession };
+  return { ...common, isWrite: true, takesSession, isAtMostOnce: !hasSession && !takesSession };
 }

@@ -5,7 +5,7 @@
 
 import type { FailedAttempt } from '../client/calls/operation.js';
 import type { Sessions, SequenceNumber, Waiter } from '../client/calls/session.js';
-import { sleep, within } from '../client/transport/signals.js';
+import { sleep, withTimeout } from '../client/transport/signals.js';
 import type { RequestKind } from './request-kind.js';
 
 /** The pause between attempts to open a session while there is no leader. */
@@ -25,13 +25,13 @@ export function createSequenceNumbers(sessions: Sessions) {
   ): Promise<SequenceNumber | FailedAttempt | undefined> => {
     while (takesSession && !isRefused) {
       const ms = Math.max(1, endMs - performance.now());
-      const waiter: Waiter = { nodeRequest: () => ({ route, readyAt: () => 0 }), enter: () => undefined };
-      const entered = new Promise<SequenceNumber | FailedAttempt>((resolve) => (waiter.enter = resolve));
+      const waiter: Waiter = { nodeRequest: () => ({ route, readyAt: () => 0 }), resume: () => undefined };
+      const entered = new Promise<SequenceNumber | FailedAttempt>((resolve) => (waiter.resume = resolve));
       sessions.wait(waiter);
-      const waited = await within(entered, ms, signal);
+      const waited = await withTimeout(entered, ms, signal);
       const sequence = waited.settled
         ? waited.value
-        : (sessions.leave(waiter, ms, !signal.aborted) ?? (await entered));
+        : (sessions.cancelWait(waiter, ms, !signal.aborted) ?? (await entered));
       if (!('failure' in sequence)) return sequence;
       const { code, retryable, retryAfterMs = 0 } = sequence.failure;
       isRefused = code === 'unauthenticated' || code === 'forbidden';

@@ -1,13 +1,13 @@
 /** The settings of `kv-gateway`: options, environment variables, configuration of the cluster. */
 
 import { hostname } from 'node:os';
-import { formatAddress, isEveryInterface, readAddress, type Address } from '../configs/address.js';
-import { readAuthorities, readPem } from '../configs/system/certificates.js';
+import { formatAddress, isWildcardHost, readAddress, type Address } from '../configs/address.js';
+import { readCaCertificates, readPem } from '../configs/system/certificates.js';
 import { findDotEnv, withEnvFile } from '../configs/sources/env-file.js';
-import { lookUp } from '../configs/sources/environment.js';
+import { findVariable } from '../configs/sources/environment.js';
 import { loadConfig } from '../configs/load.js';
-import { items } from '../configs/sources/peers.js';
-import { ConfigError } from '../configs/problem.js';
+import { splitList } from '../configs/sources/peers.js';
+import { ConfigError, messageOf } from '../configs/problem.js';
 import { batchBodyBytesMax } from '../api/limits.js';
 import { DEFAULTS, settingsOf, type Settings } from '../client/settings.js';
 
@@ -39,19 +39,16 @@ const DOT_ENV_VARIABLES = ['GATEWAY_ADDR'];
 function readPemOption(path: string | undefined, option: string): Buffer | undefined {
   if (path === undefined) return undefined;
   try {
-    return option === '--ca' ? readAuthorities(path) : readPem(path);
+    return option === '--ca' ? readCaCertificates(path) : readPem(path);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     throw new ConfigError([`${option}: ${path} can't be read: ${reason}; give the path of a PEM file`]);
   }
 }
 
 function isOwnAddress(listen: Address, endpoint: string): boolean {
   const url = new URL(endpoint);
-  const names = [
-    listen.host,
-    ...(isEveryInterface(listen.host) ? ['localhost', '127.0.0.1', hostname()] : []),
-  ];
+  const names = [listen.host, ...(isWildcardHost(listen.host) ? ['localhost', '127.0.0.1', hostname()] : [])];
   const port = url.port === '' ? { 'http:': 80, 'https:': 443 }[url.protocol] : Number(url.port);
   return listen.port !== 0 && port === listen.port && names.includes(url.hostname);
 }
@@ -66,7 +63,7 @@ export function gatewaySettings(
   const envFile = options.envFile ?? (hasNodeOptions ? undefined : findDotEnv(directory, DOT_ENV_VARIABLES));
   const { variables, notes, origins } = withEnvFile(env, envFile);
   const config = loadConfig(options.config, variables, {}, { origins, withoutId: true });
-  const address = lookUp(variables, 'GATEWAY_ADDR');
+  const address = findVariable(variables, 'GATEWAY_ADDR');
   const reading = readAddress(options.listen ?? address?.text ?? DEFAULT_LISTEN);
   if (!reading.ok) {
     const variable = origins.get('GATEWAY_ADDR') ?? 'environment GATEWAY_ADDR';
@@ -74,16 +71,16 @@ export function gatewaySettings(
     throw new ConfigError([`${from}: ${reading.problem}`]);
   }
   const listen = reading.value;
-  const endpoints = options.endpoints ?? lookUp(variables, 'KV_ENDPOINTS')?.text;
+  const endpoints = options.endpoints ?? findVariable(variables, 'KV_ENDPOINTS')?.text;
   const ca = readPemOption(options.ca ?? (config.tls.caFile || undefined), '--ca');
   const { peers, peerUrls } = config.cluster;
   const addresses =
-    endpoints === undefined ? [...peers.map(({ http }) => http), ...peerUrls] : items(endpoints);
+    endpoints === undefined ? [...peers.map(({ http }) => http), ...peerUrls] : splitList(endpoints);
   if (addresses.length === 0)
     throw new ConfigError([
       'no node is given; use --endpoints host:port,host:port, or --config with the configuration file of the cluster',
     ]);
-  const token = lookUp(variables, 'KV_TOKEN')?.text;
+  const token = findVariable(variables, 'KV_TOKEN')?.text;
   const isTls = ca !== undefined || config.tls.certFile !== '';
   const client = settingsOf({
     endpoints: isTls ? addresses.map((endpoint) => endpoint.replace(/^(?!\w+:\/\/)/, 'https://')) : addresses,

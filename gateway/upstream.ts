@@ -6,11 +6,11 @@
 import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
 import {
   type Agents,
-  agentsOf,
-  closeAll,
+  createAgents,
+  destroyAgents,
   IDLE_MS_MAX,
-  type Limits,
-  type Message,
+  type RequestLimits,
+  type OutgoingRequest,
   send,
   Timeouts,
 } from '../client/transport/http.js';
@@ -22,7 +22,7 @@ const CONNECTIONS_MAX = 256;
 /** Watches and backups per node. */
 const STREAMS_MAX = 4096;
 
-interface UpstreamRequest extends Message, Limits {
+interface UpstreamRequest extends OutgoingRequest, RequestLimits {
   /** The response may be endless, so a successful one is streamed as soon as its headers arrive. */
   readonly isStream: boolean;
 }
@@ -39,11 +39,11 @@ export type Upstream = ReturnType<typeof createUpstream>;
 
 export function createUpstream(ca: Buffer | undefined) {
   const tls = ca === undefined ? undefined : { ca };
-  const agents = agentsOf({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: IDLE_MS_MAX }, tls);
-  const streamAgents = agentsOf({ maxSockets: STREAMS_MAX }, tls);
+  const agents = createAgents({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: IDLE_MS_MAX }, tls);
+  const streamAgents = createAgents({ maxSockets: STREAMS_MAX }, tls);
   return {
     send: (request: UpstreamRequest) => attempt(request, request.isStream ? streamAgents : agents),
-    destroy: () => closeAll(agents, streamAgents),
+    destroy: () => destroyAgents(agents, streamAgents),
   };
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { applyAuth, authRow } from './auth.js';
-import { CHAIN_ROW, chainText, decodeChain, encodeChain, type ChainState } from './hash-chain.js';
+import { CHAIN_ROW, chainToHex, decodeChain, encodeChain, type ChainState } from './hash-chain.js';
 import type {
   Command,
   CommandResult,
@@ -16,7 +16,7 @@ import type {
   WriteResult,
 } from './command.js';
 import { applyCompareTxn, needsMoreThanHeaders } from './compare-txn/apply.js';
-import { findKey, putKey, removeKey } from './keys/entries.js';
+import { findKey, putKey, removeKey } from './keys/keys.js';
 import { REVISION_ROW, encodePosition } from './keys/etcd-revision.js';
 import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW, appendHistory, trimHistory } from './keys/history.js';
 import {
@@ -32,7 +32,7 @@ import { invariant } from './invariant.js';
 import {
   CLOCK_ROW,
   DATA_BYTES_ROW,
-  HISTORY_LOST_ROW,
+  HISTORY_TRIMMED_ROW,
   KEY_COUNT_ROW,
   PREVIOUS_SINCE_ROW,
   decodeTime,
@@ -43,11 +43,11 @@ import {
   type Row,
 } from './rows.js';
 import { QUOTAS_ROW, applyQuota } from './keys/quotas.js';
-import { SESSION_COUNT_ROW, partOf, resultsRow, sessionRow } from './sessions/session-rows.js';
+import { SESSION_COUNT_ROW, resultBucketOf, resultsRow, sessionRow } from './sessions/session-rows.js';
 import { applyOnce, deleteIfExpired } from './sessions/sessions.js';
-import { branchesOf } from './sets.js';
+import { branchesOf } from './write-sizes.js';
 import { FORMAT_ROW } from './state-format.js';
-import { applyTxn, keysGot, blobsReadBy } from './txn.js';
+import { applyTxn, keysReadBy, blobsReadBy } from './txn.js';
 import type { WorkingSet } from './working-set.js';
 
 /** The rows of all keys that a `delete-prefix`, `quota` or `end-lease` command covers. */
@@ -73,12 +73,12 @@ export interface CommandEntry {
  * Whether a command needs a working set of its own, because its reads depend on earlier commands or
  * may be large. Its rows are then fetched after the earlier commands have been written.
  */
-export function standsAlone(command: Command): boolean {
+export function mustApplyAlone(command: Command): boolean {
   if (command.op === 'quota' || command.op === 'delete-prefix' || command.op === 'end-lease') return true;
   // Later commands need complete records.
   if (command.op === 'keep-previous') return true;
   if (command.op === 'compare-txn') return needsMoreThanHeaders(command);
-  return command.op === 'txn' && keysGot(command).length > 0;
+  return command.op === 'txn' && keysReadBy(command).length > 0;
 }
 
 const ALWAYS_READ: readonly Row[] = [
@@ -87,7 +87,7 @@ const ALWAYS_READ: readonly Row[] = [
   CLOCK_ROW,
   HISTORY_COUNT_ROW,
   HISTORY_BYTES_ROW,
-  HISTORY_LOST_ROW,
+  HISTORY_TRIMMED_ROW,
   CHAIN_ROW,
   FORMAT_ROW,
   QUOTAS_ROW,
@@ -95,11 +95,11 @@ const ALWAYS_READ: readonly Row[] = [
 ];
 
 /**
- * The rows to fetch before applying the commands, without duplicates; `rowsReadFurther` follows.
- * The first `HEAD_BYTES` of each row suffice, except for the keys in `keysGot`, and for all keys
- * once `PREVIOUS_SINCE_ROW` exists.
+ * The rows to fetch before applying the commands, without duplicates; `dependentRowsToFetch`
+ * follows. The first `RECORD_HEADER_BYTES_MAX` of each row suffice, except for the keys in
+ * `keysReadBy`, and for all keys once `PREVIOUS_SINCE_ROW` exists.
  */
-export function rowsRead(commands: readonly Command[]): Row[] {
+export function rowsToFetch(commands: readonly Command[]): Row[] {
   const rows = new Set<Row>(ALWAYS_READ);
   const clients = new Set<number>();
   for (const command of commands) {
@@ -135,24 +135,25 @@ function leasesOf(command: Command): readonly (number | 'kept' | undefined)[] {
 }
 
 /**
- * The rows that can only be determined once `rowsRead` are in `set`, such as session results and
+ * The rows that can only be determined once `rowsToFetch` are in `set`, such as session results and
  * blobs, without duplicates.
  */
-export function rowsReadFurther(set: WorkingSet, commands: readonly Command[]): Row[] {
+export function dependentRowsToFetch(set: WorkingSet, commands: readonly Command[]): Row[] {
   const [first] = commands;
   const results = new Set<Row>();
   for (const command of commands) {
     if (!('session' in command)) continue;
     const { clientId, seq } = command.session;
-    const row = resultsRow(clientId, partOf(seq));
+    const row = resultsRow(clientId, resultBucketOf(seq));
     // Most writes are the first of their bucket; looking up its row would cost a call to the
     // engine.
-    if (partOf(set.session(clientId)?.highest ?? -1) < partOf(seq)) set.fetched(row, undefined);
+    if (resultBucketOf(set.session(clientId)?.highest ?? -1) < resultBucketOf(seq))
+      set.addFetched(row, undefined);
     else results.add(row);
   }
   const quotas = set.get(QUOTAS_ROW) === undefined ? [] : [QUOTAS_ROW];
   const blobs = first?.op === 'txn' ? blobsReadBy(set, first) : [];
-  return [...quotas, ...blobs, ...results, ...set.leaseRowsMissing()];
+  return [...quotas, ...blobs, ...results, ...set.missingLeaseRows()];
 }
 
 export function keysOf(command: Command): readonly string[] {
@@ -236,7 +237,7 @@ function apply(
     case 'quota':
       return applyQuota(set, command, usageOf(set, found));
     case 'mark':
-      return { status: 'marked', chain: chainText(chain) };
+      return { status: 'marked', chain: chainToHex(chain) };
     case 'attest':
       return { status: 'attested', node: command.node, index: command.index, chain: command.chain };
     case 'upgrade':

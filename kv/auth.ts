@@ -7,7 +7,7 @@ import type { WriteResult } from './command.js';
 import { CommandFormatError } from './codec/cursor.js';
 import { INTEGER, KEY, concat, struct, type Field } from './codec/fields.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from './codec/integers.js';
-import { fromLatin1, rowsUnder, toLatin1, type Row, type Rows } from './rows.js';
+import { fromLatin1, rowsUnder, toLatin1, type Row, type RowBounds } from './rows.js';
 import type { WorkingSet } from './working-set.js';
 
 /** The `op` byte of the command. */
@@ -33,14 +33,14 @@ export interface AuthCommand {
 export type AuthResult = Exclude<WriteResult, { readonly status: 'not-found' }>;
 
 const AUTH_PREFIX = 'u';
-export const AUTH_ROWS: Rows = rowsUnder(AUTH_PREFIX);
+export const AUTH_ROWS: RowBounds = rowsUnder(AUTH_PREFIX);
 
 export function authRow({ kind, name }: Pick<AuthCommand, 'kind' | 'name'>): Row {
   return AUTH_PREFIX + KINDS[kind] + toLatin1(name);
 }
 
 /** Decodes a row of `AUTH_ROWS`: the revision, followed by the record. */
-export function authRecordOf(
+export function decodeAuthRecord(
   row: Row,
   stored: Buffer,
 ): Required<Pick<AuthCommand, 'kind' | 'name' | 'record'>> & { readonly revision: number } {
@@ -80,8 +80,8 @@ const RECORD: Field<Uint8Array> = {
     out.push(record);
   },
   read(cursor) {
-    checkLength(cursor.left);
-    return cursor.bytes(cursor.left);
+    checkLength(cursor.remaining);
+    return cursor.bytes(cursor.remaining);
   },
 };
 

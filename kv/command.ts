@@ -1,10 +1,10 @@
 /** The commands of the state machine, their results, and their limits. */
 
 import type { AuthCommand, AuthResult } from './auth.js';
-import type { Chain } from './hash-chain.js';
+import type { ChainHash } from './hash-chain.js';
 import type { CompareTxnCommand, CompareTxnResult } from './compare-txn/command.js';
 import type { QuotaCommand, QuotaResult } from './keys/quotas.js';
-import type { ValueRef } from './keys/blobs.js';
+import type { BlobRef } from './keys/records.js';
 
 /**
  * Keeps an update from being applied twice (thesis §6.3): retries with the same session and
@@ -102,7 +102,7 @@ export interface TrimHistoryCommand {
    * no node has to read those rows again.
    */
   readonly bytes: number;
-  readonly values: readonly ValueRef[];
+  readonly values: readonly BlobRef[];
 }
 
 /** Publishes a node's state hash as of the `mark` command in entry `index`. Changes nothing. */
@@ -111,7 +111,7 @@ export interface AttestCommand {
   /** The id of the node. */
   readonly node: string;
   readonly index: number;
-  readonly chain: Chain;
+  readonly chain: ChainHash;
 }
 
 export type Command =
@@ -191,7 +191,7 @@ export type CommandResult =
   | { readonly status: 'session-conflict' }
   | { readonly status: 'registered'; readonly clientId: number }
   | { readonly status: 'sessions-full' }
-  | { readonly status: 'marked'; readonly chain: Chain }
+  | { readonly status: 'marked'; readonly chain: ChainHash }
   /** The format of the state from now on. */
   | { readonly status: 'upgraded'; readonly format: number }
   | { readonly status: 'granted'; readonly id: number; readonly ttlMs: number }
@@ -199,7 +199,7 @@ export type CommandResult =
   | { readonly status: 'leases-full' }
   | { readonly status: 'kept-alive'; readonly ttlMs: number }
   | { readonly status: 'lease-ended'; readonly revision: number; readonly deleted: number }
-  | { readonly status: 'attested'; readonly node: string; readonly index: number; readonly chain: Chain }
+  | { readonly status: 'attested'; readonly node: string; readonly index: number; readonly chain: ChainHash }
   /** The number of sessions, keys or revisions that were removed. */
   | { readonly status: 'expired'; readonly count: number };
 

@@ -10,7 +10,7 @@ import type { Row } from './rows.js';
 export const CHAIN_ROW: Row = 'mchain';
 
 /** 16 hex digits. */
-export type Chain = string;
+export type ChainHash = string;
 
 export interface ChainState {
   a: number;
@@ -29,7 +29,7 @@ export function encodeChain({ a, b }: ChainState): Buffer {
   return record;
 }
 
-export function chainText(chain: ChainState): Chain {
+export function chainToHex(chain: ChainState): ChainHash {
   return encodeChain(chain).toString('hex');
 }
 

@@ -9,7 +9,7 @@ import {
   blobsOf,
 } from './keys/history.js';
 import { decodeHeader, blobRowOf } from './keys/records.js';
-import { HISTORY_LOST_ROW, encodeCount, isKeyRow, isValueRow, valueRow, type Row } from './rows.js';
+import { HISTORY_TRIMMED_ROW, encodeCount, isKeyRow, isBlobRow, blobRowAt, type Row } from './rows.js';
 import { SESSION_COUNT_ROW, SESSION_ROWS, isResultsRow } from './sessions/session-rows.js';
 
 type RowWithRecord = readonly [row: Row, record: Buffer];
@@ -18,7 +18,7 @@ const DROPPED_ROWS = [
   SESSION_COUNT_ROW,
   HISTORY_COUNT_ROW,
   HISTORY_BYTES_ROW,
-  HISTORY_LOST_ROW,
+  HISTORY_TRIMMED_ROW,
   REVISION_ROW,
 ];
 
@@ -31,7 +31,7 @@ const DROPPED_ROWS = [
  * The returned filter must see every row, in order: the history sorts before the keys, and blobs
  * after both.
  */
-export function keptRows(): (pair: RowWithRecord) => boolean {
+export function restoreFilter(): (pair: RowWithRecord) => boolean {
   /** Blobs that only the history refers to. Limited by `watch.historyBytes`. */
   const orphans = new Set<Row>();
   return ([row, record]) => {
@@ -40,10 +40,10 @@ export function keptRows(): (pair: RowWithRecord) => boolean {
       if (blobRow !== undefined) orphans.delete(blobRow);
       return true;
     }
-    if (isValueRow(row)) return !orphans.has(row);
+    if (isBlobRow(row)) return !orphans.has(row);
     if (row.startsWith(HISTORY_ROWS.gte)) {
-      for (const { revision, place } of blobsOf(revisionOfHistoryRow(row), record))
-        orphans.add(valueRow(revision, place));
+      for (const { revision, changeIndex } of blobsOf(revisionOfHistoryRow(row), record))
+        orphans.add(blobRowAt(revision, changeIndex));
       return false;
     }
     return !row.startsWith(SESSION_ROWS.gte) && !isResultsRow(row) && !DROPPED_ROWS.includes(row);
@@ -51,9 +51,9 @@ export function keptRows(): (pair: RowWithRecord) => boolean {
 }
 
 /** The rows to add, which mark the history as trimmed up to `revision`. */
-export function rowsBehind(revision: number): readonly RowWithRecord[] {
+export function rowsAddedOnRestore(revision: number): readonly RowWithRecord[] {
   return [
-    [HISTORY_LOST_ROW, encodeCount(revision)],
+    [HISTORY_TRIMMED_ROW, encodeCount(revision)],
     [REVISION_ROW, encodePosition(revision, 0)],
   ];
 }

@@ -47,7 +47,7 @@ export const DATA_BYTES_ROW: Row = 'mbytes';
 export const CLOCK_ROW: Row = 'mclock';
 
 /** Holds the revision up to which the history has been trimmed; 0 if it is complete. */
-export const HISTORY_LOST_ROW: Row = 'mhistorylost';
+export const HISTORY_TRIMMED_ROW: Row = 'mhistorylost';
 
 /**
  * Holds the revision of the `keep-previous` command, after which the history includes previous
@@ -59,14 +59,14 @@ export const PREVIOUS_SINCE_ROW: Row = 'mprevious';
  * The prefix of a record that suffices to apply commands: the longest header of a key. Only session
  * results and the values that a transaction reads are fetched in full.
  */
-export const HEAD_BYTES = 6 * INTEGER_BYTES;
+export const RECORD_HEADER_BYTES_MAX = 6 * INTEGER_BYTES;
 
-export interface Rows {
+export interface RowBounds {
   readonly gte: Row;
   readonly lt: Row;
 }
 
-export const KEY_ROWS: Rows = rowsUnder(KEY_PREFIX);
+export const KEY_ROWS: RowBounds = rowsUnder(KEY_PREFIX);
 
 export function keyRow(key: string): Row {
   return KEY_PREFIX + toLatin1(key);
@@ -90,28 +90,28 @@ export interface KeyRange {
   readonly end?: string | undefined;
 }
 
-export function rangeRows({ start = '', end }: KeyRange): Rows {
+export function rangeRows({ start = '', end }: KeyRange): RowBounds {
   return { gte: keyRow(start), lt: end === undefined ? KEY_ROWS.lt : keyRow(end) };
 }
 
 /** The rows of all keys that begin with `prefix`. */
-export function prefixRows(prefix: string): Rows {
+export function prefixRows(prefix: string): RowBounds {
   return rowsUnder(keyRow(prefix));
 }
 
 /** The row of a blob (`keys/records.ts`), identified by the change that wrote it. */
-export function valueRow(revision: number, changeIndex: number): Row {
+export function blobRowAt(revision: number, changeIndex: number): Row {
   return BLOB_PREFIX + integerToLatin1(revision) + integerToLatin1(changeIndex);
 }
 
-export function isValueRow(row: Row): boolean {
+export function isBlobRow(row: Row): boolean {
   return row.startsWith(BLOB_PREFIX);
 }
 
 /**
  * All rows that start with `prefix`. It is never all 0xff, since it starts with a table's letter.
  */
-export function rowsUnder(prefix: Row): Rows {
+export function rowsUnder(prefix: Row): RowBounds {
   let last = prefix.length - 1;
   while (prefix.charCodeAt(last) === 0xff) last -= 1;
   return { gte: prefix, lt: prefix.slice(0, last) + String.fromCharCode(prefix.charCodeAt(last) + 1) };
@@ -126,7 +126,7 @@ export function keyOfExpiryRow(row: Row): string {
   return fromLatin1(row.slice(1 + INTEGER_BYTES));
 }
 
-export const EXPIRY_ROWS: Rows = rowsUnder(EXPIRY_PREFIX);
+export const EXPIRY_ROWS: RowBounds = rowsUnder(EXPIRY_PREFIX);
 
 /** The expiry rows of the keys that have expired at `logTimeMs`. */
 export function dueRows(logTimeMs: number): { readonly gte: Row; readonly lte: Row } {

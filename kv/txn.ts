@@ -3,14 +3,14 @@
 import type { LeaseFailure, TxnCommand, TxnOp, TxnOpResult, TxnResult } from './command.js';
 import { TXN_READ_BYTES_MAX, TXN_SESSION_READ_BYTES_MAX } from './command.js';
 import type { CompareTxnOp } from './compare-txn/command.js';
-import { findKey, putKey, removeKey, ttlLeftMs, valueOf } from './keys/entries.js';
+import { findKey, putKey, removeKey, ttlLeftMs, valueOf } from './keys/keys.js';
 import { checkAttach } from './keys/leases.js';
 import { blobRowOf } from './keys/records.js';
 import type { Row } from './rows.js';
 import type { WorkingSet } from './working-set.js';
 
 /** The keys whose values it reads from the state rather than from its own writes, each once. */
-export function keysGot({ ops }: TxnCommand): string[] {
+export function keysReadBy({ ops }: TxnCommand): string[] {
   const read = new Set<string>();
   const written = new Set<string>();
   for (const { op, key } of ops) {
@@ -28,7 +28,7 @@ export function readBytesMax(txn: TxnCommand): number {
 /** The rows of the blobs that it reads; `set` must contain the records of its keys. */
 export function blobsReadBy(set: WorkingSet, txn: TxnCommand): Row[] {
   if (bytesRead(set, txn.ops) > readBytesMax(txn)) return [];
-  return keysGot(txn).flatMap((key) => {
+  return keysReadBy(txn).flatMap((key) => {
     const { header } = findKey(set, key);
     return (header && blobRowOf(header)) ?? [];
   });

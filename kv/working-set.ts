@@ -11,15 +11,15 @@ import { CRC_THRESHOLD_BYTES, extendChain, type ChainState } from './hash-chain.
 import { invariant } from './invariant.js';
 import { LEASE_KEYS_PREFIX, leaseKeysRow } from './keys/leases.js';
 import { leaseOf } from './keys/records.js';
-import type { KeyRange, Row, Rows } from './rows.js';
+import type { KeyRange, Row, RowBounds } from './rows.js';
 import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, isKeyRow, rangeRows } from './rows.js';
 import {
   RESULTS_PER_ROW,
-  decodeKept,
+  decodeBucket,
   decodeSession,
   encodeBucket,
   encodeSession,
-  partOf,
+  resultBucketOf,
   resultsRow,
   sessionRow,
   type StoredResult,
@@ -29,7 +29,7 @@ import {
 import { FORMAT_ROW, decodeFormat } from './state-format.js';
 
 /** A change of a key, as recorded in the history. */
-export interface Change {
+export interface KeyChange {
   readonly kind: 'put' | 'delete' | 'expired';
   readonly key: string;
   /** Only for a `put`. */
@@ -82,7 +82,7 @@ export class WorkingSet {
   readonly #results = new Map<Row, DecodedRow<ResultBucket>>();
   /** Callbacks that write back what the current entry has changed in these three maps. */
   #writeBacks: (() => void)[] = [];
-  #keyChanges: Change[] = [];
+  #keyChanges: KeyChange[] = [];
   #chain: ChainState | undefined;
   #format: number | undefined;
   #previousSince: number | undefined;
@@ -99,19 +99,19 @@ export class WorkingSet {
 
   /** `values` are the stored records of `rows`, in order. */
   constructor(rows: readonly Row[], values: readonly (Buffer | undefined)[]) {
-    rows.forEach((row, at) => this.fetched(row, values[at]));
+    rows.forEach((row, at) => this.addFetched(row, values[at]));
   }
 
   /** Adds a row as read from the store, before it is used. */
-  fetched(row: Row, record: Buffer | undefined): void {
+  addFetched(row: Row, record: Buffer | undefined): void {
     if (record !== undefined && isKeyRow(row) && leaseOf(record) > 0) this.#leases.add(leaseOf(record));
     this.#cells.set(row, { row, record, isNew: record === undefined, isChanged: false });
   }
 
   /** Adds the keys that the store has in a range, with their headers. */
-  fetchedRange(range: KeyRange, found: readonly (readonly [row: Row, header: Buffer])[]): void {
+  addFetchedRange(range: KeyRange, found: readonly (readonly [row: Row, header: Buffer])[]): void {
     // A key may have been fetched already, with its value.
-    for (const [row, header] of found) if (!this.#cells.has(row)) this.fetched(row, header);
+    for (const [row, header] of found) if (!this.#cells.has(row)) this.addFetched(row, header);
     this.#ranges.set(
       range,
       found.map(([row]) => row),
@@ -119,14 +119,14 @@ export class WorkingSet {
   }
 
   /** The bounds of a fetched range, and the rows that were found in it. */
-  rowsIn(range: KeyRange): Rows & { readonly rows: readonly Row[] } {
+  rowsIn(range: KeyRange): RowBounds & { readonly rows: readonly Row[] } {
     const rows = this.#ranges.get(range);
     invariant(rows !== undefined, 'a range was not fetched before it was read');
     return { ...rangeRows(range), rows };
   }
 
   /** The rows still to fetch so that any fetched key can be detached from its lease. */
-  leaseRowsMissing(): Row[] {
+  missingLeaseRows(): Row[] {
     if (this.#leases.size === 0) return [];
     return [...this.#leases].map(leaseKeysRow).filter((row) => !this.#cells.has(row));
   }
@@ -201,7 +201,7 @@ export class WorkingSet {
 
   /** Creates a session whose id is the current revision, so its row need not have been fetched. */
   openSession(session: Session): void {
-    this.fetched(sessionRow(this.revision), undefined);
+    this.addFetched(sessionRow(this.revision), undefined);
     this.putSession(this.revision, session);
   }
 
@@ -211,11 +211,11 @@ export class WorkingSet {
   }
 
   getResult(clientId: number, seq: number): StoredResult | undefined {
-    return this.#bucket(clientId, partOf(seq)).value.get(seq);
+    return this.#bucket(clientId, resultBucketOf(seq)).value.get(seq);
   }
 
   putResult(clientId: number, seq: number, result: StoredResult): void {
-    const bucket = this.#bucket(clientId, partOf(seq));
+    const bucket = this.#bucket(clientId, resultBucketOf(seq));
     bucket.value.set(seq, result);
     this.#update(bucket, bucket.value);
   }
@@ -227,7 +227,7 @@ export class WorkingSet {
   }
 
   /** Records a change for the history. */
-  addKeyChange(change: Change): void {
+  addKeyChange(change: KeyChange): void {
     this.#keyChanges.push(change);
   }
 
@@ -240,14 +240,14 @@ export class WorkingSet {
   }
 
   /** Returns and clears the recorded changes. */
-  takeKeyChanges(): readonly Change[] {
+  takeKeyChanges(): readonly KeyChange[] {
     const changes = this.#keyChanges;
     if (changes.length > 0) this.#keyChanges = [];
     return changes;
   }
 
   /** The record that this batch writes to `row`, if any. */
-  written(row: Row): Buffer | undefined {
+  writtenRecord(row: Row): Buffer | undefined {
     const cell = this.#cells.get(row);
     return cell?.isChanged === true ? cell.record : undefined;
   }
@@ -290,7 +290,7 @@ export class WorkingSet {
     let results = this.#results.get(row);
     if (results === undefined) {
       const record = this.get(row);
-      const value = decodeKept(record ?? Buffer.alloc(0), bucket * RESULTS_PER_ROW);
+      const value = decodeBucket(record ?? Buffer.alloc(0), bucket * RESULTS_PER_ROW);
       const encode = (stored: ResultBucket): Buffer | undefined =>
         encodeBucket(stored, this.session(clientId)?.lowestPending ?? Infinity);
       results = { row, value, isDirty: false, encode };

@@ -1,6 +1,6 @@
 /** Keeps the latest lines of the manager's log, which isn't printed while the prompt is open. */
 
-import type { LogResponse } from '../api/observability.js';
+import type { ManagerLogResponse } from '../api/observability.js';
 
 const LINES_MAX = 1_000;
 
@@ -22,7 +22,7 @@ export class LogTail {
   }
 
   /** Oldest first. */
-  last(limit: number): LogResponse['lines'] {
+  last(limit: number): ManagerLogResponse['lines'] {
     return this.#lines.slice(-limit).map((line) => {
       const { time, level, msg = '', node, why } = JSON.parse(line) as PinoLine;
       return {

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { pino } from 'pino';
-import { formatAddress, isEveryInterface } from '../configs/address.js';
+import { formatAddress, isWildcardHost } from '../configs/address.js';
 import { loadConfig } from '../configs/load.js';
 import { durationOption, failWith, stopOnSignals } from '../gateway/program.js';
 import { type GatewayOptions, gatewaySettings } from '../gateway/settings.js';
@@ -74,7 +74,7 @@ async function start(): Promise<void> {
   logger.info({ http: address, nodes: gateway.client.endpoints }, 'listening');
   stopOnSignals(() => manager.stop(GRACE_MS));
   // The prompt needs a host to connect to.
-  const host = isEveryInterface(gateway.listen.host) ? '127.0.0.1' : gateway.listen.host;
+  const host = isWildcardHost(gateway.listen.host) ? '127.0.0.1' : gateway.listen.host;
   if (hasPrompt) openPrompt(manager, formatAddress({ host, port: manager.port }));
 }
 

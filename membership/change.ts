@@ -4,7 +4,14 @@
  */
 
 import type { Configuration, Member, NodeId } from './configuration.js';
-import { DEPARTED_MAX, configuration, isDeparted, isExpected, memberOf, voters } from './configuration.js';
+import {
+  DEPARTED_MAX,
+  configuration,
+  isDeparted,
+  awaitsReplacement,
+  memberOf,
+  voters,
+} from './configuration.js';
 
 export type Addresses = Pick<Member, 'raft' | 'rpc' | 'http'>;
 
@@ -15,7 +22,7 @@ export type Addresses = Pick<Member, 'raft' | 'rpc' | 'http'>;
  *   disk will join under its id. Removing an id that awaits such a disk cancels the replacement.
  * - `readdress`: changes the addresses of a member.
  */
-export type Change =
+export type MembershipChange =
   | { readonly type: 'add'; readonly member: Omit<Member, 'voter' | 'leaving' | 'replaced'> }
   | { readonly type: 'promote'; readonly id: NodeId }
   | { readonly type: 'remove'; readonly id: NodeId; readonly replaced?: true }
@@ -31,7 +38,7 @@ export type ChangeError = 'under-way' | 'exists' | 'departed' | 'unknown' | 'las
 export type NextConfiguration = { readonly configuration: Configuration } | { readonly fault: ChangeError };
 
 /** The configuration to append for `change`, joint if the voters change; or why there is none. */
-export function configurationAfter(from: Configuration, change: Change): NextConfiguration {
+export function configurationAfter(from: Configuration, change: MembershipChange): NextConfiguration {
   if (isJoint(from)) return { fault: 'under-way' };
   switch (change.type) {
     case 'add':
@@ -46,7 +53,7 @@ export function configurationAfter(from: Configuration, change: Change): NextCon
     case 'remove': {
       const member = memberOf(from, change.id);
       if (member === undefined) {
-        return isExpected(from, change.id)
+        return awaitsReplacement(from, change.id)
           ? { configuration: cancelReplacement(from, change.id) }
           : { fault: 'unknown' };
       }

@@ -91,7 +91,7 @@ export function hasLeft(config: Configuration, id: NodeId): boolean {
 }
 
 /** Whether this id awaits a new disk, because its last one was removed for replacement. */
-export function isExpected(config: Configuration, id: NodeId): boolean {
+export function awaitsReplacement(config: Configuration, id: NodeId): boolean {
   return (
     memberOf(config, id) === undefined &&
     config.departed?.findLast((former) => former.id === id)?.replaced === true

@@ -19,13 +19,13 @@ const UINT32_VALUES = 2 ** 32;
 const APPLIED_HEADER_BYTES = 3 * UINT64_BYTES;
 
 /** Continues a checksum. An empty array is skipped: `crc32` returns 0 for one without memory. */
-export function addTo(checksum: number, bytes: Uint8Array): number {
+export function extendChecksum(checksum: number, bytes: Uint8Array): number {
   return bytes.length === 0 ? checksum : crc32(bytes, checksum);
 }
 
 /** Starts with the key's length, so that moving bytes between key and body changes the checksum. */
 function keyChecksum(key: Uint8Array): number {
-  return addTo(key.length, key);
+  return extendChecksum(key.length, key);
 }
 
 /** Returns a copy of the parts with their checksum in front. */
@@ -38,7 +38,7 @@ export function withChecksum(key: Uint8Array, ...parts: readonly Uint8Array[]): 
   for (const part of parts) {
     record.set(part, at);
     at += part.length;
-    checksum = addTo(checksum, part);
+    checksum = extendChecksum(checksum, part);
   }
   record.writeUInt32BE(checksum, 0);
   return record;
@@ -47,7 +47,7 @@ export function withChecksum(key: Uint8Array, ...parts: readonly Uint8Array[]): 
 /** Only the prefix that `withChecksum` would add, for a body that is too large to copy. */
 export function checksumOf(key: Uint8Array, body: Uint8Array): Buffer {
   const checksum = Buffer.allocUnsafe(CRC_BYTES);
-  checksum.writeUInt32BE(addTo(keyChecksum(key), body), 0);
+  checksum.writeUInt32BE(extendChecksum(keyChecksum(key), body), 0);
   return checksum;
 }
 
@@ -60,7 +60,7 @@ export function verifyChecksum(what: string | (() => string), key: Uint8Array, r
   const name = (): string => (typeof what === 'string' ? what : what());
   if (record.length < CRC_BYTES) throw damaged(name(), `only ${record.length} bytes are left of it`);
   const body = record.subarray(CRC_BYTES);
-  if (record.readUInt32BE(0) !== addTo(keyChecksum(key), body))
+  if (record.readUInt32BE(0) !== extendChecksum(keyChecksum(key), body))
     throw damaged(name(), 'its checksum does not match');
   return body;
 }

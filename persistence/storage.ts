@@ -5,7 +5,7 @@
 
 import path from 'node:path';
 import { isKeyRow } from '../kv/rows.js';
-import { assess, laterPromise, type Assessment } from './log/assess.js';
+import { checkLog, latestHardState, type LogCheck } from './log/check-log.js';
 import type { Claim } from './directory/claim.js';
 import { StorageError, type Fatal, type StoragePart } from './errors.js';
 import { ENGINE_NAMES, type Engine, type EngineName } from './engine/engine.js';
@@ -13,13 +13,13 @@ import { openIdentity, recordStateFormat, stateFormatOf, type Identity } from '.
 import { withProperties, type EngineProperties } from './engine/engine-properties.js';
 import { openLogFiles, type LogSize } from './log/files/log-files.js';
 import type { LogStore, RecoveredLog } from './log-store.js';
-import { markedLogStore } from './log/marked-log-store.js';
+import { withWatermark } from './log/with-watermark.js';
 import { BufferedStateStore, type RowCounter } from './state/cache/buffered-state-store.js';
 import { openDiskStateStore } from './state/disk-state-store.js';
 import { withFormatTracking } from './state/format-tracking.js';
 import { stateFolder, stateFolders } from './directory/choose-engine.js';
 import { openOrResetState, removeFormerStates } from './state/open-state.js';
-import { markState } from './state/state-mark.js';
+import { writeStateMarker } from './state/state-marker.js';
 import type { StateStore } from './state-store.js';
 import { openWatermarkFile } from './log/watermark-file.js';
 
@@ -46,12 +46,12 @@ export interface Storage {
    * Empties `log.recovered.tail`. Call it once the core has the entries; otherwise they would stay
    * in memory after the core has evicted them.
    */
-  readonly forgetTail: () => void;
+  readonly releaseTail: () => void;
   readonly state: StateStore;
   /** Counts the rows of `state` that are read and written. */
   readonly rows: RowCounter;
   /** The damage for which the state was set aside; undefined if it is intact. */
-  readonly stateRemoved: string | undefined;
+  readonly stateDamage: string | undefined;
   /**
    * One line, if this start rebuilds the state because another engine wrote it, or if the engine is
    * not the configured one.
@@ -62,7 +62,7 @@ export interface Storage {
   /** Call it once the state is complete again: removes the states that it replaces. */
   readonly removeFormerStates: () => Promise<void>;
   /** Whether the log still holds everything that the node has acknowledged. */
-  readonly assessment: Assessment;
+  readonly logCheck: LogCheck;
   readonly logSize: () => LogSize;
   /** The engine's current statistics for each open database. */
   readonly properties: () => readonly EngineProperties[];
@@ -108,7 +108,7 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
   }
 }
 
-type LogParts = Pick<Storage, 'log' | 'forgetTail' | 'assessment' | 'logSize'>;
+type LogParts = Pick<Storage, 'log' | 'releaseTail' | 'logCheck' | 'logSize'>;
 type StateParts = Omit<Storage, keyof LogParts | 'identity' | 'properties'>;
 
 async function openLog(options: StorageOptions, { incarnation: owner }: Identity): Promise<LogParts> {
@@ -121,15 +121,15 @@ async function openLog(options: StorageOptions, { incarnation: owner }: Identity
   try {
     const watermark = openWatermarkFile({ directory, owner, fatal: fatalIn('watermark', options) });
     const { watermark: file, recovered: mark } = await inPart('watermark', watermark);
-    const hardState = laterPromise(recovered, mark);
+    const hardState = latestHardState(recovered, mark);
     const log = {
-      store: markedLogStore(store, recovered, file, mark),
+      store: withWatermark(store, recovered, file, mark),
       recovered: { ...recovered, hardState },
     };
     return {
       log,
-      forgetTail: () => void (log.recovered = { ...log.recovered, tail: [] }),
-      assessment: assess(recovered, mark),
+      releaseTail: () => void (log.recovered = { ...log.recovered, tail: [] }),
+      logCheck: checkLog(recovered, mark),
       logSize: size,
     };
   } catch (error) {
@@ -144,7 +144,7 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
   const failure = new AbortController();
   const fatal: Fatal = (error) => {
     failure.abort();
-    if (error.fault === 'damaged') markState(dataDir, { kind: 'damaged', what: error.message });
+    if (error.fault === 'damaged') writeStateMarker(dataDir, { kind: 'damaged', what: error.message });
     fatalIn('state', options)(error);
   };
   const folderOf = (name: EngineName): string => stateFolder(name, identity.engine);
@@ -174,10 +174,10 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
   return {
     state: withFormatTracking(rows, stateFormat, record, fatal),
     rows,
-    stateRemoved: removed,
+    stateDamage: removed,
     engineWarning: isRebuilt
-      ? `${reason}: the state is made anew with ${engine.name}, from snapshots, log and other nodes`
-      : unavailable && `${unavailable}: ${engine.name} keeps the state`,
+      ? `${reason}: the state is rebuilt with ${engine.name}, from snapshots, log and other nodes`
+      : unavailable && `${unavailable}: using ${engine.name} instead`,
     formerState: former && { engine: former, directory: path.join(dataDir, folderOf(former)) },
     removeFormerStates: () => removeFormerStates(dataDir, folder),
   };

@@ -16,7 +16,7 @@ import {
   becomeLeader,
   becomePreCandidate,
   grantVote,
-  isOwnVote,
+  hasOwnVote,
   leaderOf,
   resetElectionTimer,
   nextCampaignTerm,
@@ -33,11 +33,12 @@ export function onElectionTimeout(state: RaftState): void {
 
 function mayCampaign(state: RaftState): boolean {
   // A node can't lead if its state or the end of its log is lost, or while it installs a snapshot.
-  if (state.log.lacksState || state.lostEnd !== undefined || state.installing !== undefined) return false;
+  if (state.log.lacksState || state.lostEnd !== undefined || state.pendingSnapshot !== undefined)
+    return false;
   if (state.stalled) return false;
   // A node that an uncommitted configuration removes may have the only log that can commit that
   // configuration (thesis §4.2.2).
-  return [state.configuration, committedConfiguration(state)].some((one) => isOwnVote(one, state.options));
+  return [state.configuration, committedConfiguration(state)].some((one) => hasOwnVote(one, state.options));
 }
 
 function campaign(state: RaftState, transfer: boolean): void {

@@ -1,6 +1,6 @@
 /** Changes of the members at run time: joint consensus (§6, thesis §4.3), one change at a time. */
 
-import type { Change, ChangeError } from '../membership/change.js';
+import type { MembershipChange, ChangeError } from '../membership/change.js';
 import { configurationAfter, isJoint, leaveJoint } from '../membership/change.js';
 import type { Configuration, NodeId } from '../membership/configuration.js';
 import { electorate, encodeConfiguration, voters } from '../membership/configuration.js';
@@ -9,8 +9,8 @@ import { appendToLog } from './log/configurations.js';
 import type { Position } from './entry.js';
 import { sendHeartbeats } from './replication/heartbeats.js';
 import { hasCaughtUp } from './replication/progress.js';
-import { isSilent } from './reads.js';
-import { becomeFollower, isOwnVote, type LeaderState, type RaftState } from './state.js';
+import { isInactive } from './reads.js';
+import { becomeFollower, hasOwnVote, type LeaderState, type RaftState } from './state.js';
 import { traceConfiguration } from './trace.js';
 
 /**
@@ -27,7 +27,7 @@ export type ChangeRefusal =
 /**
  * Appends the configuration for `change`. A joint one is left automatically when it is committed.
  */
-export function proposeChange(state: RaftState, change: Change): Position | ChangeRefusal {
+export function proposeChange(state: RaftState, change: MembershipChange): Position | ChangeRefusal {
   const { current, log, configuration } = state;
   if (current.role !== 'leader') return { why: 'not-leader' };
   if (current.transfer !== undefined) return { why: 'transferring' };
@@ -58,7 +58,7 @@ function isChangePending({ configurations, configuration, log }: RaftState): boo
 function jointRefusal(
   state: RaftState,
   lead: LeaderState,
-  change: Change,
+  change: MembershipChange,
   next: Configuration,
 ): ChangeRefusal | undefined {
   const promoted = change.type === 'promote' ? change.id : undefined;
@@ -69,7 +69,7 @@ function jointRefusal(
   const missing = missingVoters(state, lead, next);
   if (missing.length > 0) return { why: 'no-quorum', missing };
   // Having caught up earlier does not count if it is unreachable now.
-  return promoted !== undefined && isSilent(state, lead, promoted) ? behind : undefined;
+  return promoted !== undefined && isInactive(state, lead, promoted) ? behind : undefined;
 }
 
 /**
@@ -79,7 +79,7 @@ function jointRefusal(
 function missingVoters(state: RaftState, lead: LeaderState, configuration: Configuration): readonly NodeId[] {
   const missing = electorate(configuration).flatMap((ids) => {
     const unavailable = ids.filter(
-      (id) => isSilent(state, lead, id) || (lead.progress.get(id)?.needsSnapshot ?? 0) > 0,
+      (id) => isInactive(state, lead, id) || (lead.progress.get(id)?.needsSnapshot ?? 0) > 0,
     );
     return ids.length - unavailable.length >= majority(ids.length) ? [] : unavailable;
   });
@@ -103,7 +103,7 @@ export function advanceMembership(state: RaftState, lead: LeaderState): void {
   const latest = configurations.at(-1);
   if (latest === undefined || latest.index > log.commit || log.commit < lead.firstIndex) return;
   if (isJoint(configuration)) append(state, leaveJoint(configuration));
-  else if (!isOwnVote(configuration, state.options)) resign(state, lead);
+  else if (!hasOwnVote(configuration, state.options)) resign(state, lead);
 }
 
 /**

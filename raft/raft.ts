@@ -4,7 +4,7 @@
  * so that the same inputs always have the same outputs.
  */
 
-import type { Change } from '../membership/change.js';
+import type { MembershipChange } from '../membership/change.js';
 import { memberOf, type Configuration, type NodeId } from '../membership/configuration.js';
 import { appendToLog, committedConfiguration, compactLog, snapshotAt } from './log/configurations.js';
 import { onElectionTimeout, onOwnVoteDurable } from './election.js';
@@ -22,9 +22,9 @@ import {
   onInstallFailed,
   onInstalled,
   sendChunk,
-  type ChunkAnswer,
+  type ChunkResult,
 } from './replication/snapshots.js';
-import type { RaftOptions, RaftSeed, RaftState } from './state.js';
+import type { RaftOptions, RaftInitialState, RaftState } from './state.js';
 import { becomeFollower, leaderOf, newState } from './state.js';
 import { step } from './step.js';
 import {
@@ -39,14 +39,14 @@ import {
 /** Why a proposal or a read was refused; nothing was appended. */
 export type Refusal = 'not-leader' | 'overloaded' | 'transferring';
 
-export type Proposed = { readonly term: Term; readonly firstIndex: Index } | Refusal;
+export type ProposeResult = { readonly term: Term; readonly firstIndex: Index } | Refusal;
 
 export class Raft {
   /** For checks and status; only the functions in this folder change it. */
   readonly state: Readonly<RaftState>;
   readonly #state: RaftState;
 
-  constructor(options: RaftOptions, initial: RaftSeed) {
+  constructor(options: RaftOptions, initial: RaftInitialState) {
     this.#state = newState(options, initial);
     this.state = this.#state;
   }
@@ -116,7 +116,7 @@ export class Raft {
    * Appends all commands or none. They are committed when `Ready.committed` contains them with the
    * same term.
    */
-  propose(commands: readonly Uint8Array[]): Proposed {
+  propose(commands: readonly Uint8Array[]): ProposeResult {
     const refusal = this.refusal();
     if (refusal !== undefined) return refusal;
     const state = this.#state;
@@ -131,7 +131,7 @@ export class Raft {
   }
 
   /** Changes the members. Committed like any entry, but used as soon as it is in the log (§6). */
-  change(change: Change): Position | ChangeRefusal {
+  change(change: MembershipChange): Position | ChangeRefusal {
     return proposeChange(this.#state, change);
   }
 
@@ -212,7 +212,7 @@ export class Raft {
   }
 
   /** Drops entries from memory above this size; they are read from disk again (`Ready.fetches`). */
-  forgetEntries(bytesMax: number): void {
+  evictEntries(bytesMax: number): void {
     this.#state.log.evictEntries(bytesMax);
   }
 
@@ -235,7 +235,7 @@ export class Raft {
   /**
    * The result for one of `Ready.chunks`: everything before `offset` is on disk, or it was refused.
    */
-  chunkTaken(chunk: InstallSnapshot, result: ChunkAnswer): void {
+  chunkStored(chunk: InstallSnapshot, result: ChunkResult): void {
     respondToChunk(this.#state, chunk, result, 0);
   }
 

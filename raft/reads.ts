@@ -141,12 +141,12 @@ export function holdsLease(state: Pick<RaftState, 'log' | 'clockMs'>, lead: Lead
  */
 export function isQuorumActive(state: RaftState, lead: LeaderState): boolean {
   return electorate(state.configuration).every(
-    (ids) => ids.filter((id) => !isSilent(state, lead, id)).length >= majority(ids.length),
+    (ids) => ids.filter((id) => !isInactive(state, lead, id)).length >= majority(ids.length),
   );
 }
 
 /** Whether the leader has not heard from the member for one maximum election timeout. */
-export function isSilent(state: Readonly<RaftState>, lead: LeaderState, id: NodeId): boolean {
+export function isInactive(state: Readonly<RaftState>, lead: LeaderState, id: NodeId): boolean {
   const [, maxTicks] = state.options.electionTicks;
   const contact = id === state.id ? state.now : lead.progress.get(id)?.contactTick;
   return contact === undefined || state.now - contact > maxTicks;

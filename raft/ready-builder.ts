@@ -1,8 +1,8 @@
 /** Creates the `Ready` of the core; see `ready.ts`. */
 
-import { invariant } from './assert.js';
+import { invariant } from './invariant.js';
 import type { HardState, Position, Snapshot } from './entry.js';
-import type { Append, Committed, Fetch, Ready } from './ready.js';
+import type { Append, CommittedEntries, Fetch, Ready } from './ready.js';
 import { sendHeartbeatsForReads } from './replication/heartbeats.js';
 import type { Message } from './messages.js';
 import { sendAppends } from './replication/replication.js';
@@ -36,7 +36,7 @@ export function takeReady(state: RaftState): Ready {
     failedReads: drain(state.failedReads),
     fetches,
     chunks: drain(state.chunks),
-    chunkAnswers: drain(state.chunkResponses),
+    chunkResponses: drain(state.chunkResponses),
     snapshotTransfers: lead === undefined ? NOTHING : nextSnapshotTransfers(state, lead),
     install: nextInstall(state),
     refusals: drain(state.refusals),
@@ -55,10 +55,10 @@ export function hasWork(state: Readonly<RaftState>): boolean {
     messagesAfterAppend,
     failedReads,
     chunks,
-    chunkResponses: chunkAnswers,
+    chunkResponses: chunkResponses,
     refusals,
   } = state;
-  if (outbox.length + failedReads.length + chunks.length + chunkAnswers.length + refusals.length > 0)
+  if (outbox.length + failedReads.length + chunks.length + chunkResponses.length + refusals.length > 0)
     return true;
   if (state.pendingAppend === undefined && (messagesAfterAppend.length > 0 || mustAppend(state))) return true;
   if (isApplicable(state) || isInstallable(state)) return true;
@@ -118,12 +118,12 @@ function nextAppend(state: RaftState): Append | undefined {
   return { newBase, entries, hardState, messages };
 }
 
-function isApplicable({ log, applyingIndex, installing }: Readonly<RaftState>): boolean {
-  if (log.lacksState || applyingIndex !== undefined || installing !== undefined) return false;
+function isApplicable({ log, applyingIndex, pendingSnapshot }: Readonly<RaftState>): boolean {
+  if (log.lacksState || applyingIndex !== undefined || pendingSnapshot !== undefined) return false;
   return log.applicable > log.applied;
 }
 
-function nextCommitted(state: RaftState): Committed | undefined {
+function nextCommitted(state: RaftState): CommittedEntries | undefined {
   const { log, options } = state;
   if (!isApplicable(state)) return undefined;
   const from = log.applied + 1;
@@ -134,13 +134,13 @@ function nextCommitted(state: RaftState): Committed | undefined {
 }
 
 /** The state machine is restored between two batches, never during one. */
-function isInstallable({ installing, applyingIndex }: Readonly<RaftState>): boolean {
-  return installing !== undefined && !installing.inProgress && applyingIndex === undefined;
+function isInstallable({ pendingSnapshot, applyingIndex }: Readonly<RaftState>): boolean {
+  return pendingSnapshot !== undefined && !pendingSnapshot.inProgress && applyingIndex === undefined;
 }
 
 function nextInstall(state: RaftState): Snapshot | undefined {
-  const { installing } = state;
-  if (installing === undefined || !isInstallable(state)) return undefined;
-  installing.inProgress = true;
-  return installing.snapshot;
+  const { pendingSnapshot } = state;
+  if (pendingSnapshot === undefined || !isInstallable(state)) return undefined;
+  pendingSnapshot.inProgress = true;
+  return pendingSnapshot.snapshot;
 }

@@ -8,12 +8,12 @@
  * 3. apply `committed`, then `Raft.applied()`;
  * 4. answer `reads` once their index is applied; fail `failedReads`;
  * 5. read each of `fetches` from disk, then `Raft.fetched()`;
- * 6. store `chunks`, then `Raft.chunkTaken()`; after the last one, verify the file, then
+ * 6. store `chunks`, then `Raft.chunkStored()`; after the last one, verify the file, then
  *    `Raft.install()`;
  * 7. send a snapshot to each of `snapshotTransfers`, driven by `chunkResponses`, then
  *    `Raft.snapshotTransferEnded()`;
  * 8. restore the state machine from `install`, then `Raft.installed()`, or
- * `Raft.onInstallFailed()`.
+ *    `Raft.onInstallFailed()`.
  *
  * At most one append and one apply are in progress at a time; work that arrives meanwhile forms the
  * next one.
@@ -23,7 +23,6 @@ import type { NodeId } from '../membership/configuration.js';
 import type { Entry, HardState, Index, Snapshot, Term } from './entry.js';
 import type { InstallSnapshot, InstallSnapshotResponse, Message } from './messages.js';
 import type { ConfirmedRead } from './reads.js';
-import type { SnapshotTransfer } from './replication/snapshots.js';
 
 export interface Append {
   /** Set if a snapshot has replaced the log, which must be reset to this position first. */
@@ -34,7 +33,7 @@ export interface Append {
   readonly messages: readonly Message[];
 }
 
-export interface Committed {
+export interface CommittedEntries {
   readonly from: Index;
   readonly to: Index;
   /**
@@ -52,16 +51,23 @@ export interface Fetch {
   readonly bytesMax: number;
 }
 
+/** A member that needs a snapshot; the transfer ends with `Raft.snapshotTransferEnded()`. */
+export interface SnapshotTransfer {
+  readonly to: NodeId;
+  /** The snapshot must include at least this index. */
+  readonly atLeast: Index;
+}
+
 export interface Ready {
   readonly messages: readonly Message[];
   readonly append: Append | undefined;
-  readonly committed: Committed | undefined;
+  readonly committed: CommittedEntries | undefined;
   readonly reads: readonly ConfirmedRead[];
   readonly failedReads: readonly number[];
   readonly fetches: readonly Fetch[];
   readonly chunks: readonly InstallSnapshot[];
   readonly snapshotTransfers: readonly SnapshotTransfer[];
-  readonly chunkAnswers: readonly InstallSnapshotResponse[];
+  readonly chunkResponses: readonly InstallSnapshotResponse[];
   readonly install: Snapshot | undefined;
   readonly refusals: readonly string[];
 }

@@ -2,7 +2,7 @@
 
 import type { Configuration, NodeId } from '../membership/configuration.js';
 import { electors, isElector, memberOf } from '../membership/configuration.js';
-import { invariant } from './assert.js';
+import { invariant } from './invariant.js';
 import { appendToLog, latestOf } from './log/configurations.js';
 import type { ConfigurationAt, HardState, Index, Position, Snapshot, Term } from './entry.js';
 import { RaftLog, type InitialLog } from './log/log.js';
@@ -43,7 +43,7 @@ export interface RaftOptions {
 }
 
 /** The recovered data from which a node starts. */
-export interface RaftSeed {
+export interface RaftInitialState {
   readonly hardState: HardState;
   readonly log: Omit<InitialLog, 'commit'>;
   /**
@@ -90,7 +90,7 @@ export interface RaftState {
   configuration: Configuration;
   /**
    * The configuration in use, as the last one, and earlier ones that may be needed again if the log
-   * is truncated. Ordered as in `RaftSeed`.
+   * is truncated. Ordered as in `RaftInitialState`.
    */
   readonly configurations: ConfigurationAt[];
   readonly log: RaftLog;
@@ -134,8 +134,8 @@ export interface RaftState {
    */
   stalled: boolean;
   /**
-   * See `RaftSeed`. Until the leader has restored the log up to there, this node neither starts an
-   * election nor votes for a candidate whose log ends before it.
+   * See `RaftInitialState`. Until the leader has restored the log up to there, this node neither
+   * starts an election nor votes for a candidate whose log ends before it.
    */
   lostEnd: Position | undefined;
 
@@ -159,7 +159,7 @@ export interface RaftState {
    * The snapshot that is being installed. Nothing is applied meanwhile and, with `replacesLog`,
    * nothing is appended.
    */
-  installing:
+  pendingSnapshot:
     | {
         readonly snapshot: Snapshot;
         readonly replacesLog: boolean;
@@ -184,7 +184,7 @@ export interface RaftState {
   readonly refusals: string[];
 }
 
-export function newState(options: RaftOptions, initial: RaftSeed): RaftState {
+export function newState(options: RaftOptions, initial: RaftInitialState): RaftState {
   const [min, max] = options.electionTicks;
   invariant(options.heartbeatTicks < min && min <= max, 'heartbeats must be more frequent than elections');
   const log = new RaftLog({ ...initial.log, commit: initial.hardState.commit }, options.entryCacheBytes);
@@ -215,7 +215,7 @@ export function newState(options: RaftOptions, initial: RaftSeed): RaftState {
     offsetInProgress: log.lastIndex,
     pendingAppend: undefined,
     applyingIndex: undefined,
-    installing: undefined,
+    pendingSnapshot: undefined,
     newBase: undefined,
     outbox: [],
     messagesAfterAppend: [],
@@ -232,11 +232,11 @@ export function newState(options: RaftOptions, initial: RaftSeed): RaftState {
 }
 
 function hasNoOtherElector(config: Configuration, self: RaftOptions): boolean {
-  return electors(config).every((id) => id === self.id && isOwnVote(config, self));
+  return electors(config).every((id) => id === self.id && hasOwnVote(config, self));
 }
 
 /** Whether the configuration gives a vote to this node, and not to an earlier disk with its id. */
-export function isOwnVote(
+export function hasOwnVote(
   config: Configuration,
   { id, incarnation }: Pick<RaftOptions, 'id' | 'incarnation'>,
 ): boolean {

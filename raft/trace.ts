@@ -127,10 +127,10 @@ export function traceResponses(state: RaftState, messages: readonly Message[]): 
  */
 export function traceReceived(state: RaftState, message: Message): void {
   if (state.options.trace === undefined) return;
-  const { installing, term } = state;
+  const { pendingSnapshot, term } = state;
   // The last moment at which the specification accepts the snapshot.
-  if (installing?.lastChunk.term === term && message.term > term)
-    traceSnapshotReceived(state, installing.lastChunk);
+  if (pendingSnapshot?.lastChunk.term === term && message.term > term)
+    traceSnapshotReceived(state, pendingSnapshot.lastChunk);
   if (kindOf(message) === undefined) return;
   const event = eventOf(state, 'Receive', Math.max(term, message.term));
   if (message.type === 'installSnapshot') {
@@ -179,10 +179,11 @@ export function isTraced(message: Message): boolean {
 
 /** @param termNext the term of the received message, if it is later than the node's */
 function eventOf(state: RaftState, name: TraceEvent['name'], termNext = state.term): TraceEvent {
-  const { id, term, vote, log, current, configuration, installing } = state;
+  const { id, term, vote, log, current, configuration, pendingSnapshot } = state;
   // A snapshot that is still being installed when its term ends was received before that, according
   // to the trace (`traceReceived`).
-  const received = installing !== undefined && installing.lastChunk.term < termNext ? installing : undefined;
+  const received =
+    pendingSnapshot !== undefined && pendingSnapshot.lastChunk.term < termNext ? pendingSnapshot : undefined;
   return {
     name,
     node: id,

@@ -9,9 +9,9 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { styleText } from 'node:util';
 import { Command } from 'commander';
-import { formatAddress, isEveryInterface, parseAddress } from '../configs/address.js';
+import { formatAddress, isWildcardHost, parseAddress } from '../configs/address.js';
 import type { Config } from '../configs/config.js';
-import { describesNode } from '../configs/sources/env-file.js';
+import { configuresNode } from '../configs/sources/env-file.js';
 import { PER_NODE_VARIABLES } from '../configs/sources/environment.js';
 import { loadConfig } from '../configs/load.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
@@ -54,7 +54,7 @@ async function main(): Promise<void> {
     .parse();
   const { data, fresh } = program.opts<{ data?: string; fresh?: boolean }>();
   const files = program.args.length === 0 ? FILES : program.args;
-  if (program.args.length === 0 && describesNode(process.env, process.cwd())) {
+  if (program.args.length === 0 && configuresNode(process.env, process.cwd())) {
     if (data !== undefined || fresh === true)
       throw new Error('--data and --fresh are for nodes with a file; this one keeps its data in KV_DATA_DIR');
     await runSingleNode();
@@ -90,7 +90,7 @@ async function runSingleNode(): Promise<void> {
 /** The address for clients on this machine. */
 function localAddress(address: string): string {
   const { host, port } = parseAddress(address);
-  return formatAddress({ host: isEveryInterface(host) ? 'localhost' : host, port });
+  return formatAddress({ host: isWildcardHost(host) ? 'localhost' : host, port });
 }
 
 async function checkPortsFree(configs: readonly Config[]): Promise<void> {

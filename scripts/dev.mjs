@@ -9,7 +9,7 @@ import { prepare, ROOT } from './prepare.mjs';
 await prepare();
 
 // Imported only now, since they have to be compiled first.
-const { describesNode } = await import('../dist/configs/sources/env-file.js');
+const { configuresNode } = await import('../dist/configs/sources/env-file.js');
 const { ended, isRunning, printLog } = await import('../dist/scripts/processes.js');
 
 /** Each gets a process group, since both watchers start further processes. */
@@ -17,7 +17,7 @@ const start = (args, output) =>
   spawn(process.execPath, args, { cwd: ROOT, stdio: ['ignore', output, output], detached: true });
 
 const TSC = 'node_modules/typescript-7/bin/tsc';
-const settings = describesNode(process.env, ROOT) ? [] : ['--config', 'configs/dev.yaml'];
+const settings = configuresNode(process.env, ROOT) ? [] : ['--config', 'configs/dev.yaml'];
 const children = [
   start([TSC, '-p', '.', '--watch', '--preserveWatchOutput'], 'inherit'),
   start(['--watch', '--watch-preserve-output', 'dist/server/main.js', ...settings], 'pipe'),

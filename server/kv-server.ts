@@ -8,7 +8,7 @@ import { pino, type Logger } from 'pino';
 import type { Config } from '../configs/config.js';
 import { describeConfig } from '../configs/describe.js';
 import { loadNodeConfig, type NodeInputs } from '../configs/load.js';
-import { ConfigError, linesOf } from '../configs/problem.js';
+import { ConfigError, errorLines } from '../configs/problem.js';
 import { electionWarning } from '../configs/checks/relations.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
 import { EngineUnavailableError, StorageError } from '../persistence/errors.js';
@@ -22,7 +22,7 @@ import { LogOutput } from './log-output.js';
 import { EventLog, recordLogLine } from './observability/event-log.js';
 import { ListenError } from './startup/addresses.js';
 import { DepartedError } from './startup/cluster/find-cluster.js';
-import { isName } from './access/records.js';
+import { isValidName } from './access/records.js';
 import { addAdmin } from './startup/data/add-admin.js';
 import { forceNewCluster } from './startup/data/force-new-cluster.js';
 import type { RunningServer } from './startup/stages/run.js';
@@ -111,11 +111,11 @@ function packageVersion(): string {
 /** Prints to standard error what is wrong, where, and what to do. */
 function printError(error: unknown): void {
   const remedy = error instanceof StorageError && error.fault === 'write' ? `; ${DISK_REMEDY}` : '';
-  for (const line of linesOf(error)) process.stderr.write(`kv-server: ${line}${remedy}\n`);
+  for (const line of errorLines(error)) process.stderr.write(`kv-server: ${line}${remedy}\n`);
 }
 
 /** The remedy for any failed write. Acknowledged writes are safe on this disk or on other nodes. */
-const DISK_REMEDY = 'make room on that disk, or replace it, and start the node again';
+const DISK_REMEDY = 'free space on that disk, or replace it, and start the node again';
 
 function exitCodeOf(error: unknown): number {
   if (error instanceof StorageError)
@@ -161,7 +161,7 @@ class NodeProcess {
     this.#events = new EventLog({
       node: config.raft.nodeID,
       now: Date.now,
-      failed: (error) => this.#logger.warn({ err: error }, 'the event history is kept in memory only'),
+      onError: (error) => this.#logger.warn({ err: error }, 'the event history is kept in memory only'),
     });
     output.onLine = (line) => recordLogLine(this.#events, line);
     for (const note of config.notes) this.#logger.info(note);
@@ -179,8 +179,8 @@ class NodeProcess {
         ...{ config: this.#config, version: this.#version, logger, rejoin, signal, fatal },
         events: this.#events,
         consoleDirectory: fileURLToPath(new URL('../ui/', import.meta.url)),
-        opened: (properties) => (engineProperties = properties),
-        departed: () => this.#leave(new DepartedError(this.#config)),
+        onOpened: (properties) => (engineProperties = properties),
+        onRemoved: () => this.#leave(new DepartedError(this.#config)),
         onWrongCluster: (addresses) => void this.#restart(addresses),
       });
       logger.info(
@@ -250,7 +250,7 @@ class NodeProcess {
     if (running === undefined) return;
     this.#running = undefined;
     const killTimer = setTimeout(() => {
-      this.#logger.fatal('the node is killed, since its disk does not answer; acknowledged writes are safe');
+      this.#logger.fatal('the node is killed, since its disk does not respond; acknowledged writes are safe');
       // `exit` would wait for pending system calls.
       process.kill(process.pid, 'SIGKILL');
     }, STOP_MS_MAX);
@@ -318,7 +318,7 @@ async function checkConfig(config: Config): Promise<void> {
 
 /** `--add-admin`. Only the token goes to standard output, for `KV_TOKEN=$(…)`. */
 async function createAdmin({ raft }: Config, name: string): Promise<void> {
-  if (!isName(name)) throw new ConfigError([`--add-admin: ${name} is not a valid user name`]);
+  if (!isValidName(name)) throw new ConfigError([`--add-admin: ${name} is not a valid user name`]);
   const { token, isActive } = await addAdmin(raft.dataDir, name);
   process.stdout.write(`${token}\n`);
   const when = isActive ? 'now' : 'once this node runs in its cluster';

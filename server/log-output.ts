@@ -30,7 +30,7 @@ export class LogOutput {
       return;
     }
     if (this.#dropped > 0) {
-      const msg = `${this.#dropped} lines of this log were dropped, since its reader was too slow`;
+      const msg = `${this.#dropped} log lines were dropped, since its reader was too slow`;
       this.#out.write(`${JSON.stringify({ level: 40, time: Date.now(), msg })}\n`);
       this.#dropped = 0;
     }

@@ -5,7 +5,7 @@ import type { StateRow, StateStore, StateView } from '../persistence/state-store
 import type { Codec } from './codec.js';
 import { SnapshotError, snapshotErrorOf } from './errors.js';
 import { BLOCK_BYTES, SnapshotEncoder, encodeRows } from './format.js';
-import type { SnapshotFile } from './identity.js';
+import type { SnapshotFile } from './snapshot-id.js';
 import type { SnapshotStore, SnapshotWriter } from './store.js';
 
 export interface CreateOptions {

@@ -181,7 +181,7 @@ function decodeHeader(payload: Buffer, offset: number): SnapshotHeader {
   return parseOrDamaged('header', offset, () => {
     const cursor = new Cursor(payload, 0);
     const header = HEADER.read(cursor);
-    return { ...header, applied: decodeApplied(APPLIED_CHECKSUM_KEY, cursor.bytes(cursor.left)) };
+    return { ...header, applied: decodeApplied(APPLIED_CHECKSUM_KEY, cursor.bytes(cursor.remaining)) };
   });
 }
 

@@ -4,7 +4,7 @@
  */
 
 import type { Index } from '../raft/entry.js';
-import type { SnapshotFile, SnapshotId } from './identity.js';
+import type { SnapshotFile, SnapshotId } from './snapshot-id.js';
 
 export interface Growth {
   /** Size of the log since the last snapshot, or since the start. */

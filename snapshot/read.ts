@@ -5,7 +5,7 @@ import type { Codec } from './codec.js';
 import { SnapshotDecoder, damagedAt, decodeRows, type Block, type SnapshotSource } from './decoder.js';
 import { SnapshotError, snapshotErrorOf } from './errors.js';
 import type { SnapshotHeader, SnapshotTotals } from './format.js';
-import type { SnapshotFile, SnapshotIdentity } from './identity.js';
+import type { SnapshotFile, SnapshotIdentity } from './snapshot-id.js';
 import type { SnapshotStore } from './store.js';
 
 export interface SnapshotProgress {

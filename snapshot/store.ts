@@ -6,8 +6,8 @@
 
 import type { FileEntry, SnapshotDirectory } from './directory.js';
 import { SnapshotError, snapshotErrorOf } from './errors.js';
-import type { SnapshotFile, SnapshotId, SnapshotIdentity } from './identity.js';
-import { parseSnapshotId, snapshotId } from './identity.js';
+import type { SnapshotFile, SnapshotId, SnapshotIdentity } from './snapshot-id.js';
+import { parseSnapshotId, snapshotId } from './snapshot-id.js';
 
 const COMPLETE = '.snap';
 const PARTIAL = '.part';

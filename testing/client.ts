@@ -16,7 +16,7 @@ import { ERRORS, type Outcome } from '../api/errors.js';
 import { codecs } from '../client/codec.js';
 import { createError, SessionExpiredError, type KVErrorDetails } from '../client/errors.js';
 import { checkKeys, checkRevision, conditionsOf, fullKey } from '../client/operations/encoding.js';
-import { checkOptions, consistencyOf, count, DEFAULTS, duration } from '../client/settings.js';
+import { checkOptions, consistencyOf, checkCount, DEFAULTS, checkDuration } from '../client/settings.js';
 import type { Check, TxnOp, Update, UpdateResult } from '../kv/command.js';
 import { ServiceError, type StoredEntry } from '../server/service/service.js';
 import type { StoreService } from '../server/service/store-service.js';
@@ -122,7 +122,7 @@ export class SimulatedClient implements SimulatedKV {
       set: (key, value, options = {}) => {
         checkOptions('atomicSet', options);
         fullKey('', key);
-        const ttlMs = count('ttlMs', options.ttlMs);
+        const ttlMs = checkCount('ttlMs', options.ttlMs);
         ops.push({ op: 'set', key, value: encodeValue(value), ...(ttlMs !== undefined && { ttlMs }) });
         return atomic;
       },
@@ -186,7 +186,7 @@ export class SimulatedClient implements SimulatedKV {
     isWrite: boolean,
   ): Promise<T> {
     const { world } = this.#cluster;
-    const untilMs = world.nowMs + duration('timeoutMs', timeoutMs, DEFAULTS.timeoutMs);
+    const untilMs = world.nowMs + checkDuration('timeoutMs', timeoutMs, DEFAULTS.timeoutMs);
     let uncertain = false;
     for (let attempts = 1; ; attempts += 1) {
       if (signal?.aborted === true)

@@ -193,7 +193,7 @@ class Simulation {
 
   #inject(kind: FaultKind, durationMs: number, random: Random): void {
     const { nowMs: atMs } = this;
-    const fault: Fault = { atMs, kind, durationMs, roll: random.whole(0, 2 ** 30) };
+    const fault: Fault = { atMs, kind, durationMs, roll: random.integer(0, 2 ** 30) };
     inject(this.#cluster, fault, new Random(fault.roll));
   }
 

@@ -8,7 +8,7 @@ import { createServer, type AddressInfo } from 'node:net';
  * process id, which has at most 22 bits. So no other process gets a port of a server that is down.
  * Only Linux supports all of 127.0.0.0/8; elsewhere it is 127.0.0.1, and a port may be taken.
  */
-export const OWN_HOST =
+export const LOOPBACK_HOST =
   process.platform === 'linux'
     ? `127.${64 + ((process.pid >> 16) & 63)}.${(process.pid >> 8) & 255}.${process.pid & 255}`
     : '127.0.0.1';
@@ -17,7 +17,7 @@ export const OWN_HOST =
 const allocated = new Set<string>();
 
 /** Returns `count` different `host:port`, with ports chosen by the kernel. */
-export async function freeAddresses(count: number, host = OWN_HOST): Promise<readonly string[]> {
+export async function freeAddresses(count: number, host = LOOPBACK_HOST): Promise<readonly string[]> {
   const addresses: string[] = [];
   while (addresses.length < count) {
     const server = createServer().listen(0, host);

@@ -3,12 +3,13 @@
 import { setMaxListeners } from 'node:events';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
+import { messageOf } from '../../configs/problem.js';
 import { DEBUG_PATHS, PATHS } from '../../api/paths.js';
-import { items } from '../../configs/sources/peers.js';
+import { splitList } from '../../configs/sources/peers.js';
 import type { Context } from '../context.js';
 import { writeOutput } from '../files/output-file.js';
 import { getFrom, stringIn } from '../http.js';
-import { messageOf, warn, write } from '../output.js';
+import { warn, write } from '../output.js';
 
 /** What is collected from each node. */
 const NODE_PARTS = {
@@ -49,7 +50,7 @@ export async function debugBundle(
       NODE_PARTS,
     ),
     profiles: await collect(
-      items(profile).map((address) => [address, address]),
+      splitList(profile).map((address) => [address, address]),
       PROFILE_PARTS,
     ),
   };

@@ -1,10 +1,11 @@
 /** `kv health check`: whether every node responds and is ready. */
 
 import type { MemberStatus } from 'quorumkv-client';
+import { messageOf } from '../../configs/problem.js';
 import { PATHS } from '../../api/paths.js';
 import { EXIT, type Context } from '../context.js';
 import { getFrom, stringIn } from '../http.js';
-import { print, messageOf, warn } from '../output.js';
+import { print, warn } from '../output.js';
 import { fetchAlarms } from './observability.js';
 
 /** A healthy node responds at once. */

@@ -1,7 +1,7 @@
 /** `kv members …`, `kv node register`, `kv snapshot` and `kv log`. */
 
 import type { ChangeResult, NewMember } from 'quorumkv-client';
-import type { LogResponse } from '../../api/observability.js';
+import type { ManagerLogResponse } from '../../api/observability.js';
 import { PATHS } from '../../api/paths.js';
 import type { StatusResponse } from '../../api/types.js';
 import type { Context } from '../context.js';
@@ -93,10 +93,13 @@ export async function log(context: Context, limit: number | undefined): Promise<
 }
 
 /** Undefined if the endpoint is a node, which does not have this route. */
-async function managerLog(context: Context, limit = LOG_LINES_DEFAULT): Promise<LogResponse | undefined> {
+async function managerLog(
+  context: Context,
+  limit = LOG_LINES_DEFAULT,
+): Promise<ManagerLogResponse | undefined> {
   const [endpoint = '', ...others] = context.endpoints;
   if (others.length > 0) return undefined;
   const response = await getFrom(context, endpoint, `${PATHS.log}?limit=${limit}`).catch(() => undefined);
   context.signal.throwIfAborted();
-  return response?.status === 200 ? (response.body as LogResponse) : undefined;
+  return response?.status === 200 ? (response.body as ManagerLogResponse) : undefined;
 }

@@ -1,11 +1,12 @@
 /** `kv status`, `kv cluster status`, `kv replication status` and `kv node status`. */
 
 import type { ClusterStatusResponse, MemberStatus } from 'quorumkv-client';
+import { messageOf } from '../../configs/problem.js';
 import { PATHS } from '../../api/paths.js';
 import type { StatusResponse } from '../../api/types.js';
 import { EXIT, type Context } from '../context.js';
 import { getFrom } from '../http.js';
-import { print, printLine, printable, messageOf, warn, write } from '../output.js';
+import { print, printLine, printable, warn, write } from '../output.js';
 import { probe } from './health.js';
 
 export async function status(context: Context): Promise<number> {

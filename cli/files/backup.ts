@@ -6,10 +6,11 @@ import { mkdir, readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import type { IncomingMessage } from 'node:http';
 import type { Writable } from 'node:stream';
+import { messageOf } from '../../configs/problem.js';
 import { PATHS } from '../../api/paths.js';
 import { openStdin, type Context } from '../context.js';
 import { readResponse, bodyOf, tryEndpoints, openStream, stringIn, urlOf } from '../http.js';
-import { jsonLine, printable, printLine, messageOf, remedyOf, write } from '../output.js';
+import { jsonLine, printable, printLine, remedyOf, write } from '../output.js';
 import { isStdout, writeOutput } from './output-file.js';
 import { startBar } from './progress.js';
 

@@ -1,6 +1,6 @@
 /** An entry to import: a key, a value as text or base64, and an optional time to live. */
 
-import { keyFault } from '../../api/limits.js';
+import { keyError } from '../../api/limits.js';
 import { parseJson, type Value } from '../value.js';
 
 export interface Entry {
@@ -67,7 +67,7 @@ export function parseEntry(text: string): Entry {
 /** Checks the fields of an entry. */
 export function entryOf({ key, value, valueBase64, ttlMs }: Record<string, unknown>): Entry {
   if (typeof key !== 'string') throw new Error(`"key" must be a string${quotingHint(key)}`);
-  const fault = keyFault(key);
+  const fault = keyError(key);
   if (fault !== undefined) throw new Error(`"key" ${fault}`);
   return {
     key,

@@ -4,11 +4,12 @@ import { createReadStream, type ReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { addAbortSignal } from 'node:stream';
 import { SessionExpiredError } from 'quorumkv-client';
+import { messageOf } from '../../configs/problem.js';
 import { openStdin, type Context } from '../context.js';
 import { LineError, type Entry } from './entry.js';
 import { etcdEntries } from './etcd-source.js';
 import { readEntries, type ReadOptions } from './formats.js';
-import { printable, printLine, messageOf, warn } from '../output.js';
+import { printable, printLine, warn } from '../output.js';
 import { createProgress } from './progress.js';
 
 /** In how many sessions one entry is tried. Even a single expiry during a write is rare. */

@@ -1,6 +1,6 @@
 /** A batch: calls that share one request, and the result of each. */
 
-import { OP_KINDS, type PackedResult, PackedWriter, readResults } from '../../api/pipeline-codec.js';
+import { OP_KINDS, type BinaryResult, BinaryWriter, readResults } from '../../api/pipeline-codec.js';
 import { PATHS } from '../../api/paths.js';
 import type { Consistency } from '../../api/types.js';
 import { recordOutcome, type Channel } from '../transport/attempt.js';
@@ -151,7 +151,7 @@ export class Batch {
     results.forEach((result, index) => sent[index]?.receive(this.origin, result));
   }
 
-  #resultsOf(sent: readonly PendingCall[], packed: readonly PackedResult[]): readonly CallResponse[] {
+  #resultsOf(sent: readonly PendingCall[], packed: readonly BinaryResult[]): readonly CallResponse[] {
     const failedKeys = new Set<string>();
     return sent.map(({ isWrite, pipelined: { key } }, index) => {
       const result = interpretResult(this.origin, key, packed[index]);
@@ -173,7 +173,7 @@ export class Batch {
 
 /** The body of `POST /pipeline`. */
 function encodePipeline(calls: readonly PendingCall[]): Buffer {
-  const writer = new PackedWriter();
+  const writer = new BinaryWriter();
   const firstWrite = calls.find(({ sequence }) => sequence !== undefined);
   const { clientId = 0, lowest = 0 } = firstWrite?.sequence?.session ?? {};
   writer.session(clientId, lowest);

@@ -4,7 +4,7 @@ import type { Outcome } from '../../api/errors.js';
 import { createError, KVError } from '../errors.js';
 import type { AbortSignalLike } from '../options.js';
 import { attempt, resultOf } from '../transport/attempt.js';
-import type { MemberSearch } from '../transport/member-search.js';
+import type { MemberDiscovery } from '../transport/member-discovery.js';
 import type { NodeRequest, Route } from '../transport/nodes.js';
 import type { CallResponse } from '../transport/response.js';
 import { now, onAbort, sleep } from '../transport/signals.js';
@@ -30,7 +30,7 @@ interface CallLimits {
 
 /** Shared by all calls of a client. */
 export interface ClientContext extends BatchContext {
-  readonly members: MemberSearch;
+  readonly members: MemberDiscovery;
   readonly queues: Readonly<Record<Route, RequestQueue>>;
   readonly calls: CallRegistry;
   /** The liveness probes in flight, by node. Each resolves with true if the node hangs. */
@@ -138,7 +138,7 @@ export class Call<T> implements Waiter {
     this.#context.sessions.wait(this);
   }
 
-  enter(result: SequenceNumber | FailedAttempt): void {
+  resume(result: SequenceNumber | FailedAttempt): void {
     if ('failure' in result) {
       this.#settle(result);
       return;
@@ -180,7 +180,7 @@ export class Call<T> implements Waiter {
   /** Stops waiting for a sequence number, or for a batch. */
   #stopWaiting(isTimeout: boolean): void {
     const ms = this.deadlineMs - this.retryState.attemptStartMs;
-    const sessionFailure = this.#context.sessions.leave(this, ms, isTimeout);
+    const sessionFailure = this.#context.sessions.cancelWait(this, ms, isTimeout);
     if (sessionFailure !== undefined) this.#settle(sessionFailure);
     if (!this.isWaiting) return;
     this.isWaiting = false;
@@ -193,10 +193,10 @@ export class Call<T> implements Waiter {
   }
 
   #send(): void {
-    const { isWrite, isUnguarded = false, isIdempotent = false, route } = this.#operation;
+    const { isWrite, isAtMostOnce = false, isIdempotent = false, route } = this.#operation;
     const { nodes, queues, sessions } = this.#context;
     const isBatched = this.pipelined !== undefined;
-    const lacksNumber = isWrite && !isUnguarded && !isIdempotent && this.sequence === undefined;
+    const lacksNumber = isWrite && !isAtMostOnce && !isIdempotent && this.sequence === undefined;
     // The queue assigns sequence numbers to its calls when it sends them.
     if (lacksNumber && !isBatched) sessions.wait(this);
     else if (lacksNumber && !sessions.isOpen) sessions.wait(this, () => this.#send());
@@ -213,7 +213,7 @@ export class Call<T> implements Waiter {
 
   /** Waits until the next attempt is due. Throws the error of the call if there is none. */
   async #backOff(failed: FailedAttempt): Promise<void> {
-    this.retryState.failed(failed.failure);
+    this.retryState.recordFailure(failed.failure);
     const nextMs = this.#isCancelled ? undefined : this.#nextAttemptMs(failed);
     const isInTime = nextMs !== undefined && nextMs + ATTEMPT_MIN_MS < this.deadlineMs;
     if (isInTime) await sleep(nextMs - now(), this.#attemptLimits().signal);

@@ -4,7 +4,7 @@ import type { OpKind } from '../../api/pipeline-codec.js';
 import type { Consistency } from '../../api/types.js';
 import type { ResponseBody, Failure } from '../transport/response.js';
 import type { Route } from '../transport/nodes.js';
-import type { Limits } from '../transport/http.js';
+import type { RequestLimits } from '../transport/http.js';
 
 /** The same request as an operation of `POST /pipeline` (`api/pipeline-codec.ts`). */
 export interface PipelineOperation {
@@ -27,7 +27,7 @@ export interface Operation<T> {
    * A write without a session: it is retried only if no earlier attempt can have been applied.
    * Other writes have a sequence number in a session, and are retried after any failure.
    */
-  readonly isUnguarded?: boolean;
+  readonly isAtMostOnce?: boolean;
   /** A write without a session that is harmless to apply twice, so it is always retried. */
   readonly isIdempotent?: boolean;
   readonly route: Route;
@@ -53,4 +53,4 @@ export interface FailedAttempt {
 
 export type AttemptResult<T> = { readonly value: T } | FailedAttempt;
 
-export type AttemptLimits = Pick<Limits, 'remainingMs' | 'signal'>;
+export type AttemptLimits = Pick<RequestLimits, 'remainingMs' | 'signal'>;

@@ -3,7 +3,7 @@
 import type { Outcome } from '../../api/errors.js';
 import { createError, type KVError } from '../errors.js';
 import type { RetryPolicy } from '../settings.js';
-import type { Nodes, NodeRequest } from '../transport/nodes.js';
+import type { NodePool, NodeRequest } from '../transport/nodes.js';
 import type { Failure } from '../transport/response.js';
 import type { FailedAttempt, Operation } from './operation.js';
 import { now } from '../transport/signals.js';
@@ -11,7 +11,7 @@ import { now } from '../transport/signals.js';
 /** How often a write is retried in a new session. Once is normal after an idle period. */
 const RENEWALS_MAX = 3;
 
-type Target = Pick<Operation<unknown>, 'isWrite' | 'isUnguarded' | 'route' | 'preferred'>;
+type Target = Pick<Operation<unknown>, 'isWrite' | 'isAtMostOnce' | 'route' | 'preferred'>;
 
 export class RetryState {
   /** `unknown` once the outcome of any attempt is. */
@@ -63,7 +63,7 @@ export class RetryState {
     return this.#readyTimes?.get(origin) ?? 0;
   }
 
-  failed(failure: Failure): void {
+  recordFailure(failure: Failure): void {
     this.#attempts += 1;
     if (failure.nodeFailed !== true) this.#lastRefusal = failure;
     if (failure.code === 'unavailable' && failure.cause !== undefined) this.#lastConnectionError = failure;
@@ -72,8 +72,8 @@ export class RetryState {
   }
 
   /** When the next attempt is due; undefined if the failure is final. */
-  nextAttemptMs(nodes: Nodes, { origin, failure }: FailedAttempt): number | undefined {
-    if (this.#operation.isUnguarded === true && this.outcome === 'unknown') return undefined;
+  nextAttemptMs(nodes: NodePool, { origin, failure }: FailedAttempt): number | undefined {
+    if (this.#operation.isAtMostOnce === true && this.outcome === 'unknown') return undefined;
     if (failure.isBatchRefusal === true) this.#batchRefusals += 1;
     const counted = this.#attempts - this.#renewals - this.#batchRefusals;
     if (failure.retryable !== true || counted >= this.#retry.attemptsMax) return undefined;

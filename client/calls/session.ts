@@ -29,7 +29,7 @@ export interface Waiter {
   /** Where to open a session. */
   nodeRequest(): NodeRequest;
   /** Called with a sequence number, or with the reason why there is no session. */
-  enter(result: SequenceNumber | FailedAttempt): void;
+  resume(result: SequenceNumber | FailedAttempt): void;
 }
 
 /** The sessions of a client: one at a time, opened by the first write. */
@@ -72,7 +72,7 @@ export class Sessions {
    * Removes a waiter that has waited for `ms`, and returns its failure; undefined if it was not
    * waiting any more.
    */
-  leave(waiter: Waiter, ms: number, isTimeout: boolean): FailedAttempt | undefined {
+  cancelWait(waiter: Waiter, ms: number, isTimeout: boolean): FailedAttempt | undefined {
     if (!this.#waiters.delete(waiter)) return undefined;
     const request = this.#openRequest;
     const time = `${Math.round(ms)} ms`;
@@ -95,7 +95,7 @@ export class Sessions {
       if (!this.isOpen || (onOpen === undefined && sequence === undefined)) break;
       this.#waiters.delete(waiter);
       onOpen?.();
-      if (sequence !== undefined) waiter.enter(sequence);
+      if (sequence !== undefined) waiter.resume(sequence);
     }
     const [first] = this.#waiters.keys();
     if (first !== undefined && !this.isOpen && this.#openRequest === undefined)
@@ -120,7 +120,7 @@ export class Sessions {
     const failed: FailedAttempt = { ...opened, failure: { ...opened.failure, outcome: 'not-applied' } };
     const waiters = [...this.#waiters.keys()];
     this.#waiters.clear();
-    for (const waiter of waiters) waiter.enter(failed);
+    for (const waiter of waiters) waiter.resume(failed);
   }
 }
 

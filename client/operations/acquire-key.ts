@@ -4,7 +4,7 @@ import { codecs } from '../codec.js';
 import { CompactedError, createError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { LockOptions } from '../options.js';
-import { duration } from '../settings.js';
+import { checkDuration } from '../settings.js';
 import { linkedController, now, onAbort, sleep } from '../transport/signals.js';
 import { startOfWatch, watch } from './watch.js';
 
@@ -52,7 +52,7 @@ export async function acquireKey<T>(
 
 /** Validates `waitMs`, which unlike other durations may be 0. */
 export function waitMsOf({ waitMs }: Pick<LockOptions, 'waitMs'>, fallback: number): number {
-  return waitMs === 0 ? 0 : duration('waitMs', waitMs, fallback);
+  return waitMs === 0 ? 0 : checkDuration('waitMs', waitMs, fallback);
 }
 
 /** Waits until the key is deleted: with a watch, or by polling if that fails. */

@@ -11,13 +11,13 @@ import type {
 import type { Operation } from '../calls/operation.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
-import { count, checkKnownOptions } from '../settings.js';
+import { checkCount, checkKnownOptions } from '../settings.js';
 import { bodyWith, fieldOf, type ResponseBody } from '../transport/response.js';
 import type { ChangeResult, Cluster, NewMember, SnapshotResult } from '../types.js';
 import { nonEmptyString } from './encoding.js';
 
 /** Changes to the cluster or its users are sent without a session. */
-export const ADMIN_WRITE = { isUnguarded: true, statuses: [200, 201, 202] };
+export const ADMIN_WRITE = { isAtMostOnce: true, statuses: [200, 201, 202] };
 
 const REQUIRED_FIELDS = ['id', 'raft', 'rpc', 'http'] as const;
 
@@ -40,7 +40,7 @@ export function createCluster(namespace: Namespace<unknown>): Cluster {
     transferLeadership: async (to, options) =>
       send('POST', PATHS.transfer, options, to === undefined ? {} : { to: nonEmptyString('id', to) }),
     log: async (limit, options) => {
-      const query = count('limit', limit) === undefined ? '' : `?limit=${String(limit)}`;
+      const query = checkCount('limit', limit) === undefined ? '' : `?limit=${String(limit)}`;
       return get(PATHS.clusterLog + query, fieldOf<LogResponse, 'entries'>('entries'), options);
     },
     snapshot: (options) =>

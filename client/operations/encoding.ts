@@ -1,12 +1,12 @@
 /** Converts arguments to requests, and responses to results. */
 
-import { keyFault } from '../../api/limits.js';
+import { keyError } from '../../api/limits.js';
 import type { Consistency, SetRequest } from '../../api/types.js';
 import type { Codec } from '../codec.js';
 import { createError, invalidArgument, KVError, messageOf } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { SetOptions } from '../options.js';
-import { count, flag } from '../settings.js';
+import { checkCount, checkFlag } from '../settings.js';
 import type { Route } from '../transport/nodes.js';
 import { isRecord, type ResponseBody } from '../transport/response.js';
 import type { KVEntry, KVKey } from '../types.js';
@@ -14,7 +14,7 @@ import type { KVEntry, KVKey } from '../types.js';
 /** The key as it is stored. Throws an `InvalidArgumentError` for an invalid key. */
 export function fullKey(prefix: string, key: unknown, field = 'key'): string {
   if (typeof key !== 'string') throw invalidArgument(field, `${field} must be a string`);
-  const fault = keyFault(key) ?? (prefix === '' ? undefined : keyFault(prefix + key));
+  const fault = keyError(key) ?? (prefix === '' ? undefined : keyError(prefix + key));
   if (fault === undefined) return prefix + key;
   const where = prefix === '' ? '' : `, the namespace ${JSON.stringify(prefix)} included`;
   throw invalidArgument(field, `${field} ${fault}${where}`);
@@ -58,10 +58,10 @@ export function conditionsOf({ ttlMs, lease, ifAbsent, ifRevision }: SetOptions)
   checkRevision(ifRevision);
   if (lease !== undefined && typeof lease !== 'string')
     throw invalidArgument('lease', 'lease must be the id of a lease, a string');
-  count('ttlMs', ttlMs);
+  checkCount('ttlMs', ttlMs);
   // Plain JavaScript may pass 'true' or 1, which must not be ignored: the write would have no
   // condition.
-  const isAbsent = flag('ifAbsent', ifAbsent, false);
+  const isAbsent = checkFlag('ifAbsent', ifAbsent, false);
   if (isAbsent && ifRevision !== undefined) {
     throw invalidArgument('ifAbsent', 'ifAbsent and ifRevision contradict each other; give one of them');
   }

@@ -5,7 +5,7 @@ import { PATHS } from '../../api/paths.js';
 import { stopError } from '../calls/call.js';
 import type { Namespace } from '../namespace.js';
 import type { ListOptions } from '../options.js';
-import { checkOptions, count, flag } from '../settings.js';
+import { checkOptions, checkCount, checkFlag } from '../settings.js';
 import type { KVKey } from '../types.js';
 import { checkRevision, entryOf, fullKey, keyOf, consistencyQuery, routeOf } from './encoding.js';
 
@@ -17,19 +17,19 @@ export async function* listEntries<V>(
   const { prefix, start, end, revision, signal } = options;
   checkRevision(revision, 'revision');
   const consistency = namespace.consistencyFor(options);
-  const isKeysOnly = flag('keysOnly', options.keysOnly, false);
+  const isKeysOnly = checkFlag('keysOnly', options.keysOnly, false);
   const query = new URLSearchParams({
     ...consistencyQuery(consistency),
     ...(namespace.prefix !== '' && { prefix: namespace.prefix }),
     ...(revision !== undefined && { revision }),
-    ...(flag('reverse', options.reverse, false) && { reverse: 'true' }),
+    ...(checkFlag('reverse', options.reverse, false) && { reverse: 'true' }),
     ...(isKeysOnly && { keysOnly: 'true' }),
   });
   for (const [name, bound] of Object.entries({ prefix, start, end }))
     if (bound !== undefined && bound !== '') query.set(name, fullKey(namespace.prefix, bound, name));
   const read = (entry: unknown): KVKey =>
     isKeysOnly ? keyOf(namespace.prefix, entry) : entryOf(namespace, entry);
-  let remaining = count('limit', options.limit) ?? Infinity;
+  let remaining = checkCount('limit', options.limit) ?? Infinity;
   let cursor: unknown = options.cursor ?? null;
   let preferred: string | undefined;
   do {

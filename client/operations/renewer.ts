@@ -6,7 +6,7 @@
 
 import { createError, invalidArgument, KVError } from '../errors.js';
 import type { CallOptions } from '../options.js';
-import { duration } from '../settings.js';
+import { checkDuration } from '../settings.js';
 import { now, onAbort, sleep } from '../transport/signals.js';
 
 const TTL_MS_DEFAULT = 10_000;
@@ -107,7 +107,7 @@ export class Renewer {
 
 /** The time to live in the options of a lock or lease. */
 export function ttlMsOf({ ttlMs: given }: { readonly ttlMs?: number | undefined }): number {
-  const ttlMs = duration('ttlMs', given, TTL_MS_DEFAULT);
+  const ttlMs = checkDuration('ttlMs', given, TTL_MS_DEFAULT);
   if (ttlMs >= TTL_MS_MIN && Number.isInteger(ttlMs)) return ttlMs;
   throw invalidArgument('ttlMs', `ttlMs must be a whole number of at least ${TTL_MS_MIN} milliseconds`);
 }

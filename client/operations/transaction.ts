@@ -4,7 +4,7 @@ import { PATHS } from '../../api/paths.js';
 import { invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
-import { checkOptions, count, checkKnownOptions } from '../settings.js';
+import { checkOptions, checkCount, checkKnownOptions } from '../settings.js';
 import { isRecord, stringField, type ResponseBody } from '../transport/response.js';
 import type { Atomic, CommitResult, Transaction, TransactionResult } from '../types.js';
 import { checkRevision, encodeValue, entryOf, fullKey, innerKey, wireValue } from './encoding.js';
@@ -22,7 +22,7 @@ export function createAtomic<V>(namespace: Namespace<V>): Atomic<V> {
     set(key, value, options = {}) {
       checkOptions('atomicSet', options);
       const full = fullKey(namespace.prefix, key);
-      const ttlMs = count('ttlMs', options.ttlMs);
+      const ttlMs = checkCount('ttlMs', options.ttlMs);
       ops.push({ op: 'set', key: full, ...wireValue(encodeValue(namespace.codec, value)), ttlMs });
       return atomic;
     },

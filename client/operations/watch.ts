@@ -8,7 +8,7 @@ import { RetryState } from '../calls/retry-state.js';
 import { createError, invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions, WatchOptions } from '../options.js';
-import { checkOptions, flag, checkKnownOptions } from '../settings.js';
+import { checkOptions, checkFlag, checkKnownOptions } from '../settings.js';
 import { recordOutcome } from '../transport/attempt.js';
 import {
   badResponse,
@@ -52,7 +52,7 @@ export function watch<V>(
   checkOptions('watch', options);
   checkRevision(options.fromRevision, 'fromRevision');
   const query = queryOf(namespace.prefix, target);
-  if (flag('previous', options.previous, false)) query.set('previous', 'true');
+  if (checkFlag('previous', options.previous, false)) query.set('previous', 'true');
   const { fromRevision, signal } = options;
   const startRevision =
     fromRevision === undefined
@@ -126,7 +126,7 @@ class Watch<V> {
         if (!stopped.aborted) {
           const retryAfterMs = Math.min(failure.retryAfterMs ?? 0, RETRY_AFTER_MS_MAX);
           const failed = { origin, failure: { ...failure, retryAfterMs } };
-          this.#retryState.failed(failure);
+          this.#retryState.recordFailure(failure);
           const nextMs = this.#retryState.nextAttemptMs(context.nodes, failed);
           if (nextMs === undefined || nextMs > this.#deadlineMs)
             throw createError({ ...failure, outcome: 'not-applied' });

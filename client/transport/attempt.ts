@@ -2,14 +2,14 @@
 
 import { HEADERS } from '../../api/types.js';
 import { interpret, decodingFailure, type Failure, type CallResponse } from './response.js';
-import type { ClusterHints, Nodes } from './nodes.js';
+import type { ClusterHints, NodePool } from './nodes.js';
 import type { AttemptResult, AttemptLimits, Operation } from '../calls/operation.js';
 import type { RetryPolicy } from '../settings.js';
 import type { Transport } from './transport.js';
 
 /** What every request needs; shared by all calls of a client. */
 export interface Channel {
-  readonly nodes: Nodes;
+  readonly nodes: NodePool;
   readonly transport: Transport;
   readonly retry: RetryPolicy;
 }
@@ -35,7 +35,7 @@ export async function attempt<T>(
     phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
     // Membership changes are not retried, and the server needs the time to report what they are
     // waiting for.
-    answerMs: operation.isUnguarded === true ? remainingMs : undefined,
+    responseMs: operation.isAtMostOnce === true ? remainingMs : undefined,
   });
   const result = interpret(origin, statuses, exchange);
   const failure = 'failure' in result ? result.failure : undefined;
@@ -56,7 +56,7 @@ export function resultOf<T>(operation: Operation<T>, result: CallResponse, origi
 
 /** Records what an attempt has shown about the node and the cluster. */
 export function recordOutcome(
-  nodes: Nodes,
+  nodes: NodePool,
   origin: string,
   hints: ClusterHints,
   failure: Failure | undefined,

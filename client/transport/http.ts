@@ -18,7 +18,7 @@ import type { AbortSignalLike, TlsOptions } from '../options.js';
  */
 export const IDLE_MS_MAX = 4_000;
 
-export interface Message {
+export interface OutgoingRequest {
   readonly method: string;
   readonly url: string;
   /** Replaces the path of the URL, and is sent without normalisation. */
@@ -27,13 +27,13 @@ export interface Message {
   readonly body?: string | Buffer | undefined;
 }
 
-export interface Limits {
+export interface RequestLimits {
   /** The limit of the whole exchange, including the wait for a free connection. */
   readonly remainingMs: number;
   /** The limit of connecting, and then again of the response. */
   readonly phaseMs: number;
   /** The limit of the response, instead of `phaseMs`. */
-  readonly answerMs?: number | undefined;
+  readonly responseMs?: number | undefined;
   readonly signal: AbortSignalLike;
 }
 
@@ -50,7 +50,7 @@ export interface FailedExchange {
 /** Resolves once the response headers have arrived. */
 export function send(
   agents: Agents,
-  { url, path, method, headers, body }: Message,
+  { url, path, method, headers, body }: OutgoingRequest,
   timeouts: Timeouts,
 ): Promise<IncomingMessage> {
   const options = { method, headers, signal: timeouts.signal, ...(path !== undefined && { path }) };
@@ -73,13 +73,13 @@ export function send(
   });
 }
 
-export type Agents = ReturnType<typeof agentsOf>;
+export type Agents = ReturnType<typeof createAgents>;
 
-export function agentsOf(options: AgentOptions, tls: TlsOptions | undefined) {
+export function createAgents(options: AgentOptions, tls: TlsOptions | undefined) {
   return { http: new Agent(options), https: new TlsAgent({ ...options, ...(tls && tlsAgentOptions(tls)) }) };
 }
 
-export function closeAll(...agents: readonly Agents[]): void {
+export function destroyAgents(...agents: readonly Agents[]): void {
   for (const { http, https } of agents) {
     http.destroy();
     https.destroy();
@@ -98,7 +98,7 @@ function pem(text: string | Uint8Array | undefined): string | undefined {
 
 /** The timeouts of one request, and whether any of it may have been sent. */
 export class Timeouts {
-  readonly #limits: Limits;
+  readonly #limits: RequestLimits;
   readonly #controller = new AbortController();
   readonly #abort = () => this.#controller.abort();
   readonly #total: NodeJS.Timeout;
@@ -106,7 +106,7 @@ export class Timeouts {
   #isSent = false;
   #timedOutMs: number | undefined;
 
-  constructor(limits: Limits) {
+  constructor(limits: RequestLimits) {
     this.#limits = limits;
     this.#total = this.#abortAfter(limits.remainingMs);
     if (limits.signal.aborted) this.#abort();
@@ -148,7 +148,7 @@ export class Timeouts {
   #onConnect(): void {
     this.#isSent = true;
     clearTimeout(this.#phase);
-    this.#phase = this.#abortAfter(this.#limits.answerMs ?? this.#limits.phaseMs);
+    this.#phase = this.#abortAfter(this.#limits.responseMs ?? this.#limits.phaseMs);
   }
 
   #abortAfter(ms: number): NodeJS.Timeout {

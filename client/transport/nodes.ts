@@ -55,7 +55,7 @@ interface Node {
   readonly lastPick: Record<Route, number>;
 }
 
-export class Nodes {
+export class NodePool {
   /** Called when the members may have changed, or when a member needs to be probed. */
   onRefreshNeeded: () => void = () => undefined;
   /** The index of the latest configuration that a node has mentioned; -1: none. */

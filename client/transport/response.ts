@@ -5,7 +5,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { isErrorCode, ERRORS } from '../../api/errors.js';
-import { RESULT_KINDS, type PackedResult } from '../../api/pipeline-codec.js';
+import { RESULT_KINDS, type BinaryResult } from '../../api/pipeline-codec.js';
 import { HEADERS } from '../../api/types.js';
 import { KVError, messageOf, type ErrorDetails, type KVErrorCode } from '../errors.js';
 import type { ClusterHints } from './nodes.js';
@@ -62,7 +62,7 @@ export function hintsOf(headers: IncomingHttpHeaders, body?: ResponseBody): Clus
   };
 }
 
-const NO_RESULT: PackedResult = { kind: RESULT_KINDS.json, revision: 0, bytes: Buffer.alloc(0) };
+const NO_RESULT: BinaryResult = { kind: RESULT_KINDS.json, revision: 0, bytes: Buffer.alloc(0) };
 
 /** Interprets the result of one operation of a pipeline. */
 export function interpretResult(origin: string, key: string, result = NO_RESULT): CallResponse {

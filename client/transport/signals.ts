@@ -65,7 +65,7 @@ type TimedResult<T> = { readonly settled: true; readonly value: T } | { readonly
  * Waits for a promise that never rejects, until `ms` have passed or the signal is aborted. With
  * `unref`, the timer does not keep the process alive.
  */
-export function within<T>(
+export function withTimeout<T>(
   promise: Promise<T>,
   ms: number,
   signal: AbortSignalLike,
@@ -89,5 +89,5 @@ export function within<T>(
 
 /** Resolves after `ms`, or when the signal is aborted. */
 export async function sleep(ms: number, signal: AbortSignalLike, unref?: boolean): Promise<void> {
-  await within(new Promise<never>(() => undefined), ms, signal, unref);
+  await withTimeout(new Promise<never>(() => undefined), ms, signal, unref);
 }

@@ -8,15 +8,15 @@ import type { AbortSignalLike, AuthOptions, KVClientOptions } from '../options.j
 import { checkToken } from '../settings.js';
 import {
   type Agents,
-  agentsOf,
-  closeAll,
+  createAgents,
+  destroyAgents,
   type FailedExchange,
   IDLE_MS_MAX,
-  type Limits,
+  type RequestLimits,
   send,
   Timeouts,
 } from './http.js';
-import { within } from './signals.js';
+import { withTimeout } from './signals.js';
 
 /** Connections per node; further requests wait for one of them. */
 const CONNECTIONS_MAX = 128;
@@ -24,7 +24,7 @@ const CONNECTIONS_MAX = 128;
 /** Watches per node; further ones wait. */
 const STREAMS_MAX = 1024;
 
-export interface Request extends Limits {
+export interface Request extends RequestLimits {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
@@ -65,14 +65,14 @@ type StreamExchange =
 export type Transport = ReturnType<typeof createTransport>;
 
 export function createTransport({ auth, tls }: Pick<KVClientOptions, 'auth' | 'tls'>) {
-  const agents = agentsOf({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: IDLE_MS_MAX }, tls);
+  const agents = createAgents({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: IDLE_MS_MAX }, tls);
   // Streams keep their connections, which must not be taken from other requests.
-  const streamAgents = agentsOf({ maxSockets: STREAMS_MAX }, tls);
+  const streamAgents = createAgents({ maxSockets: STREAMS_MAX }, tls);
   return {
     exchange: (request: Request) => exchange(request, auth, agents),
     stream: (request: StreamRequest) => openStream(request, auth, streamAgents),
     /** Closes all connections. */
-    destroy: () => closeAll(agents, streamAgents),
+    destroy: () => destroyAgents(agents, streamAgents),
   };
 }
 
@@ -165,6 +165,6 @@ async function credentialsOf(
   if (typeof token === 'string') return { authorization: `Bearer ${token}` };
   const given = (async () => ({ authorization: `Bearer ${checkToken(await token())}` }))();
   const refused = (cause: unknown): NoToken => ({ kind: 'no-token', timedOutMs: undefined, cause });
-  const result = await within(given.catch(refused), ms, signal);
+  const result = await withTimeout(given.catch(refused), ms, signal);
   return result.settled ? result.value : { kind: 'no-token', timedOutMs: ms, cause: undefined };
 }

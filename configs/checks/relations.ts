@@ -1,6 +1,6 @@
 /** Checks settings against each other. */
 
-import { isEveryInterface, parseAddress } from '../address.js';
+import { isWildcardHost, parseAddress } from '../address.js';
 import type { Config } from '../config.js';
 import { pathOf, type Path, type Problem } from '../problem.js';
 import { peersOf } from '../resolve.js';
@@ -139,7 +139,7 @@ function checkPeers({ cluster: { peers } }: Config, list: PeersKey, report: Repo
 /** Whether two addresses can't both be listened on, since one covers the other. */
 function overlap(one: string, other: string): boolean {
   const [a, b] = [parseAddress(one), parseAddress(other)];
-  const isCovered = a.host === b.host || isEveryInterface(a.host) || isEveryInterface(b.host);
+  const isCovered = a.host === b.host || isWildcardHost(a.host) || isWildcardHost(b.host);
   return a.port !== 0 && a.port === b.port && isCovered;
 }
 

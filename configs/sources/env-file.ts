@@ -6,7 +6,7 @@
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';
-import { lookUp, VARIABLES } from './environment.js';
+import { findVariable, VARIABLES } from './environment.js';
 import { ConfigError, show } from '../problem.js';
 import { quoteProblem } from './normalize.js';
 import { decodeText, readTextFile } from '../system/text.js';
@@ -64,8 +64,8 @@ export function findNodeEnv(directory: string): string | undefined {
 }
 
 /** Whether the environment, or a `.env` in this directory, configures a node. */
-export function describesNode(env: NodeJS.ProcessEnv, directory: string): boolean {
-  return lookUp(env, 'KV_NODE_ID') !== undefined || findNodeEnv(directory) !== undefined;
+export function configuresNode(env: NodeJS.ProcessEnv, directory: string): boolean {
+  return findVariable(env, 'KV_NODE_ID') !== undefined || findNodeEnv(directory) !== undefined;
 }
 
 /**
@@ -77,7 +77,7 @@ export function describesNode(env: NodeJS.ProcessEnv, directory: string): boolea
 export function withEnvFile(env: NodeJS.ProcessEnv, path: string | undefined): Environment {
   if (path === undefined) return { variables: env, origins: new Map(), notes: [] };
   const variables = readVariables(path);
-  const used = variables.filter(({ name }) => lookUp(env, name) === undefined);
+  const used = variables.filter(({ name }) => findVariable(env, name) === undefined);
   const list = (some: typeof variables): string =>
     [...new Set(some.map(({ name }) => name).filter(isKnown))].join(', ');
   const overridden = list(variables.filter((variable) => !used.includes(variable)));

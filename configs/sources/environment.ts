@@ -56,7 +56,7 @@ function textOf(env: NodeJS.ProcessEnv, name: string): string | undefined {
 }
 
 /** Finds a variable under its current name, or an older one. */
-export function lookUp(
+export function findVariable(
   env: NodeJS.ProcessEnv,
   variable: string,
 ): { readonly name: string; readonly text: string } | undefined {
@@ -84,8 +84,8 @@ const DURATION_SETTINGS = {
 /** `HTTP_PORT` keeps the host of the address that it replaces, or listens on all interfaces. */
 function withPort(port: string, env: NodeJS.ProcessEnv, tree: unknown): ParseResult<string> {
   if (!/^\d{1,5}$/.test(port)) return bad(`${show(port)} is not a port number; give one from 0 to 65535`);
-  const id = lookUp(env, 'KV_NODE_ID')?.text ?? getAt(tree, pathOf('raft.nodeID'));
-  const peers = readPeers(lookUp(env, 'KV_PEERS')?.text ?? '');
+  const id = findVariable(env, 'KV_NODE_ID')?.text ?? getAt(tree, pathOf('raft.nodeID'));
+  const peers = readPeers(findVariable(env, 'KV_PEERS')?.text ?? '');
   const own = peers.ok ? peers.value.find((peer) => peer.id === id)?.http : undefined;
   const replaced = readAddress(textOf(env, 'NODE_ADDR') ?? getAt(tree, ['httpAddr']) ?? own);
   return good(formatAddress({ host: replaced.ok ? replaced.value.host : undefined, port: Number(port) }));
@@ -109,23 +109,23 @@ export function environmentOverrides(
   const put = (setting: string, value: unknown, name: string): void =>
     void overrides.push({ path: pathOf(setting), value, from: originOf(name) });
   for (const [variable, setting] of Object.entries(STRING_SETTINGS)) {
-    const found = lookUp(env, variable);
+    const found = findVariable(env, variable);
     if (found !== undefined) put(setting, found.text, found.name);
   }
-  const http = lookUp(env, 'KV_HTTP_ADDR');
+  const http = findVariable(env, 'KV_HTTP_ADDR');
   if (http !== undefined) {
     const address = http.name === 'HTTP_PORT' ? withPort(http.text, env, tree) : good(http.text);
     if (address.ok) put('httpAddr', address.value, http.name);
     else problems.push({ path: ['httpAddr'], message: address.problem, from: originOf(http.name) });
   }
-  const election = lookUp(env, 'ELECTION_TIMEOUT_MIN') ?? lookUp(env, 'ELECTION_TIMEOUT_MAX');
+  const election = findVariable(env, 'ELECTION_TIMEOUT_MIN') ?? findVariable(env, 'ELECTION_TIMEOUT_MAX');
   if (election !== undefined && (getAt(tree, pathOf('raft.electionTimeout')) ?? undefined) === undefined)
     put('raft.electionTimeout', [...DEFAULTS.raft.electionTimeoutMs], election.name);
   for (const [variable, setting] of Object.entries(DURATION_SETTINGS)) {
     const text = textOf(env, variable);
     if (text !== undefined) put(setting, /^\d+$/.test(text) ? Number(text) : text, variable);
   }
-  const found = lookUp(env, 'KV_PEERS');
+  const found = findVariable(env, 'KV_PEERS');
   const peers = found && {
     ...{ path: pathOf('cluster.peers'), value: found.text, from: originOf(found.name) },
     areUrls: found.name === 'PEER_URLS',

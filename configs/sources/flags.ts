@@ -4,7 +4,7 @@
  */
 
 import type { Overrides } from './environment.js';
-import { items } from './peers.js';
+import { splitList } from './peers.js';
 import { pathOf } from '../problem.js';
 
 /** The options; the environment, the file and the defaults provide the rest. */
@@ -27,7 +27,7 @@ export function flagOverrides({ id, listen, peers, join, dataDir }: Flags): Over
     ['--listen', 'httpAddr', listen],
     ['--listen', 'raft.bindAddr', listen],
     ['--data-dir', 'raft.dataDir', dataDir],
-    ['--join', 'cluster.join', join === undefined ? undefined : items(join)],
+    ['--join', 'cluster.join', join === undefined ? undefined : splitList(join)],
   ] as const;
   // A node that joins has no initial voters, so `--join` empties the list.
   const [flag, value] = peers === undefined ? ['--join', join && ''] : ['--peers', peers];

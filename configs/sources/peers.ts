@@ -9,7 +9,7 @@
 import { hostname } from 'node:os';
 import {
   formatAddress,
-  isEveryInterface,
+  isWildcardHost,
   parseAddress,
   reachableAddress,
   readAddress,
@@ -30,7 +30,7 @@ export interface PeerList {
 }
 
 /** Splits a comma-separated list, without blank items. */
-export function items(text: string): string[] {
+export function splitList(text: string): string[] {
   return text
     .split(',')
     .map((item) => item.trim())
@@ -40,7 +40,7 @@ export function items(text: string): string[] {
 /** The distinct items, or the problem of the first invalid one. */
 function readItems<T>(text: string, read: (item: string) => ParseResult<T>): ParseResult<readonly T[]> {
   const values = new Set<T>();
-  for (const item of items(text)) {
+  for (const item of splitList(text)) {
     const result = read(item);
     if (!result.ok) return result;
     values.add(result.value);
@@ -102,7 +102,7 @@ function positionOf(list: readonly string[], listen: Address | undefined, id: st
     .map((text, index) => ({ ...parseAddress(text), index }))
     .filter(({ host, port }) => {
       if (listen === undefined) return true;
-      return port === listen.port && (isEveryInterface(listen.host) || isSameHost(host, listen.host));
+      return port === listen.port && (isWildcardHost(listen.host) || isSameHost(host, listen.host));
     });
   const choices = [
     possible,

@@ -29,7 +29,7 @@ export function readPem(file: string): Buffer {
  *
  * @throws Error
  */
-export function readAuthorities(file: string): Buffer {
+export function readCaCertificates(file: string): Buffer {
   const pem = readPem(file);
   try {
     new X509Certificate(pem);

@@ -51,10 +51,10 @@ function decodeBatch(input: Buffer): readonly Write[] {
   const keys = new Set<string>();
   const cursor = new Cursor(input, HEADER_BYTES);
   const format = input[STAMP_BYTES];
-  while (cursor.left > 0) {
+  while (cursor.remaining > 0) {
     const bytes = cursor.uint32();
     const end = cursor.at + bytes;
-    if (bytes > cursor.left) throw new CommandFormatError('a batch ends within a write');
+    if (bytes > cursor.remaining) throw new CommandFormatError('a batch ends within a write');
     if (cursor.uint8() !== format) throw new CommandFormatError('a write has another format than its batch');
     const op = cursor.uint8();
     if (!isWriteOp(op)) throw new CommandFormatError('a batch may only contain writes');

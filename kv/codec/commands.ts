@@ -122,7 +122,7 @@ const BODIES: { readonly [Name in Op]: Field<VariantOf<Command, 'op', Name>> } =
   'trim-history': struct({
     bytes: INTEGER,
     revisions: list(INTEGER, TRIM_REVISIONS_MAX),
-    values: rest(struct({ place: UINT32, revision: INTEGER, key: KEY })),
+    values: rest(struct({ changeIndex: UINT32, revision: INTEGER, key: KEY })),
   }),
   mark: struct({}),
   attest: struct({ index: INTEGER, chain: CHAIN, node: KEY }),
@@ -201,7 +201,7 @@ export function isWriteOp(op: number | undefined): boolean {
  * The key of an encoded write, as a latin1 string; undefined for other commands. The input is not
  * validated: it must come from `encodeCommand`.
  */
-export function keyIdOf(command: Uint8Array): string | undefined {
+export function keyOfEncodedWrite(command: Uint8Array): string | undefined {
   if (!isWriteOp(command[STAMP_BYTES + 1])) return undefined;
   const bytes = asBuffer(command);
   const at = keyOffset(bytes.readUInt8(HEADER_BYTES));

@@ -33,7 +33,7 @@ export class Cursor {
   }
 
   /** The number of unread bytes. */
-  get left(): number {
+  get remaining(): number {
     return this.#input.length - this.#at;
   }
 
@@ -51,7 +51,7 @@ export class Cursor {
 
   /** An integer of eight bytes. */
   integer(): number {
-    if (this.left < INTEGER_BYTES) throw new CommandFormatError('a command ends within a number');
+    if (this.remaining < INTEGER_BYTES) throw new CommandFormatError('a command ends within a number');
     const integer = readInteger(this.#input, this.#skip(INTEGER_BYTES));
     if (integer > Number.MAX_SAFE_INTEGER) throw new CommandFormatError(`${integer} is beyond 2^53`);
     return integer;
@@ -78,7 +78,8 @@ export class Cursor {
 
   /** Shares memory with the command. */
   bytes(length: number): Buffer {
-    if (length < 0 || length > this.left) throw new CommandFormatError('a command ends within its bytes');
+    if (length < 0 || length > this.remaining)
+      throw new CommandFormatError('a command ends within its bytes');
     const at = this.#skip(length);
     return this.#input.subarray(at, at + length);
   }
@@ -91,7 +92,7 @@ export class Cursor {
 
   /** UTF-8. */
   text(length: number): string {
-    if (length > this.left) throw new CommandFormatError('a command ends within its key');
+    if (length > this.remaining) throw new CommandFormatError('a command ends within its key');
     const bytes = this.bytes(length);
     if (!isUtf8(bytes)) throw new CommandFormatError('a key is not UTF-8');
     return bytes.toString('utf8');
@@ -99,7 +100,7 @@ export class Cursor {
 
   /** Throws if there are unread bytes; `what` names the input in the message. */
   end(what: string): void {
-    if (this.left > 0) throw new CommandFormatError(`${what} has trailing bytes`);
+    if (this.remaining > 0) throw new CommandFormatError(`${what} has trailing bytes`);
   }
 
   #skip(length: number): number {

@@ -151,7 +151,7 @@ export function rest<T>(element: Field<T>, max = Infinity): Field<readonly T[]> 
     },
     read(cursor) {
       const elements: T[] = [];
-      while (cursor.left > 0) {
+      while (cursor.remaining > 0) {
         if (elements.length === max) throw new CommandFormatError(`there are more than ${max} elements`);
         elements.push(element.read(cursor));
       }

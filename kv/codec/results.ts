@@ -96,8 +96,8 @@ export const encodeResult = (result: UpdateResult): Buffer => encode(RESULT, res
 export const decodeResult = (bytes: Buffer): UpdateResult => decode(RESULT, bytes);
 
 /** Without its status. */
-export const encodeCompared = (result: ComparedResult): Buffer => encode(COMPARED, result);
-export const decodeCompared = (bytes: Buffer): ComparedResult => ({
+export const encodeCompareTxnResult = (result: ComparedResult): Buffer => encode(COMPARED, result);
+export const decodeCompareTxnResult = (bytes: Buffer): ComparedResult => ({
   status: 'compared',
   ...decode(COMPARED, bytes),
 });

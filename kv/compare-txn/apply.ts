@@ -4,9 +4,9 @@
  */
 
 import { TXN_SESSION_READ_BYTES_MAX, type LeaseFailure } from '../command.js';
-import { findKey, putKey, recordOf, removeKey, ttlLeftMs, valueOf, valueRowOf } from '../keys/entries.js';
+import { findKey, putKey, recordOf, removeKey, ttlLeftMs, valueOf, valueRowOf } from '../keys/keys.js';
 import { REVISION_ROW, readPosition, type CommandPosition } from '../keys/etcd-revision.js';
-import { decodeHeader, decodeOrigin, leaseOf } from '../keys/records.js';
+import { decodeHeader, decodeMetadata, leaseOf } from '../keys/records.js';
 import { keyOfRow, keyRow, type KeyRange, type Row } from '../rows.js';
 import { checkLeases } from '../txn.js';
 import type { WorkingSet } from '../working-set.js';
@@ -15,7 +15,7 @@ import type {
   CompareTxnOp,
   CompareTxnOpResult,
   CompareTxnResult,
-  Keys,
+  KeyOrRange,
   TxnEntry,
 } from './command.js';
 import { COMPARE_TXN_READ_BYTES_MAX } from './command.js';
@@ -44,7 +44,7 @@ export function needsMoreThanHeaders({ compares, then, else: otherwise }: Compar
  * Yields what the transaction reads besides the headers of the keys that it names. Each step must
  * be fetched into `set` before the next one is requested.
  */
-export function* readsOf(set: WorkingSet, txn: CompareTxnCommand): Generator<FetchStep, void> {
+export function* fetchSteps(set: WorkingSet, txn: CompareTxnCommand): Generator<FetchStep, void> {
   yield { ranges: rangesOf(txn.compares) };
   const compared = comparedRows(set, txn);
   if (bytesOf(set, compared) > COMPARE_TXN_READ_BYTES_MAX) return;
@@ -55,7 +55,7 @@ export function* readsOf(set: WorkingSet, txn: CompareTxnCommand): Generator<Fet
   if (bytes <= bytesMax(txn)) yield { rows: stored.map((row) => valueRowOf(set, row)) };
 }
 
-function rangesOf(parts: readonly Keys[]): readonly KeyRange[] {
+function rangesOf(parts: readonly KeyOrRange[]): readonly KeyRange[] {
   return parts.flatMap((keys) => ('key' in keys ? [] : [keys]));
 }
 
@@ -168,6 +168,6 @@ function entryOf(set: WorkingSet, row: Row): TxnEntry {
   const record = recordOf(set, row);
   const { revision, deadlineMs } = decodeHeader(record);
   const ttlMs = ttlLeftMs(deadlineMs, set.logTimeMs);
-  const entry = { key: keyOfRow(row), value: valueOf(set, row), revision, ...decodeOrigin(record) };
+  const entry = { key: keyOfRow(row), value: valueOf(set, row), revision, ...decodeMetadata(record) };
   return ttlMs === undefined ? entry : { ...entry, ttlMs };
 }

@@ -17,14 +17,14 @@ import {
   variants,
   type Field,
 } from '../codec/fields.js';
-import type { Compare, CompareTxnCommand, CompareTxnOp, Keys } from './command.js';
+import type { Compare, CompareTxnCommand, CompareTxnOp, KeyOrRange } from './command.js';
 import { NUMBER_TARGETS, OPERATORS } from './command.js';
 
 /**
  * A kind byte, then a key (kind 0) or the bounds of a range (kind 1, plus 1 if it has a start, plus
  * 2 if it has an end).
  */
-const KEYS: Field<Keys> = {
+const KEYS: Field<KeyOrRange> = {
   write(keys, out) {
     if ('key' in keys) {
       out.push(Buffer.of(0));
@@ -54,7 +54,7 @@ const ONE_KEY: Field<string> = {
 };
 
 type CompareHead = Pick<Compare, 'target' | 'operator'>;
-const COMPARE_HEAD = concat<CompareHead, Keys>(
+const COMPARE_HEAD = concat<CompareHead, KeyOrRange>(
   struct({ target: oneOf(['value', ...NUMBER_TARGETS]), operator: oneOf(OPERATORS) }),
   KEYS,
 );

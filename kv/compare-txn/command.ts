@@ -8,7 +8,7 @@ import type { CommandPosition } from '../keys/etcd-revision.js';
 import type { KeyMetadata } from '../keys/records.js';
 import type { KeyRange } from '../rows.js';
 
-export type Keys = { readonly key: string } | KeyRange;
+export type KeyOrRange = { readonly key: string } | KeyRange;
 
 export const OPERATORS = ['=', '!=', '<', '>'] as const;
 export type Operator = (typeof OPERATORS)[number];
@@ -25,7 +25,7 @@ export const NUMBER_TARGETS = [
 export type NumberTarget = (typeof NUMBER_TARGETS)[number];
 
 /** For a range, it must hold for every key; an empty range counts as a missing key. */
-export type Compare = Keys & { readonly operator: Operator } & (
+export type Compare = KeyOrRange & { readonly operator: Operator } & (
     | { readonly target: NumberTarget; readonly operand: number }
     /** Never holds for a missing key. Values are ordered by their bytes. */
     | { readonly target: 'value'; readonly operand: Uint8Array }
@@ -34,8 +34,8 @@ export type Compare = Keys & { readonly operator: Operator } & (
 /** Each operation sees the effects of earlier ones. `previous` returns the replaced entries. */
 export type CompareTxnOp =
   /** Returns the first `limit` entries; by default all. */
-  | (Keys & { readonly op: 'get'; readonly limit?: number })
-  | (Keys & { readonly op: 'delete'; readonly previous?: boolean })
+  | (KeyOrRange & { readonly op: 'get'; readonly limit?: number })
+  | (KeyOrRange & { readonly op: 'delete'; readonly previous?: boolean })
   | {
       readonly op: 'set';
       readonly key: string;

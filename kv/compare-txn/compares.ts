@@ -1,11 +1,11 @@
 /** Evaluates the compares of a transaction, and finds the keys that it names. */
 
 import { etcdRevisionOf } from '../keys/etcd-revision.js';
-import { recordOf, valueOf } from '../keys/entries.js';
-import { decodeHeader, decodeOrigin } from '../keys/records.js';
+import { recordOf, valueOf } from '../keys/keys.js';
+import { decodeHeader, decodeMetadata } from '../keys/records.js';
 import { keyRow, type Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
-import type { Compare, Keys, NumberTarget, Operator } from './command.js';
+import type { Compare, KeyOrRange, NumberTarget, Operator } from './command.js';
 
 export function holds(set: WorkingSet, compare: Compare): boolean {
   const isTrue = OPERATIONS[compare.operator];
@@ -22,7 +22,7 @@ function compareWithOperand(set: WorkingSet, compare: Compare, row: Row): number
 
 function numberOf(record: Buffer, target: NumberTarget): number {
   const { revision } = decodeHeader(record);
-  const { version, lease, created, commandIndex } = decodeOrigin(record);
+  const { version, lease, created, commandIndex } = decodeMetadata(record);
   const numbers: Record<NumberTarget, number> = {
     version,
     lease,
@@ -46,7 +46,7 @@ type WrittenSizes = ReadonlyMap<Row, number | undefined>;
 const NOTHING: WrittenSizes = new Map();
 
 /** The rows of the matching keys that exist after the writes in `written`, in order. */
-export function rowsOf(set: WorkingSet, keys: Keys, written = NOTHING): readonly Row[] {
+export function rowsOf(set: WorkingSet, keys: KeyOrRange, written = NOTHING): readonly Row[] {
   const exists = (row: Row): boolean =>
     written.has(row) ? written.get(row) !== undefined : set.get(row) !== undefined;
   if ('key' in keys) return [keyRow(keys.key)].filter(exists);

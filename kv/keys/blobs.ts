@@ -7,16 +7,9 @@
  * is replaced: it follows the first rule, and the previous value is unknown.
  */
 
-import { blobRowOf, type RecordHeader } from './records.js';
-import { HISTORY_LOST_ROW, decodeCount, valueRow } from '../rows.js';
+import { blobRowOf, type RecordHeader, type BlobRef } from './records.js';
+import { HISTORY_TRIMMED_ROW, decodeCount, blobRowAt } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
-
-/** Identifies a blob by the change that wrote it. */
-export interface ValueRef {
-  readonly key: string;
-  readonly revision: number;
-  readonly place: number;
-}
 
 /**
  * Drops the key's reference to its value. Returns whether the replacing change should record it as
@@ -26,7 +19,7 @@ export function releaseFromKey(set: WorkingSet, before: RecordHeader): boolean {
   const { previousSince } = set;
   const row = blobRowOf(before);
   if (row === undefined) return previousSince > 0;
-  const isInHistory = before.revision > decodeCount(set.get(HISTORY_LOST_ROW));
+  const isInHistory = before.revision > decodeCount(set.get(HISTORY_TRIMMED_ROW));
   if (previousSince > 0 && (before.revision > previousSince || !isInHistory)) return true;
   if (!isInHistory) set.delete(row);
   return false;
@@ -35,8 +28,9 @@ export function releaseFromKey(set: WorkingSet, before: RecordHeader): boolean {
 /** Drops the history's reference to a blob, which stays if the key (`current`) still has it. */
 export function releaseFromHistory(
   set: WorkingSet,
-  { revision, place }: ValueRef,
+  { revision, changeIndex }: BlobRef,
   current: RecordHeader | undefined,
 ): void {
-  if (current?.revision !== revision || current.place !== place) set.delete(valueRow(revision, place));
+  if (current?.revision !== revision || current.changeIndex !== changeIndex)
+    set.delete(blobRowAt(revision, changeIndex));
 }

@@ -8,7 +8,7 @@
 
 import type { TrimHistoryCommand } from '../command.js';
 import { Cursor } from '../codec/cursor.js';
-import { findKey } from './entries.js';
+import { findKey } from './keys.js';
 import {
   INTEGER_BYTES,
   integerFromLatin1,
@@ -16,11 +16,11 @@ import {
   readInteger,
   writeInteger,
 } from '../codec/integers.js';
-import { decodeHeader, inlineValue, isBlob, blobRowOf } from './records.js';
-import type { Row, Rows } from '../rows.js';
-import { HISTORY_LOST_ROW, decodeCount, encodeCount, rowsUnder, valueRow } from '../rows.js';
-import { releaseFromHistory, type ValueRef } from './blobs.js';
-import type { Change, WorkingSet } from '../working-set.js';
+import { decodeHeader, inlineValue, isBlob, blobRowOf, type BlobRef } from './records.js';
+import type { Row, RowBounds } from '../rows.js';
+import { HISTORY_TRIMMED_ROW, decodeCount, encodeCount, rowsUnder, blobRowAt } from '../rows.js';
+import { releaseFromHistory } from './blobs.js';
+import type { KeyChange, WorkingSet } from '../working-set.js';
 
 const HISTORY_PREFIX = 'h';
 /**
@@ -50,7 +50,7 @@ const EMPTY = Buffer.alloc(0);
 export const HISTORY_COUNT_ROW: Row = 'mhistory';
 export const HISTORY_BYTES_ROW: Row = 'mhistorybytes';
 
-export const HISTORY_ROWS: Rows = rowsUnder(HISTORY_PREFIX);
+export const HISTORY_ROWS: RowBounds = rowsUnder(HISTORY_PREFIX);
 
 export function historyRow(revision: number): Row {
   return HISTORY_PREFIX + integerToLatin1(revision);
@@ -84,12 +84,13 @@ export function appendHistory(set: WorkingSet): void {
 export function trimHistory(set: WorkingSet, { revisions, bytes, values }: TrimHistoryCommand): number {
   const [first] = revisions;
   const last = revisions.at(-1);
-  if (first === undefined || last === undefined || first <= decodeCount(set.get(HISTORY_LOST_ROW))) return 0;
+  if (first === undefined || last === undefined || first <= decodeCount(set.get(HISTORY_TRIMMED_ROW)))
+    return 0;
   for (const revision of revisions) set.delete(historyRow(revision));
   for (const blob of values) releaseFromHistory(set, blob, findKey(set, blob.key).header);
   set.count(HISTORY_COUNT_ROW, -revisions.length);
   set.count(HISTORY_BYTES_ROW, -bytes);
-  set.put(HISTORY_LOST_ROW, encodeCount(last));
+  set.put(HISTORY_TRIMMED_ROW, encodeCount(last));
   return revisions.length;
 }
 
@@ -98,7 +99,7 @@ export function historyBytesOf(record: Buffer): number {
   return readInteger(record, 0);
 }
 
-function encodeChanges(changes: readonly Change[], isFormat2: boolean, hasPrevious: boolean): Buffer {
+function encodeChanges(changes: readonly KeyChange[], isFormat2: boolean, hasPrevious: boolean): Buffer {
   let bytes = HEADER_BYTES;
   let blobBytes = 0;
   for (const { key, value = EMPTY, record, previous = EMPTY } of changes) {
@@ -143,26 +144,26 @@ function blobBytesOf(record: Buffer): number {
 }
 
 /** A change as decoded from the history. */
-export interface HeldChange extends Change {
+export interface HistoryChange extends KeyChange {
   /** The row of its value, if that is a blob. */
   readonly blobRow?: Row;
 }
 
 /** The changes of a revision's record, in order. Values share memory with it. */
-export function decodeChanges(revision: number, record: Buffer): HeldChange[] {
+export function decodeChanges(revision: number, record: Buffer): HistoryChange[] {
   const cursor = new Cursor(record, INTEGER_BYTES);
   const flags = cursor.uint32();
   const isFormat2 = flags >= FLAG_FORMAT_2;
   const hasPrevious = flags >= FLAG_FORMAT_2 + FLAG_PREVIOUS;
-  const changes: HeldChange[] = [];
-  while (cursor.left > 0) {
+  const changes: HistoryChange[] = [];
+  while (cursor.remaining > 0) {
     const kind = KINDS[cursor.uint8()];
     if (kind === undefined) throw new Error('unknown kind of change in the history');
     const position = isFormat2 ? { commandIndex: cursor.uint16() } : {};
     const key = cursor.text(cursor.uint16());
     const content = isFormat2
       ? readFormat2Content(cursor)
-      : readFormat1Content(cursor, valueRow(revision, changes.length));
+      : readFormat1Content(cursor, blobRowAt(revision, changes.length));
     const previousBytes = hasPrevious ? cursor.uint32() : UNKNOWN;
     const previous = previousBytes === UNKNOWN ? {} : { previous: cursor.bytes(previousBytes) };
     changes.push({ kind, key, ...position, ...(kind === 'put' && content), ...previous });
@@ -170,7 +171,7 @@ export function decodeChanges(revision: number, record: Buffer): HeldChange[] {
   return changes;
 }
 
-type Content = Pick<HeldChange, 'record' | 'value' | 'blobRow'>;
+type Content = Pick<HistoryChange, 'record' | 'value' | 'blobRow'>;
 
 function readFormat1Content(cursor: Cursor, blobRow: Row): Content {
   const bytes = cursor.uint32();
@@ -185,7 +186,7 @@ function readFormat2Content(cursor: Cursor): Content {
 }
 
 /** The blobs that the record of a revision keeps alive; see `blobs.ts`. */
-export function blobsOf(revision: number, record: Buffer): ValueRef[] {
+export function blobsOf(revision: number, record: Buffer): BlobRef[] {
   // Usually there are none, and nothing needs to be decoded.
   if (historyBytesOf(record) === record.length) return [];
   const changes = decodeChanges(revision, record);
@@ -193,9 +194,9 @@ export function blobsOf(revision: number, record: Buffer): ValueRef[] {
     return changes.flatMap(({ key, previous = EMPTY }) => {
       if (blobBytesOf(previous) === 0) return [];
       const header = decodeHeader(previous);
-      return [{ key, revision: header.revision, place: header.place }];
+      return [{ key, revision: header.revision, changeIndex: header.changeIndex }];
     });
-  return changes.flatMap(({ key, blobRow }, place) =>
-    blobRow === undefined ? [] : [{ key, revision, place }],
+  return changes.flatMap(({ key, blobRow }, changeIndex) =>
+    blobRow === undefined ? [] : [{ key, revision, changeIndex }],
   );
 }

@@ -9,7 +9,7 @@
 import type { CommandResult, LeaseFailure } from '../command.js';
 import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
 import { leaseOf } from './records.js';
-import { encodeCount, encodeTime, keyRow, rowsUnder, toLatin1, type Row, type Rows } from '../rows.js';
+import { encodeCount, encodeTime, keyRow, rowsUnder, toLatin1, type Row, type RowBounds } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
 export const LEASES_MAX = 100_000;
@@ -23,9 +23,9 @@ const DEADLINE_PREFIX = 'y';
 /** Holds the number of leases. */
 export const LEASE_COUNT_ROW: Row = 'mleases';
 
-export const LEASE_ROWS: Rows = rowsUnder(LEASE_PREFIX);
+export const LEASE_ROWS: RowBounds = rowsUnder(LEASE_PREFIX);
 /** Ordered by deadline. */
-export const LEASE_DEADLINE_ROWS: Rows = rowsUnder(DEADLINE_PREFIX);
+export const LEASE_DEADLINE_ROWS: RowBounds = rowsUnder(DEADLINE_PREFIX);
 
 interface Lease {
   readonly ttlMs: number;
@@ -53,7 +53,7 @@ function attachedRow(id: number, key: string): Row {
   return ATTACHED_PREFIX + integerToLatin1(id) + toLatin1(key);
 }
 
-export function attachedRows(id: number): Rows {
+export function attachedRows(id: number): RowBounds {
   return rowsUnder(ATTACHED_PREFIX + integerToLatin1(id));
 }
 
@@ -67,7 +67,7 @@ function deadlineRow(deadlineMs: number, id: number): Row {
 }
 
 /** The deadline rows of the leases that have expired at `logTimeMs`. */
-export function dueLeaseRows(logTimeMs: number): Rows {
+export function dueLeaseRows(logTimeMs: number): RowBounds {
   return { gte: LEASE_DEADLINE_ROWS.gte, lt: deadlineRow(logTimeMs, Number.MAX_SAFE_INTEGER) };
 }
 

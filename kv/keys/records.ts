@@ -7,7 +7,7 @@
 
 import { readPosition, writePosition, type CommandPosition } from './etcd-revision.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from '../codec/integers.js';
-import { HEAD_BYTES, valueRow, type Row } from '../rows.js';
+import { RECORD_HEADER_BYTES_MAX, blobRowAt, type Row } from '../rows.js';
 
 /** Part of the format, the same on every node. Below it, a second row costs more than it saves. */
 export const INLINE_BYTES_MAX = 2048;
@@ -28,6 +28,13 @@ const FLAG_LEASE = 0x2000_0000;
 const LENGTH_MASK = 0x1fff_ffff;
 const CHANGES_MAX = 0x1_0000;
 const COMMANDS_OF_FORMAT_1 = 1024;
+
+/** Identifies a blob by the change that wrote it. */
+export interface BlobRef {
+  readonly key: string;
+  readonly revision: number;
+  readonly changeIndex: number;
+}
 
 /** The metadata that state format 2 adds to a record. */
 export interface KeyMetadata {
@@ -51,7 +58,7 @@ export interface RecordHeader {
   /** The log index of the write. */
   readonly revision: number;
   /** The index of the change within that entry, from 0. */
-  readonly place: number;
+  readonly changeIndex: number;
   /** The log time at which the key expires; 0 if it never does. */
   readonly deadlineMs: number;
   readonly valueBytes: number;
@@ -63,13 +70,13 @@ export function isBlob(valueBytes: number): boolean {
 }
 
 /** The row of its value, if that is a blob. */
-export function blobRowOf({ revision, place, valueBytes }: RecordHeader): Row | undefined {
-  return isBlob(valueBytes) ? valueRow(revision, place) : undefined;
+export function blobRowOf({ revision, changeIndex, valueBytes }: RecordHeader): Row | undefined {
+  return isBlob(valueBytes) ? blobRowAt(revision, changeIndex) : undefined;
 }
 
 /** A blob is not included. Without `metadata`, the record has state format 1. */
 export function encodeRecord(
-  { revision, place, deadlineMs }: Omit<RecordHeader, 'valueBytes'>,
+  { revision, changeIndex, deadlineMs }: Omit<RecordHeader, 'valueBytes'>,
   value: Uint8Array,
   metadata?: NewMetadata,
 ): Buffer {
@@ -80,7 +87,7 @@ export function encodeRecord(
   writeInteger(record, revision, 0);
   record.writeDoubleBE(deadlineMs, INTEGER_BYTES);
   record.writeUInt32BE(value.length + flags, LENGTH_AT);
-  record.writeUInt32BE(place + (metadata?.commandIndex ?? 0) * CHANGES_MAX, INDEXES_AT);
+  record.writeUInt32BE(changeIndex + (metadata?.commandIndex ?? 0) * CHANGES_MAX, INDEXES_AT);
   if (metadata?.before !== undefined) writeCreation(record, metadata.before);
   if (metadata !== undefined && metadata.lease > 0)
     writeInteger(record, metadata.lease, valueAt - INTEGER_BYTES);
@@ -124,14 +131,14 @@ export function decodeHeader(record: Buffer): RecordHeader {
   const indexes = record.readUInt32BE(INDEXES_AT);
   return {
     revision: readInteger(record, 0),
-    place: length < FLAG_FORMAT_2 ? indexes : indexes % CHANGES_MAX,
+    changeIndex: length < FLAG_FORMAT_2 ? indexes : indexes % CHANGES_MAX,
     deadlineMs: record.readDoubleBE(INTEGER_BYTES),
     valueBytes: length & LENGTH_MASK,
   };
 }
 
 /** Accepts records of every format. */
-export function decodeOrigin(record: Buffer): KeyMetadata {
+export function decodeMetadata(record: Buffer): KeyMetadata {
   const length = record.readUInt32BE(LENGTH_AT);
   const commandIndex = commandIndexOf(record);
   const isRewritten = (length & FLAG_REWRITTEN) !== 0;
@@ -168,6 +175,6 @@ export function isComplete(record: Buffer): boolean {
  * case, is returned as it is.
  */
 export function headerOf(record: Buffer): Buffer {
-  if (record.length <= HEAD_BYTES) return record;
+  if (record.length <= RECORD_HEADER_BYTES_MAX) return record;
   return Buffer.from(record.subarray(0, valueOffset(record.readUInt32BE(LENGTH_AT))));
 }

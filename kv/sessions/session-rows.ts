@@ -10,7 +10,7 @@
 import type { UpdateResult } from '../command.js';
 import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
 import { decodeResult, encodeResult } from '../codec/results.js';
-import { rowsUnder, type Row, type Rows } from '../rows.js';
+import { rowsUnder, type Row, type RowBounds } from '../rows.js';
 
 const SESSION_PREFIX = 's';
 const RESULT_PREFIX = 'r';
@@ -18,7 +18,7 @@ const RESULT_PREFIX = 'r';
 /** Holds the number of sessions. */
 export const SESSION_COUNT_ROW: Row = 'msessions';
 
-export const SESSION_ROWS: Rows = rowsUnder(SESSION_PREFIX);
+export const SESSION_ROWS: RowBounds = rowsUnder(SESSION_PREFIX);
 
 export interface Session {
   readonly ttlMs: number;
@@ -49,7 +49,7 @@ export function isResultsRow(row: Row): boolean {
 }
 
 /** The bucket that holds the result of `seq`, from 0. */
-export function partOf(seq: number): number {
+export function resultBucketOf(seq: number): number {
   return Math.floor(seq / RESULTS_PER_ROW);
 }
 
@@ -104,7 +104,7 @@ export function encodeBucket(results: ResultBucket, lowest: number): Buffer | un
 }
 
 /** Decodes the bucket that starts at sequence number `first`. */
-export function decodeKept(record: Buffer, first: number): ResultBucket {
+export function decodeBucket(record: Buffer, first: number): ResultBucket {
   const results: ResultBucket = new Map();
   let at = 0;
   while (at < record.length) {

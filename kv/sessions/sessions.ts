@@ -9,7 +9,7 @@ import { hashBytes, hashNumber, hashString, type ChainState } from '../hash-chai
 import { encodeCommand } from '../codec/commands.js';
 import type { CommandResult, SessionTag, Update, UpdateResult, Write } from '../command.js';
 import { SESSION_WINDOW } from '../command.js';
-import { partOf, resultsRow, type Session } from './session-rows.js';
+import { resultBucketOf, resultsRow, type Session } from './session-rows.js';
 import type { WorkingSet } from '../working-set.js';
 
 export function hasExpired(session: Session, logTimeMs: number): boolean {
@@ -38,7 +38,8 @@ export function applyOnce(
   if (stored !== undefined)
     return stored.fingerprint === fingerprint ? stored.result : { status: 'session-conflict' };
   const result = apply();
-  if (lowestPending > session.lowestPending) deleteBuckets(set, clientId, session, partOf(lowestPending) - 1);
+  if (lowestPending > session.lowestPending)
+    deleteBuckets(set, clientId, session, resultBucketOf(lowestPending) - 1);
   set.putResult(clientId, seq, { fingerprint, result });
   const highest = Math.max(session.highest, seq);
   const lastActiveMs = Math.max(session.lastActiveMs, logTimeMs);
@@ -62,8 +63,8 @@ function deleteBuckets(
   { lowestPending, highest }: Session,
   last: number,
 ): void {
-  const end = Math.min(last, partOf(highest));
-  for (let bucket = partOf(lowestPending); bucket <= end; bucket += 1)
+  const end = Math.min(last, resultBucketOf(highest));
+  for (let bucket = resultBucketOf(lowestPending); bucket <= end; bucket += 1)
     set.delete(resultsRow(clientId, bucket));
 }
 

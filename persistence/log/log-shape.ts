@@ -21,7 +21,7 @@ export interface LogShape {
 type LogSpan = Pick<LogShape, 'base' | 'lastIndex' | 'termRuns'>;
 
 /** The last entry of a log, or the position before its first one. */
-export function endOf(log: LogSpan): Position {
+export function lastPositionOf(log: LogSpan): Position {
   return { index: log.lastIndex, term: lastTerm(log) };
 }
 

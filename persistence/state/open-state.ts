@@ -9,7 +9,7 @@ import path from 'node:path';
 import { stateFolders } from '../directory/choose-engine.js';
 import { StorageError, orWriteError } from '../errors.js';
 import { ifExists, syncDirectory } from '../files.js';
-import { readStateMark, removeStateMark } from './state-mark.js';
+import { readStateMarker, removeStateMarker } from './state-marker.js';
 import type { StateStore } from '../state-store.js';
 
 const SET_ASIDE = 'state.damaged';
@@ -30,7 +30,7 @@ export interface OpenedState {
 /** @throws StorageError, also for a state that needs an operator's decision */
 export async function openOrResetState({ dataDir, folder, open }: OpenStateOptions): Promise<OpenedState> {
   const directory = path.join(dataDir, folder);
-  const marker = readStateMark(dataDir);
+  const marker = readStateMarker(dataDir);
   if (marker?.kind === 'disputed') throw disputed(dataDir, folder, marker.what);
   if (marker !== undefined && marker.kind !== 'suspect') {
     // The marker is removed last, so that a crash in between repeats this.
@@ -40,7 +40,7 @@ export async function openOrResetState({ dataDir, folder, open }: OpenStateOptio
     }
     await setAside(dataDir, folder);
     const state = await open(directory);
-    await removeStateMark(dataDir);
+    await removeStateMarker(dataDir);
     return { state, removed: marker.what };
   }
   try {

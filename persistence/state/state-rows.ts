@@ -3,7 +3,7 @@
  * which is part of every batch.
  */
 
-import { isValueRow } from '../../kv/rows.js';
+import { isBlobRow } from '../../kv/rows.js';
 import { ScanPage, boundsOf } from './range.js';
 import { damaged } from '../errors.js';
 import { decodeApplied, encodeApplied, withChecksum, checksumOf, verifyChecksum } from '../records.js';
@@ -135,7 +135,7 @@ export function isRowKey(key: Buffer): boolean {
 
 /** True for a row of the table of large values, which the first character of its key identifies. */
 export function isValueKey(key: Buffer): boolean {
-  return isRowKey(key) && isValueRow(String.fromCharCode(key[1] ?? 0));
+  return isRowKey(key) && isBlobRow(String.fromCharCode(key[1] ?? 0));
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 
 import { decodeConfiguration, memberOf, type Configuration } from '../../membership/configuration.js';
-import { invariant } from '../assert.js';
+import { invariant } from '../invariant.js';
 import type { ConfigurationAt, Entry, Index, Snapshot } from '../entry.js';
 import { Progress } from '../replication/progress.js';
 import type { RaftState } from '../state.js';

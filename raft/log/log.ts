@@ -4,7 +4,7 @@
  * reads them (`Ready.fetches`).
  */
 
-import { invariant } from '../assert.js';
+import { invariant } from '../invariant.js';
 import { entryBytes, type Entry, type Index, type Position, type Term } from '../entry.js';
 import { EntryCache } from './entry-cache.js';
 import { TermRuns } from './term-runs.js';

@@ -159,7 +159,7 @@ export function onAppendEntries(state: RaftState, message: AppendEntries): void 
   }
   heardFromLeader(state);
   // The log is about to be replaced; the leader will ask again.
-  if (state.installing?.replacesLog === true) return;
+  if (state.pendingSnapshot?.replacesLog === true) return;
   // Up to the commit index the logs match (Leader Completeness, §5.4.3), including compacted
   // entries; the leader continues from there.
   if (message.prevIndex < log.commit) {
@@ -203,11 +203,11 @@ function validateAppend(state: RaftState, message: AppendEntries): string | unde
  * The limit of responses that wait for the disk; while it hangs, each heartbeat interval adds one.
  * The leader retries if a response is omitted.
  */
-const ANSWERS_WAITING_MAX = 1000;
+const RESPONSES_WAITING_MAX = 1000;
 
 function respondToAppend(state: RaftState, message: AppendEntries, success: boolean, index: Index): void {
   const { log } = state;
-  if (state.messagesAfterAppend.length >= ANSWERS_WAITING_MAX) return;
+  if (state.messagesAfterAppend.length >= RESPONSES_WAITING_MAX) return;
   const hintIndex = success ? index : log.lastIndexOfTermAtMost(index, message.prevTerm);
   state.messagesAfterAppend.push({
     type: 'appendEntriesResponse',

@@ -4,21 +4,15 @@
  */
 
 import type { NodeId } from '../../membership/configuration.js';
-import { invariant } from '../assert.js';
+import { invariant } from '../invariant.js';
 import { replaceLog } from '../log/configurations.js';
 import type { Index, Position, Snapshot } from '../entry.js';
 import { replyTo } from '../messages.js';
 import type { InstallSnapshot, InstallSnapshotResponse, SnapshotChunk } from '../messages.js';
 import { advanceCommit, heardFromLeader, maybeSendTimeoutNow } from './replication.js';
 import { refuse, type LeaderState, type RaftState } from '../state.js';
+import type { SnapshotTransfer } from '../ready.js';
 import { traceChunkSent, traceSnapshotReceived } from '../trace.js';
-
-/** A member that needs a snapshot; the transfer ends with `Raft.snapshotTransferEnded()`. */
-export interface SnapshotTransfer {
-  readonly to: NodeId;
-  /** The snapshot must include at least this index. */
-  readonly atLeast: Index;
-}
 
 // ---- leader
 
@@ -80,14 +74,14 @@ export function onInstallSnapshotResponse(
 
 export function onInstallSnapshot(state: RaftState, message: InstallSnapshot): void {
   heardFromLeader(state);
-  const { log, installing } = state;
+  const { log, pendingSnapshot } = state;
   const { snapshot, chunk } = message;
   if (!isNeeded(state, snapshot)) {
     traceSnapshotReceived(state, message);
     // Everything in a snapshot is committed.
     if (log.holds(snapshot)) log.commitTo(snapshot.index);
     respondToChunk(state, message, { offset: chunk.bytesTotal }, log.commit);
-  } else if (installing !== undefined) respondToChunk(state, message, { offset: chunk.bytesTotal }, 0);
+  } else if (pendingSnapshot !== undefined) respondToChunk(state, message, { offset: chunk.bytesTotal }, 0);
   else state.chunks.push(message);
 }
 
@@ -97,7 +91,7 @@ function isNeeded({ log }: RaftState, snapshot: Position): boolean {
   return snapshot.index > log.commit && !log.holds(snapshot);
 }
 
-export type ChunkAnswer = Pick<InstallSnapshotResponse, 'offset' | 'refusal'>;
+export type ChunkResult = Pick<InstallSnapshotResponse, 'offset' | 'refusal'>;
 
 /**
  * The response is sent after the append, since its index must be durable. If the term has changed,
@@ -106,7 +100,7 @@ export type ChunkAnswer = Pick<InstallSnapshotResponse, 'offset' | 'refusal'>;
 export function respondToChunk(
   state: RaftState,
   message: InstallSnapshot,
-  result: ChunkAnswer,
+  result: ChunkResult,
   index: Index,
 ): void {
   const isStale = message.term < state.term;
@@ -125,21 +119,21 @@ export function respondToChunk(
  */
 export function install(state: RaftState, snapshot: Snapshot, lastChunk: InstallSnapshot): boolean {
   const { log } = state;
-  if (state.installing !== undefined || state.current.role !== 'follower') return false;
+  if (state.pendingSnapshot !== undefined || state.current.role !== 'follower') return false;
   if (!isNeeded(state, snapshot)) return false;
   const replacesLog = !log.holds(snapshot);
   // If the log is kept, it must have on disk what the new state will have applied.
   if (!replacesLog && log.durable < snapshot.index) return false;
-  state.installing = { snapshot, replacesLog, lastChunk, inProgress: false };
+  state.pendingSnapshot = { snapshot, replacesLog, lastChunk, inProgress: false };
   return true;
 }
 
 /** The state machine was durably replaced by the snapshot; the log follows with the next append. */
 export function onInstalled(state: RaftState): void {
-  const { installing, log } = state;
-  invariant(installing !== undefined, 'nothing is being installed');
-  const { snapshot, replacesLog, lastChunk } = installing;
-  state.installing = undefined;
+  const { pendingSnapshot, log } = state;
+  invariant(pendingSnapshot !== undefined, 'nothing is being installed');
+  const { snapshot, replacesLog, lastChunk } = pendingSnapshot;
+  state.pendingSnapshot = undefined;
   const isCurrentTerm = lastChunk.term === state.term;
   if (isCurrentTerm) traceSnapshotReceived(state, lastChunk);
   if (replacesLog) replaceLog(state, snapshot);
@@ -149,10 +143,10 @@ export function onInstalled(state: RaftState): void {
 
 /** The snapshot could not be restored, and the state machine is unchanged. */
 export function onInstallFailed(state: RaftState): void {
-  const { installing } = state;
-  invariant(installing !== undefined, 'nothing is being installed');
-  state.installing = undefined;
+  const { pendingSnapshot } = state;
+  invariant(pendingSnapshot !== undefined, 'nothing is being installed');
+  state.pendingSnapshot = undefined;
   // Otherwise the leader would continue the transfer.
-  const { lastChunk } = installing;
+  const { lastChunk } = pendingSnapshot;
   if (lastChunk.term === state.term) respondToChunk(state, lastChunk, { offset: 0, refusal: 'failed' }, 0);
 }

@@ -7,7 +7,7 @@ import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import type { Config } from '../../configs/config.js';
 import { digestOf, isSame, tokenOfBearer } from '../common/bearer.js';
-import { LoginTokens, isPassword, type HashedPassword } from './password.js';
+import { LoginTokens, verifyPassword, type HashedPassword } from './password.js';
 import { type Principal, configuredPrincipal } from './principal.js';
 import type { Users } from './users.js';
 
@@ -75,7 +75,7 @@ export class Authenticator {
     const known = this.#byToken(password);
     if (known !== undefined) return known.name === name ? password : undefined;
     const hashed = this.#passwordOf(name);
-    const matches = await isPassword(password, hashed);
+    const matches = await verifyPassword(password, hashed);
     return matches && hashed !== undefined ? this.#logins.create(name, hashed) : undefined;
   }
 

@@ -5,11 +5,11 @@
  */
 
 import type { Consistency } from '../../api/types.js';
-import type { Keys } from '../../kv/compare-txn/command.js';
+import type { KeyOrRange } from '../../kv/compare-txn/command.js';
 import type { KeyRange } from '../../kv/rows.js';
 import {
   ServiceError,
-  type JudgedService,
+  type ClientService,
   type ListQuery,
   type ListResult,
   type PipelineOp,
@@ -49,7 +49,7 @@ class Guard {
     if (error !== undefined) throw error;
   }
 
-  checkKeys(right: 'read' | 'write', keys: Keys): void {
+  checkKeys(right: 'read' | 'write', keys: KeyOrRange): void {
     if ('key' in keys) this.check(right, keys.key);
     else {
       const { start = '', end } = keys;
@@ -79,7 +79,7 @@ class Guard {
   }
 }
 
-type Check<Name extends keyof JudgedService> = (guard: Guard, ...args: Parameters<Service[Name]>) => void;
+type Check<Name extends keyof ClientService> = (guard: Guard, ...args: Parameters<Service[Name]>) => void;
 
 /** The methods that only need a check before the call; `GuardedService` implements the others. */
 const CHECKS = {
@@ -111,7 +111,7 @@ const CHECKS = {
   takeSnapshot: (guard) => guard.checkAdmin(),
   // A backup contains the data of all users.
   backup: (guard) => guard.checkAdmin(),
-} as const satisfies { readonly [Name in keyof JudgedService]?: Check<Name> };
+} as const satisfies { readonly [Name in keyof ClientService]?: Check<Name> };
 
 function withPrefix(prefix: string): string {
   return ` with the prefix ${JSON.stringify(prefix)}`;
@@ -120,7 +120,7 @@ function withPrefix(prefix: string): string {
 /** Has a method for each entry of `CHECKS`, which runs the check and then calls the service. */
 const GuardWithChecks = class extends Guard {} as new (
   ...args: ConstructorParameters<typeof Guard>
-) => Guard & Pick<JudgedService, keyof typeof CHECKS>;
+) => Guard & Pick<ClientService, keyof typeof CHECKS>;
 
 for (const [name, check] of Object.entries(CHECKS))
   Object.defineProperty(GuardWithChecks.prototype, name, {
@@ -130,7 +130,7 @@ for (const [name, check] of Object.entries(CHECKS))
     },
   });
 
-export class GuardedService extends GuardWithChecks implements JudgedService {
+export class GuardedService extends GuardWithChecks implements ClientService {
   /** A refused operation fails like any other: later operations on its key are skipped. */
   async pipeline(ops: readonly PipelineOp[], consistency: Consistency): Promise<PipelineResult> {
     const refused = new Map<string, ServiceError>();
@@ -156,7 +156,7 @@ export class GuardedService extends GuardWithChecks implements JudgedService {
   async list(query: ListQuery, consistency: Consistency): Promise<ListResult> {
     const { prefix = '', start, end, after, reverse, limit, bytesMax, keysOnly, at: moment } = query;
     const range = intersection(rangeOfPrefix(prefix), { start, end });
-    if (query.isWhole === true) this.checkAll('read', range, withPrefix(prefix));
+    if (query.requiresFullAccess === true) this.checkAll('read', range, withPrefix(prefix));
     this.checkReader(range, prefix);
     const remaining =
       after === undefined ? range : intersection(range, reverse ? { end: after } : { start: `${after}\0` });

@@ -25,7 +25,7 @@ export async function hashPassword(password: string): Promise<HashedPassword> {
  * Without `hashed` it returns false, but takes just as long, so that timing doesn't reveal which
  * users exist. Rejects with `overloaded` if too many checks are waiting.
  */
-export async function isPassword(password: string, hashed: HashedPassword | undefined): Promise<boolean> {
+export async function verifyPassword(password: string, hashed: HashedPassword | undefined): Promise<boolean> {
   const { salt, key } = hashed ?? DUMMY_HASH;
   const derived = await derive(password, Buffer.from(salt, 'hex'));
   return timingSafeEqual(derived, Buffer.from(key, 'hex')) && hashed !== undefined;

@@ -33,7 +33,7 @@ export type UserRecord = z.infer<typeof userSchema>;
 export type RoleRecord = z.infer<typeof roleSchema>;
 export type RecordOf = { readonly [Kind in AuthKind]: z.infer<(typeof SCHEMAS)[Kind]> };
 
-export function isName(text: string): boolean {
+export function isValidName(text: string): boolean {
   return nameSchema.safeParse(text).success;
 }
 

@@ -10,14 +10,14 @@ import { AUTH_RECORD_BYTES_MAX, type AuthKind } from '../../kv/auth.js';
 import { PREFIX_KEYS_MAX } from '../../kv/command.js';
 import { QUOTAS_MAX, type QuotaLimits } from '../../kv/keys/quotas.js';
 import { digestOf } from '../common/bearer.js';
-import { type Caller, type JudgedService, ServiceError } from '../service/service.js';
+import { type Caller, type ClientService, ServiceError } from '../service/service.js';
 import { hashPassword } from './password.js';
 import { ENTRIES_MAX, type RecordOf, type UserRecord, encodeRecord, readRecord } from './records.js';
 import { ADMIN_ROLE, REQUIRED_SETTING, type StoredRecord, type Users } from './users.js';
 
 /** The client that requests a change, and the service restricted to its rights. */
 export interface Requester {
-  readonly service: Pick<JudgedService, 'changeAuth' | 'changeQuota'>;
+  readonly service: Pick<ClientService, 'changeAuth' | 'changeQuota'>;
   readonly by: Caller;
 }
 
@@ -31,9 +31,9 @@ interface UserAdminOptions {
   readonly users: Users;
   readonly logger: Pick<BaseLogger, 'info'>;
   /** Whether nodes authenticate each other. */
-  readonly arePeersChecked: () => boolean;
+  readonly hasPeerAuth: () => boolean;
   /** Whether clients can log in with a password, which only the etcd API offers. */
-  readonly takesPasswords?: boolean;
+  readonly acceptsPasswords?: boolean;
 }
 
 export class UserAdmin {
@@ -151,12 +151,12 @@ export class UserAdmin {
 
   /** Sets whether all nodes require credentials, including those without `auth.clients`. */
   async require(requester: Requester, value: boolean): Promise<void> {
-    if (value && !this.#options.arePeersChecked())
+    if (value && !this.#options.hasPeerAuth())
       throw conflict(
         'whoever reaches rpcAddr could write without credentials: give every node the same auth.peerSecret first',
       );
     if (value && !this.#hasAdmin())
-      throw conflict('nobody could undo it: make a user with the role admin and a token first');
+      throw conflict('nobody could undo it: create a user with the role admin and a token first');
     await this.#change(requester, 'setting', REQUIRED_SETTING, { value }, () => ({ value }));
   }
 
@@ -179,7 +179,9 @@ export class UserAdmin {
     return [...this.#options.users.users].some(([name, { record }]) => {
       const user = changed.has(name) ? changed.get(name) : record;
       if (user?.roles.includes(ADMIN_ROLE) !== true) return false;
-      return user.tokens.length > 0 || (this.#options.takesPasswords === true && user.password !== undefined);
+      return (
+        user.tokens.length > 0 || (this.#options.acceptsPasswords === true && user.password !== undefined)
+      );
     });
   }
 

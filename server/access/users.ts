@@ -5,7 +5,7 @@
 
 import type { BaseLogger } from 'pino';
 import type { AccessRule } from '../../api/types.js';
-import { AUTH_OP, AUTH_ROWS, type AuthCommand, type AuthKind, authRecordOf } from '../../kv/auth.js';
+import { AUTH_OP, AUTH_ROWS, type AuthCommand, type AuthKind, decodeAuthRecord } from '../../kv/auth.js';
 import { STAMP_BYTES, decodeCommand } from '../../kv/codec/commands.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import type { AppliedEntry } from '../node/apply/applier.js';
@@ -56,7 +56,7 @@ export class Users {
     if (this.#pending !== pending) return;
     this.#pending = undefined;
     this.#tables = newTables();
-    this.#apply([...rows.map(([row, stored]) => authRecordOf(row, stored)), ...pending]);
+    this.#apply([...rows.map(([row, stored]) => decodeAuthRecord(row, stored)), ...pending]);
   }
 
   applied(applied: readonly AppliedEntry[]): void {

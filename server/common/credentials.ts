@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
 import type { Config } from '../../configs/config.js';
 import { readPem } from '../../configs/system/certificates.js';
-import { ConfigError } from '../../configs/problem.js';
+import { ConfigError, messageOf } from '../../configs/problem.js';
 
 /** Certificate and key of this node, and the CA of the others, in PEM. */
 export interface NodeTls {
@@ -22,32 +22,32 @@ export interface Credentials {
   /** Undefined: nodes do not authenticate each other. */
   readonly peerSecret: string | undefined;
   /** The previous `peerSecret`, valid for a while, so that nodes can be changed one by one. */
-  readonly former?: Pick<Credentials, 'peerSecret'> | undefined;
+  readonly previous?: Pick<Credentials, 'peerSecret'> | undefined;
 }
 
 /** How long the previous peer secret stays valid. */
-export const FORMER_SECRET_MS = 60 * 60 * 1000;
+export const PREVIOUS_SECRET_MS = 60 * 60 * 1000;
 
 /** The credentials of a running node, which can be replaced. */
 export class CurrentCredentials implements Credentials {
   tls: NodeTls | undefined;
   peerSecret: string | undefined;
-  #former: Pick<Credentials, 'peerSecret'> | undefined;
-  #formerUntilMs = 0;
+  #previous: Pick<Credentials, 'peerSecret'> | undefined;
+  #previousUntilMs = 0;
 
   constructor({ tls, peerSecret }: Credentials) {
     this.tls = tls;
     this.peerSecret = peerSecret;
   }
 
-  get former(): Credentials['former'] {
-    return performance.now() < this.#formerUntilMs ? this.#former : undefined;
+  get previous(): Credentials['previous'] {
+    return performance.now() < this.#previousUntilMs ? this.#previous : undefined;
   }
 
   replace({ tls, peerSecret }: Credentials): void {
     if (peerSecret !== this.peerSecret) {
-      this.#former = { peerSecret: this.peerSecret };
-      this.#formerUntilMs = performance.now() + FORMER_SECRET_MS;
+      this.#previous = { peerSecret: this.peerSecret };
+      this.#previousUntilMs = performance.now() + PREVIOUS_SECRET_MS;
     }
     this.tls = tls;
     this.peerSecret = peerSecret;
@@ -55,8 +55,8 @@ export class CurrentCredentials implements Credentials {
 }
 
 /** The secrets to try in turn when calling another node. */
-export function secretsOf({ peerSecret, former }: Credentials): readonly (string | undefined)[] {
-  return former === undefined ? [peerSecret] : [peerSecret, former.peerSecret];
+export function secretsOf({ peerSecret, previous }: Credentials): readonly (string | undefined)[] {
+  return previous === undefined ? [peerSecret] : [peerSecret, previous.peerSecret];
 }
 
 /** For nodes without authentication. */
@@ -113,7 +113,7 @@ export function certificateWarning({ tls }: Credentials, nowMs: number): string 
   const [own] = certificatesIn(tls.cert);
   const authority = certificatesIn(tls.ca ?? Buffer.alloc(0)).at(-1);
   for (const [key, certificate] of Object.entries({ certFile: own, caFile: authority })) {
-    const fault = certificate && faultOfTime(certificate, nowMs);
+    const fault = certificate && validityProblem(certificate, nowMs);
     if (fault !== undefined)
       return `the certificate in tls.${key} ${fault} put a new one there, and send this node SIGHUP`;
   }
@@ -136,7 +136,7 @@ function certificatesIn(pem: Buffer): X509Certificate[] {
     .sort((a, b) => Date.parse(a.validTo) - Date.parse(b.validTo));
 }
 
-function faultOfTime({ validFrom, validTo }: X509Certificate, nowMs: number): string | undefined {
+function validityProblem({ validFrom, validTo }: X509Certificate, nowMs: number): string | undefined {
   const leftMs = Date.parse(validTo) - nowMs;
   if (leftMs < 0) return `has expired on ${validTo}, and others refuse it;`;
   if (nowMs < Date.parse(validFrom))
@@ -146,8 +146,4 @@ function faultOfTime({ validFrom, validTo }: X509Certificate, nowMs: number): st
 
 function refusal(source: string, key: string, why: string): ConfigError {
   return new ConfigError([`${source}: tls.${key}: ${why}`]);
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

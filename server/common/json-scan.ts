@@ -83,7 +83,7 @@ export function duplicateName(text: string): string | undefined {
   let twice: string | undefined;
   scan(text, (char, at, end) => {
     if (char === QUOTE && nameNext && names !== undefined) {
-      const name = decoded(text.slice(at, end + 1));
+      const name = parseString(text.slice(at, end + 1));
       if (names.has(name)) twice = name;
       names.add(name);
       nameNext = false;
@@ -113,7 +113,7 @@ function endOfString(text: string, start: number): number {
   }
 }
 
-function decoded(literal: string): string {
+function parseString(literal: string): string {
   if (!literal.includes('\\')) return literal.slice(1, -1);
   const name: unknown = JSON.parse(literal);
   return String(name);

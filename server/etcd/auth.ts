@@ -7,7 +7,7 @@ import { bytesOfKey } from '../../api/byte-keys.js';
 import type { AccessRule, AuthResponse } from '../../api/types.js';
 import type { KeyRange } from '../../kv/rows.js';
 import { EVERY_KEY, KeyRights } from '../access/key-rights.js';
-import { isName } from '../access/records.js';
+import { isValidName } from '../access/records.js';
 import type { UserAdmin } from '../access/user-admin.js';
 import { ADMIN_ROLE } from '../access/users.js';
 import { bufferOf, prefixOf } from './keys.js';
@@ -129,7 +129,7 @@ function fail(why: string): never {
 
 function checkName(name: string, kind: 'user' | 'role'): void {
   if (name === '') throw new EtcdError('INVALID_ARGUMENT', `etcdserver: ${kind} name is empty`);
-  if (!isName(name) || (kind === 'role' && name === ADMIN_ROLE))
+  if (!isValidName(name) || (kind === 'role' && name === ADMIN_ROLE))
     throw new EtcdError('INVALID_ARGUMENT', `quorumkv: a ${kind} can't have the name ${name}`);
 }
 

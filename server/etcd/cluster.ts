@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import type { MemberStatus } from '../../api/types.js';
 import type { ClusterRequest } from '../members/request.js';
-import type { NodeFacts, Service } from '../service/service.js';
+import type { NodeStatusSource, Service } from '../service/service.js';
 import type { Call } from './protocol/call.js';
 import type { Message } from './protocol/messages.js';
 import type { Handlers } from './protocol/methods.js';
@@ -17,7 +17,7 @@ export function numericId(name: string): number {
 }
 
 /** Returns a function that completes a response header, by default with the applied revision. */
-export function headerFactory(service: NodeFacts): (given?: Message<'ResponseHeader'>) => object {
+export function headerFactory(service: NodeStatusSource): (given?: Message<'ResponseHeader'>) => object {
   let ids: object | undefined;
   const idsNow = (): object => {
     const { id, clusterId } = service.status();

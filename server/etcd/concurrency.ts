@@ -108,7 +108,7 @@ async function contendersOf({ service }: Call, name: string): Promise<ListResult
     {
       ...{ prefix: `${name}/`, limit: CONTENDERS_MAX, bytesMax: BYTES_MAX, reverse: false, keysOnly: false },
       // A client that can't see all contenders could take a lock that another one holds.
-      isWhole: true,
+      requiresFullAccess: true,
     },
     'linearizable',
   );

@@ -6,8 +6,8 @@
 
 import { isUtf8 } from 'node:buffer';
 import { keyFromBytes } from '../../api/byte-keys.js';
-import { keyFault } from '../../api/limits.js';
-import type { Keys } from '../../kv/compare-txn/command.js';
+import { keyError } from '../../api/limits.js';
+import type { KeyOrRange } from '../../kv/compare-txn/command.js';
 import { keyRow, rangeRows, type KeyRange } from '../../kv/rows.js';
 import { characterAtOrAfter, rangeOfPrefix } from '../access/key-rights.js';
 import { EtcdError } from './protocol/status.js';
@@ -16,7 +16,7 @@ import { EtcdError } from './protocol/status.js';
 export function keyOf(bytes: Uint8Array): string {
   if (bytes.length === 0) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: key is not provided');
   const key = textOf(bytes);
-  const reason = keyFault(key);
+  const reason = keyError(key);
   if (reason === undefined) return key;
   throw new EtcdError('INVALID_ARGUMENT', `quorumkv: the key ${reason}`);
 }
@@ -25,10 +25,10 @@ export function keyOf(bytes: Uint8Array): string {
  * Interprets `key` and `range_end` of a request; an end of one zero byte means no end. Returns
  * `none` for an empty range or an invalid key.
  */
-export function keysOf(key: Uint8Array, rangeEnd: Uint8Array): Keys | 'none' {
+export function keysOf(key: Uint8Array, rangeEnd: Uint8Array): KeyOrRange | 'none' {
   if (key.length === 0) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: key is not provided');
   const start = textOf(key);
-  if (rangeEnd.length === 0) return keyFault(start) === undefined ? { key: start } : 'none';
+  if (rangeEnd.length === 0) return keyError(start) === undefined ? { key: start } : 'none';
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { start };
   // If the start is not UTF-8, the end is escaped in the same way, to stay among such keys.
   const end = isUtf8(key) ? firstKeyAtOrAfter(rangeEnd) : textOf(rangeEnd);

@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { trailerOf } from '../../snapshot/trailer.js';
 import type { ClusterObserver } from '../observability/cluster-observer.js';
-import type { NodeFacts, Service } from '../service/service.js';
+import type { NodeStatusSource, Service } from '../service/service.js';
 import { membersOf, numericId } from './cluster.js';
 import { ENUMS } from './protocol/messages.js';
 import type { Handlers } from './protocol/methods.js';
@@ -14,7 +14,7 @@ const ETCD_VERSION = '3.4.0';
 const SHA256_BYTES = 32;
 
 /** The answers to `GET /version`, by which clients choose their protocol, and `GET /health`. */
-export function infoRoutes(service: NodeFacts): ReadonlyMap<string, () => object> {
+export function infoRoutes(service: NodeStatusSource): ReadonlyMap<string, () => object> {
   return new Map<string, () => object>([
     ['/version', () => ({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION })],
     ['/health', () => ({ health: String(service.notReady() === undefined) })],
@@ -23,7 +23,7 @@ export function infoRoutes(service: NodeFacts): ReadonlyMap<string, () => object
 
 export function maintenanceHandlers(
   service: Service,
-  observer: Pick<ClusterObserver, 'ownVitals'>,
+  observer: Pick<ClusterObserver, 'latestVitals'>,
 ): Handlers {
   return {
     async 'etcdserverpb.Maintenance/Alarm'({ action }) {
@@ -40,7 +40,7 @@ export function maintenanceHandlers(
     'etcdserverpb.Maintenance/Status'() {
       const { leader, lastApplied, commitIndex, term, id } = service.status();
       const { members } = service.clusterStatus();
-      const dbSize = observer.ownVitals()?.dataBytes ?? 0;
+      const dbSize = observer.latestVitals()?.dataBytes ?? 0;
       return {
         ...{ version: ETCD_VERSION, dbSize, dbSizeInUse: dbSize },
         ...{ leader: leader === null ? 0 : numericId(leader.id), raftTerm: term },

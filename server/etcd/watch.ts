@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { bytesOfKey } from '../../api/byte-keys.js';
 import { etcdRevisionOf, indexOfRevision } from '../../kv/keys/etcd-revision.js';
-import { ServiceError, type NodeFacts, type WatchItem, type WatchQuery } from '../service/service.js';
+import { ServiceError, type NodeStatusSource, type WatchItem, type WatchQuery } from '../service/service.js';
 import { rangeContains, keysOf, prefixOf } from './keys.js';
 import { type Event, entryOf, keyValueOf, revisionOfEvent } from './kv/entries.js';
 import type { Call } from './protocol/call.js';
@@ -27,7 +27,7 @@ const EVENTS_MAX = 1000;
 /** The id in a response that concerns no particular watch. */
 const NO_WATCH = -1;
 
-export function watchHandlers(service: NodeFacts): Handlers {
+export function watchHandlers(service: NodeStatusSource): Handlers {
   return {
     async 'etcdserverpb.Watch/Watch'(requests, send, call) {
       const { signal } = call;
@@ -54,7 +54,7 @@ export function watchHandlers(service: NodeFacts): Handlers {
 }
 
 class WatchStream {
-  readonly #service: NodeFacts;
+  readonly #service: NodeStatusSource;
   readonly #send: Send;
   readonly #call: Call;
   readonly #open = new Map<number, AbortController>();
@@ -63,7 +63,7 @@ class WatchStream {
   /** Rejects when the stream can't continue. */
   readonly failed: Promise<never>;
 
-  constructor(service: NodeFacts, send: Send, call: Call) {
+  constructor(service: NodeStatusSource, send: Send, call: Call) {
     this.#service = service;
     this.#send = send;
     this.#call = call;

@@ -6,8 +6,8 @@ import Koa from 'koa';
 import type { Logger } from 'pino';
 import { PATHS } from '../../api/paths.js';
 import type { Config } from '../../configs/config.js';
-import type { ObserveRequest } from '../metrics/http-metrics.js';
-import type { MetricsText } from '../metrics/metrics.js';
+import type { RequestRecorder } from '../metrics/http-metrics.js';
+import type { MetricsEndpoint } from '../metrics/metrics.js';
 import type { Authenticator } from '../access/authenticator.js';
 import type { UserAdmin } from '../access/user-admin.js';
 import type { ClusterObserver } from '../observability/cluster-observer.js';
@@ -32,7 +32,7 @@ export interface HttpAppOptions {
   readonly logger: Logger;
   /** Present: the same port serves `POST /rpc`. */
   readonly rpc?: RpcRouteOptions;
-  readonly metrics: MetricsText & { readonly request: ObserveRequest };
+  readonly metrics: MetricsEndpoint & { readonly request: RequestRecorder };
   readonly observer: ClusterObserver;
   readonly users: UserAdmin;
   readonly authenticator: Authenticator;

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Readable } from 'node:stream';
-import { isTree } from '../../configs/tree.js';
+import { isPlainObject } from '../../configs/tree.js';
 import { duplicateName, hasMoreParts, nestsDeeper } from '../common/json-scan.js';
 import { ServiceError } from '../service/service.js';
 import type { BufferedRequest } from './context.js';
@@ -173,7 +173,7 @@ export function parseJsonObject(body: Buffer, partsMax = JSON_PARTS_MAX): JsonOb
     const name = displayName(duplicate);
     throw new ServiceError('bad-json', `${name} is given more than once in one object`, { field: name });
   }
-  if (!isTree(parsed)) throw badJson('the body must be a JSON object');
+  if (!isPlainObject(parsed)) throw badJson('the body must be a JSON object');
   return parsed;
 }
 

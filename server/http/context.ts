@@ -3,7 +3,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { ParameterizedContext } from 'koa';
 import type { Principal } from '../access/principal.js';
-import type { JudgedService } from '../service/service.js';
+import type { ClientService } from '../service/service.js';
 import type { Target } from './target.js';
 
 export interface RequestState {
@@ -12,7 +12,7 @@ export interface RequestState {
   /** The applied index that the answer reflects; undefined: the current one. */
   revision: number | undefined;
   /** The store, restricted to what this client may do. */
-  service: JudgedService;
+  service: ClientService;
   /** The client, if it had to authenticate. */
   principal?: Principal | undefined;
 }

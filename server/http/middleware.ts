@@ -9,7 +9,7 @@ import { PATHS } from '../../api/paths.js';
 import { HEADERS } from '../../api/types.js';
 import type { Config } from '../../configs/config.js';
 import type { Authenticator } from '../access/authenticator.js';
-import type { ObserveRequest } from '../metrics/http-metrics.js';
+import type { RequestRecorder } from '../metrics/http-metrics.js';
 import { type Service, ServiceError } from '../service/service.js';
 import { accessCheck } from './guards/access.js';
 import type { Exchange } from './context.js';
@@ -23,7 +23,7 @@ interface MiddlewareOptions {
   readonly logger: Logger;
   /** Without one, everything is allowed. */
   readonly authenticator?: Authenticator;
-  readonly metrics?: { readonly request: ObserveRequest };
+  readonly metrics?: { readonly request: RequestRecorder };
 }
 
 /**

@@ -33,10 +33,10 @@ export function formatKnownBy({ features }: Pick<Introduction, 'features'>): num
 
 export class AddressBook {
   /** The latest configuration, if there is one. */
-  readonly #known: () => Configuration | undefined;
+  readonly #configuration: () => Configuration | undefined;
   readonly #peers: readonly Peer[];
-  readonly #met = new Map<NodeId, Introduction & { readonly incarnation: string }>();
-  readonly #silent = new Set<NodeId>();
+  readonly #introductions = new Map<NodeId, Introduction & { readonly incarnation: string }>();
+  readonly #unreachable = new Set<NodeId>();
   /**
    * The RPC address of the last node that called before this one knew any members: the node that is
    * about to add it to its cluster.
@@ -44,26 +44,26 @@ export class AddressBook {
   caller: string | undefined;
 
   constructor(known: () => Configuration | undefined, peers: readonly Peer[]) {
-    this.#known = known;
+    this.#configuration = known;
     this.#peers = peers;
   }
 
   /** Records the introduction of a node; only members are remembered. */
-  met({ id, incarnation }: Identity, introduction: Introduction): void {
-    const configuration = this.#known();
+  remember({ id, incarnation }: Identity, introduction: Introduction): void {
+    const configuration = this.#configuration();
     if (configuration === undefined) this.caller = introduction.addresses.rpc;
     if (configuration === undefined || memberOf(configuration, id)?.incarnation !== incarnation) return;
     // Removes nodes that have left, so that there are never more than members.
-    for (const other of this.#met.keys())
-      if (memberOf(configuration, other) === undefined) this.#met.delete(other);
-    this.#met.set(id, { incarnation, ...introduction });
+    for (const other of this.#introductions.keys())
+      if (memberOf(configuration, other) === undefined) this.#introductions.delete(other);
+    this.#introductions.set(id, { incarnation, ...introduction });
   }
 
   /** What a member has reported about itself. */
   introductionOf(id: NodeId): Introduction | undefined {
-    const configuration = this.#known();
+    const configuration = this.#configuration();
     const member = configuration && memberOf(configuration, id);
-    const introduction = this.#met.get(id);
+    const introduction = this.#introductions.get(id);
     return introduction?.incarnation === member?.incarnation ? introduction : undefined;
   }
 
@@ -79,19 +79,19 @@ export class AddressBook {
 
   /** Whether all members that have reported their features have this one. */
   haveFeature(feature: Feature): boolean {
-    const members = this.#known()?.members ?? [];
+    const members = this.#configuration()?.members ?? [];
     return members.every(({ id }) => this.introductionOf(id)?.features.includes(feature) ?? true);
   }
 
   /** Records whether a member has answered a call. */
-  asked(id: NodeId, answered: boolean): void {
-    if (answered) this.#silent.delete(id);
-    else this.#silent.add(id);
+  recordCall(id: NodeId, answered: boolean): void {
+    if (answered) this.#unreachable.delete(id);
+    else this.#unreachable.add(id);
   }
 
   /** The members among `ids` that did not answer the last call. */
-  silentOf(ids: readonly NodeId[]): readonly NodeId[] {
-    return ids.filter((id) => this.#silent.has(id));
+  unreachableOf(ids: readonly NodeId[]): readonly NodeId[] {
+    return ids.filter((id) => this.#unreachable.has(id));
   }
 
   /**
@@ -99,8 +99,8 @@ export class AddressBook {
    * has reported, and the one in this node's file. If all nodes have moved at once, only the files
    * are correct until the configuration is updated.
    */
-  placesOf(id: NodeId): readonly Addresses[] {
-    const configuration = this.#known();
+  addressesOf(id: NodeId): readonly Addresses[] {
+    const configuration = this.#configuration();
     const candidates = [
       configuration && memberOf(configuration, id),
       this.introductionOf(id)?.addresses,

@@ -15,27 +15,27 @@ export interface AnnounceParts {
   /** Calls another member: whether it refuses this node as removed. */
   readonly isRefusedBy: (member: Member) => Promise<boolean>;
   /** Called once, when this node is no longer a member. */
-  readonly departed: () => void;
+  readonly onRemoved: () => void;
   readonly failed: (error: unknown) => void;
 }
 
 const EVERY_MS = 250;
 /** After this many election timeouts without a leader, a node asks if it is still a member. */
-const SILENCE_TIMEOUTS = 2;
+const LEADERLESS_TIMEOUTS = 2;
 
 /** Runs until the node stops or has left the cluster. */
 export function announceAddress(parts: AnnounceParts): void {
-  const { node, incarnation, departed, failed } = parts;
+  const { node, incarnation, onRemoved, failed } = parts;
   let isBusy = false;
   const leave = (): void => {
     stop();
-    departed();
+    onRemoved();
   };
   const stop = node.every(EVERY_MS, () => {
     if (isDeparted(node.raftStatus.configuration, node.state.id, incarnation)) leave();
     else if (!isBusy) {
       isBusy = true;
-      (isAlone(node) ? isRefused(parts) : announce(parts))
+      (hasLostLeader(node) ? isRefused(parts) : announce(parts))
         .then((isRemoved) => {
           if (isRemoved === true && !node.isStopped) leave();
         }, failed)
@@ -45,9 +45,9 @@ export function announceAddress(parts: AnnounceParts): void {
 }
 
 /** Whether this node has not heard from a leader for a long time; false on the leader. */
-export function isAlone({ state }: Pick<Node, 'state'>): boolean {
+export function hasLostLeader({ state }: Pick<Node, 'state'>): boolean {
   if (state.current.role === 'leader') return false;
-  const timeoutTicks = SILENCE_TIMEOUTS * state.options.electionTicks[1];
+  const timeoutTicks = LEADERLESS_TIMEOUTS * state.options.electionTicks[1];
   return state.leaderTick === undefined || state.now - state.leaderTick > timeoutTicks;
 }
 

@@ -4,8 +4,14 @@
 
 import type { z } from 'zod';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
-import { hasLeft, isClusterOfOne, isDeparted, isExpected, memberOf } from '../../membership/configuration.js';
-import { isSilent } from '../../raft/reads.js';
+import {
+  hasLeft,
+  isClusterOfOne,
+  isDeparted,
+  awaitsReplacement,
+  memberOf,
+} from '../../membership/configuration.js';
+import { isInactive } from '../../raft/reads.js';
 import type { Node } from '../node/node.js';
 import type { ChangeOutcome } from '../node/options.js';
 import type { joinSchema } from './request.js';
@@ -45,7 +51,7 @@ export function admit(
   const member = memberOf(configuration, id);
   if (member === undefined) {
     const wasRemoved = hasLeft(configuration, id);
-    if (returning && !isExpected(configuration, id) && (wasRemoved || !isNamed(id))) {
+    if (returning && !awaitsReplacement(configuration, id) && (wasRemoved || !isNamed(id))) {
       if (isClusterOfOne(configuration, state.id))
         return {
           status: 'waiting',
@@ -55,7 +61,7 @@ export function admit(
       const what = wasRemoved ? `${id} was removed from the cluster` : `the cluster has no member ${id}`;
       return {
         status: 'refused',
-        why: `${what}; to take it in, name the rpc addresses of members in cluster.join instead of cluster.peers, or with --join`,
+        why: `${what}; to add it, name the rpc addresses of members in cluster.join instead of cluster.peers, or with --join`,
       };
     }
     // Promotion is another change, once it has caught up.
@@ -69,7 +75,7 @@ export function admit(
   }
   // Its disk was wiped or replaced. The old one may have granted a vote, and counts until its
   // removal is committed.
-  if (id === state.id || !isSilent(state, current, id)) {
+  if (id === state.id || !isInactive(state, current, id)) {
     return {
       status: 'waiting',
       why: `${id} runs already, with another data directory; give this node an id of its own, or stop the other one`,

@@ -1,9 +1,15 @@
 /** Carries out changes of the members on the leader: checks, proposes, and waits for the result. */
 
-import { isJoint, type Change } from '../../membership/change.js';
+import { isJoint, type MembershipChange } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
-import { electors, hasLeft, isDeparted, isExpected, memberOf } from '../../membership/configuration.js';
-import { isSilent } from '../../raft/reads.js';
+import {
+  electors,
+  hasLeft,
+  isDeparted,
+  awaitsReplacement,
+  memberOf,
+} from '../../membership/configuration.js';
+import { isInactive } from '../../raft/reads.js';
 import type { Deadline } from '../common/deadline.js';
 import type { Node } from '../node/node.js';
 import type { ChangeOutcome } from '../node/options.js';
@@ -14,7 +20,7 @@ import { formatKnownBy, type Introduction } from './address-book.js';
 import { isAt, isDone, type ClusterOutcome, type ClusterRequest, type MemberRequest } from './request.js';
 
 /** The node that listens on the addresses of a new member. */
-export interface Newcomer {
+export interface JoiningNode {
   readonly incarnation: string;
   /** Null: it has not joined a cluster. */
   readonly clusterId: string | null;
@@ -24,9 +30,9 @@ export interface Newcomer {
 export interface MembersParts {
   readonly node: Node;
   /** Asks the node at `raft`, expected to be `id`. Rejects without an answer, or if refused. */
-  readonly greet: (id: NodeId, raft: string) => Promise<Newcomer>;
+  readonly handshake: (id: NodeId, raft: string) => Promise<JoiningNode>;
   /** The members among `ids` that could not be reached while there was no leader. */
-  readonly silentOf?: (ids: readonly NodeId[]) => readonly NodeId[];
+  readonly unreachableOf?: (ids: readonly NodeId[]) => readonly NodeId[];
 }
 
 /** How long to wait for another change that is in progress. */
@@ -39,7 +45,7 @@ export class Members {
     this.#parts = parts;
   }
 
-  async carryOut(request: ClusterRequest, deadline: Deadline): Promise<ClusterOutcome> {
+  async execute(request: ClusterRequest, deadline: Deadline): Promise<ClusterOutcome> {
     const { node } = this.#parts;
     if (node.isStopped || node.state.current.role !== 'leader') return { status: 'elsewhere' };
     if (request.type === 'transfer') return this.#transfer(request.to, deadline);
@@ -53,60 +59,60 @@ export class Members {
       await node.whenRaftStatus(() => isOver() && !isJoint(node.configuration), waitMs);
       outcome = node.change(prepared);
     }
-    if (outcome.status === 'refused' && outcome.why !== 'nothing') return this.#refused(request, outcome);
-    return this.#effect(request, deadline);
+    if (outcome.status === 'refused' && outcome.why !== 'nothing') return this.#refusal(request, outcome);
+    return this.#waitForCommit(request, deadline);
   }
 
   /** The change to propose, or the outcome if there is none. */
-  async #prepare(request: MemberRequest): Promise<Change | ClusterOutcome> {
+  async #prepare(request: MemberRequest): Promise<MembershipChange | ClusterOutcome> {
     const { configuration } = this.#parts.node;
     const member = memberOf(configuration, request.id);
     if (request.type === 'add') {
-      if (member === undefined) return this.#newcomer(request);
+      if (member === undefined) return this.#prepareAdd(request);
       if (!isAt(member, request)) {
-        return refused(
+        return refusal(
           `${member.id} is a member already, at ${member.raft}; give it new addresses with PATCH, or remove it first`,
         );
       }
-      if (member.voter && !request.voter) return refused(`${member.id} is a voter already`);
+      if (member.voter && !request.voter) return refusal(`${member.id} is a voter already`);
       // Becomes a voter automatically.
       if (member.voter || member.promote === true || !request.voter) return { type: 'add', member };
       return { type: 'promote', id: member.id };
     }
     if (member === undefined) {
-      if (request.type === 'remove' && isExpected(configuration, request.id)) return request;
+      if (request.type === 'remove' && awaitsReplacement(configuration, request.id)) return request;
       if (request.type === 'remove' && hasLeft(configuration, request.id)) return { status: 'done' };
       const ids = configuration.members.map(({ id }) => id).join(', ');
-      return refused(`there is no member ${request.id}; the members are ${ids}`);
+      return refusal(`there is no member ${request.id}; the members are ${ids}`);
     }
     if (request.type !== 'readdress') return request;
     const { raft, rpc, http } = { ...member, ...request.addresses };
     return { ...request, addresses: { raft, rpc, http } };
   }
 
-  async #newcomer(request: ClusterRequest & { type: 'add' }): Promise<Change | ClusterOutcome> {
-    const { node, greet } = this.#parts;
+  async #prepareAdd(request: ClusterRequest & { type: 'add' }): Promise<MembershipChange | ClusterOutcome> {
+    const { node, handshake } = this.#parts;
     const { id, raft, rpc, http, voter } = request;
-    const newcomer = await greet(id, raft).catch((error: unknown) => ({ error }));
+    const newcomer = await handshake(id, raft).catch((error: unknown) => ({ error }));
     if ('error' in newcomer) {
       const why = newcomer.error instanceof Error ? newcomer.error.message : String(newcomer.error);
-      return refused(
-        `${id} does not answer at ${raft} as a node that waits to be taken in (${why}); start it first, with --join or cluster.join`,
+      return refusal(
+        `${id} does not answer at ${raft} as a node that waits to join (${why}); start it first, with --join or cluster.join`,
       );
     }
     const { incarnation, clusterId, introduction } = newcomer;
     if (introduction !== undefined && formatKnownBy(introduction) < node.stateFormat)
-      return refused(`${id} runs an older release than this cluster needs; start it with a later one`);
+      return refusal(`${id} runs an older release than this cluster needs; start it with a later one`);
     if (clusterId !== null && clusterId !== node.configuration.clusterId) {
-      return refused(`${id} belongs to another cluster (${clusterId}); give it an empty raft.dataDir`);
+      return refusal(`${id} belongs to another cluster (${clusterId}); give it an empty raft.dataDir`);
     }
     if (isDeparted(node.configuration, id, incarnation)) {
-      return refused(`${id} was removed with the disk that it has; give it an empty raft.dataDir`);
+      return refusal(`${id} was removed with the disk that it has; give it an empty raft.dataDir`);
     }
     return { type: 'add', member: { id, incarnation, raft, rpc, http, ...(voter && { promote: true }) } };
   }
 
-  #refused(request: MemberRequest, outcome: ChangeOutcome & { status: 'refused' }): ClusterOutcome {
+  #refusal(request: MemberRequest, outcome: ChangeOutcome & { status: 'refused' }): ClusterOutcome {
     const { configuration } = this.#parts.node;
     switch (outcome.why) {
       case 'not-leader':
@@ -115,27 +121,27 @@ export class Members {
       case 'unsettled':
         return { status: 'elsewhere' };
       case 'under-way':
-        return refused(`another change is under way: ${this.underWay() ?? 'it waits to be committed'}`);
+        return refusal(`another change is under way: ${this.pendingChange() ?? 'it waits to be committed'}`);
       case 'no-quorum':
-        return refused(
+        return refusal(
           `no majority of the voters ${isJoint(configuration) ? '' : 'before and after the change '}answers: ${outcome.missing.join(', ')} missing; bring them back first`,
         );
       case 'behind':
-        return refused(`the vote has to wait for ${this.#lagOf(outcome.id)}; ask for it again then`);
+        return refusal(`the vote has to wait for ${this.#lagOf(outcome.id)}; ask for it again then`);
       case 'last-voter':
-        return refused(`${request.id} is the last voter; the cluster would have none left`);
+        return refusal(`${request.id} is the last voter; the cluster would have none left`);
       case 'exists':
-        return refused(`${request.id} is a member already, with another disk; remove it first`);
+        return refusal(`${request.id} is a member already, with another disk; remove it first`);
       case 'departed':
-        return refused(`${request.id} was removed with the disk that it has; give it an empty raft.dataDir`);
+        return refusal(`${request.id} was removed with the disk that it has; give it an empty raft.dataDir`);
       case 'unknown':
-        return refused(`there is no member ${request.id}`);
+        return refusal(`there is no member ${request.id}`);
       case 'nothing':
         return { status: 'done' };
     }
   }
 
-  async #effect(request: MemberRequest, deadline: Deadline): Promise<ClusterOutcome> {
+  async #waitForCommit(request: MemberRequest, deadline: Deadline): Promise<ClusterOutcome> {
     const { node } = this.#parts;
     const isReached = ({ configuration }: RaftStatus): boolean => isDone(configuration, request);
     if (await node.whenRaftStatus(isReached, deadline.remainingMs())) return { status: 'done' };
@@ -143,7 +149,7 @@ export class Members {
     const isLearner = memberOf(node.configuration, request.id)?.voter === false;
     if (request.type === 'add' && isLearner)
       return { status: 'waiting', waitingFor: this.#lagOf(request.id) };
-    const waitingFor = this.underWay() ?? 'a majority of the voters to commit the change';
+    const waitingFor = this.pendingChange() ?? 'a majority of the voters to commit the change';
     return { status: 'waiting', waitingFor };
   }
 
@@ -152,21 +158,22 @@ export class Members {
    * this node knows. The leader knows which nodes are missing; but if a joint configuration has
    * lost a majority, there is no leader to ask.
    */
-  underWay(): string | undefined {
-    const { node, silentOf } = this.#parts;
+  pendingChange(): string | undefined {
+    const { node, unreachableOf } = this.#parts;
     const { state, configuration } = node;
     const isCommitted = node.raftStatus.configuration === configuration;
     if (isCommitted && !isJoint(configuration)) return undefined;
-    if (state.current.role === 'leader') return waiting(configuration, silentVoters(node));
-    const missing = node.raftStatus.leader === undefined ? silentOf?.(electors(configuration)) : undefined;
-    return waiting(configuration, missing ?? []);
+    if (state.current.role === 'leader') return describeWait(configuration, unreachableVoters(node));
+    const missing =
+      node.raftStatus.leader === undefined ? unreachableOf?.(electors(configuration)) : undefined;
+    return describeWait(configuration, missing ?? []);
   }
 
   #lagOf(id: NodeId): string {
     const { state } = this.#parts.node;
     const progress = state.current.role === 'leader' ? state.current.progress.get(id) : undefined;
     if (progress === undefined) return `${id} to catch up`;
-    if (state.current.role === 'leader' && isSilent(state, state.current, id))
+    if (state.current.role === 'leader' && isInactive(state, state.current, id))
       return `${id} to answer: is it running?`;
     if (progress.mode === 'snapshot') return `${id} to take the snapshot that is sent to it`;
     return `${id} to catch up: it lacks ${state.log.lastIndex - progress.match} entries`;
@@ -177,38 +184,38 @@ export class Members {
     const { state } = node;
     if (asked === state.id) return { status: 'done' };
     const to = asked ?? successors(state)[0];
-    if (to === undefined) return refused('there is no other voter to hand leadership to');
+    if (to === undefined) return refusal('there is no other voter to hand leadership to');
     const taken = node.transfer(to);
     if (taken === 'not-leader') return { status: 'elsewhere' };
     const isMember = memberOf(node.configuration, to) !== undefined;
     if (taken !== 'taken')
-      return refused(
+      return refusal(
         isMember ? `${to} is a learner; promote it before it leads` : `there is no member ${to}`,
       );
     const waitMs = Math.min(2 * state.options.electionTicks[1] * TICK_MS, deadline.remainingMs());
     const isElected = ({ leader }: RaftStatus): boolean => leader !== undefined && leader !== state.id;
     if (!(await node.whenRaftStatus(isElected, waitMs)))
-      return refused(`${to} did not take over in time; it may be down, or too far behind`);
+      return refusal(`${to} did not take over in time; it may be down, or too far behind`);
     const { leader } = node.raftStatus;
     if (asked === undefined || leader === asked) return { status: 'done' };
-    return refused(`${leader ?? 'another node'} was elected instead of ${to}`);
+    return refusal(`${leader ?? 'another node'} was elected instead of ${to}`);
   }
 }
 
-function waiting(configuration: Configuration, missing: readonly NodeId[]): string {
+function describeWait(configuration: Configuration, missing: readonly NodeId[]): string {
   const what = isJoint(configuration)
     ? 'majorities of the voters before and after the change'
     : 'a majority of the voters';
   return missing.length === 0 ? what : `${what}; ${missing.join(', ')} missing`;
 }
 
-function refused(why: string): ClusterOutcome {
+function refusal(why: string): ClusterOutcome {
   return { status: 'refused', why };
 }
 
 /** Voters that the leader has not heard from for a maximum election timeout. */
-function silentVoters({ state, configuration }: Node): readonly NodeId[] {
+function unreachableVoters({ state, configuration }: Node): readonly NodeId[] {
   const { current } = state;
   if (current.role !== 'leader') return [];
-  return electors(configuration).filter((id) => isSilent(state, current, id));
+  return electors(configuration).filter((id) => isInactive(state, current, id));
 }

@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { isJoint, type Addresses } from '../../membership/change.js';
 import type { Configuration, Member } from '../../membership/configuration.js';
-import { isExpected, memberOf } from '../../membership/configuration.js';
+import { awaitsReplacement, memberOf } from '../../membership/configuration.js';
 
 /** The length of an id or address; enough for a name of RFC 1035 with a port. */
 const TEXT_LENGTH_MAX = 300;
@@ -70,7 +70,7 @@ export function isDone(configuration: Configuration, request: MemberRequest): bo
     case 'promote':
       return member !== undefined && isSettledVoter(configuration, member);
     case 'remove':
-      return member === undefined && !isExpected(configuration, request.id);
+      return member === undefined && !awaitsReplacement(configuration, request.id);
     case 'readdress':
       return member !== undefined && isAt(member, request.addresses);
   }

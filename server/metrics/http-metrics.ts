@@ -9,7 +9,7 @@ const BUCKETS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5
 type RecordResponse = (status: number, seconds: number) => void;
 
 /** Method and route must be from a bounded set. */
-export type ObserveRequest = (method: string, route: string) => RecordResponse;
+export type RequestRecorder = (method: string, route: string) => RecordResponse;
 
 /**
  * Requests with one status since the last scrape. They are counted here, since `Counter.inc` would
@@ -20,7 +20,7 @@ interface PendingCount {
   count: number;
 }
 
-export function httpMetrics(registry: Registry): ObserveRequest {
+export function httpMetrics(registry: Registry): RequestRecorder {
   const registers = [registry];
   const pendingCounts: PendingCount[] = [];
   const requests = new Counter({

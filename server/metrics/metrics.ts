@@ -8,7 +8,7 @@ import { storeMetrics } from './store-metrics.js';
 import { writeStages } from './write-stages.js';
 
 /** The response to `GET /metrics`. */
-export interface MetricsText {
+export interface MetricsEndpoint {
   readonly contentType: string;
   readonly text: () => Promise<string>;
 }
@@ -50,7 +50,7 @@ export function createMetrics(sources: NodeSources) {
   return {
     contentType: registry.contentType,
     text: () => Registry.merge([PROCESS_METRICS, registry]).metrics(),
-    alarmsFrom: (source: () => Promise<readonly Alarm[]>): void => void (alarms = source),
+    setAlarmSource: (source: () => Promise<readonly Alarm[]>): void => void (alarms = source),
     request: httpMetrics(registry),
     stores: storeMetrics(registry),
     raftStatus: raftStatusMetrics(registry),

@@ -6,7 +6,7 @@ import type { EngineProperties } from '../../persistence/engine/engine-propertie
 import type { LogSize } from '../../persistence/log/files/log-files.js';
 import type { Progress } from '../../raft/replication/progress.js';
 import type { RaftState, Role } from '../../raft/state.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { RaftStatus } from '../node/raft-status.js';

@@ -6,15 +6,15 @@
  */
 
 import type { CommandPosition } from '../../kv/keys/etcd-revision.js';
-import type { Change } from '../../membership/change.js';
+import type { MembershipChange } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
 import type { Entry, Index, Snapshot } from '../../raft/entry.js';
 import type { Message } from '../../raft/messages.js';
 import { Raft } from '../../raft/raft.js';
 import type { Applied } from '../../persistence/state-store.js';
 import { hasWork } from '../../raft/ready-builder.js';
-import type { Append, Committed, Fetch } from '../../raft/ready.js';
-import type { RaftSeed, RaftState } from '../../raft/state.js';
+import type { Append, CommittedEntries, Fetch } from '../../raft/ready.js';
+import type { RaftInitialState, RaftState } from '../../raft/state.js';
 import { Applier, bytesOf, type AppliedEntry } from './apply/applier.js';
 import { ApplyOrder } from './apply/apply-order.js';
 import { LogClock, lastStamp, type LogTime } from './log-clock.js';
@@ -27,7 +27,7 @@ import type { NodeSnapshots } from '../snapshots/snapshot-host.js';
 import { raftStatusOf, type RaftStatus } from './raft-status.js';
 import { ReadIndexWaiters, type ProposalOutcome, type ReadIndexOutcome } from './proposals/waiters.js';
 import { Watchdog } from './watchdog.js';
-import { Watched, type Watch } from './watched.js';
+import { AwaitableValue, type Watch } from './awaitable-value.js';
 
 export class Node implements Inbox {
   readonly #ports: NodePorts;
@@ -39,9 +39,9 @@ export class Node implements Inbox {
   readonly #logWriter: LogWriter;
   readonly #watchdog: Watchdog;
   readonly #proposals: Proposals;
-  readonly #appliedTo: Watched<Index>;
+  readonly #appliedTo: AwaitableValue<Index>;
   readonly #reads = new ReadIndexWaiters();
-  readonly #status: Watched<RaftStatus>;
+  readonly #status: AwaitableValue<RaftStatus>;
   readonly #snapshots: NodeSnapshots;
   readonly #logClock: LogClock;
   /** The stamp of the last command in the log when the node started. */
@@ -55,7 +55,7 @@ export class Node implements Inbox {
   constructor(
     ports: NodePorts,
     options: NodeOptions,
-    recovered: { readonly seed: RaftSeed; readonly applied: Applied },
+    recovered: { readonly seed: RaftInitialState; readonly applied: Applied },
     events: NodeEvents,
   ) {
     this.#ports = ports;
@@ -63,7 +63,7 @@ export class Node implements Inbox {
     this.#events = events;
     this.#core = new Raft(options.raft, recovered.seed);
     this.#applier = new Applier(ports.stateStore, recovered.applied, ports.clock, (index, error) =>
-      events.unappliable?.(index, error),
+      events.applyFailed?.(index, error),
     );
     this.#applyOrder = new ApplyOrder(
       ports.clock,
@@ -81,8 +81,8 @@ export class Node implements Inbox {
     this.#startStampMs = lastStamp(recovered.seed.log.tail);
     this.#logWriter = new LogWriter(ports.logStore, ports.clock);
     this.#watchdog = new Watchdog(options.watchdog, this.#core, events);
-    this.#status = new Watched(ports.clock, raftStatusOf(this.#core));
-    this.#appliedTo = new Watched(ports.clock, this.appliedIndex);
+    this.#status = new AwaitableValue(ports.clock, raftStatusOf(this.#core));
+    this.#appliedTo = new AwaitableValue(ports.clock, this.appliedIndex);
     this.#snapshots = ports.snapshots({
       state: this.#core.state,
       clock: ports.clock,
@@ -154,21 +154,21 @@ export class Node implements Inbox {
     return this.#isAbandoned;
   }
 
-  watchRaftStatus(wanted: (raftStatus: RaftStatus) => boolean, timeoutMs: number): Watch {
-    return this.#status.watch(wanted, timeoutMs);
+  watchRaftStatus(condition: (raftStatus: RaftStatus) => boolean, timeoutMs: number): Watch {
+    return this.#status.watch(condition, timeoutMs);
   }
 
-  whenRaftStatus(wanted: (raftStatus: RaftStatus) => boolean, timeoutMs: number): Promise<boolean> {
-    return this.#status.watch(wanted, timeoutMs).reached;
+  whenRaftStatus(condition: (raftStatus: RaftStatus) => boolean, timeoutMs: number): Promise<boolean> {
+    return this.#status.watch(condition, timeoutMs).reached;
   }
 
   get raftStatus(): RaftStatus {
     return this.#status.value;
   }
 
-  /** See `Raft.forgetEntries`. */
-  forgetEntries(bytesMax: number): void {
-    this.#core.forgetEntries(bytesMax);
+  /** See `Raft.evictEntries`. */
+  evictEntries(bytesMax: number): void {
+    this.#core.evictEntries(bytesMax);
   }
 
   get configuration(): Configuration {
@@ -256,7 +256,7 @@ export class Node implements Inbox {
   whenApplied(index: Index, timeoutMs: number): Promise<boolean> {
     if (index <= this.appliedIndex) return Promise.resolve(true);
     const { reached } = this.#appliedTo.watch((applied) => applied >= index, timeoutMs);
-    this.#applyOrder.awaited();
+    this.#applyOrder.waiterAdded();
     return reached;
   }
 
@@ -269,7 +269,7 @@ export class Node implements Inbox {
   /**
    * On the leader: changes the members. Takes effect when it is committed; see `whenRaftStatus`.
    */
-  change(change: Change): ChangeOutcome {
+  change(change: MembershipChange): ChangeOutcome {
     const taken = this.#drive(() => this.#core.change(change)) ?? { why: 'stopping' };
     return 'why' in taken ? { status: 'refused', ...taken } : { status: 'appended', index: taken.index };
   }
@@ -299,7 +299,7 @@ export class Node implements Inbox {
     try {
       return decide();
     } catch (error) {
-      this.#events.broken(error);
+      this.#events.invariantViolated(error);
       throw error;
     }
   }
@@ -320,7 +320,7 @@ export class Node implements Inbox {
 
   /** Most messages and completed writes cause no further work. */
   #wakeForWork(): void {
-    if (this.#proposals.isGathering || hasWork(this.state)) this.#wake();
+    if (this.#proposals.hasQueued || hasWork(this.state)) this.#wake();
   }
 
   #tick(): void {
@@ -330,7 +330,7 @@ export class Node implements Inbox {
     const ticks = Math.min(due, CATCH_UP_TICKS_MAX);
     this.#core.clock(nowMs);
     const writingMs = nowMs - (this.#logWriter.appendingSinceMs ?? nowMs);
-    this.#watchdog.look(nowMs - this.#lastTickMs, writingMs);
+    this.#watchdog.check(nowMs - this.#lastTickMs, writingMs);
     this.#lastTickMs = due > ticks ? nowMs : this.#lastTickMs + ticks * tickMs;
     for (let tick = 0; tick < ticks; tick += 1) this.#core.tick();
     this.#snapshots.tick(nowMs);
@@ -350,7 +350,7 @@ export class Node implements Inbox {
     for (const { id, index } of ready.reads) this.#reads.settle(id, { status: 'confirmed', index });
     for (const id of ready.failedReads) this.#reads.settle(id, { status: 'lost' });
     for (const fetch of ready.fetches) this.#fetch(fetch);
-    this.#snapshots.carryOut(ready);
+    this.#snapshots.handleReady(ready);
     if (ready.install !== undefined) this.#install(ready.install);
     for (const refusal of ready.refusals) this.#events.refused(refusal);
     const before = this.raftStatus;
@@ -368,7 +368,7 @@ export class Node implements Inbox {
     const stampMs = leads ? undefined : lastStamp(append.entries);
     if (stampMs !== undefined) this.#logClock.follow(stampMs);
     this.#events.stages?.sent(last);
-    if (leads) this.#applier.readAhead(append.entries);
+    if (leads) this.#applier.prefetch(append.entries);
     this.#logWriter.append(append, () => {
       this.#events.stages?.durable(last);
       this.#core.durable();
@@ -386,7 +386,7 @@ export class Node implements Inbox {
         return;
       }
       if (this.#stopped) return;
-      this.#applier.restored(applied, () => {
+      this.#applier.reopen(applied, () => {
         if (this.#stopped) return;
         this.#events.restored?.();
         this.#drive(() => this.#core.installed());
@@ -404,17 +404,17 @@ export class Node implements Inbox {
     else this.#logWriter.compact(base, done);
   }
 
-  #apply({ from, to, entries }: Committed): void {
+  #apply({ from, to, entries }: CommittedEntries): void {
     if (this.#stopped) return;
     this.#events.stages?.committed(to);
     const apply = (all: readonly Entry[]): void => {
-      if (!this.#stopped) this.#applier.apply(all, (applied) => this.#applied(applied));
+      if (!this.#stopped) this.#applier.apply(all, (applied) => this.#onApplied(applied));
     };
     if (entries !== undefined) apply(entries);
     else this.#ports.logStore.read(from, to, this.#options.raft.applyBytesMax, apply);
   }
 
-  #applied(applied: readonly AppliedEntry[]): void {
+  #onApplied(applied: readonly AppliedEntry[]): void {
     this.#core.applied(this.appliedIndex);
     this.#events.stages?.applied(this.appliedIndex);
     this.#snapshots.applied(this.#applier.applied, bytesOf(applied));

@@ -4,7 +4,7 @@ import type { LogStore } from '../../persistence/log-store.js';
 import type { Applied, StateStore } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import type { ChangeRefusal } from '../../raft/membership.js';
-import type { RaftOptions, RaftSeed } from '../../raft/state.js';
+import type { RaftOptions, RaftInitialState } from '../../raft/state.js';
 import type { AppliedEntry } from './apply/applier.js';
 import type { LogTime } from './log-clock.js';
 import type { Clock, Transport } from '../common/ports.js';
@@ -54,16 +54,16 @@ export interface NodeEvents {
    * Applying the entries up to `index`, or loading the state machine, threw an error. The process
    * must exit, and the error is rethrown.
    */
-  unappliable?(index: Index, error: unknown): void;
+  applyFailed?(index: Index, error: unknown): void;
   /** Measures the stages of writes that were proposed here. */
   readonly stages?: WriteStages;
   /** An invariant of the core was violated: the process must exit. */
-  broken(error: unknown): void;
+  invariantViolated(error: unknown): void;
 }
 
 /** The data from which a node starts. */
 export interface Recovered {
-  readonly seed: RaftSeed;
+  readonly seed: RaftInitialState;
   /** What the state machine reflects. */
   readonly applied: Applied;
   readonly log: LogExtent;

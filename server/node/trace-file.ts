@@ -2,7 +2,7 @@
 
 import { appendFileSync } from 'node:fs';
 import type { Config } from '../../configs/config.js';
-import { ConfigError } from '../../configs/problem.js';
+import { ConfigError, messageOf } from '../../configs/problem.js';
 import type { NodeId } from '../../membership/configuration.js';
 import { traceLine, type Trace } from '../../raft/trace.js';
 
@@ -19,9 +19,8 @@ export function fileTrace({ source, raft }: Config, nodeIds: NodeId[]): Trace | 
   try {
     appendFileSync(traceFile, '');
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
     throw new ConfigError([
-      `${source}: raft.traceFile: can't be written (${why}); give a file in an existing directory, or "" for none`,
+      `${source}: raft.traceFile: can't be written (${messageOf(error)}); give a file in an existing directory, or "" for none`,
     ]);
   }
   // A single write at the end of the file, so that lines of several processes do not mix.

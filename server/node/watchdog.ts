@@ -6,9 +6,8 @@
 
 import { voters, type NodeId } from '../../membership/configuration.js';
 import type { Raft } from '../../raft/raft.js';
-import { isSilent } from '../../raft/reads.js';
+import { isInactive } from '../../raft/reads.js';
 import type { RaftState } from '../../raft/state.js';
-import type { NodeEvents } from './options.js';
 
 export interface WatchdogOptions {
   /** A disk write that takes longer makes the node unfit to lead. */
@@ -17,15 +16,18 @@ export interface WatchdogOptions {
   readonly loopStallTimeoutMs: number;
 }
 
+/** See `NodeEvents.unfit`. */
+type OnUnfit = (why: string | undefined) => void;
+
 export class Watchdog {
   readonly #options: WatchdogOptions;
   readonly #core: Raft;
-  readonly #unfit: NodeEvents['unfit'];
+  readonly #unfit: OnUnfit;
   #isStalled = false;
   /** A transfer was requested since the disk stalled. */
   #handedOver = false;
 
-  constructor(options: WatchdogOptions, core: Raft, { unfit }: Pick<NodeEvents, 'unfit'>) {
+  constructor(options: WatchdogOptions, core: Raft, { unfit }: { readonly unfit: OnUnfit }) {
     this.#options = options;
     this.#core = core;
     this.#unfit = unfit;
@@ -35,7 +37,7 @@ export class Watchdog {
    * Called at every tick, `sinceLastMs` after the last one, while the disk has been writing for
    * `writingMs`. Takes one action at a time.
    */
-  look(sinceLastMs: number, writingMs: number): void {
+  check(sinceLastMs: number, writingMs: number): void {
     const { diskStallTimeoutMs, loopStallTimeoutMs } = this.#options;
     const { state } = this.#core;
     const { current } = state;
@@ -76,6 +78,6 @@ export function successors(state: Readonly<RaftState>): readonly NodeId[] {
   const { progress } = current;
   const matchOf = (id: NodeId): number => progress.get(id)?.match ?? 0;
   return voters(configuration)
-    .filter((id) => progress.has(id) && !isSilent(state, current, id))
+    .filter((id) => progress.has(id) && !isInactive(state, current, id))
     .sort((a, b) => matchOf(b) - matchOf(a));
 }

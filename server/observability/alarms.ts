@@ -3,7 +3,7 @@
 import type { Alarm, VitalsSample } from '../../api/observability.js';
 import type { MemberStatus } from '../../api/types.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
-import { pendingMembers } from '../service/upgrade-pending.js';
+import { pendingMembers } from '../service/upgrade-error.js';
 
 /** Free space below this multiple of `limits.freeBytes` causes an early warning. */
 const FREE_RESERVES_MIN = 4;

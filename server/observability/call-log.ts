@@ -50,7 +50,7 @@ export class CallLog {
     this.#now = now;
   }
 
-  finished(call: FinishedCall): void {
+  record(call: FinishedCall): void {
     const { type, to, durationMs, error, isHeartbeat = false } = call;
     const series = this.#seriesOf(type, to, isHeartbeat);
     series.calls += 1;

@@ -51,7 +51,7 @@ export class ClusterObserver {
   }
 
   /** The newest sample of this node; undefined if there is none yet. */
-  ownVitals(): VitalsSample | undefined {
+  latestVitals(): VitalsSample | undefined {
     const { vitals, now } = this.#options;
     return vitals.since(now() - SAMPLE_AGE_MS_MAX).at(-1);
   }

@@ -32,7 +32,7 @@ export interface EventQuery {
 }
 
 /** Whether the event matches the filters. */
-export function isOfKind(
+export function matchesFilter(
   event: ClusterEvent,
   query: Pick<EventQuery, 'type' | 'heartbeats' | 'calls'>,
 ): boolean {
@@ -46,7 +46,7 @@ export interface EventLogOptions {
   /** Milliseconds since 1970. */
   readonly now: () => number;
   /** Called once if a file can't be read or written. */
-  readonly failed: (error: unknown) => void;
+  readonly onError: (error: unknown) => void;
 }
 
 /** Encrypts the files line by line. */
@@ -91,7 +91,7 @@ export class EventLog {
         stored.push(...parseEvents(text, encryption));
       }
       this.#events = [...stored.slice(-EVENTS_MAX), ...recent];
-      this.#lastNumber = Math.max(this.#lastNumber, numberOf(stored.at(-1)?.id ?? '') ?? 0);
+      this.#lastNumber = Math.max(this.#lastNumber, eventNumberOf(stored.at(-1)?.id ?? '') ?? 0);
       // Continues the last file, so that restarts neither add files nor push out the history.
       this.#file = { number: numbers.at(-1) ?? 1, bytes: Buffer.byteLength(text) };
       // A crash may have left an incomplete line.
@@ -99,7 +99,7 @@ export class EventLog {
       this.#directory = directory;
       for (const event of recent) this.#enqueue(event);
     } catch (error) {
-      this.#options.failed(error);
+      this.#options.onError(error);
     }
   }
 
@@ -131,7 +131,7 @@ export class EventLog {
     for (let at = this.#events.length - 1; at >= 0 && found.length < limit; at -= 1) {
       const event = this.#events[at];
       if (event === undefined || (since !== undefined && !isAfter(event, since))) break;
-      if (isOfKind(event, query)) found.push(event);
+      if (matchesFilter(event, query)) found.push(event);
     }
     return found.reverse();
   }
@@ -166,7 +166,7 @@ export class EventLog {
         if (this.#directory !== undefined) await this.#append(this.#directory, text);
       } catch (error) {
         this.#directory = undefined;
-        this.#options.failed(error);
+        this.#options.onError(error);
       }
     });
   }
@@ -185,13 +185,13 @@ export class EventLog {
 }
 
 /** The increasing part of an id. */
-export function numberOf(id: string): number | undefined {
+export function eventNumberOf(id: string): number | undefined {
   const digits = /:(\d{1,16})$/.exec(id)?.[1];
   return digits === undefined ? undefined : Number(digits);
 }
 
 function isAfter(event: ClusterEvent, since: NonNullable<EventQuery['since']>): boolean {
-  if ('number' in since) return (numberOf(event.id) ?? 0) > since.number;
+  if ('number' in since) return (eventNumberOf(event.id) ?? 0) > since.number;
   return Date.parse(event.time) >= since.timeMs;
 }
 

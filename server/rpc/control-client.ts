@@ -14,7 +14,7 @@ import { envelopeTo, type Roster } from './methods/identity.js';
 export interface ControlClientOptions {
   readonly roster: Roster;
   /** The possible `host:port` of a node's control plane, which are tried in turn. */
-  readonly placesOf: (id: NodeId) => readonly string[];
+  readonly addressesOf: (id: NodeId) => readonly string[];
   readonly logger: Logger;
   readonly credentials: Credentials;
 }
@@ -37,7 +37,7 @@ const CONNECT_TIMEOUT_MS = 1000;
 const CONNECTIONS_MAX = 64;
 
 export function createControlClient(options: ControlClientOptions): ControlClient {
-  const { roster, placesOf } = options;
+  const { roster, addressesOf } = options;
   /** By address. */
   const connections = new Map<string, Promise<Channel>>();
   let isClosed = false;
@@ -84,7 +84,7 @@ export function createControlClient(options: ControlClientOptions): ControlClien
       callAddress(address, method, params, deadlineAfter(systemClock, timeoutMs)),
     async call(id, method, params, timeoutMs, attached) {
       const incarnation = roster.peerIncarnation(id);
-      const addresses = [...new Set(placesOf(id))];
+      const addresses = [...new Set(addressesOf(id))];
       if (incarnation === undefined) throw new ChannelError('never-sent', `${id} is not known as a member`);
       const sent = { ...envelopeTo(roster, { id, incarnation }), ...params };
       const deadline = deadlineAfter(systemClock, timeoutMs);

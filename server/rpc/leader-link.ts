@@ -1,6 +1,6 @@
 /** Forwards requests to the leader; those of one turn of the event loop share a call. */
 
-import { isTree } from '../../configs/tree.js';
+import { isPlainObject } from '../../configs/tree.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { Clock } from '../common/ports.js';
 import type { LeaderLink } from '../service/parts.js';
@@ -25,7 +25,7 @@ import {
 const CALL_BYTES_MAX = 4 * 1024 * 1024;
 
 /** The commands of one request, which stay together. */
-interface Waiting {
+interface QueuedRequest {
   readonly commands: readonly Buffer[];
   readonly timeoutMs: number;
   readonly settle: (outcomes: readonly ProposalOutcome[]) => void;
@@ -37,17 +37,17 @@ export function createLeaderLink(
   clock: Clock,
   takesAttached: (id: NodeId) => boolean = () => false,
 ): LeaderLink {
-  const gathered = new Map<NodeId, Waiting[]>();
+  const queued = new Map<NodeId, QueuedRequest[]>();
 
   return {
     propose: (leader, commands, timeoutMs) =>
       new Promise((settle) => {
-        const waiting = gathered.get(leader) ?? [];
+        const waiting = queued.get(leader) ?? [];
         waiting.push({ commands, timeoutMs, settle });
         if (waiting.length > 1) return;
-        gathered.set(leader, waiting);
+        queued.set(leader, waiting);
         clock.soon(() => {
-          gathered.delete(leader);
+          queued.delete(leader);
           for (const batch of split(waiting)) void forward(control, leader, batch, takesAttached(leader));
         });
       }),
@@ -85,7 +85,7 @@ export function createLeaderLink(
 async function forward(
   control: Pick<ControlClient, 'call'>,
   leader: NodeId,
-  batch: readonly Waiting[],
+  batch: readonly QueuedRequest[],
   isAttached: boolean,
 ): Promise<void> {
   const timeoutMs = Math.max(1, ...batch.map((waiting) => waiting.timeoutMs));
@@ -111,8 +111,8 @@ async function forward(
   for (const { commands: own, settle } of batch) settle(outcomes.slice(from, (from += own.length)));
 }
 
-function split(waiting: readonly Waiting[]): Waiting[][] {
-  const batches: Waiting[][] = [];
+function split(waiting: readonly QueuedRequest[]): QueuedRequest[][] {
+  const batches: QueuedRequest[][] = [];
   let bytes = 0;
   // The first request begins a batch.
   let count = Infinity;
@@ -142,7 +142,7 @@ function outcomeAfter(error: unknown): ProposalOutcome {
 function fieldAtFault(error: unknown): string | undefined {
   if (!isRefusal(error) || error.code !== RPC_CODES.invalidParams) return undefined;
   const data: unknown = error.data;
-  return isTree(data) ? String(data['field']) : '';
+  return isPlainObject(data) ? String(data['field']) : '';
 }
 
 const BEYOND_LIMITS: ProposalOutcome = { status: 'refused', why: 'beyond-limits' };

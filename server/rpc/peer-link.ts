@@ -9,10 +9,10 @@ import type { CallLog } from '../observability/call-log.js';
 import type { Inbox } from '../common/ports.js';
 import type { Channel } from './connection/channel.js';
 import type { Logger } from './connection/dispatch.js';
-import { ChannelError, isMisfit, isRefusal, isStranger } from './connection/errors.js';
+import { ChannelError, isConnectionRejected, isRefusal, isIdentityMismatch } from './connection/errors.js';
 import { bytesIn } from './connection/frames.js';
 import { connectChannel } from './connection/upgrade.js';
-import { sayHello, type ElectionTimeout } from './methods/hello.js';
+import { handshake, type ElectionTimeout } from './methods/hello.js';
 import { envelopeTo, type Roster } from './methods/identity.js';
 import { decodeResponse, encodeRequest, RAFT_METHODS } from './methods/raft-wire.js';
 
@@ -20,7 +20,7 @@ export interface PeerLinkOptions {
   readonly roster: Roster;
   readonly inbox: Inbox;
   /** The possible `host:port` of a member for Raft messages, which are tried in turn. */
-  readonly placesOf: (id: NodeId) => readonly string[];
+  readonly addressesOf: (id: NodeId) => readonly string[];
   readonly electionTimeoutMs: ElectionTimeout;
   readonly logger: Logger;
   /** A call without an answer counts as a lost message after this time, in ms. */
@@ -34,12 +34,12 @@ export interface PeerLinkOptions {
 
 /** The limit for connecting, and again for the first call. */
 const CONNECT_TIMEOUT_MS = 1000;
-const SILENCE_MS = 1000;
+const KEEPALIVE_TIMEOUT_MS = 1000;
 
 /**
  * Messages that wait while connecting: enough for an election or a heartbeat, but not a backlog.
  */
-const HELD_MAX = 32;
+const QUEUED_MAX = 32;
 
 /**
  * Pauses between attempts in ms: the second attempt follows immediately, from the sixth on they are
@@ -49,10 +49,10 @@ const BACKOFF_MS: readonly number[] = [0, 50, 100, 200, 400];
 const BACKOFF_MAX_MS = 500;
 
 /** A larger message may block the connection for long on a slow network. */
-const LONG_BYTES = 256 * 1024;
+const LARGE_BYTES = 256 * 1024;
 
 /** A connection, and the disk that has answered `raft.hello` on it. */
-interface Greeted {
+interface PeerConnection {
   readonly channel: Channel;
   readonly to: Identity;
 }
@@ -60,13 +60,13 @@ interface Greeted {
 export class PeerLink {
   readonly #id: NodeId;
   readonly #options: PeerLinkOptions;
-  #open: Greeted | undefined;
+  #open: PeerConnection | undefined;
   /** The messages that wait while connecting. */
-  #held: Request[] | undefined;
+  #queued: Request[] | undefined;
   /** Large requests without an answer. */
-  #longCalls = 0;
+  #largeCalls = 0;
   /** See `send`. */
-  #second: PeerLink | undefined;
+  #heartbeatLink: PeerLink | undefined;
   #failures = 0;
   #notBeforeMs = 0;
   /** The logged reasons why the peer can't be reached; empty while it can. */
@@ -90,46 +90,46 @@ export class PeerLink {
    * The core accepts messages in any order.
    */
   send(message: Request): void {
-    const isShort = message.type !== 'appendEntries' && message.type !== 'installSnapshot';
-    if (isShort && this.#longCalls > 0) {
-      this.#second ??= new PeerLink(this.#id, quiet(this.#options));
-      this.#second.send(message);
+    const isSmall = message.type !== 'appendEntries' && message.type !== 'installSnapshot';
+    if (isSmall && this.#largeCalls > 0) {
+      this.#heartbeatLink ??= new PeerLink(this.#id, quiet(this.#options));
+      this.#heartbeatLink.send(message);
     } else if (this.#open !== undefined) this.#transmit(this.#open, message);
-    else if (this.#held !== undefined) {
-      if (this.#held.length < HELD_MAX) this.#held.push(message);
+    else if (this.#queued !== undefined) {
+      if (this.#queued.length < QUEUED_MAX) this.#queued.push(message);
     } else if (!this.#isClosed && performance.now() >= this.#notBeforeMs) void this.#connect(message);
   }
 
   /** Sends queued messages. */
   flush(): void {
     this.#open?.channel.flush();
-    this.#second?.flush();
+    this.#heartbeatLink?.flush();
   }
 
   close(): void {
     this.#isClosed = true;
     this.#open?.channel.close('this node is shutting down');
-    this.#second?.close();
+    this.#heartbeatLink?.close();
   }
 
   async #connect(first: Request): Promise<void> {
-    const held = [first];
-    this.#held = held;
+    const queued = [first];
+    this.#queued = queued;
     try {
-      const greeted = await this.#greet();
-      if (this.#isClosed) greeted.channel.close('this node is shutting down');
-      else this.#opened(greeted, held);
+      const connection = await this.#handshake();
+      if (this.#isClosed) connection.channel.close('this node is shutting down');
+      else this.#opened(connection, queued);
     } catch (error) {
       this.#failed(error);
     } finally {
-      this.#held = undefined;
+      this.#queued = undefined;
     }
   }
 
   /** Connects, and calls `raft.hello`. Rejects without an address or answer, and for a refusal. */
-  async #greet(): Promise<Greeted> {
+  async #handshake(): Promise<PeerConnection> {
     const { roster, electionTimeoutMs, logger, credentials } = this.#options;
-    const addresses = this.#options.placesOf(this.#id);
+    const addresses = this.#options.addressesOf(this.#id);
     const address = addresses[this.#failures % addresses.length];
     const incarnation = this.#options.roster.peerIncarnation(this.#id);
     if (address === undefined || incarnation === undefined)
@@ -139,11 +139,11 @@ export class PeerLink {
       credentials,
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
       // A slow node must not be disconnected sooner than the others would replace it.
-      silenceMs: Math.max(SILENCE_MS, 3 * electionTimeoutMs[1]),
+      keepaliveTimeoutMs: Math.max(KEEPALIVE_TIMEOUT_MS, 3 * electionTimeoutMs[1]),
     });
     const to = { id: this.#id, incarnation };
     try {
-      await sayHello(channel, to, roster, electionTimeoutMs, CONNECT_TIMEOUT_MS);
+      await handshake(channel, to, roster, electionTimeoutMs, CONNECT_TIMEOUT_MS);
     } catch (error) {
       channel.close('the handshake failed');
       throw error;
@@ -151,9 +151,9 @@ export class PeerLink {
     return { channel, to };
   }
 
-  #opened(greeted: Greeted, held: readonly Request[]): void {
-    const { channel } = greeted;
-    this.#open = greeted;
+  #opened(connection: PeerConnection, queued: readonly Request[]): void {
+    const { channel } = connection;
+    this.#open = connection;
     const sinceMs = performance.now();
     void channel.closed.then((reason) => {
       // A connection that breaks immediately counts as a failed attempt.
@@ -167,7 +167,7 @@ export class PeerLink {
       );
     this.#reported.clear();
     this.#refusal = undefined;
-    for (const message of held) this.#transmit(greeted, message);
+    for (const message of queued) this.#transmit(connection, message);
   }
 
   #failed(error: unknown): void {
@@ -179,7 +179,7 @@ export class PeerLink {
     this.#failures += 1;
     const reason = error instanceof Error ? error.message : String(error);
     // One line per outage and per refusal, since further attempts would only repeat it.
-    this.#refusal = isRefusal(error) || isMisfit(error) ? reason : undefined;
+    this.#refusal = isRefusal(error) || isConnectionRejected(error) ? reason : undefined;
     const kind = this.#refusal ?? 'unreachable';
     if (!this.#reported.has(kind))
       logger.warn({ event: 'peer-lost', peer: this.#id, reason }, `${this.#id} can't be reached`);
@@ -188,7 +188,7 @@ export class PeerLink {
   }
 
   /** Sends a request, and passes its answer to the inbox; without one, the message is lost. */
-  #transmit({ channel, to }: Greeted, message: Request): void {
+  #transmit({ channel, to }: PeerConnection, message: Request): void {
     const { roster, callTimeoutMs, calls } = this.#options;
     // The peer's disk was replaced meanwhile: messages of the old one must not count for the new
     // one.
@@ -197,12 +197,12 @@ export class PeerLink {
       return;
     }
     const { fields, attached } = encodeRequest(message);
-    const large = bytesIn(attached) > LONG_BYTES ? 1 : 0;
-    this.#longCalls += large;
+    const large = bytesIn(attached) > LARGE_BYTES ? 1 : 0;
+    this.#largeCalls += large;
     const startMs = performance.now();
     const ended = (answer: unknown, error?: Error): void => {
-      this.#longCalls -= large;
-      calls?.finished({
+      this.#largeCalls -= large;
+      calls?.record({
         type: CALL_TYPES[message.type],
         to: to.id,
         durationMs: performance.now() - startMs,
@@ -243,7 +243,7 @@ export class PeerLink {
     logger.debug({ peer: this.#id, err: error, type }, 'a consensus call failed');
     // What both sides agreed on when they connected is no longer true; a new connection starts with
     // `raft.hello`.
-    if (isStranger(error)) channel.close(error.message);
+    if (isIdentityMismatch(error)) channel.close(error.message);
     // Dropped here because too many calls are pending: the core is informed as of any lost message.
     else if (error instanceof ChannelError && error.fault === 'never-sent' && channel.isOpen())
       inbox.unreachable(this.#id);

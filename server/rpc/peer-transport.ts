@@ -32,7 +32,7 @@ export interface PeerTransport extends Transport {
 
 export function createPeerTransport(options: PeerTransportOptions): PeerTransport {
   const settings = { ...DEFAULTS, ...options };
-  const { logger, inbox, placesOf } = settings;
+  const { logger, inbox, addressesOf } = settings;
   const calls = new InboundCalls(inbox, settings.inboundCallsMax, settings.callTimeoutMs);
   const links = new Map<NodeId, PeerLink>();
   let closed = false;
@@ -41,9 +41,9 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     const known = links.get(id);
     if (known !== undefined) return known;
     // Only members get a link, so the configuration limits their number.
-    if (placesOf(id).length === 0) return undefined;
+    if (addressesOf(id).length === 0) return undefined;
     for (const [other, link] of links) {
-      if (placesOf(other).length > 0) continue;
+      if (addressesOf(other).length > 0) continue;
       link.close();
       links.delete(other);
     }

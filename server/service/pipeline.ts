@@ -10,7 +10,7 @@ import type { Index } from '../../raft/entry.js';
 import type { Deadline } from '../common/deadline.js';
 import type { FreshReads } from './reads/fresh-reads.js';
 import type { Reader } from './reads/reader.js';
-import { propose, refusedBehind, type ProposerParts } from './writes/proposer.js';
+import { propose, skippedError, type ProposerParts } from './writes/proposer.js';
 import { WRITE_RESULTS, resultOf } from './writes/results.js';
 import { ServiceError } from './service.js';
 import type { PipelineOp, PipelineOutcome, PipelineResult } from './service.js';
@@ -49,7 +49,7 @@ export class Pipeline {
   async run(ops: readonly PipelineOp[]): Promise<PipelineResult> {
     if (ops.some(({ op }) => op === 'get')) void this.#askForIndex();
     for (const round of roundsOf(ops)) {
-      const jobs = round.filter((job) => this.#mayGoOn(job));
+      const jobs = round.filter((job) => this.#mayRun(job));
       await Promise.all([this.#write(jobs), this.#read(jobs.filter(({ op }) => op.op === 'get'))]);
     }
     const revision = this.#revision === 0 ? this.#parts.node.appliedIndex : this.#revision;
@@ -63,9 +63,9 @@ export class Pipeline {
     return this.#index;
   }
 
-  #mayGoOn({ op, at }: Job): boolean {
+  #mayRun({ op, at }: Job): boolean {
     const failure = this.#failed.get(op.key);
-    if (failure !== undefined) this.#outcomes[at] = { op: 'failed', error: refusedBehind(failure) };
+    if (failure !== undefined) this.#outcomes[at] = { op: 'failed', error: skippedError(failure) };
     return failure === undefined;
   }
 

@@ -22,7 +22,7 @@ import type {
   Write,
   WriteResult,
 } from '../../kv/command.js';
-import type { Change } from '../../kv/working-set.js';
+import type { KeyChange } from '../../kv/working-set.js';
 import type { ClusterAnswer, ClusterRequest } from '../members/request.js';
 
 export interface StoredEntry {
@@ -85,7 +85,7 @@ export interface ListQuery {
   /** The page ends with the entry by which keys and values reach this size, or at `limit`. */
   readonly bytesMax: number;
   /** Refuse the listing if the client may not read all of it, instead of leaving out the rest. */
-  readonly isWhole?: boolean;
+  readonly requiresFullAccess?: boolean;
   /** The keys as they were then; `revision-compacted` if that is no longer known. */
   readonly at?: Moment | undefined;
 }
@@ -95,7 +95,7 @@ export interface ListResult extends Omit<ReadResult, 'entries'> {
   readonly more: boolean;
 }
 
-export type Compared = Extract<CompareTxnResult, { readonly status: 'compared' }>;
+export type CompareOutcome = Extract<CompareTxnResult, { readonly status: 'compared' }>;
 
 export type PipelineOp = Write | { readonly op: 'get'; readonly key: string };
 
@@ -117,7 +117,7 @@ export type WatchQuery = ({ readonly key: string } | { readonly prefix: string }
   readonly previous?: boolean;
 };
 
-export interface SeenChange extends Change {
+export interface WatchChange extends KeyChange {
   /** The previous entry, if it was requested and is known; absent if the key was new. */
   readonly replaced?: StoredEntry;
 }
@@ -126,7 +126,7 @@ export type WatchItem =
   /** Number `n` of the `of` changes of one entry, from 1. */
   | {
       readonly type: 'event';
-      readonly change: SeenChange;
+      readonly change: WatchChange;
       readonly revision: number;
       readonly n: number;
       readonly of: number;
@@ -162,7 +162,7 @@ export interface Caller {
 }
 
 /** The status of the node; it contains no keys. */
-export interface NodeFacts {
+export interface NodeStatusSource {
   status(): StatusResponse;
   /** The cluster as this node sees it. */
   clusterStatus(): ClusterStatusResponse;
@@ -184,13 +184,13 @@ export interface NodeFacts {
 }
 
 /** Promises reject with a `ServiceError`, within the request timeout. */
-export interface Service extends NodeFacts {
+export interface Service extends NodeStatusSource {
   /** Resolves when the write is committed and applied; with a session, it is applied only once. */
   write(write: Write): Promise<WriteResult>;
   /** As `write`; `too-large` if the values read are larger than a result may be. */
   transact(txn: TxnCommand): Promise<Exclude<TxnResult, { status: 'too-large' }>>;
   /** As `transact`; `key-not-found` if a key that is to keep its value or lease is missing. */
-  compareTxn(txn: CompareTxnCommand): Promise<Compared>;
+  compareTxn(txn: CompareTxnCommand): Promise<CompareOutcome>;
   /** As `write`; `too-large` for more keys than one entry may delete. */
   deletePrefix(command: DeletePrefixCommand): Promise<Exclude<DeletePrefixResult, { status: 'too-large' }>>;
   /**
@@ -241,7 +241,7 @@ export interface Service extends NodeFacts {
 }
 
 /** The operations that are subject to the rights of a client. */
-export type JudgedService = Omit<Service, keyof NodeFacts>;
+export type ClientService = Omit<Service, keyof NodeStatusSource>;
 
 /**
  * An error that is a normal answer: a missing key, a failed condition, no leader. Has no stack

@@ -8,15 +8,15 @@ import type { RaftState } from '../../raft/state.js';
 import type { WrappingKey } from '../../persistence/encryption/key-ring.js';
 import { backupBytesFor, encryptedBackup } from '../../snapshot/encryption/encrypted-backup.js';
 import { snapshotErrorOf } from '../../snapshot/errors.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
 import { ServiceError, type BackupStream } from './service.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
-import { refuseGap } from './reads/fresh-reads.js';
+import { checkReadable } from './reads/fresh-reads.js';
 import { infoOf } from './status.js';
 
 export interface SnapshotsOnDemandParts {
-  readonly taking: Pick<Snapshots, 'take' | 'list'>;
+  readonly creator: Pick<Snapshots, 'take' | 'list'>;
   readonly store: Pick<SnapshotStore, 'pin' | 'read'>;
   /** Undefined: backups are not encrypted. */
   readonly backupKey?: () => WrappingKey | undefined;
@@ -31,10 +31,10 @@ const CODES: { readonly [fault: string]: ErrorCode } = { cancelled: 'shutting-do
 
 export class SnapshotsOnDemand {
   readonly #parts: SnapshotsOnDemandParts;
-  readonly #state: Pick<RaftState, 'log' | 'installing'>;
+  readonly #state: Pick<RaftState, 'log' | 'pendingSnapshot'>;
   #backups = 0;
 
-  constructor(parts: SnapshotsOnDemandParts, state: Pick<RaftState, 'log' | 'installing'>) {
+  constructor(parts: SnapshotsOnDemandParts, state: Pick<RaftState, 'log' | 'pendingSnapshot'>) {
     this.#parts = parts;
     this.#state = state;
   }
@@ -52,7 +52,7 @@ export class SnapshotsOnDemand {
     }
     this.#backups += 1;
     try {
-      const file = await this.#covering(atLeast);
+      const file = await this.#snapshotAtLeast(atLeast);
       // In the same turn in which it was found, so that it can't have been removed.
       const unpin = this.#parts.store.pin(file.id);
       if (unpin === undefined) throw new Error(`the snapshot ${file.id} is gone`);
@@ -73,8 +73,8 @@ export class SnapshotsOnDemand {
     }
   }
 
-  async #covering(atLeast: Index): Promise<SnapshotFile> {
-    const newest = this.#parts.taking.list().at(-1);
+  async #snapshotAtLeast(atLeast: Index): Promise<SnapshotFile> {
+    const newest = this.#parts.creator.list().at(-1);
     if (newest !== undefined && newest.position.index >= atLeast) return newest;
     // A snapshot that was already being created may have started too early.
     const first = await this.#take();
@@ -82,9 +82,9 @@ export class SnapshotsOnDemand {
   }
 
   async #take(): Promise<SnapshotFile> {
-    refuseGap(this.#state);
+    checkReadable(this.#state);
     try {
-      return await this.#parts.taking.take();
+      return await this.#parts.creator.take();
     } catch (thrown) {
       const error = snapshotErrorOf(thrown);
       throw new ServiceError(

@@ -14,7 +14,7 @@ import { STATE_FORMAT } from '../../kv/state-format.js';
 import { memberOf, type Member, type NodeId } from '../../membership/configuration.js';
 import type { Index, Term } from '../../raft/entry.js';
 import type { Role } from '../../raft/state.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { deadlineAfter } from '../common/deadline.js';
 import type { FormatOf } from '../node/maintenance/state-upgrade.js';
 import type { Node } from '../node/node.js';
@@ -22,7 +22,7 @@ import { TICK_MS } from '../node/raft-options.js';
 import type { Members } from '../members/members.js';
 import type { Clock } from '../common/ports.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
-import { stateGap } from './reads/fresh-reads.js';
+import { unreadableReason } from './reads/fresh-reads.js';
 import type { LeaderParts } from './parts.js';
 
 export interface StatusOptions {
@@ -41,7 +41,7 @@ export interface StatusOptions {
   readonly etcdOf?: (id: NodeId) => string | undefined;
   /** The space for more data; absent: not limited. */
   readonly space?: () => SpaceStatus;
-  readonly members: Pick<Members, 'underWay'>;
+  readonly members: Pick<Members, 'pendingChange'>;
   /** Which peer refuses this node, and why. */
   readonly refusal?: () => string | undefined;
 }
@@ -102,7 +102,7 @@ export class StatusReport {
 
   cluster(): ClusterStatusResponse {
     const members = this.#node.configuration.members.map((member) => this.#member(member));
-    return { ...this.status(), members, waitingFor: this.#options.members.underWay() ?? null };
+    return { ...this.status(), members, waitingFor: this.#options.members.pendingChange() ?? null };
   }
 
   #member({ id, raft, rpc, http, voter }: Member): MemberStatus {
@@ -154,7 +154,7 @@ export class StatusReport {
   }
 
   notReady(): string | undefined {
-    const gap = stateGap(this.#node.state);
+    const gap = unreadableReason(this.#node.state);
     if (gap !== undefined) return gap;
     if (this.#node.raftStatus.leader === undefined) {
       const refusal = this.#options.refusal?.();

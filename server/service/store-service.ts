@@ -12,21 +12,21 @@ import type { Index } from '../../raft/entry.js';
 import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import type { Members } from '../members/members.js';
 import { changeCluster } from './writes/cluster-changes.js';
-import { FreshReads, refuseGap } from './reads/fresh-reads.js';
+import { FreshReads, checkReadable } from './reads/fresh-reads.js';
 import { readHistory } from './reads/history-reader.js';
 import { shuttingDown } from './leadership.js';
-import { newestLines } from './log-lines.js';
-import { LongBatches } from './long-batches.js';
+import { summarizeLog } from './log-summary.js';
+import { LargeRequestQueue } from './large-request-queue.js';
 import { listPast, readPast } from './reads/past-reads.js';
 import { Pipeline } from './pipeline.js';
 import { propose, type ProposerParts } from './writes/proposer.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
 import type { Reader } from './reads/reader.js';
-import { WRITE_RESULTS, formatOf, refuseLongValues, resultOf, type ResultWith } from './writes/results.js';
+import { WRITE_RESULTS, formatOf, checkTxnSize, resultOf, type ResultWith } from './writes/results.js';
 import { ServiceError, type Service } from './service.js';
 import { SnapshotsOnDemand, type SnapshotsOnDemandParts } from './snapshots-on-demand.js';
 import { type StatusReport, membersOfLeader } from './status.js';
-import { upgradePending } from './upgrade-pending.js';
+import { upgradePending } from './upgrade-error.js';
 import { Watches } from './reads/watches.js';
 
 /** The dependencies of the service. */
@@ -58,9 +58,9 @@ export class StoreService implements Service {
   readonly #parts: ServiceParts;
   readonly #freshReads: FreshReads;
   readonly #watches: Watches;
-  readonly #long: LongBatches;
+  readonly #largeRequests: LargeRequestQueue;
   /** Reads of earlier revisions run one at a time, since each may read all of the history. */
-  readonly #past: LongBatches;
+  readonly #pastReads: LargeRequestQueue;
   readonly #onDemand: SnapshotsOnDemand | undefined;
   #successor: LeaderHint | undefined;
   #state: 'serving' | 'leaving' | 'stopped' = 'serving';
@@ -69,8 +69,8 @@ export class StoreService implements Service {
     this.#parts = parts;
     const { node, clock, reader, snapshots } = parts;
     this.#freshReads = new FreshReads(parts);
-    this.#long = new LongBatches(clock);
-    this.#past = new LongBatches(clock);
+    this.#largeRequests = new LargeRequestQueue(clock);
+    this.#pastReads = new LargeRequestQueue(clock);
     this.#onDemand = snapshots && new SnapshotsOnDemand(snapshots, node.state);
     this.#watches = new Watches({
       ...{ node, clock },
@@ -91,7 +91,7 @@ export class StoreService implements Service {
   }
 
   /** This node is no longer a member: refuses requests, and redirects clients. */
-  sendAway(leader: LeaderHint | undefined): void {
+  redirectClients(leader: LeaderHint | undefined): void {
     this.#successor = leader;
     this.stop();
     this.#parts.node.abandon();
@@ -144,9 +144,11 @@ export class StoreService implements Service {
     expected: readonly Status[],
   ): Promise<ResultWith<Status>> {
     if (this.#parts.node.stateFormat < STATE_FORMAT) await this.requireFormat(formatOf(txn));
-    refuseLongValues(ops);
+    checkTxnSize(ops);
     const deadline = this.#begin();
-    const [decision] = await this.#long.run(ops, deadline, () => propose(this.#parts, [txn], deadline));
+    const [decision] = await this.#largeRequests.run(ops, deadline, () =>
+      propose(this.#parts, [txn], deadline),
+    );
     return resultOf(txn, decision, expected);
   }
 
@@ -157,7 +159,7 @@ export class StoreService implements Service {
       await this.requireFormat(formatOf({ op: 'txn', checks: [], ops }));
     const deadline = this.#begin();
     const pipeline = new Pipeline(this.#parts, this.#freshReads, consistency, deadline);
-    return this.#long.run(ops, deadline, () => pipeline.run(ops));
+    return this.#largeRequests.run(ops, deadline, () => pipeline.run(ops));
   };
 
   readonly openSession: Service['openSession'] = async () => {
@@ -214,37 +216,37 @@ export class StoreService implements Service {
   };
 
   readonly watch: Service['watch'] = async (query, from, end) => {
-    refuseGap(this.#parts.node.state);
+    checkReadable(this.#parts.node.state);
     if (from !== undefined) return this.#watches.open(query, from.after, from.n, end);
     return this.#watches.open(query, await this.#fresh('linearizable'), 0, end);
   };
 
-  readonly log: Service['log'] = async (limit) => newestLines(this.#parts, limit);
+  readonly log: Service['log'] = async (limit) => summarizeLog(this.#parts, limit);
 
   readonly read: Service['read'] = async (keys, consistency, at) => {
     await this.#fresh(consistency);
     if (at === undefined) return this.#parts.reader.get(keys);
-    return this.#past.runAlone(0, this.#begin(), () => readPast(this.#parts, keys, at));
+    return this.#pastReads.runAlone(0, this.#begin(), () => readPast(this.#parts, keys, at));
   };
 
   readonly list: Service['list'] = async (query, consistency) => {
     const { at } = query;
     await this.#fresh(consistency);
     if (at === undefined) return this.#parts.reader.list(query);
-    return this.#past.runAlone(0, this.#begin(), () => listPast(this.#parts, { ...query, at }));
+    return this.#pastReads.runAlone(0, this.#begin(), () => listPast(this.#parts, { ...query, at }));
   };
 
-  readonly takeSnapshot: Service['takeSnapshot'] = async () => this.#begin().race(this.#demand().take());
+  readonly takeSnapshot: Service['takeSnapshot'] = async () => this.#begin().race(this.#snapshots().take());
 
   readonly backup: Service['backup'] = async (consistency) => {
     const fresh = await this.#fresh(consistency);
     // A stale read may be as old as the start of this node, but a stale backup contains everything
     // that was applied.
     const atLeast = consistency === 'stale' ? Math.max(fresh, this.#parts.node.appliedIndex) : fresh;
-    return this.#demand().backup(atLeast);
+    return this.#snapshots().backup(atLeast);
   };
 
-  #demand(): SnapshotsOnDemand {
+  #snapshots(): SnapshotsOnDemand {
     if (this.#onDemand === undefined || this.#parts.node.isStopped) throw shuttingDown();
     return this.#onDemand;
   }

@@ -13,7 +13,7 @@ import type { SnapshotStore } from '../../snapshot/store.js';
  * `watch.historyBytes` is kept: deleted values occupy both, so deleting keys would free no space.
  * The share suffices for followers and watches that were interrupted for a moment.
  */
-export const SHORT_DISK_SHARE = 1 / 8;
+export const LOW_DISK_SHARE = 1 / 8;
 
 /** More than a snapshot grows between two checks. */
 const RESERVE_BYTES_MIN = 8 * 1024 * 1024;

@@ -38,23 +38,22 @@ export function restoreEvents(logger: Logger): RestoreParts['events'] {
   return {
     restored: ({ id }) => logger.info({ id }, 'restored the state from a snapshot'),
     damaged: ({ id }, error) => logger.error({ id, err: error }, 'a damaged snapshot was removed'),
-    unread: ({ id }, error) =>
+    unreadable: ({ id }, error) =>
       logger.error({ id, err: error }, "a snapshot can't be read; it is kept, and not restored"),
   };
 }
 
 /** Connects the snapshots to the event loop of a node. */
-export function snapshotsOf(
+export function connectSnapshots(
   {
     config,
     logger,
-    made,
+    onCreated,
     ...stores
   }: Pick<SnapshotsParts, 'stateStore' | 'store' | 'log'> & {
     readonly config: Pick<Config, 'raft' | 'snapshots' | 'limits'>;
     readonly logger: Logger;
-    /** Called when a snapshot was created. */
-    readonly made: (durationMs: number, bytes: number) => void;
+    readonly onCreated: (durationMs: number, bytes: number) => void;
   },
   host: SnapshotHost,
 ): Snapshots {
@@ -75,8 +74,8 @@ export function snapshotsOf(
       senders: { chunkBytes, windowChunks: WINDOW_CHUNKS, resendMs: RESEND_MS, giveUpMs: GIVE_UP_MS },
       wallMs: () => Date.now(),
       events: {
-        made({ id, position, bytes }, durationMs) {
-          made(durationMs, bytes);
+        created({ id, position, bytes }, durationMs) {
+          onCreated(durationMs, bytes);
           logger.info({ event: 'snapshot-made', id, ...position, bytes, durationMs }, 'created a snapshot');
         },
         sending: (to, { id, bytes }) =>

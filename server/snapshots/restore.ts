@@ -4,7 +4,7 @@ import type { Applied, StateStore } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import type { Codec } from '../../snapshot/codec.js';
 import { snapshotErrorOf, type SnapshotError } from '../../snapshot/errors.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { sourceOf } from '../../snapshot/read.js';
 import { restoreSnapshot } from '../../snapshot/restore.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
@@ -18,7 +18,7 @@ export interface RestoreParts {
     /** The file is removed, since it would fail again. */
     damaged(file: SnapshotFile, error: SnapshotError): void;
     /** The file is kept: it may be intact, and all that is left of the data. */
-    unread(file: SnapshotFile, error: SnapshotError): void;
+    unreadable(file: SnapshotFile, error: SnapshotError): void;
   };
 }
 
@@ -44,7 +44,7 @@ export async function restoreNewest(parts: RestoreParts, atLeast: Index): Promis
       if (error.fault === 'damaged') {
         events.damaged(file, error);
         await store.remove(file.id).catch(snapshotErrorOf);
-      } else events.unread(file, error);
+      } else events.unreadable(file, error);
     }
   }
   return undefined;

@@ -1,13 +1,13 @@
 /** Creates snapshots when they are due, and truncates the log after them. */
 
 import type { Index, Position } from '../../raft/entry.js';
-import { isSilent } from '../../raft/reads.js';
+import { isInactive } from '../../raft/reads.js';
 import { createSnapshot, type CreationProgress } from '../../snapshot/create.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { retainedIndexes, isSnapshotDue, snapshotsToRemove } from '../../snapshot/policy.js';
 import { readSnapshot, sourceOf } from '../../snapshot/read.js';
-import { SHORT_DISK_SHARE, spaceCheck } from './disk-space.js';
+import { LOW_DISK_SHARE, spaceCheck } from './disk-space.js';
 import { LogSizes } from './log-sizes.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
@@ -104,8 +104,8 @@ export class SnapshotCreator {
 
   /** Creates a snapshot now, or waits for the one that is being created. */
   async take(): Promise<SnapshotFile> {
-    const { log, installing } = this.#host.state;
-    if (this.#stopped || log.lacksState || installing !== undefined || log.applied === 0)
+    const { log, pendingSnapshot } = this.#host.state;
+    if (this.#stopped || log.lacksState || pendingSnapshot !== undefined || log.applied === 0)
       throw new SnapshotError('cancelled', 'there is no state to take a snapshot of now');
     this.#creation ??= this.#create().finally(() => (this.#creation = undefined));
     return this.#creation;
@@ -131,7 +131,7 @@ export class SnapshotCreator {
       });
       this.#stateBytes = this.progress?.stateBytes;
       this.#lacksSpace = false;
-      events.made(file, wallMs() - createdAtMs);
+      events.created(file, wallMs() - createdAtMs);
       this.cleanUp();
       return file;
     } catch (thrown) {
@@ -237,10 +237,10 @@ export class SnapshotCreator {
   /** The index to compact the log to; undefined if nothing can be removed. */
   #compactionIndex(durableIndex: Index): Index | undefined {
     const { trailingLogBytes } = this.#parts.creator;
-    const { log, installing } = this.#host.state;
+    const { log, pendingSnapshot } = this.#host.state;
     const snapshotIndex = this.newest()?.position.index;
-    if (log.lacksState || installing !== undefined || snapshotIndex === undefined) return undefined;
-    const trailingBytes = trailingLogBytes * (this.#isDiskLow ? SHORT_DISK_SHARE : 1);
+    if (log.lacksState || pendingSnapshot !== undefined || snapshotIndex === undefined) return undefined;
+    const trailingBytes = trailingLogBytes * (this.#isDiskLow ? LOW_DISK_SHARE : 1);
     const index = Math.min(
       this.#sizes.indexBefore(snapshotIndex, trailingBytes),
       // A snapshot that was received but not installed may be ahead of the applied index.
@@ -258,7 +258,7 @@ export class SnapshotCreator {
     const members = [...current.progress].map(([id, { match }]) => ({
       index: match,
       bytesBehind: this.#sizes.between(match, log.applied),
-      isResponsive: !isSilent(state, current, id),
+      isResponsive: !isInactive(state, current, id),
     }));
     return retainedIndexes(members, log.base.index, this.#parts.creator.trailingLogBytes);
   }

@@ -8,7 +8,7 @@ import type { Ready } from '../../raft/ready.js';
 import type { RaftState } from '../../raft/state.js';
 import type { Codec } from '../../snapshot/codec.js';
 import type { SnapshotError } from '../../snapshot/errors.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { SenderOptions, SendResult, Throttle } from '../../snapshot/transfer/sender.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
 import type { Clock } from '../common/ports.js';
@@ -46,7 +46,7 @@ export interface SnapshotsParts {
   readonly wallMs: () => number;
   readonly log: LogExtent;
   readonly events: {
-    made(file: SnapshotFile, durationMs: number): void;
+    created(file: SnapshotFile, durationMs: number): void;
     sending(to: NodeId, file: SnapshotFile): void;
     sent(to: NodeId, result: SendResult): void;
     received(file: SnapshotFile): void;
@@ -58,7 +58,7 @@ export interface SnapshotsParts {
 /** Requests of the event loop; all are handled asynchronously. */
 export interface NodeSnapshots {
   /** Steps 6 and 8 of `raft/ready.ts`. */
-  carryOut(ready: Pick<Ready, 'chunks' | 'chunkAnswers' | 'snapshotTransfers'>): void;
+  handleReady(ready: Pick<Ready, 'chunks' | 'chunkResponses' | 'snapshotTransfers'>): void;
   /**
    * Restores the state machine from the snapshot that was passed to `Raft.install`. Calls
    * `done` when that is durable, or with undefined if it failed and the state machine is unchanged.
@@ -85,4 +85,4 @@ export interface SnapshotHost {
   compact(index: Index, done: () => void): void;
 }
 
-export type SnapshotCore = Pick<Raft, 'chunkTaken' | 'install' | 'sendChunk' | 'snapshotTransferEnded'>;
+export type SnapshotCore = Pick<Raft, 'chunkStored' | 'install' | 'sendChunk' | 'snapshotTransferEnded'>;

@@ -5,10 +5,10 @@
 import type { Applied } from '../../persistence/state-store.js';
 import type { Index, Snapshot } from '../../raft/entry.js';
 import type { InstallSnapshot } from '../../raft/messages.js';
-import type { ChunkAnswer } from '../../raft/replication/snapshots.js';
+import type { ChunkResult } from '../../raft/replication/snapshots.js';
 import { SnapshotDecoder } from '../../snapshot/decoder.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
-import type { SnapshotId } from '../../snapshot/identity.js';
+import type { SnapshotId } from '../../snapshot/snapshot-id.js';
 import { sourceOf, type SnapshotProgress } from '../../snapshot/read.js';
 import { SnapshotReceiver } from '../../snapshot/transfer/receiver.js';
 import { restoreSnapshot } from '../../snapshot/restore.js';
@@ -50,8 +50,8 @@ export class SnapshotInstaller {
       this.#answer(message, { offset: chunk.bytesTotal });
   }
 
-  #answer(message: InstallSnapshot, answer: ChunkAnswer): void {
-    this.#host.drive((core) => core.chunkTaken(message, answer));
+  #answer(message: InstallSnapshot, answer: ChunkResult): void {
+    this.#host.drive((core) => core.chunkStored(message, answer));
   }
 
   /**

@@ -5,9 +5,9 @@
 import type { NodeId } from '../../membership/configuration.js';
 import type { Term } from '../../raft/entry.js';
 import type { InstallSnapshotResponse } from '../../raft/messages.js';
-import type { SnapshotTransfer } from '../../raft/replication/snapshots.js';
+import type { SnapshotTransfer } from '../../raft/ready.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { SnapshotProgress } from '../../snapshot/read.js';
 import { SnapshotSender, type SendResult } from '../../snapshot/transfer/sender.js';
 import type { SnapshotCreator } from './snapshot-creator.js';

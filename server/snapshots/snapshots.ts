@@ -3,7 +3,7 @@
 import type { SnapshotProgress } from '../../api/types.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { Index } from '../../raft/entry.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { SnapshotCreator } from './snapshot-creator.js';
 import type { NodeSnapshots, SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 import { SnapshotInstaller } from './snapshot-installer.js';
@@ -25,9 +25,9 @@ export function createSnapshots(parts: SnapshotsParts, host: SnapshotHost): Snap
   const senders = new SnapshotSenders(parts, host, creator);
   const installer = new SnapshotInstaller(parts, host);
   return {
-    carryOut({ chunks, chunkAnswers, snapshotTransfers }) {
+    handleReady({ chunks, chunkResponses, snapshotTransfers }) {
       for (const message of chunks) void installer.take(message);
-      for (const message of chunkAnswers) senders.answered(message);
+      for (const message of chunkResponses) senders.answered(message);
       for (const transfer of snapshotTransfers) void senders.begin(transfer);
     },
     restore(snapshot, done) {

@@ -2,7 +2,7 @@
 
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
-import { listenFault, parseAddress } from '../../configs/address.js';
+import { listenProblem, parseAddress } from '../../configs/address.js';
 import type { Config } from '../../configs/config.js';
 
 /** Throws a `ListenError` if an address is not available now. Leaves none open. */
@@ -51,7 +51,7 @@ export function listenOn(
   const { host, port } = parseAddress(address);
   return new Promise((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
-      reject(new ListenError(`${source}: ${keys.at(-1)}: ${listenFault(address, error)}`));
+      reject(new ListenError(`${source}: ${keys.at(-1)}: ${listenProblem(address, error)}`));
     });
     server.listen({ port, ...(host === undefined ? {} : { host }) }, () => resolve());
   });

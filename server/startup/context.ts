@@ -59,8 +59,8 @@ export function createContext(options: StartOptions, settings: Settings, data: O
     userAdmin: new UserAdmin({
       users,
       logger,
-      arePeersChecked: () => settings.credentials.peerSecret !== undefined,
-      takesPasswords: settings.config.etcd.addr !== '',
+      hasPeerAuth: () => settings.credentials.peerSecret !== undefined,
+      acceptsPasswords: settings.config.etcd.addr !== '',
     }),
     authenticator: new Authenticator(settings.config, users),
   };
@@ -78,7 +78,7 @@ function createPeerConnections(options: StartOptions, { credentials }: Settings,
     return configuration && memberOf(configuration, id);
   };
   const knownAddresses = (id: string): readonly Addresses[] =>
-    member(id) === undefined ? [] : addressBook.placesOf(id);
+    member(id) === undefined ? [] : addressBook.addressesOf(id);
   const roster: Roster = {
     clusterName: config.cluster.name,
     self: () => ({ id: nodeId, incarnation }),
@@ -95,10 +95,10 @@ function createPeerConnections(options: StartOptions, { credentials }: Settings,
       return { addresses: addressesOf(config), version, features: FEATURES, ...(etcd && { etcd }) };
     },
     stateFormat: () => local.running?.node.stateFormat ?? 1,
-    met: (who, introduction) => addressBook.met(who, introduction),
+    remember: (who, introduction) => addressBook.remember(who, introduction),
     calledFrom: (id, introduction) => otherClusters.onCall(id, introduction),
   };
-  const events = options.events ?? new EventLog({ node: nodeId, now: Date.now, failed: () => undefined });
+  const events = options.events ?? new EventLog({ node: nodeId, now: Date.now, onError: () => undefined });
   const calls = new CallLog(events, nodeId, () => performance.now());
   const transport = createPeerTransport({
     ...{ calls, roster, logger, credentials, electionTimeoutMs: config.raft.electionTimeoutMs },
@@ -106,11 +106,11 @@ function createPeerConnections(options: StartOptions, { credentials }: Settings,
       receive: (message) => local.running?.node.receive(message),
       unreachable: (peer) => local.running?.node.unreachable(peer),
     },
-    placesOf: (id) => knownAddresses(id).map(({ raft }) => raft),
+    addressesOf: (id) => knownAddresses(id).map(({ raft }) => raft),
   });
   const control = createControlClient({
     ...{ roster, logger, credentials },
-    placesOf: (id) => knownAddresses(id).map(({ rpc }) => rpc),
+    addressesOf: (id) => knownAddresses(id).map(({ rpc }) => rpc),
   });
   return { roster, addressBook, otherClusters, transport, control, events, calls };
 }

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { DATA_BYTES_ROW, decodeCount } from '../../kv/rows.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import { certificateEndMs } from '../common/credentials.js';
-import type { ObserveRequest } from '../metrics/http-metrics.js';
+import type { RequestRecorder } from '../metrics/http-metrics.js';
 import { ClusterObserver } from '../observability/cluster-observer.js';
 import { Vitals } from '../observability/vitals.js';
 import { askObserver } from '../rpc/methods/observe-methods.js';
@@ -18,7 +18,7 @@ const DISK_CHECK_INTERVAL_MS = 15_000;
 export interface Monitoring {
   readonly observer: ClusterObserver;
   /** Records a request in the metrics and the vitals. */
-  readonly request: ObserveRequest;
+  readonly request: RequestRecorder;
   readonly stop: () => void;
 }
 
@@ -73,7 +73,7 @@ export function startMonitoring(context: NodeContext): Monitoring {
       };
     },
   });
-  metrics.alarmsFrom(() => observer.alarms());
+  metrics.setAlarmSource(() => observer.alarms());
   return {
     observer,
     request(method, route) {

@@ -24,9 +24,9 @@ export interface StartOptions {
    */
   readonly rejoin: boolean | readonly string[];
   /** Called once the storage is open, with a function that reads the engine's properties. */
-  readonly opened: (properties: Storage['properties']) => void;
+  readonly onOpened: (properties: Storage['properties']) => void;
   /** The cluster has removed this node: the process should exit. */
-  readonly departed: () => void;
+  readonly onRemoved: () => void;
   /**
    * This node serves an empty cluster of its own, but is a member of another one at these RPC
    * addresses: it should be restarted with them as `rejoin`. Absent: the operator has to do that.

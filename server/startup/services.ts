@@ -1,7 +1,7 @@
 /** Creates the services that answer requests once the node takes part in consensus. */
 
 import { statfs } from 'node:fs/promises';
-import { markState } from '../../persistence/state/state-mark.js';
+import { writeStateMarker } from '../../persistence/state/state-marker.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
 import type { NodeContext } from './context.js';
 import { systemClock } from '../common/clock.js';
@@ -41,8 +41,8 @@ export function createServices(context: NodeContext, node: Node, snapshots: Snap
   const readIndexes = new ReadIndexes(readOptions, false);
   const members = new Members({
     node,
-    silentOf: (ids) => addressBook.silentOf(ids),
-    greet: (id, raft) => sendHello(context, id, raft),
+    unreachableOf: (ids) => addressBook.unreachableOf(ids),
+    handshake: (id, raft) => sendHello(context, id, raft),
   });
   const report = new StatusReport(node, clock, {
     addresses: addressesOf(config),
@@ -71,7 +71,7 @@ export function createServices(context: NodeContext, node: Node, snapshots: Snap
     report,
     members,
     snapshots: {
-      taking: snapshots,
+      creator: snapshots,
       store: data.snapshots,
       backupKey: () => data.claim.encryption?.masterKey,
     },
@@ -125,7 +125,7 @@ export function createVerification(
     events: {
       differ: (nodes, index) => logger.error({ nodes, index }, 'the states of these nodes have diverged'),
       unusable: (mark) => {
-        markState(config.raft.dataDir, mark);
+        writeStateMarker(config.raft.dataDir, mark);
         fatal(unusableState(mark));
       },
     },

@@ -3,10 +3,10 @@
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
 import { electionWarning } from '../../configs/checks/relations.js';
-import { isTree } from '../../configs/tree.js';
+import { isPlainObject } from '../../configs/tree.js';
 import {
   CurrentCredentials,
-  FORMER_SECRET_MS,
+  PREVIOUS_SECRET_MS,
   certificateWarning,
   readCredentials,
 } from '../common/credentials.js';
@@ -45,11 +45,11 @@ export class Settings {
     this.#config = config;
     this.#logger.info(
       { event: 'settings-changed', changed },
-      'the configuration is read again, including the TLS files',
+      'the configuration is reloaded, including the TLS files',
     );
     if (credentials.peerSecret !== previousSecret)
       this.#logger.info(
-        { until: new Date(Date.now() + FORMER_SECRET_MS) },
+        { until: new Date(Date.now() + PREVIOUS_SECRET_MS) },
         `${previousSecret === undefined ? 'nodes without auth.peerSecret are accepted' : 'the previous auth.peerSecret is accepted as well'} until then: send SIGHUP to the other nodes, too`,
       );
     if (needsRestart.length > 0)
@@ -96,7 +96,8 @@ function hasSameTlsMode(current: Config['tls'], next: Config['tls']): boolean {
 
 /** The paths of keys with different values; lists are compared as a whole. */
 function changedKeys(one: unknown, other: unknown, path = ''): readonly string[] {
-  if (!isTree(one) || !isTree(other)) return JSON.stringify(one) === JSON.stringify(other) ? [] : [path];
+  if (!isPlainObject(one) || !isPlainObject(other))
+    return JSON.stringify(one) === JSON.stringify(other) ? [] : [path];
   return [...new Set([...Object.keys(one), ...Object.keys(other)])].flatMap((key) =>
     changedKeys(one[key], other[key], path === '' ? key : `${path}.${key}`),
   );

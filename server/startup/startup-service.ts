@@ -8,7 +8,7 @@ import type { Config } from '../../configs/config.js';
 import { messageOf } from '../../configs/problem.js';
 import type { PeersWarning } from './cluster/configured-peers.js';
 import type { ClusterAnswer, ClusterRequest } from '../members/request.js';
-import { warnOnce } from '../common/repeats.js';
+import { throttledWarn } from '../common/throttled-warn.js';
 import { noLeader } from '../service/leadership.js';
 import type { Caller, Service } from '../service/service.js';
 import { consensusOf } from '../service/status.js';
@@ -16,7 +16,7 @@ import { addressesOf, type StartOptions } from './options.js';
 
 export function createStartupService({ config, version, logger }: StartOptions) {
   const startMs = performance.now();
-  const info = warnOnce({ warn: (fields, message) => logger.info(fields, message) });
+  const info = throttledWarn({ warn: (fields, message) => logger.info(fields, message) });
   let reason = 'the node is starting';
   let isServing = false;
   let peersWarning: () => PeersWarning | undefined = () => undefined;
@@ -90,7 +90,7 @@ export function createStartupService({ config, version, logger }: StartOptions) 
 
 /** Logs who requested a membership change, and its result. */
 async function logMembershipChange(
-  info: ReturnType<typeof warnOnce>,
+  info: ReturnType<typeof throttledWarn>,
   request: ClusterRequest,
   { client: name, remote: address = '' }: Caller = {},
   outcome: Promise<ClusterAnswer>,

@@ -82,6 +82,6 @@ export function nodeEvents(
       why === undefined
         ? logger.info({ event: 'disk-recovered' }, 'the disk responds again')
         : logger.warn({ event: 'disk-slow', why }, 'this node is unfit to lead'),
-    broken: fatal,
+    invariantViolated: fatal,
   };
 }

@@ -28,7 +28,7 @@ export interface StopParts {
 export async function stopServer(parts: StopParts): Promise<void> {
   const { node, service, listeners, transport, control, stores, logger } = parts;
   service.leave();
-  await handOver(parts);
+  await transferBeforeStop(parts);
   service.stop();
   // The RPC servers stay open until forwarded requests have a result.
   await Promise.all([listeners.drain(DRAIN_MS), node.whenDecided(DRAIN_MS)]);
@@ -46,7 +46,7 @@ export async function stopServer(parts: StopParts): Promise<void> {
  * Transfers leadership, if this node has it. New requests wait for the next leader, and are
  * forwarded to it.
  */
-export async function handOver({
+export async function transferBeforeStop({
   node,
   maxElectionMs,
   logger,

@@ -7,11 +7,11 @@
 import { crc32 } from 'node:zlib';
 import type { Index, Term } from '../../raft/entry.js';
 import type { SnapshotChunk, SnapshotRefusal } from '../../raft/messages.js';
-import type { ChunkAnswer } from '../../raft/replication/snapshots.js';
+import type { ChunkResult } from '../../raft/replication/snapshots.js';
 import type { Codec } from '../codec.js';
 import { SnapshotDecoder } from '../decoder.js';
 import { snapshotErrorOf, type SnapshotError } from '../errors.js';
-import { parseSnapshotId, snapshotId, type SnapshotFile, type SnapshotId } from '../identity.js';
+import { parseSnapshotId, snapshotId, type SnapshotFile, type SnapshotId } from '../snapshot-id.js';
 import { readSnapshot, type SnapshotProgress } from '../read.js';
 import type { IncomingOffer, IncomingSnapshot, SnapshotStore } from '../store.js';
 
@@ -46,7 +46,7 @@ interface Transfer {
  * Where the next chunk starts, or why there is none; `received`: the snapshot is complete, verified
  * and durable.
  */
-export type ReceiverAnswer = ChunkAnswer | 'received';
+export type ReceiverAnswer = ChunkResult | 'received';
 
 export class SnapshotReceiver {
   readonly #options: ReceiverOptions;
@@ -97,7 +97,7 @@ export class SnapshotReceiver {
     return result;
   }
 
-  #expectedOffset(id: SnapshotId): ChunkAnswer {
+  #expectedOffset(id: SnapshotId): ChunkResult {
     const transfer = this.#transfer;
     return transfer?.id === id ? { offset: transfer.incoming.bytes } : refused('unknown');
   }
@@ -180,7 +180,7 @@ export class SnapshotReceiver {
   }
 }
 
-function refused(refusal: SnapshotRefusal): ChunkAnswer {
+function refused(refusal: SnapshotRefusal): ChunkResult {
   return { offset: 0, refusal };
 }
 

@@ -6,7 +6,7 @@
 import { crc32 } from 'node:zlib';
 import type { InstallSnapshotResponse, SnapshotChunk, SnapshotRefusal } from '../../raft/messages.js';
 import { SnapshotError, snapshotErrorOf } from '../errors.js';
-import type { SnapshotFile } from '../identity.js';
+import type { SnapshotFile } from '../snapshot-id.js';
 import type { SnapshotProgress } from '../read.js';
 import type { SnapshotStore } from '../store.js';
 

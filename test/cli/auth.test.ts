@@ -1,7 +1,7 @@
 /** `kv auth` against the real routes. */
 
 import test from 'ava';
-import { isPassword } from '../../server/access/password.js';
+import { verifyPassword } from '../../server/access/password.js';
 import { startNode } from '../server/http/harness.js';
 import { kv } from './kv.js';
 
@@ -28,7 +28,7 @@ test('roles, users and tokens from the command line', async (t) => {
   await run('users', 'set', 'alice', '--roles', 'app', '--rate', '100');
   t.is(await run('roles'), 'app\twrite\tapp/\napp\tdeny\tapp/secret/');
   t.regex(await refused('roles', 'delete', 'app'), /alice still has|still have/);
-  t.regex(await refused('enable'), /make a user with the role admin/);
+  t.regex(await refused('enable'), /create a user with the role admin/);
 
   await run('grant', 'alice', 'admin');
   const token = await run('tokens', 'create', 'alice');
@@ -38,7 +38,7 @@ test('roles, users and tokens from the command line', async (t) => {
     (await fetch(`${node.url}/auth`, { headers: { Authorization: `Bearer ${shown}` } })).status;
   t.deepEqual([await ask(token), await ask('nobody-0123456789')], [200, 401]);
   const { stderr } = await kv(t, address, ['auth', 'users']);
-  t.regex(stderr, /asks for a token.*; set KV_TOKEN to a token/);
+  t.regex(stderr, /requires a token.*; set KV_TOKEN to a token/);
 
   const listed = await run('users', '--token', `\ufeff${token}\r`);
   t.regex(listed, /^alice\tapp, admin\t[0-9a-f]{8} of \d{4}-\d\d-\d\d$/);
@@ -64,7 +64,10 @@ test('a password from a file of any editor is the text of its first line', async
   for (const encoding of ['utf8', 'utf16le'] as const) {
     const { code, stderr } = await setPassword(Buffer.from(text, encoding));
     t.is(code, 0, stderr);
-    t.true(await isPassword('pässword 1', node.service.users.users.get('eve')?.record.password), encoding);
+    t.true(
+      await verifyPassword('pässword 1', node.service.users.users.get('eve')?.record.password),
+      encoding,
+    );
     await kv(t, address, ['auth', 'users', 'delete', 'eve']);
   }
   const { code, stderr } = await setPassword(Buffer.from('pässword 1\n', 'latin1'));

@@ -1,6 +1,6 @@
 /** Converts between binary and JSON pipelines, so that scripts only need to know JSON. */
 
-import { OP_KINDS, PackedWriter, readRequest, RESULT_KINDS } from '../../api/pipeline-codec.js';
+import { OP_KINDS, BinaryWriter, readRequest, RESULT_KINDS } from '../../api/pipeline-codec.js';
 
 /** The JSON form of a binary request. */
 export function decodeRequest(body: Buffer): unknown {
@@ -32,7 +32,7 @@ interface Result {
 export function encodeResults(body: unknown): Buffer | undefined {
   const { results } = body as { readonly results?: readonly Result[] };
   if (results === undefined) return undefined;
-  const writer = new PackedWriter();
+  const writer = new BinaryWriter();
   for (const one of results) {
     const { revision, value, valueBase64, status, ttlMs } = one.result ?? {};
     const bytes = typeof valueBase64 === 'string' ? Buffer.from(valueBase64, 'base64') : value;

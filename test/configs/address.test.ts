@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { hostname } from 'node:os';
 import {
   formatAddress,
-  isEveryInterface,
+  isWildcardHost,
   parseAddress,
   reachableAddress,
   readAddress,
@@ -55,9 +55,8 @@ test('an invalid address: the error shows the correct form', (t) => {
 });
 
 test('hosts that stand for all interfaces', (t) => {
-  for (const host of [undefined, '0.0.0.0', '::', '0:0:0:0:0:0:0:0']) t.true(isEveryInterface(host), host);
-  for (const host of ['127.0.0.1', '::1', 'localhost', '0.0.0.1', '1::'])
-    t.false(isEveryInterface(host), host);
+  for (const host of [undefined, '0.0.0.0', '::', '0:0:0:0:0:0:0:0']) t.true(isWildcardHost(host), host);
+  for (const host of ['127.0.0.1', '::1', 'localhost', '0.0.0.1', '1::']) t.false(isWildcardHost(host), host);
 });
 
 test('an address of all interfaces is advertised as the host name', (t) => {

@@ -2,7 +2,7 @@ import test, { type ExecutionContext } from 'ava';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Config } from '../../configs/config.js';
-import { describesNode } from '../../configs/sources/env-file.js';
+import { configuresNode } from '../../configs/sources/env-file.js';
 import { loadNodeConfig } from '../../configs/load.js';
 import { ConfigError } from '../../configs/problem.js';
 import { fileWith } from './fixture.js';
@@ -82,19 +82,19 @@ test('a .env is used if it names a node and nothing else configures one', (t) =>
   t.is(loadNodeConfig({}, {}, directory).raft.nodeID, '1');
   t.is(loadNodeConfig({ id: '3' }, { NODE_ADDR: 'localhost:50053' }, directory).cluster.peers.length, 3);
   t.deepEqual(loadNodeConfig({ id: 'n1', listen: 'h:1' }, {}, directory).cluster.peers, []);
-  t.true(describesNode({}, directory));
+  t.true(configuresNode({}, directory));
   writeFileSync(`${directory}/.env`, 'HTTP_PORT: 3000\nSECRET="not closed\nPORT=3000\n');
   t.is(loadNodeConfig({ id: 'n1' }, {}, directory).httpAddr, '127.0.0.1:8080');
-  t.false(describesNode({ NODE_ID: ' ' }, directory));
-  t.true(describesNode({ KV_NODE_ID: 'a' }, directory));
-  t.false(describesNode({}, `${directory}/none`));
+  t.false(configuresNode({ NODE_ID: ' ' }, directory));
+  t.true(configuresNode({ KV_NODE_ID: 'a' }, directory));
+  t.false(configuresNode({}, `${directory}/none`));
 });
 
 test('a directory named .env, such as a virtual environment of Python, is ignored', (t) => {
   const directory = dirname(fileWith(t, ''));
   mkdirSync(`${directory}/.env`);
   t.is(loadNodeConfig({}, { NODE_ID: 'n1' }, directory).raft.nodeID, 'n1');
-  t.false(describesNode({}, directory));
+  t.false(configuresNode({}, directory));
 });
 
 test('all common formats of such files', (t) => {

@@ -3,8 +3,8 @@
 import type { TestFn } from 'ava';
 import type { SnapshotDirectory } from '../../snapshot/directory.js';
 import { SnapshotError } from '../../snapshot/errors.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
-import { snapshotId } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
+import { snapshotId } from '../../snapshot/snapshot-id.js';
 import type { IncomingOffer } from '../../snapshot/store.js';
 import { SYNC_BYTES, openSnapshotStore } from '../../snapshot/store.js';
 

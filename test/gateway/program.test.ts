@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import type { TLSSocket } from 'node:tls';
 import test from 'ava';
-import { OWN_HOST } from '../../bench/systems/loopback.js';
+import { LOOPBACK_HOST } from '../../bench/systems/loopback.js';
 import { certificates } from '../integration/certificates.js';
 import { fakeNode } from './fake-node.js';
 
@@ -17,7 +17,7 @@ test('SIGHUP renews the certificate, and an invalid one changes nothing', async 
     '--endpoints',
     node.address,
     '--listen',
-    `${OWN_HOST}:0`,
+    `${LOOPBACK_HOST}:0`,
     '--cert',
     certFile,
     '--key',
@@ -36,7 +36,7 @@ test('SIGHUP renews the certificate, and an invalid one changes nothing', async 
   await logged('listening');
   const port = /"http":"[^"]*:(\d+)"/.exec(output)?.[1];
   const presented = async (): Promise<string | undefined> => {
-    const outgoing = request({ host: OWN_HOST, port, path: '/livez', ca, agent: false }).end();
+    const outgoing = request({ host: LOOPBACK_HOST, port, path: '/livez', ca, agent: false }).end();
     const [response] = (await once(outgoing, 'response')) as [{ socket: TLSSocket; resume(): void }];
     response.resume();
     return response.socket.getPeerX509Certificate()?.toString().trim();

@@ -3,7 +3,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { startCluster, type Cluster } from './cluster.js';
-import { shared } from './shared.js';
+import { shared } from './shared-fixture.js';
 
 /** `http.requestTimeout` in these tests; a busy machine may add `SLACK_MS`. */
 const REQUEST_TIMEOUT_MS = 2_000;

@@ -7,8 +7,8 @@ import path from 'node:path';
 import { Duplex, PassThrough } from 'node:stream';
 import { connect } from 'node:tls';
 import { generate } from 'selfsigned';
-import { OWN_HOST } from '../../bench/systems/loopback.js';
-import type { Scope } from './shared.js';
+import { LOOPBACK_HOST } from '../../bench/systems/loopback.js';
+import type { Scope } from './shared-fixture.js';
 
 export interface Certificates {
   readonly ca: string;
@@ -23,7 +23,9 @@ export interface Certificates {
 
 const KEYS = { keyType: 'ec', algorithm: 'sha256' } as const;
 
-/** Creates an authority and a certificate for `OWN_HOST`; the files are removed after the test. */
+/**
+ * Creates an authority and a certificate for `LOOPBACK_HOST`; the files are removed after the test.
+ */
 export async function certificates(t: Scope, { days = 365 } = {}): Promise<Certificates> {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-tls-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
@@ -71,7 +73,7 @@ function certificateFor(
       { name: 'basicConstraints', cA: false },
       { name: 'keyUsage', digitalSignature: true },
       { name: 'extKeyUsage', serverAuth: true, clientAuth: true },
-      { name: 'subjectAltName', altNames: [{ type: 7, ip: OWN_HOST }] },
+      { name: 'subjectAltName', altNames: [{ type: 7, ip: LOOPBACK_HOST }] },
     ],
   });
 }

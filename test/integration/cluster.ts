@@ -11,15 +11,15 @@ import { freeAddresses } from '../../bench/systems/loopback.js';
 import { notifyReaper } from './reaper-client.js';
 import { HttpClient } from './http.js';
 import { ServerProcess } from './server-process.js';
-import type { Scope } from './shared.js';
+import type { Scope } from './shared-fixture.js';
 import { waitFor } from './wait-for.js';
 
 const READY_MS = 20_000;
 const LEADER_MS = 15_000;
 const STOP_MS = 10_000;
 /**
- * If `OWN_HOST` is shared, a port may be taken between its choice and its use; then the start is
- * repeated.
+ * If `LOOPBACK_HOST` is shared, a port may be taken between its choice and its use; then the start
+ * is repeated.
  */
 const STARTS_MAX = 3;
 
@@ -260,8 +260,8 @@ export class Cluster {
   }
 
   /**
-   * Where `OWN_HOST` is shared, a concurrent test may get the port of a node that is down. Then the
-   * node is started again.
+   * Where `LOOPBACK_HOST` is shared, a concurrent test may get the port of a node that is down.
+   * Then the node is started again.
    */
   #restartAfterPortConflict(id: string): boolean {
     if (!this.hadPortConflict(id)) return false;

@@ -7,7 +7,7 @@ import { putRow } from '../../persistence/state/state-rows.js';
 import { loadEngine } from '../../persistence/engine/load-engine.js';
 import type { Cluster } from './cluster.js';
 import { startCluster } from './cluster.js';
-import { shared } from './shared.js';
+import { shared } from './shared-fixture.js';
 
 async function fill(cluster: Cluster, from: number, to: number): Promise<void> {
   const [url] = cluster.urls;

@@ -15,7 +15,7 @@ import test from 'ava';
 import { Cluster, startCluster } from './cluster.js';
 import { checkWrites, startLoad } from './load.js';
 import { ServerProcess } from './server-process.js';
-import { shared } from './shared.js';
+import { shared } from './shared-fixture.js';
 
 /** A snapshot whenever there is something new, and a log that is compacted right after it. */
 const BUSY_SNAPSHOTS = { snapshotInterval: 0.2, snapshotThreshold: 1024, trailingLog: 8192, maxSnapshots: 2 };
@@ -144,7 +144,7 @@ test.serial('a truncated log is restored by the leader, and the node keeps its v
     await cluster.restart('n3');
     const lines = cluster.logs('n3');
     t.true(
-      lines.some((line) => /was durable in it.*is filled up/.test(line)),
+      lines.some((line) => /was durable in it.*sends it again/.test(line)),
       `${what}\n${lines.join('\n')}`,
     );
     t.false(readdirSync(cluster.dataDir('n3')).some((name) => name.startsWith('set-aside')));

@@ -74,7 +74,7 @@ try {
   cluster.startAll();
   await cluster.ready(cluster.ids, READY_MS);
   for (const id of cluster.ids)
-    match(cluster.logs(id).join('\n'), /rocksdb can't be loaded .*made anew with classic-level/);
+    match(cluster.logs(id).join('\n'), /rocksdb can't be loaded .*rebuilt with classic-level/);
   deepStrictEqual(await contents(), written);
   const { ttlLeftMs: _, ...kept } = lease;
   const { ttlLeftMs: __, ...found } = await call('GET', '/leases/7');

@@ -1,7 +1,7 @@
 /** The operations of a history through the etcd API, as JSON. */
 
 import type { Action, Condition, Outcome } from '../linearizability/history.js';
-import { NoAnswer, type HttpClient } from './http.js';
+import { NoResponseError, type HttpClient } from './http.js';
 
 type Change = Exclude<Action, { readonly type: 'get' }>;
 
@@ -22,7 +22,7 @@ interface Txn {
 }
 
 /** With these, etcd's clients may be sure that nothing was written. */
-const NOT_APPLIED = /: (no leader|unhealthy cluster|too many requests|.* knows this API)$/;
+const NOT_APPLIED = /: (no leader|unhealthy cluster|too many requests|.* supports this API)$/;
 const CHANGES_PER_ENTRY = 1024;
 
 export class EtcdClient {
@@ -45,7 +45,7 @@ export class EtcdClient {
       const change = action.type === 'set' ? { ...range, value: base64(action.value) } : range;
       return this.#outcomeOf(key, action, await this.#change(base, key, change, action));
     } catch (error) {
-      if (!(error instanceof NoAnswer)) throw error;
+      if (!(error instanceof NoResponseError)) throw error;
       return { type: error.sent ? 'unknown' : 'not-applied' };
     }
   }
@@ -73,7 +73,7 @@ export class EtcdClient {
     if (status === 200) return body;
     const error = String(body['error']);
     if (status < 500 && !error.startsWith('etcdserver: request timed out')) throw new Error(error);
-    throw new NoAnswer(!NOT_APPLIED.test(error), error);
+    throw new NoResponseError(!NOT_APPLIED.test(error), error);
   }
 
   #compare(key: string, condition: Condition): object {

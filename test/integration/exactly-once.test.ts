@@ -7,7 +7,7 @@ import { ConflictError, KVClient, KVError } from 'quorumkv-client';
 import { HEADERS } from '../../api/types.js';
 import { startCluster, type Cluster } from './cluster.js';
 import type { Answer } from './http.js';
-import { shared } from './shared.js';
+import { shared } from './shared-fixture.js';
 import { rest } from './wait-for.js';
 
 const CLIENTS = 4;

@@ -11,7 +11,7 @@ export interface Answer {
 }
 
 /** No answer: the connection was refused (nothing was sent), or broke, or took too long. */
-export class NoAnswer extends Error {
+export class NoResponseError extends Error {
   readonly sent: boolean;
 
   constructor(sent: boolean, cause: unknown) {
@@ -27,7 +27,7 @@ const STORE_MS = 20_000;
 export class HttpClient {
   readonly #agent = new Agent({ keepAlive: true, maxSockets: 256 });
 
-  /** Rejects with {@link NoAnswer} only. */
+  /** Rejects with {@link NoResponseError} only. */
   call(
     base: string,
     method: string,
@@ -46,7 +46,7 @@ export class HttpClient {
       const timer = setTimeout(() => outgoing.destroy(new Error(`no answer in ${timeoutMs} ms`)), timeoutMs);
       const fail = (error: NodeJS.ErrnoException): void => {
         clearTimeout(timer);
-        reject(new NoAnswer(error.code !== 'ECONNREFUSED', error));
+        reject(new NoResponseError(error.code !== 'ECONNREFUSED', error));
       };
       outgoing.once('error', fail);
       outgoing.once('response', (incoming) => {
@@ -60,7 +60,7 @@ export class HttpClient {
             const parsed = parse(text);
             resolve({ status: incoming.statusCode ?? 0, body: parsed, tookMs: performance.now() - startMs });
           } catch (error) {
-            reject(new NoAnswer(true, error));
+            reject(new NoResponseError(true, error));
           }
         });
       });
@@ -94,7 +94,7 @@ export class HttpClient {
     try {
       return outcomeOf(action, await this.#send(base, key, action));
     } catch (error) {
-      if (!(error instanceof NoAnswer)) throw error;
+      if (!(error instanceof NoResponseError)) throw error;
       return { type: error.sent ? 'unknown' : 'not-applied' };
     }
   }

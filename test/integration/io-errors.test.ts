@@ -91,7 +91,7 @@ test.serial('a single node acknowledges nothing that a failed sync has lost', as
   await waitForWrites(cluster, load, 50);
   disks.get('n1')!.fail({ call: 'sync', error: 'EIO', part: '/log/' });
   t.is(await cluster.exitCode('n1'), 3);
-  t.regex(cluster.logs('n1').join('\n'), /^kv-server: .*EIO.*; make room on that disk, or replace it/m);
+  t.regex(cluster.logs('n1').join('\n'), /^kv-server: .*EIO.*; free space on that disk, or replace it/m);
   disks.get('n1')!.heal();
   await load.stop();
   await cluster.restart('n1');
@@ -108,7 +108,7 @@ test.serial('SIGTERM ends a node whose disk hangs, and no acknowledged write is 
   disk.fail({ call: 'write', error: 'hang', part: '/log/' });
   await cluster.waitFor('a write hangs', () => disk.failures().length > 0, 30_000);
   t.is(await cluster.stop('n1', 30_000), null);
-  t.regex(cluster.logs('n1').join('\n'), /its disk does not answer/);
+  t.regex(cluster.logs('n1').join('\n'), /its disk does not respond/);
   disk.heal();
   await load.stop();
   await cluster.restart('n1');

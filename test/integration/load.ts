@@ -1,7 +1,7 @@
 /** Writers that keep going through failures, and record what was acknowledged. */
 
 import type { ExecutionContext } from 'ava';
-import { NoAnswer } from './http.js';
+import { NoResponseError } from './http.js';
 import type { Cluster } from './cluster.js';
 import { rest } from './wait-for.js';
 
@@ -49,7 +49,7 @@ export function startLoad(t: ExecutionContext, cluster: Cluster, writers: number
           turn -= 1;
         }
       } catch (error) {
-        if (!(error instanceof NoAnswer)) throw error;
+        if (!(error instanceof NoResponseError)) throw error;
       }
       await rest();
     }

@@ -122,7 +122,7 @@ test.serial(
     t.regex(
       errorLines(cluster, second)[0] ?? '',
       new RegExp(
-        `${second} was removed from the cluster; to take it in, name the rpc addresses of members in cluster.join`,
+        `${second} was removed from the cluster; to add it, name the rpc addresses of members in cluster.join`,
       ),
     );
     await cluster.addNode(second, [leader, first]);

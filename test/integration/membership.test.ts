@@ -6,7 +6,7 @@ import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import type { Cluster } from './cluster.js';
 import { startCluster } from './cluster.js';
-import { shared } from './shared.js';
+import { shared } from './shared-fixture.js';
 import { waitForVoters } from './voters.js';
 import { rest } from './wait-for.js';
 
@@ -55,7 +55,7 @@ test.serial('a node that reaches no member in its cluster.join can be added by h
   cluster.start('n2');
   await cluster.waitFor(
     'n2 waits',
-    () => cluster.logs('n2').some((line) => line.includes('waiting to be taken into the cluster')),
+    () => cluster.logs('n2').some((line) => line.includes('waiting to be added to the cluster')),
     SETTLE_MS,
   );
   await client.cluster.addMember({ id: 'n2', ...addresses });

@@ -10,7 +10,7 @@ import { pathToFileURL } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
 import { type Cluster, startCluster } from './cluster.js';
-import { shared } from './shared.js';
+import { shared } from './shared-fixture.js';
 import { rest } from './wait-for.js';
 
 const CALL_MS = 30_000;

@@ -18,7 +18,7 @@ import {
 import { RPC_PROTOCOL } from '../../server/rpc/connection/upgrade.js';
 import { asksForCertificate, certificates, type Certificates } from './certificates.js';
 import { Cluster } from './cluster.js';
-import { shared, type Scope } from './shared.js';
+import { shared, type Scope } from './shared-fixture.js';
 
 const run = promisify(execFile);
 const READER = 'reader-0123456789';

@@ -19,7 +19,9 @@ const STOP_MS_MAX = 5_000;
  * `server/v8-flags.ts` makes Node.js 20 optimize code early, which takes a quarter of the CPU time
  * of nodes that live for seconds.
  */
-export const SHORT_LIVED = process.versions.node.startsWith('20.') ? ['--interrupt-budget=270000'] : [];
+export const SHORT_LIVED_NODE_FLAGS = process.versions.node.startsWith('20.')
+  ? ['--interrupt-budget=270000']
+  : [];
 
 /** Processes (`node-host.ts`) whose node has stopped. */
 const idleHosts: Child[] = [];
@@ -44,7 +46,7 @@ export class ServerProcess {
   ) {
     const isOwnNode = nodePath === process.execPath;
     this.#isHost = isOwnNode && flags.length === 0 && Object.keys(env).length === 0;
-    const nodeFlags = isOwnNode ? SHORT_LIVED : [];
+    const nodeFlags = isOwnNode ? SHORT_LIVED_NODE_FLAGS : [];
     const program = this.#isHost ? [HOST] : [SERVER, '--config', configFile, ...flags];
     const idle = this.#isHost ? idleHosts.pop() : undefined;
     this.#child =

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { startCluster } from './cluster.js';
 import { checkWrites, startLoad } from './load.js';
-import { shared } from './shared.js';
+import { shared } from './shared-fixture.js';
 
 const STOP_MS = 5_000;
 

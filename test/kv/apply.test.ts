@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { rowsRead } from '../../kv/apply.js';
+import { rowsToFetch } from '../../kv/apply.js';
 import type { Command, CommandResult, TxnOp, TxnOpResult } from '../../kv/command.js';
 import { TXN_READ_BYTES_MAX, TXN_SESSION_READ_BYTES_MAX } from '../../kv/command.js';
 import { DATA_BYTES_ROW, KEY_COUNT_ROW, expiryRow } from '../../kv/rows.js';
@@ -160,7 +160,7 @@ test('the outcome does not depend on how commands are batched', (t) => {
 });
 
 test('each row is read once, including the counters and the clock', (t) => {
-  const read = rowsRead([
+  const read = rowsToFetch([
     { op: 'delete', key: 'a' },
     { op: 'set', key: 'a', value: Buffer.alloc(0) },
     { op: 'txn', checks: [{ key: 'b', revision: 0 }], ops: [{ op: 'get', key: 'c' }] },

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import type { AuthCommand } from '../../kv/auth.js';
 import type { Command, TxnOp, Update, Write } from '../../kv/command.js';
-import type { Compare, CompareTxnCommand, CompareTxnOp, Keys } from '../../kv/compare-txn/command.js';
+import type { Compare, CompareTxnCommand, CompareTxnOp, KeyOrRange } from '../../kv/compare-txn/command.js';
 import { NUMBER_TARGETS, OPERATORS } from '../../kv/compare-txn/command.js';
 import { INLINE_BYTES_MAX } from '../../kv/keys/records.js';
 import { anyCharacter } from '../any-character.js';
@@ -92,7 +92,7 @@ function txnOps(key: fc.Arbitrary<string>, ttlMs: fc.Arbitrary<number>): fc.Arbi
 
 const leases = fc.integer({ min: 1 });
 
-function keysNamed(key: fc.Arbitrary<string>): fc.Arbitrary<Keys> {
+function keysNamed(key: fc.Arbitrary<string>): fc.Arbitrary<KeyOrRange> {
   const bounds = fc.record({ start: fc.oneof(fc.constant(''), key), end: key }, { requiredKeys: [] });
   return fc.oneof({ weight: 2, arbitrary: fc.record({ key }) }, { weight: 1, arbitrary: bounds });
 }
@@ -188,7 +188,9 @@ export function allCommands(key: fc.Arbitrary<string>): fc.Arbitrary<Command> {
       op: fc.constant('trim-history' as const),
       revisions: fc.array(number, { maxLength: 4 }),
       bytes: number,
-      values: fc.array(fc.record({ key, revision: number, place: fc.nat(0xffff_ffff) }), { maxLength: 4 }),
+      values: fc.array(fc.record({ key, revision: number, changeIndex: fc.nat(0xffff_ffff) }), {
+        maxLength: 4,
+      }),
     }),
     fc.record({ op: fc.constant('expire-sessions' as const), clientIds: fc.array(number, { maxLength: 4 }) }),
   );

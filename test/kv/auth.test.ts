@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { AUTH_RECORD_BYTES_MAX, type AuthCommand, authRecordOf, authRow } from '../../kv/auth.js';
+import { AUTH_RECORD_BYTES_MAX, type AuthCommand, decodeAuthRecord, authRow } from '../../kv/auth.js';
 import { decodeCommand, encodeCommand } from '../../kv/codec/commands.js';
 import { CommandFormatError } from '../../kv/codec/cursor.js';
 import { authCommands } from './arbitraries.js';
@@ -42,7 +42,7 @@ test('a record changes only if its revision matches, and does not count as a key
   t.deepEqual(change(0, 'two'), { status: 'revision-mismatch', currentRevision: 1 });
   t.deepEqual(change(1, 'three'), { status: 'set', revision: 3 });
   const row = authRow(alice);
-  const { kind, name, revision, record } = authRecordOf(row, machine.rows.get(row)!);
+  const { kind, name, revision, record } = decodeAuthRecord(row, machine.rows.get(row)!);
   t.deepEqual([kind, name, revision, record.toString()], ['user', 'alice', 3, 'three']);
   t.deepEqual(change(1), { status: 'revision-mismatch', currentRevision: 3 });
   t.deepEqual(change(3), { status: 'deleted', revision: 5 });

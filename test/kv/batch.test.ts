@@ -1,6 +1,12 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { HEADER_BYTES, encodeCommand, keyIdOf, readStamp, writeStamp } from '../../kv/codec/commands.js';
+import {
+  HEADER_BYTES,
+  encodeCommand,
+  keyOfEncodedWrite,
+  readStamp,
+  writeStamp,
+} from '../../kv/codec/commands.js';
 import type { Command, Write } from '../../kv/command.js';
 import { CommandFormatError } from '../../kv/codec/cursor.js';
 import { commandsOf, encodeBatch, bytesInBatch } from '../../kv/codec/batch.js';
@@ -46,7 +52,7 @@ test('the key of an encoded write is found without decoding it; other commands h
     fc.property(allCommands(keys), (command) => {
       const isWrite = command.op === 'set' || command.op === 'delete';
       const expected = isWrite ? Buffer.from(command.key).toString('latin1') : undefined;
-      t.is(keyIdOf(encodeCommand(command)), expected);
+      t.is(keyOfEncodedWrite(encodeCommand(command)), expected);
     }),
   );
 });

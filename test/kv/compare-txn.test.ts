@@ -8,10 +8,10 @@ import type {
   CompareTxnCommand,
   CompareTxnOp,
   CompareTxnResult,
-  Keys,
+  KeyOrRange,
 } from '../../kv/compare-txn/command.js';
 import { COMPARE_TXN_READ_BYTES_MAX } from '../../kv/compare-txn/command.js';
-import { decodeCompared, encodeCompared } from '../../kv/codec/results.js';
+import { decodeCompareTxnResult, encodeCompareTxnResult } from '../../kv/codec/results.js';
 import { decodeChanges, historyRow } from '../../kv/keys/history.js';
 import { compareTxns } from './arbitraries.js';
 import { Machine } from './machine.js';
@@ -36,7 +36,7 @@ class Model {
     this.known.set(key, { value: Buffer.from(value), revision, createRevision, version, lease });
   }
 
-  #find(keys: Keys): readonly string[] {
+  #find(keys: KeyOrRange): readonly string[] {
     const { start = '', end } = 'key' in keys ? { start: keys.key, end: `${keys.key}\0` } : keys;
     return [...this.known.keys()]
       .toSorted()
@@ -153,13 +153,14 @@ test('every result survives being stored or sent', (t) => {
       const machine = new Machine();
       machine.apply(0, GRANT);
       for (const result of machine.apply(0, ...steps))
-        if (result.status === 'compared') t.deepEqual(decodeCompared(encodeCompared(result)), result);
+        if (result.status === 'compared')
+          t.deepEqual(decodeCompareTxnResult(encodeCompareTxnResult(result)), result);
     }),
     { numRuns: 100 },
   );
 });
 
-const ALL: Keys = {};
+const ALL: KeyOrRange = {};
 const set = (name: string, text = 'v'): Command => ({ op: 'set', key: name, value: Buffer.from(text) });
 const txn = (then: readonly CompareTxnOp[], rest: Partial<CompareTxnCommand> = {}): CompareTxnCommand => ({
   ...{ op: 'compare-txn', compares: [], then, else: [] },

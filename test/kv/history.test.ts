@@ -3,7 +3,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Command } from '../../kv/command.js';
 import { TTL_MS_MAX } from '../../kv/command.js';
-import type { HeldChange } from '../../kv/keys/history.js';
+import type { HistoryChange } from '../../kv/keys/history.js';
 import {
   HISTORY_BYTES_ROW,
   HISTORY_COUNT_ROW,
@@ -14,8 +14,8 @@ import {
 } from '../../kv/keys/history.js';
 import { INLINE_BYTES_MAX, decodeHeader, blobRowOf, inlineValue } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
-import { HISTORY_LOST_ROW, PREVIOUS_SINCE_ROW } from '../../kv/rows.js';
-import type { ValueRef } from '../../kv/keys/blobs.js';
+import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW } from '../../kv/rows.js';
+import type { BlobRef } from '../../kv/keys/records.js';
 import { Machine } from './machine.js';
 
 const LEASE = 1;
@@ -23,7 +23,7 @@ const LEASE = 1;
 interface Held {
   readonly revision: number;
   readonly bytes: number;
-  readonly values: readonly ValueRef[];
+  readonly values: readonly BlobRef[];
 }
 type Found = readonly Held[];
 
@@ -50,7 +50,7 @@ function blobOf(record: Buffer | undefined): Row[] {
   return record === undefined || record.length === 0 ? [] : [blobRowOf(decodeHeader(record)) ?? []].flat();
 }
 
-function changesOf(machine: Machine, row: Row): readonly HeldChange[] {
+function changesOf(machine: Machine, row: Row): readonly HistoryChange[] {
   return decodeChanges(revisionOfHistoryRow(row), machine.rows.get(row)!);
 }
 
@@ -124,7 +124,7 @@ function commandOf(machine: Machine, each: Act, seen: readonly Found[]): Command
 /** The counters match the history, and so does the newest trimmed revision. */
 function checkCounts(t: ExecutionContext, machine: Machine, before: Found): void {
   const held = historyOf(machine);
-  const lost = machine.count(HISTORY_LOST_ROW);
+  const lost = machine.count(HISTORY_TRIMMED_ROW);
   t.is(machine.count(HISTORY_COUNT_ROW), held.length);
   const bytes = held.reduce((sum, one) => sum + one.bytes, 0);
   t.is(machine.count(HISTORY_BYTES_ROW), bytes);

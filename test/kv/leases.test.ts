@@ -4,7 +4,7 @@ import type { Command } from '../../kv/command.js';
 import { LEASE_COUNT_ROW, LEASE_KEYS_MAX, leaseKeysRow } from '../../kv/keys/leases.js';
 import { decodeChanges, historyRow } from '../../kv/keys/history.js';
 import { QUOTAS_ROW, decodeQuotas } from '../../kv/keys/quotas.js';
-import { keptRows } from '../../kv/restore.js';
+import { restoreFilter } from '../../kv/restore.js';
 import { Machine } from './machine.js';
 
 const value = Buffer.from('v');
@@ -23,7 +23,7 @@ test('the keys of a lease expire at one revision, never early, and not after a k
   machine.apply(10, { op: 'quota', prefix: 'a', keysMax: 9, bytesMax: 0 });
   machine.apply(10, set('a', 1), set('b', 1), set('c'));
   t.like(decodeQuotas(machine.rows.get(QUOTAS_ROW))[0], { keys: 1, bytes: 2 });
-  const isKept = keptRows();
+  const isKept = restoreFilter();
   for (const row of [...machine.rows].toSorted()) if (/^(l|a|y|mlease)/.test(row[0])) t.true(isKept(row));
   t.deepEqual(machine.apply(99, end(1, true)), [{ status: 'no-lease' }]);
   t.deepEqual(machine.apply(99, { op: 'keep-alive', id: 1 }), [{ status: 'kept-alive', ttlMs: 100 }]);

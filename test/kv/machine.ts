@@ -1,5 +1,5 @@
 import type { PrefixRows, CommandEntry } from '../../kv/apply.js';
-import { applyAll, rowsRead, rowsReadFurther, standsAlone } from '../../kv/apply.js';
+import { applyAll, rowsToFetch, dependentRowsToFetch, mustApplyAlone } from '../../kv/apply.js';
 import type { Command, CommandResult } from '../../kv/command.js';
 import { attachedRows, keyRowOfAttached } from '../../kv/keys/leases.js';
 import { decodeHeader, headerOf, inlineValue, blobRowOf } from '../../kv/keys/records.js';
@@ -38,7 +38,7 @@ export class Machine {
     const batches: (readonly Command[])[][] = [];
     let closed = true;
     for (const entry of entries) {
-      const alone = entry.some(standsAlone);
+      const alone = entry.some(mustApplyAlone);
       if (closed || alone) batches.push([]);
       batches.at(-1)!.push(entry);
       closed = alone;
@@ -50,7 +50,7 @@ export class Machine {
     const commands = batch.flat();
     const [first] = commands;
     const found = this.#found(first);
-    const read = [...rowsRead(commands), ...(found ?? [])];
+    const read = [...rowsToFetch(commands), ...(found ?? [])];
     const set = new WorkingSet(
       read,
       read.map((row) => {
@@ -59,8 +59,8 @@ export class Machine {
         return isHeader ? record && headerOf(record) : record;
       }),
     );
-    for (const row of rowsReadFurther(set, commands)) set.fetched(row, this.rows.get(row));
-    if (first?.op === 'compare-txn' && standsAlone(first)) readTxn(set, first, this.rows);
+    for (const row of dependentRowsToFetch(set, commands)) set.addFetched(row, this.rows.get(row));
+    if (first?.op === 'compare-txn' && mustApplyAlone(first)) readTxn(set, first, this.rows);
     const results = applyAll(
       set,
       batch.map((commands): CommandEntry => ({

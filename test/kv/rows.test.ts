@@ -4,21 +4,21 @@ import { encodePosition, readPosition } from '../../kv/keys/etcd-revision.js';
 import {
   INLINE_BYTES_MAX,
   decodeHeader,
-  decodeOrigin,
+  decodeMetadata,
   encodeRecord,
   headerOf,
   inlineValue,
   blobRowOf,
 } from '../../kv/keys/records.js';
 import {
-  HEAD_BYTES,
+  RECORD_HEADER_BYTES_MAX,
   KEY_COUNT_ROW,
   KEY_ROWS,
   decodeCount,
   encodeCount,
   keyOfRow,
   keyRow,
-  valueRow,
+  blobRowAt,
 } from '../../kv/rows.js';
 import { keys, values } from './arbitraries.js';
 
@@ -51,14 +51,20 @@ test('the key counter is outside of KEY_ROWS', (t) => {
 test('records and counts survive their encoding, and a record its header', (t) => {
   const places = fc.nat(0xffff_ffff);
   fc.assert(
-    fc.property(fc.maxSafeNat(), places, fc.maxSafeNat(), values, (revision, place, deadlineMs, value) => {
-      const record = encodeRecord({ revision, place, deadlineMs }, value);
-      const header = decodeHeader(record);
-      t.deepEqual(header, { revision, place, deadlineMs, valueBytes: value.length });
-      t.deepEqual(decodeHeader(headerOf(record)), header);
-      if (blobRowOf(header) === undefined) t.deepEqual([...inlineValue(record)], [...value]);
-      t.is(decodeCount(encodeCount(revision)), revision);
-    }),
+    fc.property(
+      fc.maxSafeNat(),
+      places,
+      fc.maxSafeNat(),
+      values,
+      (revision, changeIndex, deadlineMs, value) => {
+        const record = encodeRecord({ revision, changeIndex, deadlineMs }, value);
+        const header = decodeHeader(record);
+        t.deepEqual(header, { revision, changeIndex, deadlineMs, valueBytes: value.length });
+        t.deepEqual(decodeHeader(headerOf(record)), header);
+        if (blobRowOf(header) === undefined) t.deepEqual([...inlineValue(record)], [...value]);
+        t.is(decodeCount(encodeCount(revision)), revision);
+      },
+    ),
   );
   t.is(decodeCount(undefined), 0);
 });
@@ -66,7 +72,7 @@ test('records and counts survive their encoding, and a record its header', (t) =
 test('records of format 2 track creation and version, whatever record they replace', (t) => {
   const write = fc.record({
     revision: fc.maxSafeNat(),
-    place: fc.nat(0xffff),
+    changeIndex: fc.nat(0xffff),
     commandIndex: fc.nat(1023),
     lease: fc.nat(3),
     value: values,
@@ -79,13 +85,18 @@ test('records of format 2 track creation and version, whatever record they repla
         const record = encodeRecord({ ...made, deadlineMs: 5 }, value, { ...made, lease, before });
         const header = decodeHeader(record);
         t.deepEqual(header, {
-          ...{ revision: made.revision, place: made.place, deadlineMs: 5, valueBytes: value.length },
+          ...{
+            revision: made.revision,
+            changeIndex: made.changeIndex,
+            deadlineMs: 5,
+            valueBytes: value.length,
+          },
         });
-        const origin = decodeOrigin(record);
+        const origin = decodeMetadata(record);
         const created = { revision, commandIndex };
         t.deepEqual(origin, { commandIndex: made.commandIndex, created, version: at + 1, lease });
-        before = record.subarray(0, HEAD_BYTES);
-        t.deepEqual(decodeOrigin(before), origin);
+        before = record.subarray(0, RECORD_HEADER_BYTES_MAX);
+        t.deepEqual(decodeMetadata(before), origin);
         t.deepEqual(decodeHeader(headerOf(record)), header);
         if (blobRowOf(header) === undefined) t.deepEqual([...inlineValue(record)], [...value]);
       });
@@ -97,13 +108,13 @@ test('records of format 2 track creation and version, whatever record they repla
 });
 
 test('a value becomes a blob, in its own row, from one byte above the inline limit', (t) => {
-  const of = { revision: 7, place: 2, deadlineMs: 0 };
+  const of = { revision: 7, changeIndex: 2, deadlineMs: 0 };
   const within = encodeRecord(of, Buffer.alloc(INLINE_BYTES_MAX, 1));
   t.is(blobRowOf(decodeHeader(within)), undefined);
   t.is(inlineValue(within).length, INLINE_BYTES_MAX);
   const beyond = encodeRecord(of, Buffer.alloc(INLINE_BYTES_MAX + 1, 1));
-  t.is(blobRowOf(decodeHeader(beyond)), valueRow(7, 2));
+  t.is(blobRowOf(decodeHeader(beyond)), blobRowAt(7, 2));
   t.true(beyond.length < 32);
-  t.true(valueRow(7, 2) < valueRow(7, 10) && valueRow(7, 10) < valueRow(8, 0));
-  t.true(valueRow(0, 0) > KEY_ROWS.lt);
+  t.true(blobRowAt(7, 2) < blobRowAt(7, 10) && blobRowAt(7, 10) < blobRowAt(8, 0));
+  t.true(blobRowAt(0, 0) > KEY_ROWS.lt);
 });

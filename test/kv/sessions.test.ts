@@ -2,7 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Command, CommandResult, SessionTag, Update, Write } from '../../kv/command.js';
 import { SESSION_WINDOW } from '../../kv/command.js';
-import { RESULTS_PER_ROW, decodeKept } from '../../kv/sessions/session-rows.js';
+import { RESULTS_PER_ROW, decodeBucket } from '../../kv/sessions/session-rows.js';
 import { SESSION_COUNT_ROW } from '../../kv/sessions/session-rows.js';
 import { commands, fewKeys, updates } from './arbitraries.js';
 import { Machine } from './machine.js';
@@ -68,7 +68,7 @@ test('results below the lowest pending number are dropped, the others kept', (t)
   const kept = (): number[] =>
     machine
       .rowsOf('r')
-      .flatMap((row, part) => [...decodeKept(machine.rows.get(row)!, part * RESULTS_PER_ROW).keys()]);
+      .flatMap((row, part) => [...decodeBucket(machine.rows.get(row)!, part * RESULTS_PER_ROW).keys()]);
   const numbers = (from: number, end: number): number[] =>
     Array.from({ length: end - from }, (_, at) => from + at);
   const last = 2 * RESULTS_PER_ROW;
@@ -83,7 +83,7 @@ test('results below the lowest pending number are dropped, the others kept', (t)
   });
   // Acknowledged results are dropped with their bucket, or else the next time it is written.
   machine.apply(1, put('a', 'y', { clientId, seq: last + 1, lowestPending: last + 1 }));
-  t.deepEqual([...decodeKept(machine.rows.get(machine.rowsOf('r').at(-1)!)!, last).keys()], [last + 1]);
+  t.deepEqual([...decodeBucket(machine.rows.get(machine.rowsOf('r').at(-1)!)!, last).keys()], [last + 1]);
   t.is(machine.rowsOf('r').length, 1);
 });
 

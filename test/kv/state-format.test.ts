@@ -1,7 +1,7 @@
 import test from 'ava';
 import { REVISION_ROW, readPosition } from '../../kv/keys/etcd-revision.js';
 import { decodeChanges, historyRow } from '../../kv/keys/history.js';
-import { decodeHeader, decodeOrigin } from '../../kv/keys/records.js';
+import { decodeHeader, decodeMetadata } from '../../kv/keys/records.js';
 import { keyRow } from '../../kv/rows.js';
 import type { Command } from '../../kv/command.js';
 import { Machine } from './machine.js';
@@ -10,7 +10,7 @@ const set = (key: string): Command => ({ op: 'set', key, value: Buffer.from('v')
 
 function headerOf(machine: Machine, key: string): object {
   const record = machine.rows.get(keyRow(key))!;
-  const { commandIndex, created, version } = decodeOrigin(record);
+  const { commandIndex, created, version } = decodeMetadata(record);
   return { revision: decodeHeader(record).revision, commandIndex, created, version };
 }
 
@@ -47,5 +47,5 @@ test('versions and creations of keys, written before and after the upgrade', (t)
       ['put', 'c', 1],
     ],
   );
-  t.is(decodeOrigin(changes[1]!.record!).version, 2);
+  t.is(decodeMetadata(changes[1]!.record!).version, 2);
 });

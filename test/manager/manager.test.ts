@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
-import type { ClusterEvent, EventsResponse, LogResponse } from '../../api/observability.js';
+import type { ClusterEvent, EventsResponse, ManagerLogResponse } from '../../api/observability.js';
 import { gatewaySettings } from '../../gateway/settings.js';
 import type { EventRecord } from '../../manager/event-store.js';
 import { LogTail } from '../../manager/log-tail.js';
@@ -118,7 +118,7 @@ test('events of a node that is cut off arrive once, also across restarts of the 
   await expectEvents(first.url, 30);
   node.mode = 'is cut off';
   node.addEvents(570);
-  const lines = (): Promise<LogResponse> => ask(`${first.url}/log`);
+  const lines = (): Promise<ManagerLogResponse> => ask(`${first.url}/log`);
   const hasWarned = async (): Promise<boolean> =>
     (await lines()).lines.some(({ level }) => level === 'warning');
   await waitFor('a warning in its log', hasWarned, WAIT_MS);

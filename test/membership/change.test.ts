@@ -1,7 +1,7 @@
 import test from 'ava';
 import { configurationAfter } from '../../membership/change.js';
 import type { Configuration } from '../../membership/configuration.js';
-import { configuration, hasLeft, isExpected } from '../../membership/configuration.js';
+import { configuration, hasLeft, awaitsReplacement } from '../../membership/configuration.js';
 
 const member = (id: string) => ({ id, incarnation: `${id}-1`, raft: '', rpc: '', http: '', voter: true });
 
@@ -13,13 +13,13 @@ test('a pending replacement of a disk can be cancelled', (t) => {
       { id: 'e', incarnation: 'e-1', replaced: true },
     ],
   };
-  t.true(isExpected(cluster, 'd'));
+  t.true(awaitsReplacement(cluster, 'd'));
   const changed = configurationAfter(cluster, { type: 'remove', id: 'd' });
   if (!('configuration' in changed)) return t.fail(changed.fault);
   const after = changed.configuration;
-  t.false(isExpected(after, 'd'));
+  t.false(awaitsReplacement(after, 'd'));
   t.true(hasLeft(after, 'd'));
-  t.true(isExpected(after, 'e'));
+  t.true(awaitsReplacement(after, 'e'));
   t.deepEqual(after.members, cluster.members);
   t.deepEqual(configurationAfter(after, { type: 'remove', id: 'd' }), { fault: 'unknown' });
   return undefined;

@@ -99,7 +99,7 @@ onEachEngine(test, (engine) => {
           t.is(ofPart[0]?.fault, 'write');
           t.regex(ofPart[0]?.message ?? '', /No space left/i);
           const again = await openOn(dataDir, engine.name);
-          t.is(again.assessment.kind, 'whole');
+          t.is(again.logCheck.kind, 'intact');
           if (part === 'log') {
             t.true(again.log.recovered.lastIndex >= done);
             t.true(again.log.recovered.tail.every(({ data }) => DATA.equals(data)));

@@ -26,7 +26,7 @@ test('the newest entries are freed once the core has them', async (t) => {
   await new Promise(setImmediate);
   collectGarbage();
   t.not(newest.deref(), undefined);
-  second.forgetTail();
+  second.releaseTail();
   await new Promise(setImmediate);
   collectGarbage();
   t.is(newest.deref(), undefined);

@@ -114,7 +114,7 @@ export async function inspect(dataDir: string, engine: EngineName): Promise<Insp
   const contents = await Promise.race([contentsOf(storage), failed]);
   await closed(storage);
   if (errors.length > 0 || contents === undefined) return { kind: 'failed', error: errors[0] };
-  return storage.assessment.kind === 'damaged' ? { kind: 'incomplete' } : { kind: 'intact', contents };
+  return storage.logCheck.kind === 'damaged' ? { kind: 'incomplete' } : { kind: 'intact', contents };
 }
 
 async function contentsOf({ log, state }: Storage): Promise<Contents> {

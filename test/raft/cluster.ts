@@ -5,14 +5,14 @@
  */
 
 import type { NodeId } from '../../membership/configuration.js';
-import type { Change } from '../../membership/change.js';
-import { invariant } from '../../raft/assert.js';
+import type { MembershipChange } from '../../membership/change.js';
+import { invariant } from '../../raft/invariant.js';
 import type { Entry, Index, Snapshot, Term } from '../../raft/entry.js';
 import { ClusterInvariants } from './invariants.js';
 import type { Message } from '../../raft/messages.js';
-import type { Proposed } from '../../raft/raft.js';
+import type { ProposeResult } from '../../raft/raft.js';
 import { Raft } from '../../raft/raft.js';
-import type { Committed, Ready } from '../../raft/ready.js';
+import type { CommittedEntries, Ready } from '../../raft/ready.js';
 import { OPTIONS, bytes, entriesOf, prng, readyOf, runsOf } from './tools.js';
 import type { Node, Read, Setup } from './toy-node.js';
 import {
@@ -153,7 +153,7 @@ export class Cluster {
   }
 
   /** Returns `taken`, or the reason for the refusal. */
-  change(id: NodeId, change: Change): string {
+  change(id: NodeId, change: MembershipChange): string {
     const node = this.node(id);
     const taken = node.raft.change(change);
     this.pump(node);
@@ -217,7 +217,7 @@ export class Cluster {
     invariant(this.state(id).current.role === 'leader', `${id} is not elected`);
   }
 
-  propose(id: NodeId, ...commands: string[]): Proposed {
+  propose(id: NodeId, ...commands: string[]): ProposeResult {
     const node = this.node(id);
     const proposed = node.raft.propose(commands.map(bytes));
     if (typeof proposed !== 'string')
@@ -360,7 +360,7 @@ export class Cluster {
     this.observe();
   }
 
-  #apply(node: Node, { from, to, entries }: Committed): void {
+  #apply(node: Node, { from, to, entries }: CommittedEntries): void {
     invariant(
       from === node.applied.length + 1,
       `node ${node.id} applies ${from} after ${node.applied.length}`,

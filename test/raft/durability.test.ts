@@ -4,7 +4,7 @@
  */
 
 import test from 'ava';
-import { InvariantError } from '../../raft/assert.js';
+import { InvariantError } from '../../raft/invariant.js';
 import type { Message } from '../../raft/messages.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Append } from '../../raft/ready.js';

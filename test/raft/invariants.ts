@@ -5,7 +5,7 @@
  */
 
 import type { Configuration, NodeId } from '../../membership/configuration.js';
-import { invariant } from '../../raft/assert.js';
+import { invariant } from '../../raft/invariant.js';
 import type { Entry, Index, Position, Term } from '../../raft/entry.js';
 import { MemberInvariants, decides } from './member-invariants.js';
 import type { RaftState } from '../../raft/state.js';
@@ -64,7 +64,7 @@ function checkNode(state: Readonly<RaftState>): void {
 }
 
 /** A node as seen by the checks. */
-export interface Observed {
+export interface ObservedNode {
   readonly state: Readonly<RaftState>;
   /** The incarnation of its disk, see `Member.incarnation`. */
   readonly incarnation: string;
@@ -122,10 +122,10 @@ export class ClusterInvariants {
    * that was not durable may decrease, but nothing on disk
    */
   observe(
-    nodes: readonly Observed[],
+    nodes: readonly ObservedNode[],
     restarted: ReadonlySet<NodeId> = new Set(),
     /** Nodes that have changed since the last call. */
-    changed: readonly Observed[] = nodes,
+    changed: readonly ObservedNode[] = nodes,
   ): void {
     for (const node of changed) {
       checkNode(node.state);
@@ -167,7 +167,7 @@ export class ClusterInvariants {
   }
 
   /** Election Safety (§5.2): one durable vote per node and term, which never changes. */
-  #noteVote({ state, incarnation, disk }: Observed): void {
+  #noteVote({ state, incarnation, disk }: ObservedNode): void {
     const { term, vote: given } = disk;
     const last = this.#voted.get(state.id);
     if (last?.term === term && last.vote === given && last.incarnation === incarnation) return;
@@ -185,7 +185,7 @@ export class ClusterInvariants {
    * Election Safety (§5.2): one leader per term, elected by majorities of the voters that it knows
    * (§6).
    */
-  #checkElection({ state }: Observed): void {
+  #checkElection({ state }: ObservedNode): void {
     const { id, term, current } = state;
     if (current.role !== 'leader') return;
     const known = this.#leaders.get(term);
@@ -227,7 +227,7 @@ export class ClusterInvariants {
    * Values never decrease; a leader never overwrites or removes its own entries (Leader
    * Append-Only, §5.3).
    */
-  #checkAdvance({ state, disk }: Observed, restarted: boolean): void {
+  #checkAdvance({ state, disk }: ObservedNode, restarted: boolean): void {
     const { id, term, log, current } = state;
     const seen = this.#seen.get(id);
     if (seen !== undefined) {
@@ -258,7 +258,7 @@ export class ClusterInvariants {
    * A committed entry is durable on a majority of the disks. One that has lost it counts as long as
    * the node knows that: it votes for no candidate without the entry.
    */
-  #checkCommitted({ state }: Observed, nodes: readonly Observed[]): void {
+  #checkCommitted({ state }: ObservedNode, nodes: readonly ObservedNode[]): void {
     const { commit } = state.log;
     const term = state.log.termAt(commit);
     if (commit === 0 || term === undefined) return;
@@ -291,7 +291,7 @@ export class ClusterInvariants {
   }
 
   /** Log Matching (§5.3): logs that contain the same entry are identical up to it. */
-  #checkLogMatching(nodes: readonly Observed[]): void {
+  #checkLogMatching(nodes: readonly ObservedNode[]): void {
     const changed = nodes.map(({ state: { log } }, at) => {
       const { lastIndex, lastTerm, termRuns } = log;
       const end = this.#ends[at];
@@ -313,7 +313,7 @@ export class ClusterInvariants {
 }
 
 /** Whether the disk has the entry, has a snapshot of it, or is known to have lost it. */
-function isCovered(disk: Observed['disk'], index: Index, term: Term): boolean {
+function isCovered(disk: ObservedNode['disk'], index: Index, term: Term): boolean {
   return disk.base >= index || disk.lostEnd >= index || disk.termAt(index) === term;
 }
 

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { InvariantError } from '../../raft/assert.js';
+import { InvariantError } from '../../raft/invariant.js';
 import type { Entry, Index, Term } from '../../raft/entry.js';
 import { ENTRY_OVERHEAD_BYTES, ORIGIN, entryBytes } from '../../raft/entry.js';
 import { EntryCache } from '../../raft/log/entry-cache.js';

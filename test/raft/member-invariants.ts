@@ -7,7 +7,7 @@ import { isJoint } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
 import { electorate, encodeConfiguration, memberOf, voters } from '../../membership/configuration.js';
 import { majority } from '../../membership/quorum.js';
-import { invariant } from '../../raft/assert.js';
+import { invariant } from '../../raft/invariant.js';
 import type { ConfigurationAt, Index } from '../../raft/entry.js';
 import type { RaftState } from '../../raft/state.js';
 

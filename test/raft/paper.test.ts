@@ -3,7 +3,7 @@
  */
 
 import test from 'ava';
-import { InvariantError } from '../../raft/assert.js';
+import { InvariantError } from '../../raft/invariant.js';
 import type { Message } from '../../raft/messages.js';
 import { Cluster } from './cluster.js';
 import { OPTIONS, entriesOf, text } from './tools.js';

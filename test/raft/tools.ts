@@ -1,6 +1,6 @@
 /** Shared by the tests of the core: seeded randomness, options, and logs built from terms. */
 
-import { invariant } from '../../raft/assert.js';
+import { invariant } from '../../raft/invariant.js';
 import type { Entry, Index, Position, Term } from '../../raft/entry.js';
 import type { Raft } from '../../raft/raft.js';
 import { hasWork } from '../../raft/ready-builder.js';

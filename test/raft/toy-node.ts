@@ -4,10 +4,10 @@
 
 import type { NodeId } from '../../membership/configuration.js';
 import { configuration, decodeConfiguration, isDeparted, memberOf } from '../../membership/configuration.js';
-import { invariant } from '../../raft/assert.js';
+import { invariant } from '../../raft/invariant.js';
 import type { ConfigurationAt, Entry, HardState, Index, Position, Snapshot, Term } from '../../raft/entry.js';
 import { ORIGIN, entryBytes } from '../../raft/entry.js';
-import type { Observed } from './invariants.js';
+import type { ObservedNode } from './invariants.js';
 import type { Message } from '../../raft/messages.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Append, Fetch } from '../../raft/ready.js';
@@ -99,7 +99,7 @@ export interface Setup {
   readonly commits?: Readonly<Record<NodeId, Index>>;
 }
 
-export function observed({ raft, disk, incarnation }: Node): Observed {
+export function observed({ raft, disk, incarnation }: Node): ObservedNode {
   const { term, vote } = disk.hardState;
   const base = Math.max(disk.base.index, disk.snapshot?.index ?? 0);
   const termAt = (index: Index): Term | undefined => entryOf(disk, index)?.term;

@@ -1,7 +1,7 @@
 /** The snapshots of a toy cluster: files that can be sent to any node, each in one chunk. */
 
 import type { NodeId } from '../../membership/configuration.js';
-import { invariant } from '../../raft/assert.js';
+import { invariant } from '../../raft/invariant.js';
 import type { Index, Position } from '../../raft/entry.js';
 import type { SnapshotChunk } from '../../raft/messages.js';
 import type { Ready } from '../../raft/ready.js';
@@ -34,18 +34,18 @@ export function chunkOf(creator: NodeId, { index, term }: Position): SnapshotChu
 
 /** Does the snapshot work of a `Ready`. Returns whether there was any. */
 export function handleSnapshots(node: Node, ready: Ready, sent: SentSnapshots): boolean {
-  const { snapshotTransfers, chunks, chunkAnswers, install } = ready;
+  const { snapshotTransfers, chunks, chunkResponses, install } = ready;
   const { raft } = node;
   for (const { to, atLeast } of snapshotTransfers) begin(node, to, atLeast, sent);
   for (const message of chunks) {
     const snapshot = sent.get(message.chunk.snapshotId);
     invariant(snapshot !== undefined, `there is no snapshot ${message.chunk.snapshotId}`);
-    if (!raft.install(snapshot, message)) raft.chunkTaken(message, { offset: message.chunk.bytesTotal });
+    if (!raft.install(snapshot, message)) raft.chunkStored(message, { offset: message.chunk.bytesTotal });
   }
-  for (const { from, index } of chunkAnswers)
+  for (const { from, index } of chunkResponses)
     if (index > 0 && node.transfers.delete(from)) raft.snapshotTransferEnded(from);
   if (install !== undefined) restore(node, install, sent);
-  return snapshotTransfers.length + chunks.length + chunkAnswers.length > 0 || install !== undefined;
+  return snapshotTransfers.length + chunks.length + chunkResponses.length > 0 || install !== undefined;
 }
 
 function begin(node: Node, to: NodeId, atLeast: Index, sent: SentSnapshots): void {

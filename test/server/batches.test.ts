@@ -8,7 +8,7 @@ import test from 'ava';
 import { PIPELINE_READ_BYTES_MAX } from '../../api/limits.js';
 import { KEY_BYTES_MAX, PREFIX_KEYS_MAX, TXN_OPS_MAX } from '../../kv/command.js';
 import type { Command } from '../../kv/command.js';
-import { SHORT_BATCH_BYTES_MAX } from '../../server/service/long-batches.js';
+import { SMALL_REQUEST_BYTES_MAX } from '../../server/service/large-request-queue.js';
 import type { PipelineOp, PipelineOutcome } from '../../server/service/service.js';
 import type { Cluster, TestNode } from './cluster.js';
 import { startCluster } from './cluster.js';
@@ -387,7 +387,7 @@ test("large requests run one at a time, and small ones don't wait for them", asy
   const leader = await cluster.leader();
   const { service, node } = leader;
   const long = (key: string): PipelineOp[] =>
-    [1, 2].map((n) => ({ op: 'set', key: `${key}${n}`, value: Buffer.alloc(SHORT_BATCH_BYTES_MAX / 2) }));
+    [1, 2].map((n) => ({ op: 'set', key: `${key}${n}`, value: Buffer.alloc(SMALL_REQUEST_BYTES_MAX / 2) }));
   const first = service.pipeline(long('a'), 'linearizable');
   const second = service.pipeline(long('b'), 'linearizable');
   const short = service.pipeline([setOf('c', '1')], 'linearizable');
@@ -403,7 +403,7 @@ test("large requests run one at a time, and small ones don't wait for them", asy
 test('a large transaction that waits when its node is about to stop is still executed', async (t) => {
   const cluster = await startCluster();
   const { service } = await cluster.leader();
-  const value = Buffer.alloc(SHORT_BATCH_BYTES_MAX);
+  const value = Buffer.alloc(SMALL_REQUEST_BYTES_MAX);
   const [first, second] = ['a', 'b'].map((key) =>
     service.transact({ op: 'txn', checks: [], ops: [{ op: 'set', key, value }] }),
   );

@@ -21,7 +21,7 @@ export function callOver(
   { clock, network, cluster, from }: Wires,
   timeoutMs: number,
   to: NodeId,
-  carryOut: () => Promise<unknown>,
+  execute: () => Promise<unknown>,
 ): Promise<unknown> {
   const there = (): boolean => network.connects(from, to, false);
   return new Promise((resolve, reject) => {
@@ -37,7 +37,7 @@ export function callOver(
       });
     clock.after(LATENCY_MS, () => {
       if (!there()) return;
-      carryOut().then(
+      execute().then(
         (result) => answer(() => resolve(result)),
         (error: unknown) => answer(() => reject(error instanceof Error ? error : new Error(String(error)))),
       );

@@ -21,7 +21,7 @@ import { Users } from '../../server/access/users.js';
 import { Leadership } from '../../server/service/leadership.js';
 import { Members } from '../../server/members/members.js';
 import type { LogTime } from '../../server/node/log-clock.js';
-import type { Newcomer } from '../../server/members/members.js';
+import type { JoiningNode } from '../../server/members/members.js';
 import { Node } from '../../server/node/node.js';
 import { ReadIndexes } from '../../server/service/reads/read-indexes.js';
 import { Reader } from '../../server/service/reads/reader.js';
@@ -108,7 +108,7 @@ export interface ClusterOptions {
   /** The states are compared, as a server does. */
   readonly verifying?: boolean;
   /** Who listens where a newcomer should be. */
-  readonly greet?: (id: NodeId, raft: string) => Promise<Newcomer>;
+  readonly greet?: (id: NodeId, raft: string) => Promise<JoiningNode>;
   /** Whether a node has space for a command; by default it always has. */
   readonly refuses?: (id: NodeId, command: Command) => boolean;
 }
@@ -233,7 +233,7 @@ async function firstOf(ids: readonly NodeId[]): Promise<Configuration> {
   const first = await firstConfiguration({
     self: { id: ids[0]!, incarnation: incarnation(ids[0]!) },
     peers,
-    greet: ({ id }) => Promise.resolve({ incarnation: incarnation(id), clusterId: null }),
+    askPeer: ({ id }) => Promise.resolve({ incarnation: incarnation(id), clusterId: null }),
   });
   return first!;
 }
@@ -268,7 +268,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
   const remains = {
     ...{ dataDir: `/${id}`, nodeId: id, state: stateStore },
     log: { store: logStore, recovered },
-    assessment: { kind: 'whole' } as const,
+    logCheck: { kind: 'intact' } as const,
   };
   const start = await clock.until(recoverFrom(remains, snapshots), `${id} recovers`);
   const refusals: string[] = [];
@@ -306,7 +306,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
       unfit: () => undefined,
       refused: (what) => void refusals.push(what),
       applied: (applied) => [verifying.current, users].forEach((one) => one?.applied(applied)),
-      broken(error) {
+      invariantViolated(error) {
         throw error;
       },
     },
@@ -323,7 +323,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
       version: '0.0.0',
       features: [],
     }),
-    met: () => undefined,
+    remember: () => undefined,
   };
   const link = createLeaderLink(control(id, roster), clock);
   const refuses = (command: Command): boolean => options.refuses?.(id, command) ?? false;
@@ -333,7 +333,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
   const formatOf = (peer: NodeId): number => options.formats?.get(peer) ?? STATE_FORMAT;
   const members = new Members({
     node,
-    greet: options.greet ?? (() => Promise.reject(new Error('nobody listens there'))),
+    handshake: options.greet ?? (() => Promise.reject(new Error('nobody listens there'))),
   });
   const report = new StatusReport(node, clock, {
     addresses: { raft: `${id}:1`, rpc: `${id}:2`, http: `${id}:3` },

@@ -91,12 +91,12 @@ test('an expired CA is reported as well', async (t) => {
 
 test('a replaced secret stays valid beside the new one', (t) => {
   const credentials = new CurrentCredentials({ tls: undefined, peerSecret: 'old' });
-  t.is(credentials.former, undefined);
+  t.is(credentials.previous, undefined);
   credentials.replace({ tls: undefined, peerSecret: 'old' });
-  t.is(credentials.former, undefined, 'nothing was replaced');
+  t.is(credentials.previous, undefined, 'nothing was replaced');
   credentials.replace({ tls: undefined, peerSecret: 'new' });
   t.is(credentials.peerSecret, 'new');
-  t.is(credentials.former?.peerSecret, 'old');
+  t.is(credentials.previous?.peerSecret, 'old');
 });
 
 test('without settings there are no credentials', (t) => {

@@ -83,7 +83,7 @@ test.serial('a single node whose RocksDB is missing serves all of its data', asy
     const { code, stdout } = await reader.exit;
     t.is(code, 0);
     const isChange = 'NODE_OPTIONS' in env;
-    t.is(/rocksdb can't be loaded .*made anew with classic-level/.test(stdout), isChange);
+    t.is(/rocksdb can't be loaded .*rebuilt with classic-level/.test(stdout), isChange);
   }
   t.deepEqual(
     readdirSync(dataDir).filter((name) => name.startsWith('state')),
@@ -91,7 +91,7 @@ test.serial('a single node whose RocksDB is missing serves all of its data', asy
   );
 });
 
-const REPLACED = /rocksdb can't be loaded under Node v\S+ on \S+: .*: classic-level keeps the state/;
+const REPLACED = /rocksdb can't be loaded under Node v\S+ on \S+: .*: using classic-level instead/;
 
 test.serial('a node with a missing engine in its configuration uses another one', async (t) => {
   const directory = temporaryDirectory(t);

@@ -24,7 +24,7 @@ test('lines that nobody reads are dropped and counted', (t) => {
   const before = taken.length;
   output.write('next\n');
   go();
-  t.regex(taken[before]!, new RegExp(`"msg":"${3000 - before} lines of this log were dropped`));
+  t.regex(taken[before]!, new RegExp(`"msg":"${3000 - before} log lines were dropped`));
   t.is(taken[before + 1], 'next\n');
 });
 

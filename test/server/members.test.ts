@@ -48,10 +48,10 @@ test('promoting a learner that lags: what it waits for, and what to do', async (
     configuration: { members: [{ id: 'n4', voter: false }] },
     change: () => ({ status: 'refused', why: 'behind', id: 'n4' }),
   };
-  const greet = (): Promise<never> => Promise.reject(new Error('nobody is to be asked'));
-  const members = new Members({ node: node as unknown as Node, greet });
+  const handshake = (): Promise<never> => Promise.reject(new Error('nobody is to be asked'));
+  const members = new Members({ node: node as unknown as Node, handshake });
   const deadline = deadlineAfter({ nowMs: () => 0, after: () => () => undefined }, 1000);
-  t.deepEqual(await members.carryOut({ type: 'promote', id: 'n4' }, deadline), {
+  t.deepEqual(await members.execute({ type: 'promote', id: 'n4' }, deadline), {
     status: 'refused',
     why: 'the vote has to wait for n4 to catch up: it lacks 3 entries; ask for it again then',
   });
@@ -75,7 +75,7 @@ test('a removed leader answers waiting requests when it redirects its clients', 
   const unsent = ended(cluster, service.write(setOf('l', '1')));
   const read = ended(cluster, service.read(['k'], 'linearizable'));
   const beforeMs = cluster.clock.nowMs();
-  service.sendAway(undefined);
+  service.redirectClients(undefined);
   t.like(await appended, { as: 'leadership-lost unknown' });
   t.like(await unsent, { as: 'shutting-down not-applied' });
   t.like(await read, { as: 'shutting-down not-applied' });

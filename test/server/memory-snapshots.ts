@@ -2,8 +2,8 @@
 
 import type { MemoryLogDisk } from '../memory/log-store.js';
 import type { StateStore } from '../../persistence/state-store.js';
-import type { Observed } from '../raft/invariants.js';
-import type { Remains } from '../../server/startup/data/recovery.js';
+import type { ObservedNode } from '../raft/invariants.js';
+import type { RecoveryInput } from '../../server/startup/data/recovery.js';
 import type { Recovered } from '../../server/node/options.js';
 import { recoverSeed } from '../../server/startup/data/recovery.js';
 import { restoreNewest } from '../../server/snapshots/restore.js';
@@ -32,10 +32,10 @@ export async function openMemorySnapshots(disk: MemorySnapshotDisk, defer: Defer
 
 /** As `server/startup/start.ts` does it. */
 export function recoverFrom(
-  remains: Omit<Remains, 'restoreNewest' | 'formerState'> & { readonly state: StateStore },
+  remains: Omit<RecoveryInput, 'restoreNewest' | 'formerState'> & { readonly state: StateStore },
   { store, codec }: MemorySnapshots,
 ): Promise<Recovered> {
-  const events = { restored: () => undefined, damaged: () => undefined, unread: () => undefined };
+  const events = { restored: () => undefined, damaged: () => undefined, unreadable: () => undefined };
   const parts = { stateStore: remains.state, store, codec, events };
   return recoverSeed({
     ...{ ...remains, formerState: undefined },
@@ -63,7 +63,7 @@ export function bindSnapshots(
 ): (host: SnapshotHost) => Snapshots {
   const { creator, senders, bytesPerSecond } = settings;
   const events: SnapshotsParts['events'] = {
-    made: ({ position }) => note(`made a snapshot at ${position.index}`),
+    created: ({ position }) => note(`made a snapshot at ${position.index}`),
     sending: (to, { position }) => note(`sends ${to} the snapshot at ${position.index}`),
     sent: (to, { type }) => note(`the snapshot for ${to}: ${type}`),
     received: ({ position }) => note(`received the snapshot at ${position.index}`),
@@ -76,7 +76,7 @@ export function bindSnapshots(
 }
 
 /** What the log on a disk in memory would give back after a crash now. */
-export function diskOf({ base, entries, hardState }: MemoryLogDisk): Observed['disk'] {
+export function diskOf({ base, entries, hardState }: MemoryLogDisk): ObservedNode['disk'] {
   return {
     term: hardState?.term ?? 0,
     vote: hardState?.vote,

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { startCluster } from '../integration/cluster.js';
-import { metricsOfNothing, startNode } from './http/harness.js';
+import { emptyMetrics, startNode } from './http/harness.js';
 
 test('metrics of requests, consensus, disk and process', async (t) => {
   t.timeout(60_000);
@@ -65,7 +65,7 @@ test('metrics of requests, consensus, disk and process', async (t) => {
 });
 
 test('the number of series is bounded, whatever is requested', async (t) => {
-  const metrics = metricsOfNothing();
+  const metrics = emptyMetrics();
   const { url } = await startNode(t, { metrics });
   for (let i = 0; i < 50; i += 1) {
     await fetch(`${url}/kv/key${i}`);
@@ -82,7 +82,7 @@ test('the number of series is bounded, whatever is requested', async (t) => {
 });
 
 test('a snapshot is counted with its time and size, a change of leader once', async (t) => {
-  const metrics = metricsOfNothing();
+  const metrics = emptyMetrics();
   metrics.recordSnapshot(1500, 5000);
   const follower = { role: 'follower', leader: undefined } as const;
   metrics.raftStatus({ role: 'follower', leader: 'a' }, { role: 'follower' });
@@ -99,7 +99,7 @@ test('a snapshot is counted with its time and size, a change of leader once', as
 });
 
 test('every series of the dashboard is exported by a node', async (t) => {
-  const metrics = metricsOfNothing();
+  const metrics = emptyMetrics();
   metrics.request('GET', '/get')(200, 0.001);
   const names = new Set(
     (await metrics.text()).split('\n').flatMap((line) => /^# TYPE (\S+)/.exec(line)?.[1] ?? []),

@@ -218,7 +218,7 @@ test.serial('watches have previous values if they ask for them', async (t) => {
     }
     await items.return();
   }
-  watching.leave();
+  watching.abort();
   await clock.until(ended, 'the end');
 });
 

@@ -10,7 +10,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { freeAddresses } from '../../bench/systems/loopback.js';
-import { SHORT_LIVED } from '../integration/server-process.js';
+import { SHORT_LIVED_NODE_FLAGS } from '../integration/server-process.js';
 
 const MAIN = path.resolve('bin/kv-server.js');
 const READY_MS = 60_000;
@@ -37,7 +37,7 @@ export function kvServer(
   env: NodeJS.ProcessEnv = {},
   outputFile?: string,
 ): Child {
-  const command = [process.execPath, ...SHORT_LIVED, MAIN, ...args];
+  const command = [process.execPath, ...SHORT_LIVED_NODE_FLAGS, MAIN, ...args];
   const [program = '', ...rest] =
     outputFile === undefined ? command : ['sh', '-c', 'exec "$@" >"$0"', outputFile, ...command];
   const child = spawn(program, rest, {

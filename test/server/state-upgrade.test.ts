@@ -6,7 +6,7 @@ import test from 'ava';
 import { encodeCommand } from '../../kv/codec/commands.js';
 import { decodeChanges, historyRow } from '../../kv/keys/history.js';
 import { inlineValue } from '../../kv/keys/records.js';
-import { keptRows } from '../../kv/restore.js';
+import { restoreFilter } from '../../kv/restore.js';
 import { FORMAT_ROW, STATE_FORMAT } from '../../kv/state-format.js';
 import { encodeCount } from '../../kv/rows.js';
 import type { NodeId } from '../../membership/configuration.js';
@@ -182,5 +182,5 @@ test('a directory names the format of its state before the state has it, and a b
   await closed(third);
   await closed(await openOn(dataDir, 'classic-level'));
   t.is(named(), 6);
-  t.true(keptRows()(upgrade));
+  t.true(restoreFilter()(upgrade));
 });

@@ -12,7 +12,7 @@ test('within a second every node refuses a revoked token, whichever node was ask
   await clock.when(() => cluster.nodes.every(({ node }) => node.stateFormat >= 2), 'the next format');
   for (const { users, service } of cluster.nodes) {
     const logger = { info: () => undefined };
-    const admin = new UserAdmin({ users, logger, arePeersChecked: () => true });
+    const admin = new UserAdmin({ users, logger, hasPeerAuth: () => true });
     const asking = { service, by: {} };
     await clock.until(
       admin.changeRole(asking, 'app', { rules: [{ prefix: 'app/', right: 'read' }] }),

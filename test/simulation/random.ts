@@ -23,7 +23,7 @@ export class Random {
   }
 
   /** An integer from `min` to `max`, inclusive. */
-  whole(min: number, max: number): number {
+  integer(min: number, max: number): number {
     return min + Math.floor(this.next() * (max - min + 1));
   }
 
@@ -32,7 +32,7 @@ export class Random {
   }
 
   pick<T>(items: readonly T[]): T {
-    const item = items[this.whole(0, items.length - 1)];
+    const item = items[this.integer(0, items.length - 1)];
     if (item === undefined) throw new Error('nothing to pick from');
     return item;
   }
@@ -40,7 +40,7 @@ export class Random {
   /** The same items in another order (Fisher and Yates). */
   shuffled<T>(items: readonly T[]): T[] {
     const rest = [...items];
-    return items.flatMap(() => rest.splice(this.whole(0, rest.length - 1), 1));
+    return items.flatMap(() => rest.splice(this.integer(0, rest.length - 1), 1));
   }
 
   /** An independent generator, so that the draws of one part don't affect another. */

@@ -130,7 +130,7 @@ export async function simulate({
     fail: (error: unknown) => cluster.fail(error),
   };
   const clients = Array.from(
-    { length: random.whole(pace.clients[0], pace.clients[1]) },
+    { length: random.integer(pace.clients[0], pace.clients[1]) },
     (_, at) => new Client(`c${at + 1}`, parts),
   );
   if (random.chance(0.3)) startWithOlderReleases(cluster, random.fork(), pace.faultPhaseMs);

@@ -5,8 +5,8 @@ import {
   isSnapshotDue,
   snapshotsToRemove,
 } from '../../snapshot/policy.js';
-import { snapshotId } from '../../snapshot/identity.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import { snapshotId } from '../../snapshot/snapshot-id.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 
 const GROWTH = {
   ...{ thresholdBytes: 1024, stateBytes: 0, isDiskLow: false },

@@ -5,7 +5,7 @@ import type { StateStore } from '../../persistence/state-store.js';
 import { NOTHING_APPLIED } from '../../persistence/state-store.js';
 import { openSnapshotDirectory } from '../../snapshot/files/directory.js';
 import { ZLIB_CODEC } from '../../snapshot/files/zlib-codec.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { createSnapshot } from '../../snapshot/create.js';
 import { memorySnapshotDisk } from '../memory/snapshot-directory.js';
 import type { SnapshotSource } from '../../snapshot/decoder.js';

@@ -4,7 +4,7 @@ import type { Applied, StateRow, StateStore } from '../../persistence/state-stor
 import { memoryStateDisk, openMemoryStateStore } from '../memory/state-store.js';
 import type { Codec } from '../../snapshot/codec.js';
 import { identityCodec } from '../memory/identity-codec.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { createSnapshot } from '../../snapshot/create.js';
 import { memorySnapshotDisk, openMemorySnapshotDirectory } from '../memory/snapshot-directory.js';
 import type { SnapshotSource } from '../../snapshot/decoder.js';

@@ -1,6 +1,6 @@
 /** Sender and receiver of a transfer, in simulated time. */
 
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { MemorySnapshotDisk } from '../memory/snapshot-directory.js';
 import { memorySnapshotDisk, openMemorySnapshotDirectory } from '../memory/snapshot-directory.js';
 import type { SenderOptions } from '../../snapshot/transfer/sender.js';

@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib';
 import test from 'ava';
 import fc from 'fast-check';
 import type { SnapshotChunk, SnapshotRefusal } from '../../raft/messages.js';
-import type { SnapshotFile } from '../../snapshot/identity.js';
+import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import {
   crashSnapshotDisk,
   memorySnapshotDisk,

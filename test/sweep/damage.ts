@@ -40,7 +40,7 @@ export function damageOne(dataDir: string, kind: FaultKind, byKind: boolean, ran
   if (kind === 'cut') truncateSync(file, at);
   else {
     const after = Buffer.from(before);
-    after.writeUInt8(before.readUInt8(at) ^ (1 << random.whole(0, 7)), at);
+    after.writeUInt8(before.readUInt8(at) ^ (1 << random.integer(0, 7)), at);
     writeFileSync(file, after);
   }
   return { kind, file: name, group: groupOf(name), at, undo: () => writeFileSync(file, before) };
@@ -55,11 +55,11 @@ interface Target {
 function ofAnyKind(files: Files, random: Random): Target {
   const group = random.pick([...new Set(files.map(({ name }) => groupOf(name)))].sort());
   const { name, bytes } = random.pick(files.filter((file) => groupOf(file.name) === group));
-  return { name, at: random.whole(0, bytes - 1) };
+  return { name, at: random.integer(0, bytes - 1) };
 }
 
 function ofAllBytes(files: Files, random: Random): Target {
-  let at = random.whole(0, files.reduce((sum, { bytes }) => sum + bytes, 0) - 1);
+  let at = random.integer(0, files.reduce((sum, { bytes }) => sum + bytes, 0) - 1);
   for (const { name, bytes } of files) {
     if (at < bytes) return { name, at };
     at -= bytes;

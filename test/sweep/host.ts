@@ -45,11 +45,11 @@ async function start(configFile: string): Promise<void> {
   const logger = pino({ level: 'info', base: { node: config.raft.nodeID } }, lines);
   const { signal } = new AbortController();
   try {
-    const departed = (): void => end(new Error('the node was removed'));
+    const onRemoved = (): void => end(new Error('the node was removed'));
     running = await startServer({
-      opened: () => undefined,
+      onOpened: () => undefined,
       ...{ config, logger, signal, version: '0.0.0', rejoin: false },
-      ...{ fatal: end, departed },
+      ...{ fatal: end, onRemoved },
     });
     send({ is: 'started' });
   } catch (error) {

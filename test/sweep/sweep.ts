@@ -7,7 +7,7 @@
 import { rmSync, readdirSync } from 'node:fs';
 import path from 'node:path';
 import { Cluster } from '../integration/cluster.js';
-import { NoAnswer } from '../integration/http.js';
+import { NoResponseError } from '../integration/http.js';
 import { filesBelow, filesWith } from '../integration/plain-text.js';
 import { waitFor } from '../integration/wait-for.js';
 import { Random } from '../simulation/random.js';
@@ -223,7 +223,7 @@ class Run {
       try {
         return await probe();
       } catch (error) {
-        if (error instanceof NoAnswer) return undefined;
+        if (error instanceof NoResponseError) return undefined;
         wrong.error = error instanceof Error ? error : new Error(String(error));
         return 'down';
       }
@@ -280,7 +280,7 @@ class Run {
   }
 
   async #writeSome(count: number): Promise<void> {
-    for (let at = 0; at < count; at += 1) await this.#write(`${PREFIX}${this.#random.whole(0, KEYS - 1)}`);
+    for (let at = 0; at < count; at += 1) await this.#write(`${PREFIX}${this.#random.integer(0, KEYS - 1)}`);
   }
 
   /** Small values, large ones, and now and then a deletion; through a node that is not damaged. */
@@ -306,7 +306,7 @@ class Run {
   }
 
   #value(): string {
-    const bytes = this.#random.chance(0.03) ? 40_000 : this.#random.whole(15, 600);
+    const bytes = this.#random.chance(0.03) ? 40_000 : this.#random.integer(15, 600);
     return `${this.#writes}:${VALUE_MARKER}`.padEnd(bytes, this.#random.next().toString(36).slice(2));
   }
 
@@ -318,7 +318,7 @@ class Run {
 function outcomeOf(lines: readonly string[]): SweepOutcome {
   const reported = (text: string): boolean => lines.some((line) => line.includes(text));
   if (reported('is set aside; delete it')) return 'rejoined';
-  if (reported('it is made anew')) return 'state rebuilt';
-  if (reported('is filled up')) return 'log repaired';
+  if (reported('it is rebuilt')) return 'state rebuilt';
+  if (reported('sends it again')) return 'log repaired';
   return 'no effect';
 }

@@ -37,7 +37,7 @@ const BYTES_PER_BUCKET = 128;
 const ROWS_MIN = 16;
 /**
  * From this size on, reads share one copy of a row until the garbage collector frees it.
- * Measured, with the check of `long-values.ts` that it saves: a read of 512 KiB takes 0.40 ms of
+ * Measured, with the check of `large-values.ts` that it saves: a read of 512 KiB takes 0.40 ms of
  * CPU instead of 0.61.
  */
 const SHARED_BYTES_MIN = 16 * 1024;

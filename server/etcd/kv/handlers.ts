@@ -1,14 +1,14 @@
 /** The `KV` service. */
 
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import type { NodeFacts } from '../../service/service.js';
+import type { NodeStatusSource } from '../../service/service.js';
 import { bufferOf, keyOf, keysOf, prefixOf } from '../keys.js';
 import type { Handlers } from '../protocol/methods.js';
 import { revisionOfWrite } from './entries.js';
 import { futureRevision, readRange } from './range.js';
 import { runOne, runTxn } from './txn.js';
 
-export function kvHandlers(service: NodeFacts): Handlers {
+export function kvHandlers(service: NodeStatusSource): Handlers {
   return {
     async 'etcdserverpb.KV/Range'(request, call) {
       const { revision, found } = await readRange(call.service, request);

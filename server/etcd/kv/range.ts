@@ -1,7 +1,7 @@
 /** `Range`: one key or many, sorted, filtered and limited as requested. */
 
 import { bytesOfKey } from '../../../api/byte-keys.js';
-import type { JudgedService, Moment, StoredEntry } from '../../service/service.js';
+import type { ClientService, Moment, StoredEntry } from '../../service/service.js';
 import type { Consistency } from '../../../api/types.js';
 import { positionOfRevision } from '../../../kv/keys/etcd-revision.js';
 import type { KeyRange } from '../../../kv/rows.js';
@@ -17,7 +17,7 @@ const KEYS_MAX = 100_000;
 const BYTES_MAX = 64 * 1024 * 1024;
 
 /** Resolves with what was found, and the newest revision that it reflects. */
-export async function readRange(service: JudgedService, request: RangeRequest) {
+export async function readRange(service: ClientService, request: RangeRequest) {
   checkOptions(request);
   const keys = keysOf(request.key, request.range_end);
   const consistency = request.serializable ? 'stale' : 'linearizable';
@@ -36,7 +36,7 @@ export async function readRange(service: JudgedService, request: RangeRequest) {
 }
 
 async function listRange(
-  service: JudgedService,
+  service: ClientService,
   request: RangeRequest,
   range: KeyRange & { readonly at?: Moment },
   consistency: Consistency,

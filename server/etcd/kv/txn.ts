@@ -5,12 +5,12 @@ import type {
   CompareTxnCommand,
   CompareTxnOp,
   CompareTxnOpResult,
-  Keys,
+  KeyOrRange,
   NumberTarget,
   Operator,
   TxnEntry,
 } from '../../../kv/compare-txn/command.js';
-import type { JudgedService, StoredEntry } from '../../service/service.js';
+import type { ClientService, StoredEntry } from '../../service/service.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { bufferOf, rangeContains, keyOf, keysOf } from '../keys.js';
 import { ENUMS, type Message, type Received } from '../protocol/messages.js';
@@ -20,7 +20,7 @@ import { checkOptions, rangeResponse } from './range.js';
 
 type RequestOp = Received<'RequestOp'>;
 
-export async function runTxn(service: JudgedService, request: Received<'TxnRequest'>) {
+export async function runTxn(service: ClientService, request: Received<'TxnRequest'>) {
   const { compare, success, failure } = request;
   for (const branch of [success, failure]) checkBranch(branch);
   const txn: CompareTxnCommand = {
@@ -38,14 +38,17 @@ export async function runTxn(service: JudgedService, request: Received<'TxnReque
 }
 
 /** One operation without compares. */
-export function runOne(service: JudgedService, op: Partial<RequestOp>): ReturnType<typeof runTxn> {
+export function runOne(service: ClientService, op: Partial<RequestOp>): ReturnType<typeof runTxn> {
   const none = { request_range: null, request_put: null, request_delete_range: null, request_txn: null };
   return runTxn(service, { compare: [], success: [{ ...none, ...op }], failure: [] });
 }
 
-const NO_KEYS: Keys = { start: '', end: '' };
+const NO_KEYS: KeyOrRange = { start: '', end: '' };
 
-function keysOfRequest({ key, range_end: rangeEnd }: Pick<Received<'Compare'>, 'key' | 'range_end'>): Keys {
+function keysOfRequest({
+  key,
+  range_end: rangeEnd,
+}: Pick<Received<'Compare'>, 'key' | 'range_end'>): KeyOrRange {
   const keys = keysOf(key, rangeEnd);
   return keys === 'none' ? NO_KEYS : keys;
 }
@@ -127,7 +130,7 @@ function checkBranch(branch: readonly RequestOp[]): void {
 }
 
 /** As in etcd, a range without an end includes nothing. */
-function includes(keys: Keys, key: string): boolean {
+function includes(keys: KeyOrRange, key: string): boolean {
   if ('key' in keys) return keys.key === key;
   return keys.end !== undefined && rangeContains(keys, key);
 }

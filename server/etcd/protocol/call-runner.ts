@@ -10,7 +10,7 @@ import type { Authenticator } from '../../access/authenticator.js';
 import type { AccessCheck } from '../../http/guards/access.js';
 import type { BodyBudget } from '../../http/body.js';
 import { ClientGone } from '../../http/errors.js';
-import type { ObserveRequest } from '../../metrics/http-metrics.js';
+import type { RequestRecorder } from '../../metrics/http-metrics.js';
 import { Call } from './call.js';
 import type { Method } from './methods.js';
 import { EtcdError, etcdErrorOf } from './status.js';
@@ -19,7 +19,7 @@ export interface CallRunnerOptions {
   readonly service: Service;
   readonly admit: AccessCheck;
   readonly authenticator: Authenticator;
-  readonly observe: ObserveRequest;
+  readonly observe: RequestRecorder;
   readonly logger: Logger;
 }
 
@@ -63,7 +63,7 @@ export class CallRunner {
     let status = 200;
     try {
       const call = this.#admit(method, tokenOf(headers), socket?.remoteAddress);
-      stream.on('close', () => call.leave());
+      stream.on('close', () => call.abort());
       await work(call);
     } catch (error) {
       if (error instanceof ClientGone || stream.destroyed) return;
@@ -103,7 +103,7 @@ export class CallRunner {
     if (token !== undefined) return token;
     try {
       // Logs and limits wrong passwords like wrong tokens.
-      this.#admit({ rights: 'read' }, password, by.remote).leave();
+      this.#admit({ rights: 'read' }, password, by.remote).abort();
     } catch (error) {
       if (!isUnauthenticated(error)) throw error;
     }
@@ -114,7 +114,7 @@ export class CallRunner {
   #checkFormat(): void {
     this.#hasVersions ||= (this.#options.service.status().stateFormat ?? 1) >= 2;
     if (!this.#hasVersions)
-      throw new EtcdError('UNAVAILABLE', 'quorumkv: every node must run a release that knows this API');
+      throw new EtcdError('UNAVAILABLE', 'quorumkv: every node must run a release that supports this API');
   }
 
   /** Converts an error for the client; internal ones are only logged in detail. */

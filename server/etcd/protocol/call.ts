@@ -1,9 +1,9 @@
-import type { Caller, JudgedService } from '../../service/service.js';
+import type { Caller, ClientService } from '../../service/service.js';
 
 /** The context of one call, as its handler sees it. */
 export class Call {
   /** The store, restricted to what this client may do. */
-  readonly service: JudgedService;
+  readonly service: ClientService;
   /** The name and address of the client, for the audit trail. */
   readonly by: Caller;
   readonly #unsubscribe: () => void;
@@ -11,10 +11,10 @@ export class Call {
   /** Created on demand, since that takes 10 µs, and most calls don't need it. */
   #controller: AbortController | undefined;
 
-  constructor(service: JudgedService, by: Caller = {}, subscribe: Subscribe = () => () => undefined) {
+  constructor(service: ClientService, by: Caller = {}, subscribe: Subscribe = () => () => undefined) {
     this.service = service;
     this.by = by;
-    this.#unsubscribe = subscribe(() => this.leave());
+    this.#unsubscribe = subscribe(() => this.abort());
   }
 
   /** Aborted when the client disconnects, or its rights change. */
@@ -25,7 +25,7 @@ export class Call {
   }
 
   /** Must be called when the client disconnects. */
-  leave(): void {
+  abort(): void {
     this.#isAborted = true;
     this.#unsubscribe();
     this.#controller?.abort();

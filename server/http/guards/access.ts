@@ -6,14 +6,14 @@ import type { Authenticator, AuthRequest } from '../../access/authenticator.js';
 import { GuardedService } from '../../access/guarded-service.js';
 import type { Principal } from '../../access/principal.js';
 import { digestOfBearer } from '../../common/bearer.js';
-import { warnOnce } from '../../common/repeats.js';
-import { type JudgedService, type Service, ServiceError } from '../../service/service.js';
+import { throttledWarn } from '../../common/throttled-warn.js';
+import { type ClientService, type Service, ServiceError } from '../../service/service.js';
 import { CHALLENGE, unauthenticated } from '../errors.js';
 import { mayUseRoute, requiredRights } from './route-rights.js';
 
 /** An admitted client, and the service restricted to its rights. */
 interface Admission {
-  readonly service: JudgedService;
+  readonly service: ClientService;
   /** Undefined if it didn't have to authenticate. */
   readonly principal: Principal | undefined;
 }
@@ -36,7 +36,7 @@ export function accessCheck(
   authenticator: Authenticator,
 ): AccessCheck {
   const rate = new RateLimit();
-  const warn = warnOnce(logger);
+  const warn = throttledWarn(logger);
   const unrestricted: Admission = { service, principal: undefined };
 
   const limit = (client: Principal | undefined, remote: string | undefined): void => {
@@ -64,7 +64,7 @@ export function accessCheck(
       warn({ remote }, `a request was refused: it has ${isUnknown ? 'an unknown token' : 'no token'}`);
       throw isUnknown
         ? unauthenticated('this node does not know the token', 'invalid_token')
-        : unauthenticated('this node asks for a token: Authorization: Bearer <token>');
+        : unauthenticated('this node requires a token: Authorization: Bearer <token>');
     }
     const refusal = (needs: Rights, where?: string): ServiceError => {
       const { name, level: rights } = client;

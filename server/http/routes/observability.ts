@@ -6,7 +6,7 @@ import { EVENTS_LIMIT } from '../../../api/limits.js';
 import type { ClusterEvent } from '../../../api/observability.js';
 import { PATHS } from '../../../api/paths.js';
 import type { ClusterObserver } from '../../observability/cluster-observer.js';
-import { type EventQuery, isOfKind, numberOf } from '../../observability/event-log.js';
+import { type EventQuery, matchesFilter, eventNumberOf } from '../../observability/event-log.js';
 import { answerBody } from '../answer.js';
 import { badField } from '../errors.js';
 import { params } from '../schema/requests.js';
@@ -56,7 +56,7 @@ function eventQuery(query: z.output<typeof params.events>): EventQuery {
 
 function sinceOf(text: string | undefined): EventQuery['since'] {
   if (text === undefined) return undefined;
-  const number = numberOf(text);
+  const number = eventNumberOf(text);
   if (number !== undefined) return { number };
   const timeMs = Date.parse(text);
   if (Number.isNaN(timeMs))
@@ -73,7 +73,7 @@ function streamOf(observer: ClusterObserver, query: EventQuery): Readable {
   const stream = new Readable({ read: () => undefined, highWaterMark });
   stream.push(first);
   const unsubscribe = observer.subscribe((event) => {
-    if (isOfKind(event, query) && !stream.push(textOf(event))) stream.destroy();
+    if (matchesFilter(event, query) && !stream.push(textOf(event))) stream.destroy();
   });
   const keepalive = setInterval(() => stream.push(': keepalive\n\n'), KEEPALIVE_MS).unref();
   stream.once('close', () => {

@@ -2,15 +2,15 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { z } from 'zod';
-import { bodyBytesMax, keyFault } from '../../../api/limits.js';
+import { bodyBytesMax, keyError } from '../../../api/limits.js';
 import { PATHS } from '../../../api/paths.js';
 import { HEADERS } from '../../../api/types.js';
 import type { Config } from '../../../configs/config.js';
 import { SESSION_WINDOW, type SessionTag } from '../../../kv/command.js';
 import type { UserAdmin } from '../../access/user-admin.js';
-import type { MetricsText } from '../../metrics/metrics.js';
+import type { MetricsEndpoint } from '../../metrics/metrics.js';
 import type { ClusterObserver } from '../../observability/cluster-observer.js';
-import { type Caller, type NodeFacts, ServiceError } from '../../service/service.js';
+import { type Caller, type NodeStatusSource, ServiceError } from '../../service/service.js';
 import { answerJson } from '../answer.js';
 import {
   type BodyBudget,
@@ -28,9 +28,9 @@ import { inTurnIfLarge } from '../turns.js';
 
 export interface RouteOptions {
   /** Only describes the node: routes must reach the store through `ctx.state.service`. */
-  readonly service: NodeFacts;
+  readonly service: NodeStatusSource;
   readonly config: Config;
-  readonly metrics: MetricsText;
+  readonly metrics: MetricsEndpoint;
   readonly observer: ClusterObserver;
   readonly users: UserAdmin;
   readonly valueBytesMax: number;
@@ -63,7 +63,7 @@ export function callerOf({ state, req }: Context): Caller {
 
 /** Returns the key; throws if it is invalid. */
 export function validateKey(key: string): string {
-  const reason = keyFault(key);
+  const reason = keyError(key);
   if (reason !== undefined) throw badField('key', reason);
   return key;
 }

@@ -4,7 +4,7 @@
  */
 
 import { z } from 'zod';
-import { KEY_BYTES_MAX, TTL_MS_MAX, keyFault, ttlFault } from '../../../api/limits.js';
+import { KEY_BYTES_MAX, TTL_MS_MAX, keyError, ttlError } from '../../../api/limits.js';
 import { CONSISTENCIES } from '../../../api/types.js';
 
 const REVISION = /^[1-9][0-9]{0,18}$/;
@@ -33,13 +33,13 @@ function text(errorOf: (text: string) => string | undefined): z.ZodString {
     });
 }
 
-export const keyField = text(keyFault).meta({
+export const keyField = text(keyError).meta({
   description: `A key: 1 to ${KEY_BYTES_MAX} bytes in UTF-8, no lone surrogate`,
   minLength: 1,
 });
 
 /** A bound of a range; an empty one means no bound. */
-export const boundaryField = text((bound) => (bound === '' ? undefined : keyFault(bound))).meta({
+export const boundaryField = text((bound) => (bound === '' ? undefined : keyError(bound))).meta({
   description: `At most ${KEY_BYTES_MAX} bytes in UTF-8`,
 });
 
@@ -70,7 +70,7 @@ export const leaseField = customField<string>((id) => revisionError(id) && LEASE
 /** In answers, where 0 means before the first write. */
 export const anyRevision = z.string().regex(/^(0|[1-9][0-9]*)$/);
 
-export const ttlField = customField<number>(ttlFault).meta({
+export const ttlField = customField<number>(ttlError).meta({
   description: 'Time to live in milliseconds',
   type: 'integer',
   minimum: 1,
@@ -79,7 +79,7 @@ export const ttlField = customField<number>(ttlFault).meta({
 
 /** The same in a query, for a body of raw bytes. */
 export const ttlParam = customField<string>((ttlMs) =>
-  ttlFault(/^[0-9]+$/.test(String(ttlMs)) ? Number(ttlMs) : ttlMs),
+  ttlError(/^[0-9]+$/.test(String(ttlMs)) ? Number(ttlMs) : ttlMs),
 )
   .meta({
     description: 'Time to live in milliseconds, for a body of raw bytes',

@@ -4,7 +4,7 @@
  */
 
 import { decodeConfiguration, type Configuration } from '../../../membership/configuration.js';
-import { applyAll, rowsRead, standsAlone, type CommandEntry } from '../../../kv/apply.js';
+import { applyAll, rowsToFetch, mustApplyAlone, type CommandEntry } from '../../../kv/apply.js';
 import { readStamp } from '../../../kv/codec/commands.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
 import type { Command, CommandResult } from '../../../kv/command.js';
@@ -12,7 +12,7 @@ import { REVISION_ROW, readPosition, type CommandPosition } from '../../../kv/ke
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
 import {
   CLOCK_ROW,
-  HEAD_BYTES,
+  RECORD_HEADER_BYTES_MAX,
   KEY_COUNT_ROW,
   PREVIOUS_SINCE_ROW,
   decodeCount,
@@ -22,7 +22,7 @@ import type { WorkingSet } from '../../../kv/working-set.js';
 import type { Applied, StateStore } from '../../../persistence/state-store.js';
 import { bytesOfEntries, entryBytes, type Entry, type Index } from '../../../raft/entry.js';
 import type { Clock } from '../../common/ports.js';
-import { readFor, type Reading } from './reads.js';
+import { readFor, type RowReader } from './reads.js';
 
 export interface AppliedEntry {
   readonly entry: Entry;
@@ -44,9 +44,9 @@ export interface StateSummary {
 }
 
 /** Rows are prefetched for entries up to this total size: a few writes. */
-const READ_AHEAD_BYTES_MAX = 4096;
+const PREFETCH_BYTES_MAX = 4096;
 /** Each transaction with reads is a batch of its own, which takes about 50 µs. */
-const BATCHES_A_TURN = 100;
+const BATCHES_PER_TURN = 100;
 
 /** Size of the entries in the log. */
 export function bytesOf(applied: readonly AppliedEntry[]): number {
@@ -56,7 +56,7 @@ export function bytesOf(applied: readonly AppliedEntry[]): number {
 export class Applier {
   readonly #store: StateStore;
   readonly #clock: Pick<Clock, 'soon'>;
-  readonly #unappliable: (index: Index, error: unknown) => void;
+  readonly #onFailure: (index: Index, error: unknown) => void;
   #applied: Applied;
   #summary: StateSummary = {
     keyCount: 0,
@@ -81,7 +81,7 @@ export class Applier {
     this.#store = store;
     this.#clock = clock;
     this.#applied = applied;
-    this.#unappliable = unappliable;
+    this.#onFailure = unappliable;
   }
 
   /** The position up to which the store is applied; updated with every batch. */
@@ -100,17 +100,17 @@ export class Applier {
 
   /** Loads the summary. */
   open(done: () => void): void {
-    const kept = [KEY_COUNT_ROW, CLOCK_ROW, FORMAT_ROW, PREVIOUS_SINCE_ROW, REVISION_ROW];
-    this.#store.getMany(kept, ([count, clock, format, previousSince, newest]) => {
-      this.#reporting(this.#applied.index, () =>
-        this.#keep(count, clock, decodeFormat(format), decodeCount(previousSince), newest),
+    const rows = [KEY_COUNT_ROW, CLOCK_ROW, FORMAT_ROW, PREVIOUS_SINCE_ROW, REVISION_ROW];
+    this.#store.getMany(rows, ([count, clock, format, previousSince, newest]) => {
+      this.#reportErrors(this.#applied.index, () =>
+        this.#setSummary(count, clock, decodeFormat(format), decodeCount(previousSince), newest),
       );
       done();
     });
   }
 
   /** To be called when the store was restored from a snapshot and reflects `applied`. */
-  restored(applied: Applied, done: () => void): void {
+  reopen(applied: Applied, done: () => void): void {
     this.open(() => {
       this.#applied = applied;
       done();
@@ -130,8 +130,8 @@ export class Applier {
    * more single puts of new keys. Skipped for many entries, for which decoding them twice costs
    * more than the wait.
    */
-  readAhead(entries: readonly Entry[]): void {
-    if (this.#stopped || bytesOfEntries(entries) > READ_AHEAD_BYTES_MAX) return;
+  prefetch(entries: readonly Entry[]): void {
+    if (this.#stopped || bytesOfEntries(entries) > PREFETCH_BYTES_MAX) return;
     let commands: readonly Command[];
     try {
       commands = entries.flatMap(({ type, data }) => (type === 'command' ? commandsOf(data) : []));
@@ -139,13 +139,14 @@ export class Applier {
       // Applying them reports the error, if they are ever committed.
       return;
     }
-    if (commands.length > 0) this.#store.getHeads(rowsRead(commands), HEAD_BYTES, () => undefined);
+    if (commands.length > 0)
+      this.#store.getHeads(rowsToFetch(commands), RECORD_HEADER_BYTES_MAX, () => undefined);
   }
 
   /** Applies consecutive entries that follow `applied`. Must not be called again before `done`. */
   apply(entries: readonly Entry[], done: (applied: readonly AppliedEntry[]) => void): void {
     const lastIndex = entries.at(-1)?.index ?? this.#applied.index;
-    const batches = this.#reporting(lastIndex, () => batchesOf(entries));
+    const batches = this.#reportErrors(lastIndex, () => batchesOf(entries));
     const all: AppliedEntry[] = [];
     const next = (at: number): void => {
       const batch = batches[at];
@@ -161,7 +162,7 @@ export class Applier {
         };
         // Rows in memory are read and written synchronously, so other work needs a turn of the
         // event loop now and then.
-        if ((at + 1) % BATCHES_A_TURN === 0) this.#clock.soon(further);
+        if ((at + 1) % BATCHES_PER_TURN === 0) this.#clock.soon(further);
         else further();
       });
     };
@@ -170,7 +171,7 @@ export class Applier {
 
   #applyBatch(batch: Batch, done: (applied: readonly AppliedEntry[]) => void): void {
     const { entries, commandEntries } = batch;
-    const store = this.#reading(entries.at(-1)?.index ?? this.#applied.index);
+    const store = this.#readerFor(entries.at(-1)?.index ?? this.#applied.index);
     const commands = commandEntries.flatMap((one) => one.commands);
     const options = { store, isStopped: () => this.#stopped, keepsPrevious: this.#summary.previousSince > 0 };
     readFor(options, commands, ({ set, prefixRows }) => {
@@ -192,7 +193,7 @@ export class Applier {
       this.#applied = applied;
       this.#commandCount += results.reduce((sum, ofEntry) => sum + ofEntry.length, 0);
       const [count, clock] = [set.get(KEY_COUNT_ROW), set.get(CLOCK_ROW)];
-      this.#keep(count, clock, set.format, set.previousSince, set.written(REVISION_ROW));
+      this.#setSummary(count, clock, set.format, set.previousSince, set.writtenRecord(REVISION_ROW));
       let next = 0;
       done(
         entries.map((entry) => ({
@@ -204,8 +205,8 @@ export class Applier {
   }
 
   /** The store; errors about rows for entries up to `index` are reported. */
-  #reading(index: Index): Reading {
-    const run = (found: () => void): void => this.#reporting(index, found);
+  #readerFor(index: Index): RowReader {
+    const run = (found: () => void): void => this.#reportErrors(index, found);
     return {
       getHeads: (keys, bytes, found) =>
         this.#store.getHeads(keys, bytes, (values) => run(() => found(values))),
@@ -214,16 +215,16 @@ export class Applier {
     };
   }
 
-  #reporting<T>(index: Index, action: () => T): T {
+  #reportErrors<T>(index: Index, action: () => T): T {
     try {
       return action();
     } catch (error) {
-      this.#unappliable(index, error);
+      this.#onFailure(index, error);
       throw error;
     }
   }
 
-  #keep(
+  #setSummary(
     count: Buffer | undefined,
     clock: Buffer | undefined,
     stateFormat: number,
@@ -247,7 +248,7 @@ function batchesOf(entries: readonly Entry[]): Batch[] {
   let closed = true;
   for (const entry of entries) {
     const commandEntry = entry.type === 'command' ? commandEntryOf(entry) : undefined;
-    const alone = commandEntry?.commands.some(standsAlone) === true;
+    const alone = commandEntry?.commands.some(mustApplyAlone) === true;
     if (closed || alone) batches.push({ entries: [], commandEntries: [] });
     batches.at(-1)?.entries.push(entry);
     if (commandEntry !== undefined) batches.at(-1)?.commandEntries.push(commandEntry);

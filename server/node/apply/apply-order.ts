@@ -6,7 +6,7 @@
  */
 
 import { bytesOfEntries } from '../../../raft/entry.js';
-import type { Append, Committed } from '../../../raft/ready.js';
+import type { Append, CommittedEntries } from '../../../raft/ready.js';
 import type { Clock } from '../../common/ports.js';
 
 /** Larger batches are applied without waiting for a tick, so that a follower keeps up. */
@@ -14,7 +14,7 @@ const DEFERRED_BYTES_MAX = 64 * 1024;
 
 export class ApplyOrder {
   readonly #clock: Clock;
-  readonly #apply: (committed: Committed) => void;
+  readonly #apply: (committed: CommittedEntries) => void;
   readonly #isAwaited: () => boolean;
   /** An append is being written, and other nodes wait for it. */
   #isAppending = false;
@@ -22,10 +22,10 @@ export class ApplyOrder {
    * Committed entries that wait for that append. Bounded: the core hands out no more until they are
    * applied.
    */
-  #heldBack: Committed | undefined;
+  #deferred: CommittedEntries | undefined;
 
   /** @param isAwaited whether a read or a watch of this node waits for an entry to be applied */
-  constructor(clock: Clock, apply: (committed: Committed) => void, isAwaited: () => boolean) {
+  constructor(clock: Clock, apply: (committed: CommittedEntries) => void, isAwaited: () => boolean) {
     this.#clock = clock;
     this.#apply = apply;
     this.#isAwaited = isAwaited;
@@ -38,33 +38,33 @@ export class ApplyOrder {
   /** The acknowledgement is queued, and leaves at the end of this turn. */
   appendEnded(): void {
     this.#isAppending = false;
-    if (this.#isAwaited() || isLong(this.#heldBack)) this.#applySoon();
+    if (this.#isAwaited() || isLarge(this.#deferred)) this.#applySoon();
   }
 
-  take(committed: Committed): void {
-    if (this.#isAppending) this.#heldBack = committed;
+  take(committed: CommittedEntries): void {
+    if (this.#isAppending) this.#deferred = committed;
     else this.#apply(committed);
   }
 
   /** A read or a watch has started to wait. */
-  awaited(): void {
+  waiterAdded(): void {
     if (!this.#isAppending) this.#applySoon();
   }
 
   /** Applies the entries even if the disk is still writing. */
   tick(): void {
-    const committed = this.#heldBack;
-    this.#heldBack = undefined;
+    const committed = this.#deferred;
+    this.#deferred = undefined;
     if (committed !== undefined) this.#apply(committed);
   }
 
   #applySoon(): void {
-    if (this.#heldBack !== undefined) this.#clock.soon(() => this.tick());
+    if (this.#deferred !== undefined) this.#clock.soon(() => this.tick());
   }
 }
 
 /** Entries that must be read from disk count as large, since there may be many. */
-function isLong(committed: Committed | undefined): boolean {
+function isLarge(committed: CommittedEntries | undefined): boolean {
   if (committed === undefined) return false;
   return committed.entries === undefined || bytesOfEntries(committed.entries) > DEFERRED_BYTES_MAX;
 }

@@ -1,15 +1,15 @@
 /** Reads the rows that commands need, while keeping no more of them in memory than necessary. */
 
-import { rowsRead, rowsReadFurther, standsAlone, type PrefixRows } from '../../../kv/apply.js';
+import { rowsToFetch, dependentRowsToFetch, mustApplyAlone, type PrefixRows } from '../../../kv/apply.js';
 import type { Command } from '../../../kv/command.js';
-import { readsOf } from '../../../kv/compare-txn/apply.js';
+import { fetchSteps } from '../../../kv/compare-txn/apply.js';
 import type { CompareTxnCommand } from '../../../kv/compare-txn/command.js';
 import { PREFIX_KEYS_MAX, PREFIX_KEY_BYTES_MAX, PREFIX_VALUE_BYTES_MAX } from '../../../kv/command.js';
 import { attachedRows, keyRowOfAttached } from '../../../kv/keys/leases.js';
 import { decodeHeader, headerOf } from '../../../kv/keys/records.js';
-import type { KeyRange, Row, Rows } from '../../../kv/rows.js';
-import { HEAD_BYTES, isKeyRow, keyRow, prefixRows, rangeRows } from '../../../kv/rows.js';
-import { keysGot, readBytesMax } from '../../../kv/txn.js';
+import type { KeyRange, Row, RowBounds } from '../../../kv/rows.js';
+import { RECORD_HEADER_BYTES_MAX, isKeyRow, keyRow, prefixRows, rangeRows } from '../../../kv/rows.js';
+import { keysReadBy, readBytesMax } from '../../../kv/txn.js';
 import { WorkingSet } from '../../../kv/working-set.js';
 import type { Scan, StateStore } from '../../../persistence/state-store.js';
 
@@ -24,40 +24,40 @@ export interface Reads {
   readonly prefixRows?: PrefixRows;
 }
 
-export type Reading = Pick<StateStore, 'getHeads' | 'getMany' | 'scan'>;
+export type RowReader = Pick<StateStore, 'getHeads' | 'getMany' | 'scan'>;
 
 export interface ReadsOptions {
-  readonly store: Reading;
+  readonly store: RowReader;
   /** When true, no operation of the store may be started any more, and `done` is never called. */
   readonly isStopped: () => boolean;
   /** The history keeps previous values, so keys are read with their values. */
   readonly keepsPrevious: boolean;
 }
 
-/** A command that `standsAlone` is the only one in its batch. */
+/** A command that `mustApplyAlone` is the only one in its batch. */
 export function readFor(
   options: ReadsOptions,
   commands: readonly Command[],
   done: (reads: Reads) => void,
 ): void {
-  const rows = rowsRead(commands);
-  readRows(options, rows, whole(commands), (values) => {
+  const rows = rowsToFetch(commands);
+  readRows(options, rows, fullRowsOf(commands), (values) => {
     const set = new WorkingSet(rows, values);
-    fetchAll(options, set, rowsReadFurther(set, commands), () => {
+    fetchAll(options, set, dependentRowsToFetch(set, commands), () => {
       const [command] = commands;
-      const take = (found: readonly Found[] | 'too-many'): void => {
+      const take = (found: readonly RowHeader[] | 'too-many'): void => {
         if (found === 'too-many') {
           done({ set, prefixRows: found });
           return;
         }
-        for (const [row, header] of found) set.fetched(row, header);
-        fetchAll(options, set, set.leaseRowsMissing(), () =>
+        for (const [row, header] of found) set.addFetched(row, header);
+        fetchAll(options, set, set.missingLeaseRows(), () =>
           done({ set, prefixRows: found.map(([row]) => row) }),
         );
       };
       if (command?.op === 'delete-prefix' || command?.op === 'quota')
         readRange(options, prefixRows(command.prefix), { keys: 0, keyBytes: 0, valueBytes: 0 }, take);
-      else if (command?.op === 'compare-txn' && standsAlone(command)) readTxn(options, command, set, done);
+      else if (command?.op === 'compare-txn' && mustApplyAlone(command)) readTxn(options, command, set, done);
       else if (command?.op === 'end-lease') readAttached(options, command.id, take);
       else done({ set });
     });
@@ -71,11 +71,11 @@ function readTxn(
   set: WorkingSet,
   done: (reads: Reads) => void,
 ): void {
-  const steps = readsOf(set, command);
+  const steps = fetchSteps(set, command);
   const total = { keys: 0, keyBytes: 0, valueBytes: 0 };
   const next = (): void => {
     const { value: step } = steps.next();
-    if (step === undefined) fetchAll(options, set, set.leaseRowsMissing(), () => done({ set }));
+    if (step === undefined) fetchAll(options, set, set.missingLeaseRows(), () => done({ set }));
     else fetchAll(options, set, step.rows ?? [], () => readRanges(step.ranges ?? [], 0));
   };
   const readRanges = (ranges: readonly KeyRange[], at: number): void => {
@@ -89,7 +89,7 @@ function readTxn(
         done({ set, prefixRows: found });
         return;
       }
-      set.fetchedRange(range, found);
+      set.addFetchedRange(range, found);
       readRanges(ranges, at + 1);
     });
   };
@@ -108,26 +108,26 @@ function fetchAll(
   }
   store.getMany(rows, (records) => {
     if (isStopped()) return;
-    rows.forEach((row, at) => set.fetched(row, records[at]));
+    rows.forEach((row, at) => set.addFetched(row, records[at]));
     done();
   });
 }
 
 /** The rows to read whole, up to a total size; later ones are not requested (`applyTxn`). */
-interface Whole {
+interface FullRows {
   readonly rows: ReadonlySet<Row>;
   readonly bytesMax: number;
 }
 
-function whole([command]: readonly Command[]): Whole {
+function fullRowsOf([command]: readonly Command[]): FullRows {
   if (command?.op !== 'txn') return { rows: new Set(), bytesMax: 0 };
-  return { rows: new Set(keysGot(command).map(keyRow)), bytesMax: readBytesMax(command) };
+  return { rows: new Set(keysReadBy(command).map(keyRow)), bytesMax: readBytesMax(command) };
 }
 
 function readRows(
   { store, isStopped, keepsPrevious }: ReadsOptions,
   rows: readonly Row[],
-  wanted: Whole,
+  wanted: FullRows,
   done: (values: readonly (Buffer | undefined)[]) => void,
 ): void {
   const values: (Buffer | undefined)[] = [];
@@ -146,13 +146,13 @@ function readRows(
       if (values.length < rows.length) next();
       else done(values);
     };
-    if (wanted.rows.size === 0 && !keepsPrevious) store.getHeads(chunk, HEAD_BYTES, take);
+    if (wanted.rows.size === 0 && !keepsPrevious) store.getHeads(chunk, RECORD_HEADER_BYTES_MAX, take);
     else store.getMany(chunk, take);
   };
   next();
 }
 
-type Found = readonly [row: Row, header: Buffer];
+type RowHeader = readonly [row: Row, header: Buffer];
 
 /**
  * Passes on a range page by page, while `take` returns true. Nothing is written to the store
@@ -160,7 +160,7 @@ type Found = readonly [row: Row, header: Buffer];
  */
 function readPages(
   { store, isStopped }: ReadsOptions,
-  { gte, lt }: Rows,
+  { gte, lt }: RowBounds,
   take: (entries: Scan['entries']) => boolean,
   done: () => void,
 ): void {
@@ -177,14 +177,14 @@ function readPages(
 }
 
 /** The keys that are attached to a lease. */
-function readAttached(options: ReadsOptions, id: number, done: (rows: readonly Found[]) => void): void {
+function readAttached(options: ReadsOptions, id: number, done: (rows: readonly RowHeader[]) => void): void {
   const rows: Row[] = [];
   const take = (entries: Scan['entries']): boolean => {
     for (const [row] of entries) rows.push(keyRowOfAttached(row));
     return true;
   };
   readPages(options, attachedRows(id), take, () =>
-    readRows(options, rows, whole([]), (records) =>
+    readRows(options, rows, fullRowsOf([]), (records) =>
       done(records.flatMap((record, at) => (record === undefined ? [] : [[rows[at] ?? '', record]]))),
     ),
   );
@@ -200,11 +200,11 @@ interface Total {
 /** The keys of a range; adds them to `total`. */
 function readRange(
   options: ReadsOptions,
-  range: Rows,
+  range: RowBounds,
   total: Total,
-  done: (rows: readonly Found[] | 'too-many') => void,
+  done: (rows: readonly RowHeader[] | 'too-many') => void,
 ): void {
-  const found: Found[] = [];
+  const found: RowHeader[] = [];
   const isTooMuch = (): boolean =>
     total.keys > PREFIX_KEYS_MAX ||
     total.keyBytes > PREFIX_KEY_BYTES_MAX ||

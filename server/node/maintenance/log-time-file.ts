@@ -28,7 +28,7 @@ export async function openLogTimeFile(
   logger: Pick<Logger, 'warn'>,
 ): Promise<LogTimeFile> {
   const handle = await open(path.join(dataDir, FILE), constants.O_RDWR | constants.O_CREAT, 0o644);
-  const saved = timeIn(await handle.readFile('utf8'), incarnation);
+  const saved = parseLogTime(await handle.readFile('utf8'), incarnation);
   let writing: Promise<void> | undefined;
   let hasFailed = false;
 
@@ -50,7 +50,7 @@ export async function openLogTimeFile(
   return {
     saved,
     save(logTime) {
-      writing ??= write(textOf(logTime, incarnation));
+      writing ??= write(formatLogTime(logTime, incarnation));
     },
     async close() {
       await writing;
@@ -59,18 +59,18 @@ export async function openLogTimeFile(
   };
 }
 
-function textOf({ timeMs, stampMs }: LogTime, incarnation: string): string {
+function formatLogTime({ timeMs, stampMs }: LogTime, incarnation: string): string {
   const content = `${incarnation} ${timeMs} ${stampMs}`;
-  return `${content} ${sumOf(content)}\n`.padEnd(FILE_BYTES);
+  return `${content} ${checksumOf(content)}\n`.padEnd(FILE_BYTES);
 }
 
 /** The file has a checksum: a damaged time that is too late would expire keys early. */
-function timeIn(text: string, incarnation: string): LogTime | undefined {
-  const [owner, time, stamp, sum] = text.trim().split(' ');
-  if (owner !== incarnation || sum !== sumOf(`${owner} ${time} ${stamp}`)) return undefined;
+function parseLogTime(text: string, incarnation: string): LogTime | undefined {
+  const [owner, time, stamp, checksum] = text.trim().split(' ');
+  if (owner !== incarnation || checksum !== checksumOf(`${owner} ${time} ${stamp}`)) return undefined;
   return { timeMs: Number(time), stampMs: Number(stamp) };
 }
 
-function sumOf(content: string): string {
+function checksumOf(content: string): string {
   return createHash('sha256').update(content).digest('hex').slice(0, 16);
 }

@@ -6,7 +6,7 @@
  */
 
 import { LEASE_DEADLINE_ROWS } from '../../../kv/keys/leases.js';
-import { EXPIRY_ROWS, type Rows } from '../../../kv/rows.js';
+import { EXPIRY_ROWS, type RowBounds } from '../../../kv/rows.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { LogTime } from '../log-clock.js';
 import type { Node } from '../node.js';
@@ -36,10 +36,10 @@ export interface LogTimeParts {
 
 /** Runs until the node stops. */
 export function keepLogTime({ node, store, save, stamp, needsStamps }: LogTimeParts): void {
-  let isRight = false;
+  let isInSync = false;
   let appliedIndex = 0;
 
-  const hasNothing = async (rows: Rows): Promise<boolean> => {
+  const hasNoRows = async (rows: RowBounds): Promise<boolean> => {
     const { entries } = await new Promise<{ readonly entries: readonly unknown[] }>((resolve) =>
       store.scan({ ...rows, limit: 1, bytesMax: 1 }, resolve),
     );
@@ -49,19 +49,19 @@ export function keepLogTime({ node, store, save, stamp, needsStamps }: LogTimePa
   node.every(EVERY_MS, async () => {
     const { leader } = node.raftStatus;
     if (leader === undefined) {
-      isRight = false;
+      isInSync = false;
       return;
     }
     const isEmpty =
-      (await hasNothing(EXPIRY_ROWS)) && (node.isStopped || (await hasNothing(LEASE_DEADLINE_ROWS)));
+      (await hasNoRows(EXPIRY_ROWS)) && (node.isStopped || (await hasNoRows(LEASE_DEADLINE_ROWS)));
     if (isEmpty || node.isStopped) return;
     save(node.logTime);
     const leads = leader === node.state.id;
     const isIdle = node.appliedIndex === appliedIndex;
     // A snapshot was restored, whose age is unknown.
-    if (node.state.log.base.index > appliedIndex) isRight = false;
+    if (node.state.log.base.index > appliedIndex) isInSync = false;
     ({ appliedIndex } = node);
-    if (leads) isRight = !(isIdle && needsStamps());
-    if (!isRight) isRight = await stamp();
+    if (leads) isInSync = !(isIdle && needsStamps());
+    if (!isInSync) isInSync = await stamp();
   });
 }

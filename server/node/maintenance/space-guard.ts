@@ -8,21 +8,21 @@ import type { Shortage, SpaceStatus } from '../../../api/types.js';
 import type { Command } from '../../../kv/command.js';
 import { type Growth, type Quota, QUOTAS_ROW, decodeQuotas, exceedsQuota } from '../../../kv/keys/quotas.js';
 import { decodeHeader } from '../../../kv/keys/records.js';
-import { DATA_BYTES_ROW, HEAD_BYTES, decodeCount, keyRow } from '../../../kv/rows.js';
+import { DATA_BYTES_ROW, RECORD_HEADER_BYTES_MAX, decodeCount, keyRow } from '../../../kv/rows.js';
 import {
   RESULTS_PER_ROW,
-  decodeKept,
+  decodeBucket,
   decodeSession,
-  partOf,
+  resultBucketOf,
   resultsRow,
   sessionRow,
 } from '../../../kv/sessions/session-rows.js';
-import { setsOf } from '../../../kv/sets.js';
+import { writeSizesOf } from '../../../kv/write-sizes.js';
 import type { StateStore } from '../../../persistence/state-store.js';
-import { SHORT_DISK_SHARE } from '../../snapshots/disk-space.js';
+import { LOW_DISK_SHARE } from '../../snapshots/disk-space.js';
 import type { Node } from '../node.js';
 
-const LOOK_EVERY_MS = 200;
+const CHECK_EVERY_MS = 200;
 /** How long to wait for entries that are about to be applied. */
 const APPLIED_MS_MAX = 1000;
 /** While commands are refused, this is logged once per this many checks: once a minute. */
@@ -66,19 +66,19 @@ export class SpaceGuard {
 
   /** Checks regularly from now on, until the node stops. */
   start(): void {
-    void this.#look();
-    this.#options.node.every(LOOK_EVERY_MS, () => this.#look());
+    void this.#check();
+    this.#options.node.every(CHECK_EVERY_MS, () => this.#check());
   }
 
   /** Whether a command needs space that is missing. Those that free space are never refused. */
   refuses(command: Command): boolean {
     // Without a quota or a shortage, nothing needs to be counted.
-    if (this.#quotas.length === 0 && this.#shortOf(Infinity) === undefined) return false;
+    if (this.#quotas.length === 0 && this.#shortage(Infinity) === undefined) return false;
     const growths = growthsOf(command);
     const bytes = bytesStored(growths);
     if (bytes === 0) return false;
     if (this.#exceedsQuota(growths)) return true;
-    if (this.#shortOf(bytes) === undefined) return false;
+    if (this.#shortage(bytes) === undefined) return false;
     if (this.#checksUntilLog === 0) {
       this.#checksUntilLog = CHECKS_BETWEEN_LOGS;
       this.#options.full({ dataBytes: this.#dataBytes, freeBytes: this.#freeBytes });
@@ -92,13 +92,13 @@ export class SpaceGuard {
    */
   async handOver(): Promise<boolean> {
     const { handOver } = this.#options;
-    return handOver !== undefined && this.#shortOf(1) === 'disk' && (await handOver());
+    return handOver !== undefined && this.#shortage(1) === 'disk' && (await handOver());
   }
 
   get status(): SpaceStatus {
     const { limits } = this.#options;
     return {
-      shortOf: this.#shortOf(1) ?? null,
+      shortOf: this.#shortage(1) ?? null,
       freeBytes: Number.isFinite(this.#freeBytes) ? this.#freeBytes : null,
       dataBytes: limits.dataBytes > 0 ? this.#dataBytes : null,
     };
@@ -107,7 +107,7 @@ export class SpaceGuard {
   /** Scales down a size limit of the history or the log while the disk is short of space. */
   shareOf(bytes: number): number {
     const isShort = this.#freeBytes < this.#options.limits.freeBytes;
-    return isShort ? Math.floor(bytes * SHORT_DISK_SHARE) : bytes;
+    return isShort ? Math.floor(bytes * LOW_DISK_SHARE) : bytes;
   }
 
   /**
@@ -118,7 +118,7 @@ export class SpaceGuard {
   async isDecided(command: Command): Promise<boolean | undefined> {
     const { node, store } = this.#options;
     const growths = growthsOf(command);
-    const isShort = this.#shortOf(bytesStored(growths)) !== undefined;
+    const isShort = this.#shortage(bytesStored(growths)) !== undefined;
     // A command that replaces values may still fit into its quota.
     const mayFit = !isShort && this.#exceedsQuota(growths);
     if (mayFit && !this.#exceedsQuota(await Promise.all(growths.map((writes) => this.#netOf(writes)))))
@@ -129,11 +129,11 @@ export class SpaceGuard {
     const isApplied = await node.whenApplied(node.state.log.lastIndex, APPLIED_MS_MAX);
     if (!isApplied || node.isStopped) return undefined;
     const { clientId, seq } = tag;
-    const part = partOf(seq);
+    const part = resultBucketOf(seq);
     return new Promise((resolve) =>
       store.getMany([sessionRow(clientId), resultsRow(clientId, part)], ([session, kept]) => {
         const isOver = session === undefined || seq < decodeSession(session).lowestPending;
-        resolve(isOver || (kept !== undefined && decodeKept(kept, part * RESULTS_PER_ROW).has(seq)));
+        resolve(isOver || (kept !== undefined && decodeBucket(kept, part * RESULTS_PER_ROW).has(seq)));
       }),
     );
   }
@@ -147,7 +147,7 @@ export class SpaceGuard {
   async #netOf(writes: readonly Growth[]): Promise<readonly Growth[]> {
     const rows = writes.map(({ key }) => keyRow(key));
     const records = await new Promise<readonly (Buffer | undefined)[]>((resolve) =>
-      this.#options.store.getHeads(rows, HEAD_BYTES, resolve),
+      this.#options.store.getHeads(rows, RECORD_HEADER_BYTES_MAX, resolve),
     );
     return writes.map((write, at) => {
       const record = records[at];
@@ -158,13 +158,13 @@ export class SpaceGuard {
   }
 
   /** The limit that this many more bytes would exceed, if any. */
-  #shortOf(bytes: number): Shortage | undefined {
+  #shortage(bytes: number): Shortage | undefined {
     const { limits } = this.#options;
     if (limits.dataBytes > 0 && this.#dataBytes + bytes > limits.dataBytes) return 'quota';
     return this.#freeBytes < limits.freeBytes ? 'disk' : undefined;
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { store, limits, diskFreeBytes, unknown } = this.#options;
     if (this.#checksUntilLog > 0) this.#checksUntilLog -= 1;
     store.getMany([QUOTAS_ROW, DATA_BYTES_ROW], ([quotas, bytes]) => {
@@ -184,7 +184,7 @@ export class SpaceGuard {
 
 /** What the command adds if all of its keys are new, for each branch of a transaction. */
 function growthsOf(command: Command): readonly (readonly Growth[])[] {
-  return setsOf(command).map((sets) =>
+  return writeSizesOf(command).map((sets) =>
     sets.map(({ key, valueBytes }) => ({ key, keys: 1, bytes: Buffer.byteLength(key) + valueBytes })),
   );
 }

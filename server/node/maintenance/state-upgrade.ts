@@ -6,7 +6,7 @@
 import { encodeCommand } from '../../../kv/codec/commands.js';
 import { STATE_FORMAT } from '../../../kv/state-format.js';
 import type { NodeId } from '../../../membership/configuration.js';
-import { isSilent } from '../../../raft/reads.js';
+import { isInactive } from '../../../raft/reads.js';
 import type { Node } from '../node.js';
 
 const EVERY_MS = 50;
@@ -19,7 +19,7 @@ export type FormatOf = (id: NodeId) => number | undefined;
 /** Runs until the state has the newest format, or the node stops. */
 export function upgradeState(node: Node, formatOf: FormatOf): void {
   let isProposed = false;
-  const look = (): void => {
+  const check = (): void => {
     if (node.isStopped || node.stateFormat >= STATE_FORMAT) {
       stop();
       first.cancel();
@@ -30,10 +30,10 @@ export function upgradeState(node: Node, formatOf: FormatOf): void {
     const command = encodeCommand({ op: 'upgrade', format: STATE_FORMAT });
     void node.propose(command).finally(() => (isProposed = false));
   };
-  const stop = node.every(EVERY_MS, look);
+  const stop = node.every(EVERY_MS, check);
   // Immediately after the election, so that the entry precedes the writes of clients.
   const first = node.watchRaftStatus(({ role }) => role === 'leader', FIRST_ELECTION_MS);
-  void first.reached.then(look);
+  void first.reached.then(check);
 }
 
 /**
@@ -44,7 +44,7 @@ function canAllApply({ state, configuration }: Node, formatOf: FormatOf): boolea
   const { current } = state;
   if (current.role !== 'leader') return false;
   return configuration.members.every(
-    ({ id }) => id === state.id || (!isSilent(state, current, id) && (formatOf(id) ?? 0) >= STATE_FORMAT),
+    ({ id }) => id === state.id || (!isInactive(state, current, id) && (formatOf(id) ?? 0) >= STATE_FORMAT),
   );
 }
 

@@ -16,10 +16,10 @@ import {
   blobsOf,
 } from '../../../kv/keys/history.js';
 import { dueLeaseRows, idOfDeadlineRow } from '../../../kv/keys/leases.js';
-import { HISTORY_LOST_ROW, decodeCount, dueRows, keyOfExpiryRow, type Row } from '../../../kv/rows.js';
+import { HISTORY_TRIMMED_ROW, decodeCount, dueRows, keyOfExpiryRow, type Row } from '../../../kv/rows.js';
 import { SESSION_ROWS, clientIdOfRow, decodeSession } from '../../../kv/sessions/session-rows.js';
 import { hasExpired } from '../../../kv/sessions/sessions.js';
-import type { ValueRef } from '../../../kv/keys/blobs.js';
+import type { BlobRef } from '../../../kv/keys/records.js';
 import type { Scan, StateStore } from '../../../persistence/state-store.js';
 import type { Node } from '../node.js';
 
@@ -124,7 +124,7 @@ async function sweepHistory({ node, store, propose }: Parts, bytesMax: number): 
   const [count, bytes, lost] = await counters(store, [
     HISTORY_COUNT_ROW,
     HISTORY_BYTES_ROW,
-    HISTORY_LOST_ROW,
+    HISTORY_TRIMMED_ROW,
   ]);
   if (!leads(node) || (count <= HISTORY_REVISIONS + TRIM_REVISIONS_MAX && bytes <= bytesMax)) return false;
   const { entries } = await scan(store, {
@@ -140,7 +140,7 @@ async function sweepHistory({ node, store, propose }: Parts, bytesMax: number): 
   const goalBytes = bytesMax - slackBytes;
   let left = { count, bytes };
   const revisions: number[] = [];
-  const values: ValueRef[] = [];
+  const values: BlobRef[] = [];
   for (const [row, record] of entries) {
     if (left.count <= HISTORY_REVISIONS && left.bytes <= goalBytes) break;
     left = { count: left.count - 1, bytes: left.bytes - historyBytesOf(record) };

@@ -6,12 +6,12 @@
  */
 
 import { encodeCommand } from '../../../kv/codec/commands.js';
-import { CHAIN_ROW, chainText, decodeChain, type Chain } from '../../../kv/hash-chain.js';
+import { CHAIN_ROW, chainToHex, decodeChain, type ChainHash } from '../../../kv/hash-chain.js';
 import type { AttestCommand } from '../../../kv/command.js';
 import { voters, type NodeId } from '../../../membership/configuration.js';
 import { majority } from '../../../membership/quorum.js';
 import { StorageError } from '../../../persistence/errors.js';
-import type { StateMark } from '../../../persistence/state/state-mark.js';
+import type { StateMarker } from '../../../persistence/state/state-marker.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { Index } from '../../../raft/entry.js';
 import type { AppliedEntry } from '../apply/applier.js';
@@ -31,14 +31,14 @@ export interface VerificationParts {
     /** Other nodes differ from the majority, to which this one belongs. */
     differ(nodes: readonly NodeId[], index: Index): void;
     /** This node's state must not be used any more: the process exits. */
-    unusable(mark: StateMark & { readonly kind: 'diverged' | 'disputed' }): void;
+    unusable(mark: StateMarker & { readonly kind: 'diverged' | 'disputed' }): void;
   };
 }
 
 interface Mark {
   readonly index: Index;
-  readonly own: Chain;
-  readonly attested: Map<NodeId, Chain>;
+  readonly own: ChainHash;
+  readonly attested: Map<NodeId, ChainHash>;
   settled: boolean;
 }
 
@@ -55,29 +55,29 @@ export class Verification {
 
   /** On the leader, proposes marks from now on, until the node stops. */
   start(): void {
-    this.#parts.node.every(MARK_EVERY_MS, () => this.#look());
+    this.#parts.node.every(MARK_EVERY_MS, () => this.#proposeMark());
   }
 
   applied(applied: readonly AppliedEntry[]): void {
     for (const { entry, results } of applied) {
       // These commands are never batched with others.
       const [result] = results;
-      if (result?.status === 'marked') this.#marked(entry.index, result.chain);
-      else if (result?.status === 'attested') this.#attested(result);
+      if (result?.status === 'marked') this.#onMark(entry.index, result.chain);
+      else if (result?.status === 'attested') this.#onAttestation(result);
     }
   }
 
-  async #look(): Promise<void> {
+  async #proposeMark(): Promise<void> {
     const { node, store } = this.#parts;
     if (node.raftStatus.role !== 'leader' || this.#voters().length < 2) return;
     const record = await new Promise<Buffer | undefined>((resolve) =>
       store.getMany([CHAIN_ROW], ([found]) => resolve(found)),
     );
-    const isUnchanged = this.#marks.at(-1)?.own === chainText(decodeChain(record));
+    const isUnchanged = this.#marks.at(-1)?.own === chainToHex(decodeChain(record));
     if (!isUnchanged && !node.isStopped) await node.propose(encodeCommand({ op: 'mark' }));
   }
 
-  #marked(index: Index, own: Chain): void {
+  #onMark(index: Index, own: ChainHash): void {
     if (index <= this.#from) return;
     const { node, attest } = this.#parts;
     this.#marks = [...this.#marks, { index, own, attested: new Map(), settled: false }].slice(-MARKS_MAX);
@@ -85,22 +85,22 @@ export class Verification {
     if (this.#voters().includes(id)) attest({ op: 'attest', node: id, index, chain: own });
   }
 
-  #attested({ node, index, chain }: Omit<AttestCommand, 'op'>): void {
+  #onAttestation({ node, index, chain }: Omit<AttestCommand, 'op'>): void {
     const mark = this.#marks.find((one) => one.index === index);
     if (mark === undefined) return;
     mark.attested.set(node, chain);
-    this.#judge(mark);
+    this.#compare(mark);
   }
 
-  #judge(mark: Mark): void {
-    const judges = this.#voters();
-    const needed = majority(judges.length);
-    const counts = new Map<Chain, number>();
+  #compare(mark: Mark): void {
+    const voterIds = this.#voters();
+    const needed = majority(voterIds.length);
+    const counts = new Map<ChainHash, number>();
     for (const [id, chain] of mark.attested) {
-      if (judges.includes(id)) counts.set(chain, (counts.get(chain) ?? 0) + 1);
+      if (voterIds.includes(id)) counts.set(chain, (counts.get(chain) ?? 0) + 1);
     }
     const most = Math.max(0, ...counts.values());
-    const waiting = judges.filter((id) => !mark.attested.has(id)).length;
+    const waiting = voterIds.filter((id) => !mark.attested.has(id)).length;
     const agreed = [...counts].find(([, count]) => count >= needed)?.[0];
     const { events } = this.#parts;
     if (agreed === undefined) {
@@ -124,7 +124,7 @@ export class Verification {
 }
 
 /** The error with which the process exits. */
-export function unusableState({ kind, what }: Pick<StateMark, 'kind' | 'what'>): StorageError {
+export function unusableState({ kind, what }: Pick<StateMarker, 'kind' | 'what'>): StorageError {
   if (kind === 'disputed') {
     const rest = 'the node stops, and so do the others; an operator has to choose';
     return new StorageError('damaged', `${what}: ${rest}`, undefined, 'state');

@@ -1,6 +1,6 @@
 /** Combines proposed commands into few entries with several writes each. */
 
-import { keyIdOf, writeStamp } from '../../../kv/codec/commands.js';
+import { keyOfEncodedWrite, writeStamp } from '../../../kv/codec/commands.js';
 import { encodeBatch, bytesInBatch } from '../../../kv/codec/batch.js';
 import type { ProposalOutcome } from './waiters.js';
 
@@ -41,7 +41,7 @@ function groupsOf(proposals: readonly Proposal[]): Proposal[][] {
   let keys = new Set<string>();
   let bytes = 0;
   for (const one of proposals) {
-    const key = keyIdOf(one.command);
+    const key = keyOfEncodedWrite(one.command);
     const isFull = group.length >= BATCH_WRITES_MAX || bytes + bytesInBatch(one.command) > BATCH_BYTES_MAX;
     if (group.length === 0 || key === undefined || isFull || keys.size === 0 || keys.has(key)) {
       group = [];

@@ -29,7 +29,7 @@ export interface ProposalsOptions {
  * than one is waiting. An idle loop turns within microseconds; a busy one accepts more commands in
  * each turn, and a batch costs the same for any number.
  */
-const GATHER_TURNS = 12;
+const BATCH_TURNS = 12;
 /** With this many commands, as from a client's pipeline, waiting for more would only delay them. */
 const BATCH_COMMANDS_MIN = 128;
 
@@ -39,7 +39,7 @@ const BATCH_COMMANDS_MIN = 128;
  */
 export const APPENDED_BYTES_MAX = 2 * 1024 * 1024;
 
-interface Queued extends Proposal {
+interface QueuedProposal extends Proposal {
   readonly sinceMs: number;
 }
 
@@ -48,7 +48,7 @@ export class Proposals {
   readonly appended = new ProposalWaiters();
   readonly #options: ProposalsOptions;
   /** Commands that are not in the log yet, while the disk is writing. */
-  #queue: Queued[] = [];
+  #queue: QueuedProposal[] = [];
   #queuedBytes = 0;
   /** Turns for which they have waited although the disk was free. */
   #turns = 0;
@@ -64,7 +64,7 @@ export class Proposals {
   }
 
   /** Whether some are not in the log yet. */
-  get isGathering(): boolean {
+  get hasQueued(): boolean {
     return this.#queue.length > 0;
   }
 
@@ -95,11 +95,11 @@ export class Proposals {
    * @returns whether another turn is needed
    */
   turn(isDiskFree: boolean): boolean {
-    if (!this.isGathering) return false;
+    if (!this.hasQueued) return false;
     const leads = this.#options.core.refusal() === undefined;
     if (leads && !isDiskFree) return false;
     const isEnough = this.size === 1 || this.#queue.length >= BATCH_COMMANDS_MIN;
-    if (leads && !isEnough && this.#turns < GATHER_TURNS) {
+    if (leads && !isEnough && this.#turns < BATCH_TURNS) {
       this.#turns += 1;
       return true;
     }
@@ -130,7 +130,7 @@ export class Proposals {
   }
 
   /** The first commands, until they reach `bytesMax`. */
-  #take(bytesMax: number): readonly Queued[] {
+  #take(bytesMax: number): readonly QueuedProposal[] {
     let bytes = 0;
     const last = this.#queue.findIndex(({ command }) => (bytes += command.length) >= bytesMax);
     this.#queuedBytes -= bytes;
@@ -143,7 +143,7 @@ export class Proposals {
 
   /** Resolves when none is pending, or after `timeoutMs`. */
   whenEmpty(timeoutMs: number): Promise<void> {
-    while (this.isGathering) this.#append();
+    while (this.hasQueued) this.#append();
     return this.appended.whenEmpty(this.#options.clock, timeoutMs);
   }
 

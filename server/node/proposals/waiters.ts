@@ -16,7 +16,7 @@ export type ProposalOutcome =
   /** Unknown: this node stops before it is decided, or has skipped the entry. */
   | { readonly status: 'unresolved' };
 
-interface Waiting {
+interface Waiter {
   readonly term: Term;
   /** Callbacks for the commands of the entry, in order. */
   readonly settles: readonly ((outcome: ProposalOutcome) => void)[];
@@ -24,7 +24,7 @@ interface Waiting {
 
 /** Proposals by the index of their entry, which may be a batch of several. */
 export class ProposalWaiters {
-  readonly #waiting = new Map<Index, Waiting>();
+  readonly #waiting = new Map<Index, Waiter>();
   #onEmpty: (() => void) | undefined;
   #added = 0;
   #size = 0;
@@ -41,7 +41,7 @@ export class ProposalWaiters {
     return this.#size;
   }
 
-  add(index: Index, term: Term, settles: Waiting['settles']): void {
+  add(index: Index, term: Term, settles: Waiter['settles']): void {
     // This node led earlier, lost an entry at this index, and leads again. The lost entry may still
     // be in another log, whose node may be elected next and commit it (§5.4.2, Figure 8), so its
     // outcome is unknown until an entry at this index is committed.
@@ -58,10 +58,14 @@ export class ProposalWaiters {
    */
   applied(index: Index, term: Term, results: readonly CommandResult[]): void {
     const waiting = this.#take(index);
-    const isIt = waiting?.term === term && results.length === waiting.settles.length;
+    const isSameEntry = waiting?.term === term && results.length === waiting.settles.length;
     waiting?.settles.forEach((settle, at) => {
       const result = results[at];
-      settle(isIt && result !== undefined ? { status: 'applied', index, result } : { status: 'overwritten' });
+      settle(
+        isSameEntry && result !== undefined
+          ? { status: 'applied', index, result }
+          : { status: 'overwritten' },
+      );
     });
     const isNewTerm = term > this.#appliedTerm;
     this.#appliedTerm = term;
@@ -91,7 +95,7 @@ export class ProposalWaiters {
     if (this.#waiting.size === 0) this.#onEmpty?.();
   }
 
-  #take(index: Index): Waiting | undefined {
+  #take(index: Index): Waiter | undefined {
     const waiting = this.#waiting.get(index);
     if (waiting === undefined) return undefined;
     this.#waiting.delete(index);

@@ -5,7 +5,7 @@
 
 import type { Socket } from 'node:net';
 import type { JSONRPCResponse } from 'json-rpc-2.0';
-import { isTree } from '../../../configs/tree.js';
+import { isPlainObject } from '../../../configs/tree.js';
 import { ServiceError } from '../../service/service.js';
 import { createDispatcher, errorAnswer, idOf, type Dispatch, type Logger, type Reply } from './dispatch.js';
 import { ChannelError, parseError, RPC_CODES, RpcError } from './errors.js';
@@ -26,7 +26,7 @@ const LIMITS = {
   /** Pending calls of the other side; further ones are answered `overloaded`. */
   inboundCallsMax: 4096,
   /** Closed after this time without receiving anything, despite pings, in ms. */
-  silenceMs: 3000,
+  keepaliveTimeoutMs: 3000,
 };
 
 export interface ChannelOptions extends Partial<Readonly<typeof LIMITS>> {
@@ -43,8 +43,8 @@ const CLOSE_GRACE_MS = 1000;
  */
 const PING = JSON.stringify({ jsonrpc: '2.0', id: 0, method: 'rpc.ping' });
 
-/** Checks per `silenceMs`. */
-const LOOKS = 3;
+/** Checks per `keepaliveTimeoutMs`. */
+const KEEPALIVE_CHECKS = 3;
 
 export class Channel {
   /** The other side's address, for messages. */
@@ -61,7 +61,7 @@ export class Channel {
   /** Calls of the other side without an answer. */
   #inboundCalls = 0;
   /** Checks since something was received. */
-  #quietLooks = 0;
+  #idleChecks = 0;
   #isOpen = true;
   #resolveClosed: (reason: string) => void = () => undefined;
 
@@ -75,14 +75,17 @@ export class Channel {
       // Nothing is executed after closing, since it could not be answered.
       if (this.#isOpen) this.#read(text, attached);
     });
-    this.#keepalive = setInterval(() => this.#look(), this.#options.silenceMs / LOOKS).unref();
+    this.#keepalive = setInterval(
+      () => this.#checkAlive(),
+      this.#options.keepaliveTimeoutMs / KEEPALIVE_CHECKS,
+    ).unref();
     socket.setNoDelay(true);
     socket.setTimeout(0);
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
-    socket.on('error', (error) => this.#shut(error.message));
+    socket.on('error', (error) => this.#markClosed(error.message));
     // Sockets of a server stay half open by default.
-    socket.on('end', () => this.#cut('the other side closed the connection'));
-    socket.on('close', () => this.#shut('the connection closed'));
+    socket.on('end', () => this.#destroy('the other side closed the connection'));
+    socket.on('close', () => this.#markClosed('the connection closed'));
     if (head.length > 0) this.#receive(head);
   }
 
@@ -123,12 +126,12 @@ export class Channel {
   /** Sends queued messages, then closes. Pending calls fail as `lost`. */
   close(reason: string): void {
     if (!this.#isOpen) return;
-    this.#shut(reason);
+    this.#markClosed(reason);
     this.#socket.end();
     setTimeout(() => this.#socket.destroy(), CLOSE_GRACE_MS).unref();
   }
 
-  #shut(reason: string): void {
+  #markClosed(reason: string): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     clearInterval(this.#keepalive);
@@ -136,8 +139,8 @@ export class Channel {
     this.#resolveClosed(reason);
   }
 
-  #cut(reason: string): void {
-    this.#shut(reason);
+  #destroy(reason: string): void {
+    this.#markClosed(reason);
     this.#socket.destroy();
   }
 
@@ -166,7 +169,7 @@ export class Channel {
 
   #receive(chunk: Buffer): void {
     // The next check then sees that something was received.
-    this.#quietLooks = -1;
+    this.#idleChecks = -1;
     try {
       this.#parser.push(chunk);
     } catch (error) {
@@ -174,7 +177,7 @@ export class Channel {
       if (!(error instanceof FrameError)) throw error;
       const reason = error.message;
       this.#options.logger.warn({ remote: this.remote, reason }, 'a connection between nodes was closed');
-      this.#cut(reason);
+      this.#destroy(reason);
     }
   }
 
@@ -232,21 +235,22 @@ export class Channel {
    * late check, not three, so that data that has arrived meanwhile is read, and a ping answered,
    * before the connection is given up.
    */
-  #look(): void {
-    this.#quietLooks += 1;
-    if (this.#quietLooks >= LOOKS) this.#cut(`silent for ${this.#options.silenceMs} ms`);
+  #checkAlive(): void {
+    this.#idleChecks += 1;
+    if (this.#idleChecks >= KEEPALIVE_CHECKS)
+      this.#destroy(`silent for ${this.#options.keepaliveTimeoutMs} ms`);
     // The sender of a long frame gets no answers to its own pings, which wait behind that frame.
-    else if (this.#quietLooks > 0 || this.#parser.isWithinFrame()) this.#write(PING);
+    else if (this.#idleChecks > 0 || this.#parser.isWithinFrame()) this.#write(PING);
   }
 }
 
 function isResponse(payload: unknown): payload is JSONRPCResponse {
-  return isTree(payload) && !('method' in payload) && ('result' in payload || 'error' in payload);
+  return isPlainObject(payload) && !('method' in payload) && ('result' in payload || 'error' in payload);
 }
 
 /** Errors of the other side are checked before use. */
 function toError(error: unknown): RpcError {
-  const { code, message, data } = isTree(error) ? error : {};
+  const { code, message, data } = isPlainObject(error) ? error : {};
   return new RpcError(
     typeof message === 'string' ? message : 'an error without a message',
     typeof code === 'number' ? code : RPC_CODES.internalError,

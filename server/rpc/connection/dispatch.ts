@@ -6,7 +6,7 @@
 import { createJSONRPCErrorResponse, isJSONRPCID } from 'json-rpc-2.0';
 import type { JSONRPCID, JSONRPCRequest } from 'json-rpc-2.0';
 import type { BaseLogger } from 'pino';
-import { isTree } from '../../../configs/tree.js';
+import { isPlainObject } from '../../../configs/tree.js';
 import { ServiceError } from '../../service/service.js';
 import type { Channel } from './channel.js';
 import { invalidParams, invalidRequest, RPC_CODES, RpcError, serviceErrorToRpc } from './errors.js';
@@ -31,11 +31,11 @@ export interface Reply {
  * The result of a method that replies by itself: frequent calls need no promise, which would delay
  * their answers until the end of the turn.
  */
-export type Replying = (reply: Reply) => void;
+export type DeferredReply = (reply: Reply) => void;
 
 /**
- * Returns its result, a promise of it or a `Replying`, or throws `RpcError` or `ServiceError`. Any
- * other error is answered with -32603, without its message.
+ * Returns its result, a promise of it or a `DeferredReply`, or throws `RpcError` or `ServiceError`.
+ * Any other error is answered with -32603, without its message.
  */
 export interface Method {
   (params: unknown, context: CallContext): unknown;
@@ -44,7 +44,7 @@ export interface Method {
 }
 
 /** Marks a method that uses attached bytes. */
-export function takingAttached(method: Method): Method {
+export function withAttachment(method: Method): Method {
   return Object.assign(method, { takesAttached: true as const });
 }
 
@@ -80,7 +80,7 @@ export function createDispatcher(methods: Methods, logger: Logger): Dispatch {
       answer(id === undefined ? undefined : JSON.stringify({ jsonrpc: '2.0', id, result: value ?? null }));
     try {
       const value = methodFor(method, served, context)(params, context);
-      if (isReplying(value)) value({ result, failed });
+      if (isDeferredReply(value)) value({ result, failed });
       else if (value instanceof Promise) value.then(result).catch(failed);
       else result(value);
     } catch (error) {
@@ -98,7 +98,7 @@ export function errorAnswer(id: JSONRPCID, error: unknown): string {
 }
 
 export function idOf(request: unknown): JSONRPCID {
-  return isTree(request) && isJSONRPCID(request['id']) ? request['id'] : null;
+  return isPlainObject(request) && isJSONRPCID(request['id']) ? request['id'] : null;
 }
 
 function isRequest(value: unknown): value is JSONRPCRequest {
@@ -106,7 +106,7 @@ function isRequest(value: unknown): value is JSONRPCRequest {
 }
 
 function requestFault(value: unknown): string | undefined {
-  if (!isTree(value)) return 'a request is an object';
+  if (!isPlainObject(value)) return 'a request is an object';
   const { jsonrpc, method, params, id } = value;
   if (jsonrpc !== '2.0') return 'jsonrpc must be "2.0"';
   if (typeof method !== 'string') return 'method must be a string';
@@ -120,7 +120,7 @@ function requestFault(value: unknown): string | undefined {
   return undefined;
 }
 
-function isReplying(value: unknown): value is Replying {
+function isDeferredReply(value: unknown): value is DeferredReply {
   return typeof value === 'function';
 }
 

@@ -1,7 +1,7 @@
 /** `POST /rpc`: takes the body of a request, and returns that of the answer. */
 
 import { isUtf8 } from 'node:buffer';
-import { isTree } from '../../../configs/tree.js';
+import { isPlainObject } from '../../../configs/tree.js';
 import { hasMoreParts, nestsDeeper, numericIds } from '../../common/json-scan.js';
 import { errorAnswer, type Dispatch } from './dispatch.js';
 import { invalidRequest, parseError } from './errors.js';
@@ -77,6 +77,6 @@ function withId(
   request: unknown,
   written: string | undefined,
 ): string | undefined {
-  if (written === undefined || !isTree(request) || typeof request['id'] !== 'number') return answer;
+  if (written === undefined || !isPlainObject(request) || typeof request['id'] !== 'number') return answer;
   return answer?.replace(/"id":[^,]+/, `"id":${written}`);
 }

@@ -93,7 +93,7 @@ export class ChannelError extends Error {
  * True if the other node is running but refused the connection, by its answer or because of a
  * certificate. Unlike with a node that is down, waiting does not help.
  */
-export function isMisfit(error: unknown): boolean {
+export function isConnectionRejected(error: unknown): boolean {
   if (!(error instanceof ChannelError) || error.fault !== 'never-sent') return false;
   const code = errorCode(error.cause);
   return error.cause === undefined || (code !== undefined && /CERT|SIGNATURE/.test(code));
@@ -123,7 +123,7 @@ export function rpcToServiceError(error: unknown): unknown {
   return new ServiceError(code, error.message, { ...details, cause: error });
 }
 
-const STRANGERS: ReadonlySet<number> = new Set([
+const IDENTITY_CODES: ReadonlySet<number> = new Set([
   RPC_CODES.wrongCluster,
   RPC_CODES.wrongReceiver,
   RPC_CODES.replacedSender,
@@ -135,8 +135,8 @@ const STRANGERS: ReadonlySet<number> = new Set([
  * True if the other node answered that the two nodes are not in the same cluster, or have other
  * identities than expected.
  */
-export function isStranger(error: unknown): error is RpcError {
-  return error instanceof RpcError && STRANGERS.has(error.code);
+export function isIdentityMismatch(error: unknown): error is RpcError {
+  return error instanceof RpcError && IDENTITY_CODES.has(error.code);
 }
 
 /** True if the other node answered that this one was removed from the cluster. */
@@ -150,7 +150,7 @@ const REFUSALS: ReadonlySet<number> = new Set([
   RPC_CODES.invalidRequest,
   RPC_CODES.methodNotFound,
   RPC_CODES.invalidParams,
-  ...STRANGERS,
+  ...IDENTITY_CODES,
 ]);
 
 /** True if the other node refused the call before executing it. */

@@ -6,12 +6,12 @@
  */
 
 import { crc32 } from 'node:zlib';
-import { textAt } from '../../../api/pipeline-codec.js';
-import { addTo } from '../../../persistence/records.js';
+import { utf8At } from '../../../api/pipeline-codec.js';
+import { extendChecksum } from '../../../persistence/records.js';
 
 const HEADER_BYTES = 16;
 /** The first checksum covers everything after it. */
-const SUM_BYTES = 4;
+const CHECKSUM_BYTES = 4;
 
 /** The data can't be parsed any further, so the connection must be closed. */
 export class FrameError extends Error {
@@ -28,8 +28,8 @@ export function encodeFrame(text: string, attached: Attached): Buffer {
   frame.write(text, HEADER_BYTES);
   frame.writeUInt32BE(textBytes, 4);
   frame.writeUInt32BE(bytesIn(attached), 8);
-  frame.writeUInt32BE(attached.reduce(addTo, 0), 12);
-  frame.writeUInt32BE(crc32(frame.subarray(SUM_BYTES)), 0);
+  frame.writeUInt32BE(attached.reduce(extendChecksum, 0), 12);
+  frame.writeUInt32BE(crc32(frame.subarray(CHECKSUM_BYTES)), 0);
   return frame;
 }
 
@@ -80,9 +80,9 @@ export function createFrameParser(frameBytesMax: number, onFrame: OnFrame): Fram
       if (rest.length < needed) return rest;
       const textEnd = HEADER_BYTES + textBytes;
       const attached = rest.subarray(textEnd, needed);
-      if (crc32(rest.subarray(SUM_BYTES, textEnd)) !== rest.readUInt32BE(0)) throw damaged();
-      if (crc32(attached) !== rest.readUInt32BE(12)) throw damaged();
-      const text = textAt(rest, HEADER_BYTES, textEnd);
+      if (crc32(rest.subarray(CHECKSUM_BYTES, textEnd)) !== rest.readUInt32BE(0)) throw checksumError();
+      if (crc32(attached) !== rest.readUInt32BE(12)) throw checksumError();
+      const text = utf8At(rest, HEADER_BYTES, textEnd);
       rest = rest.subarray(needed);
       onFrame(text, attached);
     }
@@ -101,6 +101,6 @@ export function createFrameParser(frameBytesMax: number, onFrame: OnFrame): Fram
   };
 }
 
-function damaged(): FrameError {
+function checksumError(): FrameError {
   return new FrameError('a frame was damaged on its way: its checksum does not match');
 }

@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { TLSSocket } from 'node:tls';
 import { digestOf, digestOfBearer, isSame } from '../../common/bearer.js';
 import { secretsOf, type Credentials } from '../../common/credentials.js';
-import { warnOnce } from '../../common/repeats.js';
+import { throttledWarn } from '../../common/throttled-warn.js';
 import type { Logger } from './dispatch.js';
 
 /** Names the credential that a call lacks; undefined if the call is accepted. */
@@ -12,10 +12,10 @@ export type PeerGate = (request: Pick<IncomingMessage, 'headers' | 'socket'>) =>
 
 /** Uses the current credentials for each call. Refusals are logged. */
 export function peerGate(credentials: Credentials, logger: Pick<Logger, 'warn'>): PeerGate {
-  const warn = warnOnce(logger);
-  const lackOf: PeerGate = (request) => {
+  const warn = throttledWarn(logger);
+  const missingCredential: PeerGate = (request) => {
     const { tls } = credentials;
-    if (tls?.ca !== undefined && !showsCertificate(request.socket))
+    if (tls?.ca !== undefined && !hasCertificate(request.socket))
       return 'certificate that tls.caFile vouches for';
     const taken = secretsOf(credentials);
     if (taken.includes(undefined)) return undefined;
@@ -26,7 +26,7 @@ export function peerGate(credentials: Credentials, logger: Pick<Logger, 'warn'>)
     return isKnown ? undefined : 'auth.peerSecret of this cluster';
   };
   return (request) => {
-    const lacking = lackOf(request);
+    const lacking = missingCredential(request);
     if (lacking !== undefined)
       warn({ remote: request.socket.remoteAddress, lacking }, 'a call between nodes was refused');
     return lacking;
@@ -37,6 +37,6 @@ export function peerGate(credentials: Credentials, logger: Pick<Logger, 'warn'>)
  * Node.js marks resumed TLS 1.3 sessions as `authorized` even if the client never sent a
  * certificate, so this checks the certificate itself.
  */
-function showsCertificate(socket: IncomingMessage['socket']): boolean {
+function hasCertificate(socket: IncomingMessage['socket']): boolean {
   return socket instanceof TLSSocket && socket.authorized && socket.getPeerX509Certificate() !== undefined;
 }

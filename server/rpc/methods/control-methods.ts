@@ -8,7 +8,7 @@ import type { ClusterStatusResponse, MembersReport } from '../../../api/types.js
 import { decodeCommand } from '../../../kv/codec/commands.js';
 import type { Command } from '../../../kv/command.js';
 import { CommandFormatError } from '../../../kv/codec/cursor.js';
-import { setsOf } from '../../../kv/sets.js';
+import { writeSizesOf } from '../../../kv/write-sizes.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import { deadlineAfter, type Deadline } from '../../common/deadline.js';
 import { admit } from '../../members/join.js';
@@ -18,7 +18,7 @@ import type { Node } from '../../node/node.js';
 import type { Clock } from '../../common/ports.js';
 import { proposeHere, type Space } from '../../service/writes/proposer.js';
 import { ServiceError } from '../../service/service.js';
-import { takingAttached, type Methods } from '../connection/dispatch.js';
+import { withAttachment, type Methods } from '../connection/dispatch.js';
 import { invalidParams, parseParams } from '../connection/errors.js';
 import { DataReader } from './entries-wire.js';
 import { checkSender, identifiedMethod, type Roster } from './identity.js';
@@ -53,16 +53,16 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
   const deadlineOf = (timeoutMs: number, share = 1): Deadline =>
     deadlineAfter(options.clock, Math.min(timeoutMs, options.requestTimeoutMs) * share);
 
-  function takingPart(): Node {
+  function startedNode(): Node {
     const node = options.node();
     if (node === undefined) throw new ServiceError('no-leader', 'the node is still starting');
     return node;
   }
 
   return {
-    [KV_METHODS.propose]: takingAttached(
+    [KV_METHODS.propose]: withAttachment(
       identifiedMethod(roster, kvShapes.propose, async ({ commands, groups, timeoutMs }, _, { attached }) => {
-        const node = takingPart();
+        const node = startedNode();
         const { valueBytesMax } = options;
         const reader = new DataReader(attached);
         const checked = commands.map((data, at) => {
@@ -72,43 +72,48 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
         reader.end('commands');
         const deadline = deadlineOf(timeoutMs);
         const outcomes = await Promise.all(
-          grouped(checked, groups).map((group) => proposeHere(node, options.space?.(), group, deadline)),
+          groupByRequest(checked, groups).map((group) =>
+            proposeHere(node, options.space?.(), group, deadline),
+          ),
         );
         return outcomes.flat().map((outcome) => wireOutcome(outcome ?? { status: 'unresolved' }));
       }),
     ),
     [KV_METHODS.readIndex]: identifiedMethod(roster, kvShapes.readIndex, async ({ lease, timeoutMs }) => {
-      const outcome = await deadlineOf(timeoutMs).race(takingPart().readIndex(lease));
+      const outcome = await deadlineOf(timeoutMs).race(startedNode().readIndex(lease));
       return outcome ?? { status: 'lost' };
     }),
     [KV_METHODS.space]: identifiedMethod(roster, {}, () => {
-      takingPart();
+      startedNode();
       return status().space;
     }),
     [CLUSTER_STATUS_METHOD]: identifiedMethod(roster, {}, async () => {
-      takingPart();
+      startedNode();
       return { ...status(), ...(await options.report?.()) };
     }),
     [CLUSTER_METHODS.change]: identifiedMethod(roster, changeShape, async ({ request, timeoutMs }) => {
       const deadline = deadlineOf(timeoutMs, 1 - ANSWER_SHARE);
-      return (await options.members()?.carryOut(request, deadline)) ?? { status: 'elsewhere' };
+      return (await options.members()?.execute(request, deadline)) ?? { status: 'elsewhere' };
     }),
     [CLUSTER_METHODS.join]: (params) => {
       const request = parseParams(joinSchema, params);
-      const node = takingPart();
+      const node = startedNode();
       checkSender(request, roster);
       return wireJoinAnswer(admit(node, request, options.isNamed));
     },
   };
 }
 
-interface Checked {
+interface CheckedCommand {
   readonly command: Command;
   readonly bytes: Buffer;
 }
 
 /** Groups the commands by the request that they belong to. */
-function grouped(commands: readonly Checked[], sizes: readonly number[] | undefined): (readonly Checked[])[] {
+function groupByRequest(
+  commands: readonly CheckedCommand[],
+  sizes: readonly number[] | undefined,
+): (readonly CheckedCommand[])[] {
   if (sizes === undefined) return commands.map((command) => [command]);
   const total = sizes.reduce((sum, size) => sum + size, 0);
   if (total !== commands.length) throw invalidParams('groups', 'is not about as many commands as there are');
@@ -117,7 +122,7 @@ function grouped(commands: readonly Checked[], sizes: readonly number[] | undefi
 }
 
 /** Commands of other nodes are checked first, since every node must be able to apply them. */
-function checkedCommand(bytes: Buffer, field: string, valueBytesMax: number): Checked {
+function checkedCommand(bytes: Buffer, field: string, valueBytesMax: number): CheckedCommand {
   try {
     const command = decodeCommand(bytes);
     const fault = sizeFault(command, bytes.length, valueBytesMax);
@@ -130,7 +135,7 @@ function checkedCommand(bytes: Buffer, field: string, valueBytesMax: number): Ch
 }
 
 function sizeFault(command: Command, commandBytes: number, valueBytesMax: number): string | undefined {
-  const sets = setsOf(command).flat();
+  const sets = writeSizesOf(command).flat();
   const longest = sets.reduce((most, { valueBytes }) => Math.max(most, valueBytes), 0);
   if (longest > valueBytesMax) return `its value has ${longest} bytes, at most ${valueBytesMax} are allowed`;
   const bytesMax = batchBodyBytesMax(valueBytesMax);

@@ -47,11 +47,11 @@ const helloResult = z.object({
 /** The answer to `raft.hello`. */
 export type HelloResult = z.infer<typeof helloResult>;
 
-/** The serving side. Calls `onGreeted` for every channel that passes. */
+/** The serving side. Calls `onHandshake` for every channel that passes. */
 export function helloMethod(
   roster: Roster,
   electionTimeoutMs: ElectionTimeout,
-  onGreeted: (channel: Channel) => void,
+  onHandshake: (channel: Channel) => void,
 ): Method {
   return (params, { channel }): HelloResult => {
     const hello = parseParams(helloSchema, params);
@@ -81,8 +81,8 @@ export function helloMethod(
       );
     }
     checkFormat(hello.from.id, introduction, roster);
-    if (introduction !== undefined) roster.met(hello.from, introduction);
-    if (channel !== undefined) onGreeted(channel);
+    if (introduction !== undefined) roster.remember(hello.from, introduction);
+    if (channel !== undefined) onHandshake(channel);
     return {
       ...self,
       clusterId: roster.clusterId() ?? null,
@@ -98,7 +98,7 @@ function handshakeRefused(field: string, message: string): RpcError {
 }
 
 /** Calls `raft.hello`, and checks the answer. Throws if the other side refuses, or is not `to`. */
-export async function sayHello(
+export async function handshake(
   channel: Channel,
   to: Identity,
   roster: Roster,
@@ -117,7 +117,7 @@ export async function sayHello(
     );
   }
   checkFormat(id, answer.data.introduction, roster);
-  roster.met(to, answer.data.introduction);
+  roster.remember(to, answer.data.introduction);
 }
 
 /** A release that can't apply the entries of this cluster must never receive them. */

@@ -28,7 +28,7 @@ export interface Roster {
   /** The format of this node's state; default: 1. Nodes that don't support it are refused. */
   stateFormat?(): number;
   /** Called when another node has introduced itself and was not refused. */
-  met(who: Identity, introduction: Introduction): void;
+  remember(who: Identity, introduction: Introduction): void;
   /**
    * Called when a node of another cluster has called this node by its id (or of any cluster, if
    * this one has none yet).

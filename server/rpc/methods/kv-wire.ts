@@ -5,7 +5,7 @@
 
 import { z } from 'zod';
 import type { MembersReport, SpaceStatus } from '../../../api/types.js';
-import { decodeCompared, encodeCompared } from '../../../kv/codec/results.js';
+import { decodeCompareTxnResult, encodeCompareTxnResult } from '../../../kv/codec/results.js';
 import { dataSchema } from './entries-wire.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../../node/proposals/waiters.js';
 
@@ -44,7 +44,10 @@ export function wireOutcome(outcome: ProposalOutcome): object {
   if (outcome.status !== 'applied') return outcome;
   if (outcome.result.status === 'compared') {
     const { status } = outcome.result;
-    return { ...outcome, result: { status, bytes: encodeCompared(outcome.result).toString('base64') } };
+    return {
+      ...outcome,
+      result: { status, bytes: encodeCompareTxnResult(outcome.result).toString('base64') },
+    };
   }
   if (outcome.result.status !== 'txn') return outcome;
   const results = outcome.result.results.map((result) =>
@@ -68,7 +71,7 @@ const resultSchema = z.discriminatedUnion('status', [
   z.strictObject({ status: z.literal('txn'), revision: index, results: z.array(opResultSchema) }),
   z
     .strictObject({ status: z.literal('compared'), bytes: z.base64() })
-    .transform(({ bytes }) => decodeCompared(Buffer.from(bytes, 'base64'))),
+    .transform(({ bytes }) => decodeCompareTxnResult(Buffer.from(bytes, 'base64'))),
   z.strictObject({ status: z.literal('key-missing') }),
   z.strictObject({ status: z.literal('check-failed'), failed: z.array(index) }),
   z.strictObject({ status: z.literal('prefix-deleted'), revision: index, deleted: index }),

@@ -7,8 +7,8 @@ import type { Request, Response } from '../../../raft/messages.js';
 import type { Inbox } from '../../common/ports.js';
 import { ServiceError } from '../../service/service.js';
 import type { Channel } from '../connection/channel.js';
-import type { Method, Methods, Reply, Replying } from '../connection/dispatch.js';
-import { takingAttached } from '../connection/dispatch.js';
+import type { Method, Methods, Reply, DeferredReply } from '../connection/dispatch.js';
+import { withAttachment } from '../connection/dispatch.js';
 import { RPC_CODES, RpcError } from '../connection/errors.js';
 import { HELLO_METHOD, helloMethod, type ElectionTimeout } from './hello.js';
 import { identifiedMethod, type Roster } from './identity.js';
@@ -22,22 +22,22 @@ export function raftMethods(
   const method = (type: Request['type']): Method =>
     identifiedMethod(roster, requestShapes[type], (fields, { from, to }, { channel, attached }) => {
       // A `POST` needs no `raft.hello`.
-      if (channel !== undefined && !calls.isGreeted(channel))
+      if (channel !== undefined && !calls.hasChannel(channel))
         throw new RpcError(`${HELLO_METHOD} must come first on a connection`, RPC_CODES.handshake);
       return calls.ask(decodeRequest(type, { from: from.id, to: to.id }, fields, attached), channel);
     });
   return {
-    [HELLO_METHOD]: helloMethod(roster, electionTimeoutMs, (channel) => calls.greet(channel)),
+    [HELLO_METHOD]: helloMethod(roster, electionTimeoutMs, (channel) => calls.addChannel(channel)),
     [RAFT_METHODS.preVote]: method('preVote'),
     [RAFT_METHODS.requestVote]: method('requestVote'),
     [RAFT_METHODS.heartbeat]: method('heartbeat'),
-    [RAFT_METHODS.appendEntries]: takingAttached(method('appendEntries')),
-    [RAFT_METHODS.installSnapshot]: takingAttached(method('installSnapshot')),
+    [RAFT_METHODS.appendEntries]: withAttachment(method('appendEntries')),
+    [RAFT_METHODS.installSnapshot]: withAttachment(method('installSnapshot')),
     [RAFT_METHODS.timeoutNow]: method('timeoutNow'),
   };
 }
 
-interface Waiting {
+interface PendingCall {
   readonly reply: Reply;
   readonly timer: NodeJS.Timeout;
   readonly channel: Channel | undefined;
@@ -51,9 +51,9 @@ export class InboundCalls {
   readonly #inbox: Inbox;
   readonly #callsMax: number;
   readonly #timeoutMs: number;
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, PendingCall>();
   /** Connections that have passed `raft.hello`; the port limits their number. */
-  readonly #greeted = new Set<Channel>();
+  readonly #channels = new Set<Channel>();
   #lastCall = 0;
   #isClosed = false;
 
@@ -64,7 +64,7 @@ export class InboundCalls {
   }
 
   /** Passes a request to the core. */
-  ask(request: Request, channel: Channel | undefined): Replying {
+  ask(request: Request, channel: Channel | undefined): DeferredReply {
     return (reply) => {
       if (this.#isClosed) throw new RpcError('the node is shutting down', RPC_CODES.noAnswer);
       if (request.type === 'timeoutNow') {
@@ -89,15 +89,15 @@ export class InboundCalls {
     return reply !== undefined;
   }
 
-  isGreeted(channel: Channel): boolean {
-    return this.#greeted.has(channel);
+  hasChannel(channel: Channel): boolean {
+    return this.#channels.has(channel);
   }
 
-  greet(channel: Channel): void {
-    if (this.#greeted.has(channel)) return;
-    this.#greeted.add(channel);
+  addChannel(channel: Channel): void {
+    if (this.#channels.has(channel)) return;
+    this.#channels.add(channel);
     void channel.closed.then(() => {
-      this.#greeted.delete(channel);
+      this.#channels.delete(channel);
       // Their answers can't be sent any more.
       for (const [call, { channel: of }] of this.#waiting)
         if (of === channel) this.#fail(call, 'the connection closed');
@@ -106,7 +106,7 @@ export class InboundCalls {
 
   /** Sends queued answers. */
   flush(): void {
-    for (const channel of this.#greeted) channel.flush();
+    for (const channel of this.#channels) channel.flush();
   }
 
   close(): void {

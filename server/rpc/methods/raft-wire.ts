@@ -49,13 +49,13 @@ export const requestShapes = {
   timeoutNow: { term: counter },
 } as const satisfies Record<RequestType, z.ZodRawShape>;
 
-interface Ends {
+interface Endpoints {
   readonly from: NodeId;
   readonly to: NodeId;
 }
 
 type WireRequest = {
-  [Type in RequestType]: { type: Type } & Ends & z.infer<z.ZodObject<(typeof requestShapes)[Type]>>;
+  [Type in RequestType]: { type: Type } & Endpoints & z.infer<z.ZodObject<(typeof requestShapes)[Type]>>;
 }[RequestType];
 
 /** The fields of a request beside the envelope, and the attached bytes. */
@@ -76,7 +76,7 @@ export function encodeRequest(message: Request): { readonly fields: object; read
 /** @param fields in the shape for this type */
 export function decodeRequest(
   type: RequestType,
-  ends: Ends,
+  ends: Endpoints,
   fields: object,
   attached: Buffer | undefined,
 ): Request {
@@ -124,7 +124,7 @@ const results = {
 };
 
 /** Decodes the answer to a request of `type`; undefined if that has none. Throws if invalid. */
-export function decodeResponse(type: RequestType, result: unknown, ends: Ends): Response | undefined {
+export function decodeResponse(type: RequestType, result: unknown, ends: Endpoints): Response | undefined {
   if (type === 'timeoutNow') return undefined;
   return { type: `${type}Response`, ...ends, ...results[type].parse(result) } as Response;
 }

@@ -1,8 +1,8 @@
 /** Converts rows of the state to entries of the service. */
 
-import { ttlLeftMs } from '../../../kv/keys/entries.js';
+import { ttlLeftMs } from '../../../kv/keys/keys.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import { blobRowOf, decodeHeader, decodeOrigin, inlineValue } from '../../../kv/keys/records.js';
+import { blobRowOf, decodeHeader, decodeMetadata, inlineValue } from '../../../kv/keys/records.js';
 import { keyRow, prefixRows, type Row } from '../../../kv/rows.js';
 import type { Range } from '../../../persistence/state-store.js';
 import type { KeyVersion, ListQuery, StoredEntry } from '../service.js';
@@ -34,7 +34,7 @@ export function entryOf(
 
 /** The version in the record of a key that was written at this revision. */
 export function versionOfRecord(revision: number, record: Buffer): KeyVersion {
-  const { commandIndex, created, version, lease } = decodeOrigin(record);
+  const { commandIndex, created, version, lease } = decodeMetadata(record);
   const etcdRevision = etcdRevisionOf({ revision, commandIndex });
   return { etcdRevision, etcdCreateRevision: etcdRevisionOf(created), version, lease };
 }

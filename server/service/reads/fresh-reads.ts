@@ -2,7 +2,7 @@
 
 import type { Consistency } from '../../../api/types.js';
 import type { Index } from '../../../raft/entry.js';
-import { isOwnVote, type RaftState } from '../../../raft/state.js';
+import { hasOwnVote, type RaftState } from '../../../raft/state.js';
 import type { Deadline } from '../../common/deadline.js';
 import type { Node } from '../../node/node.js';
 import { shuttingDown } from '../leadership.js';
@@ -21,13 +21,13 @@ export class FreshReads {
   /** What this node knew to be committed at its start: even stale reads are never older. */
   readonly #knownCommit: Index;
   /** At its start, the node had no data, and had to get it from the others. */
-  readonly #isNewcomer: boolean;
+  readonly #startedEmpty: boolean;
 
   constructor(parts: FreshReadsParts) {
     this.#parts = parts;
     const { state, configuration } = parts.node;
     this.#knownCommit = state.log.commit;
-    this.#isNewcomer = this.#knownCommit === 0 && !isOwnVote(configuration, state.options);
+    this.#startedEmpty = this.#knownCommit === 0 && !hasOwnVote(configuration, state.options);
   }
 
   /** Resolves once the state is fresh enough, with an index that it reflects. */
@@ -38,11 +38,11 @@ export class FreshReads {
   /** An index requested after this call, which the read has to reflect; undefined: too late. */
   async index(consistency: Consistency, deadline: Deadline): Promise<Index | undefined> {
     const { node, readIndexes, leaseIndexes, report } = this.#parts;
-    refuseGap(node.state);
+    checkReadable(node.state);
     if (consistency !== 'stale')
       return deadline.race((consistency === 'lease' ? leaseIndexes : readIndexes).get());
     // Until it has caught up once, missing keys may exist.
-    if (this.#isNewcomer && !report.hasCaughtUp)
+    if (this.#startedEmpty && !report.hasCaughtUp)
       throw new ServiceError(
         'no-quorum',
         'this node is new, and gets its state from the leader; the other nodes answer',
@@ -56,22 +56,22 @@ export class FreshReads {
     if (index !== undefined && index <= node.appliedIndex) return index;
     const isApplied = index !== undefined && (await node.whenApplied(index, deadline.remainingMs()));
     if (node.isStopped) throw shuttingDown();
-    refuseGap(node.state);
+    checkReadable(node.state);
     if (isApplied) return index;
     throw new ServiceError('no-quorum', 'the node could not catch up with the leader in time');
   }
 }
 
-type GapState = Pick<RaftState, 'log' | 'installing'>;
+type GapState = Pick<RaftState, 'log' | 'pendingSnapshot'>;
 
 /** Why this node's state can't be read, if so. A lost state must not pass for an empty one. */
-export function stateGap(state: GapState): string | undefined {
-  if (state.installing !== undefined) return 'this node restores its state from a snapshot';
+export function unreadableReason(state: GapState): string | undefined {
+  if (state.pendingSnapshot !== undefined) return 'this node restores its state from a snapshot';
   return state.log.lacksState ? 'this node has lost its state, and gets it from the leader' : undefined;
 }
 
 /** @throws ServiceError */
-export function refuseGap(state: GapState): void {
-  const gap = stateGap(state);
+export function checkReadable(state: GapState): void {
+  const gap = unreadableReason(state);
   if (gap !== undefined) throw new ServiceError('no-quorum', `${gap}; the other nodes answer`);
 }

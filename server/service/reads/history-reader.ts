@@ -7,13 +7,13 @@ import {
   historyRow,
   revisionOfHistoryRow,
 } from '../../../kv/keys/history.js';
-import type { HeldChange } from '../../../kv/keys/history.js';
+import type { HistoryChange } from '../../../kv/keys/history.js';
 import { blobRowOf, decodeHeader } from '../../../kv/keys/records.js';
-import { HISTORY_LOST_ROW, decodeCount, type Row } from '../../../kv/rows.js';
+import { HISTORY_TRIMMED_ROW, decodeCount, type Row } from '../../../kv/rows.js';
 import type { Scan } from '../../../persistence/state-store.js';
 import type { Index } from '../../../raft/entry.js';
 import { entryOf, type Blobs } from './entries.js';
-import type { SeenChange } from '../service.js';
+import type { WatchChange } from '../service.js';
 import type { StateReads } from './state-reads.js';
 
 /** The limit of one page, unless it is a single revision. */
@@ -22,12 +22,12 @@ const PAGE = { limit: 256, bytesMax: 256 * 1024 };
 /** The changes of one entry, in order. */
 export interface Revision {
   readonly revision: Index;
-  readonly changes: readonly SeenChange[];
+  readonly changes: readonly WatchChange[];
 }
 
 export type HistoryPage =
   /** All changes after the given index, up to `through`. */
-  | { readonly status: 'whole'; readonly revisions: readonly Revision[]; readonly through: Index }
+  | { readonly status: 'complete'; readonly revisions: readonly Revision[]; readonly through: Index }
   /** Some of these changes are gone from the history; `oldest` is the first complete revision. */
   | { readonly status: 'compacted'; readonly oldest: Index };
 
@@ -40,28 +40,28 @@ export async function readHistory(
   const range = { gt: historyRow(after), lt: HISTORY_ROWS.lt, ...PAGE };
   const { entries, more, applied } = await state.scan(range);
   const page = entries.slice(0, pageLength(entries));
-  const held = page.map(([row, record]) => {
+  const stored = page.map(([row, record]) => {
     const revision = revisionOfHistoryRow(row);
     return { revision, changes: decodeChanges(revision, record) };
   });
-  const blobRows = held.flatMap(({ changes }) =>
+  const blobRows = stored.flatMap(({ changes }) =>
     changes.flatMap((change) => blobRowsOf(change, withPrevious)),
   );
   const values = await state.get(blobRows);
   // Read after everything else, to detect changes that were removed in the meantime.
-  const [record] = await state.get([HISTORY_LOST_ROW]);
+  const [record] = await state.get([HISTORY_TRIMMED_ROW]);
   const lost = decodeCount(record);
   if (lost > after) return { status: 'compacted', oldest: lost + 1 };
   if (values.includes(undefined)) throw new Error('the history refers to a value that is gone');
   const found = new Map(blobRows.map((row, at) => [row, values[at]]));
-  const revisions = held.map(({ revision, changes }) => ({
+  const revisions = stored.map(({ revision, changes }) => ({
     revision,
-    changes: changes.map((change) => seenOf(change, found, withPrevious)),
+    changes: changes.map((change) => resolveChange(change, found, withPrevious)),
   }));
-  const last = held.at(-1)?.revision ?? after;
+  const last = stored.at(-1)?.revision ?? after;
   const isCut = more || page.length < entries.length;
   const through = isCut ? last : Math.max(after, last, applied.index);
-  return { status: 'whole', revisions, through };
+  return { status: 'complete', revisions, through };
 }
 
 /** The number of rows that fit into a page with their blobs; at least one. */
@@ -72,17 +72,17 @@ function pageLength(rows: Scan['entries']): number {
 }
 
 /** The blob rows of the new value and of the previous one. */
-function blobRowsOf({ blobRow, previous }: HeldChange, withPrevious: boolean): readonly Row[] {
+function blobRowsOf({ blobRow, previous }: HistoryChange, withPrevious: boolean): readonly Row[] {
   const isWanted = withPrevious && previous !== undefined && previous.length > 0;
   const previousRow = isWanted ? blobRowOf(decodeHeader(previous)) : undefined;
   return [blobRow, previousRow].filter((row) => row !== undefined);
 }
 
-function seenOf(
-  { blobRow, previous, ...change }: HeldChange,
+function resolveChange(
+  { blobRow, previous, ...change }: HistoryChange,
   blobs: Blobs,
   withPrevious: boolean,
-): SeenChange {
+): WatchChange {
   const value = blobRow === undefined ? undefined : blobs.get(blobRow);
   const seen = value === undefined ? change : { ...change, value };
   if (!withPrevious || previous === undefined || previous.length === 0) return seen;

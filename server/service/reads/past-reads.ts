@@ -10,11 +10,11 @@ import {
   etcdRevisionOf,
   type CommandPosition,
 } from '../../../kv/keys/etcd-revision.js';
-import type { HeldChange } from '../../../kv/keys/history.js';
+import type { HistoryChange } from '../../../kv/keys/history.js';
 import { HISTORY_ROWS, decodeChanges, historyRow, revisionOfHistoryRow } from '../../../kv/keys/history.js';
 import { decodeHeader } from '../../../kv/keys/records.js';
 import type { Row } from '../../../kv/rows.js';
-import { HISTORY_LOST_ROW, PREVIOUS_SINCE_ROW, decodeCount, keyOfRow, keyRow } from '../../../kv/rows.js';
+import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW, decodeCount, keyOfRow, keyRow } from '../../../kv/rows.js';
 import type { Range, StateRow } from '../../../persistence/state-store.js';
 import type { Index } from '../../../raft/entry.js';
 import { entryOf, rangeOf } from './entries.js';
@@ -44,15 +44,15 @@ export async function listPast({ node, reader }: PastReadParts, query: PastQuery
       'bad-request',
       `there is no revision ${revision} yet; the newest is ${node.appliedIndex}`,
     );
-  const replaced = new Replaced(query, state);
+  const replaced = new PreviousRecords(query, state);
   const { rows, more } = await replaced.page();
   const blobs = query.keysOnly ? undefined : await state.blobs(rows.map(([, record]) => record));
   // Read after everything else, to detect changes that were trimmed in the meantime.
-  const [lost, newest, since] = await state.get([HISTORY_LOST_ROW, REVISION_ROW, PREVIOUS_SINCE_ROW]);
+  const [lost, newest, since] = await state.get([HISTORY_TRIMMED_ROW, REVISION_ROW, PREVIOUS_SINCE_ROW]);
   const hasChanged = newest !== undefined && isAfter(query.at, readPosition(newest, 0));
-  const isTrimmed = hasChanged && decodeCount(lost) > wholeUntil(query.at);
+  const isTrimmed = hasChanged && decodeCount(lost) > lastCompleteIndex(query.at);
   const isGone = [...(blobs?.values() ?? [])].includes(undefined);
-  if (isTrimmed || replaced.isUnknown || isGone) throw compacted(decodeCount(lost), decodeCount(since));
+  if (isTrimmed || replaced.isUnknown || isGone) throw compactedError(decodeCount(lost), decodeCount(since));
   const entries = rows.flatMap(([row, record]) => {
     const entry = entryOf(keyOfRow(row), record, blobs);
     return typeof entry === 'string' ? [] : entry;
@@ -82,11 +82,11 @@ function isAfter({ revision, commandIndex = Infinity }: Moment, command: Command
 }
 
 /** The last entry that was completely applied at that moment. */
-function wholeUntil({ revision, commandIndex }: Moment): Index {
+function lastCompleteIndex({ revision, commandIndex }: Moment): Index {
   return commandIndex === undefined ? revision : Math.max(0, revision - 1);
 }
 
-function compacted(lost: number, since: number): ServiceError {
+function compactedError(lost: number, since: number): ServiceError {
   if (since === 0)
     return new ServiceError(
       'revision-compacted',
@@ -98,7 +98,7 @@ function compacted(lost: number, since: number): ServiceError {
 }
 
 /** The records of a range that were replaced since a moment, as far as the history was read. */
-class Replaced {
+class PreviousRecords {
   /** Whether the history lacks one of these records. */
   isUnknown = false;
   readonly #query: PastQuery;
@@ -110,7 +110,7 @@ class Replaced {
   constructor(query: PastQuery, state: StateReads) {
     this.#query = query;
     this.#state = state;
-    this.#seen = wholeUntil(query.at);
+    this.#seen = lastCompleteIndex(query.at);
   }
 
   /** The keys that existed then, in the order of the query, up to its limits. */
@@ -124,7 +124,7 @@ class Replaced {
       await this.#readTo(applied.index);
       const last = more ? entries.at(-1)?.[0] : undefined;
       const part = last === undefined ? range : { ...range, ...(reverse ? { gte: last } : { lte: last }) };
-      for (const row of this.#merged(entries, part)) {
+      for (const row of this.#merge(entries, part)) {
         if (rows.length === limit || bytes >= bytesMax) return { rows, more: true };
         rows.push(row);
         bytes += row[0].length + decodeHeader(row[1]).valueBytes;
@@ -135,7 +135,7 @@ class Replaced {
   }
 
   /** The earlier rows of a part of the range, given its current rows. */
-  #merged(entries: readonly StateRow[], part: Range): readonly StateRow[] {
+  #merge(entries: readonly StateRow[], part: Range): readonly StateRow[] {
     const same = entries.filter(([row]) => !this.#records.has(row));
     const others = [...this.#records].filter(([row, record]) => record.length > 0 && isWithin(part, row));
     if (others.length === 0) return same;
@@ -157,7 +157,7 @@ class Replaced {
   }
 
   /** Only the first change of a key counts. */
-  #take(revision: Index, { key, commandIndex = 0, previous }: HeldChange): void {
+  #take(revision: Index, { key, commandIndex = 0, previous }: HistoryChange): void {
     const row = keyRow(key);
     if (this.#records.has(row) || !isWithin(rangeOf(this.#query), row)) return;
     if (!isAfter(this.#query.at, { revision, commandIndex })) return;

@@ -14,7 +14,7 @@ import type { LeaderParts } from '../parts.js';
  * Turns of the event loop in which reads are collected. An idle loop turns within microseconds; a
  * busy one accepts more reads in each turn, and sharing a round saves messages to all other nodes.
  */
-const GATHER_TURNS = 4;
+const BATCH_TURNS = 4;
 
 export class ReadIndexes {
   readonly #parts: LeaderParts;
@@ -41,7 +41,7 @@ export class ReadIndexes {
   async #gather(): Promise<Index> {
     const { clock, requestTimeoutMs } = this.#parts;
     await this.#asking?.catch(() => undefined);
-    for (let turn = 0; turn < GATHER_TURNS; turn += 1) {
+    for (let turn = 0; turn < BATCH_TURNS; turn += 1) {
       await new Promise<void>((resolve) => clock.soon(resolve));
     }
     this.#gathering = undefined;

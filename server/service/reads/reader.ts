@@ -1,6 +1,6 @@
 /** Reads keys and everything else from the state machine. */
 
-import { ttlLeftMs } from '../../../kv/keys/entries.js';
+import { ttlLeftMs } from '../../../kv/keys/keys.js';
 import {
   LEASE_ROWS,
   attachedRows,
@@ -21,7 +21,7 @@ import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { LeaseInfo, ListQuery, ListResult, ReadResult, StoredEntry } from '../service.js';
 import { StateReads } from './state-reads.js';
 
-interface Gathered {
+interface PendingRead {
   readonly keys: readonly string[];
   readonly resolve: (result: ReadResult) => void;
   readonly reject: (error: unknown) => void;
@@ -35,7 +35,7 @@ export class Reader {
   readonly #clock: Clock;
   readonly #node: ReaderNode;
   /** Requests of one turn of the event loop, which are read from the store together. */
-  #gathered: Gathered[] = [];
+  #pending: PendingRead[] = [];
 
   constructor(store: StateStore, clock: Clock, node: ReaderNode) {
     this.state = new StateReads(store, node);
@@ -45,17 +45,17 @@ export class Reader {
 
   get(keys: readonly string[]): Promise<ReadResult> {
     return new Promise((resolve, reject) => {
-      this.#gathered.push({ keys, resolve, reject });
-      if (this.#gathered.length === 1) this.#clock.soon(() => void this.#flush());
+      this.#pending.push({ keys, resolve, reject });
+      if (this.#pending.length === 1) this.#clock.soon(() => void this.#flush());
     });
   }
 
   async #flush(): Promise<void> {
-    const requests = this.#gathered;
-    this.#gathered = [];
+    const requests = this.#pending;
+    this.#pending = [];
     try {
       const all = requests.flatMap(({ keys }) => keys);
-      const { entries, revision, etcdRevision } = await untilWhole(() => this.#read(all));
+      const { entries, revision, etcdRevision } = await retryOnMissingBlob(() => this.#read(all));
       let at = 0;
       for (const { keys, resolve } of requests)
         resolve({ entries: entries.slice(at, (at += keys.length)), revision, etcdRevision });
@@ -85,11 +85,11 @@ export class Reader {
   }
 
   list(query: ListQuery): Promise<ListResult> {
-    return untilWhole(async () => {
+    return retryOnMissingBlob(async () => {
       const range = rangeOf(query);
       let etcdRevision = etcdRevisionOf(this.#node.newestChange);
       const scan = await this.state.scan(range);
-      const page = query.keysOnly ? scan.entries : wholePage(scan.entries, range.bytesMax);
+      const page = query.keysOnly ? scan.entries : limitPage(scan.entries, range.bytesMax);
       const blobs = query.keysOnly ? undefined : await this.state.blobs(page.map(([, record]) => record));
       const logTimeMs = this.#node.logTimeMs();
       const entries: StoredEntry[] = [];
@@ -136,7 +136,7 @@ export class Reader {
  * Reads again after a blob was missing because its key was written after the record was read: the
  * new record refers to another blob. Otherwise the state is damaged.
  */
-async function untilWhole<Result extends object>(read: () => Promise<Result | Row>): Promise<Result> {
+async function retryOnMissingBlob<Result extends object>(read: () => Promise<Result | Row>): Promise<Result> {
   let found = await read();
   for (const missed = new Set<Row>(); typeof found === 'string'; found = await read()) {
     if (missed.has(found)) throw new Error('a key refers to a value that is gone');
@@ -146,7 +146,7 @@ async function untilWhole<Result extends object>(read: () => Promise<Result | Ro
 }
 
 /** The rows up to the one that reaches `bytesMax`, including blobs. */
-function wholePage(rows: Scan['entries'], bytesMax: number): Scan['entries'] {
+function limitPage(rows: Scan['entries'], bytesMax: number): Scan['entries'] {
   let bytes = 0;
   const last = rows.findIndex(([row, record]) => {
     bytes += row.length + decodeHeader(record).valueBytes;

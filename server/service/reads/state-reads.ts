@@ -1,7 +1,7 @@
 /** Reads rows of the state. */
 
 import { blobRowOf, decodeHeader } from '../../../kv/keys/records.js';
-import type { Row, Rows } from '../../../kv/rows.js';
+import type { Row, RowBounds } from '../../../kv/rows.js';
 import type { Range, Scan, StateRow, StateStore } from '../../../persistence/state-store.js';
 import type { Node } from '../../node/node.js';
 import type { Blobs } from './entries.js';
@@ -36,7 +36,7 @@ export class StateReads {
     return new Map(rows.map((row, at) => [row, values[at]]));
   }
 
-  async all({ gte, lt }: Rows): Promise<readonly StateRow[]> {
+  async all({ gte, lt }: RowBounds): Promise<readonly StateRow[]> {
     const found: StateRow[] = [];
     for (let range: Range = { gte, lt, ...PAGE }; ;) {
       const { entries, more } = await this.scan(range);

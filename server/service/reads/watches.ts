@@ -4,12 +4,12 @@
  * serves them from what it has applied.
  */
 
-import type { Change } from '../../../kv/working-set.js';
+import type { KeyChange } from '../../../kv/working-set.js';
 import type { Index } from '../../../raft/entry.js';
 import type { HistoryPage } from './history-reader.js';
 import { shuttingDown } from '../leadership.js';
 import type { Node } from '../../node/node.js';
-import { isAlone } from '../../members/announce-address.js';
+import { hasLostLeader } from '../../members/announce-address.js';
 import type { Clock } from '../../common/ports.js';
 import { ServiceError, type WatchItem, type WatchQuery } from '../service.js';
 
@@ -84,42 +84,42 @@ export class Watches {
     const { node, clock } = this.#options;
     let page = first;
     let seen = start.after;
-    let toldMs = clock.nowMs();
-    let wasAlone = false;
+    let lastItemMs = clock.nowMs();
+    let hadLostLeader = false;
     // A consumer in the middle of a revision must not be set back to its start.
-    const place = (): { readonly seen: Index; readonly n?: number } =>
+    const position = (): { readonly seen: Index; readonly n?: number } =>
       seen === start.after && start.n > 0 ? { seen, n: start.n } : { seen };
     this.#count += 1;
     try {
-      yield { type: 'progress', ...place() };
+      yield { type: 'progress', ...position() };
       for (;;) {
         if (page.status === 'compacted') {
-          yield { type: 'cut-off', why: 'revision-compacted', ...place(), oldest: page.oldest };
+          yield { type: 'cut-off', why: 'revision-compacted', ...position(), oldest: page.oldest };
           return;
         }
         for (const event of eventsOf(query, page)) {
           if (event.revision === start.after + 1 && event.n <= start.n) continue;
           yield event;
-          toldMs = clock.nowMs();
+          lastItemMs = clock.nowMs();
         }
         seen = page.through;
-        if (clock.nowMs() - toldMs >= HEARTBEAT_MS) {
+        if (clock.nowMs() - lastItemMs >= HEARTBEAT_MS) {
           // This node gets no changes, while the rest of the cluster may. The first time, it may be
           // an election.
-          if (wasAlone && isAlone(node)) {
-            yield { type: 'cut-off', why: 'no-leader', ...place() };
+          if (hadLostLeader && hasLostLeader(node)) {
+            yield { type: 'cut-off', why: 'no-leader', ...position() };
             return;
           }
-          wasAlone = isAlone(node);
-          yield { type: 'progress', ...place() };
-          toldMs = clock.nowMs();
+          hadLostLeader = hasLostLeader(node);
+          yield { type: 'progress', ...position() };
+          lastItemMs = clock.nowMs();
         }
         if (seen >= node.appliedIndex && !this.#isClosed)
-          await this.#further(seen + 1, Math.max(1, toldMs + HEARTBEAT_MS - clock.nowMs()), end);
+          await this.#waitForChanges(seen + 1, Math.max(1, lastItemMs + HEARTBEAT_MS - clock.nowMs()), end);
         if (end?.aborted === true) return;
         const next = this.#isClosed || node.isStopped ? undefined : await this.#nextPage(query, seen);
         if (next === undefined) {
-          yield { type: 'cut-off', why: 'shutting-down', ...place() };
+          yield { type: 'cut-off', why: 'shutting-down', ...position() };
           return;
         }
         page = next;
@@ -133,7 +133,7 @@ export class Watches {
    * Waits until `index` is applied, the time has passed, or all watches end. Not with
    * `Promise.race`, which would retain every wait until the end.
    */
-  #further(index: Index, timeoutMs: number, end: AbortSignal | undefined): Promise<void> {
+  #waitForChanges(index: Index, timeoutMs: number, end: AbortSignal | undefined): Promise<void> {
     if (end?.aborted === true) return Promise.resolve();
     return new Promise((resolve) => {
       const wake = (): void => {
@@ -169,7 +169,7 @@ export class Watches {
 
 function* eventsOf(
   query: WatchQuery,
-  { revisions }: HistoryPage & { readonly status: 'whole' },
+  { revisions }: HistoryPage & { readonly status: 'complete' },
 ): Generator<WatchItem & { readonly type: 'event' }> {
   for (const { revision, changes } of revisions) {
     for (const [at, change] of changes.entries()) {
@@ -178,6 +178,6 @@ function* eventsOf(
   }
 }
 
-function isWatched(query: WatchQuery, { key }: Change): boolean {
+function isWatched(query: WatchQuery, { key }: KeyChange): boolean {
   return 'key' in query ? key === query.key : key.startsWith(query.prefix);
 }

@@ -27,7 +27,7 @@ export async function changeCluster(
       const leader = await leadership.leader(deadline);
       const outcome: ClusterOutcome =
         leader === node.state.id
-          ? await members.carryOut(request, deadline)
+          ? await members.execute(request, deadline)
           : await link.change(leader, request, deadline.remainingMs());
       if (outcome.status === 'done' || outcome.status === 'waiting') return outcome;
       if (outcome.status === 'refused') throw new ServiceError('membership-conflict', outcome.why);

@@ -33,7 +33,7 @@ interface Attempt extends Proposable {
 }
 
 /** Decodes rarer commands again as a last check: an entry that can't be applied stops all nodes. */
-function encoded(command: Command): Buffer {
+function encodeChecked(command: Command): Buffer {
   try {
     const bytes = encodeCommand(command);
     const isPlain = command.op === 'delete' || (command.op === 'set' && command.lease === undefined);
@@ -56,7 +56,7 @@ export async function propose(
 ): Promise<readonly Decision[]> {
   const attempts = commands.map((command): Attempt => ({
     command,
-    bytes: encoded(command),
+    bytes: encodeChecked(command),
     uncertain: false,
     decision: undefined,
   }));
@@ -73,7 +73,7 @@ export async function propose(
     }
     open = undecided(open);
     if (open.length === 0) break;
-    holdBack(attempts);
+    skipAfterFailures(attempts);
     open = undecided(open);
   }
   return attempts.flatMap(({ decision }) => decision ?? []);
@@ -151,19 +151,19 @@ async function decideWithoutSpace(
 }
 
 /** Skips commands after a failure on the same key, which would run out of order. */
-function holdBack(attempts: readonly Attempt[]): void {
+function skipAfterFailures(attempts: readonly Attempt[]): void {
   const failed = new Map<string, ServiceError>();
   for (const attempt of attempts) {
     for (const key of keysOf(attempt.command)) {
       const before = failed.get(key);
-      if (before !== undefined && attempt.decision === undefined) fail(attempt, refusedBehind(before));
+      if (before !== undefined && attempt.decision === undefined) fail(attempt, skippedError(before));
       if (attempt.decision instanceof ServiceError && before === undefined) failed.set(key, attempt.decision);
     }
   }
 }
 
 /** The error of an operation that was skipped because an earlier one on its key has failed. */
-export function refusedBehind(failure: ServiceError): ServiceError {
+export function skippedError(failure: ServiceError): ServiceError {
   return new ServiceError(failure.code, `an earlier operation on this key failed: ${failure.message}`, {
     outcome: 'not-applied',
     cause: failure,

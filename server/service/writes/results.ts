@@ -80,7 +80,7 @@ export function formatOf(command: Command): number {
   return FORMATS[command.op] ?? (isAttached ? 2 : 1);
 }
 
-export function refuseLongValues(ops: readonly (TxnOp | CompareTxnOp)[]): void {
+export function checkTxnSize(ops: readonly (TxnOp | CompareTxnOp)[]): void {
   const bytes = ops.reduce((sum, op) => sum + (op.op === 'set' ? (op.value?.length ?? 0) : 0), 0);
   if (bytes <= TXN_WRITE_BYTES_MAX) return;
   throw new ServiceError(

@@ -14,7 +14,7 @@ import { findPeers, waitForPeer } from './find-peers.js';
 import { findCluster } from './find-cluster.js';
 import type { OtherCluster } from './other-clusters.js';
 import type { Recovered } from '../../node/options.js';
-import { newcomerSeed, renewPromise, startFrom } from '../data/recovery.js';
+import { seedForNewMember, rewriteHardState, startFrom } from '../data/recovery.js';
 import { restoreBackup, type Backup } from '../data/restore-backup.js';
 import type { NodeContext } from '../context.js';
 import { isJoining } from './configured-peers.js';
@@ -77,7 +77,7 @@ export async function bootstrap(context: NodeContext, backup: Backup | undefined
 /** Resumes the join of a node that was added, but stopped before it received any data. */
 export async function resumeJoin(context: NodeContext, hardState: HardState): Promise<Recovered> {
   const { store, recovered } = context.data.storage.log;
-  await renewPromise(store, hardState, recovered.lastIndex);
+  await rewriteHardState(store, hardState, recovered.lastIndex);
   return startAsNewMember(context, await joinCluster(context), hardState);
 }
 
@@ -109,7 +109,7 @@ async function formOrJoin(context: NodeContext, backup: Backup | undefined): Pro
 
   const start = {
     ...{ self, peers, backup: backup?.verified.digest },
-    greet: async (peer: (typeof peers)[number]) => {
+    askPeer: async (peer: (typeof peers)[number]) => {
       const hello = await waitForPeer(search, peer, firstVoters);
       if (hello.clusterId !== null) onClusterSeen();
       return hello;
@@ -185,7 +185,7 @@ function startAsNewMember(
     { clusterId: configuration.clusterId, members: configuration.members.map(({ id }) => id) },
     'joined the cluster',
   );
-  return newcomerSeed(data.storage.log.recovered.base, configuration, hardState);
+  return seedForNewMember(data.storage.log.recovered.base, configuration, hardState);
 }
 
 function append({ data }: NodeContext, batch: LogBatch): Promise<void> {

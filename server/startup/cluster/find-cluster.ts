@@ -77,7 +77,7 @@ export function findCluster(
   };
   return retry(search, attempt, (why) => ({
     status: `this node waits to be added: ${why}`,
-    log: 'waiting to be taken into the cluster',
+    log: 'waiting to be added to the cluster',
   }));
 }
 

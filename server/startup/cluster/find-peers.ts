@@ -100,13 +100,13 @@ export async function isRefusedBy(
   member: Member,
 ): Promise<boolean> {
   const { addressBook } = search;
-  const addresses = [...new Set(addressBook.placesOf(member.id).map(({ raft }) => raft))];
+  const addresses = [...new Set(addressBook.addressesOf(member.id).map(({ raft }) => raft))];
   const answers = await Promise.allSettled(addresses.map((address) => sendHello(search, member.id, address)));
   const refusals = answers.flatMap((answer): unknown[] =>
     answer.status === 'rejected' ? [answer.reason] : [],
   );
   // A refusal shows that the member is reachable, too.
-  addressBook.asked(
+  addressBook.recordCall(
     member.id,
     refusals.length < answers.length || refusals.some((why) => why instanceof JSONRPCErrorException),
   );

@@ -25,7 +25,7 @@ export interface FirstStart {
   /** Includes this node. */
   readonly peers: readonly Peer[];
   /** Asks a peer until it answers; rejects if it refuses this node. */
-  readonly greet: (peer: Peer) => Promise<Pick<HelloResponse, 'incarnation' | 'clusterId'>>;
+  readonly askPeer: (peer: Peer) => Promise<Pick<HelloResponse, 'incarnation' | 'clusterId'>>;
   /** The digest of the backup to start from; absent: none. */
   readonly backup?: string | undefined;
 }
@@ -40,7 +40,7 @@ type Answer = readonly [peer: Peer, hello: Pick<HelloResponse, 'incarnation' | '
 export async function firstConfiguration({
   self,
   peers,
-  greet,
+  askPeer,
   backup,
 }: FirstStart): Promise<Configuration | undefined> {
   /** The result of each round, by cluster id. */
@@ -52,7 +52,7 @@ export async function firstConfiguration({
 
   async function ask(peer: Peer): Promise<Answer> {
     if (peer.id === self.id) return [peer, { incarnation: self.incarnation, clusterId: null }];
-    const hello = await greet(peer);
+    const hello = await askPeer(peer);
     const started = candidates.get(hello.clusterId ?? '');
     if (started !== undefined) settle(started);
     return [peer, hello];

@@ -44,8 +44,8 @@ export class OtherClusters {
   onCall(clusterId: string, { addresses }: Introduction): void {
     // While callers without the new secret are accepted, it must not be sent to an address that
     // they provide.
-    const { former } = this.#credentials;
-    if (this.#isAsking || (former !== undefined && former.peerSecret === undefined)) return;
+    const { previous } = this.#credentials;
+    if (this.#isAsking || (previous !== undefined && previous.peerSecret === undefined)) return;
     this.#isAsking = true;
     void this.isMemberOf({ clusterId, addresses }).then((isMember) => {
       this.#isAsking = false;

@@ -30,7 +30,7 @@ export async function redirectClients(
     leader = hints.find((hint) => hint !== undefined);
     if (leader === undefined) await delay(RETRY_MS);
   }
-  service.sendAway(leader);
+  service.redirectClients(leader);
   await delay(LINGER_MS);
 }
 

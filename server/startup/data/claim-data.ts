@@ -13,7 +13,7 @@ import { encryptedEngine } from '../../../persistence/encryption/encrypted-engin
 import { Encryption } from '../../../persistence/encryption/encryption.js';
 import type { WrappingKey, KeyRing } from '../../../persistence/encryption/key-ring.js';
 import { openError, StorageError } from '../../../persistence/errors.js';
-import { readStateMark } from '../../../persistence/state/state-mark.js';
+import { readStateMarker } from '../../../persistence/state/state-marker.js';
 import { readEncryptionKeys } from '../../common/encryption-keys.js';
 import { disableCoreDumps } from '../../node/maintenance/core-dumps.js';
 import { convertData, finishConversion, type Conversion } from './convert-data.js';
@@ -122,7 +122,7 @@ async function convert(
   });
   const folder = stateFolder(engine.name, identity.engine);
   const other = (await stateFolders(dataDir)).find((name) => name !== folder);
-  if (other !== undefined || readStateMark(dataDir) !== undefined) {
+  if (other !== undefined || readStateMarker(dataDir) !== undefined) {
     const why = other === undefined ? 'its state needs a repair' : `${other} belongs to another engine`;
     const remedy =
       to === undefined

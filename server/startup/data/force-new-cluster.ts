@@ -9,7 +9,7 @@ import type { Logger } from 'pino';
 import type { Config } from '../../../configs/config.js';
 import type { Configuration } from '../../../membership/configuration.js';
 import { DEPARTED_MAX, configuration, encodeConfiguration } from '../../../membership/configuration.js';
-import { markAsOriginal } from '../../../persistence/directory/birthmark.js';
+import { markAsOriginal } from '../../../persistence/directory/copy-detection.js';
 import type { Claim } from '../../../persistence/directory/claim.js';
 import { StorageError, type Fatal } from '../../../persistence/errors.js';
 import { recordClusterId } from '../../../persistence/directory/identity.js';
@@ -71,10 +71,10 @@ async function rewriteMembership(claim: Claim, config: Config, logger: Logger, f
 }
 
 /** A configuration with this node alone; the existing one if it already is. */
-function singleNodeConfiguration(config: Config, { log, identity, assessment }: Storage): Configuration {
+function singleNodeConfiguration(config: Config, { log, identity, logCheck }: Storage): Configuration {
   const { hardState, configurations } = log.recovered;
   const latest = configurations.at(-1)?.configuration;
-  if (hardState === undefined || latest === undefined || assessment.kind !== 'whole') {
+  if (hardState === undefined || latest === undefined || logCheck.kind !== 'intact') {
     throw new StorageError(
       'unusable',
       `${config.raft.dataDir} has no intact log to start a cluster from; choose another survivor`,

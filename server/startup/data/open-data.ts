@@ -11,7 +11,7 @@ import path from 'node:path';
 import type { Logger } from 'pino';
 import { ConfigError } from '../../../configs/problem.js';
 import { writeBufferBytes } from '../../../configs/system/memory.js';
-import { isCopy, markAsOriginal } from '../../../persistence/directory/birthmark.js';
+import { isCopy, markAsOriginal } from '../../../persistence/directory/copy-detection.js';
 import { StorageError } from '../../../persistence/errors.js';
 import { pendingRejoin, setAside } from '../../../persistence/directory/rejoin.js';
 import { openStorage, type Storage, type StorageOptions } from '../../../persistence/storage.js';
@@ -70,7 +70,7 @@ export async function openData(
   let trusted: TrustedStorage | undefined;
   try {
     trusted = await openTrusted(options, storageOptions, credentials);
-    options.opened(trusted.storage.properties);
+    options.onOpened(trusted.storage.properties);
     return { ...trusted, claim, snapshots: await openSnapshots(claim) };
   } catch (error) {
     await closeStorage(trusted?.storage);
@@ -256,9 +256,9 @@ async function withTemporaryIdentity<T>(
     peerIncarnation: () => undefined,
     isReplaced: () => false,
     introduction: () => ({ addresses: addressesOf(config), version, features: FEATURES }),
-    met: () => undefined,
+    remember: () => undefined,
   };
-  const control = createControlClient({ roster, placesOf: () => [], logger, credentials });
+  const control = createControlClient({ roster, addressesOf: () => [], logger, credentials });
   try {
     return await ask({ options, roster, control, startup: { waitFor: () => undefined } });
   } finally {

@@ -4,9 +4,9 @@
  */
 
 import path from 'node:path';
-import type { Assessment } from '../../../persistence/log/assess.js';
+import type { LogCheck } from '../../../persistence/log/check-log.js';
 import { StorageError } from '../../../persistence/errors.js';
-import { endOf, termAt } from '../../../persistence/log/log-shape.js';
+import { lastPositionOf, termAt } from '../../../persistence/log/log-shape.js';
 import type { LogStore, RecoveredLog } from '../../../persistence/log-store.js';
 import { electors, type Configuration, type NodeId } from '../../../membership/configuration.js';
 import type { Storage } from '../../../persistence/storage.js';
@@ -25,19 +25,19 @@ export function isFresh(log: RecoveredLog, applied: Applied): boolean {
 }
 
 /** True if the node was added to a cluster, and stopped before it received its first entry. */
-export function isNew(log: RecoveredLog, applied: Applied, assessment: Assessment): boolean {
+export function hasJoinedWithoutEntries(log: RecoveredLog, applied: Applied, logCheck: LogCheck): boolean {
   const isEmpty = log.lastIndex === 0 && applied.index === 0 && log.configurations.length === 0;
-  return isEmpty && assessment.kind === 'whole';
+  return isEmpty && logCheck.kind === 'intact';
 }
 
 /**
  * True if a node without data has installed its first snapshot, and stopped before its log was
  * updated. The snapshot is acknowledged only after that, so nothing is lost.
  */
-function isFirstInstall(log: RecoveredLog, applied: Applied, assessment: Assessment): boolean {
+function isFirstInstall(log: RecoveredLog, applied: Applied, logCheck: LogCheck): boolean {
   const isEmpty = log.lastIndex === 0 && log.configurations.length === 0;
   const isInstalled = applied.index > 0 && applied.configuration !== undefined;
-  return log.hardState !== undefined && isEmpty && isInstalled && assessment.kind === 'whole';
+  return log.hardState !== undefined && isEmpty && isInstalled && logCheck.kind === 'intact';
 }
 
 /**
@@ -48,16 +48,16 @@ function isFirstInstall(log: RecoveredLog, applied: Applied, assessment: Assessm
  */
 export function lostRaftState(
   dataDir: string,
-  { identity, log: { recovered: log }, state, assessment }: StoredData,
+  { identity, log: { recovered: log }, state, logCheck }: StoredData,
 ): StorageError | undefined {
   if (identity.clusterId === null) return undefined;
-  if (log.hardState !== undefined && isNew(log, state.recovered, assessment)) return undefined;
-  if (isFirstInstall(log, state.recovered, assessment)) return undefined;
-  if (assessment.kind === 'damaged' && assessment.mark === undefined)
-    return damagedError(dataDir, assessment.what);
+  if (log.hardState !== undefined && hasJoinedWithoutEntries(log, state.recovered, logCheck))
+    return undefined;
+  if (isFirstInstall(log, state.recovered, logCheck)) return undefined;
+  if (logCheck.kind === 'damaged' && logCheck.mark === undefined) return damagedError(dataDir, logCheck.what);
   if (log.lastIndex > 0 && log.hardState !== undefined) return undefined;
   const otherwise = `the log is empty, but the node belongs to the cluster ${identity.clusterId}`;
-  return damagedError(dataDir, describeLoss(assessment, otherwise));
+  return damagedError(dataDir, describeLoss(logCheck, otherwise));
 }
 
 /** The log after `base`, with no entries. */
@@ -91,15 +91,19 @@ export function startFrom(
 }
 
 /** For a node that was added and has no data yet, but will receive the log or a snapshot. */
-export function newcomerSeed(base: Position, configuration: Configuration, hardState: HardState): Recovered {
+export function seedForNewMember(
+  base: Position,
+  configuration: Configuration,
+  hardState: HardState,
+): Recovered {
   const log = emptyLog({ ...base, configuration, configurationIndex: 0 }, hardState);
   return startFrom(log, hardState, NOTHING_APPLIED);
 }
 
-type StoredData = Pick<Storage, 'identity' | 'log' | 'state' | 'assessment'>;
+type StoredData = Pick<Storage, 'identity' | 'log' | 'state' | 'logCheck'>;
 
 /** What recovery works with: the storage of a node, and its snapshots. */
-export interface Remains extends Pick<Storage, 'assessment' | 'formerState'> {
+export interface RecoveryInput extends Pick<Storage, 'logCheck' | 'formerState'> {
   readonly dataDir: string;
   readonly nodeId: NodeId;
   readonly log: { readonly store: Pick<LogStore, 'append' | 'reset'>; readonly recovered: RecoveredLog };
@@ -118,27 +122,27 @@ export interface Remains extends Pick<Storage, 'assessment' | 'formerState'> {
  *
  * @throws StorageError `damaged` if log and state contradict each other
  */
-export async function recoverSeed(remains: Remains): Promise<Recovered> {
-  const { dataDir, nodeId, assessment } = remains;
+export async function recoverSeed(remains: RecoveryInput): Promise<Recovered> {
+  const { dataDir, nodeId, logCheck } = remains;
   const { store, recovered: log } = remains.log;
   const { recovered: found } = remains.state;
   if (log.hardState === undefined) throw damagedError(dataDir, 'the log has lost its term and vote');
   // The watermark may contain term and vote, and the state may be complete; but the latest
   // acknowledged entries were only in the log.
-  if (log.lastIndex === 0 && !isFirstInstall(log, found, assessment))
-    throw damagedError(dataDir, describeLoss(assessment, 'the log is empty, so the members are unknown'));
+  if (log.lastIndex === 0 && !isFirstInstall(log, found, logCheck))
+    throw damagedError(dataDir, describeLoss(logCheck, 'the log is empty, so the members are unknown'));
   const lostEnd = lostEndOf(remains);
   // There is no other node to restore the end of the log from. Even if the state reaches the
   // watermark, that lags, so more may have been acknowledged.
-  if (lostEnd !== undefined && endsBefore(endOf(log), lostEnd) && wasAlone(remains))
-    throw damagedError(dataDir, `${describeLoss(assessment, '')}, and there is no other voter`);
-  await renewPromise(store, log.hardState, log.lastIndex);
+  if (lostEnd !== undefined && endsBefore(lastPositionOf(log), lostEnd) && wasAlone(remains))
+    throw damagedError(dataDir, `${describeLoss(logCheck, '')}, and there is no other voter`);
+  await rewriteHardState(store, log.hardState, log.lastIndex);
   // The log can't bring a state up to date that ends before its first entry.
   const restored = found.index < log.base.index ? await remains.restoreNewest(log.base.index) : undefined;
   const applied = restored ?? found;
   const matchedLog = await matchLogToState(remains, applied);
   if (matchedLog.configurations.length === 0)
-    throw damagedError(dataDir, describeLoss(assessment, 'the members are unknown'));
+    throw damagedError(dataDir, describeLoss(logCheck, 'the members are unknown'));
   if (applied.index < matchedLog.base.index && isAlone(matchedLog, nodeId)) throw lostStateError(remains);
   return startFrom(matchedLog, matchedLog.hardState ?? log.hardState, applied, lostEnd);
 }
@@ -147,7 +151,7 @@ export async function recoverSeed(remains: Remains): Promise<Recovered> {
  * Writes term and vote to both log and watermark before the node answers any message: after a crash
  * or disk fault, a vote may be in only one of them, and the next fault could lose it (§5.2).
  */
-export function renewPromise(
+export function rewriteHardState(
   store: Pick<LogStore, 'append'>,
   hardState: HardState,
   lastIndex: Index,
@@ -158,16 +162,16 @@ export function renewPromise(
   );
 }
 
-function lostEndOf({ dataDir, assessment }: Remains): Position | undefined {
-  if (assessment.kind === 'whole') return undefined;
+function lostEndOf({ dataDir, logCheck }: RecoveryInput): Position | undefined {
+  if (logCheck.kind === 'intact') return undefined;
   // Without a watermark, term and vote are unknown.
-  if (assessment.mark === undefined) throw damagedError(dataDir, assessment.what);
-  return assessment.mark.last;
+  if (logCheck.mark === undefined) throw damagedError(dataDir, logCheck.what);
+  return logCheck.mark.last;
 }
 
 /** Returns the log, after resetting it if the state came from a snapshot that it does not match. */
 async function matchLogToState(
-  { log: { store, recovered: log }, state }: Remains,
+  { log: { store, recovered: log }, state }: RecoveryInput,
   applied: Applied,
 ): Promise<RecoveredLog> {
   if (applied.index < log.base.index || termAt(log, applied.index) === applied.term) return log;
@@ -185,7 +189,7 @@ async function matchLogToState(
   return emptyLog(base, raised ?? log.hardState);
 }
 
-function lostStateError({ dataDir, formerState }: Remains): StorageError {
+function lostStateError({ dataDir, formerState }: RecoveryInput): StorageError {
   const what = 'no intact snapshot covers it, and there is no other voter';
   if (formerState === undefined) return damagedError(dataDir, `the state is lost, ${what}`);
   const { engine, directory } = formerState;
@@ -195,12 +199,16 @@ function lostStateError({ dataDir, formerState }: Remains): StorageError {
   );
 }
 
-function describeLoss(assessment: Assessment, otherwise: string): string {
-  return assessment.kind === 'damaged' ? assessment.what : otherwise;
+function describeLoss(logCheck: LogCheck, otherwise: string): string {
+  return logCheck.kind === 'damaged' ? logCheck.what : otherwise;
 }
 
 /** According to the latest configuration in log or state. */
-function wasAlone({ log: { recovered: log }, state: { recovered: applied }, nodeId }: Remains): boolean {
+function wasAlone({
+  log: { recovered: log },
+  state: { recovered: applied },
+  nodeId,
+}: RecoveryInput): boolean {
   const ofState = applied.index > log.lastIndex ? applied.configuration : undefined;
   return ofState === undefined ? isAlone(log, nodeId) : isOnlyVoter(ofState, nodeId);
 }

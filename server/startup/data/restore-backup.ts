@@ -6,7 +6,7 @@
 import path from 'node:path';
 import { open, rm, type FileHandle } from 'node:fs/promises';
 import { messageOf } from '../../../configs/problem.js';
-import { keptRows, rowsBehind } from '../../../kv/restore.js';
+import { restoreFilter, rowsAddedOnRestore } from '../../../kv/restore.js';
 import type { Configuration } from '../../../membership/configuration.js';
 import type { KeyRing } from '../../../persistence/encryption/key-ring.js';
 import { StorageError } from '../../../persistence/errors.js';
@@ -100,11 +100,11 @@ export async function restoreBackup(
 function beginRestore(state: StateStore, applied: Applied): StateStore['beginRestore'] {
   return (done) =>
     state.beginRestore((target) => {
-      const isKept = keptRows();
+      const isKept = restoreFilter();
       const filtered: StateRestore = {
         write: (rows, written) => target.write(rows.filter(isKept), written),
         finish: (_, finished) =>
-          target.write(rowsBehind(applied.index), () => target.finish(applied, finished)),
+          target.write(rowsAddedOnRestore(applied.index), () => target.finish(applied, finished)),
         abandon: (ended) => target.abandon(ended),
       };
       done(filtered);

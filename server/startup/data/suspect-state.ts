@@ -10,7 +10,11 @@ import { messageOf } from '../../../configs/problem.js';
 import { majority } from '../../../membership/quorum.js';
 import { voters, type Configuration, type NodeId } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
-import { markState, readStateMark, removeStateMark } from '../../../persistence/state/state-mark.js';
+import {
+  writeStateMarker,
+  readStateMarker,
+  removeStateMarker,
+} from '../../../persistence/state/state-marker.js';
 import type { Index } from '../../../raft/entry.js';
 import { CLUSTER_STATUS_METHOD } from '../../rpc/methods/kv-wire.js';
 import type { ControlClient } from '../../rpc/control-client.js';
@@ -21,7 +25,7 @@ const statusSchema = z.looseObject({ lastApplied: z.int() });
 
 /** Written synchronously, since the process exits next. */
 export function flagSuspectState(dataDir: string, index: Index, error: unknown): void {
-  markState(dataDir, {
+  writeStateMarker(dataDir, {
     kind: 'suspect',
     what: `applying the log up to entry ${index} failed: ${messageOf(error)}`,
     index,
@@ -41,7 +45,7 @@ interface CheckOptions {
  */
 export async function checkSuspectState(options: CheckOptions): Promise<void> {
   const { dataDir, self, configuration, control } = options;
-  const flag = readStateMark(dataDir);
+  const flag = readStateMarker(dataDir);
   if (flag?.kind !== 'suspect') return;
   const voterIds = configuration === undefined ? [] : voters(configuration);
   const haveApplied = await Promise.all(
@@ -59,7 +63,7 @@ export async function checkSuspectState(options: CheckOptions): Promise<void> {
   );
   if (voterIds.length === 0 || haveApplied.filter(Boolean).length < majority(voterIds.length)) return;
   const what = `${flag.what}, but a majority of the nodes has applied it`;
-  markState(dataDir, { kind: 'diverged', what });
+  writeStateMarker(dataDir, { kind: 'diverged', what });
   throw new StorageError(
     'recoverable',
     `${what}: the state of this node is wrong; it is rebuilt at the next start`,
@@ -70,5 +74,5 @@ export async function checkSuspectState(options: CheckOptions): Promise<void> {
 
 /** Call this when the node has applied everything that was committed when it started. */
 export async function clearSuspectState(dataDir: string): Promise<void> {
-  if (readStateMark(dataDir)?.kind === 'suspect') await removeStateMark(dataDir);
+  if (readStateMarker(dataDir)?.kind === 'suspect') await removeStateMarker(dataDir);
 }

@@ -15,9 +15,9 @@ import type { Entry } from '../../../raft/entry.js';
 import { isClusterOfOne } from '../../../membership/configuration.js';
 
 /** Whether the directory contains only such a cluster. */
-export async function isUnusedCluster({ identity, log, state, assessment }: Storage): Promise<boolean> {
+export async function isUnusedCluster({ identity, log, state, logCheck }: Storage): Promise<boolean> {
   // Entries that are missing in the log may have been acknowledged.
-  if (assessment.kind !== 'whole') return false;
+  if (logCheck.kind !== 'intact') return false;
   const { configurations, lastIndex, tail } = log.recovered;
   const latest = configurations.at(-1)?.configuration;
   if (latest === undefined || !isClusterOfOne(latest, identity.nodeId)) return false;

@@ -9,7 +9,7 @@ import { SNAPSHOT_CODEC, restoreEvents } from '../../snapshots/open.js';
 import { restoreNewest } from '../../snapshots/restore.js';
 import { bootstrap, resumeJoin } from '../cluster/bootstrap.js';
 import type { Recovered } from '../../node/options.js';
-import { isNew, recoverSeed } from '../data/recovery.js';
+import { hasJoinedWithoutEntries, recoverSeed } from '../data/recovery.js';
 import { RESTORE_FILE, isFirstStart, openBackup, removeBackup, type Backup } from '../data/restore-backup.js';
 import { checkSuspectState } from '../data/suspect-state.js';
 import type { NodeContext } from '../context.js';
@@ -20,8 +20,8 @@ export async function recover(context: NodeContext): Promise<Recovered> {
   const { storage, rejoin } = data;
   const { logger, config } = options;
   const { dataDir, nodeID } = config.raft;
-  if (storage.stateRemoved !== undefined)
-    logger.error({ why: storage.stateRemoved }, 'the state was damaged and is set aside; it is made anew');
+  if (storage.stateDamage !== undefined)
+    logger.error({ why: storage.stateDamage }, 'the state was damaged and is set aside; it is rebuilt');
   if (storage.engineWarning !== undefined) logger.warn(storage.engineWarning);
   const backup = await openBackup(dataDir, data.claim.keys);
   let recovered: Recovered;
@@ -44,7 +44,7 @@ export async function recover(context: NodeContext): Promise<Recovered> {
 async function recoverOrBootstrap(context: NodeContext, backup: Backup | undefined): Promise<Recovered> {
   const { options, data } = context;
   const { storage, snapshots } = data;
-  const { log, state, identity, assessment } = storage;
+  const { log, state, identity, logCheck } = storage;
   const { config, logger } = options;
   const { dataDir } = config.raft;
   const { hardState } = log.recovered;
@@ -59,10 +59,10 @@ async function recoverOrBootstrap(context: NodeContext, backup: Backup | undefin
   }
   if (backup !== undefined)
     logger.warn({ file: RESTORE_FILE }, 'the backup is not restored: this node has data already');
-  if (hardState !== undefined && isNew(log.recovered, state.recovered, assessment))
+  if (hardState !== undefined && hasJoinedWithoutEntries(log.recovered, state.recovered, logCheck))
     return resumeJoin(context, hardState);
-  if (assessment.kind === 'damaged')
-    logger.error({ why: assessment.what }, 'the log has lost its end; it is filled up by the others');
+  if (logCheck.kind === 'damaged')
+    logger.error({ why: logCheck.what }, 'the log has lost its end; the leader sends it again');
   const events = restoreEvents(logger);
   const restoreOptions = { stateStore: state, store: snapshots, codec: SNAPSHOT_CODEC, events };
   return recoverSeed({

@@ -11,11 +11,11 @@ import { fileTrace } from '../../node/trace-file.js';
 import { announceAddress } from '../../members/announce-address.js';
 import { promoteLearners } from '../../members/join.js';
 import { Node } from '../../node/node.js';
-import { snapshotsOf } from '../../snapshots/open.js';
+import { connectSnapshots } from '../../snapshots/open.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
 import { openLogTimeFile, type LogTimeFile } from '../../node/maintenance/log-time-file.js';
 import { keepLogTime } from '../../node/maintenance/log-time.js';
-import { spareMemory } from '../../node/maintenance/spare-memory.js';
+import { freeIdleMemory } from '../../node/maintenance/idle-memory.js';
 import { keepPrevious, upgradeState } from '../../node/maintenance/state-upgrade.js';
 import { sweep } from '../../node/maintenance/sweeper.js';
 import { isRefusedBy } from '../cluster/find-peers.js';
@@ -66,7 +66,7 @@ export async function run(
     restored: () => void users.load(state),
   });
   warnAboutPeers(options, node.raftStatus.configuration);
-  storage.forgetTail();
+  storage.releaseTail();
   const services = createServices(context, node, snapshots);
   const { service, space } = services;
   const verification = createVerification(context, node, service);
@@ -111,14 +111,14 @@ function createNode(
   const trace = fileTrace(config, first?.configuration.members.map(({ id }) => id) ?? []);
   const snapshotOptions = {
     ...{ config, logger, stateStore, store: data.snapshots, log: recovered.log },
-    made: metrics.recordSnapshot,
+    onCreated: metrics.recordSnapshot,
   };
   // The constructor of the node creates them.
   const created: { snapshots?: Snapshots } = {};
   const node = new Node(
     {
       ...{ clock: systemClock, transport, stateStore, logStore: metrics.stores.log(log.store) },
-      snapshots: (host) => (created.snapshots = snapshotsOf(snapshotOptions, host)),
+      snapshots: (host) => (created.snapshots = connectSnapshots(snapshotOptions, host)),
     },
     {
       raft: { ...raftOptions(config, identity.incarnation), ...(trace !== undefined && { trace }) },
@@ -131,7 +131,7 @@ function createNode(
     {
       ...nodeEvents(options, metrics.raftStatus),
       ...handlers,
-      unappliable: (index, error) => flagSuspectState(dataDir, index, error),
+      applyFailed: (index, error) => flagSuspectState(dataDir, index, error),
       stages: metrics.stages,
     },
   );
@@ -161,20 +161,20 @@ function startMaintenance(
   upgradeState(node, (id) => addressBook.formatOf(id));
   if (config.watch.previousValues) keepPrevious(node, () => service.maintain({ op: 'keep-previous' }));
   promoteLearners(node, config.raft.heartbeatIntervalMs);
-  spareMemory({ rows: data.storage.rows, node });
+  freeIdleMemory({ rows: data.storage.rows, node });
 }
 
 /** Announces the addresses of this node, and stops it if the cluster has removed it. */
 function trackMembership(context: NodeContext, { node, service }: Services): void {
   const { options, settings, local } = context;
-  const { config, logger, departed } = options;
+  const { config, logger, onRemoved } = options;
   announceAddress({
     node,
     incarnation: local.identity.incarnation,
     addresses: addressesOf(config),
     change: (request) => service.changeCluster(request),
     isRefusedBy: (member) => isRefusedBy(context, member),
-    departed: () => void redirectClients(settings.credentials, node, service).then(departed),
+    onRemoved: () => void redirectClients(settings.credentials, node, service).then(onRemoved),
     failed: (error) => logger.debug({ err: error }, 'this node could not announce its addresses'),
   });
 }

@@ -7,7 +7,7 @@ import { classicLevelEngine } from '../../../persistence/engine/classic-level.js
 import type { EngineSetting } from '../../../persistence/directory/choose-engine.js';
 import type { Engine, EngineName } from '../../../persistence/engine/engine.js';
 import { EngineUnavailableError } from '../../../persistence/errors.js';
-import { markState } from '../../../persistence/state/state-mark.js';
+import { writeStateMarker } from '../../../persistence/state/state-marker.js';
 import { openStorage } from '../../../persistence/storage.js';
 import { ALL, appended, entriesOf, hardState } from '../../contracts/log-store.js';
 import { appliedAt, valuesOf, written } from '../../contracts/state-store.js';
@@ -80,12 +80,12 @@ test('if its engine does not load, a new state starts beside the old one, with t
     const changed = await opened(dataDir, 'auto', WITHOUT_ROCKSDB);
     t.is(
       changed.engineWarning,
-      "rocksdb can't be loaded: the state is made anew with classic-level, from snapshots, log and other nodes",
+      "rocksdb can't be loaded: the state is rebuilt with classic-level, from snapshots, log and other nodes",
     );
     t.is(changed.formerState?.engine, 'rocksdb');
     t.is(changed.state.recovered.index, 0);
     t.is(changed.log.recovered.lastIndex, 3);
-    t.deepEqual(changed.assessment, { kind: 'whole' });
+    t.deepEqual(changed.logCheck, { kind: 'intact' });
     await closed(changed);
     t.deepEqual(await foldersIn(dataDir), ['state', 'state.classic-level']);
 
@@ -126,7 +126,7 @@ test('a configured engine that does not load is replaced, with a warning at each
     for (let start = 0; start < 2; start += 1) {
       const replaced = await opened(dataDir, 'rocksdb', WITHOUT_ROCKSDB);
       t.is(replaced.claim.engine.name, 'classic-level');
-      t.is(replaced.engineWarning, "rocksdb can't be loaded: classic-level keeps the state");
+      t.is(replaced.engineWarning, "rocksdb can't be loaded: using classic-level instead");
       await closed(replaced);
     }
   }));
@@ -135,7 +135,7 @@ test('a configured engine is used, and the state rebuilt with it', (t) =>
   inTemporaryDirectory(async (dataDir) => {
     await withOneRow(dataDir, 'classic-level');
     const changed = await opened(dataDir, 'rocksdb', BOTH);
-    t.regex(changed.engineWarning ?? '', /^storage\.engine is rocksdb: the state is made anew with rocksdb/);
+    t.regex(changed.engineWarning ?? '', /^storage\.engine is rocksdb: the state is rebuilt with rocksdb/);
     await changed.removeFormerStates();
     await closed(changed);
     t.deepEqual(await foldersIn(dataDir), ['state.rocksdb']);
@@ -145,7 +145,7 @@ test("a state that differs from the majority's is removed together with those of
   inTemporaryDirectory(async (dataDir) => {
     await withOneRow(dataDir, 'rocksdb');
     await closed(await opened(dataDir, 'auto', WITHOUT_ROCKSDB));
-    markState(dataDir, { kind: 'diverged', what: 'it is another one' });
+    writeStateMarker(dataDir, { kind: 'diverged', what: 'it is another one' });
     await closed(await opened(dataDir, 'auto', WITHOUT_ROCKSDB));
     t.deepEqual(await foldersIn(dataDir), ['state.classic-level', 'state.damaged']);
   }));

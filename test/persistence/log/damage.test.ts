@@ -6,8 +6,8 @@
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import fc from 'fast-check';
-import { assess } from '../../../persistence/log/assess.js';
-import { endOf } from '../../../persistence/log/log-shape.js';
+import { checkLog } from '../../../persistence/log/check-log.js';
+import { lastPositionOf } from '../../../persistence/log/log-shape.js';
 import { StorageError } from '../../../persistence/errors.js';
 import type { OpenedLog } from '../../../persistence/log/files/log-files.js';
 import { openLogIn } from '../../../persistence/log/files/log-files.js';
@@ -87,7 +87,10 @@ async function outcomeOf(t: ExecutionContext, whole: Whole, left: Files, what: s
   await opened.store.close();
   const { log } = whole;
   const { term = 0, vote } = log.hardState ?? {};
-  const { kind } = assess(opened.recovered, { kind: 'found', mark: { term, vote, last: endOf(log) } });
+  const { kind } = checkLog(opened.recovered, {
+    kind: 'found',
+    mark: { term, vote, last: lastPositionOf(log) },
+  });
   if (kind === 'damaged') return 'shorter';
   t.deepEqual(kept(opened.recovered, log.base.index), kept(log, log.base.index), what);
   return 'whole';

@@ -13,7 +13,7 @@ import path from 'node:path';
 import test from 'ava';
 import type { StorageError } from '../../../persistence/errors.js';
 import { rowKey } from '../../../persistence/state/state-rows.js';
-import { markState, readStateMark } from '../../../persistence/state/state-mark.js';
+import { writeStateMarker, readStateMarker } from '../../../persistence/state/state-marker.js';
 import { removeFormerStates } from '../../../persistence/state/open-state.js';
 import { appliedAt, valuesOf, written } from '../../contracts/state-store.js';
 import { temporaryDirectory } from '../directories.js';
@@ -45,7 +45,7 @@ onEachEngine(test, (engine) => {
       errors.push(error);
       report();
     });
-    t.is(second.stateRemoved, undefined);
+    t.is(second.stateDamage, undefined);
     t.deepEqual((await valuesOf(second.state, ['b'])).map(String), ['b1']);
     second.state.getMany(['a'], () => t.fail('a damaged row was given out'));
     await failed;
@@ -54,13 +54,13 @@ onEachEngine(test, (engine) => {
     t.true(existsSync(path.join(dataDir, 'state.unusable')));
 
     const third = await openOn(dataDir, engine.name);
-    t.regex(third.stateRemoved ?? '', /the row 61/);
+    t.regex(third.stateDamage ?? '', /the row 61/);
     t.is(third.state.recovered.index, 0);
     t.true(existsSync(path.join(dataDir, 'state.damaged', '000001')));
     await closed(third);
     await removeFormerStates(dataDir, 'state');
     const fourth = await openOn(dataDir, engine.name);
-    t.is(fourth.stateRemoved, undefined);
+    t.is(fourth.stateDamage, undefined);
     t.false(existsSync(path.join(dataDir, 'state.damaged')));
     await closed(fourth);
   });
@@ -74,7 +74,7 @@ test('with a damaged marker the state is rebuilt, from the snapshots', async (t)
   writeFileSync(path.join(dataDir, 'snapshots', 'the-last.snap'), 'data');
   writeFileSync(path.join(dataDir, 'state.unusable'), '');
   const opened = await openOn(dataDir, 'classic-level');
-  t.is(opened.stateRemoved, 'it was found to be unusable');
+  t.is(opened.stateDamage, 'it was found to be unusable');
   t.true(existsSync(path.join(dataDir, 'snapshots', 'the-last.snap')));
   await closed(opened);
 });
@@ -85,10 +85,10 @@ onLinux('a marker that cannot be written leaves the previous one', async (t) => 
   const { path: dataDir, remove } = await temporaryDirectory();
   t.teardown(remove);
   const before = { kind: 'suspect', what: 'applying failed', index: 7 } as const;
-  markState(dataDir, before);
+  writeStateMarker(dataDir, before);
   symlinkSync('/dev/full', path.join(dataDir, 'state.unusable.tmp'));
-  markState(dataDir, { kind: 'diverged', what: 'it is another one' });
-  t.deepEqual(readStateMark(dataDir), before);
+  writeStateMarker(dataDir, { kind: 'diverged', what: 'it is another one' });
+  t.deepEqual(readStateMarker(dataDir), before);
 });
 
 // Reading it fails with EIO, as reading a bad sector does.
@@ -103,7 +103,7 @@ onLinux('a state with a sector that cannot be read is rebuilt', async (t) => {
   rmSync(path.join(directory, log));
   symlinkSync('/proc/self/mem', path.join(directory, log));
   const second = await openOn(dataDir, 'classic-level');
-  t.regex(second.stateRemoved ?? '', /\.log is damaged: EIO/);
+  t.regex(second.stateDamage ?? '', /\.log is damaged: EIO/);
   t.is(second.state.recovered.index, 0);
   await closed(second);
 });
@@ -111,7 +111,7 @@ onLinux('a state with a sector that cannot be read is rebuilt', async (t) => {
 test("a state that requires an operator's decision is refused, and not changed", async (t) => {
   const { path: dataDir, remove } = await temporaryDirectory();
   t.teardown(remove);
-  markState(dataDir, { kind: 'disputed', what: 'the states of the nodes differ' });
+  writeStateMarker(dataDir, { kind: 'disputed', what: 'the states of the nodes differ' });
   const marker = path.join(dataDir, 'state.unusable');
   const before = readFileSync(marker);
   await t.throwsAsync(openOn(dataDir, 'classic-level'), {

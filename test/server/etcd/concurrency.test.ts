@@ -10,7 +10,7 @@ import { etcdErrorOf } from '../../../server/etcd/protocol/status.js';
 import { watchHandlers } from '../../../server/etcd/watch.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
 import type { Message } from '../../../server/etcd/protocol/messages.js';
-import { ServiceError, type JudgedService } from '../../../server/service/service.js';
+import { ServiceError, type ClientService } from '../../../server/service/service.js';
 import { startCluster, type TestNode } from '../cluster.js';
 
 const name = Buffer.from('l');
@@ -24,7 +24,7 @@ interface PendingCall<T> {
   readonly isAnswered: () => boolean;
 }
 
-function clientOf({ service }: TestNode, guarded: JudgedService = service) {
+function clientOf({ service }: TestNode, guarded: ClientService = service) {
   const handlers = concurrencyHandlers;
   const begin = <T>(handler: (call: Call) => T | Promise<T>): PendingCall<T> => {
     const call = new Call(guarded);
@@ -112,8 +112,8 @@ test.serial('a client that disconnects loses its position, unless it has retried
   const again = clientOf(cluster.followers()[0]!).lock(b);
   await clock.run(100);
   t.is(await keysOf(node), 4);
-  given.call.leave();
-  before.call.leave();
+  given.call.abort();
+  before.call.abort();
   await clock.run(100);
   await t.throwsAsync(given.answer, { message: /has disconnected/ });
   await t.throwsAsync(before.answer, { message: /has disconnected/ });
@@ -170,7 +170,7 @@ test.serial('an election has one leader at a time, and observers are notified', 
   await clock.until(client.resign(one).answer, 'nothing happens');
   await clock.run(100);
   t.deepEqual(seen, ['one', 'one again', 'two']);
-  observer.call.leave();
+  observer.call.abort();
   await clock.run(100);
   t.true(observer.isAnswered());
 });

@@ -38,9 +38,9 @@ async function listen(
     authenticator: new Authenticator(config, service.users),
     users: new UserAdmin({
       ...{ users: service.users, logger: pino({ level: 'silent' }) },
-      ...{ arePeersChecked: () => true, takesPasswords: true },
+      ...{ hasPeerAuth: () => true, acceptsPasswords: true },
     }),
-    observer: { ownVitals: () => undefined },
+    observer: { latestVitals: () => undefined },
     metrics: { request: () => () => undefined },
     limits: config.http,
   });

@@ -30,6 +30,6 @@ test('a duplicate watch id is refused, and the watch with that id continues', as
   await clock.when(() => sent.length === 3, 'the event');
   t.like(sent[2], { watch_id: 7, events: [{ kv: { value: Buffer.from('v') } }] });
 
-  call.leave();
+  call.abort();
   await clock.until(ended, 'the end of the stream');
 });

@@ -3,7 +3,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { PIPELINE_OPS_MAX, SESSION_WINDOW } from '../../../api/limits.js';
-import { OP_KINDS, type OpKind, PackedWriter } from '../../../api/pipeline-codec.js';
+import { OP_KINDS, type OpKind, BinaryWriter } from '../../../api/pipeline-codec.js';
 import type { PipelineResponse } from '../../../api/types.js';
 import { type Node, VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
 import { type JsonOp, jsonResults, encodeOps, sessionOf } from './binary-pipeline.js';
@@ -83,7 +83,7 @@ test('a binary pipeline has the same results as the same one in JSON', async (t)
 
 test('values are any bytes, and returned unchanged', async (t) => {
   const node = await startNode(t);
-  const writer = new PackedWriter();
+  const writer = new BinaryWriter();
   writer.session(7, 1);
   const value = Buffer.from([0xff, 0, 0xfe]);
   writer.op(OP_KINDS.set, 2, 'raw', value);
@@ -108,7 +108,7 @@ test('an invalid binary pipeline is refused as a whole', async (t) => {
     if (isWhole) t.is(response.status, 200);
     else await assertProblem(t, response, 400, 'bad-request', 'body');
   }
-  const session = new PackedWriter();
+  const session = new BinaryWriter();
   session.session(2 ** 53, 0);
   await assertProblem(t, await post(node, session.end()), 400, 'bad-request', 'body');
   const get = { op: 'get', key: 'k' };
@@ -126,7 +126,7 @@ test('an invalid binary pipeline is refused as a whole', async (t) => {
 
 test('an invalid operation fails, with later ones on its key', async (t) => {
   const node = await startNode(t);
-  const writer = new PackedWriter();
+  const writer = new BinaryWriter();
   writer.session(7, 1);
   writer.op(OP_KINDS.set, SESSION_WINDOW, 'a', 'v');
   writer.op(OP_KINDS.get, 0, 'a', '');
@@ -158,7 +158,7 @@ test('an invalid operation fails, with later ones on its key', async (t) => {
 
 test('an operation in JSON contains few values: a pipeline many', async (t) => {
   const node = await startNode(t);
-  const writer = new PackedWriter();
+  const writer = new BinaryWriter();
   writer.session(7, 1);
   for (const count of [10, 40]) writer.op(OP_KINDS.json, 0, `k${count}`, `{"op":[${'0,'.repeat(count)}0]}`);
   const found = (await results(await post(node, writer.end()))) as JsonResult[];

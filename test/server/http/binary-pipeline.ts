@@ -1,7 +1,7 @@
 /** Converts pipelines between their JSON and binary forms, as a client does. */
 
 import { isUtf8 } from 'node:buffer';
-import { OP_KINDS, PackedWriter, RESULT_KINDS, readResults } from '../../../api/pipeline-codec.js';
+import { OP_KINDS, BinaryWriter, RESULT_KINDS, readResults } from '../../../api/pipeline-codec.js';
 
 export interface JsonOp {
   readonly op: string;
@@ -21,7 +21,7 @@ export function sessionOf(number: number): string {
 
 /** Reads, and sets and deletes of that session, get their binary kinds; all others are JSON. */
 export function encodeOps(ops: readonly JsonOp[]): Buffer {
-  const writer = new PackedWriter();
+  const writer = new BinaryWriter();
   writer.session(CLIENT_ID, LOWEST);
   for (const { key, ...rest } of ops) {
     const { op, value, session, ...more } = rest;

@@ -57,7 +57,7 @@ export interface NodeOptions {
   readonly app?: HttpApp;
 }
 
-export function metricsOfNothing(): ReturnType<typeof createMetrics> {
+export function emptyMetrics(): ReturnType<typeof createMetrics> {
   return createMetrics({
     node: () => undefined,
     space: () => undefined,
@@ -68,7 +68,7 @@ export function metricsOfNothing(): ReturnType<typeof createMetrics> {
 }
 
 /** Shared by tests that do not depend on the numbers. */
-export const METRICS = metricsOfNothing();
+export const METRICS = emptyMetrics();
 
 /** Starts a server on a free port, which is closed when the test ends. */
 export async function startNode(t: ExecutionContext, options: NodeOptions = {}): Promise<Node> {
@@ -112,7 +112,7 @@ export function userAdmin(
   service: MemoryService = memoryService(),
   logger: Logger = pino({ level: 'silent' }),
 ): UserAdmin {
-  return new UserAdmin({ users: service.users, logger, arePeersChecked: () => true });
+  return new UserAdmin({ users: service.users, logger, hasPeerAuth: () => true });
 }
 
 export async function problemOf(response: Response): Promise<Problem> {

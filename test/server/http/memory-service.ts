@@ -9,7 +9,7 @@ import { encodeCommand } from '../../../kv/codec/commands.js';
 import { Users } from '../../../server/access/users.js';
 import type { TxnCommand, TxnOp, TxnOpResult, Update, Write, WriteResult } from '../../../kv/command.js';
 import type {
-  Compared,
+  CompareOutcome,
   ListQuery,
   ListResult,
   PipelineOp,
@@ -38,7 +38,7 @@ export interface MemoryService extends Service {
   readonly clusterRequests: ClusterRequest[];
   clusterAnswer: ClusterAnswer;
   /** The answer to every transaction with compares. */
-  compared: Compared;
+  compared: CompareOutcome;
   leading: boolean;
   leaderHint: LeaderHint | undefined;
   unreadyReason: string | undefined;

@@ -89,7 +89,7 @@ test('alarms are in /readyz?verbose and /metrics, too', async (t) => {
     log: () => ({ files: 0, bytes: 0 }),
     space: () => undefined,
   });
-  metrics.alarmsFrom(() => observer.alarms());
+  metrics.setAlarmSource(() => observer.alarms());
   const node = await startNode(t, { observer, metrics });
   const { alarms } = (await (await fetch(`${node.url}/readyz?verbose`)).json()) as AlarmsResponse;
   t.deepEqual(

@@ -15,12 +15,12 @@ export function testObserver(): TestObserver {
   const events = new EventLog({
     node: 'n1',
     now: Date.now,
-    failed(error) {
+    onError(error) {
       throw error;
     },
   });
   const calls = new CallLog(events, 'n1', () => performance.now());
-  calls.finished({ type: 'RequestVote', to: 'n2', durationMs: 1 });
+  calls.record({ type: 'RequestVote', to: 'n2', durationMs: 1 });
   const vitals = new Vitals({
     now: Date.now,
     memoryBytes: () => 1,

@@ -1,5 +1,5 @@
 import test from 'ava';
-import type { Change } from '../../../membership/change.js';
+import type { MembershipChange } from '../../../membership/change.js';
 import { configuration } from '../../../membership/configuration.js';
 import { promoteLearners } from '../../../server/members/join.js';
 import type { ChangeOutcome } from '../../../server/node/options.js';
@@ -23,7 +23,7 @@ test('a learner that never catches up does not block the promotion of others', (
     },
     state: { current: { role: 'leader' } },
     configuration: configuration('c', members),
-    change(change: Change): ChangeOutcome {
+    change(change: MembershipChange): ChangeOutcome {
       const id = 'id' in change ? change.id : '';
       asked.push(id);
       return id === 'n4' ? { status: 'refused', why: 'behind', id } : { status: 'appended', index: 9 };

@@ -4,10 +4,10 @@ import { EventLog } from '../../../server/observability/event-log.js';
 
 test('an event represents all calls of its kind since the last one; failures are reported sooner', (t) => {
   let now = 10_000;
-  const events = new EventLog({ node: 'n1', now: () => now, failed: (error) => t.fail(String(error)) });
+  const events = new EventLog({ node: 'n1', now: () => now, onError: (error) => t.fail(String(error)) });
   const calls = new CallLog(events, 'n1', () => now);
   const call = (durationMs: number, error?: string) =>
-    calls.finished({ type: 'AppendEntries', to: 'n2', durationMs, ...(error !== undefined && { error }) });
+    calls.record({ type: 'AppendEntries', to: 'n2', durationMs, ...(error !== undefined && { error }) });
   const seen = () => events.find({ limit: 100 }).map((event) => [event.calls, event.level, event.error]);
   for (let at = 0; at < 500; at += 1) call(2);
   t.deepEqual(seen(), [[1, 'info', undefined]]);
@@ -27,10 +27,10 @@ test('an event represents all calls of its kind since the last one; failures are
 });
 
 test('heartbeats are counted separately', (t) => {
-  const events = new EventLog({ node: 'n1', now: () => 1, failed: () => t.fail() });
+  const events = new EventLog({ node: 'n1', now: () => 1, onError: () => t.fail() });
   const calls = new CallLog(events, 'n1', () => 5_000);
-  calls.finished({ type: 'AppendEntries', to: 'n2', durationMs: 1 });
-  calls.finished({ type: 'AppendEntries', to: 'n2', durationMs: 1, isHeartbeat: true });
+  calls.record({ type: 'AppendEntries', to: 'n2', durationMs: 1 });
+  calls.record({ type: 'AppendEntries', to: 'n2', durationMs: 1, isHeartbeat: true });
   t.deepEqual(
     calls.stats().map(({ isHeartbeat, calls: count }) => [isHeartbeat, count]),
     [

@@ -4,7 +4,7 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import {
   EventLog,
-  numberOf,
+  eventNumberOf,
   recordLogLine,
   type EventLogOptions,
 } from '../../../server/observability/event-log.js';
@@ -16,7 +16,7 @@ interface TestOptions extends EventLogOptions {
 function options(t: ExecutionContext, nowMs = () => Date.UTC(2026, 0, 1)): TestOptions {
   const directory = mkdtempSync(path.join(tmpdir(), 'quorumkv-events-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-  return { node: 'n1', directory, now: nowMs, failed: (error) => t.fail(String(error)) };
+  return { node: 'n1', directory, now: nowMs, onError: (error) => t.fail(String(error)) };
 }
 
 async function openLog(given: TestOptions): Promise<EventLog> {
@@ -41,7 +41,7 @@ test('events are found by type, number and time, and heartbeats on request', asy
   t.deepEqual(types({ limit: 10, type: 'election-won' }), ['election-won']);
   t.deepEqual(types({ limit: 10, since: { timeMs: now } }), ['member-added']);
   const [first] = log.find({ limit: 10 });
-  t.deepEqual(types({ limit: 10, since: { number: numberOf(first?.id ?? '') ?? 0 } }), ['member-added']);
+  t.deepEqual(types({ limit: 10, since: { number: eventNumberOf(first?.id ?? '') ?? 0 } }), ['member-added']);
   await log.flush();
 });
 
@@ -61,7 +61,7 @@ test('the history survives a restart, an incomplete line and a clock that was se
     events.map(({ type }) => type),
     ['started', 'restarted'],
   );
-  const [a = 0, b = 0] = events.map(({ id }) => numberOf(id));
+  const [a = 0, b = 0] = events.map(({ id }) => eventNumberOf(id));
   t.true(b > a, 'numbers grow though the clock went back');
   await after.flush();
 });

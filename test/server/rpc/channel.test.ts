@@ -4,9 +4,9 @@ import { connect, createServer as createTcpServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
-import { OWN_HOST } from '../../../bench/systems/loopback.js';
+import { LOOPBACK_HOST } from '../../../bench/systems/loopback.js';
 import type { Channel } from '../../../server/rpc/connection/channel.js';
-import { createDispatcher, takingAttached } from '../../../server/rpc/connection/dispatch.js';
+import { createDispatcher, withAttachment } from '../../../server/rpc/connection/dispatch.js';
 import type { Methods } from '../../../server/rpc/connection/dispatch.js';
 import { ChannelError, outcomeOf, RpcError } from '../../../server/rpc/connection/errors.js';
 import { RPC_PROTOCOL } from '../../../server/rpc/connection/upgrade.js';
@@ -29,7 +29,7 @@ function open(
 
 /** A connection that speaks the protocol by hand. */
 function upgraded(t: ExecutionContext, { port }: Served): Socket {
-  const socket = connect(port, OWN_HOST);
+  const socket = connect(port, LOOPBACK_HOST);
   t.teardown(() => socket.destroy());
   socket.write(`GET /rpc HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: ${RPC_PROTOCOL}\r\n\r\n`);
   return socket;
@@ -47,12 +47,12 @@ async function muteServer(t: ExecutionContext): Promise<string> {
     socket.pause();
     accepted.push(socket);
   });
-  await once(server.listen(0, OWN_HOST), 'listening');
+  await once(server.listen(0, LOOPBACK_HOST), 'listening');
   t.teardown(() => {
     for (const socket of accepted) socket.destroy();
     server.close();
   });
-  return `${OWN_HOST}:${(server.address() as AddressInfo).port}`;
+  return `${LOOPBACK_HOST}:${(server.address() as AddressInfo).port}`;
 }
 
 test('both sides call each other on one connection', async (t) => {
@@ -172,7 +172,7 @@ test('a frame above the limit is not sent; a received one closes the connection'
 });
 
 test('the queue for a peer that does not read is limited', async (t) => {
-  const channel = await open(await muteServer(t), { queueBytesMax: 1024 * 1024, silenceMs: 60_000 });
+  const channel = await open(await muteServer(t), { queueBytesMax: 1024 * 1024, keepaliveTimeoutMs: 60_000 });
   const faults: string[] = [];
   const text = 'x'.repeat(64 * 1024);
   const calls: Promise<void>[] = [];
@@ -208,7 +208,7 @@ test('pending calls are limited on both sides', async (t) => {
 });
 
 test('the connection to a silent peer is closed', async (t) => {
-  const channel = await open(await muteServer(t), { silenceMs: 60 });
+  const channel = await open(await muteServer(t), { keepaliveTimeoutMs: 60 });
   const error = await rejection(t, channel.request('x', {}, 60_000));
   t.true(error instanceof ChannelError && error.fault === 'lost');
   t.regex(await channel.closed, /silent for 60 ms/);
@@ -218,7 +218,7 @@ test('an idle connection to a working peer is kept by its pings', async (t) => {
   const served = await serve({ echo: (params) => params });
   t.teardown(served.close);
   let pings = 0;
-  const channel = await open(served.address, { silenceMs: 150 });
+  const channel = await open(served.address, { keepaliveTimeoutMs: 150 });
   served.sockets[0]?.on('data', () => (pings += 1));
   await until(() => pings > 5, 'more than the keepalive timeout passes');
   t.true(channel.isOpen());
@@ -227,7 +227,7 @@ test('an idle connection to a working peer is kept by its pings', async (t) => {
 });
 
 test('a peer that is sending a large frame hears that this side is alive', async (t) => {
-  const served = await serve({}, { silenceMs: 60 });
+  const served = await serve({}, { keepaliveTimeoutMs: 60 });
   t.teardown(served.close);
   const socket = upgraded(t, served);
   let heard = '';
@@ -266,7 +266,7 @@ test('attached bytes for a method without any are refused, and nothing is execut
   const calls: unknown[] = [];
   const served = await serve({
     plain: (params) => calls.push(params),
-    taking: takingAttached((params, { attached }) => [params, String(attached)]),
+    taking: withAttachment((params, { attached }) => [params, String(attached)]),
   });
   t.teardown(served.close);
   const socket = upgraded(t, served);
@@ -298,7 +298,7 @@ test('an upgrade to another protocol or path is refused', async (t) => {
     ['/rpc', 'quorumkv-rpc', '426'],
     ['/other', RPC_PROTOCOL, '404'],
   ]) {
-    const socket = connect(served.port, OWN_HOST);
+    const socket = connect(served.port, LOOPBACK_HOST);
     socket.write(
       `GET ${path ?? ''} HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: ${protocol ?? ''}\r\n\r\n`,
     );

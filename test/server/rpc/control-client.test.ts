@@ -10,9 +10,9 @@ import { ServiceError } from '../../../server/service/service.js';
 import { envelope, rejection, rosterOf, serve, silent, until } from './fixtures.js';
 import type { Served } from './fixtures.js';
 
-function clientOf(t: ExecutionContext, placesOf: (id: string) => readonly string[]): ControlClient {
+function clientOf(t: ExecutionContext, addressesOf: (id: string) => readonly string[]): ControlClient {
   const client = createControlClient({
-    ...{ roster: rosterOf('n2'), placesOf, logger: silent },
+    ...{ roster: rosterOf('n2'), addressesOf, logger: silent },
     credentials: NO_CREDENTIALS,
   });
   t.teardown(() => client.close());

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { crc32 } from 'node:zlib';
 import type { ExecutionContext } from 'ava';
-import { OWN_HOST } from '../../../bench/systems/loopback.js';
+import { LOOPBACK_HOST } from '../../../bench/systems/loopback.js';
 import type { Message } from '../../../raft/messages.js';
 import type { Inbox } from '../../../server/common/ports.js';
 import type { Methods, Logger } from '../../../server/rpc/connection/dispatch.js';
@@ -55,7 +55,7 @@ export async function serve(
   options: Partial<RpcHostOptions> = {},
   listenOn: { readonly host?: string; readonly port?: number | undefined } = {},
 ): Promise<Served> {
-  const { host: name = OWN_HOST, port = 0 } = listenOn;
+  const { host: name = LOOPBACK_HOST, port = 0 } = listenOn;
   const host = createRpcHost({ logger: silent, ...options, methods });
   const server = createServer((request, response) => {
     const chunks: Buffer[] = [];
@@ -117,7 +117,7 @@ export function rosterOf(id: string, overrides: Partial<Roster> = {}): Roster {
       version: '1.0.0',
       features: [],
     }),
-    met: () => undefined,
+    remember: () => undefined,
     ...overrides,
   };
 }
@@ -180,7 +180,7 @@ export async function startNode(id: string, options: NodeOptions = {}): Promise<
   const transport = createPeerTransport({
     roster: rosterOf(id, options.roster),
     inbox,
-    placesOf: (peer) => [addresses.get(peer) ?? []].flat(),
+    addressesOf: (peer) => [addresses.get(peer) ?? []].flat(),
     electionTimeoutMs: ELECTION_TIMEOUT_MS,
     logger,
     random: () => 0,

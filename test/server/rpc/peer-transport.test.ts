@@ -5,7 +5,7 @@ import { createConnection, createServer as createRelay } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import test from 'ava';
 import type { ExecutionContext } from 'ava';
-import { OWN_HOST } from '../../../bench/systems/loopback.js';
+import { LOOPBACK_HOST } from '../../../bench/systems/loopback.js';
 import type { Entry } from '../../../raft/entry.js';
 import type { Message, Request, Response } from '../../../raft/messages.js';
 import { NO_CREDENTIALS } from '../../../server/common/credentials.js';
@@ -125,18 +125,18 @@ async function relayTo(t: ExecutionContext, target: string): Promise<Relay> {
   const port = Number(target.split(':').at(-1));
   const pairs: (readonly [from: Socket, to: Socket])[] = [];
   const server = createRelay((from) => {
-    const to = createConnection(port, OWN_HOST);
+    const to = createConnection(port, LOOPBACK_HOST);
     for (const socket of [from, to]) socket.on('error', () => undefined);
     from.pipe(to).pipe(from);
     pairs.push([from, to]);
   });
-  await once(server.listen(0, OWN_HOST), 'listening');
+  await once(server.listen(0, LOOPBACK_HOST), 'listening');
   t.teardown(() => {
     server.close();
     for (const socket of pairs.flat()) socket.destroy();
   });
   return {
-    address: `${OWN_HOST}:${(server.address() as AddressInfo).port}`,
+    address: `${LOOPBACK_HOST}:${(server.address() as AddressInfo).port}`,
     hold: () => void pairs[0]![0].unpipe(pairs[0]![1]),
     release: () => void pairs[0]![0].pipe(pairs[0]![1]),
   };
@@ -220,7 +220,7 @@ test('a peer that returns and refuses is reported once, although it was reported
   await fail(2);
   const other = createServer((_, response) => response.writeHead(401).end());
   t.teardown(() => other.close());
-  await new Promise<void>((resolve) => other.listen(n2!.served.port, OWN_HOST, resolve));
+  await new Promise<void>((resolve) => other.listen(n2!.served.port, LOOPBACK_HOST, resolve));
   await fail(3);
   const logged = warnings(n1!);
   t.is(logged.length, 2, logged.join('\n'));

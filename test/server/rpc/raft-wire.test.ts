@@ -2,7 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Entry } from '../../../raft/entry.js';
 import type { Message, Request, Response } from '../../../raft/messages.js';
-import type { Replying } from '../../../server/rpc/connection/dispatch.js';
+import type { DeferredReply } from '../../../server/rpc/connection/dispatch.js';
 import { RpcError } from '../../../server/rpc/connection/errors.js';
 import type { Envelope } from '../../../server/rpc/methods/identity.js';
 import { createPeerTransport } from '../../../server/rpc/peer-transport.js';
@@ -87,7 +87,7 @@ function receiver(): {
   const transport = createPeerTransport({
     roster: rosterOf('n1'),
     inbox,
-    placesOf: () => [],
+    addressesOf: () => [],
     electionTimeoutMs: ELECTION_TIMEOUT_MS,
     logger: silent,
     callTimeoutMs: 1,
@@ -95,7 +95,7 @@ function receiver(): {
   return {
     received: inbox.received,
     call(method, params, attached) {
-      const replying = transport.methods[method]?.(params, attached ? { attached } : {}) as Replying;
+      const replying = transport.methods[method]?.(params, attached ? { attached } : {}) as DeferredReply;
       // Nobody answers here; that is not what is tested.
       replying({ result: () => undefined, failed: () => undefined });
     },

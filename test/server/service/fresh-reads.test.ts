@@ -3,7 +3,7 @@ import type { Index } from '../../../raft/entry.js';
 import { deadlineAfter } from '../../../server/common/deadline.js';
 import { FreshReads } from '../../../server/service/reads/fresh-reads.js';
 import { ServiceError } from '../../../server/service/service.js';
-import { Watched } from '../../../server/node/watched.js';
+import { AwaitableValue } from '../../../server/node/awaitable-value.js';
 import { virtualClock } from '../virtual-clock.js';
 import type { VirtualClock } from '../virtual-clock.js';
 
@@ -23,11 +23,11 @@ function ask(): Asked {
 
 class Bench {
   readonly clock: VirtualClock = virtualClock(() => undefined);
-  readonly watched = new Watched(this.clock, 1);
+  readonly watched = new AwaitableValue(this.clock, 1);
   /** How reads ended, and when, in the order of their endings. */
   readonly endings: string[] = [];
   readonly node = {
-    state: { log: { lacksState: false, commit: 1 }, installing: undefined },
+    state: { log: { lacksState: false, commit: 1 }, pendingSnapshot: undefined },
     appliedIndex: 1,
     isStopped: false,
     whenApplied: (index: Index, timeoutMs: number) =>

@@ -33,7 +33,10 @@ function storeOf(all: readonly string[]): ReturnType<typeof openMemoryStateStore
   const rows = [
     ...all.map(
       (key, at) =>
-        [keyRow(key), encodeRecord({ revision: at + 1, place: 0, deadlineMs: 0 }, bytes(`v${at}`))] as const,
+        [
+          keyRow(key),
+          encodeRecord({ revision: at + 1, changeIndex: 0, deadlineMs: 0 }, bytes(`v${at}`)),
+        ] as const,
     ),
     [KEY_COUNT_ROW, encodeCount(all.length)] as const,
   ];

@@ -30,7 +30,7 @@ function busy(): { watches: Watches; wait: { forEver: boolean } } {
   const page = (after: number): Promise<HistoryPage> => {
     const change = { kind: 'put', key: 'a', value: Buffer.alloc(1) } as const;
     const revisions = after < node.appliedIndex ? [{ revision: node.appliedIndex, changes: [change] }] : [];
-    return Promise.resolve({ status: 'whole', revisions, through: node.appliedIndex });
+    return Promise.resolve({ status: 'complete', revisions, through: node.appliedIndex });
   };
   return { watches: new Watches({ node, clock: { nowMs: () => 0 }, page }), wait };
 }
@@ -88,7 +88,7 @@ test('a watch ends when no leader is known for long: another node may have one',
     },
   };
   const page = (after: number): Promise<HistoryPage> =>
-    Promise.resolve({ status: 'whole', revisions: [], through: after });
+    Promise.resolve({ status: 'complete', revisions: [], through: after });
   const watch = await new Watches({ node, clock: { nowMs: () => nowMs }, page }).open({ prefix: '' }, 1, 0);
   const next = async (): Promise<unknown> => (await watch.next()).value;
   t.like(await next(), { type: 'progress' });

@@ -6,7 +6,7 @@ import type { RaftState } from '../../../raft/state.js';
 import type { CreatorOptions, SnapshotHost } from '../../../server/snapshots/snapshot-host.js';
 import type { Snapshots } from '../../../server/snapshots/snapshots.js';
 import { createSnapshots } from '../../../server/snapshots/snapshots.js';
-import type { SnapshotFile } from '../../../snapshot/identity.js';
+import type { SnapshotFile } from '../../../snapshot/snapshot-id.js';
 import type { MemorySnapshotDisk } from '../../memory/snapshot-directory.js';
 import { memorySnapshotDisk } from '../../memory/snapshot-directory.js';
 import type { SnapshotStore } from '../../../snapshot/store.js';
@@ -72,14 +72,14 @@ export async function oneNode(
     },
     drive: (action) =>
       action({
-        chunkTaken: () => taken(),
+        chunkStored: () => taken(),
         install: () => false,
         sendChunk: () => undefined,
         snapshotTransferEnded: (to) => void ended.push(to),
       }),
   };
   const nothing = (): void => undefined;
-  const events = { made: nothing, sending: nothing, sent: nothing, received: nothing, restored: nothing };
+  const events = { created: nothing, sending: nothing, sent: nothing, received: nothing, restored: nothing };
   const snapshots = createSnapshots(
     {
       stateStore: {
@@ -98,7 +98,7 @@ export async function oneNode(
     },
     host,
   );
-  const none = { chunks: [], chunkAnswers: [], snapshotTransfers: [] };
+  const none = { chunks: [], chunkResponses: [], snapshotTransfers: [] };
   async function apply(index: number, logBytes = 10): Promise<void> {
     await written(stateStore, { applied: { ...APPLIED, index }, puts: [], deletes: [] });
     log.applied = index;
@@ -117,16 +117,19 @@ export async function oneNode(
       await apply(index);
       return snapshots.take();
     },
-    send: (to) => snapshots.carryOut({ ...none, snapshotTransfers: [{ to, atLeast: 1 }] }),
+    send: (to) => snapshots.handleReady({ ...none, snapshotTransfers: [{ to, atLeast: 1 }] }),
     answer: (answer) =>
-      snapshots.carryOut({
+      snapshots.handleReady({
         ...none,
-        chunkAnswers: [{ type: 'installSnapshotResponse', ...CALL, offset: 0, ...answer }],
+        chunkResponses: [{ type: 'installSnapshotResponse', ...CALL, offset: 0, ...answer }],
       }),
     receive: (chunk) =>
       new Promise((resolve) => {
         taken = resolve;
-        snapshots.carryOut({ ...none, chunks: [{ type: 'installSnapshot', ...CALL, from: 'n2', ...chunk }] });
+        snapshots.handleReady({
+          ...none,
+          chunks: [{ type: 'installSnapshot', ...CALL, from: 'n2', ...chunk }],
+        });
       }),
   };
   return node;

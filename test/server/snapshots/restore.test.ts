@@ -1,7 +1,7 @@
 import test from 'ava';
 import { restoreNewest } from '../../../server/snapshots/restore.js';
 import { identityCodec } from '../../memory/identity-codec.js';
-import type { SnapshotFile } from '../../../snapshot/identity.js';
+import type { SnapshotFile } from '../../../snapshot/snapshot-id.js';
 import { SnapshotError } from '../../../snapshot/errors.js';
 
 const soon = (task: () => void): void => void setImmediate(task);
@@ -29,7 +29,7 @@ test('a damaged snapshot is removed; an unreadable one is kept, since it may be 
   const events = {
     restored: () => t.fail(),
     damaged: ({ id }: SnapshotFile) => void reports.push(`${id} is damaged`),
-    unread: ({ id }: SnapshotFile, { message }: SnapshotError) => void reports.push(`${id}: ${message}`),
+    unreadable: ({ id }: SnapshotFile, { message }: SnapshotError) => void reports.push(`${id}: ${message}`),
   };
   const parts = { stateStore: { beginRestore: () => t.fail() }, store, codec: identityCodec(soon), events };
   t.is(await restoreNewest(parts, 8), undefined);

@@ -38,7 +38,7 @@ function startedBy(
   return firstConfiguration({
     self: { id, incarnation: responses[id]!.incarnation },
     peers,
-    greet: ({ id: other }) => Promise.resolve(responses[other]!),
+    askPeer: ({ id: other }) => Promise.resolve(responses[other]!),
   });
 }
 
@@ -64,7 +64,7 @@ test('a node asks all the others, and not itself', async (t) => {
   await firstConfiguration({
     self: { id: 'n2', incarnation: 'i2' },
     peers: PEERS,
-    greet: ({ id }) => {
+    askPeer: ({ id }) => {
       asked.push(id);
       return Promise.resolve(FRESH[id]!);
     },
@@ -77,7 +77,7 @@ test('a peer whose disk was wiped while others were awaited is asked again', asy
   const first = await firstConfiguration({
     self: { id: 'n1', incarnation: 'i1' },
     peers: PEERS,
-    greet: ({ id }) => {
+    askPeer: ({ id }) => {
       if (id !== 'n3') return Promise.resolve(FRESH[id]!);
       n3Greetings += 1;
       return Promise.resolve({ incarnation: n3Greetings === 1 ? 'i0' : 'i3', clusterId: null });
@@ -92,7 +92,7 @@ test('a peer that has started with the same answers decides, though another one 
   const first = await firstConfiguration({
     self: { id: 'n1', incarnation: 'i1' },
     peers: PEERS,
-    greet: ({ id }) => {
+    askPeer: ({ id }) => {
       const isFirst = !greeted.has(id);
       greeted.add(id);
       if (isFirst) return Promise.resolve(FRESH[id]!);
@@ -142,7 +142,7 @@ test('a refusal by a peer ends the start', async (t) => {
   const refused = firstConfiguration({
     self: { id: 'n1', incarnation: 'i1' },
     peers: PEERS,
-    greet: ({ id }) => (id === 'n2' ? Promise.reject(refusal) : Promise.resolve(FRESH[id]!)),
+    askPeer: ({ id }) => (id === 'n2' ? Promise.reject(refusal) : Promise.resolve(FRESH[id]!)),
   });
   t.is(await t.throwsAsync(refused), refusal);
 });

@@ -18,11 +18,11 @@ test('samples report the free space that decides whether writes are refused', as
       running: { node: { keyCount: 0 }, space: { status } },
     },
     settings: { config: { raft: { dataDir } } },
-    metrics: { alarmsFrom: () => undefined },
+    metrics: { setAlarmSource: () => undefined },
   };
   const { observer, stop } = startMonitoring(parts as unknown as Parameters<typeof startMonitoring>[0]);
   t.teardown(stop);
-  const isSeen = (): boolean => observer.ownVitals()?.diskFreeBytes === status.freeBytes;
+  const isSeen = (): boolean => observer.latestVitals()?.diskFreeBytes === status.freeBytes;
   await waitFor('the first sample', isSeen, DEADLINE_MS);
   status.freeBytes = 5;
   await waitFor('the sample after the disk has filled', isSeen, DEADLINE_MS);

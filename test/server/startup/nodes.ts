@@ -57,7 +57,7 @@ export class TestNode {
       ...{ config: loadConfig(file, {}), version: '0.0.0', rejoin },
       logger: pino({ base: {} }, { write: (line) => void this.log.push(line) }),
       signal: this.#abort.signal,
-      ...{ fatal: fail, opened: () => undefined, departed: () => undefined },
+      ...{ fatal: fail, onOpened: () => undefined, onRemoved: () => undefined },
       onWrongCluster: (addresses) => (this.rejoinAt = addresses),
     });
     this.#starting.catch((error: unknown) => this.log.push(String(error)));

@@ -48,7 +48,7 @@ async function opened(dataDir: string, file = ''): Promise<readonly string[] | u
     const data = await openData(
       {
         ...{ config, logger, fatal, version: '0.0.0', rejoin: false, signal: waiting.signal },
-        ...{ opened: () => undefined, departed: () => undefined },
+        ...{ onOpened: () => undefined, onRemoved: () => undefined },
       },
       { ...claim, keys: undefined },
       readCredentials(config),
@@ -125,7 +125,7 @@ test('a node leaves its own cluster only if nobody has ever used it', async (t) 
   await withStorage(used, (storage) => startAlone(storage, [[CHAIN_ROW, encodeChain({ a: 1, b: 2 })]]));
 
   const damage = { kind: 'damaged', what: 'the log has lost its end', mark: undefined } as const;
-  t.false(await withStorage(unused, (storage) => isUnusedCluster({ ...storage, assessment: damage })));
+  t.false(await withStorage(unused, (storage) => isUnusedCluster({ ...storage, logCheck: damage })));
 
   const peers = [
     "{ id: n1, raft: '127.0.0.1:8082', rpc: '127.0.0.1:8081', http: '127.0.0.1:8080' }",

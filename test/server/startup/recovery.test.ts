@@ -4,12 +4,12 @@ import { configuration } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
 import type { LogBatch, LogStore, RecoveredLog } from '../../../persistence/log-store.js';
 import { memoryLogDisk, openMemoryLogStore } from '../../memory/log-store.js';
-import type { Assessment } from '../../../persistence/log/assess.js';
+import type { LogCheck } from '../../../persistence/log/check-log.js';
 import type { Applied, StateStore } from '../../../persistence/state-store.js';
 import { NOTHING_APPLIED } from '../../../persistence/state-store.js';
 import { firstBatch } from '../../../server/startup/cluster/first-configuration.js';
 import type { Snapshot } from '../../../raft/entry.js';
-import type { Remains } from '../../../server/startup/data/recovery.js';
+import type { RecoveryInput } from '../../../server/startup/data/recovery.js';
 import type { Recovered } from '../../../server/node/options.js';
 import { lostRaftState, isFresh, recoverSeed } from '../../../server/startup/data/recovery.js';
 
@@ -55,8 +55,8 @@ const COMPACTED = compacted(FIRST);
 
 const NO_SNAPSHOT = (): Promise<undefined> => Promise.resolve(undefined);
 
-interface Given extends Partial<Pick<Remains, 'nodeId' | 'assessment' | 'restoreNewest'>> {
-  readonly logStore?: Remains['log']['store'];
+interface Given extends Partial<Pick<RecoveryInput, 'nodeId' | 'logCheck' | 'restoreNewest'>> {
+  readonly logStore?: RecoveryInput['log']['store'];
 }
 
 /** The result of recovery, and the position to which the log was reset. */
@@ -66,19 +66,19 @@ async function recovered(
   { logStore, ...more }: Given = {},
 ): Promise<Recovered & { reset: Snapshot | undefined }> {
   let reset: Snapshot | undefined;
-  const store: Remains['log']['store'] = {
+  const store: RecoveryInput['log']['store'] = {
     append: (_, done) => done(),
     reset: (base, _, done) => {
       reset = base;
       done();
     },
   };
-  const remains: Remains = {
+  const remains: RecoveryInput = {
     dataDir: '/d',
     nodeId: 'n1',
     log: { store: logStore ?? store, recovered: log },
     state: { recovered: applied, persist: (done) => done(applied) },
-    assessment: { kind: 'whole' },
+    logCheck: { kind: 'intact' },
     formerState: undefined,
     restoreNewest: NO_SNAPSHOT,
     ...more,
@@ -165,22 +165,22 @@ test('a log that has lost its end reports its former length, or is refused if th
   const what = 'the log ends early';
   const mark = { term: 3, vote: 'n1', last: { index: 9, term: 3 } };
   const both = compacted(configuration('c1', [member, { ...member, id: 'n2' }]));
-  const { seed } = await recovered(both, appliedTo(6, 2), { assessment: { kind: 'damaged', what, mark } });
+  const { seed } = await recovered(both, appliedTo(6, 2), { logCheck: { kind: 'damaged', what, mark } });
   t.deepEqual(seed.lostEnd, { index: 9, term: 3 });
   const unknown = { kind: 'damaged', what, mark: undefined } as const;
-  t.regex(await refusalOf(t, LOG, appliedTo(2, 2), { assessment: unknown }), /the log ends early; give/);
-  const whole = await recovered(LOG, appliedTo(2, 2), { assessment: { kind: 'whole' } });
+  t.regex(await refusalOf(t, LOG, appliedTo(2, 2), { logCheck: unknown }), /the log ends early; give/);
+  const whole = await recovered(LOG, appliedTo(2, 2), { logCheck: { kind: 'intact' } });
   t.is(whole.seed.lostEnd, undefined);
 });
 
 test('a single node with a log that has lost its end is refused, and again the next time', async (t) => {
   const mark = { term: 3, vote: 'n1', last: { index: 9, term: 3 } };
-  const assessment = { kind: 'damaged', what: 'the log ends early', mark } as const;
+  const logCheck = { kind: 'damaged', what: 'the log ends early', mark } as const;
   const logStore = { append: () => t.fail(), reset: () => t.fail() };
   // A state that reaches the watermark does not make up for it: the log may have had more.
   for (const applied of [appliedTo(2, 2), appliedTo(9, 3)]) {
     t.regex(
-      await refusalOf(t, LOG, applied, { assessment, logStore }),
+      await refusalOf(t, LOG, applied, { logCheck, logStore }),
       /the log ends early, and there is no other voter; .*"kv restore"/,
     );
   }
@@ -188,14 +188,14 @@ test('a single node with a log that has lost its end is refused, and again the n
 
 test("learners don't count: an only voter is treated like a single node, a learner is not", async (t) => {
   const mark = { term: 3, vote: 'n1', last: { index: 9, term: 3 } };
-  const assessment = { kind: 'damaged', what: 'the log ends early', mark } as const;
+  const logCheck = { kind: 'damaged', what: 'the log ends early', mark } as const;
   const withLearner = compacted(configuration('c1', [member, { ...member, id: 'n2', voter: false }]));
   t.regex(
-    await refusalOf(t, withLearner, appliedTo(6, 2), { assessment }),
+    await refusalOf(t, withLearner, appliedTo(6, 2), { logCheck }),
     /ends early, and there is no other voter/,
   );
   t.regex(await refusalOf(t, withLearner, NOTHING_APPLIED), /the state is lost, .* there is no other voter/);
-  const learner = await recovered(withLearner, NOTHING_APPLIED, { assessment, nodeId: 'n2' });
+  const learner = await recovered(withLearner, NOTHING_APPLIED, { logCheck, nodeId: 'n2' });
   t.deepEqual(learner.seed.lostEnd, mark.last);
 });
 
@@ -223,7 +223,7 @@ test('a log without a configuration is refused', async (t) => {
 });
 
 test('a first snapshot without its log: the log starts after it, at least in its term', async (t) => {
-  const whole = { kind: 'whole' } as const;
+  const whole = { kind: 'intact' } as const;
   const applied = appliedTo(9, 2);
   for (const [hardState, after] of [
     [
@@ -241,7 +241,7 @@ test('a first snapshot without its log: the log starts after it, at least in its
     const open = (): ReturnType<typeof logOf> =>
       openMemoryLogStore({ disk, tailBytesMax: 1000, defer: (task) => void setImmediate(task) });
     const log = open();
-    const { seed } = await recovered(log, applied, { assessment: whole, logStore: log.store });
+    const { seed } = await recovered(log, applied, { logCheck: whole, logStore: log.store });
     t.like(seed.log, { base: { index: 9, term: 2 }, lastIndex: 9, applied: 9 });
     t.deepEqual(seed.configurations, [{ index: 1, configuration: FIRST }]);
     t.deepEqual(seed.hardState, after);
@@ -254,11 +254,11 @@ test('a first snapshot without its log: the log starts after it, at least in its
   const what = 'the log ends with no entry, but entry 4 was durable in it';
   const mark = { term: 3, vote: 'n1', last: { index: 4, term: 2 } };
   t.regex(
-    await refusalOf(t, taken, applied, { assessment: { kind: 'damaged', what, mark } }),
+    await refusalOf(t, taken, applied, { logCheck: { kind: 'damaged', what, mark } }),
     /entry 4 was durable/,
   );
   const ofNobody = { ...applied, configuration: undefined };
-  t.regex(await refusalOf(t, taken, ofNobody, { assessment: whole }), /the log is empty/);
+  t.regex(await refusalOf(t, taken, ofNobody, { logCheck: whole }), /the log is empty/);
 });
 
 test("a node's votes are lost with its log or its watermark, unless it has no cluster", (t) => {
@@ -270,12 +270,12 @@ test("a node's votes are lost with its log or its watermark, unless it has no cl
     nodeId: 'n1',
     incarnation: 'i1',
   };
-  const whole = { kind: 'whole' } as const;
+  const whole = { kind: 'intact' } as const;
   const lost = { kind: 'damaged', what: 'the watermark is missing', mark: undefined } as const;
   const mark = { term: 3, vote: 'n1', last: { index: 9, term: 3 } };
   const faultOf = (
     log: RecoveredLog,
-    assessment: Assessment,
+    logCheck: LogCheck,
     clusterId: string | null = 'c1',
     applied = NOTHING_APPLIED,
   ): StorageError | undefined => {
@@ -285,7 +285,7 @@ test("a node's votes are lost with its log or its watermark, unless it has no cl
       log: { store: LOG.store, recovered: log },
       state,
     };
-    return lostRaftState('/d', { ...storage, assessment });
+    return lostRaftState('/d', { ...storage, logCheck });
   };
   const empty = logOf({ entries: [] }).recovered;
   const taken = logOf({ entries: [], hardState: { term: 0, vote: undefined, commit: 0 } }).recovered;
@@ -302,13 +302,13 @@ test("a node's votes are lost with its log or its watermark, unless it has no cl
     /the watermark is missing/,
   );
   t.regex(faultOf(LOG.recovered, lost)!.message, /the watermark is missing/);
-  for (const [log, assessment, clusterId] of [
+  for (const [log, logCheck, clusterId] of [
     [empty, whole, null],
     [LOG.recovered, lost, null],
     [LOG.recovered, whole, 'c1'],
     [LOG.recovered, { ...lost, mark }, 'c1'],
     [taken, whole, 'c1'],
   ] as const) {
-    t.is(faultOf(log, assessment, clusterId), undefined);
+    t.is(faultOf(log, logCheck, clusterId), undefined);
   }
 });

@@ -5,7 +5,7 @@ import test from 'ava';
 import type { ExecutionContext } from 'ava';
 import { configuration } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
-import { markState, readStateMark } from '../../../persistence/state/state-mark.js';
+import { writeStateMarker, readStateMarker } from '../../../persistence/state/state-marker.js';
 import {
   clearSuspectState,
   checkSuspectState,
@@ -46,7 +46,7 @@ test('a state is wrong if a majority has applied an entry that it could not appl
     /up to entry 10 failed: what is that, but a majority .* it is rebuilt at the next start/,
   );
   t.is(error.fault, 'recoverable');
-  t.is(readStateMark(dataDir)?.kind, 'diverged');
+  t.is(readStateMarker(dataDir)?.kind, 'diverged');
 });
 
 test('if the others have not applied it, or do not answer, the state is kept', async (t) => {
@@ -54,7 +54,7 @@ test('if the others have not applied it, or do not answer, the state is kept', a
   flagSuspectState(dataDir, 10, new Error('what is that'));
   for (const applied of [{ n2: 9, n3: 9 }, { n2: 12, n3: 9 }, { n2: 12 }, {}]) {
     await t.notThrowsAsync(check(dataDir, applied));
-    t.like(readStateMark(dataDir), { kind: 'suspect', index: 10 });
+    t.like(readStateMarker(dataDir), { kind: 'suspect', index: 10 });
   }
 });
 
@@ -63,8 +63,8 @@ test('clearing the suspect flag leaves other flags alone', async (t) => {
   await t.notThrowsAsync(check(dataDir, { n2: 10, n3: 10 }));
   flagSuspectState(dataDir, 10, new Error('what is that'));
   await clearSuspectState(dataDir);
-  t.is(readStateMark(dataDir), undefined);
-  markState(dataDir, { kind: 'damaged', what: 'a row' });
+  t.is(readStateMarker(dataDir), undefined);
+  writeStateMarker(dataDir, { kind: 'damaged', what: 'a row' });
   await clearSuspectState(dataDir);
-  t.is(readStateMark(dataDir)?.kind, 'damaged');
+  t.is(readStateMarker(dataDir)?.kind, 'damaged');
 });

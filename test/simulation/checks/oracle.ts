@@ -6,7 +6,7 @@
 
 import { STAMP_BYTES } from '../../../kv/codec/commands.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
-import { invariant } from '../../../raft/assert.js';
+import { invariant } from '../../../raft/invariant.js';
 import type { MemoryStateDisk } from '../../memory/state-store.js';
 import type { Entry, Index, Term } from '../../../raft/entry.js';
 import type { Message } from '../../../raft/messages.js';

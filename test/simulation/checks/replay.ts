@@ -4,19 +4,19 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { applyAll, rowsRead, rowsReadFurther, standsAlone } from '../../../kv/apply.js';
+import { applyAll, rowsToFetch, dependentRowsToFetch, mustApplyAlone } from '../../../kv/apply.js';
 import { STAMP_BYTES, encodeCommand, readStamp } from '../../../kv/codec/commands.js';
 import type { Command, CommandResult, TxnCommand } from '../../../kv/command.js';
-import { encodeCompared } from '../../../kv/codec/results.js';
+import { encodeCompareTxnResult } from '../../../kv/codec/results.js';
 import { decodeChanges, historyRow } from '../../../kv/keys/history.js';
 import { attachedRows, keyRowOfAttached } from '../../../kv/keys/leases.js';
 import type { Row } from '../../../kv/rows.js';
 import { prefixRows } from '../../../kv/rows.js';
-import { partOf, resultsRow } from '../../../kv/sessions/session-rows.js';
+import { resultBucketOf, resultsRow } from '../../../kv/sessions/session-rows.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
-import type { Change } from '../../../kv/working-set.js';
+import type { KeyChange } from '../../../kv/working-set.js';
 import { WorkingSet } from '../../../kv/working-set.js';
-import { invariant } from '../../../raft/assert.js';
+import { invariant } from '../../../raft/invariant.js';
 import type { Entry, Index } from '../../../raft/entry.js';
 import type { ReadResult, StoredEntry, WatchItem } from '../../../server/service/service.js';
 import { readTxn } from '../../kv/read-txn.js';
@@ -35,17 +35,17 @@ export function applyEntry(
   const commands = commandsOf(data);
   const [command] = commands;
   const names = command === undefined ? [] : rowsFound(rows, command);
-  // Always fetched, even where `rowsReadFurther` assumes that there is no result.
+  // Always fetched, even where `dependentRowsToFetch` assumes that there is no result.
   const results = commands.flatMap((one) =>
-    'session' in one ? [resultsRow(one.session.clientId, partOf(one.session.seq))] : [],
+    'session' in one ? [resultsRow(one.session.clientId, resultBucketOf(one.session.seq))] : [],
   );
-  const read = [...rowsRead(commands), ...results, ...names];
+  const read = [...rowsToFetch(commands), ...results, ...names];
   const set = new WorkingSet(
     read,
     read.map((row) => rows.get(row)),
   );
-  for (const row of rowsReadFurther(set, commands)) set.fetched(row, rows.get(row));
-  if (command?.op === 'compare-txn' && standsAlone(command)) readTxn(set, command, rows);
+  for (const row of dependentRowsToFetch(set, commands)) set.addFetched(row, rows.get(row));
+  if (command?.op === 'compare-txn' && mustApplyAlone(command)) readTxn(set, command, rows);
   const [entryResults = []] = applyAll(set, [
     { commands, index, stampMs: readStamp(data), prefixRows: names },
   ]);
@@ -131,7 +131,7 @@ export class Replay {
     const record = this.#rows.get(historyRow(entry.index));
     const held = record === undefined ? [] : decodeChanges(entry.index, record);
     for (const { command, result } of applied) this.#checkCompared(command, result, entry.index, held.length);
-    const changes = held.map(({ blobRow, ...change }): Change => {
+    const changes = held.map(({ blobRow, ...change }): KeyChange => {
       const value = blobRow === undefined ? undefined : this.#rows.get(blobRow);
       return value === undefined ? change : { ...change, value };
     });
@@ -147,7 +147,7 @@ export class Replay {
   }
 
   /** A key never expires early: log time advances no faster than the fastest clock. */
-  #checkExpired({ key }: Change, nowMs: number): void {
+  #checkExpired({ key }: KeyChange, nowMs: number): void {
     // These clients don't register their TTLs.
     if (this.#lifetimes.size === 0) return;
     const value = this.#at(key, this.index)?.value;
@@ -305,7 +305,8 @@ function hadNoEffect({ status }: CommandResult): boolean {
 
 /** Normalizes a result, so that Buffers and other byte arrays compare equal. */
 function plain(result: CommandResult): object {
-  if (result.status === 'compared') return { ...result, results: encodeCompared(result).toString('latin1') };
+  if (result.status === 'compared')
+    return { ...result, results: encodeCompareTxnResult(result).toString('latin1') };
   if (result.status !== 'txn') return result;
   const results = result.results.map((one) =>
     one.status === 'got' ? { ...one, value: one.value.toString('latin1') } : one,

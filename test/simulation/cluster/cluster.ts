@@ -15,7 +15,7 @@ import type { SnapshotSettings } from '../../server/memory-snapshots.js';
 import { RARE_SNAPSHOTS } from '../../server/memory-snapshots.js';
 import { Journal } from './journal.js';
 import { Network } from './network.js';
-import type { Observed } from '../../raft/invariants.js';
+import type { ObservedNode } from '../../raft/invariants.js';
 import { Oracle } from '../checks/oracle.js';
 import type { Random } from '../random.js';
 import type { RaftSettings, SessionSettings, ValueSettings } from './settings.js';
@@ -49,7 +49,7 @@ export class SimulatedCluster {
   readonly #appliedSeen = new Map<NodeId, number>();
   readonly #restarted = new Set<NodeId>();
   /** Replaced disks, in their last observed state. */
-  readonly #replaced: Observed[] = [];
+  readonly #replaced: ObservedNode[] = [];
   #hasBegun = false;
   #whenElected: ((host: Host) => void) | undefined;
   #whenJoint: ((host: Host) => void) | undefined;
@@ -232,8 +232,8 @@ export class SimulatedCluster {
   #check(): void {
     if (this.#failure !== undefined) throw this.#failure.error;
     // Most events concern one machine, many concern none.
-    const observed: Observed[] = [];
-    const changed: Observed[] = [];
+    const observed: ObservedNode[] = [];
+    const changed: ObservedNode[] = [];
     let touched = false;
     for (const host of this.hostList) {
       const isTouched = host.takeTouched();

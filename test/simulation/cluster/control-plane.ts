@@ -88,7 +88,7 @@ export function controlPlane(parts: ControlPlaneParts): ControlPlane {
   };
 }
 
-/** Mirrors `server/startup/stages/listen.ts`. `node` returns undefined until it has started. */
+/** Mirrors `server/startup/context.ts`. `node` returns undefined until it has started. */
 export function rosterOf(self: Identity, node: () => Node | undefined): Roster {
   return {
     clusterName: CLUSTER_NAME,
@@ -104,7 +104,7 @@ export function rosterOf(self: Identity, node: () => Node | undefined): Roster {
       return running !== undefined && isDeparted(running.raftStatus.configuration, id, incarnation);
     },
     introduction: () => ({ addresses: addressesOf(self.id), version: '0', features: [] }),
-    met: () => undefined,
+    remember: () => undefined,
   };
 }
 

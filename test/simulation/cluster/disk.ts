@@ -16,7 +16,7 @@ import { memoryLogDisk } from '../../memory/log-store.js';
 import type { MemoryStateDisk } from '../../memory/state-store.js';
 import { memoryStateDisk } from '../../memory/state-store.js';
 import type { StateBatch, StateStore } from '../../../persistence/state-store.js';
-import type { Observed } from '../../raft/invariants.js';
+import type { ObservedNode } from '../../raft/invariants.js';
 import type { RaftState } from '../../../raft/state.js';
 import type { LogTime } from '../../../server/node/log-clock.js';
 import type { Random } from '../random.js';
@@ -37,7 +37,7 @@ type WriteTarget = 'log' | 'state';
 /** The most batches of the state that a crash may roll back. */
 const UNFLUSHED_MAX = 8;
 
-type Durable = Observed['disk'];
+type Durable = ObservedNode['disk'];
 
 export class Disk implements Durable {
   /** Identifies the disk; a replacement has another one. */
@@ -181,7 +181,7 @@ export class Disk implements Durable {
     this.hasLost = true;
     // Keeps the members: otherwise the node would have to rejoin.
     const kept = log.base.index === 0 ? 1 : 0;
-    log.entries.splice(this.#random.whole(kept, log.entries.length - 1));
+    log.entries.splice(this.#random.integer(kept, log.entries.length - 1));
     const { hardState } = log;
     if (hardState !== undefined)
       log.hardState = { ...hardState, commit: Math.min(hardState.commit, this.end.index) };
@@ -201,8 +201,8 @@ export class Disk implements Durable {
     if (files.length === 0) return;
     const file = this.#random.pick(files);
     const data = Buffer.from(file.data);
-    const at = this.#random.whole(0, data.length - 1);
-    data.writeUInt8(data.readUInt8(at) ^ (1 << this.#random.whole(0, 7)), at);
+    const at = this.#random.integer(0, data.length - 1);
+    data.writeUInt8(data.readUInt8(at) ^ (1 << this.#random.integer(0, 7)), at);
     file.data = data;
   }
 
@@ -228,7 +228,7 @@ export class Disk implements Durable {
     this.#snapshotQueue.crash();
     this.#watermarkQueue.crash();
     this.#awaited = undefined;
-    crashSnapshotDisk(this.snapshots, (bytes) => this.#random.whole(0, bytes));
+    crashSnapshotDisk(this.snapshots, (bytes) => this.#random.integer(0, bytes));
     // The page cache is only lost if the whole machine crashes.
     const version = this.#random.chance(0.5)
       ? this.state
@@ -334,7 +334,7 @@ class Queue {
     this.#inFlight = [];
     this.#freeAtMs = 0;
     this.#failed = undefined;
-    const landed = this.#random.whole(0, pending.length);
+    const landed = this.#random.integer(0, pending.length);
     for (const { task } of pending.slice(0, landed)) task();
   }
 }

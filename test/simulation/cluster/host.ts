@@ -7,7 +7,7 @@
 import { STATE_FORMAT } from '../../../kv/state-format.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import { memberOf } from '../../../membership/configuration.js';
-import type { Observed } from '../../raft/invariants.js';
+import type { ObservedNode } from '../../raft/invariants.js';
 import type { Message } from '../../../raft/messages.js';
 import { isResponse } from '../../../raft/messages.js';
 import type { Trace } from '../../../raft/trace.js';
@@ -19,7 +19,7 @@ import type { Roster } from '../../../server/rpc/methods/identity.js';
 import type { Identity } from '../../../server/members/address-book.js';
 import type { Snapshots } from '../../../server/snapshots/snapshots.js';
 import { snapshotErrorOf } from '../../../snapshot/errors.js';
-import { handOver } from '../../../server/startup/stop.js';
+import { transferBeforeStop } from '../../../server/startup/stop.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import type { SnapshotSettings } from '../../server/memory-snapshots.js';
 import type { ControlPlane } from './control-plane.js';
@@ -99,7 +99,7 @@ export class Host {
   /** The last node that ran here, for checks while it is down. */
   lastNode: Node | undefined;
   /** The state of that node, with the current disk. */
-  observed: Observed | undefined;
+  observed: ObservedNode | undefined;
   #touched = true;
   #isJoining = false;
   #isStarting = false;
@@ -220,7 +220,7 @@ export class Host {
   }
 
   /** Replaces the disk with an empty one, and returns the last observed state of the old one. */
-  replaceDisk(): Observed | undefined {
+  replaceDisk(): ObservedNode | undefined {
     const { observed } = this;
     this.#disks += 1;
     this.disk = new Disk(
@@ -306,7 +306,7 @@ export class Host {
         },
         refused: (what) => fail(new Error(`${this.id} refused a message of a correct node: ${what}`)),
         unfit: (why) => journal.note(`${this.id} ${why ?? 'is healthy again'}`),
-        broken: fail,
+        invariantViolated: fail,
       },
     );
     watchProposals(node, fail);
@@ -406,7 +406,7 @@ export class Host {
     const generation = this.#generation;
     const { node, service } = running;
     service.leave();
-    await handOver({ node, maxElectionMs: MAX_ELECTION_MS, logger: SILENT });
+    await transferBeforeStop({ node, maxElectionMs: MAX_ELECTION_MS, logger: SILENT });
     service.stop();
     await node.whenDecided(DRAIN_MS);
     if (generation === this.#generation) this.crash();

@@ -2,18 +2,23 @@
 
 import { isKeyRow } from '../../../kv/rows.js';
 import type { Configuration, NodeId } from '../../../membership/configuration.js';
-import { assess, laterPromise } from '../../../persistence/log/assess.js';
+import { checkLog, latestHardState } from '../../../persistence/log/check-log.js';
 import type { Timers } from '../../../persistence/state/cache/buffer-options.js';
 import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
 import type { LogStore } from '../../../persistence/log-store.js';
-import { markedLogStore } from '../../../persistence/log/marked-log-store.js';
+import { withWatermark } from '../../../persistence/log/with-watermark.js';
 import { openMemoryLogStore } from '../../memory/log-store.js';
 import { openMemoryStateStore } from '../../memory/state-store.js';
 import { openMemoryWatermark } from '../../memory/watermark.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { LogTime } from '../../../server/node/log-clock.js';
 import type { Recovered } from '../../../server/node/options.js';
-import { isFresh, isNew, newcomerSeed, renewPromise } from '../../../server/startup/data/recovery.js';
+import {
+  isFresh,
+  hasJoinedWithoutEntries,
+  seedForNewMember,
+  rewriteHardState,
+} from '../../../server/startup/data/recovery.js';
 import type { SnapshotHost } from '../../../server/snapshots/snapshot-host.js';
 import type { Snapshots } from '../../../server/snapshots/snapshots.js';
 import type { SnapshotSettings } from '../../server/memory-snapshots.js';
@@ -77,9 +82,9 @@ export async function openDisk(
     defer: deferTo((task) => disk.deferWatermark(task)),
     lag: deferTo((task) => disk.deferWatermark(task)),
   });
-  const assessment = assess(log.recovered, mark.recovered);
-  const hardState = laterPromise(log.recovered, mark.recovered);
-  const logStore = markedLogStore(log.store, log.recovered, mark.watermark, mark.recovered);
+  const logCheck = checkLog(log.recovered, mark.recovered);
+  const hardState = latestHardState(log.recovered, mark.recovered);
+  const logStore = withWatermark(log.store, log.recovered, mark.watermark, mark.recovered);
   const defer = deferTo((task) => disk.deferState(task));
   const written = disk.guard(openMemoryStateStore({ disk: disk.state, defer }));
   const state = new BufferedStateStore(written, { ...BUFFER, timers });
@@ -94,16 +99,16 @@ export async function openDisk(
       if (configuration === undefined) return undefined;
       const first = { term: 0, vote: undefined, commit: 0 };
       await new Promise<void>((resolve) => logStore.append({ entries: [], hardState: first }, resolve));
-      return newcomerSeed(base, configuration, first);
+      return seedForNewMember(base, configuration, first);
     }
-    if (hardState !== undefined && isNew(log.recovered, state.recovered, assessment)) {
-      await renewPromise(logStore, hardState, log.recovered.lastIndex);
+    if (hardState !== undefined && hasJoinedWithoutEntries(log.recovered, state.recovered, logCheck)) {
+      await rewriteHardState(logStore, hardState, log.recovered.lastIndex);
       const configuration = await join();
-      return configuration && newcomerSeed(base, configuration, hardState);
+      return configuration && seedForNewMember(base, configuration, hardState);
     }
     return recoverFrom(
       {
-        ...{ dataDir: id, nodeId: id, state, assessment },
+        ...{ dataDir: id, nodeId: id, state, logCheck },
         log: { store: logStore, recovered: { ...log.recovered, hardState } },
       },
       snapshots,

@@ -59,8 +59,8 @@ export function assemble(parts: ProcessParts): Process {
   const link = createLeaderLink(control, clock);
   const readParts = { node, clock, leadership, link, requestTimeoutMs: REQUEST_TIMEOUT_MS };
   // New nodes ask to join by themselves.
-  const greet = (): Promise<never> => Promise.reject(new Error('nobody listens'));
-  const members = new Members({ node, greet });
+  const handshake = (): Promise<never> => Promise.reject(new Error('nobody listens'));
+  const members = new Members({ node, handshake });
   const report = new StatusReport(node, clock, {
     addresses: addressesOf(id),
     cluster: CLUSTER_NAME,
@@ -99,7 +99,7 @@ export function assemble(parts: ProcessParts): Process {
       control
         .call(member.id, CLUSTER_STATUS_METHOD, {}, REQUEST_TIMEOUT_MS)
         .then(() => false, isDepartedRefusal),
-    departed: parts.departed,
+    onRemoved: parts.departed,
     // It is retried.
     failed: () => undefined,
   });

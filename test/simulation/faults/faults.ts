@@ -41,7 +41,7 @@ export function drawFaults(random: Random, untilMs: number): Fault[] {
   let atMs = random.between(0.05, 0.3) * untilMs;
   while (atMs < untilMs) {
     const durationMs = random.chance(0.2) ? random.between(500, 1500) : random.between(20, 500);
-    faults.push({ atMs, kind: random.pick(mix), durationMs, roll: random.whole(0, 2 ** 30) });
+    faults.push({ atMs, kind: random.pick(mix), durationMs, roll: random.integer(0, 2 ** 30) });
     atMs += random.between(0.2, 1.8) * meanMs;
   }
   return faults;
@@ -223,7 +223,7 @@ export function inject(cluster: SimulatedCluster, fault: Fault, random: Random):
       return;
     case 'crash-sending':
     case 'crash-sending-leader':
-      victim.whenSending(random.whole(1, 4), () => {
+      victim.whenSending(random.integer(1, 4), () => {
         cluster.crash(victim);
         later(() => cluster.restart(victim));
       });

@@ -74,7 +74,7 @@ export function injectMemberFault(
       later(() => cluster.restart(victim));
       return;
     case 'members-at-once':
-      for (let count = random.whole(2, 4); count > 0; count -= 1) {
+      for (let count = random.integer(2, 4); count > 0; count -= 1) {
         const one = random.pick(inside);
         const roll = random.next();
         if (roll < 0.5) remove(cluster, one, random);

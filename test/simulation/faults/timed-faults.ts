@@ -43,7 +43,7 @@ export function injectTimedFault(
       return;
     case 'crash-writing':
     case 'crash-writing-leader':
-      victim.disk.whenWriting(random.pick(['log', 'state', 'state']), random.whole(1, 6), () => {
+      victim.disk.whenWriting(random.pick(['log', 'state', 'state']), random.integer(1, 6), () => {
         cluster.crash(victim);
         later(() => cluster.restart(victim));
       });

@@ -35,7 +35,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     name: 'append-during-an-install',
     file: 'raft/replication/replication.js',
     breaks: 'a log that is about to be replaced accepts no entries that were compared with it',
-    original: 'if (state.installing?.replacesLog === true)\n        return;',
+    original: 'if (state.pendingSnapshot?.replacesLog === true)\n        return;',
     replacement: '',
     seedsMax: 500,
   },

@@ -134,8 +134,8 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     name: 'node-with-lost-end-campaigns',
     file: 'raft/election.js',
     breaks: 'a node whose log has lost its end does not campaign',
-    original: 'state.lostEnd !== undefined || state.installing',
-    replacement: 'state.installing',
+    original: 'state.lostEnd !== undefined || state.pendingSnapshot',
+    replacement: 'state.pendingSnapshot',
   },
   {
     name: 'stateless-node-campaigns',
@@ -146,7 +146,7 @@ const LOSS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lost-end-forgotten-by-a-restart',
-    file: 'persistence/log/marked-log-store.js',
+    file: 'persistence/log/with-watermark.js',
     breaks: 'a loss is remembered over the next restart',
     original:
       "let lost = found.kind === 'found' && endsBefore(end, found.mark.last) ? found.mark.last : undefined;",
@@ -157,7 +157,7 @@ const LOSS_MUTANTS: readonly Mutant[] = [
 const KEY_MUTANTS: readonly Mutant[] = [
   {
     name: 'expires-at-half-its-time',
-    file: 'kv/keys/entries.js',
+    file: 'kv/keys/keys.js',
     breaks: 'a key never expires early',
     original: 'logTimeMs + ttlMs;',
     replacement: 'logTimeMs + ttlMs / 2;',

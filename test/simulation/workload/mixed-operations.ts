@@ -87,7 +87,7 @@ export class MixedOperations {
     const text = value();
     const set = { op: 'set', key, value: Buffer.from(text) } as const;
     if (!TTL_KEYS.includes(key) || random.chance(0.2)) return set;
-    const ttlMs = random.whole(...TTL_MS);
+    const ttlMs = random.integer(...TTL_MS);
     oracle.replay.expectTtl(text, ttlMs, world.nowMs);
     return { ...set, ttlMs };
   }
@@ -151,7 +151,7 @@ export class MixedOperations {
   /** Grants a lease, attaches a key to it, and keeps it alive once, if it still exists then. */
   #useLease(then: () => void): void {
     const { random, exchange, world, value, update, oracle } = this.#parts;
-    const [id, ttlMs] = [random.whole(1, LEASE_IDS_MAX), random.whole(...LEASE_TTL_MS)];
+    const [id, ttlMs] = [random.integer(1, LEASE_IDS_MAX), random.integer(...LEASE_TTL_MS)];
     const lifetime = { askedMs: world.nowMs, ttlMs };
     const keepAlive = (): void => {
       const askedMs = world.nowMs;
@@ -181,7 +181,7 @@ export class MixedOperations {
 
   #pipeline(then: () => void): void {
     const { random, exchange, oracle, checked } = this.#parts;
-    const ops: PipelineOp[] = Array.from({ length: random.whole(2, 6) }, () => {
+    const ops: PipelineOp[] = Array.from({ length: random.integer(2, 6) }, () => {
       const key = random.pick(OTHERS);
       return random.chance(0.4) ? { op: 'get', key } : this.#write(key);
     });
@@ -267,7 +267,7 @@ export class MixedOperations {
       // Continues in any case, since the node may have crashed.
       world.after(untilMs - world.nowMs, () => follow(reached, left - 1));
     };
-    follow(undefined, random.whole(1, 3));
+    follow(undefined, random.integer(1, 3));
   }
 
   async #follow(

@@ -2,9 +2,14 @@
 
 import type { z } from 'zod';
 import type { CompareTxnResponse } from '../../../../api/types.js';
-import type { Compare, CompareTxnCommand, CompareTxnOp, Keys } from '../../../../kv/compare-txn/command.js';
+import type {
+  Compare,
+  CompareTxnCommand,
+  CompareTxnOp,
+  KeyOrRange,
+} from '../../../../kv/compare-txn/command.js';
 import { intersection, rangeOfPrefix } from '../../../access/key-rights.js';
-import type { Compared } from '../../../service/service.js';
+import type { CompareOutcome } from '../../../service/service.js';
 import { wireValue } from '../../answer.js';
 import type { JsonObject } from '../../body.js';
 import { badField, withinField } from '../../errors.js';
@@ -69,7 +74,7 @@ function opOf(fields: z.output<typeof compareTxnOp>, valueBytesMax: number): Com
   }
 }
 
-function keysOf({ key, prefix, start, end }: KeysInBody): Keys {
+function keysOf({ key, prefix, start, end }: KeysInBody): KeyOrRange {
   const isRange = prefix !== undefined || start !== undefined || end !== undefined;
   if ((key !== undefined) === isRange)
     throw badField('key', 'or a range (prefix, start, end) is needed, and only one of the two');
@@ -77,7 +82,7 @@ function keysOf({ key, prefix, start, end }: KeysInBody): Keys {
   return intersection(rangeOfPrefix(prefix ?? ''), { start, end: end === '' ? undefined : end });
 }
 
-export function compareTxnResponse({ succeeded, revision, results }: Compared): CompareTxnResponse {
+export function compareTxnResponse({ succeeded, revision, results }: CompareOutcome): CompareTxnResponse {
   return {
     succeeded,
     revision: String(revision),

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { PATHS } from '../../../../api/paths.js';
 import { type Consistency, HEADERS } from '../../../../api/types.js';
 import type { DeleteCommand, SetCommand, Write, WriteResult } from '../../../../kv/command.js';
-import { ServiceError, type JudgedService, type StoredEntry } from '../../../service/service.js';
+import { ServiceError, type ClientService, type StoredEntry } from '../../../service/service.js';
 import {
   answerBody,
   answerJson,
@@ -234,7 +234,7 @@ const ATTEMPTS_MAX = 20;
  * For a condition that no command can express: checks it here, and writes on condition that the key
  * still has the revision that was checked.
  */
-async function writeIf(holds: Precondition, service: JudgedService, write: Write): Promise<WriteResult> {
+async function writeIf(holds: Precondition, service: ClientService, write: Write): Promise<WriteResult> {
   if (write.session !== undefined)
     throw badField(
       HEADERS.session,

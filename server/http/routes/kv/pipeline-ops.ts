@@ -5,7 +5,7 @@ import {
   OP_KINDS,
   type BinaryOp,
   type BinaryRequest,
-  type PackedWriter,
+  type BinaryWriter,
   RESULT_KINDS,
   readRequest,
 } from '../../../../api/pipeline-codec.js';
@@ -92,7 +92,7 @@ const WRITE_RESULT_KINDS = {
 } as const;
 
 /** Writes the result of an operation; returns false if only JSON can express it. */
-export function writeOutcome(writer: PackedWriter, outcome: PipelineOutcome): boolean {
+export function writeOutcome(writer: BinaryWriter, outcome: PipelineOutcome): boolean {
   if (outcome.op === 'failed') return false;
   if (outcome.op === 'get') {
     const { entry } = outcome;

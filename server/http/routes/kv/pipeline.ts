@@ -2,7 +2,7 @@
 
 import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { PATHS } from '../../../../api/paths.js';
-import { PackedWriter, RESULT_KINDS } from '../../../../api/pipeline-codec.js';
+import { BinaryWriter, RESULT_KINDS } from '../../../../api/pipeline-codec.js';
 import { HEADERS, type PipelineOpResponse } from '../../../../api/types.js';
 import { type PipelineOp, type PipelineOutcome, ServiceError } from '../../../service/service.js';
 import { answerBody, answerValues, keyNotFound, mismatch, wireEntry, wireWrite } from '../../answer.js';
@@ -69,7 +69,7 @@ export const pipelineRoute = route(
         return { status: problem.status, error: problem };
       };
       if (isBinary) {
-        const writer = new PackedWriter();
+        const writer = new BinaryWriter();
         for (const result of results)
           if (!writeOutcome(writer, result.outcome))
             writer.result(RESULT_KINDS.json, 0, JSON.stringify(responseOf(result, failed)));

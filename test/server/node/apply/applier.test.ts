@@ -71,7 +71,7 @@ const applied = (applier: Applier, ...entries: readonly Entry[]): Promise<readon
 test('the rows of a few writes are in memory when they are applied', async (t) => {
   const { applier, asked, idle } = await opened();
   const entry = setOf(1, 100);
-  applier.readAhead([entry]);
+  applier.prefetch([entry]);
   t.true(asked.includes(keyRow('k1')));
   await idle();
   const before = asked.length;
@@ -82,8 +82,8 @@ test('the rows of a few writes are in memory when they are applied', async (t) =
 test('the rows of a large write, or of many, are read when they are applied', async (t) => {
   const { applier, asked } = await opened();
   const before = asked.length;
-  applier.readAhead([setOf(1, 5_000)]);
-  applier.readAhead([1, 2, 3, 4, 5].map((index) => setOf(index, 1_000)));
+  applier.prefetch([setOf(1, 5_000)]);
+  applier.prefetch([1, 2, 3, 4, 5].map((index) => setOf(index, 1_000)));
   t.is(asked.length, before);
   await applied(applier, setOf(1, 5_000));
   t.true(asked.includes(keyRow('k1')));
@@ -92,7 +92,7 @@ test('the rows of a large write, or of many, are read when they are applied', as
 test('an invalid entry is reported when it is applied, not before', async (t) => {
   const { applier, unappliable } = await opened();
   const entry: Entry = { index: 1, term: 1, type: 'command', data: Buffer.from('no command') };
-  applier.readAhead([entry]);
+  applier.prefetch([entry]);
   t.deepEqual(unappliable, []);
   t.throws(() => applier.apply([entry], () => t.fail()));
   t.deepEqual(unappliable, [1]);
@@ -122,6 +122,6 @@ test('nothing is prefetched after the stop', async (t) => {
   const { applier, asked } = await opened();
   const before = asked.length;
   applier.stop();
-  applier.readAhead([setOf(1, 100)]);
+  applier.prefetch([setOf(1, 100)]);
   t.is(asked.length, before);
 });

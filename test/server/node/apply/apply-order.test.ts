@@ -5,7 +5,7 @@
 
 import test from 'ava';
 import type { Message } from '../../../../raft/messages.js';
-import type { Append, Committed } from '../../../../raft/ready.js';
+import type { Append, CommittedEntries } from '../../../../raft/ready.js';
 import { ApplyOrder } from '../../../../server/node/apply/apply-order.js';
 import { virtualClock } from '../../virtual-clock.js';
 
@@ -14,7 +14,7 @@ const appendWith = (messages: readonly Message[]): Append => ({
   ...{ newBase: undefined, entries: [], hardState: undefined },
   messages,
 });
-const upTo = (to: number): Committed => ({ from: to, to, entries: [] });
+const upTo = (to: number): CommittedEntries => ({ from: to, to, entries: [] });
 
 function begin(isAwaited = false) {
   const applied: number[] = [];
@@ -72,7 +72,7 @@ test('if nobody waits for the entries: at the next tick, or as soon as somebody 
   order.tick();
   t.deepEqual(applied, [1]);
   hold(2);
-  order.awaited();
+  order.waiterAdded();
   await clock.run(1);
   t.deepEqual(applied, [1, 2]);
 });

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { collectGarbage, trimMalloc } from '../../../../server/node/maintenance/spare-memory.js';
+import { collectGarbage, trimMalloc } from '../../../../server/node/maintenance/idle-memory.js';
 
 const MIB = 1024 * 1024;
 
@@ -31,7 +31,7 @@ test.serial('garbage is collected without new allocations, and the heap shrinks'
   const before = heap();
   objects.length = 0;
   collectGarbage();
-  // As a node does (`spare-memory.ts`): one that is under way keeps what was alive when it began.
+  // As a node does (`idle-memory.ts`): one that is under way keeps what was alive when it began.
   const again = setInterval(collectGarbage, 2000);
   await becomes(t, () => heap() < before - 30 * MIB, 'the heap is as large as before').finally(() =>
     clearInterval(again),

@@ -16,7 +16,7 @@ function corrupt({ stateDisk }: TestNode, key: string, value: string): void {
   const row = keyRow(key);
   stateDisk.rows = stateDisk.rows.map((one) =>
     one[0] === row
-      ? [one[0], encodeRecord({ revision: 1, place: 0, deadlineMs: 0 }, Buffer.from(value))]
+      ? [one[0], encodeRecord({ revision: 1, changeIndex: 0, deadlineMs: 0 }, Buffer.from(value))]
       : one,
   );
 }

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { encodeCommand } from '../../../../kv/codec/commands.js';
 import { commandsOf } from '../../../../kv/codec/batch.js';
-import type { Proposed, Refusal } from '../../../../raft/raft.js';
+import type { ProposeResult, Refusal } from '../../../../raft/raft.js';
 import { APPENDED_BYTES_MAX, Proposals } from '../../../../server/node/proposals/proposals.js';
 import type { ProposalOutcome } from '../../../../server/node/proposals/waiters.js';
 
@@ -26,7 +26,7 @@ function harness(max = 100): {
   const proposals = new Proposals({
     core: {
       refusal: (bytes?: number) => core.refusal ?? ((bytes ?? 0) >= core.bytesMax ? 'overloaded' : undefined),
-      propose(commands): Proposed {
+      propose(commands): ProposeResult {
         const firstIndex = 8 + appended.length;
         for (const data of commands)
           appended.push(commandsOf(data).map((command) => ('key' in command ? command.key : command.op)));

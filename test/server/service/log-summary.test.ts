@@ -1,6 +1,6 @@
 import test from 'ava';
 import { encodeCommand } from '../../../kv/codec/commands.js';
-import { newestLines } from '../../../server/service/log-lines.js';
+import { summarizeLog } from '../../../server/service/log-summary.js';
 import type { Entry } from '../../../raft/entry.js';
 
 const ENTRIES = 100;
@@ -22,7 +22,7 @@ test('reading the newest lines reads no more of the log than needed', async (t) 
   };
   const node = { appliedIndex: ENTRIES, isStopped: false, state: { log: { firstIndex: 5 } } };
   const lines = (limit: number) =>
-    newestLines({ node: node as never, logStore: log }, limit).then((all) => all.map(({ key }) => key));
+    summarizeLog({ node: node as never, logStore: log }, limit).then((all) => all.map(({ key }) => key));
   t.deepEqual(await lines(3), ['k100', 'k99', 'k98']);
   t.deepEqual(read, [100, 99, 98]);
   t.is((await lines(1000)).length, ENTRIES - 4);

@@ -9,11 +9,11 @@ export interface Watch {
 }
 
 interface Watcher<Value> {
-  readonly wanted: (value: Value) => boolean;
+  readonly condition: (value: Value) => boolean;
   readonly finish: (reached: boolean) => void;
 }
 
-export class Watched<Value> {
+export class AwaitableValue<Value> {
   readonly #clock: Pick<Clock, 'after'>;
   readonly #watchers = new Set<Watcher<Value>>();
   #value: Value;
@@ -35,10 +35,10 @@ export class Watched<Value> {
 
   set(value: Value): void {
     this.#value = value;
-    for (const { wanted, finish } of this.#watchers) if (wanted(value)) finish(true);
+    for (const { condition, finish } of this.#watchers) if (condition(value)) finish(true);
   }
 
-  watch(wanted: (value: Value) => boolean, timeoutMs: number): Watch {
+  watch(condition: (value: Value) => boolean, timeoutMs: number): Watch {
     let resolve: (reached: boolean) => void = () => undefined;
     const reached = new Promise<boolean>((settle) => (resolve = settle));
     const stopTimer = this.#clock.after(timeoutMs, () => finish(false));
@@ -47,9 +47,9 @@ export class Watched<Value> {
       this.#watchers.delete(watcher);
       resolve(isReached);
     };
-    const watcher = { wanted, finish };
+    const watcher = { condition, finish };
     this.#watchers.add(watcher);
-    if (wanted(this.#value)) finish(true);
+    if (condition(this.#value)) finish(true);
     else if (this.#isStopped) finish(false);
     return { reached, cancel: () => finish(false) };
   }

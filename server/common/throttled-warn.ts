@@ -6,7 +6,7 @@ const LINES_MAX = 1000;
 /**
  * Writes a warning at once, and its repetitions once per `everyMs`, as one line with their number.
  */
-export function warnOnce(
+export function throttledWarn(
   logger: { warn(fields: object, message: string): void },
   everyMs = 60_000,
 ): (fields: object, message: string) => void {

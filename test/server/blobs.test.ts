@@ -5,10 +5,10 @@
 
 import test from 'ava';
 import { TXN_WRITE_BYTES_MAX } from '../../kv/command.js';
-import { keptRows, rowsBehind } from '../../kv/restore.js';
+import { restoreFilter, rowsAddedOnRestore } from '../../kv/restore.js';
 import { decodeHeader, encodeRecord, INLINE_BYTES_MAX, blobRowOf } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
-import { HISTORY_LOST_ROW, encodeCount, isValueRow, keyRow, valueRow } from '../../kv/rows.js';
+import { HISTORY_TRIMMED_ROW, encodeCount, isBlobRow, keyRow, blobRowAt } from '../../kv/rows.js';
 import type { MemoryStateDisk } from '../memory/state-store.js';
 import { memoryStateDisk, openMemoryStateStore } from '../memory/state-store.js';
 import type { StateStore } from '../../persistence/state-store.js';
@@ -34,8 +34,8 @@ const LISTING = { limit: 10, reverse: false, keysOnly: false, bytesMax: 1024 * 1
 function rowsOf(key: string, value: string, revision: number): [Row, Buffer][] {
   const bytes = Buffer.from(value);
   return [
-    [keyRow(key), encodeRecord({ revision, place: 0, deadlineMs: 0 }, bytes)],
-    [valueRow(revision, 0), bytes],
+    [keyRow(key), encodeRecord({ revision, changeIndex: 0, deadlineMs: 0 }, bytes)],
+    [blobRowAt(revision, 0), bytes],
   ];
 }
 
@@ -57,7 +57,7 @@ function watched(store: StateStore, before: () => void = () => undefined): State
     ...store,
     asked,
     getMany(rows, done) {
-      if (rows.some(isValueRow)) before();
+      if (rows.some(isBlobRow)) before();
       asked.push(...rows);
       store.getMany(rows, done);
     },
@@ -116,7 +116,7 @@ test('a page of a listing is limited by the bytes of its values, too; one with k
     ],
   );
   t.true(page.more);
-  t.deepEqual(store.asked.filter(isValueRow), [valueRow(1, 0), valueRow(2, 0)]);
+  t.deepEqual(store.asked.filter(isBlobRow), [blobRowAt(1, 0), blobRowAt(2, 0)]);
   store.asked.length = 0;
   const keys = await reader.list({ ...LISTING, keysOnly: true, bytesMax: INLINE_BYTES_MAX + 1000 });
   t.deepEqual(
@@ -146,7 +146,7 @@ test('a page of the history is limited in bytes, large values included, but has 
   let through = 0;
   for (let page = 1; page <= 4; page += 1) {
     const found = await readHistory(new StateReads(store, NODE), through);
-    if (found.status !== 'whole') throw new Error('it is compacted');
+    if (found.status !== 'complete') throw new Error('it is compacted');
     t.is(found.revisions.length, 1);
     seen.push(
       ...found.revisions.flatMap(({ changes }) => changes.map(({ value }) => String(value).slice(0, 2))),
@@ -159,13 +159,13 @@ test('a page of the history is limited in bytes, large values included, but has 
 
 test('a page of the history whose values are deleted during the read is compacted, otherwise damaged', async (t) => {
   const machine = machineWith(2);
-  machine.rows.delete(valueRow(1, 0));
+  machine.rows.delete(blobRowAt(1, 0));
   const rows = [...machine.rows];
   await t.throwsAsync(readHistory(new StateReads(storeOf(diskOf(rows)), NODE), 0), {
     message: 'the history refers to a value that is gone',
   });
-  const lost = rows.filter(([row]) => row !== HISTORY_LOST_ROW);
-  const disk = diskOf([...lost, [HISTORY_LOST_ROW, encodeCount(1)]]);
+  const lost = rows.filter(([row]) => row !== HISTORY_TRIMMED_ROW);
+  const disk = diskOf([...lost, [HISTORY_TRIMMED_ROW, encodeCount(1)]]);
   const page = await readHistory(new StateReads(storeOf(disk), NODE), 0);
   t.deepEqual(page, { status: 'compacted', oldest: 2 });
 });
@@ -213,14 +213,14 @@ test('transactions, watches and reads treat large values like small ones, on eve
 test('a backup includes the values of its keys, and none that only the history refers to', (t) => {
   const machine = machineWith(5);
   machine.apply(0, { op: 'delete', key: 'even' });
-  const isKept = keptRows();
+  const isKept = restoreFilter();
   const kept = [...machine.rows].toSorted(([a], [b]) => (a < b ? -1 : 1)).filter(isKept);
-  t.deepEqual(kept.map(([row]) => row).filter(isValueRow), [
+  t.deepEqual(kept.map(([row]) => row).filter(isBlobRow), [
     blobRowOf(decodeHeader(machine.rows.get(keyRow('odd'))!))!,
   ]);
   // In the new cluster, it goes with its key.
   machine.rows.clear();
-  for (const [row, record] of [...kept, ...rowsBehind(machine.index)]) machine.rows.set(row, record);
+  for (const [row, record] of [...kept, ...rowsAddedOnRestore(machine.index)]) machine.rows.set(row, record);
   machine.apply(0, { op: 'set', key: 'odd', value: Buffer.from('short') });
   t.deepEqual(machine.rowsOf('v'), []);
 });

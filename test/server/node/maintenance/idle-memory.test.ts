@@ -1,5 +1,5 @@
 import test from 'ava';
-import { spareMemory } from '../../../../server/node/maintenance/spare-memory.js';
+import { freeIdleMemory } from '../../../../server/node/maintenance/idle-memory.js';
 import type { VirtualClock } from '../../virtual-clock.js';
 import { virtualClock } from '../../virtual-clock.js';
 
@@ -16,13 +16,13 @@ function spared(): Spared {
   const given: string[] = [];
   const give = (what: string) => (): void => void given.push(`${Math.round(clock.nowMs() / 1000)} ${what}`);
   let rowsUsed = 0;
-  spareMemory({
+  freeIdleMemory({
     rows: {
       get rowsUsed() {
         return rowsUsed;
       },
     },
-    node: { every: (ms, task) => clock.every(ms, task), forgetEntries: give('entries') },
+    node: { every: (ms, task) => clock.every(ms, task), evictEntries: give('entries') },
     collectGarbage: give('garbage'),
     trimMalloc: () => {
       give('blocks')();

@@ -24,7 +24,7 @@ interface WriteSize {
   readonly valueBytes: number;
 }
 
-export function setsOf(command: Command): readonly (readonly WriteSize[])[] {
+export function writeSizesOf(command: Command): readonly (readonly WriteSize[])[] {
   return branchesOf(command).map((ops) =>
     ops.flatMap((op) => (op.op === 'set' ? [{ key: op.key, valueBytes: op.value?.length ?? 0 }] : [])),
   );

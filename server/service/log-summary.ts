@@ -7,7 +7,7 @@ import type { Node } from '../node/node.js';
 import { shuttingDown } from './leadership.js';
 
 /** Describes the latest entries applied here, newest first. Rejects with `shutting-down`. */
-export async function newestLines(
+export async function summarizeLog(
   { node, logStore }: { readonly node: Node; readonly logStore: Pick<LogStore, 'read'> },
   limit: number,
 ): Promise<LogEntrySummary[]> {
@@ -17,13 +17,13 @@ export async function newestLines(
   for (let at = node.appliedIndex; lines.length < limit && at >= node.state.log.firstIndex; at -= 1) {
     if (node.isStopped) throw shuttingDown();
     const [entry] = await new Promise<readonly Entry[]>((resolve) => logStore.read(at, at, 0, resolve));
-    if (entry !== undefined) lines.push(...linesOf(entry).reverse());
+    if (entry !== undefined) lines.push(...summariesOf(entry).reverse());
   }
   return lines.slice(0, limit);
 }
 
 /** Each write of a batch has its own line. */
-function linesOf({ index, term, type, data }: Entry): LogEntrySummary[] {
+function summariesOf({ index, term, type, data }: Entry): LogEntrySummary[] {
   const line = { index, term, size: data.length };
   if (type !== 'command') return [{ ...line, type, key: null }];
   return commandsOf(data).map((command) => {

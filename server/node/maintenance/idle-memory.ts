@@ -9,14 +9,14 @@ import type { RowCounter } from '../../../persistence/state/cache/buffered-state
 import type { Node } from '../node.js';
 
 /** The interval of checks. */
-const LOOK_MS = 1000;
+const CHECK_EVERY_MS = 1000;
 /**
  * A node that reads and writes fewer rows between two checks counts as idle; its own searches for
  * expired keys are included.
  */
 const ROWS_BUSY = 100;
 /** Consecutive idle checks before anything is freed. */
-const LOOKS_QUIET = 10;
+const IDLE_CHECKS = 10;
 /**
  * V8 may have started a collection already, which keeps what was live at its start, so a second one
  * is needed.
@@ -26,35 +26,35 @@ const COLLECTIONS = 2;
  * Memory freed by the engine and by snapshots is returned once per this many checks, which takes 2
  * ms of another thread.
  */
-const LOOKS_TRIM = 2;
+const CHECKS_PER_TRIM = 2;
 
 /** Cached entries that are kept, for followers that lag a little. */
 const ENTRY_BYTES = 1024 * 1024;
 
-export interface SpareParts {
+export interface IdleMemoryParts {
   readonly rows: RowCounter;
-  readonly node: Pick<Node, 'every' | 'forgetEntries'>;
+  readonly node: Pick<Node, 'every' | 'evictEntries'>;
   /** Default: the functions of this file. */
   readonly collectGarbage?: () => void;
   readonly trimMalloc?: () => Promise<void>;
 }
 
 /** Runs until the node stops. */
-export function spareMemory(parts: SpareParts): void {
+export function freeIdleMemory(parts: IdleMemoryParts): void {
   const { rows, node } = parts;
   const free = { collectGarbage, trimMalloc, ...parts };
   let { rowsUsed } = rows;
-  let looksQuiet = 0;
-  node.every(LOOK_MS, () => {
+  let idleChecks = 0;
+  node.every(CHECK_EVERY_MS, () => {
     const isBusy = rows.rowsUsed - rowsUsed >= ROWS_BUSY;
     ({ rowsUsed } = rows);
-    looksQuiet = isBusy ? 0 : looksQuiet + 1;
+    idleChecks = isBusy ? 0 : idleChecks + 1;
     // One step per check: later ones return what earlier ones have freed.
-    const step = looksQuiet - LOOKS_QUIET;
+    const step = idleChecks - IDLE_CHECKS;
     if (step < 0) return;
-    if (step === 0) node.forgetEntries(ENTRY_BYTES);
+    if (step === 0) node.evictEntries(ENTRY_BYTES);
     else if (step <= COLLECTIONS) free.collectGarbage();
-    else if (looksQuiet % LOOKS_TRIM === 0) void free.trimMalloc();
+    else if (idleChecks % CHECKS_PER_TRIM === 0) void free.trimMalloc();
   });
 }
 
@@ -90,7 +90,7 @@ const RESIDENT_BYTES_MAX = 512 * 1024 * 1024;
 type Trim = () => Promise<void>;
 
 /** Loaded once. */
-let trimming: Promise<Trim> | undefined;
+let trimLoader: Promise<Trim> | undefined;
 
 /**
  * Returns freed memory of the C library to the system, in another thread. Does nothing without
@@ -99,8 +99,8 @@ let trimming: Promise<Trim> | undefined;
  */
 export async function trimMalloc(): Promise<void> {
   if (process.memoryUsage.rss() > RESIDENT_BYTES_MAX) return;
-  trimming ??= loadTrim();
-  const trim = await trimming;
+  trimLoader ??= loadTrim();
+  const trim = await trimLoader;
   await trim();
 }
 

@@ -2,18 +2,18 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import { deadlineAfter } from '../../../server/common/deadline.js';
 import {
-  LongBatches,
-  SHORT_BATCH_BYTES_MAX,
+  LargeRequestQueue,
+  SMALL_REQUEST_BYTES_MAX,
   WAITING_BYTES_MAX,
-} from '../../../server/service/long-batches.js';
+} from '../../../server/service/large-request-queue.js';
 
-const OPS = [{ op: 'set', key: 'k', value: Buffer.alloc(SHORT_BATCH_BYTES_MAX) }] as const;
-const BYTES = OPS[0].key.length + SHORT_BATCH_BYTES_MAX;
+const OPS = [{ op: 'set', key: 'k', value: Buffer.alloc(SMALL_REQUEST_BYTES_MAX) }] as const;
+const BYTES = OPS[0].key.length + SMALL_REQUEST_BYTES_MAX;
 const DEADLINE = deadlineAfter({ nowMs: () => 0, after: () => () => undefined }, 5000);
 
 test('a large request starts after the previous one, whatever its result, or is refused after half of its time', async (t) => {
   const timers: { readonly delayMs: number; readonly task: () => void }[] = [];
-  const batches = new LongBatches({
+  const batches = new LargeRequestQueue({
     after(delayMs, task) {
       timers.push({ delayMs, task });
       return () => undefined;
@@ -48,7 +48,7 @@ test('a large request starts after the previous one, whatever its result, or is 
 });
 
 test('waiting requests are limited in bytes; further ones are refused at once', async (t) => {
-  const batches = new LongBatches({ after: () => () => undefined });
+  const batches = new LargeRequestQueue({ after: () => () => undefined });
   let end = (): void => undefined;
   const begun: number[] = [];
   const run = (at: number): Promise<void> =>

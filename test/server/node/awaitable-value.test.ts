@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Watched } from '../../../server/node/watched.js';
+import { AwaitableValue } from '../../../server/node/awaitable-value.js';
 
 test('callers wait until the value meets their condition, they time out, they cancel, or it stops', async (t) => {
   const timers: (() => void)[] = [];
@@ -7,7 +7,7 @@ test('callers wait until the value meets their condition, they time out, they ca
     timers.push(task);
     return () => undefined;
   };
-  const applied = new Watched({ after }, 3);
+  const applied = new AwaitableValue({ after }, 3);
   const events: string[] = [];
   const watch = (name: string, index: number): (() => void) => {
     const { reached, cancel } = applied.watch((value) => value >= index, 100);

@@ -1,8 +1,8 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { assess, laterPromise } from '../../../persistence/log/assess.js';
-import { endOf } from '../../../persistence/log/log-shape.js';
-import { markedLogStore } from '../../../persistence/log/marked-log-store.js';
+import { checkLog, latestHardState } from '../../../persistence/log/check-log.js';
+import { lastPositionOf } from '../../../persistence/log/log-shape.js';
+import { withWatermark } from '../../../persistence/log/with-watermark.js';
 import type { LogBatch, LogStore, RecoveredLog } from '../../../persistence/log-store.js';
 import type { MemoryLogDisk } from '../../memory/log-store.js';
 import { memoryLogDisk, openMemoryLogStore } from '../../memory/log-store.js';
@@ -27,7 +27,7 @@ function open(
 ): { store: LogStore; recovered: RecoveredLog; mark: RecoveredWatermark } {
   const { store, recovered } = openMemoryLogStore({ disk: machine.log, tailBytesMax, defer: machine.defer });
   const { watermark, recovered: mark } = openMemoryWatermark({ ...machine, disk: machine.mark });
-  return { store: markedLogStore(store, recovered, watermark, mark), recovered, mark };
+  return { store: withWatermark(store, recovered, watermark, mark), recovered, mark };
 }
 
 logStoreContract(test, 'marked', {
@@ -89,7 +89,7 @@ test('after a crash at any point, the log counts as complete, and completed vote
           begun = { term: grown, vote };
           store.append({ entries, hardState: hardState(grown, vote) }, () => {
             done = { term: grown, vote };
-            endDone = endOf(open(machine).recovered);
+            endDone = lastPositionOf(open(machine).recovered);
             go();
           });
         };
@@ -103,8 +103,8 @@ test('after a crash at any point, the log counts as complete, and completed vote
         // The crash: queued tasks are lost, and both disks stay as they are.
         const after = open({ ...machine, defer: setImmediate, lag: setImmediate });
         // A false alarm is only allowed while an append that shortens the log is in flight.
-        if (!endsBefore(endOf(after.recovered), endDone)) {
-          t.deepEqual(assess(after.recovered, after.mark), { kind: 'whole' });
+        if (!endsBefore(lastPositionOf(after.recovered), endDone)) {
+          t.deepEqual(checkLog(after.recovered, after.mark), { kind: 'intact' });
         }
         t.true((machine.mark.mark?.term ?? 0) >= done.term);
         // A vote may be written but not reported yet, in a term without an earlier vote.
@@ -132,7 +132,7 @@ test('the first append writes the vote to log or watermark, whichever lacks it',
   // The disk has lost it again, and the log continues anyway.
   machine.log.hardState = hardState(4);
   const { store, recovered, mark } = open(machine);
-  const promise = laterPromise(recovered, mark);
+  const promise = latestHardState(recovered, mark);
   t.like(promise, { term: 5, vote: 'n2' });
   await appended(store, { entries: [], hardState: { ...hardState(5, 'n2') } });
   await appended(store, { entries: entriesOf(3, 3, 5) });

@@ -1,7 +1,7 @@
 /** Decides at start whether a log is complete, by comparing it with the watermark. */
 
 import type { HardState, Position } from '../../raft/entry.js';
-import { endOf } from './log-shape.js';
+import { lastPositionOf } from './log-shape.js';
 import type { RecoveredLog } from '../log-store.js';
 import { endsBefore, INITIAL_WATERMARK, type Watermark, type RecoveredWatermark } from '../watermark.js';
 
@@ -13,27 +13,27 @@ import { endsBefore, INITIAL_WATERMARK, type Watermark, type RecoveredWatermark 
  * its votes and acknowledgements are unknown: it is treated like a wiped disk. `what` describes the
  * damage to the user.
  */
-export type Assessment =
-  | { readonly kind: 'whole' }
+export type LogCheck =
+  | { readonly kind: 'intact' }
   | { readonly kind: 'damaged'; readonly what: string; readonly mark: Watermark | undefined };
 
-export function assess(log: RecoveredLog, recovered: RecoveredWatermark): Assessment {
+export function checkLog(log: RecoveredLog, recovered: RecoveredWatermark): LogCheck {
   if (recovered.kind === 'none' && log.hardState === undefined && log.lastIndex === 0)
-    return { kind: 'whole' };
+    return { kind: 'intact' };
   if (recovered.kind !== 'found') {
     const why = recovered.kind === 'none' ? 'the watermark is missing' : recovered.why;
     const what = `${why}, so it is unknown whether the log has lost its end`;
     return { kind: 'damaged', what, mark: undefined };
   }
   const what = whatIsMissing(log, recovered.mark);
-  return what === undefined ? { kind: 'whole' } : { kind: 'damaged', what, mark: recovered.mark };
+  return what === undefined ? { kind: 'intact' } : { kind: 'damaged', what, mark: recovered.mark };
 }
 
 /**
  * Takes term and vote from the log or the watermark, whichever is newer: neither may go back. The
  * commit index is the log's.
  */
-export function laterPromise(log: RecoveredLog, recovered: RecoveredWatermark): HardState | undefined {
+export function latestHardState(log: RecoveredLog, recovered: RecoveredWatermark): HardState | undefined {
   const { hardState } = log;
   if (recovered.kind !== 'found' || !isBehind(hardState, recovered.mark)) return hardState;
   const { term, vote } = recovered.mark;
@@ -46,7 +46,7 @@ function isBehind(hardState: HardState | undefined, mark: Watermark): boolean {
 }
 
 function whatIsMissing(log: RecoveredLog, mark: Watermark): string | undefined {
-  const end = endOf(log);
+  const end = lastPositionOf(log);
   if (endsBefore(end, mark.last)) {
     return `the log ends with ${entryText(end)}, but ${entryText(mark.last)} was durable in it`;
   }

@@ -33,7 +33,7 @@ const MEMBERS: Operation<readonly string[]> = {
   },
 };
 
-export class MemberSearch {
+export class MemberDiscovery {
   readonly #channel: Channel;
   readonly #stop = new AbortController();
   #interval: NodeJS.Timeout | undefined;

@@ -1,7 +1,7 @@
 import test from 'ava';
-import type { Assessment } from '../../../persistence/log/assess.js';
-import { assess, laterPromise } from '../../../persistence/log/assess.js';
-import { endOf } from '../../../persistence/log/log-shape.js';
+import type { LogCheck } from '../../../persistence/log/check-log.js';
+import { checkLog, latestHardState } from '../../../persistence/log/check-log.js';
+import { lastPositionOf } from '../../../persistence/log/log-shape.js';
 import type { RecoveredLog } from '../../../persistence/log-store.js';
 import type { RecoveredWatermark } from '../../../persistence/watermark.js';
 import { INITIAL_WATERMARK } from '../../../persistence/watermark.js';
@@ -34,8 +34,8 @@ test('a log at or above its watermark, with its votes, is complete', (t) => {
     [logOf([2, 9], hardState(2), positionOf([2, 9])), found(2, undefined, [2, 9])],
   ];
   for (const [log, mark] of whole) {
-    t.deepEqual(assess(log, mark), { kind: 'whole' });
-    t.is(laterPromise(log, mark), log.hardState);
+    t.deepEqual(checkLog(log, mark), { kind: 'intact' });
+    t.is(latestHardState(log, mark), log.hardState);
   }
 });
 
@@ -71,13 +71,13 @@ const DAMAGED: [string, RecoveredLog, RecoveredWatermark, RegExp][] = [
 
 for (const [name, log, mark, what] of DAMAGED) {
   test(`a log with ${name} is damaged`, (t) => {
-    const assessment: Assessment = assess(log, mark);
-    t.is(assessment.kind, 'damaged');
-    if (assessment.kind !== 'damaged' || mark.kind !== 'found') return;
-    t.deepEqual(assessment.mark, mark.mark);
-    t.regex(assessment.what, what);
+    const logCheck: LogCheck = checkLog(log, mark);
+    t.is(logCheck.kind, 'damaged');
+    if (logCheck.kind !== 'damaged' || mark.kind !== 'found') return;
+    t.deepEqual(logCheck.mark, mark.mark);
+    t.regex(logCheck.what, what);
     // Term and vote never go back, whichever of the two is newer.
-    const promise = laterPromise(log, mark);
+    const promise = latestHardState(log, mark);
     t.true((promise?.term ?? 0) >= Math.max(log.hardState?.term ?? 0, mark.mark.term));
     if (promise?.term === mark.mark.term && mark.mark.vote !== undefined) t.is(promise.vote, mark.mark.vote);
     t.is(promise?.commit ?? 0, log.hardState?.commit ?? 0);
@@ -86,20 +86,23 @@ for (const [name, log, mark, what] of DAMAGED) {
 
 test('a log without a readable watermark is in an unknown state', (t) => {
   const log = logOf([2, 9], hardState(2, 'n1'));
-  t.like(assess(log, { kind: 'none' }), { kind: 'damaged', mark: undefined });
-  t.like(assess(log, { kind: 'lost', why: 'the files are damaged' }), { kind: 'damaged', mark: undefined });
-  t.like(assess(EMPTY, { kind: 'lost', why: 'the files are damaged' }), { kind: 'damaged', mark: undefined });
-  t.is(laterPromise(log, { kind: 'none' }), log.hardState);
+  t.like(checkLog(log, { kind: 'none' }), { kind: 'damaged', mark: undefined });
+  t.like(checkLog(log, { kind: 'lost', why: 'the files are damaged' }), { kind: 'damaged', mark: undefined });
+  t.like(checkLog(EMPTY, { kind: 'lost', why: 'the files are damaged' }), {
+    kind: 'damaged',
+    mark: undefined,
+  });
+  t.is(latestHardState(log, { kind: 'none' }), log.hardState);
 });
 
 test('the later vote counts, also if only the log has it', (t) => {
   const log = logOf([3, 5], hardState(5, 'n1', 4));
-  t.is(laterPromise(log, found(4, 'n2', [4, 9])), log.hardState);
-  t.deepEqual(laterPromise(log, found(6, 'n2', [4, 9])), hardState(6, 'n2', 4));
+  t.is(latestHardState(log, found(4, 'n2', [4, 9])), log.hardState);
+  t.deepEqual(latestHardState(log, found(6, 'n2', [4, 9])), hardState(6, 'n2', 4));
 });
 
 test('the end of a log is its last entry or its base', (t) => {
-  t.deepEqual(endOf(EMPTY), ORIGIN);
-  t.deepEqual(endOf(logOf([2, 9], hardState(2))), positionOf([2, 9]));
-  t.deepEqual(endOf(logOf([2, 9], hardState(2), positionOf([2, 9]))), positionOf([2, 9]));
+  t.deepEqual(lastPositionOf(EMPTY), ORIGIN);
+  t.deepEqual(lastPositionOf(logOf([2, 9], hardState(2))), positionOf([2, 9]));
+  t.deepEqual(lastPositionOf(logOf([2, 9], hardState(2), positionOf([2, 9]))), positionOf([2, 9]));
 });

@@ -21,15 +21,15 @@ const markerSchema = z.union([
   z.object({ kind: z.enum(['damaged', 'diverged', 'disputed']), what: z.string() }),
   z.object({ kind: z.literal('suspect'), what: z.string(), index: z.int() }),
 ]);
-export type StateMark = z.infer<typeof markerSchema>;
+export type StateMarker = z.infer<typeof markerSchema>;
 
-const UNREADABLE: StateMark = { kind: 'damaged', what: 'it was found to be unusable' };
+const UNREADABLE: StateMarker = { kind: 'damaged', what: 'it was found to be unusable' };
 
 /**
  * Synchronous, since the process exits afterwards. If it can't be written, the next start finds the
  * fault again. The file is replaced atomically, since its whole content is needed.
  */
-export function markState(dataDir: string, marker: StateMark): void {
+export function writeStateMarker(dataDir: string, marker: StateMarker): void {
   try {
     replaceFileSync(path.join(dataDir, MARKER_FILE), `${JSON.stringify(marker)}\n`);
   } catch {
@@ -41,7 +41,7 @@ export function markState(dataDir: string, marker: StateMark): void {
  * Undefined when there is none. If the marker itself is damaged, the state is discarded, but not
  * the snapshots, which may be all that is left of the data.
  */
-export function readStateMark(dataDir: string): StateMark | undefined {
+export function readStateMarker(dataDir: string): StateMarker | undefined {
   const file = path.join(dataDir, MARKER_FILE);
   try {
     const parsed = markerSchema.safeParse(jsonOf(readFileSync(file, 'utf8')));
@@ -53,7 +53,7 @@ export function readStateMark(dataDir: string): StateMark | undefined {
   }
 }
 
-export async function removeStateMark(dataDir: string): Promise<void> {
+export async function removeStateMarker(dataDir: string): Promise<void> {
   await rm(path.join(dataDir, MARKER_FILE), { force: true });
   await syncDirectory(dataDir);
 }

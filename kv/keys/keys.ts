@@ -23,7 +23,7 @@ import {
   expiryRow,
   keyBytesIn,
   keyRow,
-  valueRow,
+  blobRowAt,
   type Row,
 } from '../rows.js';
 import { releaseFromKey } from './blobs.js';
@@ -58,13 +58,13 @@ export function putKey(set: WorkingSet, found: KeyState, { value, ttlMs, lease =
   const { key, row, header: before, record: recordBefore } = found;
   const previous = releasePrevious(set, found);
   moveLease(set, key, recordBefore, lease);
-  const place = set.keyChangeCount;
+  const changeIndex = set.keyChangeCount;
   const { revision, logTimeMs, commandIndex } = set;
   const deadlineMs = ttlMs === undefined ? 0 : logTimeMs + ttlMs;
   const metadata = set.format < 2 ? undefined : { commandIndex, lease, before: recordBefore };
-  const record = encodeRecord({ revision, place, deadlineMs }, value, metadata);
+  const record = encodeRecord({ revision, changeIndex, deadlineMs }, value, metadata);
   set.put(row, record);
-  if (isBlob(value.length)) set.put(valueRow(revision, place), asBuffer(value));
+  if (isBlob(value.length)) set.put(blobRowAt(revision, changeIndex), asBuffer(value));
   if (deadlineMs > 0) set.put(expiryRow(deadlineMs, key), encodeCount(revision));
   if (before === undefined) set.count(KEY_COUNT_ROW, 1);
   set.addKeyChange({ kind: 'put', key, value, record, previous, commandIndex });

@@ -8,7 +8,7 @@ import type { Clock } from '../common/ports.js';
 import { ServiceError } from './service.js';
 
 /** A request with up to this size of keys and values runs at once. */
-export const SHORT_BATCH_BYTES_MAX = 1024 * 1024;
+export const SMALL_REQUEST_BYTES_MAX = 1024 * 1024;
 /** Size of all waiting requests, unless there is only one: they are held in memory. */
 export const WAITING_BYTES_MAX = 256 * 1024 * 1024;
 
@@ -20,7 +20,7 @@ interface Op {
   readonly value?: Uint8Array;
 }
 
-export class LongBatches {
+export class LargeRequestQueue {
   readonly #clock: Pick<Clock, 'after'>;
   #isBusy = false;
   /** Each request leaves the queue after half of its timeout. */
@@ -37,7 +37,7 @@ export class LongBatches {
    */
   run<T>(ops: readonly Op[], deadline: Deadline, work: () => Promise<T>): Promise<T> {
     const bytes = ops.reduce((sum, { key = '', value }) => sum + key.length + (value?.length ?? 0), 0);
-    if (bytes <= SHORT_BATCH_BYTES_MAX) return work();
+    if (bytes <= SMALL_REQUEST_BYTES_MAX) return work();
     return this.runAlone(bytes, deadline, work);
   }
 
@@ -60,11 +60,11 @@ export class LongBatches {
       return Promise.reject(tooMany());
     return new Promise((resolve, reject) => {
       const begin = (): void => {
-        callOff();
+        cancel();
         this.#waitingBytes -= bytes;
         resolve();
       };
-      const callOff = this.#clock.after(waitMs, () => {
+      const cancel = this.#clock.after(waitMs, () => {
         this.#waiting.splice(this.#waiting.indexOf(begin), 1);
         this.#waitingBytes -= bytes;
         reject(tooMany());
@@ -84,6 +84,6 @@ export class LongBatches {
 function tooMany(): ServiceError {
   return new ServiceError(
     'overloaded',
-    `too many requests write more than ${SHORT_BATCH_BYTES_MAX} bytes, or read earlier revisions; send them one after the other, or shorter ones`,
+    `too many requests write more than ${SMALL_REQUEST_BYTES_MAX} bytes, or read earlier revisions; send them one after the other, or shorter ones`,
   );
 }

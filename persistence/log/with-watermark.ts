@@ -4,8 +4,8 @@
  */
 
 import type { HardState, Position } from '../../raft/entry.js';
-import { laterPromise } from './assess.js';
-import { endOf } from './log-shape.js';
+import { latestHardState } from './check-log.js';
+import { lastPositionOf } from './log-shape.js';
 import type { LogStore, RecoveredLog } from '../log-store.js';
 import { endsBefore, INITIAL_WATERMARK } from '../watermark.js';
 import type { Watermark, RecoveredWatermark, WatermarkStore } from '../watermark.js';
@@ -21,16 +21,16 @@ import type { Watermark, RecoveredWatermark, WatermarkStore } from '../watermark
  * The first append or reset writes term and vote even if they have not changed (`isRewritten`).
  * @param found the watermark as found, if there was one
  */
-export function markedLogStore(
+export function withWatermark(
   store: LogStore,
   recovered: RecoveredLog,
   watermark: WatermarkStore,
   found: RecoveredWatermark,
 ): LogStore {
-  const end = endOf(recovered);
+  const end = lastPositionOf(recovered);
   /** Where the log ended before it lost entries. */
   let lost = found.kind === 'found' && endsBefore(end, found.mark.last) ? found.mark.last : undefined;
-  let mark: Watermark = { ...termAndVoteOf(laterPromise(recovered, found)), last: lost ?? end };
+  let mark: Watermark = { ...termAndVoteOf(latestHardState(recovered, found)), last: lost ?? end };
   /**
    * Whether term and vote were written since the start. After a crash, log and watermark may
    * differ, or not be on disk yet.

@@ -1,31 +1,31 @@
 import type { MemberStatus } from '../../api/types.js';
 import { ServiceError } from './service.js';
 
-type Reported = Pick<MemberStatus, 'id' | 'role' | 'reachable' | 'stateFormat'>;
+type MemberFormat = Pick<MemberStatus, 'id' | 'role' | 'reachable' | 'stateFormat'>;
 
 /**
  * The error for a request that needs a later format of the state.
  *
  * @param members as reported by the leader; empty if it could not be asked
  */
-export function upgradePending(format: number, members: readonly Reported[]): ServiceError {
+export function upgradePending(format: number, members: readonly MemberFormat[]): ServiceError {
   const reasons = pendingMembers(format, members);
   const what = reasons.length === 0 ? 'the upgrade is in progress' : reasons.join('; ');
   return new ServiceError('upgrade-pending', `every node has to support state format ${format}: ${what}`);
 }
 
 /** Which members prevent this format of the state, with the remedy. */
-export function pendingMembers(format: number, members: readonly Reported[]): readonly string[] {
+export function pendingMembers(format: number, members: readonly MemberFormat[]): readonly string[] {
   // A leader with an older release reports no formats.
   const older = members.filter(({ role, stateFormat }) =>
     stateFormat === undefined ? role === 'leader' : stateFormat !== null && stateFormat < format,
   );
-  const silent = members.filter(
+  const unreachable = members.filter(
     (member) => !older.includes(member) && (member.reachable === false || member.stateFormat === null),
   );
   return [
     ...(older.length === 0 ? [] : [`${idsOf(older)}: upgrade to this release`]),
-    ...(silent.length === 0 ? [] : [`${idsOf(silent)}: no answer, start or remove it`]),
+    ...(unreachable.length === 0 ? [] : [`${idsOf(unreachable)}: no answer, start or remove it`]),
   ];
 }
 

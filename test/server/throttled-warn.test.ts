@@ -1,5 +1,5 @@
 import test from 'ava';
-import { warnOnce } from '../../server/common/repeats.js';
+import { throttledWarn } from '../../server/common/throttled-warn.js';
 import { waitFor } from '../integration/wait-for.js';
 
 interface Line {
@@ -14,7 +14,7 @@ function recorder(): { lines: Line[]; warn: (fields: object, message: string) =>
 
 test('a line is written at once, and its repetitions as one with a count', async (t) => {
   const { lines, warn } = recorder();
-  const log = warnOnce({ warn }, 50);
+  const log = throttledWarn({ warn }, 50);
   for (let time = 0; time < 5; time += 1) log({ remote: 'a' }, 'refused');
   log({ remote: 'b' }, 'refused');
   t.deepEqual(lines, [
@@ -29,7 +29,7 @@ test('a line is written at once, and its repetitions as one with a count', async
 
 test('the number of lines is limited, however many sources there are', (t) => {
   const { lines, warn } = recorder();
-  const log = warnOnce({ warn }, 60_000);
+  const log = throttledWarn({ warn }, 60_000);
   for (let source = 0; source < 5000; source += 1) log({ remote: source }, 'refused');
   t.is(lines.length, 1001);
   t.deepEqual(lines.at(-1), { fields: {}, message: 'refused' });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { upgradePending } from '../../../server/service/upgrade-pending.js';
+import { upgradePending } from '../../../server/service/upgrade-error.js';
 
 const member = (id: string, stateFormat?: number | null, reachable = true, role = 'follower') =>
   ({
