@@ -35,7 +35,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} is short of space'
-          description: 'Make room on its disk, or raise limits.dataBytes where that is reached.'
+          description: 'Free space on its disk, or raise limits.dataBytes where that is reached.'
       - alert: QuorumkvSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(kv_log_sync_duration_seconds_bucket[5m]))) > 0.1
         for: 5m

@@ -184,7 +184,7 @@ export class Members {
     const { state } = node;
     if (asked === state.id) return { status: 'done' };
     const to = asked ?? successors(state)[0];
-    if (to === undefined) return refusal('there is no other voter to hand leadership to');
+    if (to === undefined) return refusal('there is no other voter to transfer leadership to');
     const taken = node.transfer(to);
     if (taken === 'not-leader') return { status: 'elsewhere' };
     const isMember = memberOf(node.configuration, to) !== undefined;

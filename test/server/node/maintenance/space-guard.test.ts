@@ -66,7 +66,7 @@ async function guardOf(
 }
 
 const set = (bytes: number): Command => ({ op: 'set', key: 'k', value: Buffer.alloc(bytes - 1) });
-const makesRoom: readonly Command[] = [
+const freesSpace: readonly Command[] = [
   { op: 'delete', key: 'k' },
   { op: 'delete-prefix', prefix: 'k' },
   { op: 'txn', checks: [{ key: 'k', revision: 1 }], ops: [{ op: 'delete', key: 'k' }] },
@@ -89,7 +89,7 @@ test('the quota limits keys and values together', async (t) => {
   disk.dataBytes = 200;
   await check();
   t.true(guard.refuses(set(1)));
-  for (const command of makesRoom) t.false(guard.refuses(command), command.op);
+  for (const command of freesSpace) t.false(guard.refuses(command), command.op);
   disk.dataBytes = 99;
   await check();
   t.false(guard.refuses(set(1)));
@@ -105,7 +105,7 @@ test('the reserve stays free on the disk', async (t) => {
   free = 49;
   await check();
   t.true(guard.refuses(set(1)));
-  for (const command of makesRoom) t.false(guard.refuses(command), command.op);
+  for (const command of freesSpace) t.false(guard.refuses(command), command.op);
   t.is(guard.shareOf(800), 100, 'of the history of changes');
   free = 51;
   await check();
