@@ -138,7 +138,9 @@ async function start(name: SystemName, dir: string, signal: AbortSignal): Promis
     return writer(system, `w${at}`, nodes, successes, stopWriting.signal);
   });
   return {
-    ...{ cluster, successes, gapsMs: [] },
+    cluster,
+    successes,
+    gapsMs: [],
     async stop() {
       stopWriting.abort();
       await Promise.all(writers);

@@ -25,8 +25,12 @@ interface Options {
 }
 
 const result = z.object({
-  ...{ calls: z.number(), perSecond: z.number(), p50Ms: z.number(), p99Ms: z.number() },
-  ...{ errors: z.number(), cpuMs: z.number() },
+  calls: z.number(),
+  perSecond: z.number(),
+  p50Ms: z.number(),
+  p99Ms: z.number(),
+  errors: z.number(),
+  cpuMs: z.number(),
 });
 
 function parseOptions(): Options {

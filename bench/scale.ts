@@ -148,8 +148,16 @@ async function main(options: ScaleOptions, signal: AbortSignal): Promise<number>
     const points = await measureDimension(dimension, options, tool, signal, (line) => console.log(line));
     const { nodes, keys, size, connections, target, seconds, rounds, peer } = options;
     const one: DimensionResult = {
-      ...{ dimension, points, ...originOf('bench:scale', machineInfo) },
-      ...{ nodes, keys, size, connections, target, seconds, rounds },
+      dimension,
+      points,
+      ...originOf('bench:scale', machineInfo),
+      nodes,
+      keys,
+      size,
+      connections,
+      target,
+      seconds,
+      rounds,
       ...(peer !== undefined && { peer }),
     };
     results.push(one);

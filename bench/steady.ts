@@ -87,7 +87,11 @@ export async function measureSteady(
       const { workload: name, connections, target, rate } = options;
       const leader = await cluster.leader();
       const load: Load = {
-        ...{ system, workload: name, data, connections, seconds: every },
+        system,
+        workload: name,
+        data,
+        connections,
+        seconds: every,
         targets: target === 'leader' ? [leader] : cluster.nodes,
         errorsMax: LEADER_CHANGES_MAX * connections,
         ...(rate !== undefined && { rate }),

@@ -67,7 +67,9 @@ export function resolve(file: FileConfig, peerUrls: readonly string[], source: s
     advertisedHttpAddr: own?.http ?? file.advertisedHttpAddr ?? reachableAddress(httpAddr),
     raft: {
       ...raft,
-      ...{ nodeID, dataDir, bindAddr },
+      nodeID,
+      dataDir,
+      bindAddr,
       advertisedAddr: own?.raft ?? file.raft.advertisedAddr ?? reachableAddress(bindAddr),
     },
     cluster: { ...cluster, peers: isJoining ? [] : listed, peerUrls },

@@ -64,7 +64,11 @@ export function createForwarder(
         const origin = nodes.pick(state.nodeRequest());
         const remainingMs = Math.max(1, endMs - now());
         const exchange = await upstream.send({
-          ...{ ...request, url: origin, signal, isStream: kind.isStream, remainingMs },
+          ...request,
+          url: origin,
+          signal,
+          isStream: kind.isStream,
+          remainingMs,
           headers: sequence === undefined ? headers : { ...headers, [HEADERS.session]: sequence.header() },
           phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
           // A request that can't be retried may wait for its response until the deadline.

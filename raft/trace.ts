@@ -301,36 +301,40 @@ function messageOf(message: Message, nameOf: (id: NodeId) => string): object {
     term,
     from: nameOf(from),
     to: nameOf(to),
-    ...{ entries: 0, logTerm: 0, index: 0, commit: 0, vote: '0', reject: false, rejectHint: 0 },
+    entries: 0,
+    logTerm: 0,
+    index: 0,
+    commit: 0,
+    vote: '0',
+    reject: false,
+    rejectHint: 0,
     ...rest,
   };
 }
 
-function fieldsOf(message: Message): { readonly type: string } {
+function fieldsOf(message: Message): { readonly type: string; readonly [field: string]: unknown } {
   switch (message.type) {
     case 'requestVote':
-      return { type: 'MsgVote', ...{ index: message.lastIndex, logTerm: message.lastTerm } };
+      return { type: 'MsgVote', index: message.lastIndex, logTerm: message.lastTerm };
     case 'requestVoteResponse':
-      return { type: 'MsgVoteResp', ...{ reject: !message.granted } };
+      return { type: 'MsgVoteResp', reject: !message.granted };
     case 'appendEntries': {
       const { entries, prevIndex: index, prevTerm: logTerm, commit } = message;
-      return { type: 'MsgApp', ...{ entries: entries.length, index, logTerm, commit } };
+      return { type: 'MsgApp', entries: entries.length, index, logTerm, commit };
     }
     case 'heartbeat':
-      return { type: 'MsgHeartbeat', ...{ commit: message.commit } };
+      return { type: 'MsgHeartbeat', commit: message.commit };
     case 'appendEntriesResponse': {
       const { success, index, hintIndex: rejectHint, hintTerm: logTerm } = message;
       return { type: 'MsgAppResp', ...(success ? { index } : { index, reject: true, rejectHint, logTerm }) };
     }
     case 'heartbeatResponse':
       // A heartbeat of an earlier term is refused; in the specification, heartbeats are appends.
-      return message.round === NO_ROUND
-        ? { type: 'MsgAppResp', ...{ reject: true } }
-        : { type: 'MsgHeartbeatResp' };
+      return message.round === NO_ROUND ? { type: 'MsgAppResp', reject: true } : { type: 'MsgHeartbeatResp' };
     case 'installSnapshot':
-      return { type: 'MsgSnap', ...{ entries: message.snapshot.index } };
+      return { type: 'MsgSnap', entries: message.snapshot.index };
     case 'installSnapshotResponse':
-      return { type: 'MsgAppResp', ...{ index: message.index, reject: message.stale ?? false } };
+      return { type: 'MsgAppResp', index: message.index, reject: message.stale ?? false };
     case 'preVote':
     case 'preVoteResponse':
     case 'timeoutNow':

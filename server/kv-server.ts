@@ -176,7 +176,12 @@ class NodeProcess {
     const fatal = (error: unknown): never => crash(error, logger);
     try {
       this.#running = await startServer({
-        ...{ config: this.#config, version: this.#version, logger, rejoin, signal, fatal },
+        config: this.#config,
+        version: this.#version,
+        logger,
+        rejoin,
+        signal,
+        fatal,
         events: this.#events,
         consoleDirectory: fileURLToPath(new URL('../ui/', import.meta.url)),
         onOpened: (properties) => (engineProperties = properties),

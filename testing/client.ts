@@ -191,7 +191,10 @@ export class SimulatedClient implements SimulatedKV {
     for (let attempts = 1; ; attempts += 1) {
       if (signal?.aborted === true)
         throw createError({
-          ...{ code: 'aborted', message: 'the call was aborted', retryable: false, cause: signal.reason },
+          code: 'aborted',
+          message: 'the call was aborted',
+          retryable: false,
+          cause: signal.reason,
           outcome: uncertain ? 'unknown' : 'not-applied',
         });
       const answer = await this.#attempt(send, Math.min(ATTEMPT_MS, untilMs - world.nowMs));

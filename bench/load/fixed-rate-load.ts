@@ -47,7 +47,9 @@ while ((started < total || inFlight > 0) && performance.now() < endMs + TIMEOUT_
 }
 const seconds = Math.max(task.seconds, (performance.now() - startMs) / 1000);
 printResult({
-  ...{ requests: latenciesMs.length, seconds, bytes },
+  requests: latenciesMs.length,
+  seconds,
+  bytes,
   ...percentiles(latenciesMs),
   errors: errors + (total - started) + inFlight,
 });

@@ -12,7 +12,8 @@ const KEYS = 10_000;
 const VALUE = Buffer.alloc(256, 'x');
 const unaryMethod = (path: string) => ({
   path,
-  ...{ requestStream: false, responseStream: false },
+  requestStream: false,
+  responseStream: false,
   requestSerialize: (bytes: Buffer) => bytes,
   requestDeserialize: (bytes: Buffer) => bytes,
   responseSerialize: (bytes: Buffer) => bytes,

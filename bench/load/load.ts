@@ -272,7 +272,10 @@ function commandOf(tool: Tool, load: Load, file: string): string[] {
   if (get === undefined) throw new Error(`${system.name} has no ${workload}`);
   const viaSdk = workload.startsWith('sdk-') && system.name === 'quorumkv';
   const task: Task = {
-    ...{ connections, seconds, keys: data.keys, value: data.value },
+    connections,
+    seconds,
+    keys: data.keys,
+    value: data.value,
     system: system.name,
     targets: targets.map(({ http }) => http),
     readPercent: READ_PERCENT[workload],

@@ -192,7 +192,10 @@ export async function measure(
   const writeTimes = await endStages?.();
   const leaderChanged = (await cluster.leader()).id !== leader.id;
   return {
-    ...{ system: system.name, measured, cpu, leaderChanged },
+    system: system.name,
+    measured,
+    cpu,
+    leaderChanged,
     // After a change of leaders, the histograms only cover a part.
     ...(writeTimes !== undefined && !leaderChanged && { writeTimes }),
   };

@@ -35,7 +35,10 @@ async function loop(): Promise<void> {
 await Promise.all(Array.from({ length: task.connections }, loop));
 await kv.close();
 printResult({
-  ...{ requests: latenciesMs.length, warmUpRequests, seconds: task.seconds, errors },
+  requests: latenciesMs.length,
+  warmUpRequests,
+  seconds: task.seconds,
+  errors,
   ...percentiles(latenciesMs),
   // Every value was checked.
   bytes: latenciesMs.length * task.value.length,

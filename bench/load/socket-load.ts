@@ -58,5 +58,6 @@ printResult({
   seconds: (performance.now() - startMs) / 1000,
   p50Ms: latencies.percentile(50) / 1000,
   p99Ms: latencies.percentile(99) / 1000,
-  ...{ errors, bytes },
+  errors,
+  bytes,
 });

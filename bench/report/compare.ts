@@ -70,7 +70,10 @@ function comparedOf(runs: readonly Run[]): Comparison | undefined {
       }),
     );
   return {
-    ...{ workload, valueBytes, connections, systems },
+    workload,
+    valueBytes,
+    connections,
+    systems,
     rounds: Math.max(...runs.map(({ round }) => round)),
     ratio: ratios(rateOf),
     p99Ratio: ratios(({ measured }) => measured.p99Ms),

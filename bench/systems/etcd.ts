@@ -59,7 +59,9 @@ export const quorumkvAsEtcd: Product = {
     const config = {
       // Needed for `auth enable`.
       auth: { peerSecret: 'only-for-this-cluster' },
-      ...{ httpAddr: self.rpc, rpcAddr: self.rpc, etcd: { addr: self.http } },
+      httpAddr: self.rpc,
+      rpcAddr: self.rpc,
+      etcd: { addr: self.http },
       raft: { nodeID: self.id, bindAddr: self.raft, dataDir: path.join(directory, self.id) },
       cluster: { name: 'bench', peers: peers.map(({ id, raft, rpc }) => ({ id, raft, rpc, http: rpc })) },
     };

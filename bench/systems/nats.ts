@@ -25,7 +25,8 @@ const product: Product = {
   command(self, peers, directory) {
     const file = path.join(directory, `${self.id}.conf`);
     const config = {
-      ...{ server_name: self.id, listen: self.http },
+      server_name: self.id,
+      listen: self.http,
       jetstream: { store_dir: path.join(directory, self.id) },
       cluster: { name: 'bench', listen: self.raft, routes: peers.map(({ raft }) => `nats://${raft}`) },
     };

@@ -156,7 +156,11 @@ const etcdSystem: System = {
 function socketSystem(name: keyof typeof SOCKET_PEERS): System {
   const { product, protocol, revision } = SOCKET_PEERS[name];
   return {
-    ...{ name, product, protocol, revision, position: revision },
+    name,
+    product,
+    protocol,
+    revision,
+    position: revision,
     keyEncoding: 'plain',
     responseBytesMin: (valueBytes) => valueBytes,
     put: ({ value }) => ({ method: 'POST', path: KEY_PLACEHOLDER, body: value }),

@@ -18,7 +18,12 @@ const product: Product = {
     const [host, port] = self.http.split(':');
     const numberOf = ({ id }: NodeAddresses): number => peers.findIndex((peer) => peer.id === id) + 1;
     const settings = {
-      ...{ tickTime: 2000, initLimit: 10, syncLimit: 5, dataDir, clientPortAddress: host, clientPort: port },
+      tickTime: 2000,
+      initLimit: 10,
+      syncLimit: 5,
+      dataDir,
+      clientPortAddress: host,
+      clientPort: port,
       // Unlimited: all connections come from the same address.
       maxClientCnxns: 0,
       'admin.enableServer': false,

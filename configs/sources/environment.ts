@@ -127,7 +127,9 @@ export function environmentOverrides(
   }
   const found = findVariable(env, 'KV_PEERS');
   const peers = found && {
-    ...{ path: pathOf('cluster.peers'), value: found.text, from: originOf(found.name) },
+    path: pathOf('cluster.peers'),
+    value: found.text,
+    from: originOf(found.name),
     areUrls: found.name === 'PEER_URLS',
   };
   return { overrides, problems, peers };

@@ -166,7 +166,10 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
   const peerUrls = ids === undefined ? urls.filter((_, index) => index !== position) : [];
   const advertised = { 'raft.advertisedAddr': own, advertisedRpcAddr: own, advertisedHttpAddr: own };
   const settings = {
-    ...{ 'cluster.peers': peers, 'raft.bindAddr': listen, rpcAddr: listen, httpAddr },
+    'cluster.peers': peers,
+    'raft.bindAddr': listen,
+    rpcAddr: listen,
+    httpAddr,
     ...(ids === undefined && advertised),
   };
   const others =

@@ -106,7 +106,11 @@ async function untilFirst(call: Call, name: string, key: string) {
 async function contendersOf({ service }: Call, name: string): Promise<ListResult> {
   const found = await service.list(
     {
-      ...{ prefix: `${name}/`, limit: CONTENDERS_MAX, bytesMax: BYTES_MAX, reverse: false, keysOnly: false },
+      prefix: `${name}/`,
+      limit: CONTENDERS_MAX,
+      bytesMax: BYTES_MAX,
+      reverse: false,
+      keysOnly: false,
       // A client that can't see all contenders could take a lock that another one holds.
       requiresFullAccess: true,
     },

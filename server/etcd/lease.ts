@@ -34,7 +34,9 @@ export const leaseHandlers: Handlers = {
     if (lease === undefined) return { ID, TTL: -1 };
     const { ttlLeftMs, ttlMs, keys } = lease;
     return {
-      ...{ ID, TTL: secondsOf(ttlLeftMs), grantedTTL: secondsOf(ttlMs) },
+      ID,
+      TTL: secondsOf(ttlLeftMs),
+      grantedTTL: secondsOf(ttlMs),
       keys: wantsKeys ? keys.map(bytesOfKey) : [],
     };
   },

@@ -45,7 +45,10 @@ export function createEtcdListener(options: EtcdListenerOptions) {
   const { config, service, observer, users, metrics, logger, tls, limits, authenticator } = options;
   let admit = accessCheck(service, config, logger, authenticator);
   const runner = new CallRunner({
-    ...{ service, logger, authenticator, observe: metrics.request },
+    service,
+    logger,
+    authenticator,
+    observe: metrics.request,
     // `reload` replaces the check.
     admit: (...args) => admit(...args),
   });
@@ -69,7 +72,11 @@ export function createEtcdListener(options: EtcdListenerOptions) {
   const gateway = createGateway({ ...shared, crossSite, infoRoutes: infoRoutes(service) });
   const grpc = createGrpcServer({ ...shared, keepAliveTimeoutMs: limits.keepAliveTimeoutMs });
   const http = createHttpServer({
-    ...{ listener: gateway, limits, tls, service, logger },
+    listener: gateway,
+    limits,
+    tls,
+    service,
+    logger,
     alpnProtocols: ['h2', 'http/1.1'],
   });
   divertHttp2(http.server, tls === undefined ? 'connection' : 'secureConnection', limits, (socket) =>

@@ -42,9 +42,13 @@ export function maintenanceHandlers(
       const { members } = service.clusterStatus();
       const dbSize = observer.latestVitals()?.dataBytes ?? 0;
       return {
-        ...{ version: ETCD_VERSION, dbSize, dbSizeInUse: dbSize },
-        ...{ leader: leader === null ? 0 : numericId(leader.id), raftTerm: term },
-        ...{ raftIndex: commitIndex, raftAppliedIndex: lastApplied },
+        version: ETCD_VERSION,
+        dbSize,
+        dbSizeInUse: dbSize,
+        leader: leader === null ? 0 : numericId(leader.id),
+        raftTerm: term,
+        raftIndex: commitIndex,
+        raftAppliedIndex: lastApplied,
         errors: leader === null ? ['etcdserver: no leader'] : [],
         isLearner: members.some((member) => member.id === id && !member.voter),
       };

@@ -59,7 +59,9 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
   /** Undefined counts as 0; null: there is no value. */
   const gauge = (name: string, help: string, read: () => number | null | undefined): Gauge =>
     new Gauge({
-      ...{ name, help, registers },
+      name,
+      help,
+      registers,
       collect() {
         const value = read();
         if (value === null) this.remove();
@@ -68,7 +70,9 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
     });
   const total = (name: string, help: string, read: () => number | undefined): Counter =>
     new Counter({
-      ...{ name, help, registers },
+      name,
+      help,
+      registers,
       collect() {
         this.reset();
         this.inc(read() ?? 0);
@@ -118,7 +122,10 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
 function labelledMetrics(registry: Registry, { node, engine, space }: NodeSources): void {
   const gauge = (name: string, help: string, labelNames: readonly string[], read: () => Rows): Gauge =>
     new Gauge({
-      ...{ name, help, labelNames, registers: [registry] },
+      name,
+      help,
+      labelNames,
+      registers: [registry],
       collect() {
         this.reset();
         for (const [labels, value] of read()) this.set(labels, value);

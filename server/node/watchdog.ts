@@ -62,7 +62,7 @@ export class Watchdog {
       return;
     }
     this.#core.transfer(to);
-    this.#unfit(`leadership is handed to ${to}`);
+    this.#unfit(`leadership is transferred to ${to}`);
   }
 
   #stepDown(why: string): void {

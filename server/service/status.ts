@@ -112,7 +112,12 @@ export class StatusReport {
     const etcd = this.#options.etcdOf?.(id);
     const othersRole = role === 'leader' ? 'follower' : id === raftStatus.leader ? 'leader' : 'unknown';
     return {
-      ...{ id, raft, rpc, http, ...(etcd !== undefined && { etcd }), voter },
+      id,
+      raft,
+      rpc,
+      http,
+      ...(etcd !== undefined && { etcd }),
+      voter,
       snapshot: this.#options.snapshots?.progress(isSelf ? undefined : id) ?? null,
       shortOf: isSelf ? this.space().shortOf : null,
       stateFormat: isSelf ? STATE_FORMAT : (this.#options.formatOf(id) ?? null),

@@ -73,7 +73,8 @@ export class StoreService implements Service {
     this.#pastReads = new LargeRequestQueue(clock);
     this.#onDemand = snapshots && new SnapshotsOnDemand(snapshots, node.state);
     this.#watches = new Watches({
-      ...{ node, clock },
+      node,
+      clock,
       page: (after, withPrevious) => readHistory(reader.state, after, withPrevious),
     });
   }

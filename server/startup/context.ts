@@ -46,7 +46,11 @@ export function createContext(options: StartOptions, settings: Settings, data: O
   const local: LocalNode = { identity, clusterId: identity.clusterId ?? undefined };
   const users = new Users(logger);
   return {
-    ...{ options, settings, data, local, users },
+    options,
+    settings,
+    data,
+    local,
+    users,
     ...createPeerConnections(options, settings, local),
     metrics: createMetrics({
       node: () => local.running?.node,
@@ -101,7 +105,11 @@ function createPeerConnections(options: StartOptions, { credentials }: Settings,
   const events = options.events ?? new EventLog({ node: nodeId, now: Date.now, onError: () => undefined });
   const calls = new CallLog(events, nodeId, () => performance.now());
   const transport = createPeerTransport({
-    ...{ calls, roster, logger, credentials, electionTimeoutMs: config.raft.electionTimeoutMs },
+    calls,
+    roster,
+    logger,
+    credentials,
+    electionTimeoutMs: config.raft.electionTimeoutMs,
     inbox: {
       receive: (message) => local.running?.node.receive(message),
       unreachable: (peer) => local.running?.node.unreachable(peer),
@@ -109,7 +117,9 @@ function createPeerConnections(options: StartOptions, { credentials }: Settings,
     addressesOf: (id) => knownAddresses(id).map(({ raft }) => raft),
   });
   const control = createControlClient({
-    ...{ roster, logger, credentials },
+    roster,
+    logger,
+    credentials,
     addressesOf: (id) => knownAddresses(id).map(({ rpc }) => rpc),
   });
   return { roster, addressBook, otherClusters, transport, control, events, calls };

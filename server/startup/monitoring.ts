@@ -22,18 +22,19 @@ export interface Monitoring {
   readonly stop: () => void;
 }
 
+interface DiskUsage {
+  readonly freeBytes: number | null;
+  readonly dataBytes: number | null;
+}
+
+const UNKNOWN_DISK: DiskUsage = { freeBytes: null, dataBytes: null };
+
 export function startMonitoring(context: NodeContext): Monitoring {
   const { data, local, control, events, calls, settings, metrics, startup } = context;
   const { nodeId } = local.identity;
-  const { dataDir } = settings.config.raft;
-  let disk: { freeBytes: number | null; dataBytes: number | null } = { freeBytes: null, dataBytes: null };
+  let disk = UNKNOWN_DISK;
   const checkDisk = async (): Promise<void> => {
-    try {
-      const { bavail, bsize } = await statfs(dataDir);
-      disk = { freeBytes: bavail * bsize, dataBytes: await directoryBytes(dataDir) };
-    } catch {
-      disk = { freeBytes: null, dataBytes: null };
-    }
+    disk = await diskUsage(settings.config.raft.dataDir).catch(() => UNKNOWN_DISK);
   };
   void checkDisk();
   const diskTimer = setInterval(() => void checkDisk(), DISK_CHECK_INTERVAL_MS).unref();
@@ -50,7 +51,11 @@ export function startMonitoring(context: NodeContext): Monitoring {
   });
   vitals.start();
   const observer = new ClusterObserver({
-    ...{ self: nodeId, events, calls, vitals, now: Date.now },
+    self: nodeId,
+    events,
+    calls,
+    vitals,
+    now: Date.now,
     others: () =>
       (local.running?.node.configuration.members ?? []).map(({ id }) => id).filter((id) => id !== nodeId),
     ask: (id, request) => askObserver(control, id, request),
@@ -89,6 +94,11 @@ export function startMonitoring(context: NodeContext): Monitoring {
       vitals.stop();
     },
   };
+}
+
+async function diskUsage(dataDir: string): Promise<DiskUsage> {
+  const { bavail, bsize } = await statfs(dataDir);
+  return { freeBytes: bavail * bsize, dataBytes: await directoryBytes(dataDir) };
 }
 
 /** Size of all files in a directory tree. Ignores files that disappear meanwhile. */

@@ -21,30 +21,7 @@ export function createStartupService({ config, version, logger }: StartOptions) 
   let isServing = false;
   let peersWarning: () => PeersWarning | undefined = () => undefined;
   const status = (): StatusResponse => statusAtStart(config, version, performance.now() - startMs);
-  const refuse = (): Promise<never> => Promise.reject(noLeader(reason));
-  const unavailable: Service = {
-    ...{ read: refuse, list: refuse, watch: refuse, log: refuse, backup: refuse, takeSnapshot: refuse },
-    ...{ write: refuse, transact: refuse, compareTxn: refuse, deletePrefix: refuse, pipeline: refuse },
-    ...{ grantLease: refuse, keepAlive: refuse, revokeLease: refuse, leases: refuse, lease: refuse },
-    ...{
-      openSession: refuse,
-      changeAuth: refuse,
-      changeQuota: refuse,
-      quotas: refuse,
-      changeCluster: refuse,
-    },
-    status,
-    clusterStatus: () => ({ ...status(), members: [], waitingFor: null }),
-    leaderMembers: () => Promise.resolve(undefined),
-    health: () => ({ status: 'unhealthy', keys: 0, role: 'follower', leader: null, reason }),
-    notReady: () => reason,
-    leader: () => undefined,
-    membersIndex: () => undefined,
-    isLeader: () => false,
-    term: () => 0,
-    revision: () => 0,
-    etcdRevision: () => 0,
-  };
+  const unavailable = refusingService(status, () => reason);
   /** The real service, once there is one. It provides the status even while it is suspended. */
   let running = unavailable;
   const service = { ...unavailable };
@@ -85,6 +62,45 @@ export function createStartupService({ config, version, logger }: StartOptions) 
       reason = why ?? reason;
       delegateTo(why === undefined ? running : unavailable);
     },
+  };
+}
+
+/** Reports the status, and refuses everything else with the current reason. */
+function refusingService(status: () => StatusResponse, reason: () => string): Service {
+  const refuse = (): Promise<never> => Promise.reject(noLeader(reason()));
+  return {
+    read: refuse,
+    list: refuse,
+    watch: refuse,
+    log: refuse,
+    backup: refuse,
+    takeSnapshot: refuse,
+    write: refuse,
+    transact: refuse,
+    compareTxn: refuse,
+    deletePrefix: refuse,
+    pipeline: refuse,
+    grantLease: refuse,
+    keepAlive: refuse,
+    revokeLease: refuse,
+    leases: refuse,
+    lease: refuse,
+    openSession: refuse,
+    changeAuth: refuse,
+    changeQuota: refuse,
+    quotas: refuse,
+    changeCluster: refuse,
+    status,
+    clusterStatus: () => ({ ...status(), members: [], waitingFor: null }),
+    leaderMembers: () => Promise.resolve(undefined),
+    health: () => ({ status: 'unhealthy', keys: 0, role: 'follower', leader: null, reason: reason() }),
+    notReady: reason,
+    leader: () => undefined,
+    membersIndex: () => undefined,
+    isLeader: () => false,
+    term: () => 0,
+    revision: () => 0,
+    etcdRevision: () => 0,
   };
 }
 

@@ -12,8 +12,12 @@ export function keyValueOf(entry: StoredEntry, keysOnly = false): Message<'KeyVa
   const { key, value } = entry;
   const { etcdRevision, etcdCreateRevision, version, lease } = versionOf(entry);
   return {
-    ...{ key: bytesOfKey(key), create_revision: etcdCreateRevision, mod_revision: etcdRevision },
-    ...{ version, lease, ...(!keysOnly && { value }) },
+    key: bytesOfKey(key),
+    create_revision: etcdCreateRevision,
+    mod_revision: etcdRevision,
+    version,
+    lease,
+    ...(!keysOnly && { value }),
   };
 }
 

@@ -103,7 +103,8 @@ function opOf({
     throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: value is provided');
   if (keepsLease && put.lease !== 0) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: lease is provided');
   return {
-    ...{ op: 'set', key: keyOf(put.key) },
+    op: 'set',
+    key: keyOf(put.key),
     ...(!keepsValue && { value: bufferOf(put.value) }),
     ...(keepsLease ? { lease: 'kept' } : put.lease !== 0 && { lease: put.lease }),
     ...(put.prev_kv && { previous: true }),

@@ -60,7 +60,10 @@ export function route<Query extends z.ZodObject = typeof params.none, Ctx extend
   const own = typeof answers === 'string' ? { 200: answers } : answers;
   const isRedirecting = details.toLeader === true;
   return {
-    ...{ method, path, summary, ...details },
+    method,
+    path,
+    summary,
+    ...details,
     query: isRedirecting ? object({ ...query?.shape, redirect }) : (query ?? params.none),
     answers: isRedirecting ? { ...own, 307: 'RedirectAnswer' } : own,
     errors: details.body === undefined ? errors : [...BODY_ERRORS, ...errors],

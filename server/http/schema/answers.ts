@@ -11,7 +11,9 @@ const uint = z.int().min(0);
 const role = z.enum(['leader', 'follower', 'candidate', 'pre-candidate']);
 const leaderHint = z.strictObject({ id: text, http: text });
 const metadata = {
-  ...{ key: keyField, revision: anyRevision, ttlMs: uint.optional() },
+  key: keyField,
+  revision: anyRevision,
+  ttlMs: uint.optional(),
   createRevision: anyRevision.meta({ description: 'The revision that created the key' }).optional(),
   version: uint.meta({ description: 'The number of writes since then' }).optional(),
   lease: text.optional(),

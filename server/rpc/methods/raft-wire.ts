@@ -63,7 +63,9 @@ export function encodeRequest(message: Request): { readonly fields: object; read
   const fields = fieldsOf(message);
   if (message.type === 'appendEntries') {
     const entries = message.entries.map(({ index, term, type, data }) => ({
-      ...{ index, term, type },
+      index,
+      term,
+      type,
       data: data.length,
     }));
     return { fields: { ...fields, entries }, attached: message.entries.map(({ data }) => data) };

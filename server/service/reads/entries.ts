@@ -46,7 +46,9 @@ export function rangeOf(query: ListQuery): Range {
   const first = keyRow(start);
   const ends = [end, reverse ? after : undefined].flatMap((key) => (key === undefined ? [] : keyRow(key)));
   return {
-    ...{ reverse, limit, bytesMax },
+    reverse,
+    limit,
+    bytesMax,
     gte: first > rows.gte ? first : rows.gte,
     lt: ends.reduce((least, row) => (row < least ? row : least), rows.lt),
     ...(after !== undefined && !reverse && { gt: keyRow(after) }),

@@ -108,7 +108,9 @@ async function formOrJoin(context: NodeContext, backup: Backup | undefined): Pro
   const clusterSeen = new Promise<void>((resolve) => (onClusterSeen = resolve));
 
   const start = {
-    ...{ self, peers, backup: backup?.verified.digest },
+    self,
+    peers,
+    backup: backup?.verified.digest,
     askPeer: async (peer: (typeof peers)[number]) => {
       const hello = await waitForPeer(search, peer, firstVoters);
       if (hello.clusterId !== null) onClusterSeen();

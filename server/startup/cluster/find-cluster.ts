@@ -93,8 +93,11 @@ async function askLeader(
   request: { readonly returning: boolean; readonly probe: boolean },
 ): Promise<JoinAnswer & { readonly status: 'member' | 'waiting' }> {
   const params = {
-    ...{ cluster: roster.clusterName, clusterId: roster.clusterId() ?? null, from: roster.self() },
-    ...{ ...request, ...addressesOf(config) },
+    cluster: roster.clusterName,
+    clusterId: roster.clusterId() ?? null,
+    from: roster.self(),
+    ...request,
+    ...addressesOf(config),
   };
   const failures: string[] = [];
   const noteError = (error: unknown): void => void failures.push(messageOf(error));

@@ -77,7 +77,11 @@ export async function firstConfiguration({
 
 function configurationOf(answers: readonly Answer[], backup: string | undefined): Configuration {
   const members = answers.map(([{ id, raft, rpc, http }, { incarnation }]): Member => ({
-    ...{ id, incarnation, raft, rpc, http },
+    id,
+    incarnation,
+    raft,
+    rpc,
+    http,
     voter: true,
   }));
   const rows = members.map(({ id, incarnation, raft, rpc, http }) => [id, incarnation, raft, rpc, http]);

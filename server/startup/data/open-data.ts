@@ -62,7 +62,10 @@ export async function openData(
   const { config, fatal } = options;
   const { nodeID, entryCacheBytes } = config.raft;
   const storageOptions = {
-    ...{ claim, fatal, nodeId: nodeID, clusterName: config.cluster.name },
+    claim,
+    fatal,
+    nodeId: nodeID,
+    clusterName: config.cluster.name,
     tailBytesMax: entryCacheBytes,
     cacheBytes: config.limits.cacheBytes,
     writeBufferBytes: writeBufferBytes(await diskBytes(claim.dataDir)),

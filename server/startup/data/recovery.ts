@@ -64,7 +64,12 @@ export function lostRaftState(
 export function emptyLog(base: Snapshot, hardState: HardState | undefined): RecoveredLog {
   const { index, term, configuration, configurationIndex } = base;
   return {
-    ...{ hardState, base: { index, term }, lastIndex: index, termRuns: [], tail: [], bytes: 0 },
+    hardState,
+    base: { index, term },
+    lastIndex: index,
+    termRuns: [],
+    tail: [],
+    bytes: 0,
     configurations: [{ index: configurationIndex, configuration }],
   };
 }

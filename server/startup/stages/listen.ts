@@ -13,7 +13,11 @@ export function listen(context: NodeContext, { observer, request }: Monitoring):
   const { config, logger, consoleDirectory } = options;
   const { service } = context.startup;
   return openListeners({
-    ...{ config, logger, service, observer, authenticator },
+    config,
+    logger,
+    service,
+    observer,
+    authenticator,
     credentials: settings.credentials,
     metrics: { ...metrics, request },
     users: userAdmin,

@@ -66,7 +66,9 @@ async function recoverOrBootstrap(context: NodeContext, backup: Backup | undefin
   const events = restoreEvents(logger);
   const restoreOptions = { stateStore: state, store: snapshots, codec: SNAPSHOT_CODEC, events };
   return recoverSeed({
-    ...{ ...storage, dataDir, nodeId: config.raft.nodeID },
+    ...storage,
+    dataDir,
+    nodeId: config.raft.nodeID,
     restoreNewest: (atLeast) => restoreNewest(restoreOptions, atLeast),
   });
 }

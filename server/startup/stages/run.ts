@@ -110,14 +110,21 @@ function createNode(
   const [first] = recovered.seed.configurations;
   const trace = fileTrace(config, first?.configuration.members.map(({ id }) => id) ?? []);
   const snapshotOptions = {
-    ...{ config, logger, stateStore, store: data.snapshots, log: recovered.log },
+    config,
+    logger,
+    stateStore,
+    store: data.snapshots,
+    log: recovered.log,
     onCreated: metrics.recordSnapshot,
   };
   // The constructor of the node creates them.
   const created: { snapshots?: Snapshots } = {};
   const node = new Node(
     {
-      ...{ clock: systemClock, transport, stateStore, logStore: metrics.stores.log(log.store) },
+      clock: systemClock,
+      transport,
+      stateStore,
+      logStore: metrics.stores.log(log.store),
       snapshots: (host) => (created.snapshots = connectSnapshots(snapshotOptions, host)),
     },
     {

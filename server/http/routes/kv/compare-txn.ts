@@ -89,8 +89,13 @@ export function compareTxnResponse({ succeeded, revision, results }: CompareOutc
     results: results.map(({ count, entries }) => ({
       count,
       entries: entries.map(({ key, value, revision: at, ttlMs, created, version, lease }) => ({
-        ...{ key, ...wireValue(value), revision: String(at), ...(ttlMs !== undefined && { ttlMs }) },
-        ...{ createRevision: String(created.revision), version, ...(lease > 0 && { lease: String(lease) }) },
+        key,
+        ...wireValue(value),
+        revision: String(at),
+        ...(ttlMs !== undefined && { ttlMs }),
+        createRevision: String(created.revision),
+        version,
+        ...(lease > 0 && { lease: String(lease) }),
       })),
     })),
   };

@@ -47,7 +47,11 @@ export const manyKeysRoutes: readonly Route[] = [
     async answer(ctx, { consistency, cursor, revision: at, verbose, ...bounds }) {
       const { limit = LIST_LIMIT_MAX, reverse = false, keysOnly = false, end } = bounds;
       const query = {
-        ...{ ...bounds, end: end === '' ? undefined : end, limit, reverse, keysOnly },
+        ...bounds,
+        end: end === '' ? undefined : end,
+        limit,
+        reverse,
+        keysOnly,
         after: cursor === undefined || cursor === '' ? undefined : keyInCursor(cursor, reverse),
         at: at === undefined ? undefined : { revision: at },
         bytesMax: PAGE_BYTES_MAX,
