@@ -10,10 +10,10 @@ import type {
   VitalsResponse,
 } from '../../api/observability.js';
 import type { Context } from '../context.js';
-import { writeOutput } from '../files/output-file.js';
+import { writeText } from '../files/output-file.js';
 import { getFromAny } from '../http.js';
 import { formatOf } from '../options.js';
-import { jsonLine, print, warn, write } from '../output.js';
+import { jsonLine, print, warn } from '../output.js';
 
 const EVENTS_DEFAULT = 20;
 /** The most events that one request returns. */
@@ -86,11 +86,9 @@ export async function exportEvents(context: Context, file: string): Promise<void
   const { tableLine } = await import('../files/csv.js');
   const lineOf = (cells: string[]): string => tableLine(cells, format === 'tsv' ? '\t' : ',');
   const cellsOf = (event: ClusterEvent) => Object.values(COLUMNS).map((cell) => cell(event) ?? '');
-  await writeOutput(file, async (out) => {
-    if (format !== 'jsonl') await write(out, lineOf(Object.keys(COLUMNS)));
-    for (const event of events)
-      await write(out, format === 'jsonl' ? jsonLine(event) : lineOf(cellsOf(event)));
-  });
+  const lines =
+    format === 'jsonl' ? events.map(jsonLine) : [Object.keys(COLUMNS), ...events.map(cellsOf)].map(lineOf);
+  await writeText(file, lines);
   process.stderr.write(`exported ${events.length} events\n`);
 }
 

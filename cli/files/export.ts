@@ -1,11 +1,9 @@
 /** `kv export`: the store as JSON lines or CSV, in the byte order of the keys. */
 
-import { pipeline } from 'node:stream/promises';
-import { createGzip } from 'node:zlib';
 import type { Context } from '../context.js';
 import { headOf, textOfEntry } from './formats.js';
 import { formatOf, type FileFormat } from '../options.js';
-import { isStdout, writeOutput } from './output-file.js';
+import { isStdout, writeText } from './output-file.js';
 import { createProgress } from './progress.js';
 
 /** Bytes per write. */
@@ -41,11 +39,7 @@ export async function exportFile(context: Context, file: string, flags: ExportFl
     yield batch;
   }
 
-  await writeOutput(file, (out) =>
-    /\.gz$/i.test(file)
-      ? pipeline(chunks(), createGzip(), out, { end: false })
-      : pipeline(chunks(), out, { end: false }),
-  ).finally(() => progress?.stop());
+  await writeText(file, chunks()).finally(() => progress?.stop());
   if (file !== '-' || process.stderr.isTTY) {
     const seconds = ((performance.now() - started) / 1000).toFixed(1);
     process.stderr.write(`exported ${entries} entries in ${seconds} s\n`);

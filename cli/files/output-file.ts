@@ -5,6 +5,7 @@ import { access, chmod, lstat, readlink, realpath, rename, rm, stat, truncate } 
 import path from 'node:path';
 import type { Writable } from 'node:stream';
 import { finished, pipeline } from 'node:stream/promises';
+import { createGzip } from 'node:zlib';
 
 type Fill<T> = (out: Writable) => Promise<T>;
 
@@ -15,6 +16,15 @@ export async function isStdout(file: string): Promise<boolean> {
   if (stats === undefined) return false;
   const { dev, ino } = fstatSync(process.stdout.fd);
   return stats.dev === dev && stats.ino === ino;
+}
+
+/** Writes text like `writeOutput`; compressed if the name ends with `.gz`. */
+export function writeText(file: string, chunks: Iterable<string> | AsyncIterable<string>): Promise<void> {
+  return writeOutput(file, (out) =>
+    /\.gz$/i.test(file)
+      ? pipeline(chunks, createGzip(), out, { end: false })
+      : pipeline(chunks, out, { end: false }),
+  );
 }
 
 /**

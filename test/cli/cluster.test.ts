@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import test from 'ava';
 import type { Step } from '../client/scripted-server.js';
 import { ok, problem, refusing, scripted, type Scripted } from '../client/scripted-server.js';
@@ -202,6 +203,8 @@ test.serial('events: the latest, by type, statistics, and all as a table', async
   );
   // A spreadsheet must not compute it.
   t.regex(last!, /"2500000","'=refused"/);
+  t.is((await run('export', `${file}.gz`)).code, 0);
+  t.deepEqual(gunzipSync(readFileSync(`${file}.gz`)), readFileSync(file));
 });
 
 test.serial('latency per kind of call and per pair of nodes', async (t) => {
