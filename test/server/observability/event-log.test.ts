@@ -115,7 +115,7 @@ test('the event of a refused request has the name and the address of its client'
 
 test('long details are omitted, and with a failed disk events are kept in memory', async (t) => {
   const errors: unknown[] = [];
-  const given = { ...options(t), failed: (error: unknown) => errors.push(error) };
+  const given = { ...options(t), onError: (error: unknown) => errors.push(error) };
   const log = await openLog(given);
   rmSync(given.directory, { recursive: true });
   writeFileSync(given.directory, 'no directory any more');
