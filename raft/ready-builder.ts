@@ -48,16 +48,7 @@ export function takeReady(state: RaftState): Ready {
  * turn of the event loop.
  */
 export function hasWork(state: Readonly<RaftState>): boolean {
-  const {
-    current,
-    log,
-    outbox,
-    messagesAfterAppend,
-    failedReads,
-    chunks,
-    chunkResponses: chunkResponses,
-    refusals,
-  } = state;
+  const { current, log, outbox, messagesAfterAppend, failedReads, chunks, chunkResponses, refusals } = state;
   if (outbox.length + failedReads.length + chunks.length + chunkResponses.length + refusals.length > 0)
     return true;
   if (state.pendingAppend === undefined && (messagesAfterAppend.length > 0 || mustAppend(state))) return true;

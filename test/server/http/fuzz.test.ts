@@ -74,7 +74,7 @@ test('random requests are answered, or refused with the invalid field', async (t
       const before = service.proposed.length;
       const init = method === 'GET' || method === 'DELETE' ? {} : { body: JSON.stringify(sent) };
       const response = await fetch(`${url}${path}${search}`, {
-        method: method,
+        method,
         redirect: 'manual',
         ...init,
       });

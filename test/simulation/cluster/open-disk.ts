@@ -121,5 +121,5 @@ export async function openDisk(
   const created: { current: Snapshots | undefined } = { current: undefined };
   const createSnapshots = (host: SnapshotHost): Snapshots => (created.current = bound(host));
   const saveLogTime = (logTime: LogTime): void => void (disk.logTime = logTime);
-  return { logStore, state, saveLogTime, recovered, createSnapshots: createSnapshots, snapshots: created };
+  return { logStore, state, saveLogTime, recovered, createSnapshots, snapshots: created };
 }

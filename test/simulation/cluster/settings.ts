@@ -41,7 +41,7 @@ export function drawValues(random: Random): ValueSettings {
   if (random.chance(0.7)) return SMALL_VALUES;
   const blobShare = random.pick([0, 0.05, 0.3]);
   return {
-    blobShare: blobShare,
+    blobShare,
     historyBytes: random.pick([1, 5000, SMALL_VALUES.historyBytes]),
     // Not drawn, so that seeds keep finding the mutants that they are known for.
     previousValues: blobShare === 0.05,
