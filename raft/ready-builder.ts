@@ -43,27 +43,6 @@ export function takeReady(state: RaftState): Ready {
   };
 }
 
-/**
- * Whether `takeReady` may return any work. Most responses to a leader cause none, and so need no
- * turn of the event loop.
- */
-export function hasWork(state: Readonly<RaftState>): boolean {
-  const { current, log, outbox, messagesAfterAppend, failedReads, chunks, chunkResponses, refusals } = state;
-  if (outbox.length + failedReads.length + chunks.length + chunkResponses.length + refusals.length > 0)
-    return true;
-  if (state.pendingAppend === undefined && (messagesAfterAppend.length > 0 || mustAppend(state))) return true;
-  if (isApplicable(state) || isInstallable(state)) return true;
-  if (current.role !== 'leader') return false;
-  const { reads, progress } = current;
-  if (reads.confirmed.length + reads.waiting.length > 0) return true;
-  const through = state.stalled ? log.lastIndex : state.offsetInProgress;
-  for (const peer of progress.values()) {
-    if (peer.next <= through && !peer.paused) return true;
-    if (peer.isSnapshotDue(state.now)) return true;
-  }
-  return false;
-}
-
 function nextMessages(state: RaftState): readonly Message[] {
   const { outbox, messagesAfterAppend } = state;
   // If nothing is being written, there is nothing to wait for.
@@ -125,13 +104,10 @@ function nextCommitted(state: RaftState): CommittedEntries | undefined {
 }
 
 /** The state machine is restored between two batches, never during one. */
-function isInstallable({ pendingSnapshot, applyingIndex }: Readonly<RaftState>): boolean {
-  return pendingSnapshot !== undefined && !pendingSnapshot.inProgress && applyingIndex === undefined;
-}
-
 function nextInstall(state: RaftState): Snapshot | undefined {
-  const { pendingSnapshot } = state;
-  if (pendingSnapshot === undefined || !isInstallable(state)) return undefined;
+  const { pendingSnapshot, applyingIndex } = state;
+  if (pendingSnapshot === undefined || pendingSnapshot.inProgress || applyingIndex !== undefined)
+    return undefined;
   pendingSnapshot.inProgress = true;
   return pendingSnapshot.snapshot;
 }

@@ -12,7 +12,6 @@ import type { Entry, Index, Snapshot } from '../../raft/entry.js';
 import type { Message } from '../../raft/messages.js';
 import { Raft } from '../../raft/raft.js';
 import type { Applied } from '../../persistence/state-store.js';
-import { hasWork } from '../../raft/ready-builder.js';
 import type { Append, CommittedEntries, Fetch } from '../../raft/ready.js';
 import type { RaftInitialState, RaftState } from '../../raft/state.js';
 import { Applier, bytesOf, type AppliedEntry } from './apply/applier.js';
@@ -275,9 +274,7 @@ export class Node implements Inbox {
   }
 
   receive(message: Message): void {
-    if (this.#stopped) return;
-    this.#guard(() => this.#core.step(message));
-    this.#wakeForWork();
+    this.#drive(() => this.#core.step(message));
   }
 
   unreachable(peer: NodeId): void {
@@ -316,11 +313,6 @@ export class Node implements Inbox {
     if (this.#turnDue) return;
     this.#turnDue = true;
     this.#ports.clock.soon(() => this.#turn());
-  }
-
-  /** Most messages and completed writes cause no further work. */
-  #wakeForWork(): void {
-    if (this.#proposals.hasQueued || hasWork(this.state)) this.#wake();
   }
 
   #tick(): void {
@@ -368,13 +360,12 @@ export class Node implements Inbox {
     const stampMs = leads ? undefined : lastStamp(append.entries);
     if (stampMs !== undefined) this.#logClock.follow(stampMs);
     this.#events.stages?.sent(last);
-    if (leads) this.#applier.prefetch(append.entries);
     this.#logWriter.append(append, () => {
       this.#events.stages?.durable(last);
       this.#core.durable();
       if (append.messages.length > 0) this.#ports.transport.send(append.messages);
       this.#applyOrder.appendEnded();
-      this.#wakeForWork();
+      this.#wake();
     });
   }
 
@@ -422,7 +413,7 @@ export class Node implements Inbox {
       this.#proposals.appended.applied(entry.index, entry.term, results);
     this.#appliedTo.set(this.appliedIndex);
     this.#events.applied?.(applied);
-    this.#wakeForWork();
+    this.#wake();
   }
 
   #fetch(fetch: Fetch): void {

@@ -13,7 +13,7 @@ import type { Message } from '../../raft/messages.js';
 import type { ProposeResult } from '../../raft/raft.js';
 import { Raft } from '../../raft/raft.js';
 import type { CommittedEntries, Ready } from '../../raft/ready.js';
-import { OPTIONS, bytes, entriesOf, prng, readyOf, runsOf } from './tools.js';
+import { OPTIONS, bytes, entriesOf, prng, runsOf } from './tools.js';
 import type { Node, Read, Setup } from './toy-node.js';
 import {
   completeFetches,
@@ -117,7 +117,7 @@ export class Cluster {
   pump(node: Node): void {
     if (this.#inTurn) this.observe();
     for (let again = !this.#inTurn; again;) {
-      const ready = readyOf(node);
+      const ready = node.raft.ready();
       for (const message of ready.messages) this.#send(node, message);
       if (ready.append !== undefined) {
         invariant(node.pendingAppend === undefined, `node ${node.id} has two pending appends`);

@@ -1,10 +1,6 @@
 /** Shared by the tests of the core: seeded randomness, options, and logs built from terms. */
 
-import { invariant } from '../../raft/invariant.js';
 import type { Entry, Index, Position, Term } from '../../raft/entry.js';
-import type { Raft } from '../../raft/raft.js';
-import { hasWork } from '../../raft/ready-builder.js';
-import type { Ready } from '../../raft/ready.js';
 import type { RaftOptions } from '../../raft/state.js';
 
 /** A seeded random number generator (mulberry32). */
@@ -49,15 +45,4 @@ export function runsOf(entries: readonly Entry[]): Position[] {
   return entries
     .filter((entry, at) => entry.term !== entries[at - 1]?.term)
     .map(({ index, term }) => ({ index, term }));
-}
-
-/** Takes the `Ready`, and checks that it is empty if `hasWork` was false. */
-export function readyOf({ raft }: { readonly raft: Raft }): Ready {
-  const isIdle = !hasWork(raft.state);
-  const ready = raft.ready();
-  const wanted = Object.values(ready)
-    .flat()
-    .filter((one) => one !== undefined);
-  invariant(!isIdle || wanted.length === 0, `${raft.state.id} had work that hasWork did not report`);
-  return ready;
 }

@@ -238,9 +238,6 @@ export class BufferedStateStore implements StateStore, RowCounter {
       if (value === null) deletes.push(key);
       else puts.push([key, value]);
     }
-    // In key order, each lookup of the engine is near the previous one, whose memory is in the CPU
-    // cache.
-    puts.sort(([a], [b]) => (a < b ? -1 : 1));
     this.#store.write({ applied, puts, deletes }, () => this.#flushed(flushing));
     if (!this.#isBlocked) return;
     this.#isBlocked = false;

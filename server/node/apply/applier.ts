@@ -4,23 +4,16 @@
  */
 
 import { decodeConfiguration, type Configuration } from '../../../membership/configuration.js';
-import { applyAll, rowsToFetch, mustApplyAlone, type CommandEntry } from '../../../kv/apply.js';
+import { applyAll, mustApplyAlone, type CommandEntry } from '../../../kv/apply.js';
 import { readStamp } from '../../../kv/codec/commands.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
-import type { Command, CommandResult } from '../../../kv/command.js';
+import type { CommandResult } from '../../../kv/command.js';
 import { REVISION_ROW, readPosition, type CommandPosition } from '../../../kv/keys/etcd-revision.js';
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
-import {
-  CLOCK_ROW,
-  RECORD_HEADER_BYTES_MAX,
-  KEY_COUNT_ROW,
-  PREVIOUS_SINCE_ROW,
-  decodeCount,
-  decodeTime,
-} from '../../../kv/rows.js';
+import { CLOCK_ROW, KEY_COUNT_ROW, PREVIOUS_SINCE_ROW, decodeCount, decodeTime } from '../../../kv/rows.js';
 import type { WorkingSet } from '../../../kv/working-set.js';
 import type { Applied, StateStore } from '../../../persistence/state-store.js';
-import { bytesOfEntries, entryBytes, type Entry, type Index } from '../../../raft/entry.js';
+import { entryBytes, type Entry, type Index } from '../../../raft/entry.js';
 import type { Clock } from '../../common/ports.js';
 import { readFor, type RowReader } from './reads.js';
 
@@ -43,8 +36,6 @@ export interface StateSummary {
   readonly newestChange: CommandPosition;
 }
 
-/** Rows are prefetched for entries up to this total size: a few writes. */
-const PREFETCH_BYTES_MAX = 4096;
 /** Each transaction with reads is a batch of its own, which takes about 50 µs. */
 const BATCHES_PER_TURN = 100;
 
@@ -123,24 +114,6 @@ export class Applier {
    */
   stop(): void {
     this.#stopped = true;
-  }
-
-  /**
-   * Loads the rows that these entries need into the cache, while the log is written. Measured: 8 %
-   * more single puts of new keys. Skipped for many entries, for which decoding them twice costs
-   * more than the wait.
-   */
-  prefetch(entries: readonly Entry[]): void {
-    if (this.#stopped || bytesOfEntries(entries) > PREFETCH_BYTES_MAX) return;
-    let commands: readonly Command[];
-    try {
-      commands = entries.flatMap(({ type, data }) => (type === 'command' ? commandsOf(data) : []));
-    } catch {
-      // Applying them reports the error, if they are ever committed.
-      return;
-    }
-    if (commands.length > 0)
-      this.#store.getHeads(rowsToFetch(commands), RECORD_HEADER_BYTES_MAX, () => undefined);
   }
 
   /** Applies consecutive entries that follow `applied`. Must not be called again before `done`. */

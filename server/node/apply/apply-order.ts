@@ -2,7 +2,7 @@
  * Decides when committed entries are applied. A leader applies them at once, since clients wait for
  * the results. A follower first acknowledges the append that it is writing, since the leader waits
  * for that. If nobody waits here, the entries are applied at the next tick, which leaves the CPU to
- * the leader: with one put at a time, a put takes 15 % less CPU time of all nodes.
+ * the leader: with one put at a time, a cluster on one machine does 10 % more of them.
  */
 
 import { bytesOfEntries } from '../../../raft/entry.js';

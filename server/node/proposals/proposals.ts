@@ -63,11 +63,6 @@ export class Proposals {
     return this.#queue.length + this.appended.size;
   }
 
-  /** Whether some are not in the log yet. */
-  get hasQueued(): boolean {
-    return this.#queue.length > 0;
-  }
-
   /**
    * Queues a command to be appended soon. `settle` is called when it is applied, or when it
    * certainly never will be: immediately if it is refused. After a refusal, later commands are
@@ -95,7 +90,7 @@ export class Proposals {
    * @returns whether another turn is needed
    */
   turn(isDiskFree: boolean): boolean {
-    if (!this.hasQueued) return false;
+    if (this.#queue.length === 0) return false;
     const leads = this.#options.core.refusal() === undefined;
     if (leads && !isDiskFree) return false;
     const isEnough = this.size === 1 || this.#queue.length >= BATCH_COMMANDS_MIN;
@@ -143,7 +138,7 @@ export class Proposals {
 
   /** Resolves when none is pending, or after `timeoutMs`. */
   whenEmpty(timeoutMs: number): Promise<void> {
-    while (this.hasQueued) this.#append();
+    while (this.#queue.length > 0) this.#append();
     return this.appended.whenEmpty(this.#options.clock, timeoutMs);
   }
 
