@@ -65,10 +65,10 @@ export function writeTimes(before: Scrape, after: Scrape): WriteTimes | undefine
 
 /** As shown in tables. */
 const TITLES: Readonly<Record<string, string>> = {
-  queue: 'waits for the batch before it (queue)',
+  queue: 'waiting for the previous batch (queue)',
   sync: "on the leader's disk, fsync included (sync)",
   replicate: 'until a majority has it: network, disks of followers, commit (replicate)',
-  apply: 'applied, and its answer made (apply)',
+  apply: 'applied, response created (apply)',
 };
 
 /** Stages that run in parallel with others, and don't add to the total. */

@@ -43,7 +43,7 @@ export function headlineBlock({ runs, peer, machine, date }: Results): string {
   );
   return [
     '',
-    `| 3 nodes, values of 256 B, fsync on | a second |${peer === undefined ? '' : ` times ${peer}'s |`}`,
+    `| 3 nodes, values of 256 B, fsync on | per second |${peer === undefined ? '' : ` relative to ${peer} |`}`,
     `| --- | --- |${peer === undefined ? '' : ' --- |'}`,
     ...rows,
     '',

@@ -84,7 +84,7 @@ export function markdown(results: Results): string {
   return [
     ...heading('# Latest results', results),
     `${nodes} nodes with their defaults, fsync on; ${integer(keys)} keys, drawn at random; ${target === 'leader' ? 'requests to the leader alone' : 'requests to all nodes'};`,
-    `runs of ${seconds} s, ${rounds} of each kind${peer === undefined ? '' : `, quorumkv and ${peer} (${PEER_NOTES[peer]}) in turns`}. Figures are medians, with the smallest and the largest.`,
+    `runs of ${seconds} s, ${rounds} of each kind${peer === undefined ? '' : `, quorumkv and ${peer} (${PEER_NOTES[peer]}) alternately`}. Figures are medians, with the smallest and the largest.`,
     'An answer that is wrong, or none, ends the benchmark with an error.',
     `Each workload began with ${warmUp} s that are not counted, nor are the first ${SDK_WARM_UP_MS / 1000} s of a process that uses the SDK.`,
     '',
