@@ -10,7 +10,7 @@ import { saveResults, RESULTS } from '../command.js';
 import { ROOT } from '../systems/cluster.js';
 import { compare, type Comparison, type SystemFigures } from './compare.js';
 import { integer, tableHead, tableRow } from './format.js';
-import { markdown, ratioText, type Results } from './report.js';
+import { markdown, PEER_NOTES, ratioText, type Results } from './report.js';
 import { TITLES } from '../load/workloads.js';
 
 /** Formatters ignore the text between them. */
@@ -19,32 +19,36 @@ export const MARKERS = ['<!-- prettier-ignore-start -->\n', '<!-- prettier-ignor
 const README = path.join(ROOT, 'README.md');
 const PERFORMANCE = path.join(ROOT, 'docs/performance.md');
 
-/** The rows in the README: those with many clients. */
+/** The rows in the README: those with many clients, and how quorumkv gets their requests. */
 const HEADLINES = [
-  { workload: 'put', connections: 64 },
-  { workload: 'get', connections: 64 },
-  { workload: 'sdk-put', connections: 256 },
-  { workload: 'sdk-get', connections: 256 },
+  { workload: 'put', connections: 64, requests: 'single HTTP requests' },
+  { workload: 'get', connections: 64, requests: 'single HTTP requests' },
+  { workload: 'sdk-put', connections: 256, requests: 'batches of the SDK' },
+  { workload: 'sdk-get', connections: 256, requests: 'batches of the SDK' },
 ] as const;
 
 export function latestResults(): Results {
   return JSON.parse(readFileSync(path.join(RESULTS, 'latest.json'), 'utf8')) as Results;
 }
 
-/** The text between the markers of the README. */
+/** The text between the markers of the README. Each ratio says what it compares. */
 export function headlineBlock({ runs, peer, machine, date }: Results): string {
-  const rows = compare(runs).flatMap((one) =>
-    HEADLINES.some((wanted) => wanted.workload === one.workload && wanted.connections === one.connections)
-      ? [
-          `| ${TITLES[one.workload]}, ${one.connections} at once | ${integer(one.systems.quorumkv?.perSecond.median ?? 0)} |` +
-            (peer === undefined ? '' : ` ${ratioText(one.ratio)} |`),
-        ]
-      : [],
+  const rows = compare(runs).flatMap(({ workload, connections, systems, ratio }) =>
+    HEADLINES.filter((wanted) => wanted.workload === workload && wanted.connections === connections).map(
+      ({ requests }) =>
+        tableRow([
+          `${TITLES[workload]}, ${connections} at once`,
+          integer(systems.quorumkv?.perSecond.median ?? 0),
+          ...(peer === undefined
+            ? []
+            : [ratioText(ratio), `${requests} against single requests to ${peer} (${PEER_NOTES[peer]})`]),
+        ]),
+    ),
   );
+  const ratioColumns = peer === undefined ? [] : [`relative to ${peer}`, 'what is compared'];
   return [
     '',
-    `| 3 nodes, values of 256 B, fsync on | per second |${peer === undefined ? '' : ` relative to ${peer} |`}`,
-    `| --- | --- |${peer === undefined ? '' : ' --- |'}`,
+    ...tableHead(['3 nodes, values of 256 B, fsync on', 'per second', ...ratioColumns]),
     ...rows,
     '',
     `Measured on ${date.slice(0, 10)}: ${machine}.`,

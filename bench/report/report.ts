@@ -22,7 +22,7 @@ export interface Results extends Origin {
 }
 
 /** The API that is used for each peer, and where its guarantees are weaker. */
-const PEER_NOTES: Readonly<Record<PeerName, string>> = Object.freeze({
+export const PEER_NOTES: Readonly<Record<PeerName, string>> = Object.freeze({
   etcd: 'its HTTP JSON gateway',
   zookeeper: 'its own protocol; its reads are compared with stale ones',
   nats: 'a key-value bucket; puts are acknowledged before they are synced, so a power cut may lose them',

@@ -105,6 +105,17 @@ test('the README and docs/performance.md show the latest results', (t) => {
   t.is(latest, markdown(results), 'npm run bench:readme updates it');
 });
 
+test('each ratio of the README says what it compares', (t) => {
+  const rows = headlineBlock(latestResults())
+    .split('\n')
+    .filter((line) => line.includes('**'));
+  t.is(rows.length, 4);
+  for (const row of rows) {
+    const ours = row.includes('through the SDK') ? 'batches of the SDK' : 'single HTTP requests';
+    t.true(row.endsWith(`| ${ours} against single requests to etcd (its HTTP JSON gateway) |`), row);
+  }
+});
+
 test('a document without markers is not changed', (t) => {
   const [begin, end] = MARKERS;
   t.is(withBlock(`a\n${begin}old\n${end}b`, 'new $& \n'), `a\n${begin}new $& \n${end}b`);
