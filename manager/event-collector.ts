@@ -4,10 +4,11 @@ import { createHash, timingSafeEqual } from 'node:crypto';
 import got, { type Got, HTTPError } from 'got';
 import type { Logger } from 'pino';
 import { EVENTS_LIMIT_MAX } from '../api/limits.js';
-import type { EventsResponse } from '../api/observability.js';
+import type { ClusterEvent, EventsResponse } from '../api/observability.js';
 import { PATHS } from '../api/paths.js';
 import { sleep } from '../client/transport/signals.js';
 import type { ClusterStatusResponse, MemberStatus } from '../api/types.js';
+import { messageOf } from '../configs/problem.js';
 import type { GatewaySettings } from '../gateway/settings.js';
 import type { EventStore } from './event-store.js';
 
@@ -42,6 +43,8 @@ export class EventCollector {
   /** Whether a node has confirmed `status` in the last round. */
   isCurrent = false;
   #lastRemovalMs = 0;
+  /** Why the last round could not store or remove events; undefined if it could. */
+  #storeFailure: string | undefined;
   readonly #stopping = new AbortController();
   #running: Promise<void> | undefined;
 
@@ -72,9 +75,15 @@ export class EventCollector {
 
   async #run(): Promise<void> {
     while (!this.#stopping.signal.aborted) {
-      await this.#poll().catch((error: unknown) => {
-        this.#logger.error({ err: error }, 'events could not be stored or removed; trying again');
-      });
+      try {
+        await this.#poll();
+        this.#storeFailure = undefined;
+      } catch (error) {
+        const why = messageOf(error);
+        if (why !== this.#storeFailure)
+          this.#logger.error({ why }, 'events could not be stored or removed; trying again');
+        this.#storeFailure = why;
+      }
       await sleep(POLL_MS, this.#stopping.signal);
     }
   }
@@ -89,8 +98,9 @@ export class EventCollector {
     return this.#nodesWith('unreachable');
   }
 
-  /** What is wrong with the manager's credentials; undefined if nodes accept them. */
+  /** Why events are missing: the manager's files, or its credentials. */
   get warning(): string | undefined {
+    if (this.#storeFailure !== undefined) return `kv-manager can't store events: ${this.#storeFailure}`;
     const nodes = this.#nodesWith('refused');
     return nodes.length === 0
       ? undefined
@@ -105,36 +115,38 @@ export class EventCollector {
   }
 
   async #poll(): Promise<void> {
-    await Promise.all([...this.#hosts].map((host) => this.#fetchEvents(host)));
+    const results = await Promise.allSettled([...this.#hosts].map((host) => this.#collect(host)));
     await this.#findMembers();
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
     const now = Date.now();
     if (now - this.#lastRemovalMs < REMOVE_EVERY_MS) return;
     this.#lastRemovalMs = now;
     await this.#store.removeBefore(new Date(now - this.#settings.retentionMs));
   }
 
-  async #fetchEvents(host: string): Promise<void> {
+  async #collect(host: string): Promise<void> {
+    await this.#store.add(host, await this.#fetchEvents(host, this.#store.lastIdOf(host)));
+  }
+
+  /** Returns no events if the node fails; the next round asks for them again. */
+  async #fetchEvents(host: string, since: string | undefined): Promise<readonly ClusterEvent[]> {
     try {
-      const since = this.#store.lastIdOf(host);
       const { events } = await this.#get<EventsResponse>(host, PATHS.events, {
         limit: EVENTS_LIMIT_MAX,
         heartbeats: 'true',
         ...(since !== undefined && { since }),
       });
       if (this.#failed.delete(host)) this.#logger.info({ node: host }, 'a node is reachable again');
-      await this.#store.add(host, events);
+      return events;
     } catch (error) {
       const isRefusal = error instanceof HTTPError && [401, 403].includes(error.response.statusCode);
       const failure = isRefusal ? 'refused' : 'unreachable';
-      if (this.#failed.get(host) === failure) return;
+      if (this.#failed.get(host) === failure) return [];
       this.#failed.set(host, failure);
       // Only the message is logged: the error contains the request, including its token.
-      const why = isRefusal
-        ? `it refuses the credentials; ${NEEDS_TOKEN}`
-        : error instanceof Error
-          ? error.message
-          : String(error);
+      const why = isRefusal ? `it refuses the credentials; ${NEEDS_TOKEN}` : messageOf(error);
       this.#logger.warn({ node: host, why }, 'could not get the events of a node');
+      return [];
     }
   }
 

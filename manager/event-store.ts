@@ -1,18 +1,9 @@
 /** Stores the events of all nodes in SQLite, and all but heartbeats also in a file per day. */
 
-import { rmdirSync, statSync } from 'node:fs';
 import { appendFile, mkdir, readdir, rm } from 'node:fs/promises';
 import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
-import sqlite from 'node-sqlite3-wasm';
 import type { ClusterEvent } from '../api/observability.js';
-
-/**
- * `node-sqlite3-wasm` locks the file with a directory beside it, which a killed process leaves
- * behind. Transactions take milliseconds here, so an older lock is stale.
- */
-const LOCK_MS_MAX = 5_000;
-const LOCK_POLL_MS = 100;
+import { EventDatabase } from './event-database.js';
 
 const SCHEMA = `
   CREATE TABLE IF NOT EXISTS rpc_events (
@@ -74,37 +65,30 @@ export interface EventQuery {
   readonly since: string;
 }
 
+type Row = Readonly<Record<string, unknown>>;
+
 const DAY_FILE = /^events_(\d{4}-\d{2}-\d{2})\.log$/;
 
 export class EventStore {
-  readonly #database: sqlite.Database;
+  readonly #database: EventDatabase;
   readonly #directory: string;
 
   private constructor(file: string, directory: string) {
-    this.#database = new sqlite.Database(file);
+    this.#database = new EventDatabase(file, SCHEMA);
     this.#directory = directory;
-    try {
-      this.#database.exec(SCHEMA);
-    } catch (error) {
-      this.#database.close();
-      throw error instanceof sqlite.SQLite3Error
-        ? new Error(`${file}: ${error.message}`, { cause: error })
-        : error;
-    }
   }
 
   /** @param directory for files `events_*.log`, with a line of JSON for each event */
   static async open(file: string, directory: string): Promise<EventStore> {
     for (const folder of [path.dirname(path.resolve(file)), directory])
       await mkdir(folder, { recursive: true });
-    await waitForLock(file);
     return new EventStore(file, directory);
   }
 
   /** The id of the last event that was stored for a node, if any. */
   lastIdOf(node: string): string | undefined {
-    const row = this.#database.get('SELECT LastId FROM cursors WHERE Node = ?', [node]);
-    return row === null ? undefined : textOf(row['LastId']);
+    const [row] = this.#select('SELECT LastId FROM cursors WHERE Node = ?', node);
+    return row === undefined ? undefined : textOf(row['LastId']);
   }
 
   /**
@@ -115,27 +99,23 @@ export class EventStore {
     const last = events.at(-1);
     if (last === undefined) return;
     const linesByDay = new Map<string, string>();
-    const insert = this.#database.prepare(
-      'INSERT OR IGNORE INTO rpc_events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
-    );
-    try {
-      this.#database.exec('BEGIN IMMEDIATE');
+    this.#database.transaction((connection) => {
+      const insert = connection.prepare(
+        'INSERT OR IGNORE INTO rpc_events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
+      );
       for (const event of events) {
         const record = recordOf(event);
-        const columns = Object.values<string | number | boolean>({ ...record });
-        const { changes } = insert.run([event.id, ...columns, JSON.stringify(event)]);
+        const columns = Object.values<string | number>({
+          ...record,
+          IsHeartbeat: Number(record.IsHeartbeat),
+        });
+        const { changes } = insert.run(event.id, ...columns, JSON.stringify(event));
         if (changes === 0 || record.IsHeartbeat) continue;
         const day = event.time.slice(0, 10);
         linesByDay.set(day, `${linesByDay.get(day) ?? ''}${JSON.stringify(record)}\n`);
       }
-      this.#database.run('INSERT OR REPLACE INTO cursors VALUES (?, ?)', [node, last.id]);
-      this.#database.exec('COMMIT');
-    } catch (error) {
-      if (this.#database.inTransaction) this.#database.exec('ROLLBACK');
-      throw error;
-    } finally {
-      insert.finalize();
-    }
+      connection.prepare('INSERT OR REPLACE INTO cursors VALUES (?, ?)').run(node, last.id);
+    });
     for (const [day, lines] of linesByDay)
       await appendFile(path.join(this.#directory, `events_${day}.log`), lines);
   }
@@ -148,17 +128,19 @@ export class EventStore {
       ...(heartbeats ? [] : ['IsHeartbeat = 0']),
       ...(calls ? [] : [`"To" = ''`]),
     ];
-    const rows = this.#database.all(
+    const rows = this.#select(
       `SELECT Event FROM rpc_events WHERE ${conditions.join(' AND ')} ORDER BY Timestamp DESC, EventId DESC LIMIT ?`,
-      [since, ...(type === undefined ? [] : [type]), limit],
+      since,
+      ...(type === undefined ? [] : [type]),
+      limit,
     );
     return rows.map((row) => JSON.parse(textOf(row['Event'])) as ClusterEvent).reverse();
   }
 
   /** Statistics without heartbeats. */
   stats(): object {
-    const rows = this.#database.all(
-      `SELECT Type, count(*) AS total, sum(Duration) AS durations, sum(Duration > 0) AS timed, sum(Error <> '') AS errors
+    const rows = this.#select(
+      `SELECT Type, count(*) AS total, total(Duration) AS durations, sum(Duration > 0) AS timed, sum(Error <> '') AS errors
        FROM rpc_events WHERE IsHeartbeat = 0 GROUP BY Type ORDER BY Type`,
     );
     const sum = (column: string): number => rows.reduce((total, row) => total + Number(row[column]), 0);
@@ -173,7 +155,9 @@ export class EventStore {
   /** Removes earlier events, and the files of days that ended before this time. */
   async removeBefore(time: Date): Promise<void> {
     const first = time.toISOString();
-    this.#database.run('DELETE FROM rpc_events WHERE Timestamp < ?', [first]);
+    this.#database.use((connection) =>
+      connection.prepare('DELETE FROM rpc_events WHERE Timestamp < ?').run(first),
+    );
     for (const name of await readdir(this.#directory)) {
       const day = DAY_FILE.exec(name)?.[1];
       if (day !== undefined && day < first.slice(0, 10))
@@ -184,20 +168,10 @@ export class EventStore {
   close(): void {
     this.#database.close();
   }
+
+  #select(sql: string, ...parameters: readonly (string | number)[]): readonly Row[] {
+    return this.#database.use((connection) => connection.prepare(sql).all(...parameters) as Row[]);
+  }
 }
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
-
-/** Waits until the lock is released, and removes a stale one. */
-async function waitForLock(file: string): Promise<void> {
-  const lock = `${file}.lock`;
-  for (;;) {
-    const stats = statSync(lock, { throwIfNoEntry: false });
-    if (stats === undefined) return;
-    if (Date.now() - stats.mtimeMs > LOCK_MS_MAX) {
-      rmdirSync(lock);
-      return;
-    }
-    await setTimeout(LOCK_POLL_MS);
-  }
-}

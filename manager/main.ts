@@ -7,8 +7,10 @@ import { Command } from 'commander';
 import { pino } from 'pino';
 import { formatAddress, isWildcardHost } from '../configs/address.js';
 import { loadConfig } from '../configs/load.js';
+import { ConfigError } from '../configs/problem.js';
 import { durationOption, failWith, stopOnSignals } from '../gateway/program.js';
 import { type GatewayOptions, gatewaySettings } from '../gateway/settings.js';
+import { EventDatabaseError } from './event-database.js';
 import { LogTail } from './log-tail.js';
 import { startManager, type Manager } from './manager.js';
 
@@ -21,7 +23,7 @@ GET /status, /nodes, /nodes/<id> and /events?limit= show the cluster, and /ui is
 forwarded to the nodes. On a terminal, it has a prompt with the commands of kv. If the nodes require tokens, set KV_TOKEN
 to one with the right to read.
 
-Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration or usage, 70 a fault of this program (please report it).`;
+Exit codes: 0 stopped by SIGTERM or SIGINT, 1 bad configuration, usage or database file, 70 a fault of this program (please report it).`;
 
 const GRACE_MS = 5_000;
 const RETENTION_MS = 30 * 24 * 3_600_000;
@@ -87,4 +89,7 @@ function openPrompt(manager: Manager, address: string): void {
   child.once('exit', () => void manager.stop(GRACE_MS).then(() => process.exit()));
 }
 
-start().catch((error: unknown) => failWith('kv-manager', error));
+start().catch((error: unknown) =>
+  // An unusable file is for the operator to mend, like a bad setting; it is no fault of this program.
+  failWith('kv-manager', error instanceof EventDatabaseError ? new ConfigError([error.message]) : error),
+);

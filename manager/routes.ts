@@ -5,6 +5,7 @@ import { PATHS } from '../api/paths.js';
 import type { MemberStatus } from '../api/types.js';
 import type { Reply } from '../gateway/forward.js';
 import { type LocalRoutes, textReply } from '../gateway/listener.js';
+import { EventDatabaseError } from './event-database.js';
 import { type EventQuery, type EventStore, recordOf } from './event-store.js';
 import type { LogTail } from './log-tail.js';
 import type { EventCollector } from './event-collector.js';
@@ -38,12 +39,21 @@ export function managerRoutes(sources: Sources): LocalRoutes {
     const handler = request.method === 'GET' ? findHandler(pathname, searchParams, sources) : undefined;
     if (handler === undefined) return undefined;
     const isAllowed = await isAuthorized(request.headers.authorization);
-    if (isAllowed === true) return json(...handler());
+    if (isAllowed === true) return answer(handler);
     if (isAllowed === undefined)
       return json(503, { code: 'unavailable', detail: 'no node is reachable to check the credentials' });
     const detail = 'the nodes refuse these credentials';
     return json(401, { code: 'unauthenticated', detail }, { 'www-authenticate': 'Bearer' });
   };
+}
+
+function answer(handler: Handler): Reply {
+  try {
+    return json(...handler());
+  } catch (error) {
+    if (!(error instanceof EventDatabaseError)) throw error;
+    return json(503, { code: 'unavailable', detail: error.message });
+  }
 }
 
 function json(status: number, body: object, headers = {}): Reply {

@@ -14,14 +14,13 @@ const BUNDLES = {
   kv: 'cli/main.ts',
   testing: 'testing/index.ts',
 };
-/** Optional: installed by the user. */
-const EXTERNAL = ['rocksdb'];
+/** Installed beside the package, with their binaries. */
+const EXTERNAL = ['@photostructure/sqlite', 'rocksdb'];
 /** Files that dependencies load from their own folder, here the bundle's, and their licenses. */
 const BINARIES = {
   prebuilds: 'classic-level/prebuilds',
   'prebuilds/LICENSE.leveldb': 'classic-level/deps/leveldb/leveldb-1.20/LICENSE',
   'prebuilds/LICENSE.snappy': 'classic-level/deps/snappy/snappy/COPYING',
-  'node-sqlite3-wasm.wasm': 'node-sqlite3-wasm/dist/node-sqlite3-wasm.wasm',
 };
 const OUTPUT = path.join(ROOT, 'dist/bundle');
 /** The binary of koffi, which loads it from `build/koffi`. Only needed on Linux. */

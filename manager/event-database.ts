@@ -1,0 +1,89 @@
+/** The manager's SQLite file: opening, transactions, and errors that say what to do. */
+
+import { rmSync } from 'node:fs';
+import { DatabaseSync, type DatabaseSyncInstance } from '@photostructure/sqlite';
+
+/** How long a statement waits for another program's lock. It blocks the event loop meanwhile. */
+const BUSY_TIMEOUT_MS = 2_000;
+
+/** The file can't be used; the message names it, the cause and the remedy. */
+export class EventDatabaseError extends Error {
+  override readonly name = 'EventDatabaseError';
+}
+
+export class EventDatabase {
+  readonly #file: string;
+  readonly #connection: DatabaseSyncInstance;
+
+  /** Creates the file, or rolls back what a killed process has left unfinished in it. */
+  constructor(file: string, schema: string) {
+    this.#file = file;
+    try {
+      this.#connection = new DatabaseSync(file, { timeout: BUSY_TIMEOUT_MS });
+    } catch (error) {
+      throw explain(error, file);
+    }
+    try {
+      // With a write-ahead log, other programs read without blocking the manager or waiting for it.
+      this.use((connection) => connection.exec('PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL'));
+      this.use((connection) => connection.exec(schema));
+    } catch (error) {
+      this.#connection.close();
+      throw error;
+    }
+    // The lock directory that a killed manager of an earlier release leaves behind.
+    rmSync(`${file}.lock`, { recursive: true, force: true });
+  }
+
+  /** Runs statements; a failure of SQLite becomes an {@link EventDatabaseError}. */
+  use<T>(work: (connection: DatabaseSyncInstance) => T): T {
+    try {
+      return work(this.#connection);
+    } catch (error) {
+      throw explain(error, this.#file);
+    }
+  }
+
+  /** Like {@link use}, but all changes are stored or none. */
+  transaction<T>(work: (connection: DatabaseSyncInstance) => T): T {
+    return this.use((connection) => {
+      connection.exec('BEGIN IMMEDIATE');
+      try {
+        const result = work(connection);
+        connection.exec('COMMIT');
+        return result;
+      } finally {
+        if (connection.isTransaction) connection.exec('ROLLBACK');
+      }
+    });
+  }
+
+  /** Leaves one plain file, which can be read on read-only media and by every release. */
+  close(): void {
+    if (!this.#connection.isOpen) return;
+    try {
+      this.#connection.exec('PRAGMA busy_timeout = 0; PRAGMA journal_mode = DELETE');
+    } catch {
+      // Another program has the file open, or it is damaged. It stays valid with its log.
+    }
+    this.#connection.close();
+  }
+}
+
+function explain(error: unknown, file: string): unknown {
+  if (!(error instanceof Error && 'code' in error && error.code === 'ERR_SQLITE_ERROR')) return error;
+  const message = `${file}: ${error.message}; ${suggestRemedy(error.message, file)}`;
+  return new EventDatabaseError(message, { cause: error });
+}
+
+/** Goes by the fixed texts of SQLite, since errors of queries carry no result code. */
+function suggestRemedy(message: string, file: string): string {
+  if (/malformed|not a database/.test(message))
+    return (
+      `with kv-manager stopped, move ${file}* to another directory: it then starts a new file with the ` +
+      'events that the nodes still have, and the command .recover of sqlite3 reads what is left of the old one'
+    );
+  if (message.includes('is locked')) return 'end the transaction that another program has open in this file';
+  if (message.includes('is full')) return 'free some space, or keep events for a shorter time (--keep)';
+  return 'check that kv-manager can write to this file and its directory, or choose another with --db';
+}
