@@ -90,6 +90,6 @@ function openPrompt(manager: Manager, address: string): void {
 }
 
 start().catch((error: unknown) =>
-  // An unusable file is for the operator to mend, like a bad setting; it is no fault of this program.
+  // Like a bad setting, an unusable file is for the operator to mend, and no bug.
   failWith('kv-manager', error instanceof EventDatabaseError ? new ConfigError([error.message]) : error),
 );
