@@ -1,7 +1,7 @@
 /**
  * `npm test [-- <arguments of ava>]`: installs and builds what is outdated, then runs every check
- * and every test. The last line on stdout is `N passed, N failed`, counting each check as one; the
- * exit code is 0 if none failed.
+ * and every test. The last line on stdout is `N passed, N failed, N skipped`, counting each check
+ * as one; the exit code is 0 if none failed.
  */
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
@@ -27,6 +27,7 @@ const STALL_TIMEOUT_MS = 360_000;
 
 let passed = 0;
 let failed = 0;
+let skipped = 0;
 /** Running commands; each leads a process group, so that its child processes end with it. */
 const running = new Set();
 
@@ -144,6 +145,7 @@ async function runTests(args) {
         console.log(line);
         // Ava prints a symbol for each test, and a cross for each file that exits early.
         const [, symbol] = /^ *([✔√✘×]) /.exec(stripVTControlCharacters(line)) ?? [];
+        if (/^ *- \[skip\] /.test(stripVTControlCharacters(line))) skipped += 1;
         if (symbol !== undefined) counts[/[✔√]/.test(symbol) ? 'passed' : 'failed'] += 1;
       });
     },
@@ -154,5 +156,5 @@ async function runTests(args) {
 }
 
 if (await check('install', () => ensureInstalled(options))) await checkAndTest();
-console.log(`\n${passed} passed, ${failed} failed`);
+console.log(`\n${passed} passed, ${failed} failed, ${skipped} skipped`);
 process.exit(failed === 0 ? 0 : 1);

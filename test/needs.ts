@@ -18,11 +18,11 @@ export interface Need {
 }
 
 type Declare = (title: string, body: (t: ExecutionContext) => void | Promise<void>) => void;
-type Test = Declare & { readonly serial: Declare };
+export type Test = Declare & { readonly serial: Declare };
 
 const checked = new Map<Need, boolean>();
 
-export function isMet(need: Need): boolean {
+function isMet(need: Need): boolean {
   if (!checked.has(need)) checked.set(need, need.isMet());
   return checked.get(need) === true;
 }
@@ -71,6 +71,12 @@ export function permission(name: string, command: string): Need {
 export const COMPILER: Need = {
   name: 'Linux and a C compiler (cc)',
   isMet: () => process.platform === 'linux' && program('cc').isMet(),
+};
+
+/** The `script` of util-linux, which runs a command in a terminal. */
+export const TERMINAL: Need = {
+  name: 'script from util-linux',
+  isMet: () => spawnSync('script', ['--version']).status === 0,
 };
 
 export const MOUNT = permission('mount a tmpfs', 'mkdir disk; mount -t tmpfs tmpfs disk; umount disk');

@@ -1,24 +1,24 @@
-/** Peers that are called over their own protocols, if they are installed. */
+/** Peers that are called over their own protocols. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import test from 'ava';
 import { startProduct } from '../../bench/systems/cluster.js';
 import { loadTool, preload, runLoad } from '../../bench/load/load.js';
 import { hasNats } from '../../bench/systems/nats.js';
 import { getSystem } from '../../bench/systems/systems.js';
 import { hasZookeeper } from '../../bench/systems/zookeeper.js';
+import { needs } from '../needs.js';
 
 const never = new AbortController().signal;
 const peers = [
-  { name: 'zookeeper', isInstalled: hasZookeeper(), nodes: 1 },
+  { name: 'zookeeper', isMet: hasZookeeper, nodes: 1 },
   // Its bucket has three replicas.
-  { name: 'nats', isInstalled: hasNats(), nodes: 3 },
+  { name: 'nats', isMet: hasNats, nodes: 3 },
 ] as const;
 
-for (const { name, isInstalled, nodes } of peers) {
-  (isInstalled ? test : test.skip)(`${name}: puts and reads are counted and checked`, async (t) => {
+for (const { name, isMet, nodes } of peers) {
+  needs({ name, isMet })(`${name}: puts and reads are counted and checked`, async (t) => {
     const dir = mkdtempSync(path.join(tmpdir(), 'quorumkv-bench-'));
     t.teardown(() => rmSync(dir, { recursive: true, force: true }));
     const system = getSystem(name);

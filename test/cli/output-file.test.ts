@@ -18,6 +18,7 @@ import test from 'ava';
 import { writeOutput } from '../../cli/files/output-file.js';
 import { write } from '../../cli/output.js';
 import { directory } from './kv.js';
+import { needs, permission } from '../needs.js';
 
 const output = (file: string, text = 'all of it') => writeOutput(file, (out) => write(out, text));
 const failure = (file: string) =>
@@ -65,14 +66,10 @@ test('a pipe is written to directly', async (t) => {
   t.true(lstatSync(pipe).isFIFO());
 });
 
-test('a device is written to directly', async (t) => {
+needs(permission('create a device', 'mknod null c 1 3'))('a device is written to directly', async (t) => {
   const device = join(await directory(t), 'null');
-  // A second device node like /dev/null, if this user may create one.
-  const isMade = spawnSync('mknod', [device, 'c', '1', '3']).status === 0;
-  if (!isMade) {
-    t.pass();
-    return;
-  }
+  // A second device node like /dev/null.
+  t.is(spawnSync('mknod', [device, 'c', '1', '3']).status, 0);
   await output(device).catch((error: unknown) => t.like(error, { code: 'EACCES' }));
   t.true(lstatSync(device).isCharacterDevice());
 });
@@ -82,17 +79,17 @@ test('a device is written to directly', async (t) => {
  * namespace.
  */
 const MOUNTED = ['unshare', '--user', '--map-root-user', '--mount', 'sh', '-ec'];
+const BIND_MOUNT = permission(
+  'mount a file in a user namespace',
+  `touch a b; ${MOUNTED.join(' ')} 'mount --bind a b'`,
+);
 
-test('a mounted file is written in place', async (t) => {
+needs(BIND_MOUNT)('a mounted file is written in place', async (t) => {
   const folder = await directory(t);
   const [outside, file] = [join(folder, 'outside'), join(folder, 'file')];
   for (const name of [outside, file]) writeFileSync(name, 'before, and longer than what follows');
   const mount = `mount --bind '${outside}' '${file}'`;
   const [command, ...args] = MOUNTED;
-  if (spawnSync(command!, [...args, mount]).status !== 0) {
-    t.pass();
-    return;
-  }
   const script = `
     import { writeOutput } from '${resolve('dist/cli/files/output-file.js')}';
     await writeOutput('${file}', async (out) => void out.write('all of it'));`;

@@ -2,7 +2,7 @@
  * The prompt: as a script in a pipe, and on a terminal (of `script`) with history and completion.
  */
 
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import test from 'ava';
@@ -10,6 +10,7 @@ import { quoteWord, splitWords } from '../../cli/prompt/words.js';
 import { scripted } from '../client/scripted-server.js';
 import { directory, kv, startKv } from './kv.js';
 import { createStore } from './store-server.js';
+import { needs, TERMINAL } from '../needs.js';
 
 test('splitting a line into words', (t) => {
   t.deepEqual(splitWords('  set k  "a \\"b\\" c" '), ['set', 'k', 'a "b" c']);
@@ -95,9 +96,7 @@ test('Ctrl-C ends a watch without an error', async (t) => {
   t.like(await done, { code: 130, stderr: '' });
 });
 
-const hasScript = spawnSync('script', ['--version']).status === 0;
-
-(hasScript ? test : test.skip)('on a terminal: completion, history, exit', async (t) => {
+needs(TERMINAL)('on a terminal: completion, history, exit', async (t) => {
   const store = createStore();
   const { address } = await scripted(t, store.step);
   store.entries.set('greeting', { value: Buffer.from('hello there'), revision: 1 });

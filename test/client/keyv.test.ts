@@ -10,6 +10,7 @@ import { InvalidArgumentError } from 'quorumkv-client';
 import { KeyvQuorum } from 'quorumkv-client/keyv';
 import { createStore } from '../cli/store-server.js';
 import { problem, scripted } from './scripted-server.js';
+import { needs } from '../needs.js';
 
 /** The tested methods that both major versions have in common. */
 interface Keyv {
@@ -42,12 +43,15 @@ interface Package6 {
 const name6: string = 'keyv6';
 const keyv6 = (await import(name6).catch(() => undefined)) as Package6 | undefined;
 
-const MAJORS: Readonly<Record<string, (options: Options) => Keyv>> = {
-  'Keyv 5': (options) => new Keyv5(options),
-  ...(keyv6 && { 'Keyv 6': (options: Options) => new keyv6.Keyv(options) }),
-};
+const test6 = needs({
+  name: 'Keyv 6: npm install --no-save keyv6@npm:keyv@6',
+  isMet: () => keyv6 !== undefined,
+});
 
-const test6 = keyv6 === undefined ? test.skip : test;
+const MAJORS = [
+  { major: 'Keyv 5', test: needs(), create: (options: Options): Keyv => new Keyv5(options) },
+  { major: 'Keyv 6', test: test6, create: (options: Options) => new keyv6!.Keyv(options) },
+];
 
 async function setUp(t: ExecutionContext) {
   const store = createStore();
@@ -71,7 +75,7 @@ test('Keyv accepts it as a store', (t) => {
   t.is(typeof adapter.get, 'function');
 });
 
-for (const [major, create] of Object.entries(MAJORS)) {
+for (const { major, test, create } of MAJORS) {
   test(`${major}: get, set, has, delete`, async (t) => {
     const { adapter } = await setUp(t);
     const keyv = create({ store: adapter(), namespace: 'a' });
@@ -258,10 +262,15 @@ test('entries of version 0.1.0 are found', async (t) => {
   t.is(await plain.get('plain'), 'keyv/plain');
   t.true(await plain.delete('plain'));
   t.false(stored.entries.has('keyv/plain'));
-  if (keyv6 === undefined) return;
-  t.is(await new keyv6.Keyv({ store: adapter() }).get('k'), 'keyv/k');
-  const store = new keyv6.KeyvBridgeAdapter(adapter(), { namespaceSeparator: ':' });
-  t.is(await new keyv6.Keyv({ store, namespace: 'a' }).get('k'), 'keyv/a:k');
+});
+
+test6('Keyv 6: entries of version 0.1.0 are found', async (t) => {
+  const { adapter, store: stored } = await setUp(t);
+  for (const key of ['keyv/a:k', 'keyv/k'])
+    stored.entries.set(key, { value: Buffer.from(`{"value":"${key}","expires":null}`), revision: 1 });
+  t.is(await new keyv6!.Keyv({ store: adapter() }).get('k'), 'keyv/k');
+  const store = new keyv6!.KeyvBridgeAdapter(adapter(), { namespaceSeparator: ':' });
+  t.is(await new keyv6!.Keyv({ store, namespace: 'a' }).get('k'), 'keyv/a:k');
 });
 
 test('clear only deletes entries of Keyv, also more than one write can delete', async (t) => {

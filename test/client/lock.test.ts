@@ -81,8 +81,9 @@ test('without watches, a release is found by polling', async (t) => {
   const second = clientOf(t, node.address).lock('job', { waitMs: 20_000 });
   await node.arrived(3);
   await first.release();
-  await (await second).release();
-  t.pass();
+  const lock = await second;
+  t.true(BigInt(lock.token) > BigInt(first.token));
+  await lock.release();
 });
 
 test('it is renewed, and keeps its token', async (t) => {

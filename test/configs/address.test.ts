@@ -72,8 +72,7 @@ test('property: a formatted address is parsed to the same', (t) => {
   fc.assert(
     fc.property(host, fc.nat(65_535), (name, port) => {
       const address = parseAddress(formatAddress({ host: name, port }));
-      return address.host === name && address.port === port;
+      t.deepEqual([address.host, address.port], [name, port]);
     }),
   );
-  t.pass();
 });

@@ -3,9 +3,10 @@
 import { execFileSync } from 'node:child_process';
 import type { ExecutionContext } from 'ava';
 import { type Browser, chromium, type Page } from 'playwright-core';
+import { type Need } from '../needs.js';
 
 /** The path of an installed browser, if any. */
-export function browserPath(): string | undefined {
+function browserPath(): string | undefined {
   const given = process.env['CHROMIUM'];
   if (given !== undefined && given !== '') return given;
   for (const name of ['chromium', 'chromium-browser', 'google-chrome', 'chrome'])
@@ -17,9 +18,14 @@ export function browserPath(): string | undefined {
   return undefined;
 }
 
-export function launch(executablePath: string): Promise<Browser> {
+export const BROWSER: Need = {
+  name: 'Chromium, on the PATH or named by CHROMIUM',
+  isMet: () => browserPath() !== undefined,
+};
+
+export function launch(): Promise<Browser> {
   return chromium.launch({
-    executablePath,
+    executablePath: browserPath()!,
     // Otherwise it contacts its vendor's servers at every start.
     args: [
       '--disable-background-networking',

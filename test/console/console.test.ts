@@ -13,7 +13,8 @@ import { freeAddresses } from '../../bench/systems/loopback.js';
 import { type Cluster, startCluster } from '../integration/cluster.js';
 import { ServerProcess } from '../integration/server-process.js';
 import { waitFor } from '../integration/wait-for.js';
-import { browserPath, launch, pageOf } from './browser.js';
+import { BROWSER, launch, pageOf } from './browser.js';
+import { needs } from '../needs.js';
 
 const WAIT_MS = 20_000;
 const SEEN_MS_MAX = 1_000;
@@ -102,15 +103,9 @@ test.serial('the manager fetches the events of a node that was paused, exactly o
   t.true(lines.every((line) => !(JSON.parse(line) as EventRecord).IsHeartbeat));
 });
 
-test.serial('an election is shown, and keys and members can be edited', async (t) => {
-  const program = browserPath();
-  if (program === undefined) {
-    t.log('no browser is installed; CI has one');
-    t.pass();
-    return;
-  }
+needs(BROWSER).serial('an election is shown, and keys and members can be edited', async (t) => {
   const cluster = await startCluster(t);
-  const browser = await launch(program);
+  const browser = await launch();
   t.teardown(() => browser.close());
   const page = await pageOf(t, browser);
   const leaderShown = page.locator('.facts dd').first();

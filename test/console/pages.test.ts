@@ -1,10 +1,11 @@
 /** The pages of the console, with a node whose responses each test specifies. */
 
 import path from 'node:path';
-import test, { type ExecutionContext } from 'ava';
+import ava, { type ExecutionContext } from 'ava';
 import type { Browser, Page, Request } from 'playwright-core';
 import type { ClusterStatusResponse, MemberStatus } from '../../api/types.js';
-import { browserPath, launch, pageOf } from './browser.js';
+import { BROWSER, launch, pageOf } from './browser.js';
+import { needs } from '../needs.js';
 
 const UI = path.join(import.meta.dirname, '../../ui');
 const NODE = 'http://node1.test';
@@ -31,20 +32,12 @@ const statusOf = (members: readonly Partial<MemberStatus>[]): Partial<ClusterSta
 
 const refused = (status: number, code: string) => ({ status, code, detail: code });
 
-let browser: Browser | undefined;
-test.before(async () => {
-  const program = browserPath();
-  if (program !== undefined) browser = await launch(program);
-});
-test.after.always(() => browser?.close());
+const test = needs(BROWSER);
 
-/** Undefined: this machine has no browser. */
-async function consoleFor(t: ExecutionContext, hash: string, given: Answers): Promise<Page | undefined> {
-  if (browser === undefined) {
-    t.log('no browser is installed; CI has one');
-    t.pass();
-    return undefined;
-  }
+let browser: Promise<Browser> | undefined;
+ava.after.always(async () => (await browser)?.close());
+
+async function consoleFor(t: ExecutionContext, hash: string, given: Answers): Promise<Page> {
   const answers: Answers = {
     'cluster/status': () => statusOf(MEMBERS),
     'cluster/alarms': () => ({ alarms: [] }),
@@ -52,7 +45,7 @@ async function consoleFor(t: ExecutionContext, hash: string, given: Answers): Pr
     kv: () => ({ entries: [], cursor: null, revision: '9' }),
     ...given,
   };
-  const page = await pageOf(t, browser);
+  const page = await pageOf(t, await (browser ??= launch()));
   await page.route('**/*', async (route) => {
     const { pathname, searchParams } = new URL(route.request().url());
     const [, file] = /^\/ui\/(.*)$/.exec(pathname) ?? [];
@@ -74,7 +67,6 @@ test('a missing key is written under its own name, not under the prefix of the l
       return { success: true, key: 'app/x', revision: '10' };
     },
   });
-  if (page === undefined) return;
   await page.getByRole('button', { name: 'Write' }).click();
   await page.locator('textarea:focus').waitFor();
   await page.keyboard.type('new');
@@ -93,7 +85,6 @@ test('a value that another client writes is shown, and replaced only on request'
       return { success: true, key: 'x', revision: '4' };
     },
   });
-  if (page === undefined) return;
   await page.locator('pre', { hasText: 'first' }).waitFor();
   entry = { ...entry, value: 'second', revision: '2' };
   await page.locator('pre', { hasText: 'second' }).waitFor();
@@ -125,7 +116,6 @@ test('the list shows the current keys of the prefix that the user may read', asy
       return { entries: entries.map((key) => ({ key, revision: '1' })), cursor: null, revision: '1' };
     },
   });
-  if (page === undefined) return;
   await page.getByRole('link', { name: 'b', exact: true }).waitFor();
   keys = ['app/1', 'b', long];
   await page.getByRole('button', { name: 'Show' }).click();
@@ -152,7 +142,6 @@ test('long names leave the buttons of a narrow window in view, and hex dumps do 
     }),
     get: () => ({ key: 'b', valueBase64: Buffer.alloc(32, 0xff).toString('base64'), revision: '1' }),
   });
-  if (page === undefined) return;
   await page.setViewportSize({ width: 375, height: 700 });
   for (const name of ['Delete', 'Remove']) {
     const box = await page.getByRole('button', { name }).boundingBox();
@@ -175,7 +164,6 @@ test('a list keeps its length when a key far down is saved', async (t) => {
     get: () => ({ key: 'k1140', value: '', revision: '1' }),
     set: () => ({ success: true, key: 'k1140', revision: '2' }),
   });
-  if (page === undefined) return;
   await page.getByRole('button', { name: 'More' }).click();
   await page.getByRole('link', { name: 'k1140' }).click();
   await page.getByRole('button', { name: 'Change' }).click();
@@ -201,7 +189,6 @@ test('more rows that come late are not shown under another prefix', async (t) =>
       return { entries: entries.map((key) => ({ key, revision: '1' })), cursor: 'more', revision: '1' };
     },
   });
-  if (page === undefined) return;
   const isMore = (request: Request): boolean => request.url().includes('start=k1099');
   const asked = page.waitForRequest(isMore);
   const ended = Promise.any([
@@ -234,7 +221,6 @@ test('what is out of date is not shown as current', async (t) => {
       ],
     }),
   });
-  if (page === undefined) return;
   t.regex(await page.getByRole('row', { name: 'node3' }).innerText(), /does not answer\s+–\s+–/);
   const legend = page.locator('.chart').first().locator('.legend');
   await legend.first().waitFor();
@@ -250,7 +236,6 @@ test('a single node that stops answering has its data marked as out of date', as
   const page = await consoleFor(t, 'keys', {
     'cluster/status': () => (isUp ? statusOf(MEMBERS.slice(0, 1)) : undefined),
   });
-  if (page === undefined) return;
   await page.getByText('demo').waitFor();
   isUp = false;
   await page.getByRole('alert').waitFor();
@@ -262,7 +247,6 @@ test('a single node that stops answering has its data marked as out of date', as
 
 test('a stream that ends is reported', async (t) => {
   const page = await consoleFor(t, 'keys', { watch: () => ({}) });
-  if (page === undefined) return;
   await page.getByLabel('Live changes').click();
   await page.getByRole('alert').waitFor();
   t.is(await page.getByRole('alert').innerText(), 'the node has ended the stream');
@@ -271,7 +255,6 @@ test('a stream that ends is reported', async (t) => {
 
 test('a dialog focuses its Cancel button, and restores the focus afterwards', async (t) => {
   const page = await consoleFor(t, 'members', {});
-  if (page === undefined) return;
   const remove = page.getByRole('row', { name: 'node3' }).getByRole('button', { name: 'Remove' });
   await remove.press('Enter');
   await page.locator('dialog button:focus', { hasText: 'Cancel' }).press('Enter');
@@ -286,7 +269,6 @@ test('a token can be corrected, and exchanged for another one', async (t) => {
         ? statusOf(MEMBERS)
         : refused(401, 'unauthenticated'),
   });
-  if (page === undefined) return;
   await page.getByLabel('Token').fill('“right”');
   await page.keyboard.press('Enter');
   await page.getByText('copy it again').waitFor();
@@ -305,7 +287,6 @@ test('without a leader, unreachable members are distinguished from reachable one
     'cluster/status': () => ({ ...statusOf(members), leaderId: null }),
     'cluster/vitals': () => ({ nodes: [], unreachable: ['node2', 'node3'] }),
   });
-  if (page === undefined) return;
   await page.getByText('does not answer').first().waitFor();
   t.deepEqual(await page.locator('.state').allInnerTexts(), [
     'without a leader',
@@ -320,7 +301,6 @@ test('an unreachable node is reported only once', async (t) => {
     'cluster/status': () => (isUp ? statusOf(MEMBERS) : undefined),
     'cluster/events': () => (isUp ? { events: [] } : undefined),
   });
-  if (page === undefined) return;
   await page.getByText('No matching events').waitFor();
   isUp = false;
   const failed = page.waitForEvent('requestfailed', (request) => request.url().includes('cluster/events'));
@@ -332,7 +312,6 @@ test('an unreachable node is reported only once', async (t) => {
 test('a manager without events says why', async (t) => {
   const warning = 'set KV_TOKEN';
   const page = await consoleFor(t, 'events', { 'cluster/events': () => ({ events: [], warning }) });
-  if (page === undefined) return;
   t.is(await page.getByRole('alert').innerText(), warning);
   t.is(await page.getByText('No matching events').count(), 0);
 });
@@ -351,7 +330,6 @@ test('what was typed survives a revoked token, but not signing out', async (t) =
       );
     },
   });
-  if (page === undefined) return;
   const signIn = async (token: string): Promise<void> => {
     await page.getByLabel('Token').fill(token);
     await page.keyboard.press('Enter');

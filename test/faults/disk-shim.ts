@@ -31,19 +31,13 @@ export interface DiskRule {
   readonly part: string;
 }
 
-/** Returns the library's path; undefined without a C compiler, or outside Linux. */
-export function compileShim(folder: string): string | undefined {
+/** Returns the library's path. A test that calls this `needs(COMPILER)`. */
+export function compileShim(folder: string): string {
   const library = path.join(folder, 'disk-shim.so');
-  if (process.platform !== 'linux') return undefined;
-  try {
-    execFileSync('cc', ['-shared', '-fPIC', '-O1', '-o', library, SOURCE, '-ldl', '-lpthread'], {
-      stdio: 'pipe',
-    });
-    return library;
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw error;
-  }
+  execFileSync('cc', ['-shared', '-fPIC', '-O1', '-o', library, SOURCE, '-ldl', '-lpthread'], {
+    stdio: 'pipe',
+  });
+  return library;
 }
 
 /** The disk of one process. */

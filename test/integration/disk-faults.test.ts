@@ -16,21 +16,14 @@ import { Cluster, startCluster } from './cluster.js';
 import { checkWrites, startLoad } from './load.js';
 import { ServerProcess } from './server-process.js';
 import { shared } from './shared-fixture.js';
+import { MOUNT, needs } from '../needs.js';
 
 /** A snapshot whenever there is something new, and a log that is compacted right after it. */
 const BUSY_SNAPSHOTS = { snapshotInterval: 0.2, snapshotThreshold: 1024, trailingLog: 8192, maxSnapshots: 2 };
 
-/** False where the machine forbids it. */
-function mountSmallDisk(directory: string, mebibytes: number): boolean {
+function mountSmallDisk(directory: string, mebibytes: number): void {
   mkdirSync(directory, { recursive: true });
-  try {
-    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'tmpfs', directory], {
-      stdio: 'ignore',
-    });
-    return true;
-  } catch {
-    return false;
-  }
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'tmpfs', directory]);
 }
 
 function newestLog(dataDir: string): string {
@@ -49,17 +42,14 @@ function flipByte(file: string): void {
   writeFileSync(file, bytes.fill(bytes.readUInt8(at) ^ 1, at, at + 1));
 }
 
-test.serial(
+needs(MOUNT).serial(
   'a full disk ends its node with exit code 3; with space again it rejoins without loss',
   async (t) => {
     t.timeout(120_000);
     const cluster = await Cluster.create({ settings: { limits: { freeBytes: 0 } } });
     t.teardown(() => cluster.close());
     const directory = path.join(cluster.folder, 'n2');
-    if (!mountSmallDisk(directory, 24)) {
-      t.pass('skipped: this machine does not allow mounting a file system');
-      return;
-    }
+    mountSmallDisk(directory, 24);
     t.teardown(() => execFileSync('umount', ['--lazy', directory]));
     cluster.startAll();
     await cluster.ready();

@@ -3,7 +3,6 @@
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
-import test from 'ava';
 import type { ExecutionContext } from 'ava';
 import type { DiskRule } from '../faults/disk-shim.js';
 import { ShimmedDisk, compileShim } from '../faults/disk-shim.js';
@@ -11,6 +10,7 @@ import type { Cluster } from './cluster.js';
 import { startCluster } from './cluster.js';
 import type { Load } from './load.js';
 import { checkWrites, startLoad } from './load.js';
+import { COMPILER, needs } from '../needs.js';
 
 /** A snapshot whenever there is something new, so that the state is synced, too. */
 const BUSY_SNAPSHOTS = { snapshotInterval: 0.2, snapshotThreshold: 1024, trailingLog: 8192, maxSnapshots: 2 };
@@ -21,15 +21,10 @@ interface Shimmed {
   readonly load: Load;
 }
 
-/** Undefined where the machine has no compiler. */
-async function shimmedCluster(t: ExecutionContext, nodes = 3): Promise<Shimmed | undefined> {
+async function shimmedCluster(t: ExecutionContext, nodes = 3): Promise<Shimmed> {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-shim-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true }));
   const library = compileShim(folder);
-  if (library === undefined) {
-    t.pass('skipped: there is no cc to compile the faulty disk with');
-    return undefined;
-  }
   const ids = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
   const disks = new Map(ids.map((id) => [id, new ShimmedDisk(path.join(folder, id), library)]));
   const env = (id: string): Readonly<Record<string, string>> => disks.get(id)!.env;
@@ -50,13 +45,11 @@ const RULES: readonly (DiskRule & { readonly victim: 'leader' | 'follower' })[] 
   { call: 'sync', error: 'EIO', part: '/watermark.', victim: 'follower' },
 ];
 
-test.serial(
+needs(COMPILER).serial(
   'a failed write or sync ends its node with exit code 3 and one line, without a retry or loss',
   async (t) => {
     t.timeout(300_000);
-    const shimmed = await shimmedCluster(t);
-    if (shimmed === undefined) return;
-    const { cluster, disks, load } = shimmed;
+    const { cluster, disks, load } = await shimmedCluster(t);
     for (const rule of RULES) {
       const what = `${rule.error} at a ${rule.call} in ${rule.part}`;
       const leader = await cluster.leader();
@@ -83,11 +76,9 @@ test.serial(
   },
 );
 
-test.serial('a single node acknowledges nothing that a failed sync has lost', async (t) => {
+needs(COMPILER).serial('a single node acknowledges nothing that a failed sync has lost', async (t) => {
   t.timeout(120_000);
-  const shimmed = await shimmedCluster(t, 1);
-  if (shimmed === undefined) return;
-  const { cluster, disks, load } = shimmed;
+  const { cluster, disks, load } = await shimmedCluster(t, 1);
   await waitForWrites(cluster, load, 50);
   disks.get('n1')!.fail({ call: 'sync', error: 'EIO', part: '/log/' });
   t.is(await cluster.exitCode('n1'), 3);
@@ -98,55 +89,55 @@ test.serial('a single node acknowledges nothing that a failed sync has lost', as
   t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
 });
 
-test.serial('SIGTERM ends a node whose disk hangs, and no acknowledged write is lost', async (t) => {
-  t.timeout(120_000);
-  const shimmed = await shimmedCluster(t, 1);
-  if (shimmed === undefined) return;
-  const { cluster, disks, load } = shimmed;
-  await waitForWrites(cluster, load, 20);
-  const disk = disks.get('n1')!;
-  disk.fail({ call: 'write', error: 'hang', part: '/log/' });
-  await cluster.waitFor('a write hangs', () => disk.failures().length > 0, 30_000);
-  t.is(await cluster.stop('n1', 30_000), null);
-  t.regex(cluster.logs('n1').join('\n'), /its disk does not respond/);
-  disk.heal();
-  await load.stop();
-  await cluster.restart('n1');
-  t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
-});
-
-test.serial("a snapshot that can't be written is removed and reported, and the node continues", async (t) => {
-  t.timeout(120_000);
-  const shimmed = await shimmedCluster(t, 1);
-  if (shimmed === undefined) return;
-  const { cluster, disks, load } = shimmed;
-  const disk = disks.get('n1')!;
-  const files = (): string[] => readdirSync(path.join(cluster.dataDir('n1'), 'snapshots'));
-  for (const [call, error] of [
-    ['write', 'ENOSPC'],
-    ['sync', 'EIO'],
-  ] as const) {
-    disk.fail({ call, error, part: '/snapshots/' });
-    await cluster.waitFor('a snapshot fails', () => disk.failures().length > 0, 30_000);
+needs(COMPILER).serial(
+  'SIGTERM ends a node whose disk hangs, and no acknowledged write is lost',
+  async (t) => {
+    t.timeout(120_000);
+    const { cluster, disks, load } = await shimmedCluster(t, 1);
     await waitForWrites(cluster, load, 20);
+    const disk = disks.get('n1')!;
+    disk.fail({ call: 'write', error: 'hang', part: '/log/' });
+    await cluster.waitFor('a write hangs', () => disk.failures().length > 0, 30_000);
+    t.is(await cluster.stop('n1', 30_000), null);
+    t.regex(cluster.logs('n1').join('\n'), /its disk does not respond/);
     disk.heal();
-    await cluster.waitFor(
-      'the part is removed',
-      () => !files().some((name) => name.endsWith('.part')),
-      30_000,
-    );
-  }
-  await load.stop();
-  t.true(cluster.isRunning('n1'));
-  t.true(cluster.logs('n1').some((line) => /snapshot/.test(line) && /"level":[45]0/.test(line)));
-  t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
-});
+    await load.stop();
+    await cluster.restart('n1');
+    t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
+  },
+);
 
-test.serial('acknowledged writes survive repeated power failures of all nodes', async (t) => {
+needs(COMPILER).serial(
+  "a snapshot that can't be written is removed and reported, and the node continues",
+  async (t) => {
+    t.timeout(120_000);
+    const { cluster, disks, load } = await shimmedCluster(t, 1);
+    const disk = disks.get('n1')!;
+    const files = (): string[] => readdirSync(path.join(cluster.dataDir('n1'), 'snapshots'));
+    for (const [call, error] of [
+      ['write', 'ENOSPC'],
+      ['sync', 'EIO'],
+    ] as const) {
+      disk.fail({ call, error, part: '/snapshots/' });
+      await cluster.waitFor('a snapshot fails', () => disk.failures().length > 0, 30_000);
+      await waitForWrites(cluster, load, 20);
+      disk.heal();
+      await cluster.waitFor(
+        'the part is removed',
+        () => !files().some((name) => name.endsWith('.part')),
+        30_000,
+      );
+    }
+    await load.stop();
+    t.true(cluster.isRunning('n1'));
+    t.true(cluster.logs('n1').some((line) => /snapshot/.test(line) && /"level":[45]0/.test(line)));
+    t.deepEqual(await checkWrites(cluster, load, 'n1', 'linearizable'), []);
+  },
+);
+
+needs(COMPILER).serial('acknowledged writes survive repeated power failures of all nodes', async (t) => {
   t.timeout(300_000);
-  const shimmed = await shimmedCluster(t);
-  if (shimmed === undefined) return;
-  const { cluster, disks, load } = shimmed;
+  const { cluster, disks, load } = await shimmedCluster(t);
   const terms = new Map<string, number>();
   let lost = 0;
   for (let round = 0; round < 3; round += 1) {

@@ -149,7 +149,8 @@ test.serial('one survivor becomes a cluster of its own, whose revisions start hi
       reason.test(JSON.stringify((await cluster.http.call(cluster.url('n3'), 'GET', '/readyz')).body)),
     SETTLE_MS,
   );
-  t.pass();
+  t.is((await cluster.http.call(cluster.url('n3'), 'GET', '/readyz')).status, 503);
+  t.is(await client.get('k'), 'w');
 });
 
 /** Each of the following tests leaves all three running. */
@@ -260,7 +261,10 @@ test.serial('a node with new addresses announces them; the files of the others n
   await cluster.move('n3');
   await cluster.restart('n3');
   await waitForAddresses(cluster);
-  t.pass();
+  const client = new KVClient({ endpoints: cluster.url('n3') });
+  t.teardown(() => client.close());
+  await client.set('moved', 'n3');
+  t.is(await client.get('moved'), 'n3');
 });
 
 async function waitForAddresses(cluster: Cluster): Promise<void> {

@@ -195,15 +195,16 @@ test('a search that takes too long is undecided', (t) => {
 });
 
 test('every history of a linearizable store is accepted', (t) => {
-  fc.assert(
-    fc.property(fc.integer(), fc.integer({ min: 1, max: 8 }), (seed, clients) => {
-      const history = simulate(random(seed), { clients, operations: 150, keys: 2, uncertain: 0.1 });
-      const verdict = checkHistory(history);
-      if (verdict.type !== 'linearizable') throw new Error(verdict.report);
-    }),
-    { numRuns: 150 },
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.integer(), fc.integer({ min: 1, max: 8 }), (seed, clients) => {
+        const history = simulate(random(seed), { clients, operations: 150, keys: 2, uncertain: 0.1 });
+        const verdict = checkHistory(history);
+        if (verdict.type !== 'linearizable') throw new Error(verdict.report);
+      }),
+      { numRuns: 150 },
+    ),
   );
-  t.pass();
 });
 
 test('a read of a value that was overwritten before it started is rejected', (t) => {

@@ -55,7 +55,7 @@ function lastOf(lines: readonly string[], word: string): number[] {
   return (line ?? '').split(' ').slice(1).map(Number);
 }
 
-onEachEngine(test, (engine) => {
+onEachEngine((engine) => {
   test(`${engine.name}: completed writes survive repeated kills`, (t) =>
     inTemporaryDirectory(async (dataDir) => {
       let before = 0;

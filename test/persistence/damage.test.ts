@@ -93,7 +93,7 @@ async function failureOf(
   return error;
 }
 
-onEachEngine(test, (engine) => {
+onEachEngine((engine) => {
   test(`${engine.name}: state: a database without its CURRENT does not count as new`, (t) =>
     inTemporaryDirectory(async (directory) => {
       await filledState(engine, directory);

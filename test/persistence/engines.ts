@@ -3,11 +3,11 @@
  * test.
  */
 
-import type { TestFn } from 'ava';
 import type { Engine, EngineName } from '../../persistence/engine/engine.js';
 import { ENGINE_NAMES } from '../../persistence/engine/engine.js';
 import { EngineUnavailableError } from '../../persistence/errors.js';
 import { loadEngine } from '../../persistence/engine/load-engine.js';
+import { needs, onlyOn, type Test } from '../needs.js';
 
 const loaded = await Promise.all(
   ENGINE_NAMES.map(async (name) => {
@@ -22,15 +22,22 @@ const loaded = await Promise.all(
 
 const skipped = new Set<Error>();
 
+/** Declares a test that needs this engine. */
+export function withEngine(name: EngineName): Test {
+  if (name === 'rocksdb' && !process.versions.node.startsWith('20.')) return onlyOn('Node.js 20', false);
+  return needs({ name: `the engine ${name}`, isMet: () => engineNamed(name) !== undefined });
+}
+
 /** Registers tests for each engine. */
-export function onEachEngine(test: TestFn, register: (engine: Engine) => void): void {
-  for (const engine of loaded) {
+export function onEachEngine(register: (engine: Engine) => void): void {
+  for (const [at, engine] of loaded.entries()) {
     if (!(engine instanceof Error)) {
       register(engine);
     } else if (!skipped.has(engine)) {
       // Once, since the titles of a process are unique.
       skipped.add(engine);
-      test.skip(engine.message, (t) => t.pass());
+      const name = ENGINE_NAMES[at]!;
+      withEngine(name)(`the suites of ${name}`, (t) => t.fail(engine.message));
     }
   }
 }

@@ -1,7 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import test from 'ava';
 import type { StorageError } from '../../persistence/errors.js';
 import { hardState } from '../contracts/log-store.js';
 import { appliedAt } from '../contracts/state-store.js';
@@ -9,23 +8,14 @@ import { temporaryDirectory } from './directories.js';
 import { onEachEngine } from './engines.js';
 import type { OpenedStorage } from './test-data.js';
 import { closed, openOn } from './test-data.js';
+import { MOUNT, needs } from '../needs.js';
 
 const DISK_MIB = 12;
 const DATA = Buffer.alloc(16 * 1024, 'x');
 
-/** Mounts a small file system; undefined if the machine does not allow it. */
-async function smallDisk(): Promise<
-  { readonly path: string; readonly remove: () => Promise<void> } | undefined
-> {
+async function smallDisk(): Promise<{ readonly path: string; readonly remove: () => Promise<void> }> {
   const directory = await temporaryDirectory();
-  try {
-    execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'tmpfs', directory.path], {
-      stdio: 'ignore',
-    });
-  } catch {
-    await directory.remove();
-    return undefined;
-  }
+  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'tmpfs', directory.path]);
   return {
     path: directory.path,
     remove: async () => {
@@ -76,16 +66,12 @@ async function writeUntilFull(
   return { done, doneAfter, errors };
 }
 
-onEachEngine(test, (engine) => {
+onEachEngine((engine) => {
   for (const part of ['log', 'state'] as const) {
-    test.serial(
+    needs(MOUNT).serial(
       `${engine.name}: a full disk under the ${part} is fatal once, and no completed write is lost`,
       async (t) => {
         const disk = await smallDisk();
-        if (disk === undefined) {
-          t.pass('this machine does not allow mounting a small file system');
-          return;
-        }
         try {
           const dataDir = path.join(disk.path, 'data');
           writeFileSync(path.join(disk.path, 'ballast'), Buffer.alloc(8 * 1024 * 1024));

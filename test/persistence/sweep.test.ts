@@ -8,7 +8,7 @@ import { damagedCopy, fill, inspect, rowsAfter } from './test-data.js';
 
 const RUNS = 12;
 
-onEachEngine(test, (engine) => {
+onEachEngine((engine) => {
   for (const reopen of [false, true]) {
     test(`${engine.name}: no damage to any file leads to wrong results (${reopen ? 'table files' : 'write-ahead logs'})`, (t) =>
       inTemporaryDirectory(async (directory) => {

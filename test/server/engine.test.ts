@@ -1,10 +1,11 @@
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import test from 'ava';
 import { ENGINE_NAMES } from '../../persistence/engine/engine.js';
-import { probe } from '../../persistence/engine/load-engine.js';
+import { withEngine } from '../persistence/engines.js';
 import { fileWith, kvServer, ready, seedFile, temporaryDirectory } from './process.js';
+import { onlyOn } from '../needs.js';
 
-const withEngine = (engine: string): string => `storage: { engine: ${engine} }\n`;
+const engineSetting = (engine: string): string => `storage: { engine: ${engine} }\n`;
 
 /** Has a process find no RocksDB, wherever it is installed. */
 function withoutRocksdb(directory: string): NodeJS.ProcessEnv {
@@ -29,12 +30,8 @@ async function put(url: string, key: string, value: string): Promise<void> {
 }
 
 for (const engine of ENGINE_NAMES) {
-  test.serial(`a node with ${engine} keeps its data`, async (t) => {
-    if ((await probe(engine)) !== undefined) {
-      t.pass(`${engine} does not load under this Node; the tests below are about that`);
-      return;
-    }
-    const { file, url } = await seedFile(temporaryDirectory(t), withEngine(engine));
+  withEngine(engine).serial(`a node with ${engine} keeps its data`, async (t) => {
+    const { file, url } = await seedFile(temporaryDirectory(t), engineSetting(engine));
     for (let round = 0; round < 2; round += 1) {
       const server = kvServer(t, ['--config', file]);
       await Promise.race([ready(url), server.exit]);
@@ -47,13 +44,9 @@ for (const engine of ENGINE_NAMES) {
   });
 }
 
-test.serial('a single node whose RocksDB is missing serves all of its data', async (t) => {
-  if ((await probe('rocksdb')) !== undefined) {
-    t.pass('it does not load under this Node, so that nothing can be written with it');
-    return;
-  }
+withEngine('rocksdb').serial('a single node whose RocksDB is missing serves all of its data', async (t) => {
   const directory = temporaryDirectory(t);
-  const settings = `  trailingLog: 1KiB\n${withEngine('rocksdb')}`;
+  const settings = `  trailingLog: 1KiB\n${engineSetting('rocksdb')}`;
   const { file, url, dataDir } = await seedFile(directory, settings);
   const everything = async (): Promise<unknown> => {
     const { entries } = (await (await fetch(`${url}/kv?limit=1000`)).json()) as { entries: unknown[] };
@@ -74,7 +67,7 @@ test.serial('a single node whose RocksDB is missing serves all of its data', asy
   writer.kill('SIGTERM');
   t.is((await writer.exit).code, 0);
 
-  writeFileSync(file, readFileSync(file, 'utf8').replace(withEngine('rocksdb'), ''));
+  writeFileSync(file, readFileSync(file, 'utf8').replace(engineSetting('rocksdb'), ''));
   for (const env of [withoutRocksdb(directory), {}]) {
     const reader = kvServer(t, ['--config', file], env);
     await Promise.race([ready(url), reader.exit]);
@@ -95,15 +88,13 @@ const REPLACED = /rocksdb can't be loaded under Node v\S+ on \S+: .*: using clas
 
 test.serial('a node with a missing engine in its configuration uses another one', async (t) => {
   const directory = temporaryDirectory(t);
-  const { file, url } = await seedFile(directory, withEngine('rocksdb'));
+  const { file, url } = await seedFile(directory, engineSetting('rocksdb'));
   const check = await kvServer(t, ['--config', file, '--check'], withoutRocksdb(directory)).exit;
   t.is(check.code, 0);
   t.regex(
     check.complaints.join('\n'),
     /warning: .*rocksdb can't be loaded .*: it is not installed; install it/,
   );
-  // Where it would not load anyway, the next test starts such a node.
-  if ((await probe('rocksdb')) !== undefined) return;
 
   const server = kvServer(t, ['--config', file], withoutRocksdb(directory));
   await Promise.race([ready(url), server.exit]);
@@ -114,16 +105,15 @@ test.serial('a node with a missing engine in its configuration uses another one'
   t.regex(stdout, REPLACED);
 });
 
-test.serial('an engine whose binary crashes is replaced likewise', async (t) => {
-  if ((await probe('rocksdb')) === undefined) {
-    t.pass('it loads under this Node; `npm run test:nodes` has others');
-    return;
-  }
-  const { file, url } = await seedFile(temporaryDirectory(t), withEngine('rocksdb'));
-  const server = kvServer(t, ['--config', file]);
-  await Promise.race([ready(url), server.exit]);
-  server.kill('SIGTERM');
-  const { code, stdout } = await server.exit;
-  t.is(code, 0);
-  t.regex(stdout, REPLACED);
-});
+onlyOn('Node.js 22 and later', !process.versions.node.startsWith('20.')).serial(
+  'an engine whose binary crashes is replaced likewise',
+  async (t) => {
+    const { file, url } = await seedFile(temporaryDirectory(t), engineSetting('rocksdb'));
+    const server = kvServer(t, ['--config', file]);
+    await Promise.race([ready(url), server.exit]);
+    server.kill('SIGTERM');
+    const { code, stdout } = await server.exit;
+    t.is(code, 0);
+    t.regex(stdout, REPLACED);
+  },
+);

@@ -5,6 +5,7 @@ import { Writable } from 'node:stream';
 import test from 'ava';
 import { LogOutput } from '../../server/log-output.js';
 import { kvServer, ready, seedFile, temporaryDirectory } from './process.js';
+import { onlyOn } from '../needs.js';
 
 test('lines that nobody reads are dropped and counted', (t) => {
   const taken: string[] = [];
@@ -28,7 +29,7 @@ test('lines that nobody reads are dropped and counted', (t) => {
   t.is(taken[before + 1], 'next\n');
 });
 
-const onPosix = process.platform === 'win32' ? test.skip : test;
+const onPosix = onlyOn('POSIX', process.platform !== 'win32');
 
 onPosix('a node whose log nobody reads starts, serves, and ends on SIGTERM', async (t) => {
   const directory = temporaryDirectory(t);

@@ -10,7 +10,7 @@ import { onEachEngine } from '../engines.js';
 
 const HOLDER = path.join(import.meta.dirname, 'claim-holder.js');
 
-onEachEngine(test, (engine) => {
+onEachEngine((engine) => {
   test(`${engine.name}: a claim lasts as long as its process, even if the files are removed`, (t) =>
     inTemporaryDirectory(async (dataDir) => {
       const holder = fork(HOLDER, [dataDir, engine.name]);

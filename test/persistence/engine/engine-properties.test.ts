@@ -4,7 +4,7 @@ import type { EngineProperties } from '../../../persistence/engine/engine-proper
 import { withProperties } from '../../../persistence/engine/engine-properties.js';
 import { awaitIdleEngine, isEngineBusy } from '../../../persistence/engine/engine-properties.js';
 import { temporaryDirectory } from '../directories.js';
-import { engineNamed } from '../engines.js';
+import { engineNamed, withEngine } from '../engines.js';
 
 const reporting = (flushes: number, compactions: number): EngineProperties => ({
   num_running_flushes: flushes,
@@ -47,12 +47,8 @@ test("an engine that can't be queried delays the exit only briefly", (t) => {
 });
 
 /** The names are RocksDB's; a typo in one would go unnoticed. */
-test('RocksDB reports its work while it is filled', async (t) => {
-  const rocksdb = engineNamed('rocksdb');
-  if (rocksdb === undefined) {
-    t.pass('it does not load here');
-    return;
-  }
+withEngine('rocksdb')('RocksDB reports its work while it is filled', async (t) => {
+  const rocksdb = engineNamed('rocksdb')!;
   const { path: directory, remove } = await temporaryDirectory();
   const { engine, properties } = withProperties(rocksdb);
   const options = { directory, compression: false, cacheBytes: 65_536, writeBufferBytes: 65_536 };

@@ -6,7 +6,7 @@ import { engineContract } from '../../contracts/engine.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { anyEngine, onEachEngine } from '../engines.js';
 
-onEachEngine(test, (engine) => {
+onEachEngine((engine) => {
   engineContract(test, { engine, inTemporaryDirectory });
   test(`${engine.name} is loaded by its name`, async (t) => {
     t.is(await loadEngine(engine.name), engine);

@@ -9,6 +9,7 @@ import type { TableChecksums } from '../../../persistence/engine/table-checksums
 import { checkTables } from '../../../persistence/engine/table-checksums.js';
 import { inTemporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
+import { onLinux } from '../../needs.js';
 
 const NAMES = ['000004.sst', '000007.ldb', '000012.sst'];
 
@@ -135,7 +136,6 @@ test('a shutdown cancels the reading of a large file', (t) =>
   }));
 
 // Reading it fails with EIO, as reading a bad sector does.
-const onLinux = process.platform === 'linux' ? test : test.skip;
 onLinux('a table file that cannot be read back is damaged', (t) =>
   inTemporaryDirectory(async (directory) => {
     await live(directory, () => fillAll(directory));
@@ -147,7 +147,7 @@ onLinux('a table file that cannot be read back is damaged', (t) =>
   }),
 );
 
-onEachEngine(test, (engine) => {
+onEachEngine((engine) => {
   test(`${engine.name}: closing checksums new files, unless they are removed next`, async (t) => {
     for (const then of [undefined, 'removed'] as const) {
       await inTemporaryDirectory(async (directory) => {

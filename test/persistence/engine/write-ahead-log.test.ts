@@ -39,7 +39,7 @@ function corrupt(file: string, batch: number): Promise<void> {
   });
 }
 
-onEachEngine(test, (engine) => {
+onEachEngine((engine) => {
   const name = (what: string): string => `${engine.name}: ${what}`;
 
   test(name('a complete, torn or empty log has no gap'), (t) =>

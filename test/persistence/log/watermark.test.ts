@@ -10,6 +10,7 @@ import { WATERMARK_LAG_MS_MAX } from '../../../persistence/watermark.js';
 import { openWatermarkFile } from '../../../persistence/log/watermark-file.js';
 import { watermarkOf, persisted, watermarkContract } from '../../contracts/watermark.js';
 import { inTemporaryDirectory, temporaryDirectory, unexpected } from '../directories.js';
+import { onLinux } from '../../needs.js';
 
 const defer = (task: () => void): void => void setImmediate(task);
 
@@ -85,7 +86,6 @@ test('a vote survives damage to either of the two files', async (t) => {
 });
 
 // Reading it fails with EIO, as reading a bad sector does.
-const onLinux = process.platform === 'linux' ? test : test.skip;
 onLinux('a vote survives a file that cannot be read', (t) =>
   inTemporaryDirectory(async (directory) => {
     const unreadable = async (file = ''): Promise<void> => {

@@ -33,7 +33,7 @@ function register(name: string, engine: Engine): void {
   stateRestoreContract(test, name, contract);
 }
 
-onEachEngine(test, (engine) => register(engine.name, engine));
+onEachEngine((engine) => register(engine.name, engine));
 register('encrypted', withKey(anyEngine, 'b1'.repeat(32)));
 
 test('the writes of a restore leave no waiters behind', async (t) => {

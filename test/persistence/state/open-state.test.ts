@@ -19,8 +19,9 @@ import { appliedAt, valuesOf, written } from '../../contracts/state-store.js';
 import { temporaryDirectory } from '../directories.js';
 import { onEachEngine } from '../engines.js';
 import { closed, openOn } from '../test-data.js';
+import { onLinux } from '../../needs.js';
 
-onEachEngine(test, (engine) => {
+onEachEngine((engine) => {
   test(`${engine.name}: a damaged row ends the store, and the next start begins without it`, async (t) => {
     const { path: dataDir, remove } = await temporaryDirectory();
     t.teardown(remove);
@@ -78,8 +79,6 @@ test('with a damaged marker the state is rebuilt, from the snapshots', async (t)
   t.true(existsSync(path.join(dataDir, 'snapshots', 'the-last.snap')));
   await closed(opened);
 });
-
-const onLinux = process.platform === 'linux' ? test : test.skip;
 
 onLinux('a marker that cannot be written leaves the previous one', async (t) => {
   const { path: dataDir, remove } = await temporaryDirectory();

@@ -221,7 +221,8 @@ test('a client that resets its connection after a timeout does no harm', async (
   t.regex(await connection.until(/\r\n\r\n/), /^HTTP\/1\.1 408 /);
   connection.socket.resetAndDestroy();
   await waitFor('the server has seen it', () => connection.accepted.closed, 5000);
-  t.pass('an error that nobody hears would have failed this file');
+  // An error event without a listener would have ended this process.
+  t.is((await fetch(`${node.url}/livez`)).status, 200);
 });
 
 test('a client that sends requests without reading answers is not answered endlessly', async (t) => {

@@ -87,14 +87,15 @@ const { json } = fc.letrec<{ json: string }>((tie) => ({
 }));
 
 test('duplicate names are found, as by a slow parser', (t) => {
-  fc.assert(
-    fc.property(json, (text) => {
-      JSON.parse(text);
-      return duplicateName(text) === referenceDuplicate(text);
-    }),
-    { numRuns: 3000 },
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(json, (text) => {
+        JSON.parse(text);
+        return duplicateName(text) === referenceDuplicate(text);
+      }),
+      { numRuns: 3000 },
+    ),
   );
-  t.pass();
 });
 
 test('names are compared unescaped, within one object', (t) => {

@@ -10,6 +10,7 @@ import { createRpcHost } from '../../../server/rpc/connection/host.js';
 import { RPC_PROTOCOL } from '../../../server/rpc/connection/upgrade.js';
 import { certificates } from '../../integration/certificates.js';
 import { type Node, exchange, rawConnection, startNode } from './harness.js';
+import { onlyOn } from '../../needs.js';
 
 /** As Java's client and `curl --http2` send it. */
 const OFFER =
@@ -49,7 +50,10 @@ test('an upgrade to HTTP/2 is answered as HTTP/1.1, however often it is requeste
  * after such a request. No known client sends anything there before the answer.
  */
 const options: object = { shouldUpgradeCallback: () => false };
-const pipelined = 'shouldUpgradeCallback' in createServer(options) ? test.skip : test;
+const pipelined = onlyOn(
+  'Node.js without shouldUpgradeCallback',
+  !('shouldUpgradeCallback' in createServer(options)),
+);
 
 pipelined('pipelined requests are answered in order, with or without an upgrade header', async (t) => {
   const { port } = await sharedPort(t);

@@ -7,6 +7,7 @@ import path from 'node:path';
 import test from 'ava';
 import { stringify } from 'yaml';
 import { createMetrics } from '../../../server/metrics/metrics.js';
+import { needs, program } from '../../needs.js';
 
 const RULES = path.resolve('docs/prometheus-alerts.yaml');
 
@@ -23,12 +24,7 @@ test('every metric of the rules is exported by a node', async (t) => {
   for (const name of named) t.true(text.includes(`# TYPE ${name.replace(/_bucket$/, '')} `), name);
 });
 
-test('a cluster without a leader raises an alert after half a minute', (t) => {
-  if (spawnSync('promtool', ['--version']).error !== undefined) {
-    t.log('promtool is not installed');
-    t.pass();
-    return;
-  }
+needs(program('promtool'))('a cluster without a leader raises an alert after half a minute', (t) => {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-alerts-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   const file = path.join(folder, 'test.yaml');

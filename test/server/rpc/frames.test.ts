@@ -49,9 +49,8 @@ test('frames are decoded the same, split at any byte', (t) => {
     const parser = parsing();
     parser.push(bytes.subarray(0, at));
     parser.push(bytes.subarray(at));
-    if (parser.frames.join('|') !== shown(SENT).join('|')) t.fail(`split at ${at}`);
+    t.is(parser.frames.join('|'), shown(SENT).join('|'), `split at ${at}`);
   }
-  t.pass();
 });
 
 test('frames are decoded the same, byte by byte', (t) => {
@@ -62,21 +61,22 @@ test('frames are decoded the same, byte by byte', (t) => {
 
 test('frames are decoded the same, in chunks of any size', (t) => {
   const frame = fc.tuple(fc.string({ unit: anyCharacter }), fc.uint8Array({ maxLength: 50 }));
-  fc.assert(
-    fc.property(fc.array(frame), fc.array(fc.nat({ max: 40 })), (frames, sizes) => {
-      const sent = frames.map(([text, bytes]): Sent => [text, Buffer.from(bytes)]);
-      const parser = parsing();
-      let rest = framed(sent);
-      for (const size of sizes) {
-        parser.push(rest.subarray(0, size));
-        rest = rest.subarray(size);
-      }
-      parser.push(rest);
-      // UTF-8 can't represent a lone surrogate: it is decoded as the replacement character.
-      return parser.frames.join('|') === shown(sent).join('|').toWellFormed();
-    }),
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.array(frame), fc.array(fc.nat({ max: 40 })), (frames, sizes) => {
+        const sent = frames.map(([text, bytes]): Sent => [text, Buffer.from(bytes)]);
+        const parser = parsing();
+        let rest = framed(sent);
+        for (const size of sizes) {
+          parser.push(rest.subarray(0, size));
+          rest = rest.subarray(size);
+        }
+        parser.push(rest);
+        // UTF-8 can't represent a lone surrogate: it is decoded as the replacement character.
+        return parser.frames.join('|') === shown(sent).join('|').toWellFormed();
+      }),
+    ),
   );
-  t.pass();
 });
 
 test('a frame above the limit is refused by its header, one at the limit is not', (t) => {

@@ -114,22 +114,23 @@ test('every request is decoded unchanged', (t) => {
 });
 
 test('any bytes are decoded unchanged', (t) => {
-  fc.assert(
-    fc.property(fc.array(fc.uint8Array()), (payloads) => {
-      const entries = payloads.map((data, i): Entry => ({ index: i + 1, term: 1, type: 'command', data }));
-      const position = { prevIndex: 0, prevTerm: 0, commit: 0 };
-      const request: Request = { ...head, type: 'appendEntries', ...position, entries };
-      return [connected(request), posted(request)].every(({ params, attached }) => {
-        const { call, received } = receiver();
-        call(RAFT_METHODS.appendEntries, params, attached);
-        const message = received[0];
-        if (message?.type !== 'appendEntries' || message.entries.length !== payloads.length) return false;
-        return message.entries.every(({ data }, i) => Buffer.compare(data, payloads[i] ?? data) === 0);
-      });
-    }),
-    { numRuns: 50 },
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.array(fc.uint8Array()), (payloads) => {
+        const entries = payloads.map((data, i): Entry => ({ index: i + 1, term: 1, type: 'command', data }));
+        const position = { prevIndex: 0, prevTerm: 0, commit: 0 };
+        const request: Request = { ...head, type: 'appendEntries', ...position, entries };
+        return [connected(request), posted(request)].every(({ params, attached }) => {
+          const { call, received } = receiver();
+          call(RAFT_METHODS.appendEntries, params, attached);
+          const message = received[0];
+          if (message?.type !== 'appendEntries' || message.entries.length !== payloads.length) return false;
+          return message.entries.every(({ data }, i) => Buffer.compare(data, payloads[i] ?? data) === 0);
+        });
+      }),
+      { numRuns: 50 },
+    ),
   );
-  t.pass();
 });
 
 test('every response is decoded unchanged', (t) => {

@@ -24,7 +24,8 @@ test('samples report the free space that decides whether writes are refused', as
   t.teardown(stop);
   const isSeen = (): boolean => observer.latestVitals()?.diskFreeBytes === status.freeBytes;
   await waitFor('the first sample', isSeen, DEADLINE_MS);
+  t.is(observer.latestVitals()?.diskFreeBytes, 100);
   status.freeBytes = 5;
   await waitFor('the sample after the disk has filled', isSeen, DEADLINE_MS);
-  t.pass();
+  t.is(observer.latestVitals()?.diskFreeBytes, 5);
 });

@@ -1,11 +1,11 @@
 /** Memory that is free goes back to the system. */
 
-import { createRequire } from 'node:module';
 import { setTimeout as delay } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import { collectGarbage, trimMalloc } from '../../../../server/node/maintenance/idle-memory.js';
+import { onlyOn } from '../../../needs.js';
 
 const MIB = 1024 * 1024;
 
@@ -43,17 +43,7 @@ interface Report {
 }
 
 const { header } = process.report.getReport() as unknown as Report;
-/** It is optional. */
-function hasKoffi(): boolean {
-  try {
-    createRequire(import.meta.url).resolve('koffi');
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-const onGlibc = header.glibcVersionRuntime !== undefined && hasKoffi() ? test.serial : test.skip;
+const onGlibc = onlyOn('glibc', header.glibcVersionRuntime !== undefined).serial;
 
 onGlibc('blocks that were freed between others that are in use go back, too', async (t) => {
   const used: Buffer[] = [];
