@@ -5,6 +5,7 @@
  */
 
 import { bytesOfKey } from '../../api/byte-keys.js';
+import type { Compare } from '../../kv/compare-txn/command.js';
 import { ServiceError, type ListResult, type StoredEntry, type WatchQuery } from '../service/service.js';
 import { bufferOf, keyOf } from './keys.js';
 import { keyValueOf, revisionOfWrite, versionOf } from './kv/entries.js';
@@ -67,39 +68,106 @@ export const concurrencyHandlers: Handlers = {
   },
 };
 
-/** Resolves once the caller is first in line. Deletes its key if it disconnects before. */
+/**
+ * The write with which a call has taken its place in line. Calls with the same lease share one key,
+ * so that a client that retries keeps its position.
+ */
+interface Place {
+  readonly name: string;
+  readonly key: string;
+  readonly revision: number;
+  readonly etcdRevision: number;
+  /** The value that the call has overwritten; undefined if it has created the key. */
+  readonly previous: Buffer | undefined;
+}
+
+/** Resolves once the caller is first in line. Leaves the line if it disconnects before. */
 async function acquire(call: Call, name: string, given: number, value: Buffer) {
   const { service } = call;
   const lease = given === 0 ? (await service.grantLease(LEASE_TTL_MS)).id : given;
-  const key = `${name}/${lease.toString(16)}`;
-  // Written even if the key exists: a client that retries keeps its position, and the new revision
-  // stops the earlier call from deleting the key.
-  const written = await service.write({ op: 'set', key, value, lease });
+  let place: Place | undefined;
   try {
-    return { ...(await untilFirst(call, name, key)), key, lease };
+    place = await joinLine(call, name, lease, value);
+    return { ...(await untilFirst(call, place)), key: place.key, lease };
   } catch (error) {
-    const ifRevision = written.status === 'set' ? written.revision : 0;
     // If the cleanup fails, the key expires with its lease.
-    await (given === 0 ? service.revokeLease(lease) : service.write({ op: 'delete', key, ifRevision })).catch(
-      () => undefined,
-    );
+    if (given === 0) await service.revokeLease(lease).catch(() => undefined);
+    else if (place !== undefined) await leaveLine(call, place).catch(() => undefined);
     throw error;
   }
 }
 
-/** Resolves with the current revision, and the one that created the key. */
-async function untilFirst(call: Call, name: string, key: string) {
+/**
+ * Writes the key even if it exists, which stops the call that created it from deleting it. The
+ * write is conditional: delayed beyond the end of its call, it must not overwrite a later one.
+ */
+async function joinLine(call: Call, name: string, lease: number, value: Buffer): Promise<Place> {
+  const key = `${name}/${lease.toString(16)}`;
+  let existing: StoredEntry | undefined;
+  while (!call.signal.aborted) {
+    const ifRevision = existing?.revision ?? 0;
+    const written = await call.service.write({ op: 'set', key, value, lease, ifRevision });
+    if (written.status === 'set') {
+      const { revision } = written;
+      return { name, key, revision, etcdRevision: revisionOfWrite(written), previous: existing?.value };
+    }
+    existing = (await contendersOf(call, name)).entries.find((entry) => entry.key === key);
+  }
+  throw cancelledError();
+}
+
+/**
+ * Undoes `joinLine`. A shared key is deleted only by the last call that leaves, and only while it
+ * has a predecessor: once it is first, another call may have been told that it holds the lock.
+ */
+async function leaveLine(call: Call, place: Place): Promise<void> {
+  const { service } = call;
+  const { name, key, revision, previous } = place;
+  if (previous === undefined) {
+    const { status } = await service.write({ op: 'delete', key, ifRevision: revision });
+    if (status !== 'revision-mismatch') return;
+  }
   for (;;) {
-    const { entries, revision, etcdRevision } = await contendersOf(call, name);
-    const position = entries.findIndex((entry) => entry.key === key);
-    const [own, before] = [entries[position], entries[position - 1]];
+    const { own, before } = findPlace(await contendersOf(call, name), place);
+    if (own === undefined) return;
+    // A call writes the key once to join and once to leave, so an even version means that another
+    // call is still there.
+    const isLast = before !== undefined && versionOf(own).version % 2 === 1;
+    const value = own.revision === revision ? (previous ?? own.value) : own.value;
+    const { succeeded } = await service.compareTxn({
+      op: 'compare-txn',
+      compares: (isLast ? [own, before] : [own]).map(isUnchanged),
+      then: [isLast ? { op: 'delete', key } : { op: 'set', key, value, lease: 'kept' }],
+      else: [],
+    });
+    if (succeeded) return;
+  }
+}
+
+function isUnchanged({ key, revision }: StoredEntry): Compare {
+  return { key, target: 'revision', operator: '=', operand: revision };
+}
+
+/** Resolves with the current revision, and the one that created the key. */
+async function untilFirst(call: Call, place: Place) {
+  for (;;) {
+    const contenders = await contendersOf(call, place.name);
+    const { own, before } = findPlace(contenders, place);
     if (own === undefined) throw new EtcdError('UNKNOWN', 'concurrency: session is expired');
     if (call.signal.aborted) throw cancelledError();
     if (before === undefined)
-      return { etcdCreateRevision: versionOf(own).etcdCreateRevision, revision: etcdRevision };
+      return { etcdCreateRevision: versionOf(own).etcdCreateRevision, revision: contenders.etcdRevision };
     // Each contender waits only for its predecessor, so that a release wakes a single call.
-    await untilChanged(call, { key: before.key }, revision);
+    await untilChanged(call, { key: before.key }, contenders.revision);
   }
+}
+
+/** The key of a call, and its predecessor. A key that was created again belongs to another call. */
+function findPlace({ entries }: ListResult, { key, etcdRevision }: Place) {
+  const position = entries.findIndex(
+    (entry) => entry.key === key && versionOf(entry).etcdCreateRevision <= etcdRevision,
+  );
+  return { own: entries[position], before: entries[position - 1] };
 }
 
 /** The keys of all contenders, in the order of their creation. */

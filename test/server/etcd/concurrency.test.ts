@@ -1,6 +1,6 @@
 /** The `Lock` and `Election` services on a cluster in one process. */
 
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { GuardedService } from '../../../server/access/guarded-service.js';
 import type { AccessRule } from '../../../api/types.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
@@ -126,6 +126,130 @@ test.serial('a client that disconnects loses its position, unless it has retried
   await clock.until(last.answer, 'the lock');
   await clock.until(node.service.revokeLease(c!), 'the end of the lease');
   await t.throwsAsync(clock.until(client.lock(1).answer, 'a refusal'), { code: 'lease-not-found' });
+});
+
+/** Three leases, which are revoked after the test. */
+async function grantLeases(t: ExecutionContext): Promise<[number, number, number]> {
+  const { service } = await cluster.leader();
+  const grant = async (): Promise<number> => {
+    const { id } = await clock.until(service.grantLease(600_000), 'a lease');
+    t.teardown(async () => void (await clock.until(service.revokeLease(id), 'the end of the lease')));
+    return id;
+  };
+  return [await grant(), await grant(), await grant()];
+}
+
+/** A follower whose calls of one method wait, as in a paused process, until `resume`. */
+function pausedAt(method: 'write' | 'list') {
+  const node = cluster.followers()[0]!;
+  let resume: () => void;
+  const resumed = new Promise<void>((resolve) => (resume = resolve));
+  const service = new Proxy(node.service, {
+    get(target, property) {
+      const called = (Reflect.get(target, property) as (...args: unknown[]) => unknown).bind(target);
+      return property === method ? (...args: unknown[]) => resumed.then(() => called(...args)) : called;
+    },
+  });
+  return { ...clientOf(node, service), resume: resume! };
+}
+
+async function cancel(t: ExecutionContext, { call, answer }: PendingCall<unknown>): Promise<void> {
+  call.abort();
+  await t.throwsAsync(clock.until(answer, 'the end of the call'), { message: /has disconnected/ });
+}
+
+for (const [method, order] of [
+  ['write', 'after'],
+  ['list', 'before'],
+] as const) {
+  test.serial(`a cancelled Lock that writes ${order} its retry does not release the lock`, async (t) => {
+    const [a, b] = await grantLeases(t);
+    const [client, paused] = [clientOf(await cluster.leader()), pausedAt(method)];
+    const cancelled = paused.lock(a);
+    await clock.run(100);
+    cancelled.call.abort();
+    const { key } = await clock.until(client.lock(a).answer, 'the lock');
+    const waiting = client.lock(b);
+    await clock.run(100);
+    paused.resume();
+    await cancel(t, cancelled);
+    await clock.run(100);
+    t.false(waiting.isAnswered());
+    await clock.until(client.unlock(key!).answer, 'the release');
+    await clock.until(waiting.answer, 'the lock');
+  });
+
+  test.serial(`a cancelled Campaign that writes ${order} its retry leaves leader and value`, async (t) => {
+    const [a, b] = await grantLeases(t);
+    const [client, paused] = [clientOf(await cluster.leader()), pausedAt(method)];
+    const cancelled = paused.campaign('cancelled', a);
+    await clock.run(100);
+    cancelled.call.abort();
+    await clock.until(client.campaign('retried', a).answer, 'the election');
+    const waiting = client.campaign('other', b);
+    await clock.run(100);
+    paused.resume();
+    await cancel(t, cancelled);
+    t.is(String((await clock.until(client.leader().answer, 'the leader')).kv?.value), 'retried');
+    t.false(waiting.isAnswered());
+    await cancel(t, waiting);
+  });
+}
+
+test.serial(
+  'of two waiting calls with one lease, a cancelled one leaves the place and value of the other',
+  async (t) => {
+    const [a, b, c] = await grantLeases(t);
+    const client = clientOf(await cluster.leader());
+    const { leader } = await clock.until(client.campaign('a', a).answer, 'the election');
+    const calls = [];
+    for (const [value, lease] of [
+      ['b', b],
+      ['c', c],
+      ['b again', b],
+    ] as const) {
+      calls.push(client.campaign(value, lease));
+      await clock.run(100);
+    }
+    const [earlier, other, later] = calls;
+    await cancel(t, later!);
+    await clock.until(client.resign(leader!).answer, 'the resignation');
+    await clock.until(earlier!.answer, 'the election');
+    t.is(String((await clock.until(client.leader().answer, 'the leader')).kv?.value), 'b');
+    await cancel(t, other!);
+  },
+);
+
+test.serial('two cancelled calls with one lease leave no key behind, in any order', async (t) => {
+  const [a, b] = await grantLeases(t);
+  const node = await cluster.leader();
+  const client = clientOf(node);
+  await clock.until(client.lock(a).answer, 'the lock');
+  for (const turns of [[[0], [1]], [[1], [0]], [[0, 1]]]) {
+    const calls = [client.lock(b)];
+    await clock.run(100);
+    calls.push(client.lock(b));
+    await clock.run(100);
+    for (const turn of turns) {
+      t.is(await keysOf(node), 2);
+      await Promise.all(turn.map((at) => cancel(t, calls[at]!)));
+    }
+    t.is(await keysOf(node), 1);
+  }
+});
+
+test.serial('a call whose key was deleted does not get the lock with the key of a later call', async (t) => {
+  const [a] = await grantLeases(t);
+  const [client, paused, later] = [clientOf(await cluster.leader()), pausedAt('list'), pausedAt('list')];
+  const earlier = paused.lock(a);
+  await clock.run(100);
+  await clock.until(client.unlock(Buffer.from(`l/${a.toString(16)}`)).answer, 'the release');
+  const cancelled = later.lock(a);
+  await clock.run(100);
+  paused.resume();
+  await t.throwsAsync(clock.until(earlier.answer, 'a refusal'), { message: /session is expired/ });
+  later.resume();
+  await cancel(t, cancelled);
 });
 
 test.serial('a client that may not read all contenders gets no lock, and leaves no key behind', async (t) => {
