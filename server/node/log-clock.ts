@@ -6,10 +6,14 @@
  *
  * Nothing expires early, because the clock is never ahead of a stamp by more than the time that has
  * passed since: a node that is ahead of the leader adopts the leader's time.
+ *
+ * A process that was paused can't know whether there was a leader meanwhile. So the clock runs only
+ * for a limited time after the node last knew of one.
  */
 
 import { readStamp } from '../../kv/codec/commands.js';
 import type { Entry } from '../../raft/entry.js';
+import { leaderOf, type RaftState } from '../../raft/state.js';
 import type { Clock } from '../common/ports.js';
 
 /** Saved for the next start of the node. */
@@ -21,18 +25,28 @@ export interface LogTime {
 
 export class LogClock {
   readonly #clock: Pick<Clock, 'nowMs'>;
+  readonly #runMsMax: number;
   #timeMs = 0;
   /** The time of the monotonic clock at `#timeMs`. */
   #atMs = 0;
   #stampMs = 0;
-  #isRunning = false;
+  /** The time of the monotonic clock at which this clock stops. */
+  #untilMs = -Infinity;
+  #starts = 0;
 
-  constructor(clock: Pick<Clock, 'nowMs'>) {
+  /** @param runMsMax how long the clock runs after a call of `run` */
+  constructor(clock: Pick<Clock, 'nowMs'>, runMsMax: number) {
     this.#clock = clock;
+    this.#runMsMax = runMsMax;
   }
 
   get nowMs(): number {
-    return this.#isRunning ? this.#timeMs + (this.#clock.nowMs() - this.#atMs) : this.#timeMs;
+    return this.#timeMs + Math.max(0, Math.min(this.#clock.nowMs(), this.#untilMs) - this.#atMs);
+  }
+
+  /** How often the clock has started to run. Each time, it may be behind the leader's. */
+  get starts(): number {
+    return this.#starts;
   }
 
   get time(): LogTime {
@@ -62,16 +76,27 @@ export class LogClock {
     return this.#stampMs;
   }
 
-  /** @param isRunning whether a leader is known now */
-  run(isRunning: boolean): void {
-    this.#set(this.nowMs);
-    this.#isRunning = isRunning;
+  /** To be called at every tick, with whether this node leads or hears from a leader. */
+  run(hasLeader: boolean): void {
+    const nowMs = this.#clock.nowMs();
+    if (hasLeader && nowMs >= this.#untilMs) {
+      this.#set(this.nowMs);
+      this.#starts += 1;
+    }
+    this.#untilMs = hasLeader ? nowMs + this.#runMsMax : Math.min(this.#untilMs, nowMs);
   }
 
   #set(timeMs: number): void {
     this.#timeMs = timeMs;
     this.#atMs = this.#clock.nowMs();
   }
+}
+
+/** A follower that can't campaign, such as a learner, remembers a leader that has long been gone. */
+export function hasLiveLeader(state: Readonly<RaftState>): boolean {
+  if (state.current.role === 'leader') return true;
+  const { now, leaderTick = -Infinity, options } = state;
+  return leaderOf(state) !== undefined && now - leaderTick <= options.electionTicks[1];
 }
 
 /** The stamp of the last command; undefined if there is none. */

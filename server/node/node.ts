@@ -16,7 +16,7 @@ import type { Append, CommittedEntries, Fetch } from '../../raft/ready.js';
 import type { RaftInitialState, RaftState } from '../../raft/state.js';
 import { Applier, bytesOf, type AppliedEntry } from './apply/applier.js';
 import { ApplyOrder } from './apply/apply-order.js';
-import { LogClock, lastStamp, type LogTime } from './log-clock.js';
+import { LogClock, hasLiveLeader, lastStamp, type LogTime } from './log-clock.js';
 import { LogWriter } from './log-writer.js';
 import type { ChangeOutcome, NodeEvents, NodeOptions, NodePorts } from './options.js';
 import type { Inbox } from '../common/ports.js';
@@ -76,7 +76,7 @@ export class Node implements Inbox {
       max: options.pendingMax,
       stages: events.stages,
     });
-    this.#logClock = new LogClock(ports.clock);
+    this.#logClock = new LogClock(ports.clock, options.raft.electionTicks[1] * options.tickMs);
     this.#startStampMs = lastStamp(recovered.seed.log.tail);
     this.#logWriter = new LogWriter(ports.logStore, ports.clock);
     this.#watchdog = new Watchdog(options.watchdog, this.#core, events);
@@ -286,6 +286,11 @@ export class Node implements Inbox {
     return this.#logClock.nowMs;
   }
 
+  /** See `LogClock.starts`. */
+  get logClockStarts(): number {
+    return this.#logClock.starts;
+  }
+
   /** For `NodeOptions.logTime` of the next start. */
   get logTime(): LogTime {
     return this.#logClock.time;
@@ -325,6 +330,7 @@ export class Node implements Inbox {
     this.#watchdog.check(nowMs - this.#lastTickMs, writingMs);
     this.#lastTickMs = due > ticks ? nowMs : this.#lastTickMs + ticks * tickMs;
     for (let tick = 0; tick < ticks; tick += 1) this.#core.tick();
+    this.#logClock.run(hasLiveLeader(this.state));
     this.#snapshots.tick(nowMs);
     this.#applyOrder.tick();
     this.#turn();
@@ -349,7 +355,6 @@ export class Node implements Inbox {
     const now = raftStatusOf(this.#core, before);
     if (now === before) return;
     this.#status.set(now);
-    this.#logClock.run(now.leader !== undefined);
     this.#events.changed(now, before);
   }
 

@@ -1,8 +1,9 @@
 /**
  * Keeps the log's clock (`LogClock`) correct on nodes that were down. Each node saves the time
  * while there are keys that expire, and continues from there if all nodes stop at once. Since the
- * time continues while a single node is down, a node that has found its leader again requests an
- * entry whose stamp contains the time. Otherwise no entry is needed until something expires.
+ * time continues while a single node is down, paused or cut off, a node whose clock has stood still
+ * requests an entry whose stamp contains the time. Otherwise no entry is needed until something
+ * expires.
  */
 
 import { LEASE_DEADLINE_ROWS } from '../../../kv/keys/leases.js';
@@ -18,7 +19,10 @@ import type { Node } from '../node.js';
 const EVERY_MS = 250;
 
 export interface LogTimeParts {
-  readonly node: Pick<Node, 'every' | 'isStopped' | 'state' | 'raftStatus' | 'appliedIndex' | 'logTime'>;
+  readonly node: Pick<
+    Node,
+    'every' | 'isStopped' | 'state' | 'raftStatus' | 'appliedIndex' | 'logTime' | 'logClockStarts'
+  >;
   readonly store: Pick<StateStore, 'scan'>;
   /** Saves the time for the next start of this node. */
   readonly save: (logTime: LogTime) => void;
@@ -38,6 +42,7 @@ export interface LogTimeParts {
 export function keepLogTime({ node, store, save, stamp, needsStamps }: LogTimeParts): void {
   let isInSync = false;
   let appliedIndex = 0;
+  let starts = 0;
 
   const hasNoRows = async (rows: RowBounds): Promise<boolean> => {
     const { entries } = await new Promise<{ readonly entries: readonly unknown[] }>((resolve) =>
@@ -48,10 +53,9 @@ export function keepLogTime({ node, store, save, stamp, needsStamps }: LogTimePa
 
   node.every(EVERY_MS, async () => {
     const { leader } = node.raftStatus;
-    if (leader === undefined) {
-      isInSync = false;
-      return;
-    }
+    if (leader === undefined) return;
+    if (node.logClockStarts !== starts) isInSync = false;
+    starts = node.logClockStarts;
     const isEmpty =
       (await hasNoRows(EXPIRY_ROWS)) && (node.isStopped || (await hasNoRows(LEASE_DEADLINE_ROWS)));
     if (isEmpty || node.isStopped) return;
