@@ -133,7 +133,9 @@ async function grantLeases(t: ExecutionContext): Promise<[number, number, number
   const { service } = await cluster.leader();
   const grant = async (): Promise<number> => {
     const { id } = await clock.until(service.grantLease(600_000), 'a lease');
-    t.teardown(async () => void (await clock.until(service.revokeLease(id), 'the end of the lease')));
+    t.teardown(async () => {
+      await clock.until(service.revokeLease(id), 'the end of the lease');
+    });
     return id;
   };
   return [await grant(), await grant(), await grant()];
