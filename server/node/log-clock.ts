@@ -92,7 +92,7 @@ export class LogClock {
   }
 }
 
-/** A follower that can't campaign, such as a learner, remembers a leader that has long been gone. */
+/** A follower that can't campaign, such as a learner, remembers a leader that is gone. */
 export function hasLiveLeader(state: Readonly<RaftState>): boolean {
   if (state.current.role === 'leader') return true;
   const { now, leaderTick = -Infinity, options } = state;

@@ -9,7 +9,7 @@ import { Random } from './random.js';
 
 const TTL_MS = 8000;
 const OUTAGE_MS = 12_000;
-/** What may count of an outage: the time until the nodes notice it, and until they have a leader. */
+/** What may count of an outage: the time to notice it, and to elect a leader. */
 const COUNTED_MS_MAX = 2500;
 /** An election, and a search of the sweeper. */
 const LATE_MS = 1200;

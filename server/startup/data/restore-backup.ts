@@ -6,6 +6,7 @@
 import path from 'node:path';
 import { open, rm, type FileHandle } from 'node:fs/promises';
 import { messageOf } from '../../../configs/problem.js';
+import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
 import { restoreFilter, rowsAddedOnRestore } from '../../../kv/restore.js';
 import type { Configuration } from '../../../membership/configuration.js';
 import type { KeyRing } from '../../../persistence/encryption/key-ring.js';
@@ -33,9 +34,10 @@ export const RESTORE_FILE = 'restore.snap';
 /**
  * The distance between the revisions of the backup and those of the new cluster. The old cluster
  * may have continued for an unknown time: at 30,000 writes per second, this lasts for a year. Safe
- * integers allow 9,000 consecutive restores.
+ * integers allow eight consecutive restores, since etcd revisions are 1,024 times larger.
  */
 const REVISION_GAP = 1_000_000_000_000;
+const REVISION_MAX = indexOfRevision(Number.MAX_SAFE_INTEGER);
 
 /** A backup that was read completely and is intact. Close `handle` after use. */
 export interface Backup {
@@ -83,6 +85,12 @@ export async function restoreBackup(
 ): Promise<Recovered> {
   const { applied: old } = verified.header;
   const position = { index: old.index + REVISION_GAP, term: old.term + 1 };
+  // A cluster that is beyond the limit already loses nothing more by a restore.
+  if (old.index <= REVISION_MAX && position.index > REVISION_MAX)
+    throw new StorageError(
+      'unusable',
+      `${path.resolve(file)} cannot be restored: revisions would start at ${position.index}, but those of the etcd API are exact only up to revision ${REVISION_MAX}; use a backup from before the last restore, or move the keys to an empty cluster with "kv export" and "kv import"`,
+    );
   const base = { ...position, configuration: first, configurationIndex: position.index };
   const target = { beginRestore: beginRestore(state, base) };
   const restored = await restoreSnapshot({ source, codec: SNAPSHOT_CODEC, state: target }).catch(
