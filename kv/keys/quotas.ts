@@ -1,7 +1,7 @@
 /**
  * Quotas limit the number and total size of the keys and values under a prefix. Every change
  * updates the usage in the state. The leader checks quotas before it proposes a write
- * (`server/node/maintenance/space-guard.ts`); a committed write is never refused.
+ * (`server/node/proposals/quota-guard.ts`); a committed write is never refused.
  */
 
 import type { WriteResult } from '../command.js';
@@ -56,25 +56,6 @@ export function addQuotaUsage(set: WorkingSet, key: string, keys: number, bytes:
     key.startsWith(quota.prefix) ? { ...quota, keys: quota.keys + keys, bytes: quota.bytes + bytes } : quota,
   );
   set.put(QUOTAS_ROW, encode(QUOTAS, updated));
-}
-
-/** What a write adds to the usage; negative if the value shrinks. */
-export interface Growth {
-  readonly key: string;
-  readonly keys: number;
-  readonly bytes: number;
-}
-
-/** Whether these writes together would exceed any quota. */
-export function exceedsQuota(quotas: readonly Quota[], writes: readonly Growth[]): boolean {
-  return quotas.some(({ prefix, keysMax, bytesMax, keys, bytes }) => {
-    const covered = writes.filter(({ key }) => key.startsWith(prefix));
-    const newKeys = covered.reduce((sum, write) => sum + write.keys, 0);
-    const newBytes = covered.reduce((sum, write) => sum + write.bytes, 0);
-    const isFull = (max: number, used: number, added: number): boolean =>
-      max > 0 && added > 0 && used + added > max;
-    return isFull(keysMax, keys, newKeys) || isFull(bytesMax, bytes, newBytes);
-  });
 }
 
 /** @param usage the current usage under the prefix; undefined if there is too much to count */

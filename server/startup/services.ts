@@ -17,6 +17,7 @@ import { spaceHandover } from '../node/maintenance/space-handover.js';
 import { addressesOf, etcdAddressOf } from './options.js';
 import { StatusReport } from '../service/status.js';
 import { StoreService } from '../service/store-service.js';
+import { QuotaGuard } from '../node/proposals/quota-guard.js';
 import { Verification, unusableState } from '../node/maintenance/verification.js';
 
 /** Requests wait this many maximum election timeouts before they fail with `no-leader`. */
@@ -81,7 +82,7 @@ export function createServices(context: NodeContext, node: Node, snapshots: Snap
   return { node, space, service, members, readIndexes, report };
 }
 
-/** Refuses writes when the disk or the quota is full. */
+/** Refuses writes when the disk or a quota is full. */
 function createSpaceGuard({ options, data, settings, control }: NodeContext, node: Node): SpaceGuard {
   const { config, logger } = options;
   const limits = {
@@ -92,7 +93,16 @@ function createSpaceGuard({ options, data, settings, control }: NodeContext, nod
       return settings.config.limits.freeBytes;
     },
   };
-  return new SpaceGuard({
+  const quotas = new QuotaGuard({
+    node,
+    store: data.storage.state,
+    dataBytesMax: () => limits.dataBytes,
+    full: () => space.reportRefusal(),
+    waitingMax: { commands: config.limits.pendingRequests, bytes: config.raft.uncommittedBytesMax },
+    timeoutMs: config.http.requestTimeoutMs,
+  });
+  const space: SpaceGuard = new SpaceGuard({
+    quotas,
     node,
     store: data.storage.state,
     limits,
@@ -109,6 +119,7 @@ function createSpaceGuard({ options, data, settings, control }: NodeContext, nod
         'out of space: writes that set a key are refused until keys are deleted, disk space is freed, or the limits are changed',
       ),
   });
+  return space;
 }
 
 /** Regularly compares the states of the nodes. */

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { QUOTAS_ROW, decodeQuotas, exceedsQuota } from '../../kv/keys/quotas.js';
+import { QUOTAS_ROW, decodeQuotas } from '../../kv/keys/quotas.js';
 import { decodeHeader } from '../../kv/keys/records.js';
 import { fewKeys, updates } from './arbitraries.js';
 import { Machine } from './machine.js';
@@ -29,19 +29,11 @@ test('after any commands, a quota counts the keys and bytes that begin with its 
   );
 });
 
-test('a quota without limits is deleted, and only growth exceeds a quota', (t) => {
+test('a quota without limits is deleted', (t) => {
   const machine = new Machine();
   const quota = { op: 'quota', prefix: 'app/' } as const;
   t.like(machine.apply(0, { ...quota, keysMax: 0, bytesMax: 0 })[0], { status: 'not-found' });
   t.like(machine.apply(0, { ...quota, keysMax: 1, bytesMax: 10 })[0], { status: 'set' });
-  machine.apply(0, { op: 'set', key: 'app/1', value: Buffer.from('12345') });
-  const exceeds = (key: string, keys: number, bytes: number): boolean =>
-    exceedsQuota(quotasOf(machine), [{ key, keys, bytes }]);
-  t.true(exceeds('app/2', 1, 0));
-  t.true(exceeds('app/1', 0, 1));
-  t.false(exceeds('app/1', 0, 0));
-  t.false(exceeds('app/1', 0, -5));
-  t.false(exceeds('other', 1, 100));
   t.like(machine.apply(0, { ...quota, keysMax: 0, bytesMax: 0 })[0], { status: 'deleted' });
   t.false(machine.rows.has(QUOTAS_ROW));
 });

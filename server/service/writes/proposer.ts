@@ -14,7 +14,8 @@ import type { LeaderParts } from '../parts.js';
 import type { SpaceGuard } from '../../node/maintenance/space-guard.js';
 import type { ProposalOutcome } from '../../node/proposals/waiters.js';
 
-export type Space = Pick<SpaceGuard, 'refuses' | 'isDecided' | 'handOver'>;
+export type Space = Pick<SpaceGuard, 'refuses' | 'isDecided' | 'handOver'> &
+  Partial<Pick<SpaceGuard, 'quotas'>>;
 
 export interface ProposerParts extends LeaderParts {
   /** Absent: space is not limited. */
@@ -100,7 +101,7 @@ async function proposeToLeader(
 /**
  * Proposes the commands of one client on the leader, in one turn of the event loop, so that they
  * are appended together. If the core refuses one, it also refuses all after it, since neither
- * leadership nor capacity change within a turn.
+ * leadership nor capacity change within a turn. Commands near a quota follow later.
  */
 export function proposeHere(
   node: Pick<Node, 'submit'>,
@@ -108,13 +109,17 @@ export function proposeHere(
   commands: readonly Proposable[],
   deadline: Deadline,
 ): Promise<Outcomes> {
+  const quotas = space?.quotas;
   return new Promise((resolve) => {
     const outcomes: (ProposalOutcome | undefined)[] = commands.map(() => undefined);
     const cancel = deadline.after(() => resolve(outcomes));
     let left = commands.length;
-    /** Keys of commands that lack space; later commands on these keys must not overtake them. */
-    const held = new Set<string>();
+    /** Keys of commands that wait or have failed; later commands must not overtake them. */
+    const [waiting, failed] = [new Set<string>(), new Set<string>()];
     commands.forEach((one, at) => {
+      const keys = keysOf(one.command);
+      const hasKeyIn = (set: ReadonlySet<string>): boolean =>
+        set.size > 0 && keys.some((key) => set.has(key));
       const decided = (outcome: ProposalOutcome): void => {
         outcomes[at] = outcome;
         left -= 1;
@@ -122,13 +127,22 @@ export function proposeHere(
         cancel();
         resolve(outcomes);
       };
-      const keys = keysOf(one.command);
-      if (space === undefined || (!keys.some((key) => held.has(key)) && !space.refuses(one.command))) {
-        node.submit(one.bytes, decided);
-        return;
+      const settled = (outcome: ProposalOutcome): void => {
+        if (outcome.status !== 'applied') for (const key of keys) failed.add(key);
+        if (space === undefined || outcome.status !== 'refused' || outcome.why !== 'disk-full')
+          decided(outcome);
+        else void decideWithoutSpace(node, space, one).then(decided);
+      };
+      // The proposer repeats this command or skips it, depending on the one that has failed.
+      if (hasKeyIn(failed)) settled({ status: 'refused', why: 'not-leader' });
+      else if (space?.refuses(one.command) === true) settled({ status: 'refused', why: 'disk-full' });
+      else if (quotas === undefined || (!hasKeyIn(waiting) && quotas.admits(one.command)))
+        node.submit(one.bytes, settled);
+      else {
+        for (const key of keys) waiting.add(key);
+        const isCancelled = (): boolean => hasKeyIn(failed) || deadline.remainingMs() === 0;
+        quotas.submitAfterRecount({ ...one, isCancelled, settle: settled });
       }
-      for (const key of keys) held.add(key);
-      void decideWithoutSpace(node, space, one).then(decided);
     });
   });
 }
@@ -145,9 +159,7 @@ async function decideWithoutSpace(
   const isDecided = await space.isDecided(command);
   if (isDecided === undefined) return { status: 'unresolved' };
   if (isDecided) return new Promise((decided) => node.submit(bytes, decided));
-  // A command that only follows a refused one on its key stays undecided until that one is decided.
-  if (!space.refuses(command) || (await space.handOver())) return { status: 'refused', why: 'not-leader' };
-  return { status: 'refused', why: 'disk-full' };
+  return { status: 'refused', why: (await space.handOver()) ? 'not-leader' : 'disk-full' };
 }
 
 /** Skips commands after a failure on the same key, which would run out of order. */

@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import test from 'ava';
-import { testNodes } from './nodes.js';
+import { peersOf, testNodes, type TestNode } from './nodes.js';
 
 test('a prefix that has reached its quota refuses new keys, but not other writes', async (t) => {
   t.timeout(120_000);
@@ -22,20 +22,57 @@ test('a prefix that has reached its quota refuses new keys, but not other writes
   // Until the only member has applied the format that has quotas.
   while ((await limit()) !== 200) await delay(20);
   t.is(await set('app/2'), 200);
-  // The leader checks the counts periodically.
-  let extra = 3;
-  while ((await set(`app/${extra}`)) === 200) {
-    extra += 1;
-    await delay(20);
-  }
   t.is(await set('app/new'), 507);
   t.is(await set('app/1', 'another value'), 200);
   t.is(await set('other'), 200);
-  for (let key = 2; key < extra; key += 1) t.is(await ask('DELETE', `/kv/app/${key}`), 200);
-  while ((await set('app/new')) !== 200) await delay(20);
+  t.is(await ask('DELETE', '/kv/app/2'), 200);
+  t.is(await set('app/new'), 200);
   const { quotas } = JSON.parse((await node.request('/auth/quotas')).text) as {
     quotas: readonly { readonly bytes: number }[];
   };
   t.true(quotas.length === 1 && quotas[0]!.bytes > 0);
   t.like(quotas[0], { prefix: 'app/', keys: 2, keysMax: 2 });
+});
+
+const setsOf = (prefix: string, count: number, value = 'v'): object[] =>
+  Array.from({ length: count }, (_, at) => ({ op: 'set', key: `${prefix}${at + 1000}`, value }));
+
+/** The number of operations of the pipeline that succeed. */
+async function countAccepted(node: TestNode, ops: readonly object[]): Promise<number> {
+  const { text } = await node.request('/pipeline', { ops });
+  const { results } = JSON.parse(text) as { results: readonly { status: number }[] };
+  return results.filter(({ status }) => status === 200).length;
+}
+
+test('a quota is exact for concurrent pipelines through all nodes, and under the next leader', async (t) => {
+  t.timeout(120_000);
+  const nodes = await testNodes(t, 3);
+  for (const node of nodes) node.start(peersOf(nodes));
+  for (const node of nodes)
+    await node.waitForResponse('/status', ({ text }) => /"stateFormat":[3-9]/.test(text));
+  const body = JSON.stringify({ prefix: 'app/', keysMax: 100 });
+  t.is((await fetch(`http://${nodes[0]!.address}/auth/quotas`, { method: 'PUT', body })).status, 200);
+  const counts = await Promise.all(nodes.map((node) => countAccepted(node, setsOf(`app/${node.id}/`, 60))));
+  t.is(counts[0]! + counts[1]! + counts[2]!, 100);
+  const { leader } = JSON.parse((await nodes[0]!.request('/health')).text) as { leader: string };
+  await nodes.find(({ id }) => id === leader)!.stop();
+  const node = nodes.find(({ id }) => id !== leader)!;
+  await node.waitForResponse('/kv/missing', ({ status }) => status === 404);
+  t.is(await countAccepted(node, setsOf('app/more/', 10)), 0);
+  const old = `app/${nodes[counts.findIndex((count) => count > 0)]!.id}/1000`;
+  const rename = (count: number) =>
+    node.request('/txn', { ops: [{ op: 'delete', key: old }, ...setsOf('app/new/', count)] });
+  t.like(await rename(2), { status: 507 });
+  t.like(await rename(1), { status: 200 });
+});
+
+test('limits.dataBytes is exact, and a full store still accepts values that are not longer', async (t) => {
+  t.timeout(120_000);
+  const node = (await testNodes(t, 1))[0]!;
+  node.settings = { limits: { dataBytes: 1000 } };
+  node.start();
+  await node.waitUntilReady();
+  t.is(await countAccepted(node, setsOf('k', 500, '12345')), 100);
+  t.is(await countAccepted(node, setsOf('k', 100, '123456')), 0);
+  t.is(await countAccepted(node, setsOf('k', 100, '54321')), 100);
 });

@@ -48,7 +48,6 @@ async function guardOf(
         const found = keys.map((key) => (key === DATA_BYTES_ROW ? encodeCount(disk.dataBytes) : undefined));
         setImmediate(() => done(found));
       },
-      getHeads: (keys, _, done) => void setImmediate(() => done(keys.map(() => undefined))),
     },
     limits,
     diskFreeBytes: () => disk.free(),
@@ -74,26 +73,6 @@ const freesSpace: readonly Command[] = [
   { op: 'expire-sessions', clientIds: [1] },
   { op: 'register', ttlMs: 1, sessionsMax: 1 },
 ];
-
-test('the quota limits keys and values together', async (t) => {
-  const { guard, disk, check } = await guardOf({ dataBytes: 100, freeBytes: 0 }, { dataBytes: 90 });
-  t.false(guard.refuses(set(10)));
-  t.true(guard.refuses(set(11)));
-  const ops = [
-    { op: 'delete', key: 'x' },
-    { op: 'set', key: 'k', value: Buffer.alloc(4) },
-    { op: 'set', key: 'k', value: Buffer.alloc(5) },
-  ] as const;
-  t.true(guard.refuses({ op: 'txn', checks: [], ops }));
-  t.false(guard.refuses({ op: 'txn', checks: [], ops: ops.slice(0, 2) }));
-  disk.dataBytes = 200;
-  await check();
-  t.true(guard.refuses(set(1)));
-  for (const command of freesSpace) t.false(guard.refuses(command), command.op);
-  disk.dataBytes = 99;
-  await check();
-  t.false(guard.refuses(set(1)));
-});
 
 test('the reserve stays free on the disk', async (t) => {
   let free = 50;
@@ -129,8 +108,8 @@ test('without limits nothing is checked; an unreadable disk is reported once and
 });
 
 test('refusals are reported once a minute', async (t) => {
-  const { guard, disk, check } = await guardOf({ dataBytes: 10, freeBytes: 50 }, { dataBytes: 8 });
-  t.false(guard.refuses(set(2)));
+  const { guard, disk, check } = await guardOf({ dataBytes: 10, freeBytes: 1001 }, { dataBytes: 8 });
+  t.false(guard.refuses({ op: 'delete', key: 'k' }));
   t.deepEqual(disk.full, []);
   for (let at = 0; at < 3; at += 1) t.true(guard.refuses(set(3)));
   t.deepEqual(disk.full, [{ dataBytes: 8, freeBytes: 1000 }]);
