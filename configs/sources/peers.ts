@@ -2,7 +2,8 @@
  * Lists of peers in one line, for `--peers`, `KV_PEERS`, `CLUSTER_NODES` and `PEER_URLS`:
  *
  * - `n1=127.0.0.1:9101,n2=host:9102`, or `id=raft|rpc|http` for separate addresses;
- * - `host1:50051,host2:50051,host3:50051`: each node has one port, and the ids are derived;
+ * - `host1:50051,host2:50051,host3:50051`: each node has one port, and the ids are derived; a
+ *   further pod of a StatefulSet joins these nodes;
  * - `http://host:8080,http://host:8090`, only in `PEER_URLS`: the nodes are asked for the rest.
  */
 
@@ -125,6 +126,25 @@ function idsOf(list: readonly string[], position: number, id: string): readonly 
   return first === 0 || first === 1 ? list.map((_, index) => `${prefix}${first + index}`) : undefined;
 }
 
+/**
+ * The address of a pod whose StatefulSet has grown beyond the list: `kv-3.kv:5` for the id `kv-3`
+ * and the list `kv-0.kv:5,kv-1.kv:5,kv-2.kv:5`. Undefined for any other node.
+ */
+function furtherPodAddress(
+  list: readonly string[],
+  listen: Address | undefined,
+  id: string,
+): string | undefined {
+  const { prefix, number } = splitNumber(id) ?? { prefix: '', number: 0 };
+  const suffix = list[0]?.slice(`${prefix}0`.length) ?? '';
+  const isSeries = /^[.:]/.test(suffix) && list.every((item, index) => item === `${prefix}${index}${suffix}`);
+  if (prefix === '' || number < list.length || !isSeries) return undefined;
+  const { host, port } = parseAddress(`${id}${suffix}`);
+  const isOwn =
+    listen === undefined || (listen.port === port && (isWildcardHost(listen.host) || listen.host === host));
+  return isOwn ? `${id}${suffix}` : undefined;
+}
+
 /** The settings with the peers of a list. */
 interface WithPeers {
   readonly tree: unknown;
@@ -151,13 +171,15 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
     return result.ok ? formatAddress(result.value) : undefined;
   };
   const bindAddr = addressAt('raft.bindAddr');
-  const position = positionOf(list, bindAddr === undefined ? undefined : parseAddress(bindAddr), id);
-  const own = list[position];
+  const bound = bindAddr === undefined ? undefined : parseAddress(bindAddr);
+  const further = furtherPodAddress(list, bound, id);
+  const position = positionOf(list, bound, id);
+  const own = further ?? list[position];
   if (own === undefined)
     return bad(
       `the list does not say which one is ${bindAddr ?? id}; set NODE_ADDR to one of its addresses, or write id=host:port`,
     );
-  const ids = idsOf(list, position, id);
+  const ids = further === undefined ? idsOf(list, position, id) : [];
   const listen = bindAddr ?? own;
   const httpAddr = addressAt('httpAddr') ?? listen;
   if ((addressAt('rpcAddr') ?? listen) !== listen || (ids === undefined && httpAddr !== listen))
@@ -170,7 +192,8 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
     'raft.bindAddr': listen,
     rpcAddr: listen,
     httpAddr,
-    ...(ids === undefined && advertised),
+    ...(peers.length === 0 && advertised),
+    ...(further !== undefined && { 'cluster.join': list }),
   };
   const others =
     ids === undefined
@@ -182,7 +205,9 @@ function withAddresses(tree: unknown, list: readonly string[], from: string): Pa
     peerUrls,
     ...(!isListed && { announced: { advertisedHttpAddr: reachableAddress(httpAddr) } }),
     notes: [
-      `${from} names no ids: ${others}`,
+      further === undefined
+        ? `${from} names no ids: ${others}`
+        : `${from} ends before ${id}: it joins those nodes`,
       `clients reach this node at ${isListed ? own : reachableAddress(httpAddr)}`,
     ],
   });

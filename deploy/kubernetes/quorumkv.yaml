@@ -40,7 +40,8 @@ metadata:
   labels: { app: quorumkv }
 spec:
   serviceName: quorumkv-nodes
-  # A larger number alone adds no members: use `kv members add`.
+  # Further pods join by themselves. Before you lower it, run `kv members remove` for each pod that
+  # goes: see docs/deploy.md.
   replicas: 3
   # The first start requires all nodes at once; updates are still one by one.
   podManagementPolicy: Parallel
@@ -75,6 +76,7 @@ spec:
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
             - { name: NODE_ADDR, value: ':8080' }
+            # The pods that form the cluster; it stays the same when there are more.
             - name: CLUSTER_NODES
               value: quorumkv-0.quorumkv-nodes:8080,quorumkv-1.quorumkv-nodes:8080,quorumkv-2.quorumkv-nodes:8080
           ports:

@@ -29,6 +29,25 @@ test('ids that are host names', (t) => {
   t.is(ids(['ann:5', 'bob:5'], 'bob', '0.0.0.0:5'), 'ann@ann:5 bob@bob:5');
 });
 
+test('a further pod joins the listed ones, under its own name', (t) => {
+  const pods = ['kv-0.kv:5', 'kv-1.kv:5', 'kv-2.kv:5'];
+  for (const [id, listen] of [
+    ['kv-3', ':5'],
+    ['kv-10', undefined],
+    ['kv-3', 'kv-3.kv:5'],
+  ] as const) {
+    const { cluster, raft, advertisedRpcAddr, advertisedHttpAddr } = of(pods, id, listen);
+    t.deepEqual([cluster.peers, cluster.peerUrls, cluster.join], [[], [], pods]);
+    for (const address of [raft.advertisedAddr, advertisedRpcAddr, advertisedHttpAddr])
+      t.is(address, `${id}.kv:5`);
+  }
+  t.is(
+    ids(pods, 'kv-3', 'kv-2.kv:5'),
+    'kv-1@kv-0.kv:5 kv-2@kv-1.kv:5 kv-3@kv-2.kv:5',
+    'it listens on a listed one',
+  );
+});
+
 test('the address of this node is found by address, port, host name or number', (t) => {
   t.is(ids(['localhost:1', 'localhost:2'], '2', '127.0.0.1:2'), '1@localhost:1 2@localhost:2');
   t.is(ids(['a:1', 'b:2'], '2', ':2'), '1@a:1 2@b:2');
