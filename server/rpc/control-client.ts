@@ -6,7 +6,14 @@ import type { Credentials } from '../common/credentials.js';
 import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import type { Channel } from './connection/channel.js';
 import type { Logger } from './connection/dispatch.js';
-import { ChannelError, RPC_CODES, RpcError, rpcToServiceError } from './connection/errors.js';
+import {
+  ChannelError,
+  isDepartedRefusal,
+  isIdentityMismatch,
+  RPC_CODES,
+  RpcError,
+  rpcToServiceError,
+} from './connection/errors.js';
 import type { Attached } from './connection/frames.js';
 import { connectChannel } from './connection/upgrade.js';
 import { envelopeTo, type Roster } from './methods/identity.js';
@@ -38,60 +45,64 @@ const CONNECTIONS_MAX = 64;
 
 export function createControlClient(options: ControlClientOptions): ControlClient {
   const { roster, addressesOf } = options;
-  /** By address. */
-  const connections = new Map<string, Promise<Channel>>();
+  /** Every connection that is open, or being opened. */
+  const connections = new Set<Promise<Channel>>();
+  /** The connection that calls to members share, by address. */
+  const shared = new Map<string, Promise<Channel>>();
   let isClosed = false;
 
-  async function connect(address: string): Promise<Channel> {
+  function connect(address: string): Promise<Channel> {
     if (isClosed) throw new ChannelError('never-sent', 'this node is shutting down');
     if (connections.size >= CONNECTIONS_MAX) {
       throw new ChannelError('never-sent', `${CONNECTIONS_MAX} connections are open already`);
     }
-    return connectChannel(address, { ...options, connectTimeoutMs: CONNECT_TIMEOUT_MS });
-  }
-
-  /** The connection to `address`, shared by all calls; a failed or closed one is replaced. */
-  function connectionTo(address: string): Promise<Channel> {
-    const known = connections.get(address);
-    if (known !== undefined) return known;
-    const attempt = connect(address);
-    connections.set(address, attempt);
+    const connection = connectChannel(address, { ...options, connectTimeoutMs: CONNECT_TIMEOUT_MS });
+    connections.add(connection);
     const forget = (): void => {
-      if (connections.get(address) === attempt) connections.delete(address);
+      connections.delete(connection);
+      if (shared.get(address) === connection) shared.delete(address);
     };
-    attempt.then((channel) => void channel.closed.then(forget), forget);
-    return attempt;
+    connection.then((channel) => void channel.closed.then(forget), forget);
+    return connection;
   }
 
-  async function callAddress(
-    address: string,
-    method: string,
-    params: object,
-    deadline: Deadline,
-    attached?: Attached,
-  ): Promise<unknown> {
-    const channel = await deadline.race(connectionTo(address));
-    if (channel === undefined) throw new ChannelError('never-sent', `${address}: no connection in time`);
+  /** A name may have led to the wrong node: the next call resolves it again. */
+  function retire(address: string, connection: Promise<Channel>): void {
+    if (shared.get(address) === connection) shared.delete(address);
+    whenOpen(connection, (channel) => channel.drain('the connection is not used any more'));
+  }
+
+  async function callMember(address: string, call: Call): Promise<unknown> {
+    const connection = shared.get(address) ?? connect(address);
+    shared.set(address, connection);
     try {
-      return await channel.request(method, params, Math.max(1, deadline.remainingMs()), attached);
+      return await send(address, connection, call);
     } catch (error) {
-      throw rpcToServiceError(error);
+      if (isWrongConnection(error)) retire(address, connection);
+      throw error;
     }
   }
 
   return {
-    callAddress: (address, method, params, timeoutMs) =>
-      callAddress(address, method, params, deadlineAfter(systemClock, timeoutMs)),
+    async callAddress(address, method, params, timeoutMs) {
+      const deadline = deadlineAfter(systemClock, timeoutMs);
+      // Not shared: such a call may name no receiver, so that the wrong node would not refuse it.
+      const connection = connect(address);
+      try {
+        return await send(address, connection, { method, params, deadline });
+      } finally {
+        retire(address, connection);
+      }
+    },
     async call(id, method, params, timeoutMs, attached) {
       const incarnation = roster.peerIncarnation(id);
-      const addresses = [...new Set(addressesOf(id))];
       if (incarnation === undefined) throw new ChannelError('never-sent', `${id} is not known as a member`);
       const sent = { ...envelopeTo(roster, { id, incarnation }), ...params };
       const deadline = deadlineAfter(systemClock, timeoutMs);
       let fault: unknown = new ChannelError('never-sent', `no address is known for ${id}`);
-      for (const address of addresses) {
+      for (const address of new Set(addressesOf(id))) {
         try {
-          return await callAddress(address, method, sent, deadline, attached);
+          return await callMember(address, { method, params: sent, deadline, attached });
         } catch (error) {
           if (!isNotThere(error)) throw error;
           fault = error;
@@ -101,18 +112,44 @@ export function createControlClient(options: ControlClientOptions): ControlClien
     },
     close() {
       isClosed = true;
-      for (const attempt of connections.values()) {
-        attempt.then(
-          (channel) => channel.close('this node is shutting down'),
-          () => undefined,
-        );
-      }
+      for (const one of connections) whenOpen(one, (channel) => channel.close('this node is shutting down'));
     },
   };
+}
+
+/** A connection that fails is reported to its calls. */
+function whenOpen(connection: Promise<Channel>, use: (channel: Channel) => void): void {
+  connection.then(use, () => undefined);
+}
+
+interface Call {
+  readonly method: string;
+  readonly params: object;
+  readonly deadline: Deadline;
+  readonly attached?: Attached | undefined;
+}
+
+async function send(address: string, connection: Promise<Channel>, call: Call): Promise<unknown> {
+  const { method, params, deadline, attached } = call;
+  const channel = await deadline.race(connection);
+  if (channel === undefined) throw new ChannelError('never-sent', `${address}: no connection in time`);
+  try {
+    return await channel.request(method, params, Math.max(1, deadline.remainingMs()), attached);
+  } catch (error) {
+    throw rpcToServiceError(error);
+  }
+}
+
+/**
+ * Whether a refusal may be due to the connection: it leads to another member, to this node itself,
+ * to another cluster or to a port without these methods, or its credentials have ended.
+ */
+function isWrongConnection(error: unknown): boolean {
+  return (error instanceof RpcError && error.code === RPC_CODES.methodNotFound) || isIdentityMismatch(error);
 }
 
 /** The call was not executed, since no node, or another one, listens there. */
 function isNotThere(error: unknown): boolean {
   if (error instanceof ChannelError) return error.fault === 'never-sent';
-  return error instanceof RpcError && error.code === RPC_CODES.wrongReceiver;
+  return isIdentityMismatch(error) && !isDepartedRefusal(error);
 }

@@ -109,7 +109,7 @@ export class FastConnection {
       return;
     }
     const { limits, server } = this.#options;
-    const isLast = this.#isEnded || !server.listening;
+    const isLast = answer.isLast || this.#isEnded || !server.listening;
     const connection = isLast
       ? 'Connection: close'
       : `Connection: keep-alive\r\nKeep-Alive: timeout=${Math.floor(limits.keepAliveTimeoutMs / 1000)}`;

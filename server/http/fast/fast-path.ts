@@ -15,6 +15,8 @@ export interface SerializedAnswer {
   /** Complete lines: the status line, and all headers that don't concern the connection. */
   readonly head: string;
   readonly body: string | Buffer | Buffer[];
+  /** The connection is closed after it. */
+  readonly isLast?: boolean;
 }
 
 /**
@@ -66,11 +68,13 @@ class FastExchange implements Exchange {
   answer(): SerializedAnswer {
     const { status } = this;
     const body = this.body as SerializedAnswer['body'];
+    const isLast = this.#headers.get('Connection') === 'close';
+    if (isLast) this.remove('Connection');
     let head = `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? ''}\r\n`;
     for (const [name, value] of this.#headers) head += `${name}: ${value}\r\n`;
     const parts = Array.isArray(body) ? body : [body];
     const length = parts.reduce((sum, part) => sum + Buffer.byteLength(part), 0);
     if (status !== 304) head += `Content-Length: ${length}\r\n`;
-    return { head, body };
+    return { head, body, isLast };
   }
 }

@@ -156,6 +156,9 @@ export function isRedirected(
   const { path, query } = ctx.state.target;
   const target = query === undefined || query === '' ? path : `${path}?${query}`;
   ctx.set('Location', `${ctx.protocol}://${leader.http}${target}`);
+  // The client takes this node for the leader: it has to resolve the name again, or it would be
+  // redirected to this connection for ever.
+  if (ctx.req.headers.host === leader.http) ctx.set('Connection', 'close');
   answerJson(ctx, 307, { leaderId: leader.id, leaderAddr: leader.http });
   return true;
 }

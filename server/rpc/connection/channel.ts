@@ -63,6 +63,8 @@ export class Channel {
   /** Checks since something was received. */
   #idleChecks = 0;
   #isOpen = true;
+  /** Why the connection is closed once no call is pending. */
+  #drainReason: string | undefined;
   #resolveClosed: (reason: string) => void = () => undefined;
 
   /** @param head what has arrived since both sides agreed on the protocol */
@@ -129,6 +131,12 @@ export class Channel {
     this.#markClosed(reason);
     this.#socket.end();
     setTimeout(() => this.#socket.destroy(), CLOSE_GRACE_MS).unref();
+  }
+
+  /** Closes once all pending calls have ended, so that none of their outcomes becomes unknown. */
+  drain(reason: string): void {
+    this.#drainReason = reason;
+    if (this.#pending.size === 0) this.close(reason);
   }
 
   #markClosed(reason: string): void {
@@ -206,6 +214,7 @@ export class Channel {
     const found = this.#pending.get(id);
     clearTimeout(found?.timer);
     this.#pending.delete(id);
+    if (this.#drainReason !== undefined) this.drain(this.#drainReason);
     return found?.reply;
   }
 

@@ -10,6 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { freeAddresses } from '../../../bench/systems/loopback.js';
+import type { Config } from '../../../configs/config.js';
 import { loadConfig } from '../../../configs/load.js';
 import type { RunningServer } from '../../../server/startup/stages/run.js';
 import { startServer } from '../../../server/startup/start.js';
@@ -40,8 +41,7 @@ export class TestNode {
     this.dataDir = dataDir;
   }
 
-  /** Starts the node without waiting; see `waitUntilReady`. */
-  start(cluster: object = {}, rejoin: boolean | readonly string[] = false): void {
+  #config(cluster: object): Config {
     const { address } = this;
     const raft = { nodeID: this.id, bindAddr: address, dataDir: this.dataDir };
     const file = `${this.dataDir}.json`;
@@ -49,12 +49,17 @@ export class TestNode {
       file,
       JSON.stringify({ rpcAddr: address, httpAddr: address, raft, cluster, ...this.settings }),
     );
+    return loadConfig(file, {});
+  }
+
+  /** Starts the node without waiting; see `waitUntilReady`. */
+  start(cluster: object = {}, rejoin: boolean | readonly string[] = false): void {
     const fail = (error: unknown): never => {
       throw error;
     };
     this.#abort = new AbortController();
     this.#starting = startServer({
-      ...{ config: loadConfig(file, {}), version: '0.0.0', rejoin },
+      ...{ config: this.#config(cluster), version: '0.0.0', rejoin },
       logger: pino({ base: {} }, { write: (line) => void this.log.push(line) }),
       signal: this.#abort.signal,
       ...{ fatal: fail, onOpened: () => undefined, onRemoved: () => undefined },
@@ -73,6 +78,23 @@ export class TestNode {
   async restart(cluster: object = {}, rejoin: boolean | readonly string[] = false): Promise<void> {
     await this.stop();
     this.start(cluster, rejoin);
+  }
+
+  /** Applies `settings`, as SIGHUP does. */
+  async reload(cluster: object = {}): Promise<void> {
+    (await this.#starting)?.reload(this.#config(cluster));
+  }
+
+  /** Waits for a line of the log with this pattern, and returns it. */
+  async waitForLog(pattern: string | RegExp): Promise<string> {
+    const endMs = performance.now() + SETTLE_MS;
+    for (;;) {
+      const found = this.log.find((line) => line.search(pattern) >= 0);
+      if (found !== undefined) return found;
+      if (performance.now() > endMs)
+        throw new Error(`${this.id} does not log ${pattern}:\n${this.log.slice(-20).join('')}`);
+      await delay(20);
+    }
   }
 
   async request(pathname: string, body?: object): Promise<TestResponse> {
