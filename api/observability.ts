@@ -100,6 +100,7 @@ export interface Alarm {
     | 'no-quorum-margin'
     | 'no-leader'
     | 'certificate-expires'
+    | 'peer-secret-missing'
     | 'versions-differ'
     | 'upgrade-pending'
     | 'node-unreachable'

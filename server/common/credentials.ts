@@ -23,6 +23,8 @@ export interface Credentials {
   readonly peerSecret: string | undefined;
   /** The previous `peerSecret`, valid for a while, so that nodes can be changed one by one. */
   readonly previous?: Pick<Credentials, 'peerSecret'> | undefined;
+  /** Clients must authenticate, and only the secret tells nodes from strangers. */
+  readonly isSecretRequired?: boolean;
 }
 
 /** How long the previous peer secret stays valid. */
@@ -34,10 +36,18 @@ export class CurrentCredentials implements Credentials {
   peerSecret: string | undefined;
   #previous: Pick<Credentials, 'peerSecret'> | undefined;
   #previousUntilMs = 0;
+  #hasNodeAuthority: boolean;
+  /** Whether the replicated state requires credentials of clients (`kv auth enable`). */
+  isAuthEnabled: () => boolean = () => false;
 
   constructor({ tls, peerSecret }: Credentials) {
     this.tls = tls;
     this.peerSecret = peerSecret;
+    this.#hasNodeAuthority = hasNodeAuthority(tls);
+  }
+
+  get isSecretRequired(): boolean {
+    return this.isAuthEnabled() && !this.#hasNodeAuthority;
   }
 
   get previous(): Credentials['previous'] {
@@ -51,12 +61,37 @@ export class CurrentCredentials implements Credentials {
     }
     this.tls = tls;
     this.peerSecret = peerSecret;
+    this.#hasNodeAuthority = hasNodeAuthority(tls);
   }
 }
 
-/** The secrets to try in turn when calling another node. */
-export function secretsOf({ peerSecret, previous }: Credentials): readonly (string | undefined)[] {
-  return previous === undefined ? [peerSecret] : [peerSecret, previous.peerSecret];
+/** Whether nodes need a certificate of a CA that does not vouch for clients as well. */
+function hasNodeAuthority(tls: NodeTls | undefined): boolean {
+  if (tls?.ca === undefined) return false;
+  const ofClients = tls.clientCa === undefined ? [] : certificatesIn(tls.clientCa);
+  return !certificatesIn(tls.ca).some(({ publicKey }) =>
+    ofClients.some((other) => other.publicKey.equals(publicKey)),
+  );
+}
+
+export const SECRET_MISSING =
+  'authentication is enabled, but this node has no auth.peerSecret, so it neither makes nor accepts calls between nodes';
+
+/** Whether anybody could pose as a node, and so read and write without credentials. */
+export function isSecretMissing({ peerSecret, isSecretRequired }: Credentials): boolean {
+  return isSecretRequired === true && peerSecret === undefined;
+}
+
+/**
+ * The secrets that this node accepts, and tries in turn when it calls another one; undefined stands
+ * for a call without a secret. Empty if the secret is missing.
+ */
+export function secretsOf(credentials: Credentials): readonly (string | undefined)[] {
+  if (isSecretMissing(credentials)) return [];
+  const { peerSecret, previous, isSecretRequired } = credentials;
+  if (previous === undefined || (isSecretRequired === true && previous.peerSecret === undefined))
+    return [peerSecret];
+  return [peerSecret, previous.peerSecret];
 }
 
 /** For nodes without authentication. */

@@ -28,6 +28,8 @@ export interface AlarmFacts {
   readonly storedBytes: number;
   /** When the certificate of this node expires; undefined: none. */
   readonly certificateEndMs: number | undefined;
+  /** Authentication is enabled, and this node has no `auth.peerSecret`. */
+  readonly isPeerSecretMissing: boolean;
   /** The disk of this node is too slow to lead. */
   readonly isDiskStalled: boolean;
   /** The format of the state (`kv/state-format.ts`). */
@@ -38,13 +40,24 @@ type ActiveAlarm = Omit<Alarm, 'since'>;
 type Finding = Omit<ActiveAlarm, 'id'>;
 
 export function detectAlarms(facts: AlarmFacts): readonly ActiveAlarm[] {
-  const checks = [quorumAlarms, diskAlarms, versionAlarms, upgradeAlarms, certificateAlarms];
+  const checks = [secretAlarms, quorumAlarms, diskAlarms, versionAlarms, upgradeAlarms, certificateAlarms];
   return checks
     .flatMap((check) => [...check(facts)])
     .map((finding) => ({
       id: finding.node === undefined ? finding.type : `${finding.type}:${finding.node}`,
       ...finding,
     }));
+}
+
+function* secretAlarms({ isPeerSecretMissing, members, self }: AlarmFacts): Generator<Finding, void> {
+  if (!isPeerSecretMissing) return;
+  yield {
+    type: 'peer-secret-missing',
+    level: members.length > 1 ? 'critical' : 'warning',
+    node: self,
+    message: `Authentication is enabled, but ${self} has no auth.peerSecret: it is cut off from other nodes, and none can join.`,
+    remedy: 'Give every node the same auth.peerSecret, and send it SIGHUP.',
+  };
 }
 
 function* quorumAlarms({ leader, members, unreachable }: AlarmFacts): Generator<Finding, void> {

@@ -45,6 +45,7 @@ export function createContext(options: StartOptions, settings: Settings, data: O
   const { identity } = data.storage;
   const local: LocalNode = { identity, clusterId: identity.clusterId ?? undefined };
   const users = new Users(logger);
+  settings.credentials.isAuthEnabled = () => users.isRequired;
   return {
     options,
     settings,

@@ -4,7 +4,7 @@ import { readdir, stat, statfs } from 'node:fs/promises';
 import path from 'node:path';
 import { DATA_BYTES_ROW, decodeCount } from '../../kv/rows.js';
 import type { StateStore } from '../../persistence/state-store.js';
-import { certificateEndMs } from '../common/credentials.js';
+import { certificateEndMs, isSecretMissing } from '../common/credentials.js';
 import type { RequestRecorder } from '../metrics/http-metrics.js';
 import { ClusterObserver } from '../observability/cluster-observer.js';
 import { Vitals } from '../observability/vitals.js';
@@ -73,6 +73,7 @@ export function startMonitoring(context: NodeContext): Monitoring {
         quotaBytes: settings.config.limits.dataBytes,
         storedBytes: settings.config.limits.dataBytes === 0 ? 0 : await storedBytes(data.storage.state),
         certificateEndMs: certificateEndMs(settings.credentials),
+        isPeerSecretMissing: isSecretMissing(settings.credentials),
         isDiskStalled: node.state.stalled,
         stateFormat: node.stateFormat,
       };

@@ -3,12 +3,14 @@
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
 import { electionWarning } from '../../configs/checks/relations.js';
+import { ConfigError } from '../../configs/problem.js';
 import { isPlainObject } from '../../configs/tree.js';
 import {
   CurrentCredentials,
   PREVIOUS_SECRET_MS,
   certificateWarning,
   readCredentials,
+  secretsOf,
 } from '../common/credentials.js';
 
 export class Settings {
@@ -33,21 +35,26 @@ export class Settings {
   /**
    * Applies the reloadable settings of `next`, and logs what has changed and what needs a restart.
    *
-   * @throws ConfigError if the files of `tls` are invalid; then nothing has changed
+   * @throws ConfigError if the files of `tls` are invalid, or a required `auth.peerSecret` was
+   * removed; then nothing has changed
    */
   reload(next: Config): void {
     const config = withReloadable(this.#config, next);
     const changed = changedKeys(this.#config, config);
     const needsRestart = changedKeys(config, { ...next, notes: config.notes });
     const credentials = readCredentials(config);
-    const { peerSecret: previousSecret } = this.credentials;
+    const { peerSecret: previousSecret, isSecretRequired } = this.credentials;
+    if (isSecretRequired && previousSecret !== undefined && credentials.peerSecret === undefined)
+      throw new ConfigError([
+        `${config.source}: auth.peerSecret: is required while authentication is enabled; put it back, or run kv auth disable first`,
+      ]);
     this.credentials.replace(credentials);
     this.#config = config;
     this.#logger.info(
       { event: 'settings-changed', changed },
       'the configuration is reloaded, including the TLS files',
     );
-    if (credentials.peerSecret !== previousSecret)
+    if (credentials.peerSecret !== previousSecret && secretsOf(this.credentials).length > 1)
       this.#logger.info(
         { until: new Date(Date.now() + PREVIOUS_SECRET_MS) },
         `${previousSecret === undefined ? 'nodes without auth.peerSecret are accepted' : 'the previous auth.peerSecret is accepted as well'} until then: send SIGHUP to the other nodes, too`,

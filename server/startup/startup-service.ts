@@ -19,7 +19,7 @@ export function createStartupService({ config, version, logger }: StartOptions) 
   const info = throttledWarn({ warn: (fields, message) => logger.info(fields, message) });
   let reason = 'the node is starting';
   let isServing = false;
-  let peersWarning: () => PeersWarning | undefined = () => undefined;
+  let peersWarnings: () => readonly PeersWarning[] = () => [];
   const status = (): StatusResponse => statusAtStart(config, version, performance.now() - startMs);
   const unavailable = refusingService(status, () => reason);
   /** The real service, once there is one. It provides the status even while it is suspended. */
@@ -27,8 +27,8 @@ export function createStartupService({ config, version, logger }: StartOptions) 
   const service = { ...unavailable };
 
   const withWarnings = <Status extends StatusResponse>(answer: Status): Status => {
-    const reasons = [running !== unavailable && !isServing ? reason : undefined, peersWarning()?.text];
-    const warnings = reasons.filter((text) => text !== undefined);
+    const isSuspended = running !== unavailable && !isServing;
+    const warnings = [...(isSuspended ? [reason] : []), ...peersWarnings().map(({ text }) => text)];
     return warnings.length === 0 ? answer : { ...answer, warnings };
   };
   /** Copies the methods of `current` into `service`, which saves a wrapper for each of them. */
@@ -38,8 +38,8 @@ export function createStartupService({ config, version, logger }: StartOptions) 
       status: () => withWarnings(running.status()),
       clusterStatus: () => withWarnings(running.clusterStatus()),
       notReady() {
-        const warning = isServing ? peersWarning() : undefined;
-        return warning?.isSplit === true ? warning.text : current.notReady();
+        const critical = isServing ? peersWarnings().find(({ isCritical }) => isCritical) : undefined;
+        return critical?.text ?? current.notReady();
       },
       changeCluster: (request, by) => logMembershipChange(info, request, by, current.changeCluster(request)),
     } satisfies Partial<Service>);
@@ -52,9 +52,9 @@ export function createStartupService({ config, version, logger }: StartOptions) 
       reason = what;
     },
     /** From now on `next` answers, unless it is suspended. */
-    serve(next: Service, warning: () => PeersWarning | undefined): void {
+    serve(next: Service, warnings: () => readonly PeersWarning[]): void {
       running = next;
-      peersWarning = warning;
+      peersWarnings = warnings;
       delegateTo(next);
     },
     /** Refuses requests with this reason, but still reports the status; undefined resumes. */

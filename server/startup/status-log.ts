@@ -3,7 +3,9 @@
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
 import type { Configuration } from '../../membership/configuration.js';
-import { configuredPeers, peersWarning } from './cluster/configured-peers.js';
+import type { Credentials } from '../common/credentials.js';
+import type { Node } from '../node/node.js';
+import { configuredPeers, peersWarning, secretWarning } from './cluster/configured-peers.js';
 import type { RaftStatus } from '../node/raft-status.js';
 import type { NodeEvents } from '../node/options.js';
 import type { StartOptions } from './options.js';
@@ -47,6 +49,20 @@ export function warnAboutPeers(options: LogOptions, configuration: Configuration
     { members },
     `${config.source} names no other member: if this node loses its disk while the others can't reach it, it starts a new, empty cluster; list the others in cluster.peers or cluster.join`,
   );
+}
+
+const SECRET_CHECK_INTERVAL_MS = 1000;
+
+/** Logs whenever `auth.peerSecret` starts to be missing, also if another node enables `auth`. */
+export function logMissingSecret(logger: LogOptions['logger'], credentials: Credentials, node: Node): void {
+  let wasMissing = false;
+  const check = (): void => {
+    const warning = secretWarning(credentials, node.configuration);
+    if (warning !== undefined && !wasMissing) logger.error(warning.text);
+    wasMissing = warning !== undefined;
+  };
+  check();
+  node.every(SECRET_CHECK_INTERVAL_MS, check);
 }
 
 function hasOthers({ config }: LogOptions, { members }: Configuration): boolean {

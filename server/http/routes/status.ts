@@ -44,8 +44,10 @@ export const statusRoutes: readonly Route[] = [
     answers: { 200: 'ReadyzAnswer', 503: 'ReadyzAnswer' },
     async answer(ctx, { verbose }, { service, observer }) {
       const reason = service.notReady();
-      const body = { status: reason === undefined ? 'ready' : 'not-ready', reason };
-      const more = verbose === true && { node: service.status(), alarms: await observer.alarms() };
+      const node = service.status();
+      const body =
+        reason === undefined ? { status: 'ready', warnings: node.warnings } : { status: 'not-ready', reason };
+      const more = verbose === true && { node, alarms: await observer.alarms() };
       answerJson(ctx, reason === undefined ? 200 : 503, { ...body, ...more });
     },
   }),

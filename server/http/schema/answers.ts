@@ -206,6 +206,7 @@ export const answers = {
   ReadyzAnswer: z.strictObject({
     status: z.enum(['ready', 'not-ready']),
     reason: text.optional(),
+    warnings: z.array(text).optional(),
     node: status.optional(),
     alarms: alarms.optional(),
   }),

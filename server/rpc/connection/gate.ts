@@ -10,20 +10,26 @@ import type { Logger } from './dispatch.js';
 /** Names the credential that a call lacks; undefined if the call is accepted. */
 export type PeerGate = (request: Pick<IncomingMessage, 'headers' | 'socket'>) => string | undefined;
 
-/** Uses the current credentials for each call. Refusals are logged. */
+/**
+ * Uses the current credentials for each call. Refusals are logged. A persistent connection passes
+ * the request that opened it for each of its calls, which is cheap while its secret is valid.
+ */
 export function peerGate(credentials: Credentials, logger: Pick<Logger, 'warn'>): PeerGate {
   const warn = throttledWarn(logger);
+  const admittedWith = new WeakMap<object, string | undefined>();
   const missingCredential: PeerGate = (request) => {
+    const taken = secretsOf(credentials);
+    if (admittedWith.has(request) && taken.includes(admittedWith.get(request))) return undefined;
     const { tls } = credentials;
     if (tls?.ca !== undefined && !hasCertificate(request.socket))
       return 'certificate that tls.caFile vouches for';
-    const taken = secretsOf(credentials);
-    if (taken.includes(undefined)) return undefined;
     const shown = digestOfBearer(request);
-    const isKnown = taken.some(
-      (secret) => secret !== undefined && shown !== undefined && isSame(shown, digestOf(secret)),
+    const at = taken.findIndex(
+      (secret) => secret === undefined || (shown !== undefined && isSame(shown, digestOf(secret))),
     );
-    return isKnown ? undefined : 'auth.peerSecret of this cluster';
+    if (at < 0) return 'auth.peerSecret of this cluster';
+    admittedWith.set(request, taken[at]);
+    return undefined;
   };
   return (request) => {
     const lacking = missingCredential(request);

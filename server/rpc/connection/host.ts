@@ -5,8 +5,9 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { PATHS } from '../../../api/paths.js';
 import { Channel, type ChannelOptions } from './channel.js';
-import { createDispatcher, type Methods } from './dispatch.js';
+import { createDispatcher, errorAnswer, idOf, type Dispatch, type Methods } from './dispatch.js';
 import { endpointOf, type Endpoint } from './endpoint.js';
+import { RPC_CODES, RpcError } from './errors.js';
 import type { PeerGate } from './gate.js';
 import { isOurProtocol, RPC_PROTOCOL } from './upgrade.js';
 
@@ -31,6 +32,12 @@ export interface RpcHost {
 
 const CHANNELS_MAX = 256;
 
+/**
+ * How long a connection stays open once its credentials have ended. Its calls are refused
+ * meanwhile, so that the caller knows that they were not executed, and can connect again.
+ */
+const REFUSING_MS = 1000;
+
 export function createRpcHost(options: RpcHostOptions): RpcHost {
   const { methods, logger, gate, channelsMax = CHANNELS_MAX } = options;
   const dispatch = createDispatcher(methods, logger);
@@ -44,6 +51,21 @@ export function createRpcHost(options: RpcHostOptions): RpcHost {
     if (request.url?.split('?', 1)[0] !== PATHS.rpc) return '404 Not Found';
     const isOurs = request.headers.upgrade?.toLowerCase() === RPC_PROTOCOL;
     return isOurs ? undefined : `426 Upgrade Required\r\nUpgrade: ${RPC_PROTOCOL}`;
+  }
+
+  /** Serves the calls of a connection while the credentials that opened it are valid. */
+  function dispatchFor(request: IncomingMessage): Dispatch {
+    let closeTimer: NodeJS.Timeout | undefined;
+    return (call, context, answer) => {
+      const lacking = gate?.(request);
+      if (lacking === undefined) {
+        dispatch(call, context, answer);
+        return;
+      }
+      const why = `the connection has no ${lacking}`;
+      closeTimer ??= setTimeout(() => context.channel?.close(why), REFUSING_MS).unref();
+      answer(errorAnswer(idOf(call), new RpcError(why, RPC_CODES.handshake)));
+    };
   }
 
   return {
@@ -62,7 +84,7 @@ export function createRpcHost(options: RpcHostOptions): RpcHost {
         `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${RPC_PROTOCOL}\r\n\r\n`,
       );
       // node:http always passes a `Socket`, although its types say `Duplex`.
-      const channel = new Channel(socket as Socket, head, { ...options, dispatch });
+      const channel = new Channel(socket as Socket, head, { ...options, dispatch: dispatchFor(request) });
       channels.add(channel);
       void channel.closed.then(() => channels.delete(channel));
     },

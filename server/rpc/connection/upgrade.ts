@@ -5,7 +5,7 @@ import { request as httpsRequest } from 'node:https';
 import { PATHS } from '../../../api/paths.js';
 import { readAddress } from '../../../configs/address.js';
 import { bearer } from '../../common/bearer.js';
-import { type Credentials, secretsOf } from '../../common/credentials.js';
+import { type Credentials, SECRET_MISSING, secretsOf } from '../../common/credentials.js';
 import { Channel, type ChannelOptions } from './channel.js';
 import { ChannelError } from './errors.js';
 
@@ -36,7 +36,9 @@ export interface ConnectOptions extends ChannelOptions {
  * Rejects with a `ChannelError` (`never-sent`) that contains the reason.
  */
 export function connectChannel(address: string, options: ConnectOptions): Promise<Channel> {
-  return connectWith(secretsOf(options.credentials), address, options);
+  const secrets = secretsOf(options.credentials);
+  if (secrets.length === 0) return Promise.reject(new ChannelError('never-sent', SECRET_MISSING));
+  return connectWith(secrets, address, options);
 }
 
 function connectWith(

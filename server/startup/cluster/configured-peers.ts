@@ -2,6 +2,7 @@
 
 import type { Config } from '../../../configs/config.js';
 import { hasLeft, isClusterOfOne, memberOf, type Configuration } from '../../../membership/configuration.js';
+import { isSecretMissing, SECRET_MISSING, type Credentials } from '../../common/credentials.js';
 
 /** Whether the configuration points to a running cluster. */
 export function isJoining({ cluster }: Config): boolean {
@@ -19,13 +20,29 @@ export function configuredPeers({ cluster, raft, ...own }: Config): readonly str
   ];
 }
 
+/** A fault in how this node is set up to work with others, for `/status` and `/readyz`. */
 export interface PeersWarning {
   readonly text: string;
-  /** None of the peers is a member: there are several clusters where one was intended. */
-  readonly isSplit: boolean;
+  /** The node is not ready while the fault lasts. */
+  readonly isCritical: boolean;
 }
 
-/** The warning about peers that were never members; undefined if there are none. */
+/** The warning about a missing `auth.peerSecret`. A single node serves its clients all the same. */
+export function secretWarning(
+  credentials: Credentials,
+  { members }: Configuration,
+): PeersWarning | undefined {
+  if (!isSecretMissing(credentials)) return undefined;
+  return {
+    text: `${SECRET_MISSING}: give every node the same one, and send it SIGHUP`,
+    isCritical: members.length > 1,
+  };
+}
+
+/**
+ * The warning about peers that were never members; undefined if there are none. It is critical if
+ * none of them is a member: there are several clusters where one was intended.
+ */
 export function peersWarning(config: Config, configuration: Configuration): PeersWarning | undefined {
   const { nodeID } = config.raft;
   const peers = configuredPeers(config);
@@ -33,7 +50,7 @@ export function peersWarning(config: Config, configuration: Configuration): Peer
     return {
       text: `${nodeID} is the only member of its cluster ${configuration.clusterId}, though ${config.source} names ${peers.join(', ')}: if these are running, they form separate clusters. Give all of them the same cluster.peers and restart them: those without data join. On one with data, export it, then start with an empty raft.dataDir`,
       // A DNS name may resolve only to nodes that are ready.
-      isSplit: config.cluster.peers.length + config.cluster.peerUrls.length > 0,
+      isCritical: config.cluster.peers.length + config.cluster.peerUrls.length > 0,
     };
   const unknown = config.cluster.peers
     .map(({ id }) => id)
@@ -41,6 +58,6 @@ export function peersWarning(config: Config, configuration: Configuration): Peer
   if (unknown.length === 0) return undefined;
   return {
     text: `${config.source} names ${unknown.join(', ')} in cluster.peers, which the cluster ${configuration.clusterId} does not know: start them with an empty raft.dataDir, so that they are added, or correct the list`,
-    isSplit: false,
+    isCritical: false,
   };
 }

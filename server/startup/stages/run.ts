@@ -19,7 +19,7 @@ import { freeIdleMemory } from '../../node/maintenance/idle-memory.js';
 import { keepPrevious, upgradeState } from '../../node/maintenance/state-upgrade.js';
 import { sweep } from '../../node/maintenance/sweeper.js';
 import { isRefusedBy } from '../cluster/find-peers.js';
-import { peersWarning } from '../cluster/configured-peers.js';
+import { peersWarning, secretWarning } from '../cluster/configured-peers.js';
 import { redirectClients } from '../cluster/redirect-clients.js';
 import { clearSuspectState, flagSuspectState } from '../data/suspect-state.js';
 import { addressesOf } from '../options.js';
@@ -27,7 +27,7 @@ import type { NodeContext } from '../context.js';
 import type { Listeners } from '../listeners.js';
 import type { Monitoring } from '../monitoring.js';
 import { createServices, createVerification, type Services } from '../services.js';
-import { warnAboutPeers, nodeEvents } from '../status-log.js';
+import { logMissingSecret, warnAboutPeers, nodeEvents } from '../status-log.js';
 import { stopServer } from '../stop.js';
 import { isClusterOfOne } from '../../../membership/configuration.js';
 import type { OtherCluster, OtherClusters } from '../cluster/other-clusters.js';
@@ -41,7 +41,7 @@ export interface RunningServer {
    * Applies the reloadable settings, and logs what has changed and what needs a restart.
    *
    * @returns the configuration that is in effect now
-   * @throws ConfigError if the files of `tls` are invalid; then nothing has changed
+   * @throws ConfigError as `Settings.reload`; then nothing has changed
    */
   reload(config: Config): Config;
 }
@@ -78,7 +78,15 @@ export async function run(
   pollAdminFile(context, services);
   startMaintenance(context, services, state, logTime);
   trackMembership(context, services);
-  startup.serve(service, () => peersWarning(config, node.raftStatus.configuration));
+  logMissingSecret(logger, settings.credentials, node);
+  startup.serve(service, () => {
+    const { configuration } = node.raftStatus;
+    const warnings = [
+      secretWarning(settings.credentials, configuration),
+      peersWarning(config, configuration),
+    ];
+    return warnings.filter((warning) => warning !== undefined);
+  });
   void handleWrongCluster(context, node);
   void catchUp(services, logger).then(() => removeOldStates(context));
   return {

@@ -44,6 +44,7 @@ export function testObserver(): TestObserver {
         quotaBytes: 0,
         storedBytes: 0,
         certificateEndMs: undefined,
+        isPeerSecretMissing: false,
         isDiskStalled: false,
         stateFormat: STATE_FORMAT,
       }),

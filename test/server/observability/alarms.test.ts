@@ -34,6 +34,7 @@ const healthy: AlarmFacts = {
   quotaBytes: 0,
   storedBytes: 0,
   certificateEndMs: undefined,
+  isPeerSecretMissing: false,
   isDiskStalled: false,
   stateFormat: STATE_FORMAT,
 };
