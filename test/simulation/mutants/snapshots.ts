@@ -166,8 +166,8 @@ const KEY_MUTANTS: readonly Mutant[] = [
     name: 'log-time-jumps-with-a-leader',
     file: 'server/node/log-clock.js',
     breaks: 'log time runs no faster than the clocks, whoever leads',
-    original: 'this.#timeMs + (this.#clock.nowMs() - this.#atMs)',
-    replacement: 'this.#timeMs + 3 * (this.#clock.nowMs() - this.#atMs)',
+    original: 'this.#timeMs + Math.max(0,',
+    replacement: 'this.#timeMs + 3 * Math.max(0,',
   },
   {
     name: 'changes-of-a-batch-as-one',
