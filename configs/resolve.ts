@@ -9,6 +9,9 @@ import { type Config, DEFAULTS, type Peer } from './config.js';
 import type { FileConfig } from './schema.js';
 import { isPlainObject, type Tree } from './tree.js';
 
+/** The default of etcd's `--max-request-bytes`. */
+const ETCD_REQUEST_BYTES_MAX = 1.5 * 1024 * 1024;
+
 /** Renames the settings to the keys of `Config`, and fills in defaults. */
 function withDefaults<Section extends object>(settings: Tree, defaults: Section): Section {
   const entries = Object.entries(defaults).map(([name, value]: [string, unknown]) => {
@@ -44,7 +47,7 @@ export function peersOf({ cluster, nodes }: Pick<FileConfig, 'cluster' | 'nodes'
  */
 export function resolve(file: FileConfig, peerUrls: readonly string[], source: string): Config {
   const settings = withDefaults(file, DEFAULTS);
-  const { raft, cluster, auth, watch, etcd } = settings;
+  const { raft, cluster, auth, watch, etcd, limits } = settings;
   const { nodeID = '', dataDir = `data/${nodeID}` } = file.raft;
   const listed = peerUrls.length > 0 ? [] : peersOf(file);
   const own = listed.find(({ id }) => id === nodeID);
@@ -80,6 +83,10 @@ export function resolve(file: FileConfig, peerUrls: readonly string[], source: s
         sha256,
         rights,
       })),
+    },
+    limits: {
+      ...limits,
+      valueBytes: file.limits.valueBytes ?? (etcd.addr === '' ? limits.valueBytes : ETCD_REQUEST_BYTES_MAX),
     },
     // etcd clients expect previous values.
     watch: { ...watch, previousValues: file.watch.previousValues ?? etcd.addr !== '' },

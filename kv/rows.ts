@@ -94,6 +94,17 @@ export function rangeRows({ start = '', end }: KeyRange): RowBounds {
   return { gte: keyRow(start), lt: end === undefined ? KEY_ROWS.lt : keyRow(end) };
 }
 
+/** How many of the sorted rows are less than `row`. */
+export function countBelow(sorted: readonly Row[], row: Row): number {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((sorted[middle] ?? row) < row) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 /** The rows of all keys that begin with `prefix`. */
 export function prefixRows(prefix: string): RowBounds {
   return rowsUnder(keyRow(prefix));

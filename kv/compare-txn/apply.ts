@@ -20,6 +20,7 @@ import type {
 } from './command.js';
 import { COMPARE_TXN_READ_BYTES_MAX } from './command.js';
 import { holds, rowsOf } from './compares.js';
+import { WrittenRows } from './written-rows.js';
 
 type SetOp = CompareTxnOp & { readonly op: 'set' };
 
@@ -92,11 +93,11 @@ interface Plan {
 }
 
 function planOf(set: WorkingSet, ops: readonly CompareTxnOp[]): Plan {
-  const written = new Map<Row, number | undefined>();
+  const written = new WrittenRows(set);
   const stored = new Set<Row>();
   let bytes = 0;
   const lengthOf = (rows: readonly Row[]): number =>
-    rows.reduce((sum, row) => sum + (written.get(row) ?? bytesOf(set, [row])), 0);
+    rows.reduce((sum, row) => sum + (written.lengthOf(row) ?? bytesOf(set, [row])), 0);
   const found = ops.map((op) => {
     const rows = rowsOf(set, op, written);
     const read = keepsValue(op) ? rows : returnedRows(op, rows);
@@ -105,8 +106,8 @@ function planOf(set: WorkingSet, ops: readonly CompareTxnOp[]): Plan {
       bytes += ENTRY_BYTES + row.length;
       if (!written.has(row)) stored.add(row);
     }
-    if (op.op === 'delete') for (const row of rows) written.set(row, undefined);
-    if (op.op === 'set') written.set(keyRow(op.key), op.value?.length ?? lengthOf(rows));
+    if (op.op === 'delete') for (const row of rows) written.write(row, undefined);
+    if (op.op === 'set') written.write(keyRow(op.key), op.value?.length ?? lengthOf(rows));
     return rows;
   });
   return { found, bytes, stored: [...stored] };

@@ -6,6 +6,7 @@ import { decodeHeader, decodeMetadata } from '../keys/records.js';
 import { keyRow, type Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import type { Compare, KeyOrRange, NumberTarget, Operator } from './command.js';
+import { WrittenRows } from './written-rows.js';
 
 export function holds(set: WorkingSet, compare: Compare): boolean {
   const isTrue = OPERATIONS[compare.operator];
@@ -41,18 +42,8 @@ const OPERATIONS: Readonly<Record<Operator, (difference: number) => boolean>> = 
   '>': (difference) => difference > 0,
 };
 
-/** The length of each value that the transaction has written; undefined for a deleted key. */
-type WrittenSizes = ReadonlyMap<Row, number | undefined>;
-const NOTHING: WrittenSizes = new Map();
-
 /** The rows of the matching keys that exist after the writes in `written`, in order. */
-export function rowsOf(set: WorkingSet, keys: KeyOrRange, written = NOTHING): readonly Row[] {
-  const exists = (row: Row): boolean =>
-    written.has(row) ? written.get(row) !== undefined : set.get(row) !== undefined;
-  if ('key' in keys) return [keyRow(keys.key)].filter(exists);
-  const { gte, lt, rows } = set.rowsIn(keys);
-  if (written.size === 0) return rows;
-  const isNew = (row: Row): boolean => row >= gte && row < lt && set.get(row) === undefined;
-  const added = [...written.keys()].filter((row) => isNew(row) && exists(row));
-  return [...rows.filter(exists), ...added].toSorted();
+export function rowsOf(set: WorkingSet, keys: KeyOrRange, written = new WrittenRows(set)): readonly Row[] {
+  if ('key' in keys) return [keyRow(keys.key)].filter((row) => written.exists(row));
+  return written.rowsIn(set.rowsIn(keys));
 }

@@ -65,7 +65,10 @@ function textOf(bytes: Uint8Array): string {
 /** The first text whose UTF-8 is not less than `bytes`; undefined if there is none. */
 export function firstKeyAtOrAfter(bytes: Uint8Array): string | undefined {
   if (isUtf8(bytes)) return textOf(bytes);
-  let validBytes = bytes.length - 1;
+  // Decoding replaces what is invalid, so the first difference is in the first invalid character.
+  const replaced = Buffer.from(bufferOf(bytes).toString());
+  let validBytes = 0;
+  while (validBytes < bytes.length - 1 && bytes[validBytes] === replaced[validBytes]) validBytes += 1;
   while (!isUtf8(bytes.subarray(0, validBytes))) validBytes -= 1;
   const valid = textOf(bytes.subarray(0, validBytes));
   const next = characterAfter(bytes.subarray(validBytes));

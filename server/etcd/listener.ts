@@ -44,6 +44,7 @@ interface EtcdListenerOptions {
 export function createEtcdListener(options: EtcdListenerOptions) {
   const { config, service, observer, users, metrics, logger, tls, limits, authenticator } = options;
   let admit = accessCheck(service, config, logger, authenticator);
+  let { valueBytes } = config.limits;
   const runner = new CallRunner({
     service,
     logger,
@@ -62,7 +63,7 @@ export function createEtcdListener(options: EtcdListenerOptions) {
     ...maintenanceHandlers(service, observer),
   };
   const shared = {
-    methods: methodsOf(handlers, headerFactory(service)),
+    methods: methodsOf(handlers, headerFactory(service), () => valueBytes),
     runner,
     bytesMax: batchBodyBytesMax(config.limits.valueBytes),
     bodies: bodyBudget(),
@@ -87,8 +88,11 @@ export function createEtcdListener(options: EtcdListenerOptions) {
     stop: async (graceMs: number): Promise<void> => {
       await Promise.all([http.stop(graceMs), grpc.stop(graceMs)]);
     },
-    /** Applies changed credentials. */
-    reload: (next: Config): void => void (admit = accessCheck(service, next, logger, authenticator)),
+    /** Applies changed credentials and limits. */
+    reload(next: Config): void {
+      admit = accessCheck(service, next, logger, authenticator);
+      ({ valueBytes } = next.limits);
+    },
   };
 }
 

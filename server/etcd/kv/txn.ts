@@ -12,7 +12,8 @@ import type {
 } from '../../../kv/compare-txn/command.js';
 import type { ClientService, StoredEntry } from '../../service/service.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import { bufferOf, rangeContains, keyOf, keysOf } from '../keys.js';
+import { countBelow, keyRow, rangeRows, type KeyRange, type Row } from '../../../kv/rows.js';
+import { bufferOf, keyOf, keysOf } from '../keys.js';
 import { ENUMS, type Message, type Received } from '../protocol/messages.js';
 import { EtcdError, unimplemented } from '../protocol/status.js';
 import { keyValueOf } from './entries.js';
@@ -124,16 +125,18 @@ function checkBranch(branch: readonly RequestOp[]): void {
     if (written.has(key)) refuse();
     written.add(key);
   }
+  const rows = [...written].map(keyRow).toSorted();
   for (const { request_delete_range: deletion } of branch) {
-    const keys = deletion === null ? NO_KEYS : keysOfRequest(deletion);
-    if ([...written].some((key) => includes(keys, key))) refuse();
+    if (deletion === null) continue;
+    const keys = keysOfRequest(deletion);
+    if ('key' in keys ? written.has(keys.key) : includesAny(keys, rows)) refuse();
   }
 }
 
 /** As in etcd, a range without an end includes nothing. */
-function includes(keys: KeyOrRange, key: string): boolean {
-  if ('key' in keys) return keys.key === key;
-  return keys.end !== undefined && rangeContains(keys, key);
+function includesAny(range: KeyRange, sorted: readonly Row[]): boolean {
+  const { gte, lt } = rangeRows(range);
+  return range.end !== undefined && countBelow(sorted, gte) < countBelow(sorted, lt);
 }
 
 function responseOf(

@@ -5,6 +5,7 @@
  */
 
 import protobuf from 'protobufjs/light.js';
+import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
 import {
   ENUMS,
   MESSAGES,
@@ -42,8 +43,26 @@ export function encode(name: MessageName, message: object): Uint8Array {
 
 /** Returns a `Received`, which shares memory with `bytes`; throws if they are invalid. */
 export function decode(name: MessageName, bytes: Uint8Array): object {
-  return typeOf(name).decode(bytes);
+  return typeOf(name).decode(name === 'TxnRequest' ? cutExcess(bytes) : bytes);
 }
+
+/** More than this in the three lists of a transaction means that one of them is too long. */
+const TXN_PARTS_MAX = TXN_CHECKS_MAX + 2 * TXN_OPS_MAX;
+
+/**
+ * Shortens a transaction with too many parts to one that is still refused by `checkRequestSize`:
+ * a message can hold millions of empty ones, which take seconds to decode.
+ */
+function cutExcess(bytes: Uint8Array): Uint8Array {
+  const reader = protobuf.Reader.create(bytes);
+  for (let parts = 0; reader.pos < reader.len && parts <= TXN_PARTS_MAX;) {
+    const tag = reader.uint32();
+    reader.skipType(tag & 7);
+    if (TXN_LIST_TAGS.includes(tag)) parts += 1;
+  }
+  return bytes.subarray(0, reader.pos);
+}
+const TXN_LIST_TAGS = fieldsOf('TxnRequest').map(({ id }) => (id << 3) | 2);
 
 type JsonObject = Readonly<Record<string, unknown>>;
 

@@ -6,6 +6,7 @@
 import type { Rights } from '../../../configs/config.js';
 import type { Call } from './call.js';
 import type { Message, MessageName, Received } from './messages.js';
+import { checkRequestSize } from './request-size.js';
 import { unimplemented } from './status.js';
 
 const METHODS = {
@@ -118,6 +119,7 @@ interface WithHeader {
 export function methodsOf(
   handlers: Handlers,
   headerOf: (given?: Message<'ResponseHeader'>) => object,
+  valueBytesMax: () => number,
 ): readonly Method[] {
   const withHeader = (answer: WithHeader | undefined): object => ({
     ...answer,
@@ -132,7 +134,12 @@ export function methodsOf(
     const handler: Method['handler'] =
       words.length === 5
         ? { stream: (requests, send, call) => stream(requests, (answer) => send(withHeader(answer)), call) }
-        : { unary: async (message, call) => withHeader(await unary(message, call)) };
+        : {
+            async unary(message, call) {
+              checkRequestSize(request as MessageName, message, valueBytesMax());
+              return withHeader(await unary(message, call));
+            },
+          };
     return { name, path, rights, request, response, handler } as Method;
   });
 }

@@ -1,0 +1,49 @@
+/** What the earlier operations of a transaction would write, before anything is changed. */
+
+import { countBelow, type Row, type RowBounds } from '../rows.js';
+import type { WorkingSet } from '../working-set.js';
+
+export class WrittenRows {
+  readonly #set: WorkingSet;
+  /** The length of each value; undefined for a deleted key. */
+  readonly #lengths = new Map<Row, number | undefined>();
+  /** Those that the state does not have. Kept sorted, since each later range looks for its own. */
+  readonly #added: Row[] = [];
+
+  constructor(set: WorkingSet) {
+    this.#set = set;
+  }
+
+  /** @param length of the value; undefined deletes the key */
+  write(row: Row, length: number | undefined): void {
+    if (!this.#lengths.has(row) && this.#set.get(row) === undefined)
+      this.#added.splice(countBelow(this.#added, row), 0, row);
+    this.#lengths.set(row, length);
+  }
+
+  has(row: Row): boolean {
+    return this.#lengths.has(row);
+  }
+
+  lengthOf(row: Row): number | undefined {
+    return this.#lengths.get(row);
+  }
+
+  exists(row: Row): boolean {
+    return (this.#lengths.has(row) ? this.#lengths.get(row) : this.#set.get(row)) !== undefined;
+  }
+
+  /** The rows that exist in a range after the writes, in order; `rows` are those of the state. */
+  rowsIn({ gte, lt, rows }: RowBounds & { readonly rows: readonly Row[] }): readonly Row[] {
+    if (this.#lengths.size === 0) return rows;
+    const added = this.#added.slice(countBelow(this.#added, gte), countBelow(this.#added, lt));
+    const merged: Row[] = [];
+    let from = 0;
+    for (const row of rows) {
+      const to = countBelow(added, row);
+      merged.push(...added.slice(from, to), row);
+      from = to;
+    }
+    return merged.concat(added.slice(from)).filter((row) => this.exists(row));
+  }
+}
