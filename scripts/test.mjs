@@ -120,13 +120,12 @@ async function checkAndTest() {
 async function runTests(args) {
   // Source files are mapped to their compiled ones.
   const filters = args.map((arg) => arg.replace(/^(?:\.\/)?(test\/.*)\.ts$/, 'dist/$1.js'));
-  if (args.length === 0) filters.push('--config', 'ava-groups.config.js');
   // Hundreds of processes load the same files: Node.js 22 and later keep what V8 compiled.
   const compileCache = path.join(ROOT, 'dist/compile-cache');
   rmSync(compileCache, { recursive: true, force: true });
   const counts = { passed: 0, failed: 0 };
   const code = await run([bin('ava'), ...filters], {
-    env: { ...process.env, NODE_COMPILE_CACHE: compileCache },
+    env: { ...process.env, NODE_COMPILE_CACHE: compileCache, SUITES: String(args.length === 0) },
     stdio: ['ignore', 'pipe', 'inherit'],
     detached: true,
     onSpawn(child) {

@@ -1,6 +1,6 @@
 /**
- * Loaded where many test files share a process (`ava-groups.config.js`): ava would start all their
- * tests at once, and those with deadlines would wait for all the others.
+ * Imported first by each suite, whose test files share a process. Otherwise ava would start all
+ * their tests at once, and those with deadlines would wait for all the others.
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
