@@ -9,7 +9,7 @@
  * one. So damaged, swapped, missing and outdated pages are detected at the start.
  */
 
-import type { Engine, EngineDatabase, Operation } from '../engine/engine.js';
+import { SYNC_OPERATIONS, type Engine, type EngineDatabase, type Operation } from '../engine/engine.js';
 import { damaged } from '../errors.js';
 import { TAG_BYTES, tagOf, type Aead } from './aead.js';
 import { PageReader, numberOf, pageKey } from './page-reader.js';
@@ -24,6 +24,11 @@ const ALL_PAGES = { gte: pageKey(0), lt: Buffer.of(0xff), reverse: false, limit:
 const OPEN_READ_BYTES = 256 * 1024;
 /** The engine's block cache is minimal: decrypted pages are cached instead. */
 const INNER_CACHE_BYTES = 64 * 1024;
+/** A sync cleans pages in steps of twice this size. */
+const CLEAN_STEP_BYTES = 512 * 1024;
+/** It does so only for a state of at most this size, since it may have to write all of it again. */
+const CLEAN_LIVE_BYTES_MAX = 16 * 1024 * 1024;
+const CLEAN_STEPS_MAX = 64;
 
 export function encryptedEngine(engine: Engine, aead: Aead): Engine {
   return {
@@ -80,6 +85,47 @@ function encryptedDatabase(
   table: PageTable,
   newest: LastPage,
 ): EngineDatabase {
+  const writePages = pageWriter(inner, aead, reader, table, newest);
+  /** The last write; each waits for the one before. */
+  let writing: Promise<void> = Promise.resolve();
+  const write: PageWriter = (operations, cleanBytes) =>
+    (writing = writing.then(() => writePages(operations, cleanBytes)));
+  return {
+    batch: (operations) => write(operations),
+    async sync() {
+      // Writes clean in proportion to their size, and deletions are small.
+      for (let step = 0; step < CLEAN_STEPS_MAX; step += 1) {
+        if (table.liveBytes > CLEAN_LIVE_BYTES_MAX || table.pagesToClean(1).length === 0) break;
+        await write(SYNC_OPERATIONS, CLEAN_STEP_BYTES);
+      }
+      if (table.hasRetired) await write(SYNC_OPERATIONS, 0);
+      await inner.sync();
+    },
+    async getMany(keys) {
+      const names = keys.map((key) => key.toString('latin1'));
+      const pages = names.map((name) => table.pageOf(name));
+      const plain = await reader.read(pages.filter((page) => page !== undefined));
+      return names.map((name, at) => {
+        const page = pages[at] && plain.get(pages[at]);
+        return page && valueIn(page, name);
+      });
+    },
+    iterator: (range) => rowIterator(table.openView(), range, reader),
+    properties: () => inner.properties(),
+    close: () => inner.close(),
+  };
+}
+
+/** @param cleanBytes as for `pagesToClean`; default: the size of the last write */
+type PageWriter = (operations: readonly Operation[], cleanBytes?: number) => Promise<void>;
+
+function pageWriter(
+  inner: EngineDatabase,
+  aead: Aead,
+  reader: PageReader,
+  table: PageTable,
+  newest: LastPage,
+): PageWriter {
   let end = newest;
   let writtenBytes = 0;
   /** For the pages of a batch; the inner engine copies them. */
@@ -98,44 +144,29 @@ function encryptedDatabase(
           rows.push({ type: 'put', key: Buffer.from(name, 'latin1'), value });
     return rows;
   };
-  return {
-    async batch(operations) {
-      const cleaned = table.pagesToClean(writtenBytes);
-      // Before the batch, which may contain newer versions of the same rows.
-      const drafts = draftPages([...(await liveRows(cleaned)), ...operations], memory);
-      // Only with a new page, which records the new first page.
-      const unused = drafts.length > 0 ? table.takeUnused() : [];
-      const first = table.first ?? end.number + 1;
-      const pages = drafts.map((draft) => {
-        const number = end.number + 1;
-        sealPage(aead, number, { first, tag: end.tag }, draft);
-        end = { number, tag: Uint8Array.from(tagOf(draft.sealed)) };
-        return { number, ...draft };
-      });
-      await inner.batch([
-        ...unused.map((number): Operation => ({ type: 'del', key: pageKey(number) })),
-        ...pages.map(({ number, sealed }): Operation => ({
-          type: 'put',
-          key: pageKey(number),
-          value: sealed,
-        })),
-      ]);
-      for (const { number, bytes, rows } of pages) table.add(number, bytes, rows);
-      table.retire(cleaned);
-      writtenBytes = pages.reduce((sum, { bytes }) => sum + bytes, 0);
-    },
-    sync: () => inner.sync(),
-    async getMany(keys) {
-      const names = keys.map((key) => key.toString('latin1'));
-      const pages = names.map((name) => table.pageOf(name));
-      const plain = await reader.read(pages.filter((page) => page !== undefined));
-      return names.map((name, at) => {
-        const page = pages[at] && plain.get(pages[at]);
-        return page && valueIn(page, name);
-      });
-    },
-    iterator: (range) => rowIterator(table.openView(), range, reader),
-    properties: () => inner.properties(),
-    close: () => inner.close(),
+  return async (operations, cleanBytes = writtenBytes) => {
+    const cleaned = table.pagesToClean(cleanBytes);
+    // Before the batch, which may contain newer versions of the same rows.
+    const drafts = draftPages([...(await liveRows(cleaned)), ...operations], memory);
+    // Only with a new page, which records the new first page.
+    const unused = drafts.length > 0 ? table.takeUnused() : [];
+    const first = table.first ?? end.number + 1;
+    const pages = drafts.map((draft) => {
+      const number = end.number + 1;
+      sealPage(aead, number, { first, tag: end.tag }, draft);
+      end = { number, tag: Uint8Array.from(tagOf(draft.sealed)) };
+      return { number, ...draft };
+    });
+    await inner.batch([
+      ...unused.map((number): Operation => ({ type: 'del', key: pageKey(number) })),
+      ...pages.map(({ number, sealed }): Operation => ({
+        type: 'put',
+        key: pageKey(number),
+        value: sealed,
+      })),
+    ]);
+    for (const { number, bytes, rows } of pages) table.add(number, bytes, rows);
+    table.retire(cleaned);
+    writtenBytes = pages.reduce((sum, { bytes }) => sum + bytes, 0);
   };
 }

@@ -41,6 +41,14 @@ export class PageTable {
     return this.#retired[0]?.number ?? oldest?.number;
   }
 
+  get liveBytes(): number {
+    return this.#liveBytes;
+  }
+
+  get hasRetired(): boolean {
+    return this.#retired.length > 0;
+  }
+
   pageOf(name: RowName): Page | undefined {
     return this.#index.get(name);
   }

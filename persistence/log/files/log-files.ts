@@ -3,6 +3,7 @@
  * crash it is there as a whole or not at all (§5.3, §5.4). `docs/storage.md` explains the design.
  */
 
+import { statfs } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import type { Index, Snapshot } from '../../../raft/entry.js';
 import { StorageError, openError, storageError, orWriteError, type Fatal } from '../../errors.js';
@@ -22,6 +23,9 @@ import { SegmentWriter, type WritePosition } from './segment-writer.js';
 
 /** Compaction frees disk space in units of this size. */
 const SEGMENT_BYTES = 8 * 1024 * 1024;
+/** The newest file is never deleted, so a small disk gets smaller files. */
+const SEGMENTS_PER_DISK_MIN = 128;
+const SEGMENT_BYTES_MIN = 1024 * 1024;
 /** A minimum, unless entries are larger than a record. */
 const RECORDS_PER_SEGMENT = 64;
 
@@ -33,7 +37,7 @@ export interface LogFilesOptions {
   readonly fatal: Fatal;
   /** Encrypts the entries. Absent: they are not encrypted. */
   readonly aead?: Aead | undefined;
-  /** A new file is started at this size. Default: 8 MiB. */
+  /** A new file is started at this size. Default: 8 MiB, or less on a disk below 1 GiB. */
   readonly segmentBytes?: number;
 }
 
@@ -59,7 +63,15 @@ export async function openLogFiles(directory: string, options: LogFilesOptions):
   const opened = openLogDirectory(directory).catch((error: unknown) => {
     throw openError(directory, error);
   });
-  return openLogIn(await opened, options);
+  const files = await opened;
+  return openLogIn(files, { segmentBytes: await segmentBytesOn(directory), ...options });
+}
+
+async function segmentBytesOn(directory: string): Promise<number> {
+  const disk = await statfs(directory).catch(() => undefined);
+  if (disk === undefined || disk.blocks === 0) return SEGMENT_BYTES;
+  const bytes = 2 ** Math.floor(Math.log2((disk.blocks * disk.bsize) / SEGMENTS_PER_DISK_MIN));
+  return Math.max(SEGMENT_BYTES_MIN, Math.min(SEGMENT_BYTES, bytes));
 }
 
 /** The same for any `LogDirectory`. */

@@ -16,11 +16,13 @@ import type { Operation, RowRange } from '../../engine/engine.js';
 import { verifyChecksum } from '../../records.js';
 import { BLOB_BYTES_MIN, isValueKey, type RowOperation } from '../state-rows.js';
 import { BlobFiles, decodeReference, encodeReference, type BlobLocation } from './blob-files.js';
+import { BlobGarbage } from './blob-garbage.js';
 
-/** With fewer files, garbage collection is not worthwhile. */
-const FILES_MIN = 16;
-/** With this many obsolete files, the database is synced so that they can be removed. */
+/** Files that are mostly garbage, and may wait for the rest of their blobs to be deleted. */
+const SPARSE_FILES_MAX = 2;
+/** With this many obsolete files, or bytes, the database is synced so that they can be removed. */
 const OBSOLETE_FILES_MAX = 16;
+const OBSOLETE_BYTES_MAX = 32 * 1024 * 1024;
 const FOLDER = 'values';
 
 type Put = RowOperation & { readonly type: 'put' };
@@ -32,8 +34,8 @@ export interface BlobOptions {
   readonly isValue?: (key: Buffer) => boolean;
   /** Default: `BLOB_BYTES_MIN`. */
   readonly bytesMin?: number;
-  /** Default: `FILES_MIN`. */
-  readonly filesMin?: number;
+  /** Default: `SPARSE_FILES_MAX`. */
+  readonly sparseFilesMax?: number;
 }
 
 /**
@@ -53,6 +55,7 @@ export async function openBlobDatabase(
 /** A file that is mostly garbage, and its live rows. */
 interface GarbageFile {
   readonly file: number;
+  readonly bytes: number;
   readonly rows: readonly Put[];
 }
 
@@ -61,14 +64,7 @@ class BlobDatabase implements Database {
   readonly #files: BlobFiles;
   readonly #options: Required<BlobOptions>;
   readonly #fail: (error: unknown) => void;
-  /** Files that rows refer to, oldest first. */
-  readonly #numbers: number[];
-  /** Round-robin index into `#numbers` for garbage collection. */
-  #next = 0;
-  /** Files to check for garbage: one per write, and one per file's worth of deleted rows. */
-  #checksDue = 0;
-  /** Rows in the file that was written last. */
-  #rowsPerFile = 1;
+  readonly #garbage: BlobGarbage;
   /** The last write; each waits for the one before. */
   #writing: Promise<void> = Promise.resolve();
   #writes = 0;
@@ -76,6 +72,7 @@ class BlobDatabase implements Database {
   readonly #reads = new Set<Promise<unknown>>();
   /** Files that no row refers to any more; they are removed after the next sync. */
   #obsolete: { readonly file: number; readonly reads: readonly Promise<unknown>[] }[] = [];
+  #obsoleteBytes = 0;
   /** Background work, one task at a time. */
   #background: Promise<void> = Promise.resolve();
   #isClosed = false;
@@ -89,8 +86,9 @@ class BlobDatabase implements Database {
   ) {
     this.#database = database;
     this.#files = files;
-    this.#numbers = numbers;
-    this.#options = { isValue: isValueKey, bytesMin: BLOB_BYTES_MIN, filesMin: FILES_MIN, ...options };
+    const defaults = { isValue: isValueKey, bytesMin: BLOB_BYTES_MIN, sparseFilesMax: SPARSE_FILES_MAX };
+    this.#options = { ...defaults, ...options };
+    this.#garbage = new BlobGarbage(numbers, this.#options.sparseFilesMax);
     this.#fail = fail;
   }
 
@@ -114,12 +112,8 @@ class BlobDatabase implements Database {
   }
 
   async #write(operations: readonly RowOperation[]): Promise<void> {
-    const values = operations.filter(({ key }) => this.#options.isValue(key));
-    if (values.length > 0) {
-      const deleted = values.filter(({ type }) => type === 'del').length;
-      this.#checksDue = Math.min(this.#numbers.length, this.#checksDue + 1 + deleted / this.#rowsPerFile);
-    }
-    const garbage = this.#isCheckDue() ? await this.#checkNextFile(operations) : undefined;
+    const garbage = this.#garbage.isDue ? await this.#checkNextFile(operations) : undefined;
+    const replaced = await this.#blobsReplacedBy(operations);
     const all = [...(garbage?.rows ?? []), ...operations];
     const blobs = all.filter((operation) => this.#isBlob(operation));
     const locations = blobs.length === 0 ? [] : await this.#files.write(blobs);
@@ -134,17 +128,26 @@ class BlobDatabase implements Database {
     });
     if (written.length > 0) await this.#database.write(written);
     const [location] = locations;
-    if (location !== undefined) {
-      this.#numbers.push(location.file);
-      if (operations.length > 0) this.#rowsPerFile = locations.length;
-    }
-    if (garbage !== undefined) this.#markObsolete(garbage.file);
+    if (location !== undefined) this.#garbage.add(location.file, bytesOf(locations));
+    for (const blob of replaced) this.#garbage.release(blob);
+    if (garbage !== undefined) this.#markObsolete(garbage);
     this.#writes -= 1;
-    // Continues in the background, so that deletions free space even if nothing else is written.
-    if (this.#isCheckDue())
-      setImmediate(() => {
-        if (this.#writes === 0) this.#runInBackground(() => this.write([]));
-      });
+    this.#collectWhenIdle();
+  }
+
+  /** Continues in the background, so that deletions free space even if nothing else is written. */
+  #collectWhenIdle(): void {
+    if (!this.#garbage.isDue) return;
+    setImmediate(() => {
+      if (this.#writes === 0) this.#runInBackground(() => this.write([]));
+    });
+  }
+
+  async #blobsReplacedBy(operations: readonly Operation[]): Promise<readonly BlobLocation[]> {
+    if (!this.#garbage.hasFiles) return [];
+    const keys = operations.map(({ key }) => key).filter((key) => this.#options.isValue(key));
+    const records = keys.length === 0 ? [] : await this.#database.getMany(keys);
+    return keys.flatMap((key, at) => this.#referenceIn(key, records[at]) ?? []);
   }
 
   #isBlob(operation: RowOperation): operation is Put {
@@ -153,43 +156,55 @@ class BlobDatabase implements Database {
     return isValue(operation.key) && operation.value.length >= bytesMin && isEnabled();
   }
 
-  #isCheckDue(): boolean {
-    return this.#checksDue >= 1 && this.#numbers.length >= this.#options.filesMin;
-  }
-
   /** Checks the next file for garbage; undefined if more than half of it is live. */
   async #checkNextFile(operations: readonly Operation[]): Promise<GarbageFile | undefined> {
-    this.#checksDue -= 1;
-    this.#next = (this.#next + 1) % this.#numbers.length;
-    const file = this.#numbers[this.#next];
+    const file = this.#garbage.take();
     if (file === undefined) return undefined;
     const written = new Set(operations.map(({ key }) => key.toString('latin1')));
     const all = await this.#files.index(file);
-    const others = all.filter(({ key }) => !written.has(key.toString('latin1')));
-    const records = await this.#database.getMany(others.map(({ key }) => key));
-    const live = others.filter(({ key, location }, at) => {
+    const records = await this.#database.getMany(all.map(({ key }) => key));
+    const referenced = all.filter(({ key, location }, at) => {
       const found = this.#referenceIn(key, records[at]);
       return found?.file === file && found.at === location.at;
     });
-    if (2 * bytesOf(live) > bytesOf(all)) return undefined;
+    const bytes = bytesOf(all.map(({ location }) => location));
+    const liveBytes = bytesOf(referenced.map(({ location }) => location));
+    if (2 * liveBytes > bytes) {
+      this.#garbage.add(file, bytes, bytes - liveBytes);
+      return undefined;
+    }
+    const live = referenced.filter(({ key }) => !written.has(key.toString('latin1')));
     const rows: Put[] = [];
     for (const { key, location } of live) {
       const value = await this.#files.read(location);
       verifyChecksum(() => `the value ${key.toString('hex', 1)}`, key, value);
       rows.push({ type: 'put', key, value });
     }
-    return { file, rows };
+    return { file, bytes, rows };
   }
 
-  #markObsolete(file: number): void {
-    this.#numbers.splice(this.#numbers.indexOf(file), 1);
+  #markObsolete({ file, bytes }: GarbageFile): void {
     this.#obsolete.push({ file, reads: [...this.#reads] });
-    if (this.#obsolete.length >= OBSOLETE_FILES_MAX) this.#runInBackground(() => this.sync());
+    this.#obsoleteBytes += bytes;
+    if (this.#isRemovalDue())
+      this.#runInBackground(() => (this.#isRemovalDue() ? this.#removeObsolete() : Promise.resolve()));
   }
 
-  async sync(): Promise<void> {
+  #isRemovalDue(): boolean {
+    return this.#obsolete.length >= OBSOLETE_FILES_MAX || this.#obsoleteBytes >= OBSOLETE_BYTES_MAX;
+  }
+
+  /** Also collects the sparse files, which the next sync removes. */
+  sync(): Promise<void> {
+    this.#garbage.expedite();
+    this.#collectWhenIdle();
+    return this.#removeObsolete();
+  }
+
+  async #removeObsolete(): Promise<void> {
     const obsolete = this.#obsolete;
     this.#obsolete = [];
+    this.#obsoleteBytes = 0;
     await this.#database.sync();
     // Files that are left at shutdown are collected again after the next start.
     for (const { file, reads } of obsolete)
@@ -245,6 +260,6 @@ function joinChecksum(operation: RowOperation): Operation {
   return { type: 'put', key, value: Buffer.concat([checksum, value]) };
 }
 
-function bytesOf(entries: readonly { readonly location: BlobLocation }[]): number {
-  return entries.reduce((sum, { location }) => sum + location.bytes, 0);
+function bytesOf(locations: readonly BlobLocation[]): number {
+  return locations.reduce((sum, { bytes }) => sum + bytes, 0);
 }
