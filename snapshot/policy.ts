@@ -16,8 +16,6 @@ export interface Growth {
   /** The applied index now, and at the last snapshot. */
   readonly appliedIndex: Index;
   readonly lastSnapshotIndex: Index;
-  /** Whether disk space is low. */
-  readonly isDiskLow: boolean;
 }
 
 /**
@@ -25,10 +23,6 @@ export interface Growth {
  * §5.1.2; a fifth of all written data is then snapshots.
  */
 const GROWTH_FACTOR = 4;
-/**
- * The factor when disk space is low: the log has to be truncated for deleted keys to free space.
- */
-const GROWTH_FACTOR_LOW_DISK = 1;
 /** The log exceeds the state by no more than this, since a node reads all of it at its start. */
 const GROWTH_BYTES_MAX = 2 * 1024 ** 3;
 
@@ -38,10 +32,40 @@ const GROWTH_BYTES_MAX = 2 * 1024 ** 3;
  * data, for any size and threshold.
  */
 export function isSnapshotDue(growth: Growth): boolean {
-  const { thresholdBytes, stateBytes, isDiskLow } = growth;
-  const factor = isDiskLow ? GROWTH_FACTOR_LOW_DISK : GROWTH_FACTOR;
-  const due = Math.max(thresholdBytes, Math.min(factor * stateBytes, stateBytes + GROWTH_BYTES_MAX));
+  const { thresholdBytes, stateBytes } = growth;
+  const due = Math.max(thresholdBytes, Math.min(GROWTH_FACTOR * stateBytes, stateBytes + GROWTH_BYTES_MAX));
   return growth.appliedIndex > growth.lastSnapshotIndex && growth.logBytes >= due;
+}
+
+export interface SpaceGain {
+  /** What a new snapshot replaces: the last one, and the log since. */
+  readonly replacedBytes: number;
+  /** The probable size of the new one. */
+  readonly expectedBytes: number;
+  /** Free space beyond `limits.freeBytes`; negative if less is free. */
+  readonly spareBytes: number;
+  /** A smaller gain is not worth a snapshot. */
+  readonly gainBytesMin: number;
+}
+
+/**
+ * Whether a snapshot is due for the space that it frees, as the log has grown or keys were deleted.
+ * It must come while it still fits on the disk, and must free half of what it writes, so that its
+ * cost stays in proportion.
+ */
+export function isSpaceGained({
+  replacedBytes,
+  expectedBytes,
+  spareBytes,
+  gainBytesMin,
+}: SpaceGain): boolean {
+  const gainBytes = replacedBytes - expectedBytes;
+  return gainBytes >= Math.max(gainBytesMin, expectedBytes / 2, (spareBytes - expectedBytes) / 2);
+}
+
+/** The trailing log saves transfers, which is worth at most a quarter of the spare disk space. */
+export function trailingBytesWithin(trailingLogBytes: number, spareBytes: number): number {
+  return Math.max(0, Math.min(trailingLogBytes, spareBytes / 4));
 }
 
 /**

@@ -3,17 +3,32 @@
  * the node.
  */
 
+import { HISTORY_BYTES_ROW } from '../../kv/keys/history.js';
+import { DATA_BYTES_ROW, KEY_COUNT_ROW, decodeCount } from '../../kv/rows.js';
+import type { StateStore } from '../../persistence/state-store.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import { snapshotsToRemove } from '../../snapshot/policy.js';
 import type { ReadSnapshot } from '../../snapshot/read.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
 
 /**
- * With less than `limits.freeBytes` on the disk, this share of `raft.trailingLog` and
- * `watch.historyBytes` is kept: deleted values occupy both, so deleting keys would free no space.
+ * With less than `limits.freeBytes` on the disk, this share of `watch.historyBytes` is kept, and of
+ * the log for followers that lag: deleted values occupy both, so deleting keys would free no space.
  * The share suffices for followers and watches that were interrupted for a moment.
  */
 export const LOW_DISK_SHARE = 1 / 8;
+
+/** About what the record of a key takes beside key and value. */
+const RECORD_BYTES = 32;
+
+/** The size of keys, values and history by the state's counters; shared values count twice. */
+export function estimateStateBytes(state: Pick<StateStore, 'getMany'>): Promise<number> {
+  return new Promise((resolve) =>
+    state.getMany([DATA_BYTES_ROW, HISTORY_BYTES_ROW, KEY_COUNT_ROW], ([data, history, keys]) =>
+      resolve(decodeCount(data) + decodeCount(history) + RECORD_BYTES * decodeCount(keys)),
+    ),
+  );
+}
 
 /** More than a snapshot grows between two checks. */
 const RESERVE_BYTES_MIN = 8 * 1024 * 1024;
@@ -60,7 +75,7 @@ export async function checkSpaceForState(
 }
 
 /** Removes the oldest snapshots until this much is free, or none is left that may go. */
-async function freeUpSpace(store: SnapshotStore, wantedBytes: number): Promise<number> {
+export async function freeUpSpace(store: SnapshotStore, wantedBytes: number): Promise<number> {
   for (;;) {
     const free = await store.freeBytes().catch(snapshotErrorOf);
     // If the free space is unknown, writing will show it.

@@ -48,6 +48,11 @@ export class LogSizes {
     while ((this.#samples[1]?.index ?? Infinity) <= index) this.#samples.shift();
   }
 
+  /** Size of all entries since the start or the last reset, exactly. */
+  get totalBytes(): number {
+    return this.#newest.bytes;
+  }
+
   /** Size of the entries after `from`, up to `to`. */
   between(from: Index, to: Index): number {
     return Math.max(0, this.#sampleAt('index', to).bytes - this.#sampleAt('index', from).bytes);

@@ -5,9 +5,15 @@ import { isInactive } from '../../raft/reads.js';
 import { createSnapshot, type CreationProgress } from '../../snapshot/create.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
-import { retainedIndexes, isSnapshotDue, snapshotsToRemove } from '../../snapshot/policy.js';
+import {
+  retainedIndexes,
+  isSnapshotDue,
+  isSpaceGained,
+  snapshotsToRemove,
+  trailingBytesWithin,
+} from '../../snapshot/policy.js';
 import { readSnapshot, sourceOf } from '../../snapshot/read.js';
-import { LOW_DISK_SHARE, spaceCheck } from './disk-space.js';
+import { LOW_DISK_SHARE, estimateStateBytes, freeUpSpace, spaceCheck } from './disk-space.js';
 import { LogSizes } from './log-sizes.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
@@ -18,6 +24,14 @@ const INTERVAL_SPREAD = 0.5;
 const FULL_INTERVALS = 10;
 /** The longest pause: a block that took longer was delayed by something else. */
 const PAUSE_MS_MAX = 20;
+/** Between two regular checks, log and disk are watched at this interval. */
+const WATCH_MS = 200;
+/** Between two regular checks, a snapshot is due only if the log has grown by at least this. */
+const BURST_BYTES_MIN = 128 * 1024 * 1024;
+/** The least that a snapshot must free, as a share of `limits.freeBytes`. */
+const GAIN_SHARE_MIN = 1 / 256;
+/** While the disk is short, the state is synced in this many checks after each change. */
+const SYNCS_AFTER_CHANGE = 3;
 
 export class SnapshotCreator {
   readonly #parts: SnapshotsParts;
@@ -30,8 +44,16 @@ export class SnapshotCreator {
   readonly #transfers = new Set<{ readonly index: Index }>();
   /** The last one was cancelled for lack of space, which was logged. */
   #lacksSpace = false;
-  /** Less than `CreatorOptions.freeBytes` was free at the last check. */
-  #isDiskLow = false;
+  /** Free space beyond `CreatorOptions.freeBytes` at the last check. */
+  #spareBytes = Infinity;
+  /** The total of the log, and the estimate of the state, at the last snapshot created here. */
+  #last: { readonly logBytes: number; readonly estimate: number } | undefined;
+  /** The estimate of the state if the last snapshot failed. */
+  #failedEstimate = Infinity;
+  #isChecking = false;
+  #nextWatchMs = -Infinity;
+  #watchedIndex = 0;
+  #syncsLeft = 0;
   #compacting = false;
   #stopped = false;
   #nextCheckMs = -Infinity;
@@ -58,29 +80,66 @@ export class SnapshotCreator {
   /** The state machine was restored up to `index`; earlier entries of the log are not needed. */
   restored(index: Index): void {
     this.#sizes.reset(index);
+    this.#last = undefined;
   }
 
   tick(nowMs: number): void {
-    if (nowMs < this.#nextCheckMs) return;
-    const isFirst = this.#nextCheckMs === -Infinity;
-    this.#nextCheckMs = nowMs + this.#parts.creator.intervalMs * this.#jitter();
-    if (!isFirst) void this.#check();
+    if (nowMs >= this.#nextCheckMs) {
+      const isFirst = this.#nextCheckMs === -Infinity;
+      this.#nextCheckMs = nowMs + this.#parts.creator.intervalMs * this.#jitter();
+      if (!isFirst) void this.#check(true);
+    } else if (nowMs >= this.#nextWatchMs && !this.#isChecking) {
+      this.#nextWatchMs = nowMs + WATCH_MS;
+      this.#isChecking = true;
+      void this.#check(false).finally(() => (this.#isChecking = false));
+    }
   }
 
-  /**
-   * When disk space is low, the log is also truncated without a new snapshot, which needs more
-   * writes.
-   */
-  async #check(): Promise<void> {
-    const { store, creator } = this.#parts;
-    const { freeBytes = 0 } = creator;
-    if (freeBytes > 0) {
-      const free = await store.freeBytes().catch(snapshotErrorOf);
-      this.#isDiskLow = typeof free === 'number' && free < freeBytes;
-    }
+  /** Fast writes fill a disk long before the next regular check, so there are others between. */
+  async #check(isRegular: boolean): Promise<void> {
+    const { freeBytes = 0, thresholdBytes } = this.#parts.creator;
+    const needsSpace = freeBytes > 0 && (await this.#checkSpace(freeBytes, isRegular));
     if (this.#stopped) return;
-    if (this.#isDue()) await this.take().catch(snapshotErrorOf);
-    else if (this.#isDiskLow) this.cleanUp();
+    const isDue = isRegular
+      ? this.#isDue(thresholdBytes)
+      : this.#failedEstimate === Infinity && this.#isDue(Math.max(thresholdBytes, BURST_BYTES_MIN));
+    if (isDue || needsSpace) await this.take().catch(snapshotErrorOf);
+  }
+
+  /** Frees what the disk has no room for; resolves with whether a snapshot should free more. */
+  async #checkSpace(reserveBytes: number, isRegular: boolean): Promise<boolean> {
+    const { store, stateStore, creator } = this.#parts;
+    const { applied } = this.#host.state.log;
+    const hasChanged = applied !== this.#watchedIndex;
+    if (this.#stopped || !(isRegular || hasChanged || this.#spareBytes < 0)) return false;
+    this.#watchedIndex = applied;
+    if (hasChanged) this.#syncsLeft = SYNCS_AFTER_CHANGE;
+    const estimate = await estimateStateBytes(stateStore);
+    const lastBytes = this.newest()?.bytes ?? 0;
+    const expectedBytes = this.#last ? (lastBytes * (estimate + 1)) / (this.#last.estimate + 1) : estimate;
+    if (this.#stopped) return false;
+    // Older snapshots give way to the next one, and to the log until then.
+    const freeBytes = await freeUpSpace(store, 2 * reserveBytes + 3 * expectedBytes);
+    const spareBytes = freeBytes - reserveBytes;
+    this.#spareBytes = spareBytes;
+    if (
+      trailingBytesWithin(creator.trailingLogBytes, spareBytes) < creator.trailingLogBytes ||
+      spareBytes < 0
+    )
+      this.cleanUp();
+    if (spareBytes < 0) await this.#syncState();
+    // A snapshot that failed or does not fit waits for a regular check, or for a smaller state.
+    if (!isRegular && (expectedBytes > freeBytes || estimate >= this.#failedEstimate / 2)) return false;
+    const replacedBytes = lastBytes + this.#sizes.totalBytes - (this.#last?.logBytes ?? 0);
+    const gainBytesMin = reserveBytes * GAIN_SHARE_MIN;
+    return isSpaceGained({ replacedBytes, expectedBytes, spareBytes, gainBytesMin });
+  }
+
+  /** The state frees the space of deleted rows when it is synced. */
+  async #syncState(): Promise<void> {
+    if (this.#syncsLeft === 0 || this.#stopped) return;
+    this.#syncsLeft -= 1;
+    await new Promise((resolve) => this.#parts.stateStore.persist(resolve));
   }
 
   /**
@@ -116,6 +175,8 @@ export class SnapshotCreator {
     const { freeBytes = 0, intervalMs } = creator;
     const createdAtMs = wallMs();
     const { id: nodeId, configuration } = this.#host.state;
+    const logBytes = this.#sizes.totalBytes;
+    const estimate = freeBytes > 0 ? await estimateStateBytes(state) : 0;
     try {
       const file = await createSnapshot({
         state,
@@ -130,12 +191,15 @@ export class SnapshotCreator {
         cancelled: () => this.#stopped,
       });
       this.#stateBytes = this.progress?.stateBytes;
+      this.#last = { logBytes, estimate };
+      this.#failedEstimate = Infinity;
       this.#lacksSpace = false;
       events.created(file, wallMs() - createdAtMs);
       this.cleanUp();
       return file;
     } catch (thrown) {
       const error = snapshotErrorOf(thrown);
+      if (error.fault !== 'cancelled') this.#failedEstimate = estimate;
       const isFull = error.fault === 'full';
       if (isFull && this.progress !== undefined) this.#nextCheckMs += FULL_INTERVALS * intervalMs;
       if (error.fault !== 'cancelled' && !(isFull && this.#lacksSpace))
@@ -205,17 +269,16 @@ export class SnapshotCreator {
     void this.#compact();
   }
 
-  #isDue(): boolean {
+  #isDue(thresholdBytes: number): boolean {
     const { log } = this.#host.state;
     const last = this.newest();
     const lastSnapshotIndex = last?.position.index ?? 0;
     return isSnapshotDue({
       logBytes: this.#sizes.between(lastSnapshotIndex, log.applied),
       stateBytes: this.#stateBytes ?? last?.bytes ?? 0,
-      thresholdBytes: this.#parts.creator.thresholdBytes,
+      thresholdBytes,
       appliedIndex: log.applied,
       lastSnapshotIndex,
-      isDiskLow: this.#isDiskLow,
     });
   }
 
@@ -240,7 +303,7 @@ export class SnapshotCreator {
     const { log, pendingSnapshot } = this.#host.state;
     const snapshotIndex = this.newest()?.position.index;
     if (log.lacksState || pendingSnapshot !== undefined || snapshotIndex === undefined) return undefined;
-    const trailingBytes = trailingLogBytes * (this.#isDiskLow ? LOW_DISK_SHARE : 1);
+    const trailingBytes = trailingBytesWithin(trailingLogBytes, this.#spareBytes);
     const index = Math.min(
       this.#sizes.indexBefore(snapshotIndex, trailingBytes),
       // A snapshot that was received but not installed may be ahead of the applied index.
@@ -260,6 +323,7 @@ export class SnapshotCreator {
       bytesBehind: this.#sizes.between(match, log.applied),
       isResponsive: !isInactive(state, current, id),
     }));
-    return retainedIndexes(members, log.base.index, this.#parts.creator.trailingLogBytes);
+    const share = this.#spareBytes < 0 ? LOW_DISK_SHARE : 1;
+    return retainedIndexes(members, log.base.index, share * this.#parts.creator.trailingLogBytes);
   }
 }

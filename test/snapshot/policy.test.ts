@@ -3,13 +3,14 @@ import {
   TRAILING_LOGS_MAX,
   retainedIndexes,
   isSnapshotDue,
+  isSpaceGained,
   snapshotsToRemove,
 } from '../../snapshot/policy.js';
 import { snapshotId } from '../../snapshot/snapshot-id.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 
 const GROWTH = {
-  ...{ thresholdBytes: 1024, stateBytes: 0, isDiskLow: false },
+  ...{ thresholdBytes: 1024, stateBytes: 0 },
   ...{ appliedIndex: 10, lastSnapshotIndex: 0 },
 };
 
@@ -24,9 +25,13 @@ test('a snapshot is due when the log has grown by four times the state, if that 
   t.false(isSnapshotDue({ ...GROWTH, stateBytes: 100, logBytes: 1023 }));
 });
 
-test('with little disk space a snapshot is due when the log has grown by the size of the state', (t) => {
-  t.false(isSnapshotDue({ ...GROWTH, isDiskLow: true, stateBytes: 2000, logBytes: 1999 }));
-  t.true(isSnapshotDue({ ...GROWTH, isDiskLow: true, stateBytes: 2000, logBytes: 2000 }));
+test('a snapshot is due for its gain: the sooner, the less space is left', (t) => {
+  const full = { expectedBytes: 2000, spareBytes: -1, gainBytesMin: 100 };
+  t.false(isSpaceGained({ ...full, replacedBytes: 2999 }));
+  t.true(isSpaceGained({ ...full, replacedBytes: 3000 }));
+  t.false(isSpaceGained({ ...full, spareBytes: 10_000, replacedBytes: 5999 }));
+  t.true(isSpaceGained({ ...full, spareBytes: 10_000, replacedBytes: 6000 }));
+  t.false(isSpaceGained({ ...full, expectedBytes: 0, replacedBytes: 99 }));
 });
 
 test('however large the state, the log grows by at most 2 GiB more than that', (t) => {

@@ -21,7 +21,7 @@ import { temporaryDirectory, unexpected } from '../directories.js';
 import { anyEngine } from '../engines.js';
 
 /** Every row but the applied position is in a file, and files are rewritten all the time. */
-const blobs: BlobOptions = { isValue: isRowKey, isEnabled: () => true, bytesMin: 0, filesMin: 1 };
+const blobs: BlobOptions = { isValue: isRowKey, isEnabled: () => true, bytesMin: 0, sparseFilesMax: 0 };
 
 const contract: StateContract = {
   runs: 25,
@@ -42,7 +42,7 @@ test('deleted blobs free disk space, even if nothing else is written', async (t)
     engine: anyEngine,
     directory,
     fatal: unexpected,
-    blobs: { ...blobs, filesMin: 3 },
+    blobs: { ...blobs, sparseFilesMax: 2 },
   });
   const files = (): number => readdirSync(path.join(directory, '000001/values')).length;
   const row = (at: number): string => `row${at}`;

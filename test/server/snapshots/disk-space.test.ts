@@ -74,7 +74,7 @@ test('with little disk space, less of the log is kept and snapshots are due soon
   let nowMs = 0;
   const check = async (): Promise<void> => {
     node.snapshots.tick((nowMs += 100_000));
-    for (let turn = 0; turn < 20; turn += 1) await new Promise<void>(defer);
+    for (let turn = 0; turn < 100; turn += 1) await new Promise<void>(defer);
   };
   await check();
   t.is(node.compacted.at(-1), 4);
