@@ -84,6 +84,7 @@ export class SnapshotCreator {
   }
 
   tick(nowMs: number): void {
+    if (this.#stopped) return;
     if (nowMs >= this.#nextCheckMs) {
       const isFirst = this.#nextCheckMs === -Infinity;
       this.#nextCheckMs = nowMs + this.#parts.creator.intervalMs * this.#jitter();
@@ -111,7 +112,7 @@ export class SnapshotCreator {
     const { store, stateStore, creator } = this.#parts;
     const { applied } = this.#host.state.log;
     const hasChanged = applied !== this.#watchedIndex;
-    if (this.#stopped || !(isRegular || hasChanged || this.#spareBytes < 0)) return false;
+    if (!isRegular && !hasChanged && this.#spareBytes >= 0) return false;
     this.#watchedIndex = applied;
     if (hasChanged) this.#syncsLeft = SYNCS_AFTER_CHANGE;
     const estimate = await estimateStateBytes(stateStore);
@@ -139,7 +140,8 @@ export class SnapshotCreator {
   async #syncState(): Promise<void> {
     if (this.#syncsLeft === 0 || this.#stopped) return;
     this.#syncsLeft -= 1;
-    await new Promise((resolve) => this.#parts.stateStore.persist(resolve));
+    const { stateStore } = this.#parts;
+    await new Promise((resolve) => stateStore.persist(resolve));
   }
 
   /**

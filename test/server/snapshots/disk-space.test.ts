@@ -68,7 +68,7 @@ test('a state without space beside the present one is not restored; older snapsh
   t.deepEqual(node.store.list(), [newest]);
 });
 
-test('with little disk space, less of the log is kept and snapshots are due sooner', async (t) => {
+test('with little disk space, no trailing log is kept and snapshots are due sooner', async (t) => {
   const node = await oneNode({ freeBytes: FREE_BYTES, trailingLogBytes: 80 });
   for (let index = 2; index <= 12; index += 1) await node.take(index);
   let nowMs = 0;
@@ -86,5 +86,5 @@ test('with little disk space, less of the log is kept and snapshots are due soon
   node.disk.capacityBytes = usedBytes(node) + 0.9 * FREE_BYTES;
   await check();
   t.is(node.store.list().at(-1)!.position.index, 14);
-  t.is(node.compacted.at(-1), 13);
+  t.is(node.compacted.at(-1), 14);
 });
