@@ -9,7 +9,16 @@
 import type { CommandResult, LeaseFailure } from '../command.js';
 import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
 import { leaseOf } from './records.js';
-import { encodeCount, encodeTime, keyRow, rowsUnder, toLatin1, type Row, type RowBounds } from '../rows.js';
+import {
+  encodeCount,
+  encodeTime,
+  keyRow,
+  rowsUnder,
+  toLatin1,
+  type KeyRange,
+  type Row,
+  type RowBounds,
+} from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
 export const LEASES_MAX = 100_000;
@@ -24,6 +33,7 @@ const DEADLINE_PREFIX = 'y';
 export const LEASE_COUNT_ROW: Row = 'mleases';
 
 export const LEASE_ROWS: RowBounds = rowsUnder(LEASE_PREFIX);
+export const ATTACHED_ROWS: RowBounds = rowsUnder(ATTACHED_PREFIX);
 /** Ordered by deadline. */
 export const LEASE_DEADLINE_ROWS: RowBounds = rowsUnder(DEADLINE_PREFIX);
 
@@ -37,6 +47,7 @@ export function leaseRow(id: number): Row {
   return LEASE_PREFIX + integerToLatin1(id);
 }
 
+/** Also for an `a` row. */
 export function idOfLeaseRow(row: Row): number {
   return integerFromLatin1(row, 1);
 }
@@ -53,8 +64,9 @@ function attachedRow(id: number, key: string): Row {
   return ATTACHED_PREFIX + integerToLatin1(id) + toLatin1(key);
 }
 
-export function attachedRows(id: number): RowBounds {
-  return rowsUnder(ATTACHED_PREFIX + integerToLatin1(id));
+export function attachedRows(id: number, { start = '', end }: KeyRange = {}): RowBounds {
+  const lt = end === undefined ? rowsUnder(attachedRow(id, '')).lt : attachedRow(id, end);
+  return { gte: attachedRow(id, start), lt };
 }
 
 /** The row of the key that an `a` row refers to. */

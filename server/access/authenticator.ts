@@ -25,26 +25,20 @@ export type AuthRequest = Pick<IncomingMessage, 'headers'> & {
   readonly socket: { readonly remoteAddress?: string | undefined };
 };
 
-interface Stream {
-  readonly request: AuthRequest;
-  /** Undefined if no credentials were required. */
-  readonly principal: Principal | undefined;
-  readonly end: () => void;
-}
-
 export class Authenticator {
   readonly #users: Users;
   #clients: readonly Client[] = [];
   #config: AuthConfig;
   #logins: LoginTokens;
-  readonly #streams = new Set<Stream>();
+  readonly #listeners = new Set<() => void>();
+  #generation = 0;
 
   constructor(config: AuthConfig, users: Users) {
     this.#users = users;
     this.#config = config;
     this.#logins = new LoginTokens(config.auth.peerSecret);
     this.#clients = clientsOf(config);
-    users.onChange = () => this.#endStreams();
+    users.onChange = () => this.#changed();
   }
 
   /** Applies a new configuration. */
@@ -53,7 +47,7 @@ export class Authenticator {
     if (peerSecret !== this.#config.auth.peerSecret) this.#logins = new LoginTokens(peerSecret);
     this.#config = config;
     this.#clients = clientsOf(config);
-    this.#endStreams();
+    this.#changed();
   }
 
   /** Whether clients must authenticate; otherwise they may do everything. */
@@ -83,32 +77,30 @@ export class Authenticator {
     return this.#users.users.get(name)?.record.password;
   }
 
-  /**
-   * Calls `end` once the credentials of the request no longer give the rights of `principal`, so
-   * that a stream doesn't outlive them. Returns a function that unsubscribes.
-   */
-  onRightsChange(request: AuthRequest, principal: Principal | undefined, end: () => void): () => void {
-    const stream = { request, principal, end };
-    this.#streams.add(stream);
-    return () => this.#streams.delete(stream);
+  /** Increases with every change of users, roles or the configuration. */
+  get generation(): number {
+    return this.#generation;
   }
 
-  #endStreams(): void {
-    if (!this.isRequired) return;
-    for (const stream of this.#streams) {
-      const { request, principal, end } = stream;
-      if (hasSameRights(this.principalOf(request), principal)) continue;
-      this.#streams.delete(stream);
-      end();
-    }
+  /** Calls `listener` after each such change. Returns a function that unsubscribes. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  #changed(): void {
+    this.#generation += 1;
+    for (const listener of this.#listeners) listener();
   }
 
   #byToken(token: string): Principal | undefined {
     const digest = digestOf(token);
     const known = this.#byDigest(digest) ?? this.#users.byToken(digest);
     if (known !== undefined) return known;
-    const name = this.#logins.nameOf(token, (user) => this.#passwordOf(user));
-    return name === undefined ? undefined : this.#users.byName(name);
+    const login = this.#logins.verify(token, (name) => this.#passwordOf(name));
+    if (login === undefined) return undefined;
+    const user = this.#users.byName(login.name);
+    return user && { ...user, expiresMs: login.expiresMs };
   }
 
   /** Compares with every client, so that timing reveals nothing. */
@@ -127,11 +119,6 @@ function clientsOf({ auth: { clients, peerSecret } }: AuthConfig): readonly Clie
     return { digest: Buffer.from(sha256, 'hex'), principal: configuredPrincipal(name, rights) };
   });
   return peerSecret === '' ? named : [...named, peer];
-}
-
-function hasSameRights(one: Principal | undefined, other: Principal | undefined): boolean {
-  if (one === undefined || other === undefined) return false;
-  return one.name === other.name && one.isAdmin === other.isAdmin && one.keys.equals(other.keys);
 }
 
 /** The common name of the client certificate, if the CA of this port has signed it. */

@@ -5,7 +5,8 @@
  */
 
 import type { Consistency } from '../../api/types.js';
-import type { KeyOrRange } from '../../kv/compare-txn/command.js';
+import type { DeletePrefixCommand, TxnCommand, Write } from '../../kv/command.js';
+import type { CompareTxnCommand, CompareTxnOp, KeyOrRange } from '../../kv/compare-txn/command.js';
 import type { KeyRange } from '../../kv/rows.js';
 import {
   ServiceError,
@@ -26,121 +27,65 @@ import type { Principal } from './principal.js';
 /** The error for a principal that lacks a right; `where` names the keys. */
 export type Refusal = (needs: 'read' | 'write' | 'admin', where?: string) => ServiceError;
 
-/** The checks of one principal. A failed check throws the error that `refusal` returns. */
-class Guard {
-  readonly service: Service;
-  readonly principal: Principal;
-  readonly refusal: Refusal;
+/** A failed check rejects with the error that `refusal` returns. */
+export class GuardedService implements ClientService {
+  readonly #service: Service;
+  readonly #principal: Principal;
+  readonly #refusal: Refusal;
 
   constructor(service: Service, principal: Principal, refusal: Refusal) {
-    this.service = service;
-    this.principal = principal;
-    this.refusal = refusal;
+    this.#service = service;
+    this.#principal = principal;
+    this.#refusal = refusal;
   }
 
-  errorFor(right: 'read' | 'write', key: string): ServiceError | undefined {
-    const { keys } = this.principal;
-    const isAllowed = right === 'read' ? keys.mayRead(key) : keys.mayWrite(key);
-    return isAllowed ? undefined : this.refusal(right, `the key ${JSON.stringify(key)}`);
+  async read(...[keys, consistency, at]: Parameters<Service['read']>) {
+    for (const key of keys) this.#check('read', key);
+    return this.#service.read(keys, consistency, at);
   }
 
-  check(right: 'read' | 'write', key: string): void {
-    const error = this.errorFor(right, key);
-    if (error !== undefined) throw error;
+  async write(write: Write) {
+    this.#check('write', write.key);
+    await this.#checkLeases(leasesOf([write]));
+    return this.#service.write(write);
   }
 
-  checkKeys(right: 'read' | 'write', keys: KeyOrRange): void {
-    if ('key' in keys) this.check(right, keys.key);
-    else {
-      const { start = '', end } = keys;
-      const to = end === undefined ? '' : ` to ${JSON.stringify(end)}`;
-      this.checkAll(right, keys, ` from ${JSON.stringify(start)}${to}`);
-    }
-  }
-
-  /** @param which continues "every key" in the error message */
-  checkAll(right: 'read' | 'write', range: KeyRange, which: string): void {
-    if (!this.principal.keys.allows(right, range)) throw this.refusal(right, `every key${which}`);
-  }
-
-  /** Requires the right to read at least one key of the range. */
-  checkReader(range: KeyRange = EVERY_KEY, prefix = ''): void {
-    if (this.principal.keys.partsOf('read', range).length === 0)
-      throw this.refusal('read', `at least one key with the prefix ${JSON.stringify(prefix)}`);
-  }
-
-  /** Requires the right to write at least one key. */
-  checkWriter(): void {
-    if (this.principal.keys.partsOf('write', EVERY_KEY).length === 0) throw this.refusal('write');
-  }
-
-  checkAdmin(): void {
-    if (!this.principal.isAdmin) throw this.refusal('admin');
-  }
-}
-
-type Check<Name extends keyof ClientService> = (guard: Guard, ...args: Parameters<Service[Name]>) => void;
-
-/** The methods that only need a check before the call; `GuardedService` implements the others. */
-const CHECKS = {
-  read(guard, keys) {
-    for (const key of keys) guard.check('read', key);
-  },
-  write: (guard, { key }) => guard.check('write', key),
-  transact(guard, { checks, ops }) {
+  async transact(txn: TxnCommand) {
     // The result of a check reveals the revision of its key.
-    for (const { key } of checks) guard.check('read', key);
-    for (const { op, key } of ops) guard.check(op === 'get' ? 'read' : 'write', key);
-  },
-  compareTxn(guard, txn) {
-    for (const compare of txn.compares) guard.checkKeys('read', compare);
-    for (const op of [...txn.then, ...txn.else]) guard.checkKeys(op.op === 'get' ? 'read' : 'write', op);
-  },
-  deletePrefix: (guard, { prefix }) => guard.checkAll('write', rangeOfPrefix(prefix), withPrefix(prefix)),
-  // The log reveals keys.
-  log: (guard) => guard.checkAll('read', EVERY_KEY, ''),
-  // A session only returns a result to a client that repeats the write, which is checked again.
-  openSession: (guard) => guard.checkWriter(),
-  grantLease: (guard) => guard.checkWriter(),
-  keepAlive: (guard) => guard.checkWriter(),
-  leases: (guard) => guard.checkReader(),
-  changeAuth: (guard) => guard.checkAdmin(),
-  changeQuota: (guard) => guard.checkAdmin(),
-  quotas: (guard) => guard.checkAdmin(),
-  changeCluster: (guard) => guard.checkAdmin(),
-  takeSnapshot: (guard) => guard.checkAdmin(),
-  // A backup contains the data of all users.
-  backup: (guard) => guard.checkAdmin(),
-} as const satisfies { readonly [Name in keyof ClientService]?: Check<Name> };
+    for (const { key } of txn.checks) this.#check('read', key);
+    for (const { op, key } of txn.ops) this.#check(op === 'get' ? 'read' : 'write', key);
+    await this.#checkLeases(leasesOf(txn.ops));
+    return this.#service.transact(txn);
+  }
 
-function withPrefix(prefix: string): string {
-  return ` with the prefix ${JSON.stringify(prefix)}`;
-}
+  async compareTxn(txn: CompareTxnCommand) {
+    const ops = [...txn.then, ...txn.else];
+    for (const compare of txn.compares) this.#checkKeys('read', compare);
+    for (const op of ops) this.#checkKeys(op.op === 'get' ? 'read' : 'write', op);
+    await this.#checkLeases(leasesOf(ops));
+    return this.#service.compareTxn(txn);
+  }
 
-/** Has a method for each entry of `CHECKS`, which runs the check and then calls the service. */
-const GuardWithChecks = class extends Guard {} as new (
-  ...args: ConstructorParameters<typeof Guard>
-) => Guard & Pick<ClientService, keyof typeof CHECKS>;
+  async deletePrefix(command: DeletePrefixCommand) {
+    this.#checkAll('write', rangeOfPrefix(command.prefix), withPrefix(command.prefix));
+    return this.#service.deletePrefix(command);
+  }
 
-for (const [name, check] of Object.entries(CHECKS))
-  Object.defineProperty(GuardWithChecks.prototype, name, {
-    async value(this: Guard, ...args: unknown[]) {
-      Reflect.apply(check, undefined, [this, ...args]);
-      return (await Reflect.apply(this.service[name as keyof typeof CHECKS], this.service, args)) as unknown;
-    },
-  });
-
-export class GuardedService extends GuardWithChecks implements ClientService {
   /** A refused operation fails like any other: later operations on its key are skipped. */
   async pipeline(ops: readonly PipelineOp[], consistency: Consistency): Promise<PipelineResult> {
+    const foreign = await this.#foreignLeases(leasesOf(ops));
     const refused = new Map<string, ServiceError>();
-    const errors = ops.map(({ op, key }) => {
-      const error = refused.has(key) ? undefined : this.errorFor(op === 'get' ? 'read' : 'write', key);
+    const errorOf = (op: PipelineOp): ServiceError | undefined =>
+      this.#errorFor(op.op === 'get' ? 'read' : 'write', op.key) ??
+      (leasesOf([op]).some((id) => foreign.has(id)) ? this.#leaseRefusal() : undefined);
+    const errors = ops.map((op) => {
+      const { key } = op;
+      const error = refused.has(key) ? undefined : errorOf(op);
       if (error !== undefined) refused.set(key, new ServiceError('forbidden', error.message));
       return refused.get(key);
     });
     const allowed = ops.filter((_, at) => errors[at] === undefined);
-    const result = allowed.length === 0 ? undefined : await this.service.pipeline(allowed, consistency);
+    const result = allowed.length === 0 ? undefined : await this.#service.pipeline(allowed, consistency);
     const outcomes = (result?.outcomes ?? []).values();
     return {
       outcomes: errors.flatMap((error): PipelineOutcome[] => {
@@ -148,7 +93,7 @@ export class GuardedService extends GuardWithChecks implements ClientService {
         const { value } = outcomes.next();
         return value === undefined ? [] : [value];
       }),
-      revision: result?.revision ?? this.service.revision(),
+      revision: result?.revision ?? this.#service.revision(),
     };
   }
 
@@ -156,20 +101,20 @@ export class GuardedService extends GuardWithChecks implements ClientService {
   async list(query: ListQuery, consistency: Consistency): Promise<ListResult> {
     const { prefix = '', start, end, after, reverse, limit, bytesMax, keysOnly, at: moment } = query;
     const range = intersection(rangeOfPrefix(prefix), { start, end });
-    if (query.requiresFullAccess === true) this.checkAll('read', range, withPrefix(prefix));
-    this.checkReader(range, prefix);
+    if (query.requiresFullAccess === true) this.#checkAll('read', range, withPrefix(prefix));
+    this.#checkReader(range, prefix);
     const remaining =
       after === undefined ? range : intersection(range, reverse ? { end: after } : { start: `${after}\0` });
-    const parts = [...this.principal.keys.partsOf('read', remaining)];
+    const parts = [...this.#principal.keys.partsOf('read', remaining)];
     if (reverse) parts.reverse();
     const entries: StoredEntry[] = [];
-    let [revision, etcdRevision] = [this.service.revision(), this.service.etcdRevision()];
+    let [revision, etcdRevision] = [this.#service.revision(), this.#service.etcdRevision()];
     let bytes = 0;
     for (const [at, part] of parts.entries()) {
       const rest = { limit: limit - entries.length, bytesMax: bytesMax - bytes, at: moment };
       // The local state is now at least as fresh as the first part was.
       const freshness = at === 0 ? consistency : 'stale';
-      const page = await this.service.list({ keysOnly, reverse, ...part, ...rest }, freshness);
+      const page = await this.#service.list({ keysOnly, reverse, ...part, ...rest }, freshness);
       // Reports the oldest revision, so that a watch that starts there misses nothing.
       if (at === 0) ({ revision, etcdRevision } = page);
       entries.push(...page.entries);
@@ -185,29 +130,146 @@ export class GuardedService extends GuardWithChecks implements ClientService {
     from: { readonly after: number; readonly n: number } | undefined,
     end?: AbortSignal,
   ): Promise<AsyncGenerator<WatchItem, void>> {
-    if ('key' in query) this.check('read', query.key);
-    else this.checkReader(rangeOfPrefix(query.prefix), query.prefix);
-    const items = await this.service.watch(query, from, end);
-    const mayReadAll = 'key' in query || this.principal.keys.allows('read', rangeOfPrefix(query.prefix));
+    if ('key' in query) this.#check('read', query.key);
+    else this.#checkReader(rangeOfPrefix(query.prefix), query.prefix);
+    const items = await this.#service.watch(query, from, end);
+    const mayReadAll = 'key' in query || this.#principal.keys.allows('read', rangeOfPrefix(query.prefix));
     return mayReadAll ? items : this.#readableOf(items);
   }
 
   async *#readableOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<WatchItem, void> {
-    const { keys } = this.principal;
+    const { keys } = this.#principal;
     for await (const item of items) if (item.type !== 'event' || keys.mayRead(item.change.key)) yield item;
   }
 
-  /** Revoking deletes the keys of the lease, so it requires the right to write them. */
-  async revokeLease(id: number): ReturnType<Service['revokeLease']> {
-    this.checkWriter();
-    if (!this.principal.keys.allows('write', EVERY_KEY))
-      for (const key of (await this.service.lease(id)).keys) this.check('write', key);
-    return this.service.revokeLease(id);
+  /** A session only returns a result to a client that repeats the write, which is checked again. */
+  async openSession() {
+    this.#checkWriter();
+    return this.#service.openSession();
   }
 
-  async lease(id: number): ReturnType<Service['lease']> {
-    this.checkReader();
-    const found = await this.service.lease(id);
-    return { ...found, keys: found.keys.filter((key) => this.principal.keys.mayRead(key)) };
+  async grantLease(ttlMs: number, id?: number) {
+    this.#checkWriter();
+    return this.#service.grantLease(ttlMs, id);
   }
+
+  async keepAlive(id: number) {
+    this.#checkWriter();
+    await this.#checkLeases([id]);
+    return this.#service.keepAlive(id);
+  }
+
+  async revokeLease(id: number) {
+    this.#checkWriter();
+    await this.#checkLeases([id]);
+    return this.#service.revokeLease(id);
+  }
+
+  /** Leaves out empty leases too: whoever knows the id of one can attach the first key to it. */
+  async leases() {
+    this.#checkReader();
+    const { keys } = this.#principal;
+    return this.#service.leases(keys.allows('read', EVERY_KEY) ? undefined : (key) => keys.mayRead(key));
+  }
+
+  async lease(id: number) {
+    this.#checkReader();
+    const found = await this.#service.lease(id);
+    const keys = found.keys.filter((key) => this.#principal.keys.mayRead(key));
+    if (keys.length === 0 && found.keys.length > 0) throw this.#refusal('read', 'a key of the lease');
+    return { ...found, keys, keyCount: keys.length };
+  }
+
+  /** The log reveals keys. */
+  async log(limit: number) {
+    this.#checkAll('read', EVERY_KEY, '');
+    return this.#service.log(limit);
+  }
+
+  readonly changeAuth: Service['changeAuth'] = async (command) => this.#asAdmin().changeAuth(command);
+  readonly changeQuota: Service['changeQuota'] = async (command) => this.#asAdmin().changeQuota(command);
+  readonly quotas: Service['quotas'] = async () => this.#asAdmin().quotas();
+  readonly changeCluster: Service['changeCluster'] = async (request, by) =>
+    this.#asAdmin().changeCluster(request, by);
+  readonly takeSnapshot: Service['takeSnapshot'] = async () => this.#asAdmin().takeSnapshot();
+  readonly backup: Service['backup'] = async (consistency) => this.#asAdmin().backup(consistency);
+
+  #asAdmin(): Service {
+    if (!this.#principal.isAdmin) throw this.#refusal('admin');
+    return this.#service;
+  }
+
+  #errorFor(right: 'read' | 'write', key: string): ServiceError | undefined {
+    const { keys } = this.#principal;
+    const isAllowed = right === 'read' ? keys.mayRead(key) : keys.mayWrite(key);
+    return isAllowed ? undefined : this.#refusal(right, `the key ${JSON.stringify(key)}`);
+  }
+
+  #check(right: 'read' | 'write', key: string): void {
+    const error = this.#errorFor(right, key);
+    if (error !== undefined) throw error;
+  }
+
+  #checkKeys(right: 'read' | 'write', keys: KeyOrRange): void {
+    if ('key' in keys) this.#check(right, keys.key);
+    else {
+      const { start = '', end } = keys;
+      const to = end === undefined ? '' : ` to ${JSON.stringify(end)}`;
+      this.#checkAll(right, keys, ` from ${JSON.stringify(start)}${to}`);
+    }
+  }
+
+  /** @param which continues "every key" in the error message */
+  #checkAll(right: 'read' | 'write', range: KeyRange, which: string): void {
+    if (!this.#principal.keys.allows(right, range)) throw this.#refusal(right, `every key${which}`);
+  }
+
+  /** Requires the right to read at least one key of the range. */
+  #checkReader(range: KeyRange = EVERY_KEY, prefix = ''): void {
+    if (this.#principal.keys.partsOf('read', range).length === 0)
+      throw this.#refusal('read', `at least one key with the prefix ${JSON.stringify(prefix)}`);
+  }
+
+  /** Requires the right to write at least one key. */
+  #checkWriter(): void {
+    if (this.#principal.keys.partsOf('write', EVERY_KEY).length === 0) throw this.#refusal('write');
+  }
+
+  /** A lease has no owner, so using one requires the right to write all of its keys. */
+  async #checkLeases(ids: readonly number[]): Promise<void> {
+    if (ids.length > 0 && (await this.#foreignLeases(ids)).size > 0) throw this.#leaseRefusal();
+  }
+
+  /** Names no key, since the client may not be allowed to read it. */
+  #leaseRefusal(): ServiceError {
+    return this.#refusal('write', 'every key of the lease');
+  }
+
+  /** Those of the leases that have a key which the principal may not write. */
+  async #foreignLeases(ids: readonly number[]): Promise<ReadonlySet<number>> {
+    const { keys } = this.#principal;
+    const foreign = new Set<number>();
+    const unwritable = ids.length === 0 ? [] : keys.unwritableParts();
+    if (unwritable.length === 0) return foreign;
+    const inspect = async (id: number): Promise<void> => {
+      try {
+        const lease = await this.#service.lease(id, unwritable);
+        if (lease.keys.some((key) => !keys.mayWrite(key))) foreign.add(id);
+      } catch (error) {
+        // The state machine decides: the write may be a retry, or in a branch that is not taken.
+        if (!(error instanceof ServiceError && error.code === 'lease-not-found')) throw error;
+      }
+    };
+    await Promise.all([...new Set(ids)].map(inspect));
+    return foreign;
+  }
+}
+
+/** The leases to which these operations attach keys. */
+function leasesOf(ops: readonly (PipelineOp | CompareTxnOp)[]): readonly number[] {
+  return ops.flatMap((op) => (op.op === 'set' && typeof op.lease === 'number' ? [op.lease] : []));
+}
+
+function withPrefix(prefix: string): string {
+  return ` with the prefix ${JSON.stringify(prefix)}`;
 }

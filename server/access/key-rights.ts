@@ -35,9 +35,9 @@ export class KeyRights {
     this.#writable = mergeAdjacent(parts.filter(({ right }) => right === 'write'));
   }
 
-  equals(other: KeyRights): boolean {
-    const text = (rights: KeyRights): string => JSON.stringify([rights.#readable, rights.#writable]);
-    return text(this) === text(other);
+  /** Whether these rights allow everything that `other` allows. */
+  includes(other: KeyRights): boolean {
+    return covers(this.#readable, other.#readable) && covers(this.#writable, other.#writable);
   }
 
   mayRead(key: string): boolean {
@@ -59,6 +59,13 @@ export class KeyRights {
   /** The parts of the range to which the right applies, in order. */
   partsOf(right: 'read' | 'write', range: KeyRange): readonly KeyRange[] {
     return this.#within(right, boundsOf(range)).map(rangeOf);
+  }
+
+  /** The ranges of the keys that may not be written, in order. */
+  unwritableParts(): readonly KeyRange[] {
+    const starts = ['', ...this.#writable.map(({ end }) => end)];
+    const gaps = starts.map((start, at) => ({ start, end: this.#writable[at]?.start ?? END }));
+    return gaps.filter(({ start, end }) => start < end).map(rangeOf);
   }
 
   #within(right: 'read' | 'write', range: Part): readonly Part[] {
@@ -109,6 +116,10 @@ function boundsOf({ start = '', end }: KeyRange): Part {
 
 function isWithin(parts: readonly Part[], key: string): boolean {
   return parts.some(({ start, end }) => start <= key && key < end);
+}
+
+function covers(parts: readonly Part[], others: readonly Part[]): boolean {
+  return others.every((other) => parts.some(({ start, end }) => start <= other.start && other.end <= end));
 }
 
 const PRECEDENCE: readonly KeyRight[] = ['deny', 'write', 'read'];

@@ -66,13 +66,17 @@ export class LoginTokens {
     return [name, expiresMs, this.#signatureOf(name, expiresMs, password)].join(SEPARATOR);
   }
 
-  /** The name of the user that it was created for; undefined if it is not valid. */
-  nameOf(token: string, passwordOf: (name: string) => HashedPassword | undefined): string | undefined {
+  /** The user that the token was created for, and its expiry; undefined if it is not valid. */
+  verify(
+    token: string,
+    passwordOf: (name: string) => HashedPassword | undefined,
+  ): { readonly name: string; readonly expiresMs: number } | undefined {
     const [name = '', expiresMs = '', signature = ''] = token.split(SEPARATOR);
     const password = passwordOf(name);
     if (password === undefined || !(Number(expiresMs) > Date.now())) return undefined;
     const expected = this.#signatureOf(name, expiresMs, password);
-    return isSame(Buffer.from(signature), Buffer.from(expected)) ? name : undefined;
+    const isSigned = isSame(Buffer.from(signature), Buffer.from(expected));
+    return isSigned ? { name, expiresMs: Number(expiresMs) } : undefined;
   }
 
   #signatureOf(name: string, expiresMs: string, { salt, key }: HashedPassword): string {

@@ -15,6 +15,13 @@ export interface Principal {
   readonly isPeer?: boolean;
   /** Absent: `limits.requestsPerSecond`. */
   readonly requestsPerSecond?: number;
+  /** When the token of a login expires, in Unix time; other credentials don't expire. */
+  readonly expiresMs?: number;
+}
+
+/** Whether both are the same client, and `one` may do everything that `other` may. */
+export function includesRights(one: Principal, other: Principal): boolean {
+  return one.name === other.name && (one.isAdmin || (!other.isAdmin && one.keys.includes(other.keys)));
 }
 
 const READS_ALL = new KeyRights([{ prefix: '', right: 'read' }]);

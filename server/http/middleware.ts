@@ -12,6 +12,8 @@ import type { Authenticator } from '../access/authenticator.js';
 import type { RequestRecorder } from '../metrics/http-metrics.js';
 import { type Service, ServiceError } from '../service/service.js';
 import { accessCheck } from './guards/access.js';
+import { Permit } from './guards/permit.js';
+import { requiredRights } from './guards/route-rights.js';
 import type { Exchange } from './context.js';
 import { crossSiteCheck } from './guards/cross-site.js';
 import { ClientGone, problemFor, badField } from './errors.js';
@@ -56,13 +58,9 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
           state.service = admission.service;
           state.principal = admission.principal;
         }
+        const permit = authenticator && new Permit(authenticator, req, state.principal);
         await route();
-        // A stream, such as a watch, is cut off when the rights of its client change.
-        const { socket } = req;
-        if (authenticator !== undefined && ctx.body instanceof Readable && 'destroy' in socket) {
-          const unsubscribe = authenticator.onRightsChange(req, state.principal, () => socket.destroy());
-          ctx.body.once('close', unsubscribe);
-        }
+        if (permit !== undefined && req.method === 'GET') guardAnswer(ctx, permit);
       }
     } catch (error) {
       if (error instanceof ClientGone) {
@@ -77,6 +75,18 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
     observe?.(ctx.status, (performance.now() - startMs) / 1000);
     return true;
   };
+}
+
+/**
+ * Refuses a read whose client has lost rights while it waited, since the answer may contain later
+ * writes. A stream, such as a watch, is cut off as soon as they change.
+ */
+function guardAnswer({ req: { socket }, body, state }: Exchange, permit: Permit): void {
+  if (requiredRights('GET', state.target.path) === undefined) return;
+  if (body instanceof Readable && 'destroy' in socket) {
+    const unsubscribe = permit.onChange(() => socket.destroy());
+    body.once('close', unsubscribe);
+  } else permit.check();
 }
 
 /** `host[:port]` as in RFC 3986; it may be empty. */

@@ -22,6 +22,7 @@ import type {
   Write,
   WriteResult,
 } from '../../kv/command.js';
+import type { KeyRange } from '../../kv/rows.js';
 import type { KeyChange } from '../../kv/working-set.js';
 import type { ClusterAnswer, ClusterRequest } from '../members/request.js';
 
@@ -229,8 +230,10 @@ export interface Service extends NodeStatusSource {
   keepAlive(id: number): Promise<{ readonly ttlMs: number }>;
   /** Deletes the lease and its keys. */
   revokeLease(id: number): Promise<{ readonly revision: number; readonly deleted: number }>;
-  leases(): Promise<readonly LeaseInfo[]>;
-  lease(id: number): Promise<LeaseInfo & { readonly keys: readonly string[] }>;
+  /** With `isVisible`, only such keys are counted, and leases without one are left out. */
+  leases(isVisible?: (key: string) => boolean): Promise<readonly LeaseInfo[]>;
+  /** With `probed`, `keys` may be incomplete, but has one of each range in which there are any. */
+  lease(id: number, probed?: readonly KeyRange[]): Promise<LeaseInfo & { readonly keys: readonly string[] }>;
   /** @param at see `ListQuery` */
   read(keys: readonly string[], consistency: Consistency, at?: Moment): Promise<ReadResult>;
   list(query: ListQuery, consistency: Consistency): Promise<ListResult>;

@@ -75,7 +75,14 @@ export class StoreService implements Service {
     this.#watches = new Watches({
       node,
       clock,
-      page: (after, withPrevious) => readHistory(reader.state, after, withPrevious),
+      async page(after, withPrevious) {
+        const page = await readHistory(reader.state, after, withPrevious);
+        // The store shows entries while they are being applied, and one of them may end the rights
+        // of a watcher.
+        const newest = page.status === 'complete' ? (page.revisions.at(-1)?.revision ?? 0) : 0;
+        if (newest > node.appliedIndex) await node.whenApplied(newest, parts.requestTimeoutMs);
+        return page;
+      },
     });
   }
 
@@ -204,14 +211,14 @@ export class StoreService implements Service {
   readonly revokeLease: Service['revokeLease'] = (id) =>
     this.#decide({ op: 'end-lease', id, isExpired: false }, ['lease-ended']);
 
-  readonly leases: Service['leases'] = async () => {
+  readonly leases: Service['leases'] = async (isVisible) => {
     await this.#fresh('linearizable');
-    return this.#parts.reader.leases();
+    return this.#parts.reader.leases(isVisible);
   };
 
-  readonly lease: Service['lease'] = async (id) => {
+  readonly lease: Service['lease'] = async (id, probed) => {
     await this.#fresh('linearizable');
-    const found = await this.#parts.reader.lease(id);
+    const found = await this.#parts.reader.lease(id, probed);
     if (found === undefined) throw new ServiceError('lease-not-found', `there is no lease ${id}`);
     return found;
   };

@@ -1,17 +1,20 @@
-/** Access control, metrics and error handling of calls, shared by both transports. */
+/**
+ * Runs the calls of both transports: admits them, ends them when their rights end, and records
+ * their errors and metrics.
+ */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import type { Socket } from 'node:net';
-import type { Writable } from 'node:stream';
 import type { Logger } from 'pino';
 import { PATHS } from '../../../api/paths.js';
 import { ServiceError, type Service } from '../../service/service.js';
 import type { Authenticator } from '../../access/authenticator.js';
 import type { AccessCheck } from '../../http/guards/access.js';
+import { Permit } from '../../http/guards/permit.js';
 import type { BodyBudget } from '../../http/body.js';
 import { ClientGone } from '../../http/errors.js';
 import type { RequestRecorder } from '../../metrics/http-metrics.js';
-import { Call } from './call.js';
+import type { Call } from './call.js';
+import { type Admission, type Exchange, runStream, runUnary } from './exchange.js';
 import type { Method } from './methods.js';
 import { EtcdError, etcdErrorOf } from './status.js';
 
@@ -32,14 +35,6 @@ export interface TransportOptions {
   readonly bodies: BodyBudget;
 }
 
-/** The transport's side of a call. */
-interface Connection {
-  readonly headers: IncomingHttpHeaders;
-  readonly socket: Socket | null | undefined;
-  /** The response is written to it. */
-  readonly stream: Writable;
-}
-
 export class CallRunner {
   readonly #options: CallRunnerOptions;
   /** Cached, since the format of the state never decreases. */
@@ -49,34 +44,32 @@ export class CallRunner {
     this.#options = options;
   }
 
-  /**
-   * Runs a call, and records its metrics once it is answered or its stream has ended. `refuse` gets
-   * the error for the client, unless that has disconnected.
-   */
-  async run(
-    method: Method,
-    { headers, socket, stream }: Connection,
-    work: (call: Call) => Promise<void>,
-    refuse: (failure: EtcdError) => void,
-  ): Promise<void> {
+  /** Runs a call, and records its metrics once it is answered or its stream has ended. */
+  async run(method: Method, exchange: Exchange): Promise<void> {
+    const { headers, socket, stream } = exchange;
+    const { handler } = method;
     const startMs = performance.now();
     let status = 200;
     try {
-      const call = this.#admit(method, tokenOf(headers), socket?.remoteAddress);
-      stream.on('close', () => call.abort());
-      await work(call);
+      const admission = this.#admit(method, tokenOf(headers), socket?.remoteAddress);
+      if ('unary' in handler) await runUnary(method, handler.unary, exchange, admission);
+      else await runStream(handler.stream, exchange, admission);
     } catch (error) {
       if (error instanceof ClientGone || stream.destroyed) return;
       const failure = this.#failure(method, error);
       status = failure.httpStatus;
-      refuse(failure);
+      exchange.refuse(failure);
     }
     this.#options.observe('POST', `/${method.name}`)(status, (performance.now() - startMs) / 1000);
   }
 
   /** Throws if the client may not make this call. */
-  #admit({ rights }: Pick<Method, 'rights'>, token: string | undefined, remote: string | undefined): Call {
-    if (rights === 'none') return new Call(this.#options.service, { remote });
+  #admit(
+    { rights }: Pick<Method, 'rights'>,
+    token: string | undefined,
+    remote: string | undefined,
+  ): Admission {
+    if (rights === 'none') return { service: this.#options.service, by: { remote } };
     this.#checkFormat();
     const { admit, authenticator } = this.#options;
     const request = {
@@ -87,7 +80,7 @@ export class CallRunner {
       // Admitted like `/kv`, whose keys are also checked one by one.
       const { service, principal } = admit(request, PATHS.kv, rights);
       const by = { client: principal?.name, remote };
-      return new Call(service, by, (end) => authenticator.onRightsChange(request, principal, end));
+      return { service, by, permit: new Permit(authenticator, request, principal) };
     } catch (error) {
       // etcd has a special error for a missing token, which makes its clients log in.
       if (token !== undefined || !isUnauthenticated(error)) throw error;
@@ -103,7 +96,7 @@ export class CallRunner {
     if (token !== undefined) return token;
     try {
       // Logs and limits wrong passwords like wrong tokens.
-      this.#admit({ rights: 'read' }, password, by.remote).abort();
+      this.#admit({ rights: 'read' }, password, by.remote);
     } catch (error) {
       if (!isUnauthenticated(error)) throw error;
     }
@@ -133,15 +126,4 @@ function tokenOf({ token, authorization }: IncomingHttpHeaders): string | undefi
 
 function isUnauthenticated(error: unknown): boolean {
   return error instanceof ServiceError && error.code === 'unauthenticated';
-}
-
-/** Resolves when the stream has drained or closed. */
-export function waitForDrain(stream: Writable): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      stream.off('drain', done).off('close', done);
-      resolve();
-    };
-    stream.on('drain', done).on('close', done);
-  });
 }

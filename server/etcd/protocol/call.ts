@@ -1,3 +1,4 @@
+import type { Permit } from '../../http/guards/permit.js';
 import type { Caller, ClientService } from '../../service/service.js';
 
 /** The context of one call, as its handler sees it. */
@@ -6,31 +7,42 @@ export class Call {
   readonly service: ClientService;
   /** The name and address of the client, for the audit trail. */
   readonly by: Caller;
-  readonly #unsubscribe: () => void;
+  readonly #permit: Permit | undefined;
+  #unsubscribe: (() => void) | undefined;
   #isAborted = false;
-  /** Created on demand, since that takes 10 µs, and most calls don't need it. */
+  #isRevoked = false;
+  /** Created on demand, since that takes 10 µs, and only calls that wait need it. */
   #controller: AbortController | undefined;
 
-  constructor(service: ClientService, by: Caller = {}, subscribe: Subscribe = () => () => undefined) {
+  constructor(service: ClientService, by: Caller = {}, permit?: Permit) {
     this.service = service;
     this.by = by;
-    this.#unsubscribe = subscribe(() => this.abort());
+    this.#permit = permit;
   }
 
   /** Aborted when the client disconnects, or its rights change. */
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
+    if (this.#controller !== undefined) return this.#controller.signal;
+    this.#controller = new AbortController();
     if (this.#isAborted) this.#controller.abort();
+    else this.#unsubscribe = this.#permit?.onChange(() => this.#revoke());
     return this.#controller.signal;
   }
 
-  /** Must be called when the client disconnects. */
+  /** Whether `signal` was aborted by a change of the rights. */
+  get isRevoked(): boolean {
+    return this.#isRevoked;
+  }
+
+  /** Must be called when the call is over, or its client has disconnected. */
   abort(): void {
     this.#isAborted = true;
-    this.#unsubscribe();
+    this.#unsubscribe?.();
     this.#controller?.abort();
   }
-}
 
-/** Calls `end` when the rights of the client change. Returns a function that unsubscribes. */
-type Subscribe = (end: () => void) => () => void;
+  #revoke(): void {
+    this.#isRevoked = true;
+    this.abort();
+  }
+}

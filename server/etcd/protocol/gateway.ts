@@ -1,14 +1,13 @@
 /** The calls as `POST /v3/…` with JSON, compatible with etcd's gateway, and its `GET` routes. */
 
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import { Readable } from 'node:stream';
 import { parseJsonObject, readBody } from '../../http/body.js';
 import type { CrossSiteCheck } from '../../http/guards/cross-site.js';
 import { ClientGone } from '../../http/errors.js';
 import { inTurn, isLarge } from '../../http/turns.js';
-import { type TransportOptions, waitForDrain } from './call-runner.js';
-import type { Call } from './call.js';
+import type { TransportOptions } from './call-runner.js';
 import { fromJson, toJson } from './codec.js';
+import { type Exchange, waitForDrain } from './exchange.js';
 import type { Method } from './methods.js';
 
 interface GatewayOptions extends TransportOptions {
@@ -19,6 +18,8 @@ interface GatewayOptions extends TransportOptions {
 
 /** A client that reads nothing for this long is disconnected. */
 const STALL_MS = 60_000;
+/** After this time without traffic, TCP checks that the client is still there. */
+const PROBE_AFTER_MS = 60_000;
 
 export function createGateway(options: GatewayOptions): RequestListener {
   const { methods, infoRoutes, crossSite } = options;
@@ -31,7 +32,7 @@ export function createGateway(options: GatewayOptions): RequestListener {
     else if (method === undefined) answerText(response, 404, 'Not Found');
     else if (isRefused(crossSite, request, response)) return;
     else if (request.method !== 'POST') answerText(response, 405, 'Method Not Allowed');
-    else void answer(request, response, method, options);
+    else void options.runner.run(method, exchangeOf(request, response, method, options));
   };
 }
 
@@ -57,38 +58,55 @@ function isRefused(crossSite: CrossSiteCheck, req: IncomingMessage, response: Se
   return true;
 }
 
-function answer(
+function exchangeOf(
   request: IncomingMessage,
   response: ServerResponse,
   method: Method,
-  { runner, bytesMax, bodies }: GatewayOptions,
-): Promise<void> {
+  { bytesMax, bodies }: GatewayOptions,
+): Exchange {
   const { socket } = request;
-  const work = async (call: Call): Promise<void> => {
+  const readRequest = async (): Promise<object> => {
     const body = await readBody(request, bytesMax, bodies);
     const read = (): object => fromJson(method.request, body.length === 0 ? {} : parseJsonObject(body));
     const message = isLarge(body.length) ? await inTurn(read) : read();
     // A call may wait a long time for a lock or a change.
-    socket.setTimeout(0);
-    if ('unary' in method.handler) {
-      const json = toJson(method.response, await method.handler.unary(message, call));
-      socket.setTimeout(STALL_MS);
-      answerJson(response, 200, json);
-    } else {
-      // The body is the only request of the stream.
-      await method.handler.stream(Readable.from([message]), (result) => send(response, method, result), call);
-      response.end();
-    }
+    socket.setTimeout(0).setKeepAlive(true, PROBE_AFTER_MS);
+    return message;
   };
-  return runner.run(method, { headers: request.headers, socket, stream: response }, work, (failure) => {
-    const { code, httpStatus, message } = failure;
-    socket.setTimeout(STALL_MS);
-    if (!response.headersSent) answerJson(response, httpStatus, { error: message, message, code });
-    else {
-      const error = { grpc_code: code, http_code: httpStatus, message };
-      response.end(`${JSON.stringify({ error })}\n`);
-    }
-  });
+  return {
+    headers: request.headers,
+    socket,
+    stream: response,
+    onClose(abort) {
+      // A client that closes its sending side has most likely disconnected. Only calls that wait
+      // end then; the others are still answered.
+      if (socket.readableEnded || response.destroyed) abort();
+      socket.once('end', abort);
+      response.once('close', () => {
+        socket.off('end', abort);
+        abort();
+      });
+    },
+    request: readRequest,
+    respond(message) {
+      socket.setTimeout(STALL_MS);
+      answerJson(response, 200, toJson(method.response, message));
+    },
+    // The body is the only request of a stream.
+    async *requests() {
+      yield await readRequest();
+    },
+    send: (message) => send(response, method, message),
+    end: () => void response.end(),
+    refuse({ code, httpStatus, message }) {
+      socket.setTimeout(STALL_MS);
+      if (!response.headersSent) answerJson(response, httpStatus, { error: message, message, code });
+      else {
+        const error = { grpc_code: code, http_code: httpStatus, message };
+        response.end(`${JSON.stringify({ error })}\n`);
+      }
+    },
+  };
 }
 
 /** Sends one response of a stream as a line of JSON. */

@@ -6,12 +6,12 @@
 
 import type { IncomingHttpHeaders, ServerHttp2Session, ServerHttp2Stream } from 'node:http2';
 import { createServer } from 'node:http2';
-import type { Duplex } from 'node:stream';
+import type { Socket } from 'node:net';
 import { readStream, type BodyBudget } from '../../http/body.js';
 import { ClientGone } from '../../http/errors.js';
-import { type TransportOptions, waitForDrain } from './call-runner.js';
-import type { Call } from './call.js';
+import type { TransportOptions } from './call-runner.js';
 import { decode, encode } from './codec.js';
+import { type Exchange, waitForDrain } from './exchange.js';
 import { PREFIX_BYTES, firstMessage, frame, messagesOf } from './frames.js';
 import type { MessageName } from './messages.js';
 import type { Method } from './methods.js';
@@ -22,7 +22,7 @@ const STREAMS_MAX = 1000;
 const HEADER_PAIRS_MAX = 64;
 
 interface GrpcOptions extends TransportOptions {
-  /** A connection that is silent for this long gets a ping. */
+  /** The time between two pings of a connection. */
   readonly keepAliveTimeoutMs: number;
 }
 
@@ -38,7 +38,7 @@ export function createGrpcServer(options: GrpcOptions) {
     sessions.add(session);
     session.on('close', () => sessions.delete(session));
     session.on('error', () => session.destroy());
-    session.setTimeout(keepAliveTimeoutMs, () => ping(session));
+    keepPinging(session, keepAliveTimeoutMs);
   });
   server.on('stream', (stream, headers) => {
     // A broken stream also emits 'close', and there is nobody to report the error to.
@@ -48,11 +48,15 @@ export function createGrpcServer(options: GrpcOptions) {
     if (!type.startsWith('application/grpc')) stream.respond({ ':status': 415 }, { endStream: true });
     else if (method === undefined)
       refuse(stream, new EtcdError('UNIMPLEMENTED', `unknown method ${headers[':path'] ?? ''}`));
-    else void answer(stream, headers, method, options);
+    else void options.runner.run(method, exchangeOf(stream, headers, method, options));
   });
   return {
     /** Handles a connection that starts with the HTTP/2 preface. */
-    accept: (socket: Duplex): void => void server.emit('connection', socket),
+    accept(socket: Socket): void {
+      // The port allows half-open connections for HTTP/1.1, and node:http2 would not notice one.
+      socket.once('end', () => socket.destroy());
+      server.emit('connection', socket);
+    },
     /** Refuses new calls, and gives pending ones `graceMs`. Resolves once all sessions close. */
     async stop(graceMs: number): Promise<void> {
       const closed = [...sessions].map((session) => new Promise((resolve) => session.once('close', resolve)));
@@ -66,42 +70,64 @@ export function createGrpcServer(options: GrpcOptions) {
   };
 }
 
-/** Destroys the session unless it answers a ping in time. */
-function ping(session: ServerHttp2Session): void {
-  if (session.destroyed) return;
-  const end = setTimeout(() => session.destroy(), PING_MS_MAX).unref();
-  const isSent = session.ping(() => clearTimeout(end));
-  if (!isSent) session.destroy();
-}
 const PING_MS_MAX = 10_000;
+
+/**
+ * Destroys the session of a client that has vanished without closing it. Busy sessions are pinged
+ * too, since writing events to such a client succeeds for a long time.
+ */
+function keepPinging(session: ServerHttp2Session, intervalMs: number): void {
+  const ping = (): void => {
+    if (session.destroyed) return;
+    const { bytesRead } = session.socket;
+    // The answer may be late behind a large response, so anything that arrives counts.
+    timer = setTimeout(() => {
+      if (session.destroyed || session.socket.bytesRead === bytesRead) session.destroy();
+      else ping();
+    }, PING_MS_MAX).unref();
+    session.ping((error) => {
+      if (error !== null) return;
+      clearTimeout(timer);
+      timer = setTimeout(ping, intervalMs).unref();
+    });
+  };
+  let timer = setTimeout(ping, intervalMs).unref();
+  session.once('close', () => clearTimeout(timer));
+}
 
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc' } as const;
 const OK = { 'grpc-status': '0' } as const;
 
-function answer(
+function exchangeOf(
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
-  method: Method,
-  { runner, bytesMax, bodies }: GrpcOptions,
-): Promise<void> {
-  const { request, response, handler } = method;
-  const work = async (call: Call): Promise<void> => {
-    if ('unary' in handler) {
-      const body = await readStream(stream, PREFIX_BYTES + bytesMax, bodies);
-      const message = firstMessage(body);
+  { request, response }: Method,
+  { bytesMax, bodies }: GrpcOptions,
+): Exchange {
+  return {
+    headers,
+    socket: stream.session?.socket,
+    stream,
+    onClose: (abort) => (stream.destroyed ? abort() : void stream.on('close', abort)),
+    async request() {
+      const message = firstMessage(await readStream(stream, PREFIX_BYTES + bytesMax, bodies));
       if (message === undefined) throw new EtcdError('INTERNAL', 'the call ended without a message');
-      const bytes = frame(encode(response, await handler.unary(decodeRequest(request, message), call)));
+      return decodeRequest(request, message);
+    },
+    respond(message) {
+      const bytes = frame(encode(response, message));
       if (stream.destroyed) return;
       sendHeaders(stream);
       stream.end(bytes);
-    } else {
-      await handler.stream(requestsOf(stream, request, bodies), (one) => send(stream, response, one), call);
+    },
+    requests: () => requestsOf(stream, request, bodies),
+    send: (message) => send(stream, response, message),
+    end() {
       if (!stream.headersSent) sendHeaders(stream);
       stream.end();
-    }
+    },
+    refuse: (failure) => refuse(stream, failure),
   };
-  const connection = { headers, socket: stream.session?.socket, stream };
-  return runner.run(method, connection, work, (failure) => refuse(stream, failure));
 }
 
 /** The trailers of a stream that failed after it had started. */

@@ -10,7 +10,7 @@ import { type EventQuery, matchesFilter, eventNumberOf } from '../../observabili
 import { answerBody } from '../answer.js';
 import { badField } from '../errors.js';
 import { params } from '../schema/requests.js';
-import { STALL_MS } from './request.js';
+import { beginEventStream } from './event-stream.js';
 import { type Route, route } from './route.js';
 
 /** A client that leaves more than this unread is disconnected. */
@@ -26,8 +26,7 @@ export const observabilityRoutes: readonly Route[] = [
     answer(ctx, query, { observer }) {
       if (ctx.accepts('application/json', 'text/event-stream') !== 'text/event-stream')
         return observer.events(eventQuery(query));
-      // Replaces the shorter request timeout, which would cut off a quiet stream.
-      ctx.req.socket.setTimeout(STALL_MS);
+      beginEventStream(ctx);
       ctx.set('X-Accel-Buffering', 'no');
       answerBody(ctx, 200, streamOf(observer, eventQuery(query)), 'text/event-stream');
       return undefined;

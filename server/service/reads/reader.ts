@@ -2,6 +2,7 @@
 
 import { ttlLeftMs } from '../../../kv/keys/keys.js';
 import {
+  ATTACHED_ROWS,
   LEASE_ROWS,
   attachedRows,
   decodeLease,
@@ -12,7 +13,7 @@ import {
 } from '../../../kv/keys/leases.js';
 import { type Quota, QUOTAS_ROW, decodeQuotas } from '../../../kv/keys/quotas.js';
 import { decodeHeader } from '../../../kv/keys/records.js';
-import { decodeCount, keyOfRow, keyRow, type Row } from '../../../kv/rows.js';
+import { decodeCount, keyOfRow, keyRow, type KeyRange, type Row } from '../../../kv/rows.js';
 import type { Scan, StateStore } from '../../../persistence/state-store.js';
 import { entryOf, rangeOf } from './entries.js';
 import type { Node } from '../../node/node.js';
@@ -109,20 +110,37 @@ export class Reader {
     return decodeQuotas(record);
   }
 
-  /** All leases, by id. */
-  async leases(): Promise<readonly LeaseInfo[]> {
+  /** By id; see `Service.leases`. */
+  async leases(isVisible?: (key: string) => boolean): Promise<readonly LeaseInfo[]> {
     const rows = await this.state.all(LEASE_ROWS);
     const counts = await this.state.get(rows.map(([row]) => leaseKeysRow(idOfLeaseRow(row))));
-    return rows.map(([row, record], at) => this.#leaseOf(idOfLeaseRow(row), record, counts[at]));
+    const all = rows.map(([row, record], at) => this.#leaseOf(idOfLeaseRow(row), record, counts[at]));
+    if (isVisible === undefined) return all;
+    const visible = new Map<number, number>();
+    await this.state.forEach(ATTACHED_ROWS, ([row]) => {
+      const id = idOfLeaseRow(row);
+      if (isVisible(keyOfRow(keyRowOfAttached(row)))) visible.set(id, (visible.get(id) ?? 0) + 1);
+    });
+    return all
+      .map((lease) => ({ ...lease, keyCount: visible.get(lease.id) ?? 0 }))
+      .filter(({ keyCount }) => keyCount > 0);
   }
 
-  /** With its keys, in order; undefined if there is no such lease. */
-  async lease(id: number): Promise<(LeaseInfo & { readonly keys: readonly string[] }) | undefined> {
+  /** With its keys, in order; undefined if there is no such lease. See `Service.lease`. */
+  async lease(
+    id: number,
+    probed?: readonly KeyRange[],
+  ): Promise<(LeaseInfo & { readonly keys: readonly string[] }) | undefined> {
     const [record, count] = await this.state.get([leaseRow(id), leaseKeysRow(id)]);
     if (record === undefined) return undefined;
-    const attached = await this.state.all(attachedRows(id));
-    const keys = attached.map(([row]) => keyOfRow(keyRowOfAttached(row)));
-    return { ...this.#leaseOf(id, record, count), keys };
+    const lease = this.#leaseOf(id, record, count);
+    const firstIn = async (range: KeyRange): Promise<Scan['entries']> =>
+      (await this.state.scan({ ...attachedRows(id, range), limit: 1, bytesMax: 1 })).entries;
+    const attached =
+      probed === undefined || lease.keyCount <= probed.length
+        ? await this.state.all(attachedRows(id))
+        : (await Promise.all(probed.map(firstIn))).flat();
+    return { ...lease, keys: attached.map(([row]) => keyOfRow(keyRowOfAttached(row))) };
   }
 
   #leaseOf(id: number, record: Buffer, count: Buffer | undefined): LeaseInfo {

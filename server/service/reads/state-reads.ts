@@ -36,13 +36,19 @@ export class StateReads {
     return new Map(rows.map((row, at) => [row, values[at]]));
   }
 
-  async all({ gte, lt }: RowBounds): Promise<readonly StateRow[]> {
+  async all(bounds: RowBounds): Promise<readonly StateRow[]> {
     const found: StateRow[] = [];
+    await this.forEach(bounds, (row) => found.push(row));
+    return found;
+  }
+
+  /** Holds only one page of the rows in memory. */
+  async forEach({ gte, lt }: RowBounds, visit: (row: StateRow) => void): Promise<void> {
     for (let range: Range = { gte, lt, ...PAGE }; ;) {
       const { entries, more } = await this.scan(range);
-      found.push(...entries);
+      for (const row of entries) visit(row);
       const last = entries.at(-1);
-      if (!more || last === undefined) return found;
+      if (!more || last === undefined) return;
       range = { ...range, gt: last[0] };
     }
   }

@@ -62,9 +62,9 @@ const ROUTES: Readonly<Record<string, string>> = {
   'POST /sessions': '.- -++ --+++',
   'POST /leases': '.- -++ --+++',
   'GET /leases': '.+ +++ -++++',
-  'GET /leases/{id}': '.+ +++ -++++',
+  'GET /leases/{id}': '.+ +++ -++-+',
   'DELETE /leases/{id}': '.- -++ --+-+',
-  'POST /leases/{id}/keep-alive': '.- -++ --+++',
+  'POST /leases/{id}/keep-alive': '.- -++ --+-+',
   'GET /watch': '.+ +++ -++-+',
   'GET /status': '.+ +++ +++++',
   'GET /cluster/status': '.+ +++ +++++',
@@ -193,6 +193,41 @@ async function verdictOf({ url }: Node, route: string, token: string | undefined
   stop.abort();
   return response.status === 401 ? '.' : response.status === 403 ? '-' : '+';
 }
+
+/**
+ * The column "revoked while open": the answer to a read whose client loses its rights while the
+ * read waits. `x` is a connection that is cut. Streams that are open for longer, and the etcd API:
+ * `test/server/access/tenants.test.ts`.
+ */
+const REVOKED_WHILE_OPEN: Readonly<Record<string, string>> = {
+  'GET /get': '.',
+  'GET /kv/{key}': '.',
+  'GET /kv': '.',
+  'GET /leases': '.',
+  'GET /leases/{id}': '.',
+  'GET /cluster/log': '.',
+  'GET /auth': '.',
+  'GET /auth/quotas': '.',
+  'GET /watch': 'x',
+  'GET /snapshot': 'x',
+};
+
+test('a read is not answered if its user is deleted while it is open', async (t) => {
+  for (const [route, expected] of Object.entries(REVOKED_WHILE_OPEN)) {
+    const node = await startWithUsers(t);
+    const { service } = node;
+    service.store.set('app/k', { key: 'app/k', value: Buffer.from('v'), revision: 5 });
+    for (const name of ['read', 'list', 'leases', 'lease', 'log', 'quotas', 'watch', 'backup'] as const) {
+      const method = service[name].bind(service) as (...args: unknown[]) => unknown;
+      const revoking = (...args: unknown[]): unknown => {
+        service.applyAuth({ op: 'auth', kind: 'user', name: 'root', ifRevision: 0 });
+        return method(...args);
+      };
+      Object.assign(service, { [name]: revoking });
+    }
+    t.is(await verdictOf(node, route, tokenOf('root')).catch(() => 'x'), expected, route);
+  }
+});
 
 /** Calls between nodes are closed to clients, whatever their rights. */
 const CALLS = [

@@ -10,7 +10,7 @@ import { wireEntry, wireValue } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
 import { inTurn, isLarge, jsonInTurns } from '../../turns.js';
-import { STALL_MS } from '../request.js';
+import { beginEventStream } from '../event-stream.js';
 import { READ_ERRORS, route } from '../route.js';
 
 /** Buffered for one client, unless a single event is larger. */
@@ -30,12 +30,9 @@ export const watchRoute = route(
       const query = { ...queryOf(given), ...(previous && { previous }) };
       const from = startOf(fromRevision, ctx.req.headers['last-event-id']);
       if (ctx.method !== 'HEAD') {
-        const items = await ctx.state.service.watch(query, from);
-        // The stream lasts as long as the connection, which carries no further request.
-        ctx.req.socket.setTimeout(STALL_MS);
-        // A client that closes its sending side has most likely disconnected, which might otherwise
-        // go unnoticed until the next change.
-        ctx.req.socket.once('end', () => ctx.req.socket.destroy());
+        const end = new AbortController();
+        const items = await ctx.state.service.watch(query, from, end.signal);
+        beginEventStream(ctx, () => end.abort());
         ctx.body = Readable.from(textOf(items), { objectMode: false, highWaterMark: BUFFER_BYTES });
       }
       ctx.status = 200;

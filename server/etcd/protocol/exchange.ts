@@ -1,0 +1,124 @@
+/** Passes messages between a transport and a handler, for as long as the client has its rights. */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
+import type { Writable } from 'node:stream';
+import type { Permit } from '../../http/guards/permit.js';
+import type { Caller, ClientService } from '../../service/service.js';
+import { Call } from './call.js';
+import type { Method } from './methods.js';
+import { EtcdError } from './status.js';
+
+/** The transport's side of a call. */
+export interface Exchange {
+  readonly headers: IncomingHttpHeaders;
+  readonly socket: Socket | null | undefined;
+  /** The response is written to it. */
+  readonly stream: Writable;
+  /** Calls `abort` when the call is over, or its client has disconnected. */
+  onClose(abort: () => void): void;
+  /** The request of a unary call. */
+  request(): Promise<object>;
+  respond(response: object): void;
+  /** The requests of a streaming call. */
+  requests(): AsyncIterable<object>;
+  /** Resolves when the next response may be sent; rejects when the client has disconnected. */
+  send(response: object): Promise<void>;
+  /** Completes a streaming call. */
+  end(): void;
+  /** Fails a call of either kind. */
+  refuse(failure: EtcdError): void;
+}
+
+export interface Admission {
+  readonly service: ClientService;
+  readonly by: Caller;
+  /** Absent for a method that requires no rights. */
+  readonly permit?: Permit;
+}
+
+type UnaryHandler = Extract<Method['handler'], { unary: unknown }>['unary'];
+type StreamHandler = Extract<Method['handler'], { stream: unknown }>['stream'];
+
+/**
+ * A handler that waits, such as that of `Lock`, is aborted when the rights change, and undoes its
+ * work before the client is refused. A write that has begun keeps its result, since a refusal would
+ * claim that it was not applied.
+ */
+export async function runUnary(
+  { name, rights }: Method,
+  handler: UnaryHandler,
+  exchange: Exchange,
+  { service, by, permit }: Admission,
+): Promise<void> {
+  const request = await exchange.request();
+  // A client may open a call, and send its request much later.
+  permit?.check();
+  const call = new Call(service, by, permit);
+  exchange.onClose(() => call.abort());
+  let response;
+  try {
+    response = await handler(request, call);
+  } catch (error) {
+    if (!call.isRevoked) throw error;
+    permit?.check();
+    throw rightsChanged();
+  }
+  // A read that has waited for this node to catch up may contain later writes.
+  if (rights === 'read' && name !== 'etcdserverpb.KV/Txn') permit?.check();
+  exchange.respond(response);
+}
+
+/** Once the rights change, no message passes in either direction, whatever the handler does. */
+export async function runStream(
+  handler: StreamHandler,
+  exchange: Exchange,
+  { service, by, permit }: Admission,
+): Promise<void> {
+  const call = new Call(service, by, permit);
+  exchange.onClose(() => call.abort());
+  // Not with `Promise.race`, which would retain every message until the stream ends.
+  const interrupts = new Set<(error: Error) => void>();
+  call.signal.addEventListener('abort', () => {
+    if (call.isRevoked) for (const interrupt of interrupts) interrupt(rightsChanged());
+  });
+  const whileAllowed = <T>(work: () => Promise<T>): Promise<T> =>
+    new Promise((resolve, reject) => {
+      if (call.isRevoked) throw rightsChanged();
+      interrupts.add(reject);
+      void work()
+        .then(resolve, reject)
+        .finally(() => interrupts.delete(reject));
+    });
+  async function* requests(): AsyncGenerator<object, void> {
+    const source = exchange.requests()[Symbol.asyncIterator]();
+    try {
+      for (let next; (next = await whileAllowed(() => source.next())).done !== true;) yield next.value;
+    } finally {
+      // Not awaited: it may be waiting for the client.
+      void source.return?.();
+    }
+  }
+  const send = (response: object): Promise<void> => whileAllowed(() => exchange.send(response));
+  await whileAllowed(() => handler(requests(), send, call));
+  exchange.end();
+}
+
+/**
+ * On this code etcd's clients log in again and resume their streams, under the rights that they
+ * have then. Any other would end a watch for good, even if only its token has expired.
+ */
+function rightsChanged(): EtcdError {
+  return new EtcdError('UNAVAILABLE', 'quorumkv: the rights of this call have changed or ended; repeat it');
+}
+
+/** Resolves when the stream has drained or closed. */
+export function waitForDrain(stream: Writable): Promise<void> {
+  return new Promise((resolve) => {
+    const done = (): void => {
+      stream.off('drain', done).off('close', done);
+      resolve();
+    };
+    stream.on('drain', done).on('close', done);
+  });
+}

@@ -1,0 +1,164 @@
+/** Users with different prefixes on a real node: their leases, and the end of their long calls. */
+
+import { once } from 'node:events';
+import { connect as connectHttp2 } from 'node:http2';
+import { connect } from 'node:net';
+import test, { type ExecutionContext } from 'ava';
+import { freeAddresses } from '../../../bench/systems/loopback.js';
+import { encode } from '../../../server/etcd/protocol/codec.js';
+import { frame } from '../../../server/etcd/protocol/frames.js';
+import type { MessageName } from '../../../server/etcd/protocol/messages.js';
+import { waitFor } from '../../integration/wait-for.js';
+import { testNodes } from '../startup/nodes.js';
+
+const ROOT = 'admin-0123456789';
+const WAIT_MS = 10_000;
+const base64 = (text: string): string => Buffer.from(text).toString('base64');
+
+async function start(t: ExecutionContext) {
+  const node = (await testNodes(t, 1))[0]!;
+  const [etcd = ''] = await freeAddresses(1);
+  const auth = { peerSecret: 'peers-0123456789', clients: [{ name: 'root', token: ROOT, rights: 'admin' }] };
+  node.settings = { auth, etcd: { addr: etcd } };
+  node.start();
+  await node.waitUntilReady();
+  const ask = async (token: string, route: string, body?: object) => {
+    const [method = '', path = ''] = route.split(' ');
+    const response = await fetch(`http://${path.startsWith('/v3/') ? etcd : node.address}${path}`, {
+      method,
+      headers: { Authorization: `Bearer ${token}` },
+      ...(body !== undefined && { body: JSON.stringify(body) }),
+    });
+    return { status: response.status, text: await response.text() };
+  };
+  const addUser = async (name: string): Promise<string> => {
+    const role = { rules: [{ prefix: 'app/', right: 'write' }] };
+    const isAdded = async () => (await ask(ROOT, `PUT /auth/roles/${name}`, role)).status === 200;
+    await waitFor('the role', isAdded, WAIT_MS);
+    await ask(ROOT, `PUT /auth/users/${name}`, { roles: [name] });
+    return (JSON.parse((await ask(ROOT, `POST /auth/users/${name}/tokens`)).text) as { token: string }).token;
+  };
+  /** Opens a gRPC call on a connection of its own. */
+  const open = (token: string, method: string, type: MessageName, message: object) => {
+    const [host = '', port = ''] = etcd.split(':');
+    const socket = connect(Number(port), host);
+    const session = connectHttp2(`http://${etcd}`, { createConnection: () => socket });
+    session.on('error', () => undefined);
+    t.teardown(() => session.destroy());
+    const headers = { ':method': 'POST', ':path': `/${method}`, 'content-type': 'application/grpc', token };
+    const stream = session.request(headers).on('error', () => undefined);
+    const seen = { text: '', status: undefined as unknown };
+    const onHeaders = (given: Record<string, unknown>): void => void (seen.status = given['grpc-status']);
+    stream.on('response', onHeaders).on('trailers', onHeaders);
+    stream.on('data', (chunk: Buffer) => (seen.text += chunk.toString('latin1')));
+    stream.write(frame(encode(type, message)));
+    return { socket, stream, seen };
+  };
+  const untilContenders = (count: number) =>
+    waitFor(
+      `${count} contenders`,
+      async () => (await ask(ROOT, 'GET /kv?prefix=app/l/')).text.split('"key"').length === count + 1,
+      WAIT_MS,
+    );
+  return { etcd, ask, addUser, open, untilContenders };
+}
+
+const name = Buffer.from('app/l');
+
+test('a lease with a foreign key can be neither used nor seen', async (t) => {
+  const { ask, addUser } = await start(t);
+  const alice = await addUser('alice');
+  for (const id of ['7', '8', '9']) await ask(ROOT, 'POST /leases', { id, ttlMs: 600_000 });
+  for (const key of ['secret/1', 'secret/2', 'secret/3'])
+    await ask(ROOT, 'POST /set', { key, value: 'v', lease: '7' });
+  for (const key of ['app/1', 'app/2', 'app/3', 'app/4'])
+    t.is((await ask(alice, 'POST /set', { key, value: 'v', lease: '8' })).status, 200);
+  const set = { key: 'app/k', value: 'v', lease: '7' };
+  const put = { key: base64('app/k'), lease: '7' };
+  for (const [route, body] of [
+    ['POST /leases/7/keep-alive'],
+    ['DELETE /leases/7'],
+    ['GET /leases/7'],
+    ['POST /set', set],
+    ['POST /txn', { ops: [{ op: 'set', ...set }] }],
+    ['POST /v3/kv/put', put],
+    ['POST /v3/kv/txn', { success: [{ request_put: put }] }],
+    ['POST /v3/lease/keepalive', { ID: '7' }],
+    ['POST /v3/lease/revoke', { ID: '7' }],
+    ['POST /v3/lease/timetolive', { ID: '7', keys: true }],
+    ['POST /v3/lock/lock', { name: base64('app/l'), lease: '7' }],
+    ['POST /v3/election/campaign', { name: base64('app/l'), lease: '7' }],
+  ] as const) {
+    const { status, text } = await ask(alice, route, body);
+    t.is(status, 403, route);
+    t.notRegex(text, /secret/, route);
+  }
+  t.regex((await ask(alice, 'POST /pipeline', { ops: [{ op: 'set', ...set }] })).text, /forbidden/);
+  const { leases } = JSON.parse((await ask(alice, 'GET /leases')).text) as { leases: object[] };
+  t.is(leases.length, 1);
+  t.like(leases, [{ id: '8', keyCount: 4 }]);
+  t.is((await ask(alice, 'POST /leases/8/keep-alive')).status, 200);
+  t.is((await ask(alice, 'DELETE /leases/8')).status, 200);
+});
+
+test('long gRPC calls end with the rights of their client', async (t) => {
+  const { ask, addUser, open, untilContenders } = await start(t);
+  await addUser('first');
+  await ask(ROOT, 'POST /v3/lock/lock', { name: base64('app/l') });
+  await ask(ROOT, 'POST /leases', { id: '7', ttlMs: 600_000 });
+  for (const [route, body] of [
+    ['DELETE /auth/users/alice'],
+    ['PUT /auth/roles/alice', { rules: [] }],
+  ] as const) {
+    const alice = await addUser('alice');
+    const create = { key: Buffer.from('app/k') };
+    const streams = [
+      open(alice, 'etcdserverpb.Watch/Watch', 'WatchRequest', { create_request: create }),
+      open(alice, 'etcdserverpb.Lease/LeaseKeepAlive', 'LeaseRequest', { ID: 7 }),
+      open(alice, 'v3electionpb.Election/Observe', 'LeaderRequest', { name }),
+    ];
+    const lock = open(alice, 'v3lockpb.Lock/Lock', 'LockRequest', { name });
+    lock.stream.end();
+    const latePut = open(alice, 'etcdserverpb.KV/Put', 'PutRequest', create);
+    await untilContenders(2);
+    await waitFor('the first responses', () => streams.every(({ seen }) => seen.text !== ''), WAIT_MS);
+    await ask(ROOT, route, body);
+    await ask(ROOT, 'POST /set', { key: 'app/k', value: 'too late' });
+    latePut.stream.end();
+    const calls = [...streams, lock, latePut];
+    await waitFor(
+      'the end of all calls',
+      () => calls.every(({ seen }) => seen.status !== undefined),
+      WAIT_MS,
+    );
+    const refused = body === undefined ? '16' : '7';
+    t.deepEqual(
+      calls.map(({ seen }) => seen.status),
+      ['14', '14', '14', refused, refused],
+    );
+    t.notRegex(streams[0]!.seen.text, /too late/);
+    await untilContenders(1);
+  }
+});
+
+test('a waiter leaves the line when its connection is closed, by gRPC and as JSON', async (t) => {
+  const { etcd, ask, addUser, open, untilContenders } = await start(t);
+  const alice = await addUser('alice');
+  const body = { name: base64('app/l') };
+  t.is((await ask(ROOT, 'POST /v3/lock/lock', body)).status, 200);
+  const { socket, stream } = open(alice, 'v3lockpb.Lock/Lock', 'LockRequest', { name });
+  stream.end();
+  await untilContenders(2);
+  socket.end();
+  await untilContenders(1);
+
+  const [host = '', port = ''] = etcd.split(':');
+  const plain = connect(Number(port), host).resume();
+  const text = JSON.stringify(body);
+  const head = `Host: ${etcd}\r\nAuthorization: ${alice}\r\nContent-Length: ${text.length}`;
+  plain.write(`POST /v3/lock/lock HTTP/1.1\r\n${head}\r\n\r\n${text}`);
+  await untilContenders(2);
+  await once(plain.end(), 'finish');
+  await untilContenders(1);
+  plain.destroy();
+});
