@@ -6,11 +6,14 @@
 
 import { isUtf8 } from 'node:buffer';
 import { keyFromBytes } from '../../api/byte-keys.js';
-import { keyError } from '../../api/limits.js';
+import { KEY_BYTES_MAX, keyError } from '../../api/limits.js';
 import type { KeyOrRange } from '../../kv/compare-txn/command.js';
 import { keyRow, rangeRows, type KeyRange } from '../../kv/rows.js';
 import { characterAtOrAfter, rangeOfPrefix } from '../access/key-rights.js';
 import { EtcdError } from './protocol/status.js';
+
+/** Bytes of a range's end beyond these can't change how it compares with a key. */
+const END_BYTES_MAX = KEY_BYTES_MAX + 1;
 
 /** Converts the key of a write. */
 export function keyOf(bytes: Uint8Array): string {
@@ -31,7 +34,7 @@ export function keysOf(key: Uint8Array, rangeEnd: Uint8Array): KeyOrRange | 'non
   if (rangeEnd.length === 0) return keyError(start) === undefined ? { key: start } : 'none';
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { start };
   // If the start is not UTF-8, the end is escaped in the same way, to stay among such keys.
-  const end = isUtf8(key) ? firstKeyAtOrAfter(rangeEnd) : textOf(rangeEnd);
+  const end = isUtf8(key) ? firstKeyAtOrAfter(rangeEnd.subarray(0, END_BYTES_MAX)) : textOf(rangeEnd);
   if (end === undefined) return { start };
   return keyRow(start) < keyRow(end) ? { start, end } : 'none';
 }

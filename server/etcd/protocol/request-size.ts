@@ -1,4 +1,4 @@
-/** The limits of a request. They are checked before the rights for its keys, and before any work. */
+/** The limits of a request. They are checked before the rights for its keys and any work. */
 
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
 import type { MessageName, Received } from './messages.js';

@@ -33,6 +33,8 @@ test('with etcd.addr, leader and follower take values of 1.5 MiB and refuse over
     t.is(await call('election/campaign', { name: key, lease: '1', value }), tooLarge);
     t.like(await node.request('/set', { key: 'k', value: longest }), { status: 200 });
     t.like(await node.request('/set', { key: 'k', value: `${longest}v` }), { status: 413 });
+    const longEnd = Buffer.from(`${'z'.repeat(500_000)}\xff`, 'latin1').toString('base64');
+    t.is(await call('kv/range', { key: base64('z'), range_end: longEnd }), 'ok');
 
     // The count is checked before the duplicate keys are found.
     const tooMany = 'etcdserver: too many operations in txn request';
