@@ -5,7 +5,7 @@ import { systemClock } from '../common/clock.js';
 import type { Credentials } from '../common/credentials.js';
 import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import type { Channel } from './connection/channel.js';
-import type { Logger } from './connection/dispatch.js';
+import type { Logger } from './connection/rpc-server.js';
 import {
   ChannelError,
   isDepartedRefusal,

@@ -1,6 +1,7 @@
 /** The connection to one peer, opened when there is something to send, and again after it broke. */
 
 import type { CallType } from '../../api/observability.js';
+import { messageOf } from '../../configs/problem.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { Request } from '../../raft/messages.js';
 import type { Credentials } from '../common/credentials.js';
@@ -8,7 +9,7 @@ import type { Identity } from '../members/address-book.js';
 import type { CallLog } from '../observability/call-log.js';
 import type { Inbox } from '../common/ports.js';
 import type { Channel } from './connection/channel.js';
-import type { Logger } from './connection/dispatch.js';
+import type { Logger } from './connection/rpc-server.js';
 import { ChannelError, isConnectionRejected, isRefusal, isIdentityMismatch } from './connection/errors.js';
 import { bytesIn } from './connection/frames.js';
 import { connectChannel } from './connection/upgrade.js';
@@ -177,7 +178,7 @@ export class PeerLink {
     const wait = BACKOFF_MS[this.#failures] ?? BACKOFF_MAX_MS;
     this.#notBeforeMs = performance.now() + wait * (0.5 + random() / 2);
     this.#failures += 1;
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     // One line per outage and per refusal, since further attempts would only repeat it.
     this.#refusal = isRefusal(error) || isConnectionRejected(error) ? reason : undefined;
     const kind = this.#refusal ?? 'unreachable';
@@ -200,29 +201,28 @@ export class PeerLink {
     const large = bytesIn(attached) > LARGE_BYTES ? 1 : 0;
     this.#largeCalls += large;
     const startMs = performance.now();
-    const ended = (answer: unknown, error?: Error): void => {
+    const ended = (answer: unknown, error?: string): void => {
       this.#largeCalls -= large;
       calls?.record({
         type: CALL_TYPES[message.type],
         to: to.id,
         durationMs: performance.now() - startMs,
         isHeartbeat: message.type === 'heartbeat',
-        ...(error && { error: error.message }),
+        ...(error !== undefined && { error }),
         details: () => ({ arguments: argumentsOf(message), reply: answer }),
       });
     };
-    const reply = {
-      result: (result: unknown): void => {
+    const params = { ...envelopeTo(roster, to), ...fields };
+    void channel.request(RAFT_METHODS[message.type], params, callTimeoutMs, attached).then(
+      (result) => {
         ended(result);
         this.#deliver(to, message, result);
       },
-      failed: (error: Error): void => {
-        ended(undefined, error);
+      (error: unknown) => {
+        ended(undefined, messageOf(error));
         this.#lost(channel, message, error);
       },
-    };
-    const params = { ...envelopeTo(roster, to), ...fields };
-    channel.call(RAFT_METHODS[message.type], params, callTimeoutMs, reply, attached);
+    );
   }
 
   #deliver({ id, incarnation }: Identity, { type, from }: Request, result: unknown): void {
@@ -238,7 +238,7 @@ export class PeerLink {
     if (response !== undefined && roster.peerIncarnation(id) === incarnation) inbox.receive(response);
   }
 
-  #lost(channel: Channel, { type }: Request, error: Error): void {
+  #lost(channel: Channel, { type }: Request, error: unknown): void {
     const { inbox, logger } = this.#options;
     logger.debug({ peer: this.#id, err: error, type }, 'a consensus call failed');
     // What both sides agreed on when they connected is no longer true; a new connection starts with

@@ -4,7 +4,7 @@ import type { NodeId } from '../../membership/configuration.js';
 import { isResponse, type Message } from '../../raft/messages.js';
 import { NO_CREDENTIALS } from '../common/credentials.js';
 import type { Transport } from '../common/ports.js';
-import type { Methods } from './connection/dispatch.js';
+import type { Methods } from './connection/rpc-server.js';
 import { InboundCalls, raftMethods } from './methods/raft-methods.js';
 import { PeerLink, type PeerLinkOptions } from './peer-link.js';
 
@@ -68,10 +68,9 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
     send(messages) {
       if (closed) return;
       for (const message of messages) dispatch(message);
-      // All messages of one turn of the node's loop are sent here, before it continues with the
+      // All requests of one turn of the node's loop are sent here, before it continues with the
       // disk.
       for (const link of links.values()) link.flush();
-      calls.flush();
     },
     refusal() {
       for (const [id, { refusal }] of links)

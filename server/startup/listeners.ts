@@ -16,7 +16,7 @@ import {
   type RpcRouteOptions,
 } from '../http/app.js';
 import { createHttpServer, secureContext, type HttpServer } from '../http/server.js';
-import type { Methods } from '../rpc/connection/dispatch.js';
+import type { Methods } from '../rpc/connection/rpc-server.js';
 import { peerGate } from '../rpc/connection/gate.js';
 import { createRpcHost, type RpcHost } from '../rpc/connection/host.js';
 import { keysByAddress, listenOn } from './addresses.js';

@@ -38,7 +38,7 @@ import {
 } from './memory-snapshots.js';
 import type { ControlClient } from '../../server/rpc/control-client.js';
 import { controlMethods } from '../../server/rpc/methods/control-methods.js';
-import type { Methods } from '../../server/rpc/connection/dispatch.js';
+import type { Methods } from '../../server/rpc/connection/rpc-server.js';
 import { callOver } from './call-over.js';
 import { promoteLearners } from '../../server/members/join.js';
 import { createLeaderLink } from '../../server/rpc/leader-link.js';

@@ -4,11 +4,12 @@
  */
 
 import type { Socket } from 'node:net';
-import type { JSONRPCResponse } from 'json-rpc-2.0';
+import { createJSONRPCErrorResponse, JSONRPCClient } from 'json-rpc-2.0';
+import type { JSONRPCErrorResponse, JSONRPCID, JSONRPCRequest, JSONRPCResponse } from 'json-rpc-2.0';
 import { isPlainObject } from '../../../configs/tree.js';
 import { ServiceError } from '../../service/service.js';
-import { createDispatcher, errorAnswer, idOf, type Dispatch, type Logger, type Reply } from './dispatch.js';
-import { ChannelError, parseError, RPC_CODES, RpcError } from './errors.js';
+import { createRpcServer, errorAnswer, idOf, type Logger, type RpcServer } from './rpc-server.js';
+import { ChannelError, parseError, RpcError, type ChannelFault } from './errors.js';
 import { bytesIn, createFrameParser, encodeFrame, FrameError } from './frames.js';
 import type { Attached, FrameParser } from './frames.js';
 
@@ -31,7 +32,7 @@ const LIMITS = {
 
 export interface ChannelOptions extends Partial<Readonly<typeof LIMITS>> {
   /** Answers the calls of the other side. Default: there are no methods. */
-  readonly dispatch?: Dispatch;
+  readonly server?: RpcServer;
   readonly logger: Logger;
 }
 
@@ -42,6 +43,9 @@ const CLOSE_GRACE_MS = 1000;
  * Any answer shows that the other side is alive, even "method not found". Calls never use this id.
  */
 const PING = JSON.stringify({ jsonrpc: '2.0', id: 0, method: 'rpc.ping' });
+
+/** The code of the errors that `JSONRPCClient` creates itself; no node answers with it. */
+const NO_ANSWER = 0;
 
 /** Checks per `keepaliveTimeoutMs`. */
 const KEEPALIVE_CHECKS = 3;
@@ -55,9 +59,11 @@ export class Channel {
   readonly #options: Required<ChannelOptions>;
   readonly #parser: FrameParser;
   readonly #keepalive: NodeJS.Timeout;
-  /** Calls without an answer, by id; ids are not reused. */
-  readonly #pending = new Map<unknown, { readonly reply: Reply; readonly timer: NodeJS.Timeout }>();
-  #lastId = 0;
+  readonly #client: JSONRPCClient<Attached> = new JSONRPCClient((call: JSONRPCRequest, attached) =>
+    this.#send(call, attached),
+  );
+  /** Calls to the other side without an answer. */
+  #pendingCalls = 0;
   /** Calls of the other side without an answer. */
   #inboundCalls = 0;
   /** Checks since something was received. */
@@ -70,7 +76,7 @@ export class Channel {
   /** @param head what has arrived since both sides agreed on the protocol */
   constructor(socket: Socket, head: Buffer, options: ChannelOptions) {
     this.#socket = socket;
-    this.#options = { ...LIMITS, dispatch: createDispatcher({}, options.logger), ...options };
+    this.#options = { ...LIMITS, server: createRpcServer({}, options.logger), ...options };
     this.remote = `${socket.remoteAddress ?? '?'}:${socket.remotePort ?? '?'}`;
     this.closed = new Promise((resolve) => (this.#resolveClosed = resolve));
     this.#parser = createFrameParser(this.#options.frameBytesMax, (text, attached) => {
@@ -97,26 +103,26 @@ export class Channel {
 
   /**
    * Resolves with the result. Rejects with `RpcError` for an error answer, and with `ChannelError`
-   * without an answer within `timeoutMs`, or if the connection breaks.
+   * without an answer within `timeoutMs`, or if the connection breaks. The call is queued before
+   * this returns, so calls keep their order.
    */
-  request(method: string, params: object, timeoutMs: number, attached?: Attached): Promise<unknown> {
-    return new Promise((result, failed) =>
-      this.call(method, params, timeoutMs, { result, failed }, attached),
-    );
-  }
-
-  /** Like `request`, with callbacks; `reply` is never called before this returns. */
-  call(method: string, params: object, timeoutMs: number, reply: Reply, attached: Attached = []): void {
-    this.#lastId += 1;
-    const id = this.#lastId;
-    const fault =
-      this.#refusal() ?? this.#write(JSON.stringify({ jsonrpc: '2.0', method, params, id }), attached);
-    if (fault === undefined) {
-      const expire = (): void => this.#fail(id, 'timed-out', 'no answer in time');
-      this.#pending.set(id, { reply, timer: setTimeout(expire, timeoutMs).unref() });
-    } else {
-      const error = new ChannelError('never-sent', `${this.remote}: ${fault}`);
-      queueMicrotask(() => reply.failed(error));
+  async request(
+    method: string,
+    params: object,
+    timeoutMs: number,
+    attached: Attached = [],
+  ): Promise<unknown> {
+    const client = this.#client.timeout(timeoutMs, (id) => noAnswer(id, 'timed-out', 'no answer in time'));
+    this.#pendingCalls += 1;
+    try {
+      return await client.request(method, params, attached);
+    } catch (error) {
+      if (!(error instanceof RpcError) || error.code !== NO_ANSWER) throw error;
+      const fault = error.data instanceof ChannelError ? error.data.fault : 'lost';
+      throw new ChannelError(fault, `${this.remote}: ${error.message}`);
+    } finally {
+      this.#pendingCalls -= 1;
+      if (this.#drainReason !== undefined) this.drain(this.#drainReason);
     }
   }
 
@@ -136,14 +142,14 @@ export class Channel {
   /** Closes once all pending calls have ended, so that none of their outcomes becomes unknown. */
   drain(reason: string): void {
     this.#drainReason = reason;
-    if (this.#pending.size === 0) this.close(reason);
+    if (this.#pendingCalls === 0) this.close(reason);
   }
 
   #markClosed(reason: string): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     clearInterval(this.#keepalive);
-    for (const id of this.#pending.keys()) this.#fail(id, 'lost', 'the connection was lost');
+    this.#client.rejectAllPendingRequests('the connection was lost');
     this.#resolveClosed(reason);
   }
 
@@ -152,10 +158,17 @@ export class Channel {
     this.#socket.destroy();
   }
 
+  #send(call: JSONRPCRequest, attached: Attached): void {
+    const why = this.#refusal() ?? this.#write(JSON.stringify(call), attached);
+    if (why !== undefined) this.#client.receive(noAnswer(call.id ?? null, 'never-sent', why));
+  }
+
   #refusal(): string | undefined {
     if (!this.#isOpen) return 'the connection is closed';
-    const { size } = this.#pending;
-    return size >= this.#options.pendingCallsMax ? `${size} calls wait for their answer` : undefined;
+    const { pendingCallsMax } = this.#options;
+    return this.#pendingCalls > pendingCallsMax
+      ? `${pendingCallsMax} calls wait for their answer`
+      : undefined;
   }
 
   /** Queues a message; returns why it can't, if so. */
@@ -198,41 +211,22 @@ export class Channel {
     }
     if (payload === undefined)
       this.#write(errorAnswer(null, parseError('a frame holds one JSON text in UTF-8')));
-    else if (!isResponse(payload)) this.#serve(payload, attached);
-    else if (attached.length === 0) this.#settle(payload);
+    else if (!isResponse(payload)) void this.#serve(payload, attached);
+    else if (attached.length === 0) this.#client.receive(payload);
     else throw new FrameError(`${attached.length} bytes came with an answer`);
   }
 
-  /** Handles an answer; one without a waiting call is late, and ignored. */
-  #settle({ id, result, error }: JSONRPCResponse): void {
-    const reply = this.#take(id);
-    if (error === undefined) reply?.result(result);
-    else reply?.failed(toError(error));
-  }
-
-  #take(id: unknown): Reply | undefined {
-    const found = this.#pending.get(id);
-    clearTimeout(found?.timer);
-    this.#pending.delete(id);
-    if (this.#drainReason !== undefined) this.drain(this.#drainReason);
-    return found?.reply;
-  }
-
-  #fail(id: unknown, fault: 'lost' | 'timed-out', why: string): void {
-    this.#take(id)?.failed(new ChannelError(fault, `${this.remote}: ${why}`));
-  }
-
   /** Executes a call of the other side, and sends the answer. */
-  #serve(request: unknown, attached: Buffer): void {
-    const { dispatch, logger, inboundCallsMax } = this.#options;
-    const answer = (text: string | undefined): void => {
-      this.#inboundCalls -= 1;
-      const fault = text === undefined || !this.#isOpen ? undefined : this.#write(text);
-      if (fault !== undefined) logger.debug({ remote: this.remote, fault }, 'an answer was dropped');
-    };
+  async #serve(request: unknown, attached: Buffer): Promise<void> {
+    const { server, logger, inboundCallsMax } = this.#options;
     this.#inboundCalls += 1;
-    if (this.#inboundCalls <= inboundCallsMax) dispatch(request, { channel: this, attached }, answer);
-    else answer(errorAnswer(idOf(request), new ServiceError('overloaded', 'too many pending calls')));
+    const answer =
+      this.#inboundCalls <= inboundCallsMax
+        ? await server(request, { channel: this, attached })
+        : errorAnswer(idOf(request), new ServiceError('overloaded', 'too many pending calls'));
+    this.#inboundCalls -= 1;
+    const fault = answer === undefined || !this.#isOpen ? undefined : this.#write(answer);
+    if (fault !== undefined) logger.debug({ remote: this.remote, fault }, 'an answer was dropped');
   }
 
   /**
@@ -257,12 +251,7 @@ function isResponse(payload: unknown): payload is JSONRPCResponse {
   return isPlainObject(payload) && !('method' in payload) && ('result' in payload || 'error' in payload);
 }
 
-/** Errors of the other side are checked before use. */
-function toError(error: unknown): RpcError {
-  const { code, message, data } = isPlainObject(error) ? error : {};
-  return new RpcError(
-    typeof message === 'string' ? message : 'an error without a message',
-    typeof code === 'number' ? code : RPC_CODES.internalError,
-    data,
-  );
+/** Ends a call in place of an answer. */
+function noAnswer(id: JSONRPCID, fault: ChannelFault, why: string): JSONRPCErrorResponse {
+  return createJSONRPCErrorResponse(id, NO_ANSWER, why, new ChannelError(fault, why));
 }

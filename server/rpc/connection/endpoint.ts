@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import { isPlainObject } from '../../../configs/tree.js';
 import { hasMoreParts, nestsDeeper, numericIds } from '../../common/json-scan.js';
-import { errorAnswer, type Dispatch } from './dispatch.js';
+import { errorAnswer, type RpcServer } from './rpc-server.js';
 import { invalidRequest, parseError } from './errors.js';
 
 /** Levels of nesting in a body; no method needs as many. */
@@ -26,17 +26,15 @@ const BATCH_MAX = 100;
  */
 export type Endpoint = (body: Buffer) => Promise<string | undefined>;
 
-/** Uses a dispatcher that may also serve persistent connections. */
-export function endpointOf(dispatch: Dispatch): Endpoint {
+/** Uses a server that may also serve persistent connections. */
+export function endpointOf(server: RpcServer): Endpoint {
   return async (body) => {
     try {
       const text = textOf(body);
       const payload = parse(text);
       const ids = numericIds(text);
-      const answerTo = (request: unknown, position: number): Promise<string | undefined> =>
-        new Promise((resolve) =>
-          dispatch(request, {}, (answer) => resolve(withId(answer, request, ids.get(position)))),
-        );
+      const answerTo = async (request: unknown, position: number): Promise<string | undefined> =>
+        withId(await server(request, {}), request, ids.get(position));
       if (!Array.isArray(payload)) return await answerTo(payload, 0);
       if (payload.length === 0) throw invalidRequest('a batch must not be empty');
       if (payload.length > BATCH_MAX)

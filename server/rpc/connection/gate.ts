@@ -5,7 +5,7 @@ import { TLSSocket } from 'node:tls';
 import { digestOf, digestOfBearer, isSame } from '../../common/bearer.js';
 import { secretsOf, type Credentials } from '../../common/credentials.js';
 import { throttledWarn } from '../../common/throttled-warn.js';
-import type { Logger } from './dispatch.js';
+import type { Logger } from './rpc-server.js';
 
 /** Names the credential that a call lacks; undefined if the call is accepted. */
 export type PeerGate = (request: Pick<IncomingMessage, 'headers' | 'socket'>) => string | undefined;

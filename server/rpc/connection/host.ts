@@ -5,13 +5,13 @@ import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { PATHS } from '../../../api/paths.js';
 import { Channel, type ChannelOptions } from './channel.js';
-import { createDispatcher, errorAnswer, idOf, type Dispatch, type Methods } from './dispatch.js';
+import { createRpcServer, errorAnswer, idOf, type Methods, type RpcServer } from './rpc-server.js';
 import { endpointOf, type Endpoint } from './endpoint.js';
 import { RPC_CODES, RpcError } from './errors.js';
 import type { PeerGate } from './gate.js';
 import { isOurProtocol, RPC_PROTOCOL } from './upgrade.js';
 
-export interface RpcHostOptions extends Omit<ChannelOptions, 'dispatch'> {
+export interface RpcHostOptions extends Omit<ChannelOptions, 'server'> {
   readonly methods: Methods;
   /** Persistent connections; further ones are answered with 503. Default: 256. */
   readonly channelsMax?: number;
@@ -40,7 +40,7 @@ const REFUSING_MS = 1000;
 
 export function createRpcHost(options: RpcHostOptions): RpcHost {
   const { methods, logger, gate, channelsMax = CHANNELS_MAX } = options;
-  const dispatch = createDispatcher(methods, logger);
+  const server = createRpcServer(methods, logger);
   const channels = new Set<Channel>();
   let closing = false;
 
@@ -54,22 +54,19 @@ export function createRpcHost(options: RpcHostOptions): RpcHost {
   }
 
   /** Serves the calls of a connection while the credentials that opened it are valid. */
-  function dispatchFor(request: IncomingMessage): Dispatch {
+  function serverFor(request: IncomingMessage): RpcServer {
     let closeTimer: NodeJS.Timeout | undefined;
-    return (call, context, answer) => {
+    return (call, context) => {
       const lacking = gate?.(request);
-      if (lacking === undefined) {
-        dispatch(call, context, answer);
-        return;
-      }
+      if (lacking === undefined) return server(call, context);
       const why = `the connection has no ${lacking}`;
       closeTimer ??= setTimeout(() => context.channel?.close(why), REFUSING_MS).unref();
-      answer(errorAnswer(idOf(call), new RpcError(why, RPC_CODES.handshake)));
+      return Promise.resolve(errorAnswer(idOf(call), new RpcError(why, RPC_CODES.handshake)));
     };
   }
 
   return {
-    post: endpointOf(dispatch),
+    post: endpointOf(server),
     accepts: isOurProtocol,
     upgrade(request, socket, head) {
       // Without a listener, an 'error' event would end the process.
@@ -84,7 +81,7 @@ export function createRpcHost(options: RpcHostOptions): RpcHost {
         `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${RPC_PROTOCOL}\r\n\r\n`,
       );
       // node:http always passes a `Socket`, although its types say `Duplex`.
-      const channel = new Channel(socket as Socket, head, { ...options, dispatch: dispatchFor(request) });
+      const channel = new Channel(socket as Socket, head, { ...options, server: serverFor(request) });
       channels.add(channel);
       void channel.closed.then(() => channels.delete(channel));
     },

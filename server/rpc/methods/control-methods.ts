@@ -18,7 +18,7 @@ import type { Node } from '../../node/node.js';
 import type { Clock } from '../../common/ports.js';
 import { proposeHere, type Space } from '../../service/writes/proposer.js';
 import { ServiceError } from '../../service/service.js';
-import { withAttachment, type Methods } from '../connection/dispatch.js';
+import { withAttachment, type Methods } from '../connection/rpc-server.js';
 import { invalidParams, parseParams } from '../connection/errors.js';
 import { DataReader } from './entries-wire.js';
 import { checkSender, identifiedMethod, type Roster } from './identity.js';

@@ -6,7 +6,7 @@
 
 import { z } from 'zod';
 import type { NodeId } from '../../../membership/configuration.js';
-import type { Method } from '../connection/dispatch.js';
+import type { Method } from '../connection/rpc-server.js';
 import type { Channel } from '../connection/channel.js';
 import { parseParams, RPC_CODES, RpcError } from '../connection/errors.js';
 import { checkSender, identitySchema, type Roster } from './identity.js';

@@ -7,7 +7,7 @@
 import { z } from 'zod';
 import type { NodeId } from '../../../membership/configuration.js';
 import type { Identity, Introduction } from '../../members/address-book.js';
-import type { CallContext, Method } from '../connection/dispatch.js';
+import type { CallContext, Method } from '../connection/rpc-server.js';
 import { firstFault, parseParams, RPC_CODES, RpcError } from '../connection/errors.js';
 
 /** What this node knows about itself and the others; read for every call. */

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { EVENTS_LIMIT_MAX } from '../../../api/limits.js';
 import type { ClusterObserver, ObserveRequest } from '../../observability/cluster-observer.js';
 import type { ControlClient } from '../control-client.js';
-import type { Methods } from '../connection/dispatch.js';
+import type { Methods } from '../connection/rpc-server.js';
 import { identifiedMethod, type Roster } from './identity.js';
 
 const METHOD = 'cluster.observe';

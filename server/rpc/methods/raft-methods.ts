@@ -7,8 +7,8 @@ import type { Request, Response } from '../../../raft/messages.js';
 import type { Inbox } from '../../common/ports.js';
 import { ServiceError } from '../../service/service.js';
 import type { Channel } from '../connection/channel.js';
-import type { Method, Methods, Reply, DeferredReply } from '../connection/dispatch.js';
-import { withAttachment } from '../connection/dispatch.js';
+import type { Method, Methods } from '../connection/rpc-server.js';
+import { withAttachment } from '../connection/rpc-server.js';
 import { RPC_CODES, RpcError } from '../connection/errors.js';
 import { HELLO_METHOD, helloMethod, type ElectionTimeout } from './hello.js';
 import { identifiedMethod, type Roster } from './identity.js';
@@ -38,7 +38,8 @@ export function raftMethods(
 }
 
 interface PendingCall {
-  readonly reply: Reply;
+  readonly resolve: (result: object) => void;
+  readonly reject: (error: Error) => void;
   readonly timer: NodeJS.Timeout;
   readonly channel: Channel | undefined;
 }
@@ -64,29 +65,28 @@ export class InboundCalls {
   }
 
   /** Passes a request to the core. */
-  ask(request: Request, channel: Channel | undefined): DeferredReply {
-    return (reply) => {
-      if (this.#isClosed) throw new RpcError('the node is shutting down', RPC_CODES.noAnswer);
-      if (request.type === 'timeoutNow') {
-        this.#inbox.receive(request);
-        reply.result({});
-        return;
-      }
-      if (this.#waiting.size >= this.#callsMax)
-        throw new ServiceError('overloaded', `${this.#waiting.size} consensus calls wait for their answer`);
-      this.#lastCall += 1;
-      const call = this.#lastCall;
-      const expire = (): void => this.#fail(call, `none within ${this.#timeoutMs} ms`);
-      this.#waiting.set(call, { reply, channel, timer: setTimeout(expire, this.#timeoutMs).unref() });
+  ask(request: Request, channel: Channel | undefined): Promise<object> {
+    if (this.#isClosed) throw new RpcError('the node is shutting down', RPC_CODES.noAnswer);
+    if (request.type === 'timeoutNow') {
+      this.#inbox.receive(request);
+      return Promise.resolve({});
+    }
+    if (this.#waiting.size >= this.#callsMax)
+      throw new ServiceError('overloaded', `${this.#waiting.size} consensus calls wait for their answer`);
+    this.#lastCall += 1;
+    const call = this.#lastCall;
+    const timer = setTimeout(() => this.#fail(call, `none within ${this.#timeoutMs} ms`), this.#timeoutMs);
+    return new Promise((resolve, reject) => {
+      this.#waiting.set(call, { resolve, reject, channel, timer: timer.unref() });
       this.#inbox.receive({ ...request, call });
-    };
+    });
   }
 
   /** Answers the call that `message` belongs to; false if it is gone. */
   answer(message: Response): boolean {
-    const reply = message.call === undefined ? undefined : this.#take(message.call);
-    reply?.result(fieldsOf(message));
-    return reply !== undefined;
+    const pending = message.call === undefined ? undefined : this.#take(message.call);
+    pending?.resolve(fieldsOf(message));
+    return pending !== undefined;
   }
 
   hasChannel(channel: Channel): boolean {
@@ -104,24 +104,19 @@ export class InboundCalls {
     });
   }
 
-  /** Sends queued answers. */
-  flush(): void {
-    for (const channel of this.#channels) channel.flush();
-  }
-
   close(): void {
     this.#isClosed = true;
     for (const call of this.#waiting.keys()) this.#fail(call, 'the node is shutting down');
   }
 
-  #take(call: number): Reply | undefined {
+  #take(call: number): PendingCall | undefined {
     const found = this.#waiting.get(call);
     clearTimeout(found?.timer);
     this.#waiting.delete(call);
-    return found?.reply;
+    return found;
   }
 
   #fail(call: number, why: string): void {
-    this.#take(call)?.failed(new RpcError(`no answer: ${why}`, RPC_CODES.noAnswer));
+    this.#take(call)?.reject(new RpcError(`no answer: ${why}`, RPC_CODES.noAnswer));
   }
 }

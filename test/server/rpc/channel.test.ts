@@ -6,8 +6,8 @@ import type { Duplex } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
 import { LOOPBACK_HOST } from '../../../bench/systems/loopback.js';
 import type { Channel } from '../../../server/rpc/connection/channel.js';
-import { createDispatcher, withAttachment } from '../../../server/rpc/connection/dispatch.js';
-import type { Methods } from '../../../server/rpc/connection/dispatch.js';
+import { createRpcServer, withAttachment } from '../../../server/rpc/connection/rpc-server.js';
+import type { Methods } from '../../../server/rpc/connection/rpc-server.js';
 import { ChannelError, outcomeOf, RpcError } from '../../../server/rpc/connection/errors.js';
 import { RPC_PROTOCOL } from '../../../server/rpc/connection/upgrade.js';
 import { type Credentials, NO_CREDENTIALS } from '../../../server/common/credentials.js';
@@ -21,7 +21,7 @@ function open(
   methods: Methods = {},
 ): Promise<Channel> {
   return connectChannel(address, {
-    dispatch: createDispatcher(methods, silent),
+    server: createRpcServer(methods, silent),
     ...{ logger: silent, credentials: NO_CREDENTIALS, connectTimeoutMs: 2000 },
     ...options,
   });
@@ -279,9 +279,9 @@ test('attached bytes for a method without any are refused, and nothing is execut
   socket.write(frameOf(`[${call('plain')},"id":2},${call('taking')},"id":3}]`, bytes));
   socket.write(frameOf(`${call('unknown')},"id":4}`, bytes));
   socket.write(frameOf(`${call('taking')},"id":5}`, bytes));
-  await until(() => heard.includes('"id":5'), 'the last one is answered');
-  const codes = [...heard.matchAll(/"code":(-\d+)/g)].map(([, code]) => code);
-  t.deepEqual(codes, ['-32602', '-32600', '-32601']);
+  await until(() => heard.split('"id":').length > 4, 'all but the notification are answered');
+  const errors = [...heard.matchAll(/"id":(\w+),"error":\{"code":(-\d+)/g)];
+  t.deepEqual(errors.map(([, id, code]) => `${id} ${code}`).sort(), ['1 -32602', '4 -32601', 'null -32600']);
   t.true(heard.includes('{"jsonrpc":"2.0","id":5,"result":[[1],"bytes"]}'));
   t.deepEqual(calls, []);
 

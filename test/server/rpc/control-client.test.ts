@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava';
 import { NO_CREDENTIALS } from '../../../server/common/credentials.js';
 import { createControlClient } from '../../../server/rpc/control-client.js';
 import type { ControlClient } from '../../../server/rpc/control-client.js';
-import type { Methods } from '../../../server/rpc/connection/dispatch.js';
+import type { Methods } from '../../../server/rpc/connection/rpc-server.js';
 import { ChannelError, outcomeOf, RpcError } from '../../../server/rpc/connection/errors.js';
 import { identifiedMethod } from '../../../server/rpc/methods/identity.js';
 import { ServiceError } from '../../../server/service/service.js';

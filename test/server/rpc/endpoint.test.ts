@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { ExecutionContext } from 'ava';
-import { createDispatcher } from '../../../server/rpc/connection/dispatch.js';
+import { createRpcServer } from '../../../server/rpc/connection/rpc-server.js';
 import { endpointOf } from '../../../server/rpc/connection/endpoint.js';
 import { RpcError } from '../../../server/rpc/connection/errors.js';
 import { ServiceError } from '../../../server/service/service.js';
@@ -9,7 +9,7 @@ import { recorder } from './fixtures.js';
 const called: unknown[] = [];
 const { logger, lines } = recorder();
 
-const dispatcher = createDispatcher(
+const server = createRpcServer(
   {
     subtract: (params) => {
       if (Array.isArray(params)) return Number(params[0]) - Number(params[1]);
@@ -32,7 +32,7 @@ const dispatcher = createDispatcher(
   },
   logger,
 );
-const endpoint = endpointOf(dispatcher);
+const endpoint = endpointOf(server);
 
 async function post(body: string | Buffer): Promise<unknown> {
   const answer = await endpoint(Buffer.from(body));

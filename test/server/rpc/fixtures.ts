@@ -7,7 +7,7 @@ import type { ExecutionContext } from 'ava';
 import { LOOPBACK_HOST } from '../../../bench/systems/loopback.js';
 import type { Message } from '../../../raft/messages.js';
 import type { Inbox } from '../../../server/common/ports.js';
-import type { Methods, Logger } from '../../../server/rpc/connection/dispatch.js';
+import type { Methods, Logger } from '../../../server/rpc/connection/rpc-server.js';
 import { createRpcHost } from '../../../server/rpc/connection/host.js';
 import type { RpcHost, RpcHostOptions } from '../../../server/rpc/connection/host.js';
 import type { Roster } from '../../../server/rpc/methods/identity.js';

@@ -2,7 +2,6 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Entry } from '../../../raft/entry.js';
 import type { Message, Request, Response } from '../../../raft/messages.js';
-import type { DeferredReply } from '../../../server/rpc/connection/dispatch.js';
 import { RpcError } from '../../../server/rpc/connection/errors.js';
 import type { Envelope } from '../../../server/rpc/methods/identity.js';
 import { createPeerTransport } from '../../../server/rpc/peer-transport.js';
@@ -95,9 +94,9 @@ function receiver(): {
   return {
     received: inbox.received,
     call(method, params, attached) {
-      const replying = transport.methods[method]?.(params, attached ? { attached } : {}) as DeferredReply;
+      const answer = transport.methods[method]?.(params, attached ? { attached } : {}) as Promise<unknown>;
       // Nobody answers here; that is not what is tested.
-      replying({ result: () => undefined, failed: () => undefined });
+      answer.catch(() => undefined);
     },
   };
 }

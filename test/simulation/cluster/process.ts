@@ -15,7 +15,7 @@ import { ReadIndexes } from '../../../server/service/reads/read-indexes.js';
 import { Reader } from '../../../server/service/reads/reader.js';
 import { isDepartedRefusal } from '../../../server/rpc/connection/errors.js';
 import { controlMethods } from '../../../server/rpc/methods/control-methods.js';
-import type { Methods } from '../../../server/rpc/connection/dispatch.js';
+import type { Methods } from '../../../server/rpc/connection/rpc-server.js';
 import { createLeaderLink } from '../../../server/rpc/leader-link.js';
 import type { Roster } from '../../../server/rpc/methods/identity.js';
 import { CLUSTER_STATUS_METHOD } from '../../../server/rpc/methods/kv-wire.js';
