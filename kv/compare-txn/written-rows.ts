@@ -7,7 +7,7 @@ export class WrittenRows {
   readonly #set: WorkingSet;
   /** The length of each value; undefined for a deleted key. */
   readonly #lengths = new Map<Row, number | undefined>();
-  /** Those that the state does not have. Kept sorted, since each later range looks for its own. */
+  /** The keys that exist only through these writes. Sorted, since later ranges search them. */
   readonly #added: Row[] = [];
 
   constructor(set: WorkingSet) {
@@ -16,8 +16,11 @@ export class WrittenRows {
 
   /** @param length of the value; undefined deletes the key */
   write(row: Row, length: number | undefined): void {
-    if (!this.#lengths.has(row) && this.#set.get(row) === undefined)
-      this.#added.splice(countBelow(this.#added, row), 0, row);
+    if (this.#set.get(row) === undefined && this.exists(row) !== (length !== undefined)) {
+      const at = countBelow(this.#added, row);
+      if (length === undefined) this.#added.splice(at, 1);
+      else this.#added.splice(at, 0, row);
+    }
     this.#lengths.set(row, length);
   }
 
@@ -39,11 +42,11 @@ export class WrittenRows {
     const added = this.#added.slice(countBelow(this.#added, gte), countBelow(this.#added, lt));
     const merged: Row[] = [];
     let from = 0;
-    for (const row of rows) {
+    for (const row of rows.filter((one) => this.exists(one))) {
       const to = countBelow(added, row);
       merged.push(...added.slice(from, to), row);
       from = to;
     }
-    return merged.concat(added.slice(from)).filter((row) => this.exists(row));
+    return merged.concat(added.slice(from));
   }
 }
