@@ -65,7 +65,15 @@ function emptyFile({ raft }: FileConfig, { isFile, document }: Source): Problem[
   return [{ path: [], message: 'holds no settings; write them there, or start without --config' }];
 }
 
-const isRelated = (a: Path, b: Path): boolean => isWithin(a, b) || isWithin(b, a);
+/** Returns a test for whether a setting has a problem, contains one, or lies within one. */
+function indexProblems(problems: readonly Problem[]): (setting: Path) => boolean {
+  const withAncestors = (path: Path): string[] =>
+    Array.from({ length: path.length + 1 }, (_, depth) => JSON.stringify(path.slice(0, depth)));
+  const invalid = new Set(problems.map(({ path }) => JSON.stringify(path)));
+  const containing = new Set(problems.flatMap(({ path }) => withAncestors(path)));
+  return (setting) =>
+    containing.has(JSON.stringify(setting)) || withAncestors(setting).some((path) => invalid.has(path));
+}
 
 interface LoadOptions {
   /** Positions of variables that come from a file; see `withEnvFile`. */
@@ -114,7 +122,7 @@ export function loadConfig(
     document.tree ?? {},
   );
   const peers = withPeers(overridden, peerList);
-  const { settings, problems: invalid } = validate(peers.tree, document.interpolated);
+  const { settings, problems: invalid } = validate(peers.tree);
   const config: Config = {
     ...resolve(settings, peers.peerUrls, source.name),
     ...peers.announced,
@@ -127,13 +135,11 @@ export function loadConfig(
     ...invalid,
     ...emptyFile(settings, source),
   ];
+  const hasProblem = indexProblems(problems);
   const conflicts = [
     ...(withoutId ? [] : missingId(settings, source)),
     ...findConflicts(config, settings, peerList === undefined),
-  ].filter(
-    ({ path: at, compared }) =>
-      !problems.some((problem) => [at, ...compared].some((setting) => isRelated(problem.path, setting))),
-  );
+  ].filter(({ path: at, compared }) => ![at, ...compared].some(hasProblem));
   if (problems.length + conflicts.length > 0)
     throw new ConfigError(render([...problems, ...conflicts], source));
   return deepFreeze(config);

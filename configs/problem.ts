@@ -33,6 +33,9 @@ export function isWithin(path: Path, ancestor: Path): boolean {
   return ancestor.every((step, depth) => path[depth] === step);
 }
 
+/** Further problems are only counted: a file with more of them is usually the wrong file. */
+export const PROBLEMS_SHOWN_MAX = 100;
+
 /** The configuration is invalid. */
 export class ConfigError extends Error {
   override readonly name = 'ConfigError';
@@ -40,8 +43,10 @@ export class ConfigError extends Error {
   readonly problems: readonly string[];
 
   constructor(problems: readonly string[]) {
-    super(problems.join('\n'));
-    this.problems = problems;
+    const shown = problems.slice(0, PROBLEMS_SHOWN_MAX);
+    if (problems.length > shown.length) shown.push(`… and ${problems.length - shown.length} more problems`);
+    super(shown.join('\n'));
+    this.problems = shown;
   }
 }
 

@@ -42,12 +42,19 @@ export function withValueAt(root: unknown, [step, ...rest]: Path, value: unknown
   return isPlainObject(tree) ? { ...tree, [step]: withValueAt(child(tree, step), rest, value) } : root;
 }
 
-/** Copies the tree without the last key of the path, or without the list that contains it. */
-export function withoutKeyAt(root: unknown, [step, ...rest]: Path): unknown {
-  if (step === undefined) return undefined;
-  if (!isPlainObject(root) || !Object.hasOwn(root, step)) return root;
-  const kept = Object.entries(root).filter(([key]) => key !== step);
-  if (rest.length > 0 && typeof rest[0] !== 'number')
-    kept.push([String(step), withoutKeyAt(root[step], rest)]);
+/** Copies the tree without the last key of each path, or without the list that contains it. */
+export function withoutKeysAt(root: unknown, paths: readonly Path[]): unknown {
+  const below = new Map<string | number, Path[]>();
+  for (const [step, ...rest] of paths) {
+    if (step === undefined) return undefined;
+    const group = below.get(step) ?? [];
+    group.push(rest);
+    below.set(step, group);
+  }
+  if (!isPlainObject(root) || below.size === 0) return root;
+  const kept = Object.entries(root).flatMap(([key, value]): [string, unknown][] => {
+    const group = below.get(key) ?? [];
+    return group.every(([next]) => typeof next === 'string') ? [[key, withoutKeysAt(value, group)]] : [];
+  });
   return Object.fromEntries(kept);
 }

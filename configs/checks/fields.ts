@@ -25,6 +25,16 @@ function field<T>(read: (value: unknown) => ParseResult<T>) {
   });
 }
 
+/** A number in quotes, or from `${NAME}`, means the same as the plain number. */
+function unquoteNumber(value: unknown): unknown {
+  return typeof value === 'string' && /^\d+(\.\d+)?$/.test(value.trim()) ? Number(value) : value;
+}
+
+/** Words such as `info` or `true` may be written in any case. */
+function normalizeWord(value: unknown): unknown {
+  return typeof value === 'string' ? value.trim().toLowerCase() : value;
+}
+
 /** A value that `read` accepts, or the empty string. */
 export function emptyOr(read: (value: unknown) => ParseResult<string>) {
   return field((value) => (value === '' ? good('') : read(value)));
@@ -32,17 +42,19 @@ export function emptyOr(read: (value: unknown) => ParseResult<string>) {
 
 /** A duration in milliseconds; a number without unit is in `unit`. */
 export function durationMs(unit: DurationUnit = 'ms', min = 1) {
-  return field((value) => readDurationMs(value, unit, { min, max: DURATION_MS_MAX }));
+  return field((value) => readDurationMs(unquoteNumber(value), unit, { min, max: DURATION_MS_MAX }));
 }
 
 export function sizeBytes(min = 1, max = SIZE_BYTES_MAX) {
-  return field((value) => readSizeBytes(value, { min, max }));
+  return field((value) => readSizeBytes(unquoteNumber(value), { min, max }));
 }
 
 /** A size, or `auto`. */
 export function cacheBytes(max: number) {
   return field((value) =>
-    value === 'auto' ? good(automaticCacheBytes()) : readSizeBytes(value, { min: 0, max }),
+    normalizeWord(value) === 'auto'
+      ? good(automaticCacheBytes())
+      : readSizeBytes(unquoteNumber(value), { min: 0, max }),
   );
 }
 
@@ -52,9 +64,12 @@ function validatedBy<T>(isValid: (value: unknown) => boolean, what: string) {
 }
 
 export function count(min: number, max: number) {
-  const isValid = (value: unknown): boolean =>
-    typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max;
-  return validatedBy<number>(isValid, `a whole number from ${min} to ${max}; give one`);
+  return field((value): ParseResult<number> => {
+    const number = unquoteNumber(value);
+    return typeof number === 'number' && Number.isInteger(number) && number >= min && number <= max
+      ? good(number)
+      : bad(`${show(value)} is not a whole number from ${min} to ${max}; give one`);
+  });
 }
 
 export function readListenAddress(value: unknown): ParseResult<string> {
@@ -143,7 +158,7 @@ export function sha256Digest() {
 /** One of several words. */
 export function oneOf<const Word extends string>(words: readonly Word[]) {
   return field((value): ParseResult<Word> => {
-    const known = words.find((word) => word === value);
+    const known = words.find((word) => word === normalizeWord(value));
     if (known !== undefined) return good(known);
     const choice = words.length === 1 ? words.join('') : `one of ${words.join(', ')}`;
     const nearest =
@@ -154,9 +169,14 @@ export function oneOf<const Word extends string>(words: readonly Word[]) {
   });
 }
 
+/** With the words of YAML 1.1, which many tools still write. */
+const BOOLEANS: ReadonlyMap<unknown, boolean> = new Map([
+  ...[true, 'true', 'yes', 'on'].map((word) => [word, true] as const),
+  ...[false, 'false', 'no', 'off'].map((word) => [word, false] as const),
+]);
+
 function readBoolean(value: unknown): boolean | undefined {
-  if (value === true || value === 'true') return true;
-  return value === false || value === 'false' ? false : undefined;
+  return BOOLEANS.get(normalizeWord(value));
 }
 
 export function boolean() {
@@ -172,7 +192,7 @@ export function boolean() {
 export function booleanOrAuto() {
   return field((value): ParseResult<boolean | undefined> => {
     const flag = readBoolean(value);
-    return flag !== undefined || value === 'auto'
+    return flag !== undefined || normalizeWord(value) === 'auto'
       ? good(flag)
       : bad(`${show(value)} is not known; give true, false or auto`);
   });

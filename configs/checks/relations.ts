@@ -58,12 +58,20 @@ function checkMembership({ raft, cluster }: Config, file: FileConfig, list: Peer
   report('raft.nodeID', message, list);
 }
 
+/** The indexes of the values that no earlier value equals. */
+function firstIndexesOf(values: readonly string[]): ReadonlySet<number> {
+  return new Set(new Map(values.map((value, index) => [value, index] as const).reverse()).values());
+}
+
 function checkClients({ auth }: Config, file: FileConfig, report: Report): void {
   const list = 'auth.clients';
+  const firstIndexes = {
+    name: firstIndexesOf(auth.clients.map(({ name }) => name)),
+    sha256: firstIndexesOf(auth.clients.map(({ sha256 }) => sha256)),
+  };
   (file.auth.clients ?? []).forEach(({ name, token, sha256 }, index) => {
     const client = `${list}[${index}]`;
-    const isFirst = (key: 'name' | 'sha256'): boolean =>
-      auth.clients.findIndex((other) => other[key] === auth.clients[index]?.[key]) === index;
+    const isFirst = (key: 'name' | 'sha256'): boolean => firstIndexes[key].has(index);
     if ((token === undefined) === (sha256 === undefined))
       report(client, `${name} takes one of token and sha256; give the sha256 of its token`, list);
     else if (!isFirst('name'))
@@ -117,8 +125,9 @@ const KINDS = ['raft', 'rpc', 'http'] as const;
 
 function checkPeers({ cluster: { peers } }: Config, list: PeersKey, report: Report): void {
   const owners = new Map<string, string>();
+  const firstIndexes = firstIndexesOf(peers.map(({ id }) => id));
   peers.forEach((peer, index) => {
-    if (peers.findIndex(({ id }) => id === peer.id) < index) {
+    if (!firstIndexes.has(index)) {
       const message = `${peer.id} is in the list twice; give each node an id of its own`;
       report(`${list}[${index}].id`, message, list);
       return;

@@ -3,11 +3,12 @@
  */
 
 import {
+  Composer,
   isMap,
   isNode,
   isScalar,
   isSeq,
-  parseDocument,
+  LineCounter,
   Parser,
   type CST,
   type Scalar,
@@ -16,15 +17,13 @@ import {
 import { interpolate } from './interpolate.js';
 import { messageOf, type Path, type Problem } from '../problem.js';
 import { findSyntaxCause, quoteProblem, normalize } from './normalize.js';
-import { withoutKeyAt } from '../tree.js';
+import { withoutKeysAt } from '../tree.js';
 
 export interface ConfigDocument {
   /** The valid settings, with references replaced; undefined if the text can't be parsed. */
   readonly tree: unknown;
   /** Errors in the text: syntax, duplicate keys, references, typographic quotes. */
   readonly problems: readonly Problem[];
-  /** Strings that contain text from the environment: they may stand for numbers. */
-  readonly interpolated: readonly Path[];
   /** The position of a setting, or of its nearest ancestor in the text. */
   readonly offsetAt: (path: Path) => number;
   /** `line:column`, both from 1. */
@@ -38,7 +37,6 @@ interface Walk {
   readonly duplicates: Problem[];
   /** Settings with invalid text. */
   readonly invalid: Problem[];
-  readonly interpolated: Path[];
 }
 
 /** Keys whose value is a name, which may consist of digits. */
@@ -49,12 +47,8 @@ function visitText(walk: Walk, path: Path, node: Scalar<string>): void {
   if (problem !== undefined) walk.invalid.push({ path, message: problem });
   if (problem !== undefined || !node.value.includes('${')) return;
   const result = interpolate(node.value, walk.env);
-  if (result.ok) {
-    node.value = result.value;
-    walk.interpolated.push(path);
-  } else {
-    walk.invalid.push({ path, message: result.problem });
-  }
+  if (result.ok) node.value = result.value;
+  else walk.invalid.push({ path, message: result.problem });
 }
 
 /** Records the position of a setting. */
@@ -105,8 +99,8 @@ function childrenOf(token: CST.Token): CST.Token[] {
 }
 
 /** The offset at which the text is nested too deeply. Works level by level, without recursion. */
-function excessiveDepthAt(text: string): number | undefined {
-  let level = [...new Parser().parse(text)];
+function excessiveDepthAt(tokens: readonly CST.Token[]): number | undefined {
+  let level = tokens;
   for (let depth = 0; level.length > 0; depth++) {
     if (depth > DEPTH_MAX) return level[0]?.offset;
     level = level.flatMap(childrenOf);
@@ -121,33 +115,42 @@ function oneLine(text: string): string {
 /** One mistake can cause many errors at the same position: only the first is reported. */
 function syntaxProblems(errors: readonly YAMLError[]): Problem[] {
   const first = new Map(errors.toReversed().map((error) => [error.pos[0], error]));
-  return [...first].map(([offset, { code, message }]) => ({
+  return [...first].map(([offset, { message }]) => ({
     path: [],
-    message:
-      code === 'MULTIPLE_DOCS'
-        ? 'a second document begins here; keep one to a file'
-        : `not valid YAML: ${oneLine(message)}; correct it here, or put the text in quotes`,
+    message: `not valid YAML: ${oneLine(message)}; correct it here, or put the text in quotes`,
     offset,
   }));
 }
 
-function parse(text: string, walk: Walk): Pick<ConfigDocument, 'tree' | 'problems'> {
-  const tooDeepAt = excessiveDepthAt(text);
+function parse(text: string, lines: LineCounter, walk: Walk): Pick<ConfigDocument, 'tree' | 'problems'> {
+  const tokens = [...new Parser(lines.addNewLine).parse(text)];
+  const tooDeepAt = excessiveDepthAt(tokens);
   if (tooDeepAt !== undefined) {
     const message = 'is nested too deeply; a configuration has four levels';
     return { tree: undefined, problems: [{ path: [], message, offset: tooDeepAt }] };
   }
-  const document = parseDocument(text, { prettyErrors: false, stringKeys: true, uniqueKeys: false });
+  const composer = new Composer({ stringKeys: true, uniqueKeys: false });
+  const [document, second] = composer.compose(tokens, true, text.length);
+  if (document === undefined) return { tree: null, problems: [] };
   visit(walk, [], document.contents);
   const { duplicates, invalid } = walk;
-  const errors = [...document.errors, ...document.warnings];
+  const errors = syntaxProblems([...document.errors, ...document.warnings]);
+  if (second !== undefined)
+    errors.push({
+      path: [],
+      message: 'a second document begins here; keep one to a file',
+      offset: second.range[0],
+    });
   // Keys are not checked if the syntax is wrong.
   if (errors.length > 0) {
     const cause = findSyntaxCause(text);
-    return { tree: undefined, problems: cause ? [cause] : [...duplicates, ...syntaxProblems(errors)] };
+    return { tree: undefined, problems: cause ? [cause] : [...duplicates, ...errors] };
   }
   try {
-    const tree = invalid.reduce<unknown>((rest, { path }) => withoutKeyAt(rest, path), document.toJS());
+    const tree = withoutKeysAt(
+      document.toJS(),
+      invalid.map(({ path }) => path),
+    );
     return { tree, problems: [...duplicates, ...invalid] };
   } catch (error) {
     // Aliases without an anchor, or too many of them.
@@ -160,18 +163,18 @@ function parse(text: string, walk: Walk): Pick<ConfigDocument, 'tree' | 'problem
 /** Parses the text of a file. Never throws: errors in the text are returned as problems. */
 export function readDocument(raw: string, env: NodeJS.ProcessEnv): ConfigDocument {
   const text = normalize(raw);
-  const walk: Walk = { env, offsets: new Map(), duplicates: [], invalid: [], interpolated: [] };
+  const walk: Walk = { env, offsets: new Map(), duplicates: [], invalid: [] };
   const offsetAt = (path: Path): number =>
     path.length === 0 ? 0 : (walk.offsets.get(JSON.stringify(path)) ?? offsetAt(path.slice(0, -1)));
-  const { tree, problems } = parse(text, walk);
+  const lines = new LineCounter();
+  const { tree, problems } = parse(text, lines, walk);
   return {
     tree,
     problems: problems.map((problem) => ({ offset: offsetAt(problem.path), ...problem })),
-    interpolated: walk.interpolated,
     offsetAt,
     positionAt(offset) {
-      const lines = text.slice(0, offset).split('\n');
-      return `${lines.length}:${(lines.at(-1) ?? '').length + 1}`;
+      const { line, col } = lines.linePos(offset);
+      return `${line}:${col}`;
     },
   };
 }

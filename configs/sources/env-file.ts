@@ -54,7 +54,7 @@ export function findDotEnv(directory: string, names: readonly string[]): string 
   // A directory of that name is usually a Python virtual environment.
   if (!existsSync(path) || statSync(path).isDirectory()) return undefined;
   const text = decodeText(readFileSync(path));
-  const line = new RegExp(`^\\s*(?:export\\s+)?(?:${names.join('|')})\\s*=`, 'm');
+  const line = new RegExp(`^[^\\S\\r\\n]*(?:export\\s+)?(?:${names.join('|')})\\s*=`, 'm');
   return text.ok && line.test(text.value) ? path : undefined;
 }
 
@@ -80,7 +80,7 @@ export function withEnvFile(env: NodeJS.ProcessEnv, path: string | undefined): E
   const used = variables.filter(({ name }) => findVariable(env, name) === undefined);
   const list = (some: typeof variables): string =>
     [...new Set(some.map(({ name }) => name).filter(isKnown))].join(', ');
-  const overridden = list(variables.filter((variable) => !used.includes(variable)));
+  const overridden = list(variables.filter(({ name }) => findVariable(env, name) !== undefined));
   const note = `read from ${path}: ${list(used) || 'nothing'}`;
   return {
     variables: { ...env, ...Object.fromEntries(used.map(({ name, text }) => [name, text])) },

@@ -49,7 +49,7 @@ const PATH_VARIABLES: ReadonlySet<string> = new Set(['KV_DATA_DIR', 'WAL_DIR']);
 function textOf(env: NodeJS.ProcessEnv, name: string): string | undefined {
   // A file may name a variable `constructor`, which every object inherits.
   const whole = (Object.hasOwn(env, name) ? env[name]?.trim() : undefined) ?? '';
-  const text = PATH_VARIABLES.has(name) ? whole : whole.replace(/(^|\s+)#.*$/, '');
+  const text = PATH_VARIABLES.has(name) ? whole : (whole.split(/(?:^|\s)#/, 1)[0] ?? '').trimEnd();
   // Kubernetes sets HTTP_PORT=tcp://10.0.0.1:80 if there is a service with the name `http`.
   if (name === 'HTTP_PORT' && text.startsWith('tcp://')) return undefined;
   return text === '' ? undefined : text;

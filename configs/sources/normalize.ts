@@ -2,24 +2,29 @@
 
 import type { Problem } from '../problem.js';
 
-const JSON_START = /^\s*(?:\/\/.*\s*|\/\*[^]*?\*\/\s*)*[{[]/;
-const STRING_OR_COMMENT = /"(?:[^"\\\n]|\\.)*"|\/\/.*|\/\*[^]*?\*\//g;
-/** At the start of a line, or after an indicator of YAML. */
-const NO_BREAK_SPACE = /(?<=^[ \u00a0]*|[:,[{-][ \u00a0]*)\u00a0/gm;
+const JSON_START = /^\s*(?:\/\/.*\n\s*|\/\*(?:[^*]|\*(?!\/))*\*\/\s*)*[{[]/;
+/** Also matches those without an end, which would otherwise be scanned again and again. */
+const STRING_OR_COMMENT = /"(?:[^"\\\n]|\\.)*"?|\/\/.*|\/\*[^]*?(?:\*\/|$)/g;
+/** Spaces at the start of a line, or after an indicator of YAML. */
+const SEPARATING_SPACES = /(?<=^|[:,[{-])[ \u00a0]+/gm;
 
 /** Replaces lone CRs, no-break spaces and comments in JSON; every character keeps its position. */
 export function normalize(text: string): string {
-  const lines = text.replace(/\r(?!\n)/g, '\n').replace(NO_BREAK_SPACE, ' ');
+  const lines = text
+    .replace(/\r(?!\n)/g, '\n')
+    .replace(SEPARATING_SPACES, (spaces) => ' '.repeat(spaces.length));
   if (!JSON_START.test(lines)) return lines;
   // JSON with JavaScript comments, as some editors write it.
   return lines.replace(STRING_OR_COMMENT, (found) =>
-    found.startsWith('"') ? found : found.replace(/[^\n]/g, ' '),
+    found.startsWith('"') || (found.startsWith('/*') && !found.endsWith('*/'))
+      ? found
+      : found.replace(/[^\n]/g, ' '),
   );
 }
 
 const CAUSES: readonly (readonly [pattern: RegExp, message: string])[] = [
   [/^[ ]*\t/m, 'a tab indents this line, which YAML does not allow; use spaces'],
-  [/^\s*```/m, 'this is a Markdown fence; remove the line'],
+  [/^[ \t]*```/m, 'this is a Markdown fence; remove the line'],
 ];
 
 /** Finds the cause of a syntax error that the parser reports elsewhere. */

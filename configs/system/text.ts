@@ -1,6 +1,6 @@
 /** Reads text files in the encodings that editors use. */
 
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { bad, ConfigError, good, messageOf, type ParseResult } from '../problem.js';
 
 /**
@@ -55,6 +55,9 @@ function reasonOf(error: unknown): string {
   return messageOf(error);
 }
 
+/** Fits 10,000 `auth.clients` several times. */
+const FILE_BYTES_MAX = 4 << 20;
+
 /**
  * Reads a whole file.
  *
@@ -64,6 +67,8 @@ function reasonOf(error: unknown): string {
 export function readTextFile(path: string, remedy: string): string {
   let bytes: Uint8Array;
   try {
+    if (statSync(path).size > FILE_BYTES_MAX)
+      throw new Error(`it has more than ${FILE_BYTES_MAX >> 20} MiB, which no configuration needs`);
     bytes = readFileSync(path);
   } catch (error) {
     throw new ConfigError([`${path}: can't be read: ${reasonOf(error)}; ${remedy}`]);

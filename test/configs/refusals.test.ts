@@ -4,9 +4,29 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { loadConfig } from '../../configs/load.js';
 import { ConfigError } from '../../configs/problem.js';
-import { fileWith, problemsOf, refused } from './fixture.js';
+import { fileWith, load, problemsOf, refused } from './fixture.js';
 
 const ID = 'raft: { nodeID: n1 }\n';
+
+test('numbers in quotes and words in capitals have one reading', (t) => {
+  const raft = 'raft: { nodeID: n1, logLevel: WARN, maxSnapshots: "7", heartbeatInterval: "20" }';
+  t.like(load(t, `${raft}\nhttp: { fastPath: No }\nlimits: { valueBytes: "4096" }`), {
+    raft: { logLevel: 'warn', maxSnapshots: 7, heartbeatIntervalMs: 20 },
+    http: { fastPath: false },
+    limits: { valueBytes: 4096 },
+  });
+});
+
+test('of 10,000 unknown keys, the first 100 are listed and the rest are counted', (t) => {
+  const problems = refused(t, ID + Array.from({ length: 10_000 }, (_, i) => `key${i}: 1\n`).join(''));
+  t.is(problems.length, 101);
+  t.regex(problems[99]!, /^F:101:1: key99: is not a known key; did you mean/);
+  t.is(problems[100], '… and 9900 more problems');
+});
+
+test('a file that is too large for a configuration is not parsed', (t) => {
+  t.regex(refused(t, `${ID}#${' '.repeat(4 << 20)}`)[0]!, /more than 4 MiB/);
+});
 
 test('every error of a file is reported, in the order of the file', (t) => {
   const text = `rpcAddr: 8080
@@ -14,9 +34,9 @@ raft:
   nodeID: n1
   nodeID: n2
   electionTimout: [1, 2]
-  maxSnapshots: "5"
+  maxSnapshots: "five"
   heartbeatInterval: 5 parsecs
-  logLevel: INFO
+  logLevel: INFOS
   dataDir:
 http: 5
 cluster:
@@ -26,9 +46,9 @@ cluster:
     'F:1:1: rpcAddr: 8080 is not an address; write ":8080" for port 8080 on every interface, or "host:8080"',
     'F:4:3: raft.nodeID: is given twice; keep one of the two',
     'F:5:3: raft.electionTimout: is not a known key; did you mean raft.electionTimeout?',
-    'F:6:3: raft.maxSnapshots: "5" is not a whole number from 1 to 1000; give one',
+    'F:6:3: raft.maxSnapshots: "five" is not a whole number from 1 to 1000; give one',
     'F:7:3: raft.heartbeatInterval: "5 parsecs" is not a duration; write a number of milliseconds, or a string with a unit such as "150ms"',
-    'F:8:3: raft.logLevel: "INFO" is not known; give one of trace, debug, info, warn, error, silent; the nearest is info',
+    'F:8:3: raft.logLevel: "INFOS" is not known; give one of trace, debug, info, warn, error, silent; the nearest is info',
     'F:9:3: raft.dataDir: has no value; give it one, or remove the key',
     'F:10:1: http: 5 is not a mapping; write its keys, indented, one to a line',
     'F:12:3: cluster.join: takes a list of rpc addresses; write ["host:port"]',
