@@ -17,9 +17,18 @@ interface DetailProps {
 
 const POLL_MS = 2_000;
 
-async function find(key: string, signal: AbortSignal): Promise<GetResponse | 'missing'> {
+type Entry = GetResponse & {
+  /** When it expires, by `performance.now()`; undefined if it has no time to live. */
+  readonly expiresAtMs: number | undefined;
+};
+
+async function find(key: string, signal: AbortSignal): Promise<Entry | 'missing'> {
   try {
-    return await call<GetResponse>('get', { query: { key }, signal });
+    const stored = await call<GetResponse>('get', { query: { key, verbose: true }, signal });
+    return {
+      ...stored,
+      expiresAtMs: stored.ttlMs === undefined ? undefined : performance.now() + stored.ttlMs,
+    };
   } catch (error) {
     if (error instanceof ApiError && error.code === 'key-not-found') return 'missing';
     throw error;
@@ -29,7 +38,7 @@ async function find(key: string, signal: AbortSignal): Promise<GetResponse | 'mi
 /** An edit in progress, with the entry as it was when the edit began. */
 interface Draft {
   /** Undefined if the key was missing. */
-  readonly entry: GetResponse | undefined;
+  readonly entry: Entry | undefined;
 }
 
 /**
@@ -123,6 +132,7 @@ function Value({ entry }: { readonly entry: GetResponse }) {
     <>
       <p class="muted">
         {formatted.kind}, {bytes(formatted.bytes)}, revision {entry.revision}
+        {entry.lease !== undefined && `, lease ${entry.lease}`}
         {entry.ttlMs !== undefined && (
           <>
             , <Expiry ttlMs={entry.ttlMs} revision={entry.revision} />
@@ -147,13 +157,25 @@ async function write(body: SetRequest): Promise<void> {
 }
 
 interface EditorProps {
-  readonly entry: GetResponse | undefined;
+  readonly entry: Entry | undefined;
   /** Undefined for a new key. */
   readonly name: string | undefined;
   readonly suggestedKey: string;
   readonly isBusy: boolean;
   readonly onSave: (body: SetRequest) => void;
   readonly onCancel: () => void;
+}
+
+/** The time to live as the editor shows it. */
+function formatSeconds(entry: Entry | undefined): string {
+  return entry?.ttlMs === undefined ? '' : String(Math.ceil(entry.ttlMs / 1000));
+}
+
+/** Keeps the time of expiry unless the user has changed the seconds; undefined: never. */
+function calculateTtlMs(entry: Entry | undefined, seconds: string): number | undefined {
+  if (entry?.expiresAtMs !== undefined && seconds === formatSeconds(entry))
+    return Math.max(1, Math.round(entry.expiresAtMs - performance.now()));
+  return Number(seconds) > 0 ? Math.round(Number(seconds) * 1000) : undefined;
 }
 
 function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: EditorProps) {
@@ -163,11 +185,13 @@ function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: EditorP
   const save = submitTo((field) => {
     // Forms send CRLF, whatever was entered.
     const text = (fieldName: string): string => field(fieldName).replace(/\r\n/g, '\n');
-    const seconds = Number(text('seconds'));
+    const ttlMs = calculateTtlMs(entry, text('seconds'));
     onSave({
       key: name ?? text('key'),
       value: withLineBreaksOf(entry?.value ?? '', text('value')),
-      ...(seconds > 0 && { ttlMs: Math.round(seconds * 1000) }),
+      // A set without them would take the key off its lease, and end its time to live.
+      ...(entry?.lease !== undefined && { lease: entry.lease }),
+      ...(ttlMs !== undefined && { ttlMs }),
       ...(entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision }),
     });
   });
@@ -179,13 +203,16 @@ function Editor({ entry, name, suggestedKey, isBusy, onSave, onCancel }: EditorP
         Value
         <textarea name="value" rows={10} spellcheck={false} defaultValue={entry?.value ?? ''} />
       </label>
+      {entry?.lease !== undefined && (
+        <p class="muted">The key stays on the lease {entry.lease}, and is deleted when that ends.</p>
+      )}
       <Field
-        label="Expires after seconds (empty: never)"
+        label={`Expires after seconds (empty: ${entry?.lease === undefined ? 'never' : 'with the lease'})`}
         name="seconds"
         type="number"
         min="0.001"
         step="any"
-        defaultValue={entry?.ttlMs === undefined ? '' : String(Math.ceil(entry.ttlMs / 1000))}
+        defaultValue={formatSeconds(entry)}
       />
       <p class="buttons">
         <button type="submit" disabled={isBusy}>
