@@ -38,7 +38,7 @@ export interface ReadOptions extends CallOptions {
   revision?: string | undefined;
 }
 
-/** Options of `getEntry`. */
+/** Options of `getEntry` and `list`. */
 export interface EntryOptions extends ReadOptions {
   /** Also return `version`, `createRevision` and `lease`. Default: false. */
   verbose?: boolean | undefined;
@@ -98,7 +98,7 @@ export interface CampaignOptions extends LeaseOptions {
 }
 
 /** Options of `list`. Keys are compared by their bytes in UTF-8. */
-export interface ListOptions extends ReadOptions {
+export interface ListOptions extends EntryOptions {
   /** Only keys with this prefix. */
   prefix?: string | undefined;
   /** The first key (inclusive). */

@@ -82,7 +82,7 @@ const CALL_OPTIONS = Object.freeze({
   atomicSet: ['ttlMs'],
   watch: ['signal', 'fromRevision', 'previous'],
   lock: [...CALL_NAMES, 'ttlMs', 'waitMs'],
-  list: [...READ_NAMES, 'prefix', 'start', 'end', 'limit', 'reverse', 'cursor', 'keysOnly'],
+  list: [...READ_NAMES, 'prefix', 'start', 'end', 'limit', 'reverse', 'cursor', 'keysOnly', 'verbose'],
 });
 
 /** Throws an `InvalidArgumentError` for unknown options, or an invalid `signal`. */

@@ -83,7 +83,7 @@ const COLUMNS: Readonly<Record<string, (event: ClusterEvent) => string | undefin
 export async function exportEvents(context: Context, file: string): Promise<void> {
   const events = await fetchEvents(context, { limit: EVENTS_MAX });
   const format = formatOf(file);
-  const { tableLine } = await import('../files/csv.js');
+  const { tableLine } = await import('../files/csv/write.js');
   const lineOf = (cells: string[]): string => tableLine(cells, format === 'tsv' ? '\t' : ',');
   const cellsOf = (event: ClusterEvent) => Object.values(COLUMNS).map((cell) => cell(event) ?? '');
   const lines =

@@ -15,7 +15,7 @@ export function addFileCommands(program: KVCommand): void {
       'import',
       'Load JSON lines such as {"key": "...", "value": "..."} or {"key": "...", "valueBase64": "..."}, with an ' +
         'optional "ttlMs"; an array of such objects; or CSV with these columns, as saved by spreadsheets. ' +
-        'Other clients must not write these keys meanwhile.',
+        'All entries are checked before the first one is written. Other clients must not write these keys meanwhile.',
       async (context, file: string | undefined, flags: ImportFlags) =>
         (await import('./import.js')).importFile(context, file, flags),
       IMPORT_TIMEOUT_MS,
@@ -29,13 +29,15 @@ export function addFileCommands(program: KVCommand): void {
     .summary('Load entries from JSON lines, an array of JSON objects, or CSV.')
     .argument('[file]', 'the file; - reads standard input, which is the default in a pipe')
     .option('--concurrency <n>', 'the number of concurrent writes', parseConcurrency, 16)
+    .option('--no-check', 'write while reading; an invalid entry then stops the import halfway')
     .addOption(formatOption('detected from the content'))
     .option('--from-etcd <url>', 'instead of a file, copy all keys without a lease from an etcd cluster')
     .option('--encoding <name>', 'default: UTF-8, or UTF-16 if detected', parseEncoding);
   program
     .add(
       'export',
-      'Write all entries as JSON lines or CSV, in the order of the keys, for kv import.',
+      'Write the entries as JSON lines or CSV, in the order of the keys, for kv import. Keys on a lease, such as ' +
+        'locks, are left out: they belong to the client that keeps the lease alive.',
       async (context, file: string, flags: ExportFlags) =>
         (await import('./export.js')).exportFile(context, file, flags),
     )
@@ -46,6 +48,7 @@ export function addFileCommands(program: KVCommand): void {
   kv export --stale --endpoints n2:8080    the state of node n2`)
     .argument('[file]', 'the file; - writes to standard output', '-')
     .option('--prefix <text>', 'only keys with this prefix')
+    .option('--leased', 'also keys on a lease, with the time that it has left as their ttlMs')
     .option('--stale', 'the current state of one node: the same as --consistency stale')
     .addOption(formatOption('csv or tsv if the file name ends with it, else jsonl'));
   program

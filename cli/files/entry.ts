@@ -1,6 +1,6 @@
 /** An entry to import: a key, a value as text or base64, and an optional time to live. */
 
-import { keyError } from '../../api/limits.js';
+import { keyError, ttlError } from '../../api/limits.js';
 import { parseJson, type Value } from '../value.js';
 
 export interface Entry {
@@ -14,6 +14,9 @@ export interface EntryWithLine {
   /** The line in the file, from 1. */
   readonly line: number;
 }
+
+/** Is told about a part of the input that is left out, such as `the column "remark"`. */
+export type OnIgnored = (line: number, what: string) => void;
 
 export class LineError extends Error {
   readonly line: number;
@@ -35,10 +38,28 @@ export function atLine<T>(line: number, action: () => T): T {
 
 export const FIELDS = ['key', 'value', 'valueBase64', 'ttlMs'] as const;
 
-/** Finds the field for a name, which may be written as `Key`, ` value ` or `ttl_ms`. */
+/** Names may be written as `Key`, ` value ` or `ttl_ms`. */
+export function normalizeName(name: string): string {
+  return name.toLowerCase().replace(/[\s_-]/g, '');
+}
+
+/** Longer than a name with any spacing; spares large values the search. */
+const NAME_LENGTH_MAX = 64;
+
 export function fieldOf<T extends string>(name: string, fields: readonly T[]): T | undefined {
-  const normalise = (text: string) => text.toLowerCase().replace(/[\s_-]/g, '');
-  return fields.find((field) => normalise(field) === normalise(name));
+  if (name.length > NAME_LENGTH_MAX) return undefined;
+  const normalized = normalizeName(name);
+  return fields.find((field) => field.toLowerCase() === normalized);
+}
+
+/** Throws for an unknown name that is meant for the store: without it, entries would be wrong. */
+export function checkIgnorable(kind: 'column' | 'field', name: string): void {
+  const normalized = normalizeName(name);
+  const unknown = `unknown ${kind} ${JSON.stringify(name)}`;
+  if (/^(ttl|timetolive|expir|lease)/.test(normalized))
+    throw new Error(`${unknown}: give the time to live in milliseconds as "ttlMs", or remove it`);
+  if (/base64|b64|^encoding$/.test(normalized))
+    throw new Error(`${unknown}: give binary values as "valueBase64", or remove it`);
 }
 
 /** Padded standard base64 (RFC 4648 §4). `Buffer.from` would ignore invalid characters. */
@@ -48,7 +69,7 @@ function isBase64(text: string): boolean {
 }
 
 /** Parses an entry in JSON; throws if it is invalid. */
-export function parseEntry(text: string): Entry {
+export function parseEntry(text: string, onIgnored?: (what: string) => void): Entry {
   const document = parseJson(text, '');
   if (typeof document !== 'object' || document === null || Array.isArray(document)) {
     throw new Error('expected an object with "key" and "value"');
@@ -56,10 +77,15 @@ export function parseEntry(text: string): Entry {
   const fields = new Map<string, unknown>();
   for (const [name, value] of Object.entries(document)) {
     const field = fieldOf(name, FIELDS);
-    // Ignoring a field would lose data.
-    if (field === undefined || fields.has(field))
-      throw new Error(`unknown field ${JSON.stringify(name)}; expected "key" and "value"`);
-    fields.set(field, value);
+    if (field === undefined) {
+      checkIgnorable('field', name);
+      onIgnored?.(`the field ${JSON.stringify(name)}`);
+    } else if (fields.has(field)) {
+      throw new Error(`there are two fields "${field}"; remove one`);
+    } else if (value !== null) {
+      // Data frames and databases write null for a missing field.
+      fields.set(field, value);
+    }
   }
   return entryOf(Object.fromEntries(fields));
 }
@@ -76,17 +102,25 @@ export function entryOf({ key, value, valueBase64, ttlMs }: Record<string, unkno
   };
 }
 
-/** Text must be digits: 60.000 means sixty thousand in some languages, and sixty in others. */
+/**
+ * Text must be digits, or end like the 60000.0 of a data frame. 60.000 means sixty thousand in some
+ * languages, and sixty in others.
+ */
 function ttlOf(ttlMs: unknown): number {
-  const ms = typeof ttlMs === 'string' && /^\s*\d+\s*$/.test(ttlMs) ? Number(ttlMs) : ttlMs;
-  if (Number.isSafeInteger(ms) && Number(ms) > 0) return Number(ms);
-  throw new Error(`"ttlMs" must be a positive integer, in digits only, not ${JSON.stringify(ttlMs)}`);
+  const digits = typeof ttlMs === 'string' ? /^(\d+)(?:[.,]00?)?$/.exec(ttlMs.trim())?.[1] : undefined;
+  const ms = digits === undefined ? ttlMs : Number(digits);
+  if (!Number.isInteger(ms) || Number(ms) <= 0)
+    throw new Error(`"ttlMs" must be a positive integer, in digits only, not ${JSON.stringify(ttlMs)}`);
+  const fault = ttlError(ms);
+  if (fault !== undefined) throw new Error(`"ttlMs" ${fault}`);
+  return Number(ms);
 }
 
 function valueOf(value: unknown, valueBase64: unknown): Value {
-  if ((value === undefined) === (valueBase64 === undefined)) {
+  if (value === undefined && valueBase64 === undefined)
     throw new Error('expected one of "value" and "valueBase64"');
-  }
+  if (value !== undefined && valueBase64 !== undefined)
+    throw new Error('expected one of "value" and "valueBase64", but there are two values; remove one');
   if (valueBase64 === undefined) {
     if (typeof value !== 'string') throw new Error(`"value" must be a string${quotingHint(value)}`);
     if (!value.isWellFormed())

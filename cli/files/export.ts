@@ -1,8 +1,10 @@
 /** `kv export`: the store as JSON lines or CSV, in the byte order of the keys. */
 
+import { KVError, type KVKey } from 'quorumkv-client';
 import type { Context } from '../context.js';
 import { headOf, textOfEntry } from './formats.js';
 import { formatOf, type FileFormat } from '../options.js';
+import { warn } from '../output.js';
 import { isStdout, writeText } from './output-file.js';
 import { createProgress } from './progress.js';
 
@@ -11,6 +13,7 @@ const BATCH_BYTES = 64 << 10;
 
 export interface ExportFlags {
   readonly prefix?: string;
+  readonly leased?: boolean;
   readonly stale?: boolean;
   readonly format?: FileFormat;
 }
@@ -21,15 +24,23 @@ export async function exportFile(context: Context, file: string, flags: ExportFl
   const format = flags.format ?? formatOf(file);
   const consistency = flags.stale === true ? 'stale' : context.consistency;
   let entries = 0;
+  let leftOut = 0;
+  const timeLeftOf = createTimeLeft(context);
   // Output on the same terminal shows the progress already.
   const progress = (await isStdout(file)) ? undefined : createProgress(0);
 
   async function* chunks(): AsyncGenerator<string, void> {
     let batch = headOf(format);
-    for await (const entry of client.list({ prefix: flags.prefix, consistency, signal })) {
+    for await (const entry of client.list({ prefix: flags.prefix, consistency, verbose: true, signal })) {
+      // An import would take the key off its lease, and its owner would not notice.
+      if (entry.lease !== undefined && flags.leased !== true) {
+        leftOut += 1;
+        continue;
+      }
+      const ttlMs = entry.lease === undefined ? entry.ttlMs : await timeLeftOf(entry.lease, entry);
       // The entry is about to expire, and an import would refuse a `ttlMs` of 0.
-      if (entry.ttlMs === 0) continue;
-      batch += textOfEntry(format, entry);
+      if (ttlMs === 0) continue;
+      batch += textOfEntry(format, { ...entry, ...(ttlMs !== undefined && { ttlMs }) });
       entries += 1;
       progress?.update(0, entries);
       if (batch.length < BATCH_BYTES) continue;
@@ -40,8 +51,27 @@ export async function exportFile(context: Context, file: string, flags: ExportFl
   }
 
   await writeText(file, chunks()).finally(() => progress?.stop());
+  if (leftOut > 0) warn(`left out ${leftOut} keys that are on a lease; --leased exports them with a ttlMs`);
   if (file !== '-' || process.stderr.isTTY) {
     const seconds = ((performance.now() - started) / 1000).toFixed(1);
     process.stderr.write(`exported ${entries} entries in ${seconds} s\n`);
   }
+}
+
+/** Returns a function for the time until a key on a lease expires; it asks once for each lease. */
+function createTimeLeft({ client, signal }: Context) {
+  const timesLeftMs = new Map<string, number>();
+  const fetchTimeLeftMs = async (lease: string): Promise<number> => {
+    try {
+      return (await client.leases.get(lease, { signal })).ttlLeftMs;
+    } catch (error) {
+      if (error instanceof KVError && error.code === 'lease-not-found') return 0;
+      throw error;
+    }
+  };
+  return async (lease: string, { ttlMs = Infinity }: KVKey): Promise<number> => {
+    const leftMs = timesLeftMs.get(lease) ?? (await fetchTimeLeftMs(lease));
+    timesLeftMs.set(lease, leftMs);
+    return Math.min(leftMs, ttlMs);
+  };
 }

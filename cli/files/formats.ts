@@ -1,7 +1,8 @@
 /** The formats of import and export; both are streamed. */
 
-import { csvEntry, csvHead, readCsv } from './csv.js';
-import type { Entry, EntryWithLine } from './entry.js';
+import { readCsv } from './csv/read.js';
+import { csvEntry, csvHead } from './csv/write.js';
+import type { Entry, EntryWithLine, OnIgnored } from './entry.js';
 import { readText, prepend } from './input.js';
 import { readJson } from './json.js';
 import type { FileFormat } from '../options.js';
@@ -13,12 +14,13 @@ export interface ReadOptions {
   readonly format?: FileFormat | undefined;
   /** Default: see `readText`. */
   readonly encoding?: string | undefined;
+  readonly onIgnored?: OnIgnored | undefined;
 }
 
 /** Reads the entries of a file. Throws a `LineError` for the first invalid one. */
 export async function* readEntries(
   chunks: AsyncIterable<Uint8Array>,
-  { format, encoding }: ReadOptions = {},
+  { format, encoding, onIgnored = () => undefined }: ReadOptions = {},
 ): AsyncGenerator<EntryWithLine, void> {
   const pieces = readText(chunks, encoding);
   let start = '';
@@ -30,7 +32,7 @@ export async function* readEntries(
   }
   const text = prepend(start, pieces);
   const isJson = format === undefined ? /^\s*[[{]/.test(start) : format === 'jsonl';
-  yield* isJson ? readJson(text) : readCsv(text);
+  yield* isJson ? readJson(text, onIgnored) : readCsv(text, onIgnored);
 }
 
 const DELIMITER = { csv: ',', tsv: '\t' } as const;

@@ -1,12 +1,15 @@
 /** `kv import`: loads JSON lines or CSV, with a limited number of concurrent writes. */
 
-import { createReadStream, type ReadStream } from 'node:fs';
-import { stat } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
+import { mkdtemp, open, rm, stat, type FileHandle } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { addAbortSignal } from 'node:stream';
 import { SessionExpiredError } from 'quorumkv-client';
 import { messageOf } from '../../configs/problem.js';
 import { openStdin, type Context } from '../context.js';
-import { LineError, type Entry } from './entry.js';
+import { checkEntries } from './check.js';
+import { LineError, type Entry, type OnIgnored } from './entry.js';
 import { etcdEntries } from './etcd-source.js';
 import { readEntries, type ReadOptions } from './formats.js';
 import { printable, printLine, warn } from '../output.js';
@@ -15,7 +18,17 @@ import { createProgress } from './progress.js';
 /** In how many sessions one entry is tried. Even a single expiry during a write is rare. */
 const SESSIONS_MAX = 3;
 
+/** How many things that were left out are named. */
+const WARNINGS_MAX = 20;
+
+const CHUNK_BYTES = 64 << 10;
+
+/** Opens the input; reading stops when the signal is aborted. */
+type Source = (signal: AbortSignal) => AsyncIterable<Buffer>;
+
 export interface ImportFlags extends ReadOptions {
+  /** Whether all entries are checked before the first write. */
+  readonly check: boolean;
   readonly concurrency: number;
   /** The URL of an etcd cluster to read instead of a file. */
   readonly fromEtcd?: string;
@@ -26,18 +39,33 @@ export async function importFile(
   given: string | undefined,
   flags: ImportFlags,
 ): Promise<void> {
-  const isFromEtcd = flags.fromEtcd !== undefined;
-  if (given !== undefined && isFromEtcd) throw new Error('give a file or --from-etcd, not both');
-  if (given === undefined && !isFromEtcd && process.stdin.isTTY) throw new Error('name a file to import');
+  const { fromEtcd } = flags;
+  if (given !== undefined && fromEtcd !== undefined) throw new Error('give a file or --from-etcd, not both');
+  if (given === undefined && fromEtcd === undefined && process.stdin.isTTY)
+    throw new Error('name a file to import');
   const file = given ?? '-';
+  const name = fromEtcd !== undefined ? 'etcd' : file === '-' ? 'standard input' : printable(file);
   const stats = file === '-' ? undefined : await stat(file);
   const started = performance.now();
   const tally = { entries: 0, bytes: 0 };
   const progress = createProgress(stats?.size ?? 0);
+  const options = { ...flags, onIgnored: createIgnoredWarning(name) };
+  let source: Source = (signal) => {
+    if (fromEtcd !== undefined) return etcdEntries(fromEtcd, signal);
+    return file === '-' ? openStdin({ ...context, signal }) : addAbortSignal(signal, createReadStream(file));
+  };
+  let copy: FileHandle | undefined;
   try {
-    // A pipe can be read only once.
-    if (stats?.isFile() === true) await check(context, file, flags);
-    await load(context, file, flags, ({ key, value }, bytesRead) => {
+    if (flags.check) {
+      // Only a regular file can be read twice.
+      if (stats?.isFile() !== true) {
+        const handle = (copy = await openTemporaryFile());
+        for await (const chunk of source(context.signal)) await handle.appendFile(chunk);
+        source = (signal) => readFromStart(handle, signal);
+      }
+      await checkEntries(context, readEntries(source(context.signal), options));
+    }
+    await load(context, source, options, ({ key, value }, bytesRead) => {
       tally.entries += 1;
       tally.bytes += Buffer.byteLength(key) + Buffer.byteLength(value);
       progress.update(bytesRead, tally.entries);
@@ -45,11 +73,12 @@ export async function importFile(
   } catch (error) {
     if (tally.entries > 0)
       warn(`stopped after ${tally.entries} entries; fix the cause and run the import again`);
+    context.signal.throwIfAborted();
     if (!(error instanceof LineError)) throw error;
-    const name = isFromEtcd ? 'etcd' : file === '-' ? 'standard input' : printable(file);
     throw new Error(`${name}:${error.line}: ${error.message}`, { cause: error });
   } finally {
     progress.stop();
+    await copy?.close();
   }
   const { entries, bytes } = tally;
   const elapsedMs = Math.round(performance.now() - started);
@@ -61,14 +90,37 @@ export async function importFile(
   );
 }
 
-/** Reads a file to its end before the import, so that an invalid one changes nothing. */
-async function check({ signal }: Context, file: string, options: ReadOptions): Promise<void> {
-  const entries = readEntries(addAbortSignal(signal, createReadStream(file)), options);
+/** Names each thing that is left out once, although the input is read twice. */
+function createIgnoredWarning(name: string): OnIgnored {
+  const reported = new Set<string>();
+  return (line, what) => {
+    if (reported.has(what) || reported.size > WARNINGS_MAX) return;
+    reported.add(what);
+    warn(`${name}:${line}: left out ${reported.size > WARNINGS_MAX ? 'more, which is not listed' : what}`);
+  };
+}
+
+/** The file has no name, so that no data stays behind however the process ends. */
+async function openTemporaryFile(): Promise<FileHandle> {
+  const directory = await mkdtemp(join(tmpdir(), 'kv-import-')).catch((error: unknown) => {
+    throw new Error(`no temporary file for the input (${messageOf(error)}); set TMPDIR, or use --no-check`, {
+      cause: error,
+    });
+  });
   try {
-    while ((await entries.next()).done !== true);
-  } catch (error) {
+    return await open(join(directory, 'input'), 'w+', 0o600);
+  } finally {
+    await rm(directory, { recursive: true });
+  }
+}
+
+async function* readFromStart(file: FileHandle, signal: AbortSignal): AsyncGenerator<Buffer, void> {
+  for (let position = 0; ;) {
     signal.throwIfAborted();
-    throw error;
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(CHUNK_BYTES), position });
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
   }
 }
 
@@ -77,8 +129,8 @@ async function check({ signal }: Context, file: string, options: ReadOptions): P
  */
 async function load(
   context: Context,
-  file: string,
-  { concurrency, fromEtcd, ...reading }: ImportFlags,
+  source: Source,
+  { concurrency, ...reading }: ImportFlags,
   onWritten: (entry: Entry, bytesRead: number) => void,
 ): Promise<void> {
   const halt = new AbortController();
@@ -86,13 +138,17 @@ async function load(
   /** By key, so that there is one write per key at a time. Invariant: at most `concurrency`. */
   const pending = new Map<string, Promise<void>>();
   const failures: unknown[] = [];
-  const open = (): AsyncIterable<Buffer> =>
-    file === '-' ? openStdin({ ...context, signal }) : addAbortSignal(signal, createReadStream(file));
-  const source = fromEtcd === undefined ? open() : etcdEntries(fromEtcd, signal);
+  let bytesRead = 0;
+  async function* chunks(): AsyncGenerator<Buffer, void> {
+    for await (const chunk of source(signal)) {
+      bytesRead += chunk.length;
+      yield chunk;
+    }
+  }
 
   const start = (entry: Entry, line: number) => {
     const writing = setWithRetry(context, entry, signal)
-      .then(() => onWritten(entry, (source as Partial<ReadStream>).bytesRead ?? 0))
+      .then(() => onWritten(entry, bytesRead))
       .catch((error: unknown) => {
         failures.push(new LineError(line, messageOf(error), error));
         // The first failure shows the cause; the other writes would only repeat it.
@@ -103,7 +159,7 @@ async function load(
   };
 
   try {
-    for await (const { entry, line } of readEntries(source, reading)) {
+    for await (const { entry, line } of readEntries(chunks(), reading)) {
       await pending.get(entry.key);
       while (pending.size >= concurrency) await Promise.race(pending.values());
       if (signal.aborted) break;

@@ -1,7 +1,7 @@
 /** Entries in JSON: one per line, spread over several lines, or in an array. */
 
 import { bodyBytesMax } from '../../api/limits.js';
-import { atLine, LineError, parseEntry, type EntryWithLine } from './entry.js';
+import { atLine, LineError, parseEntry, type EntryWithLine, type OnIgnored } from './entry.js';
 
 /** Fits the largest configurable value, fully escaped. Bounds memory use for a damaged file. */
 export const ENTRY_CHARACTERS_MAX = bodyBytesMax(64 << 20);
@@ -10,16 +10,19 @@ export const ENTRY_CHARACTERS_MAX = bodyBytesMax(64 << 20);
 const TOKENS = /["{}[\]\n]|(?:[^\\"{}[\]\n]+|\\[^])+|\\/g;
 
 /** Throws a `LineError` for the first invalid entry. Skips blank lines. */
-export async function* readJson(chunks: AsyncIterable<string>): AsyncGenerator<EntryWithLine, void> {
+export async function* readJson(
+  chunks: AsyncIterable<string>,
+  onIgnored?: OnIgnored,
+): AsyncGenerator<EntryWithLine, void> {
   const splitter = new Splitter();
   let rest = '';
   for await (const chunk of chunks) {
     const tokens = (rest + chunk).match(TOKENS) ?? [];
     // The character that it escapes is in the next chunk.
     rest = tokens.at(-1) === '\\' ? (tokens.pop() ?? '') : '';
-    for (const token of tokens) if (splitter.add(token)) yield splitter.take();
+    for (const token of tokens) if (splitter.add(token)) yield splitter.take(onIgnored);
   }
-  if (splitter.text !== '') yield splitter.take();
+  if (splitter.text !== '') yield splitter.take(onIgnored);
   if (splitter.isInArray)
     throw new LineError(splitter.line, 'the "]" of the array is missing: is the file truncated?');
 }
@@ -69,11 +72,12 @@ class Splitter {
     throw new LineError(this.#startLine, `this entry ${reason}`);
   }
 
-  take(): EntryWithLine {
+  take(onIgnored: OnIgnored | undefined): EntryWithLine {
     const { text } = this;
     this.text = '';
     this.#depth = 0;
     this.#isNested = this.#isInString = false;
-    return atLine(this.#startLine, () => ({ entry: parseEntry(text), line: this.#startLine }));
+    const line = this.#startLine;
+    return { entry: atLine(line, () => parseEntry(text, (what) => onIgnored?.(line, what))), line };
   }
 }

@@ -23,6 +23,7 @@ export async function* listEntries<V>(
     ...(namespace.prefix !== '' && { prefix: namespace.prefix }),
     ...(revision !== undefined && { revision }),
     ...(checkFlag('reverse', options.reverse, false) && { reverse: 'true' }),
+    ...(checkFlag('verbose', options.verbose, false) && { verbose: 'true' }),
     ...(isKeysOnly && { keysOnly: 'true' }),
   });
   for (const [name, bound] of Object.entries({ prefix, start, end }))

@@ -110,6 +110,33 @@ test('unambiguous tables are read', async (t) => {
   ]);
 });
 
+test('titles, repeated headers and other columns are left out, and named', async (t) => {
+  const ignored: string[] = [];
+  const onIgnored = (line: number, what: string) => void ignored.push(`${line}: ${what}`);
+  const table = 'Hosts; May\n\nkey;value;owner\nweb;5" disk;\nKey;Value;Owner\ndb;2;Kim\n';
+  t.deepEqual(await read(table, { onIgnored }), [
+    [4, 'web', '5" disk'],
+    [6, 'db', '2'],
+  ]);
+  t.deepEqual(await read('{"key":"k","value":"v","ttlMs":null,"revision":"7"}', { onIgnored }), [
+    [1, 'k', 'v'],
+  ]);
+  t.deepEqual(ignored, [
+    '1: "Hosts; May", which is above the header',
+    '3: the column "owner"',
+    '5: a repeated header',
+    '5: the column "Owner"',
+    '1: the field "revision"',
+  ]);
+});
+
+test('quotes in a cell of TSV are text, unless they enclose it', async (t) => {
+  t.deepEqual(await read('key\tvalue\nx\t["p","q"]\ny\t"r ""s"""\n'), [
+    [2, 'x', '["p","q"]'],
+    [3, 'y', 'r "s"'],
+  ]);
+});
+
 test('unambiguous JSON is read', async (t) => {
   const cases: [string, string][] = [
     ['lines', '{"key":"a","value":"1"}\n{"key":"b","value":"}{"}\n'],
@@ -142,11 +169,15 @@ test('refused input: the line, the cause and the remedy', async (t) => {
     [
       'a,1\nb,2\n',
       1,
-      /"a,1" is not JSON, and has no column "key"; the first line must name the columns key and value/,
+      /"a,1" is not JSON, and has no column "key"; a line must name the columns key and value/,
     ],
     ['# made today\n{"key":"a","value":"1"}', 1, /"# made today" is not JSON, and has no column "key"/],
-    ['key,value,Remarks\na,1,', 1, /unknown column "Remarks"; the first line must name .* and no others/],
-    ['People\n\nkey,value\na,1', 1, /"People" is not JSON, and has no column "key"/],
+    ['key,value,TTL\na,1,60', 1, /unknown column "TTL": give the time to live in milliseconds/],
+    ['a,1\nkey,value\nz,2', 1, /"a,1" is above the header, but looks like an entry/],
+    ['key,value,valueBase64\na,new,b2xk', 2, /there are two values/],
+    ['key,value,note\na,1,5,\n', 2, /more cells than there are columns/],
+    ['key,value,note\na,{"x":1,"y":2}\n', 2, /quotes .* are ambiguous/],
+    ['key\tvalue\na\t"open\nb\t{"x":1}\n', 2, /quotes .* are ambiguous/],
     ['key\na\n', 1, /a column is missing/],
     ['key,value,Value\na,1,2', 1, /two columns "value"/],
     ['key,value\na,1\n,2\n', 3, /"key" must not be empty/],
@@ -155,7 +186,6 @@ test('refused input: the line, the cause and the remedy', async (t) => {
     ['key,value\na\n', 2, /expected one of "value"/],
     ['key,value\na,"x\r\ny"\r\nb,"x\r\ny"\r\n,1', 6, /"key" must not be empty/],
     ['key,value\n"a,1\n', 2, /Quote/],
-    ['key,value\na,5" pipe\n', 2, /Quote/],
     ['key,value,ttlMs\na,1,60.000\n', 2, /"ttlMs" must be a positive integer/],
     [Buffer.from('key,value\na,1\nb,M\xfcller\n', 'latin1'), 3, /not UTF-8: .*--encoding windows-1252/],
     ['{"key":"a","value":"1"}\n{"key":"b"', 2, /not JSON/],
@@ -295,7 +325,7 @@ test('invalid entries', (t) => {
     ['{"key":"a","valueBase64":"a-_"}', /padded base64/],
     ['{"key":"a","value":"v","ttlMs":0}', /"ttlMs" must be a positive integer/],
     ['{"key":"a","value":"v","ttl":5}', /unknown field "ttl"/],
-    ['{"key":"a","value":"v","Value":"w"}', /unknown field "Value"/],
+    ['{"key":"a","value":"v","Value":"w"}', /two fields "value"/],
   ];
   for (const [line, message] of cases) t.throws(() => parseEntry(line), { message });
 });

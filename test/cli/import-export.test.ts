@@ -106,7 +106,8 @@ test.serial('a malformed line is reported with file, line number and error', asy
   const piped = await kv(t, address, ['import', '-'], text);
   t.is(piped.code, 1);
   t.true(piped.stderr.includes('kv: standard input:3: expected one of "value" and "valueBase64"\n'));
-  t.regex(piped.stderr, /stopped after 1 entries/);
+  t.is(store.entries.size, 0, 'so is a pipe');
+  t.regex((await kv(t, address, ['import', '-', '--no-check'], text)).stderr, /stopped after 1 entries/);
 });
 
 test.serial('a missing file', async (t) => {
@@ -153,14 +154,19 @@ test.serial('an import repeats an uncertain write whose session has expired', as
   const expired = problem('session-expired');
   const node = await scripted(t, broken, expired, store.step);
   const input = numbered(3).join('\n');
-  const { code, stderr } = await kv(t, node.address, ['import', '-', '--concurrency', '1'], input);
+  const { code, stderr } = await kv(
+    t,
+    node.address,
+    ['import', '-', '--no-check', '--concurrency', '1'],
+    input,
+  );
   t.is(code, 0, stderr);
   t.is(store.entries.size, 3);
   t.is(node.seen.length, 5);
   t.is(node.openings.length, 2);
 
   node.script(broken, expired);
-  const failed = await kv(t, node.address, ['import', '-', '--timeout', '5s'], numbered(1)[0]);
+  const failed = await kv(t, node.address, ['import', '-', '--no-check', '--timeout', '5s'], numbered(1)[0]);
   t.is(failed.code, 1);
   t.regex(failed.stderr, /standard input:1: .*session-expired/);
 });
@@ -174,7 +180,7 @@ test.serial('an import continues when its node fails', async (t) => {
   const store = createStore();
   const first = await scripted(t, store.step);
   const second = await scripted(t, store.step);
-  const { child, done } = startKv(t, `${first.address},${second.address}`, ['import', '-']);
+  const { child, done } = startKv(t, `${first.address},${second.address}`, ['import', '-', '--no-check']);
   child.stdin!.write(`${numbered(60).join('\n')}\n`);
   await first.arrived(2);
   await first.stop();
@@ -203,7 +209,12 @@ test.serial('at most --concurrency writes at a time, in file order per key', asy
   };
   const { address } = await scripted(t, step);
   const lines = Array.from({ length: 120 }, (_, i) => JSON.stringify({ key: `k${i % 9}`, value: String(i) }));
-  const { code } = await kv(t, address, ['import', '-', '--concurrency', '5'], lines.join('\n'));
+  const { code } = await kv(
+    t,
+    address,
+    ['import', '-', '--no-check', '--concurrency', '5'],
+    lines.join('\n'),
+  );
   t.is(code, 0);
   t.true(most <= 5 && most >= 2, String(most));
   for (const [key, value] of last) t.is(Number(value), 111 + ((Number(key.slice(1)) + 6) % 9), key);
@@ -213,7 +224,7 @@ test.serial('a refused entry is reported with its line, and the import stops soo
   const store = createStore();
   store.refusals.set('k000005', 'too-large');
   const { address } = await scripted(t, store.step);
-  const { code, stderr } = await kv(t, address, ['import', '-'], numbered(2_000).join('\n'));
+  const { code, stderr } = await kv(t, address, ['import', '-', '--no-check'], numbered(2_000).join('\n'));
   t.is(code, 1);
   t.regex(stderr, /kv: standard input:6: .*too-large/);
   t.true(store.entries.size < 2_000);
@@ -221,14 +232,19 @@ test.serial('a refused entry is reported with its line, and the import stops soo
 
 test.serial('--timeout limits the time for each entry', async (t) => {
   const { address } = await scripted(t, problem('no-leader'));
-  const { code, stderr } = await kv(t, address, ['import', '-', '--timeout', '1s'], numbered(3).join('\n'));
+  const { code, stderr } = await kv(
+    t,
+    address,
+    ['import', '-', '--no-check', '--timeout', '1s'],
+    numbered(3).join('\n'),
+  );
   t.is(code, 1);
   t.regex(stderr, /standard input:[123]: .*no-leader/);
 });
 
 test.serial('Ctrl-C stops an import, and reports its progress', async (t) => {
   const node = await scripted(t, ok({ revision: '1' }), hung);
-  const { child, done } = startKv(t, node.address, ['import', '-', '--concurrency', '1']);
+  const { child, done } = startKv(t, node.address, ['import', '-', '--no-check', '--concurrency', '1']);
   child.stdin!.write(numbered(10).join('\n'));
   await node.arrived(2);
   child.kill('SIGINT');

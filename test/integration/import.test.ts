@@ -61,7 +61,7 @@ test.serial('mime-db is imported while the leader is killed, and exported from e
   const leader = await cluster.leader();
 
   const half = Math.floor(lines.length / 2);
-  const importing = kv(t, ['--endpoints', endpoints, 'import', '-']);
+  const importing = kv(t, ['--endpoints', endpoints, 'import', '-', '--no-check']);
   let over = false;
   void importing.finished.finally(() => (over = true));
   importing.write(lines.slice(0, half));

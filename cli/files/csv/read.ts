@@ -1,0 +1,175 @@
+/** Reads entries from tables as spreadsheets, scripts and people write them. */
+
+import { pipeline } from 'node:stream';
+import { parse } from 'csv-parse';
+import { atLine, entryOf, LineError, type EntryWithLine, type OnIgnored } from '../entry.js';
+import { prepend } from '../input.js';
+import { ENTRY_CHARACTERS_MAX } from '../json.js';
+import {
+  EXPECTED,
+  fieldsOf,
+  namesKey,
+  namesKeyAndValue,
+  parseHeader,
+  repeatsHeader,
+  type Header,
+} from './header.js';
+
+const DELIMITERS = [',', ';', '\t', '|'] as const;
+
+/** How far to read in search of the header. */
+const HEAD_CHARACTERS_MAX = 1 << 16;
+
+/** All line endings, since a file that several programs have written may mix them. */
+const LINE_ENDINGS = ['\r\n', '\n', '\r'];
+const LINE = /[^\r\n]*(?:\r\n|\n|\r|$)/g;
+
+interface CsvRecord {
+  readonly record: readonly string[];
+  readonly raw: string;
+  readonly info: { readonly lines: number };
+}
+
+/** Throws a `LineError` at the first invalid row. */
+export async function* readCsv(
+  chunks: AsyncIterable<string>,
+  onIgnored: OnIgnored,
+): AsyncGenerator<EntryWithLine, void> {
+  const { delimiter, isSpaced, linesAbove, text } = await readHead(chunks, onIgnored);
+  const parser = parse({
+    delimiter,
+    info: true,
+    raw: true,
+    record_delimiter: LINE_ENDINGS,
+    ltrim: isSpaced,
+    relax_column_count: true,
+    relax_quotes: true,
+    skip_empty_lines: true,
+    max_record_size: ENTRY_CHARACTERS_MAX,
+  });
+  // Errors surface when the parser is read.
+  pipeline(text, parser, () => undefined);
+  let header: Header | undefined;
+  /** What to add to the lines of the parser, which counts a CRLF in quotes as two. */
+  let lineOffset = linesAbove;
+  try {
+    for await (const { record, raw, info } of parser as AsyncIterable<CsvRecord>) {
+      const line = info.lines + lineOffset - countOf(record, /[\r\n]/g);
+      lineOffset -= countOf(record, /\r\n/g);
+      if (isBlank(record)) continue;
+      if (header === undefined || repeatsHeader(record, header)) {
+        if (header !== undefined) onIgnored(line, 'a repeated header');
+        header = atLine(line, () => parseHeader(record));
+        for (const [index, name] of record.entries())
+          if (header.columns[index] === 'ignored')
+            onIgnored(
+              line,
+              name.trim() === ''
+                ? `column ${index + 1}, which has no name`
+                : `the column ${JSON.stringify(name)}`,
+            );
+        continue;
+      }
+      const current = header;
+      atLine(line, () => checkQuotes(record, raw, delimiter));
+      yield { entry: atLine(line, () => entryOf(fieldsOf(record, current, delimiter))), line };
+    }
+  } catch (error) {
+    const isCsv = error instanceof Error && 'code' in error && 'lines' in error;
+    throw isCsv ? new LineError(Number(error.lines) + lineOffset, error.message, error) : error;
+  } finally {
+    parser.destroy();
+  }
+}
+
+/** Finds the header and its delimiter. `text` begins with the header. */
+async function readHead(chunks: AsyncIterable<string>, onIgnored: OnIgnored) {
+  const iterator = chunks[Symbol.asyncIterator]();
+  let head = '';
+  let found: ReturnType<typeof findHeader>;
+  while (found === undefined && head.length < HEAD_CHARACTERS_MAX) {
+    const next = await iterator.next();
+    if (next.done === true) break;
+    head += next.value;
+    if (/[\r\n]/.test(next.value))
+      found = findHeader(
+        linesOf(head).filter((line) => /[\r\n]$/.test(line)),
+        namesKeyAndValue,
+      );
+  }
+  const lines = linesOf(head);
+  found ??= findHeader(lines, namesKeyAndValue) ?? findHeader(lines, namesKey);
+  if (found === undefined) {
+    const first = lines.findIndex((line) => line.trim() !== '');
+    const shown = JSON.stringify(lines[first]?.trim().slice(0, 40));
+    throw new LineError(first + 1, `${shown} is not JSON, and has no column "key"; ${EXPECTED}`);
+  }
+  const { index, delimiter } = found;
+  const headerLine = lines[index] ?? '';
+  skipTitle(lines.slice(0, index), delimiter, onIgnored);
+  // `key, value` has a space after the delimiter, which is then not part of values either.
+  const isSpaced = headerLine.includes(`${delimiter} `);
+  return { delimiter, isSpaced, linesAbove: index, text: prepend(lines.slice(index).join(''), iterator) };
+}
+
+/** With their line endings. */
+function linesOf(text: string): string[] {
+  return text.match(LINE) ?? [];
+}
+
+/** Excel writes and reads this line before the column names. */
+const DECLARED_DELIMITER = /^sep=([^\r\n])/i;
+
+function findHeader(lines: readonly string[], isHeader: (cells: readonly string[]) => boolean) {
+  const declared = DECLARED_DELIMITER.exec(lines[0] ?? '')?.[1];
+  const delimiters = declared === undefined ? DELIMITERS : [declared];
+  for (const [index, line] of lines.entries()) {
+    const delimiter = delimiters.find((one) => isHeader(line.split(one)));
+    if (delimiter !== undefined) return { index, delimiter };
+  }
+  return undefined;
+}
+
+/** Refuses rows that may be entries: sorting a file moves its header between them. */
+function skipTitle(lines: readonly string[], delimiter: string, onIgnored: OnIgnored): void {
+  for (const [index, line] of lines.entries()) {
+    const cells = line
+      .replace(/"[^"]*"/g, (quoted) => quoted.slice(1, -1).replaceAll(delimiter, ' '))
+      .split(delimiter)
+      .filter((cell) => cell.trim() !== '');
+    if (cells.length === 0 || DECLARED_DELIMITER.test(line)) continue;
+    const shown = JSON.stringify(line.trim().slice(0, 40));
+    if (cells.length > 1 && index === lines.length - 1 && !line.startsWith('#'))
+      throw new LineError(
+        index + 1,
+        `${shown} is above the header, but looks like an entry: move it below the header, or put an empty line after a title`,
+      );
+    onIgnored(index + 1, `${shown}, which is above the header`);
+  }
+}
+
+/**
+ * Quotes within a cell are text, as in `5" pipe` or `{"a":1}`. This refuses the rows in which they
+ * may have been meant to enclose a value. A tab in a value is too rare to be the reason for them.
+ */
+function checkQuotes(record: readonly string[], raw: string, delimiter: string): void {
+  for (const [index, cell] of record.entries()) {
+    if (!cell.includes('"') || raw.includes(`"${cell.replaceAll('"', '""')}"`)) continue;
+    const isBroken = /[\r\n]/.test(cell) || cell.includes(delimiter) || !raw.includes(cell);
+    const maySpanCells =
+      delimiter !== '\t' && (/^\s+"/.test(cell) || record.slice(index + 1).some((next) => next !== ''));
+    if (isBroken || maySpanCells)
+      throw new Error(
+        `the quotes in ${JSON.stringify(cell.slice(0, 40))} are ambiguous: enclose the whole cell in quotes, and double those within it`,
+      );
+  }
+}
+
+function countOf(record: readonly string[], pattern: RegExp): number {
+  return record.reduce((sum, cell) => sum + (cell.match(pattern)?.length ?? 0), 0);
+}
+
+/** Spreadsheets save empty rows as bare delimiters. */
+function isBlank(record: readonly string[]): boolean {
+  return record.every((cell) => cell === '') || (record.length === 1 && record[0]?.trim() === '');
+}

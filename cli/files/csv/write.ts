@@ -1,0 +1,62 @@
+/** Writes tables that an import reads, and that a spreadsheet leaves unchanged. */
+
+import { stringify } from 'csv-stringify/sync';
+import { wireValue } from '../../value.js';
+import type { Entry } from '../entry.js';
+import { COLUMNS, ESCAPABLE } from './header.js';
+
+/**
+ * Text that a spreadsheet treats as a formula, unless it is a number. East Asian versions also
+ * accept the full-width characters.
+ */
+const FORMULA = /^[=+\-@\t\r\n\uff1d\uff0b\uff0d\uff20]/;
+const NUMBER = /^[+-]?\d+(?:[.,]\d+)?$/;
+
+function isFormula(text: string): boolean {
+  return FORMULA.test(text) && !NUMBER.test(text);
+}
+
+const MONTH =
+  'jan(?:uary)?|feb(?:ruary)?|mar(?:ch)?|apr(?:il)?|may|june?|july?|aug(?:ust)?|sept?(?:ember)?|' +
+  'oct(?:ober)?|nov(?:ember)?|dec(?:ember)?';
+/** Text that a spreadsheet reads as a number, a time, a date, or a boolean. */
+const CONVERSIONS = [
+  /^[\s(.+\p{Sc}-]*\d[\d\s.,:/()%e+\p{Sc}-]*(?:[ap]m?)?$/iu,
+  new RegExp(`^(?=.*\\d)[\\d\\s.,/-]*(?:${MONTH})[\\d\\s.,:/-]*$`, 'i'),
+  /^\s*(?:true|false)\s*$/i,
+];
+/** A number that a spreadsheet saves unchanged: no needless zeros, and short enough to show. */
+const PLAIN_NUMBER = /^(?!-0$|(?:\D*\d){11})-?(?:0|[1-9]\d*)(?:\.\d*[1-9])?$/;
+
+function needsEscape(text: string): boolean {
+  return isFormula(text) || (!PLAIN_NUMBER.test(text) && CONVERSIONS.some((pattern) => pattern.test(text)));
+}
+
+export function csvHead(delimiter: string): string {
+  return csvLine([...COLUMNS], delimiter);
+}
+
+/** One entry, for `kv import`. */
+export function csvEntry({ key, value, ttlMs }: Entry, delimiter: string): string {
+  const wire = wireValue(value);
+  const text = { key, value: wire.value ?? '', valueBase64: wire.valueBase64 ?? '' };
+  const escaped = ESCAPABLE.filter((name) => needsEscape(text[name]));
+  for (const name of escaped) text[name] = `'${text[name]}`;
+  const ttl = ttlMs === undefined ? '' : String(ttlMs);
+  return csvLine([text.key, text.value, text.valueBase64, ttl, escaped.join(' ')], delimiter);
+}
+
+/**
+ * Cells for a spreadsheet: an apostrophe keeps it from evaluating text that looks like a formula.
+ */
+export function tableLine(cells: readonly string[], delimiter: string): string {
+  return csvLine(
+    cells.map((cell) => (isFormula(cell) ? `'${cell}` : cell)),
+    delimiter,
+  );
+}
+
+/** Quotes everything except empty cells, to preserve carriage returns and leading spaces. */
+function csvLine(cells: string[], delimiter: string): string {
+  return stringify([cells], { delimiter, quoted_string: true, quoted_empty: false });
+}

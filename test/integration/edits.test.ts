@@ -1,0 +1,68 @@
+/** What `kv import`, `kv export` and the console leave unchanged in a real node. */
+
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import test from 'ava';
+import { KVClient } from 'quorumkv-client';
+import { directory, kv } from '../cli/kv.js';
+import { BROWSER, launch, pageOf } from '../console/browser.js';
+import { needs } from '../needs.js';
+import { startCluster } from './cluster.js';
+import { shared } from './shared-fixture.js';
+
+const HOUR_MS = 3_600_000;
+
+const node = shared(async (scope) => {
+  const cluster = await startCluster(scope, { nodes: 1, settings: { limits: { valueBytes: 1000 } } });
+  const url = cluster.url(await cluster.leader());
+  const client = new KVClient({ endpoints: [url] });
+  scope.teardown(() => client.close());
+  return { url, client };
+});
+
+test.serial('an import with a row that the cluster refuses changes nothing', async (t) => {
+  const { url, client } = await node();
+  const file = join(await directory(t), 'rows.csv');
+  const head = 'key,value,ttlMs\nrows/good,fine,\n';
+  await writeFile(file, `${head}rows/late,x,${2 ** 50}\n`);
+  t.regex((await kv(t, url, ['import', file])).stderr, /rows.csv:3: "ttlMs" must be a whole number/);
+  t.is(await client.get('rows/good'), undefined);
+  const piped = await kv(t, url, ['import', '-'], `${head}rows/large,${'x'.repeat(1001)},\n`);
+  t.regex(piped.stderr, /standard input:3: .*1000 bytes/);
+  t.is(await client.get('rows/good'), undefined);
+  const fitting = await kv(t, url, ['import', '-'], `Rows\n${head}rows/large,${'x'.repeat(1000)},\n`);
+  t.is(fitting.stderr, 'kv: standard input:1: left out "Rows", which is above the header\n');
+  t.is(await client.get('rows/good'), 'fine');
+});
+
+test.serial('an export and its import leave a key on its lease', async (t) => {
+  const { url, client } = await node();
+  const lease = await client.leases.grant(HOUR_MS);
+  await client.set('copy/held', 'me', { lease });
+  await client.set('copy/plain', 'x');
+  const exported = await kv(t, url, ['export', '--prefix', 'copy/']);
+  t.is((await kv(t, url, ['import', '-'], exported.stdout)).code, 0);
+  t.like(await client.getEntry('copy/held', { verbose: true }), { lease });
+  t.regex(exported.stderr, /left out 1 keys that are on a lease/);
+  const leased = await kv(t, url, ['export', '--prefix', 'copy/held', '--leased']);
+  const { ttlMs } = JSON.parse(leased.stdout.toString()) as { ttlMs: number };
+  t.true(ttlMs > HOUR_MS / 2 && ttlMs <= HOUR_MS, String(ttlMs));
+});
+
+needs(BROWSER).serial('a key that is changed in the console keeps its lease and its expiry', async (t) => {
+  const { url, client } = await node();
+  const lease = await client.leases.grant(HOUR_MS);
+  await client.set('edited', 'before', { lease, ttlMs: HOUR_MS });
+  const browser = await launch();
+  t.teardown(() => browser.close());
+  const page = await pageOf(t, browser);
+  await page.goto(`${url}/ui/#/keys?key=edited`);
+  await page.getByRole('button', { name: 'Change' }).click();
+  await page.getByLabel('Value').fill('after');
+  const shownMs = 1000 * Number(await page.getByLabel('Expires after').inputValue());
+  const request = page.waitForRequest('**/set');
+  await page.getByRole('button', { name: 'Save' }).click();
+  await page.locator('pre', { hasText: 'after' }).waitFor();
+  t.like(await client.getEntry('edited', { verbose: true }), { value: 'after', lease });
+  t.true(((await request).postDataJSON() as { ttlMs: number }).ttlMs < shownMs);
+});
