@@ -68,6 +68,12 @@ module.exports = {
       to: { path: '^persistence/engine/rocksdb\\.ts$' },
     },
     {
+      name: 'one-file-imports-rocksdb-native',
+      severity: 'error',
+      from: { pathNot: '^persistence/engine/rocksdb-native\\.ts$' },
+      to: { path: '(^|/)node_modules/rocksdb-native/' },
+    },
+    {
       name: 'one-file-imports-classic-level',
       severity: 'error',
       from: { pathNot: '^persistence/engine/classic-level\\.ts$' },
@@ -90,7 +96,7 @@ module.exports = {
       name: 'implementations-behind-their-ports',
       severity: 'error',
       from: { path: '^server/', pathNot: '^server/snapshots/open\\.ts$' },
-      to: { path: '^(persistence/engine/(rocksdb|classic-level)\\.ts|snapshot/files/)' },
+      to: { path: '^(persistence/engine/(rocksdb|rocksdb-native|classic-level)\\.ts|snapshot/files/)' },
     },
     { name: 'not-to-test', severity: 'error', from: { pathNot: '^(test|testing)/' }, to: { path: '^test/' } },
   ],

@@ -231,6 +231,8 @@ export interface StatusResponse {
   readonly cluster: string;
   readonly clusterId: string | null;
   readonly version: string;
+  /** The npm package of its storage engine; absent while the node is starting. */
+  readonly engine?: string;
   /** The format of its state; it increases once every member supports the next one. */
   readonly stateFormat?: number;
   readonly uptimeMs: number;

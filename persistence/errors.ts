@@ -105,7 +105,9 @@ export function storageError(directory: string, error: unknown): StorageError {
 /** @param what the operation that failed, such as `writing` */
 export function writeError(what: string, error: unknown): StorageError {
   if (error instanceof StorageError) return error;
-  return new StorageError('write', `${what} failed: ${oneLine(error)}`, error);
+  // A compaction has read a damaged file; the engine reports that to the next write.
+  const fault = oneLine(error).startsWith('Corruption') ? 'damaged' : 'write';
+  return new StorageError(fault, `${what} failed: ${oneLine(error)}`, error);
 }
 
 /** Converts a rejection of `work` with `writeError`. */

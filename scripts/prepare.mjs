@@ -21,9 +21,6 @@ import { setTimeout as delay } from 'node:timers/promises';
 
 export const ROOT = path.dirname(import.meta.dirname);
 
-/** `process.versions.modules` of Node.js 20. */
-const ROCKSDB_ABI = '115';
-
 const LOCK_POLL_MS = 200;
 
 /** The first and the last file that `npm run build` writes. */
@@ -137,8 +134,6 @@ export async function ensureInstalled(options = {}) {
     const code = await install(command, options);
     if (code !== 0) throw new PrepareError(`npm ${command[0]} failed with exit code ${code}`);
   }
-  // RocksDB is optional, and its binary only works with Node.js 20.
-  if (process.versions.modules === ROCKSDB_ABI) await installRocksDB(options);
 }
 
 /**

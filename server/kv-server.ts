@@ -12,7 +12,8 @@ import { ConfigError, errorLines } from '../configs/problem.js';
 import { electionWarning } from '../configs/checks/relations.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
 import { EngineUnavailableError, StorageError } from '../persistence/errors.js';
-import type { EngineSetting } from '../persistence/directory/choose-engine.js';
+import { isNamedBy, type EngineSetting } from '../persistence/directory/choose-engine.js';
+import { ENGINE_NAMES } from '../persistence/engine/engine.js';
 import { loadEngine } from '../persistence/engine/load-engine.js';
 import { awaitIdleEngine } from '../persistence/engine/engine-properties.js';
 import type { Storage } from '../persistence/storage.js';
@@ -297,15 +298,19 @@ function crash(error: unknown, logger: Logger): never {
   process.exit(exitCodeOf(error));
 }
 
-async function engineWarning(engine: EngineSetting): Promise<string | undefined> {
-  if (engine === 'auto') return undefined;
-  try {
-    await loadEngine(engine);
-    return undefined;
-  } catch (error) {
-    if (error instanceof EngineUnavailableError) return error.message;
-    throw error;
+/** Why none of the engines that the setting names can be loaded. */
+async function engineWarning(setting: EngineSetting): Promise<string | undefined> {
+  let warning: string | undefined;
+  for (const name of ENGINE_NAMES.filter((each) => isNamedBy(setting, each))) {
+    try {
+      await loadEngine(name);
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof EngineUnavailableError)) throw error;
+      warning ??= error.message;
+    }
   }
+  return warning;
 }
 
 /** `--check`: reports what a start would refuse or warn about, and prints the settings. */

@@ -34,14 +34,15 @@ export async function chooseEngine(
   setting: EngineSetting,
   load: (name: EngineName) => Promise<Engine> = loadEngine,
 ): Promise<ChosenEngine> {
-  const isFixed = setting !== 'auto';
-  const names = await enginesFor(dataDir);
+  const names = await enginesFor(dataDir, setting);
+  const configured = names.filter((name) => isNamedBy(setting, name));
   let first: EngineUnavailableError | undefined;
-  for (const name of isFixed ? new Set([setting, ...names]) : names) {
+  for (const name of new Set([...configured, ...names])) {
     try {
       const engine = await load(name);
+      const isFixed = setting !== 'auto';
       const reason = first?.why ?? (isFixed ? `storage.engine is ${setting}` : undefined);
-      return { engine, reason, unavailable: isFixed ? first?.why : undefined };
+      return { engine, reason, unavailable: isFixed && !configured.includes(name) ? first?.why : undefined };
     } catch (error) {
       if (!(error instanceof EngineUnavailableError)) throw error;
       first ??= error;
@@ -50,11 +51,17 @@ export async function chooseEngine(
   throw first ?? new Error('there is no storage engine');
 }
 
+/** `rocksdb` names RocksDB through either package. */
+export function isNamedBy(setting: EngineSetting, name: EngineName): boolean {
+  return name === setting || (setting === 'rocksdb' && name === 'rocksdb-native');
+}
+
 /** All engines, in order of preference for this directory. */
-async function enginesFor(dataDir: string): Promise<readonly EngineName[]> {
+async function enginesFor(dataDir: string, setting: EngineSetting): Promise<readonly EngineName[]> {
   const recorded = await recordedEngine(dataDir);
-  if (recorded === undefined) return ENGINE_NAMES;
-  const names = [...new Set([...ENGINE_NAMES.filter((name) => name === recorded), ...ENGINE_NAMES])];
+  const preferred = [recorded, setting].flatMap((one) => ENGINE_NAMES.filter((name) => name === one));
+  const names = [...new Set([...preferred, ...ENGINE_NAMES])];
+  if (recorded === undefined) return names;
   const folders = await stateFolders(dataDir);
   const isPresent = (name: EngineName): boolean => folders.includes(stateFolder(name, recorded));
   return [...names.filter(isPresent), ...names.filter((name) => !isPresent(name))];

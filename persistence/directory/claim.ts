@@ -9,6 +9,7 @@ import path from 'node:path';
 import { chooseEngine, type ChosenEngine, type EngineSetting } from './choose-engine.js';
 import type { Encryption } from '../encryption/encryption.js';
 import type { Engine, EngineDatabase } from '../engine/engine.js';
+import { loadEngine } from '../engine/load-engine.js';
 import { makeDirectory } from '../files.js';
 import { isInUse, openError } from '../errors.js';
 
@@ -43,12 +44,14 @@ export interface Claim extends ChosenEngine {
 export async function claimDirectory(
   dataDir: string,
   setting: EngineSetting,
-  load?: Parameters<typeof chooseEngine>[2],
+  load = loadEngine,
 ): Promise<Claim> {
   const chosen = await chooseEngine(dataDir, setting, load);
+  // All engines lock the same file. LevelDB does so without preallocating megabytes.
+  const lockEngine = await load('classic-level').catch(() => chosen.engine);
   try {
     await makeDirectory(dataDir);
-    const database = await lock(chosen.engine, path.join(dataDir, LOCK_DIRECTORY));
+    const database = await lock(lockEngine, path.join(dataDir, LOCK_DIRECTORY));
     held.add(database);
     return {
       ...chosen,

@@ -4,8 +4,8 @@
  * stores rely on.
  */
 
-/** In order of preference. */
-export const ENGINE_NAMES = ['classic-level', 'rocksdb'] as const;
+/** The names of their npm packages, in order of preference. */
+export const ENGINE_NAMES = ['rocksdb-native', 'classic-level', 'rocksdb'] as const;
 /** Engines can't read each other's files. */
 export type EngineName = (typeof ENGINE_NAMES)[number];
 
@@ -56,11 +56,11 @@ export interface EngineDatabase {
 export interface EngineOptions {
   /** Must exist. Opening a database that another process has open fails with a lock error. */
   readonly directory: string;
-  /** With Snappy. */
+  /** With Snappy, if the engine has it. */
   readonly compression: boolean;
   /** Cache for blocks of table files. */
   readonly cacheBytes: number;
-  /** Size of the memtable; once it is full, a table file is written. */
+  /** The most that the memtable may take; once it is full, a table file is written. */
   readonly writeBufferBytes: number;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Loads the engine that `storage.engine` names. RocksDB's prebuilt binary aborts the process under
- * some releases of Node.js (22 and 24 among them), which can't be caught. Unless it is known to
- * load, a child process therefore tries it first (`docs/storage.md`).
+ * Loads an engine. The prebuilt binary of the package `rocksdb` aborts the process under Node.js 22
+ * and later, which can't be caught. Unless it is known to load, a child process therefore tries it
+ * first (`docs/storage.md`).
  */
 
 import { execFile } from 'node:child_process';
@@ -16,6 +16,8 @@ const ABI_KNOWN = '115';
 const PROBE_MS_MAX = 30_000;
 
 const REMEDY: Readonly<Record<EngineName, string>> = {
+  'rocksdb-native':
+    'on Linux, its binary needs glibc 2.34, the C++ library of GCC 12 and libatomic; or set storage.engine: auto',
   rocksdb: 'install it for this Node: npm install rocksdb@5 --build-from-source, or set storage.engine: auto',
   'classic-level':
     'it needs a binary for this system: run the node from a clone, after npm rebuild classic-level',
@@ -24,6 +26,7 @@ const REMEDY: Readonly<Record<EngineName, string>> = {
 /** @throws EngineUnavailableError when it can't be loaded */
 export async function loadEngine(name: EngineName): Promise<Engine> {
   try {
+    if (name === 'rocksdb-native') return (await import('./rocksdb-native.js')).rocksdbNativeEngine;
     if (name === 'classic-level') return (await import('./classic-level.js')).classicLevelEngine;
     const isKnown = process.versions.modules === ABI_KNOWN && fileOf(name) !== undefined;
     const fault = isKnown ? undefined : await probe(name);

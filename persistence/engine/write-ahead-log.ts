@@ -1,10 +1,11 @@
 /**
- * Finds damage in the middle of an engine's write-ahead log before the engine reads it. Both
+ * Finds damage in the middle of an engine's write-ahead log before the engine reads it. The
  * engines skip damaged records and apply those that follow, so an earlier write would be missing
  * under a later one: a flipped bit can yield stale values with a newer applied index.
  * The format is LevelDB's, also used by RocksDB: blocks of 32 KiB with fragments `[masked crc32c:
  * 4][length: 2][type: 1][payload]`, little-endian, the checksum over type and payload. The type
- * says whether it is a whole record, or the first, a middle or the last fragment of one.
+ * says whether it is a whole record, or the first, a middle or the last fragment of one. A
+ * record is a batch, and starts with `[sequence number of its first operation: 8][operations: 4]`.
  */
 
 import { readdir, readFile, rm } from 'node:fs/promises';
@@ -22,7 +23,8 @@ const TURN_BYTES = 8 * BLOCK_BYTES;
 const HEADER_BYTES = 7;
 const FULL = 1;
 const FIRST = 2;
-const TYPE_MAX = 4;
+const LAST = 4;
+const BATCH_HEADER_BYTES = 12;
 
 /** A write-ahead log that is damaged at `offset`, with at least one whole record after it. */
 export interface Gap {
@@ -36,13 +38,24 @@ export interface Gap {
  */
 export async function findGap(directory: string): Promise<Gap | undefined> {
   let torn: Gap | undefined;
+  let previous: { readonly end: Gap; readonly nextSequence: bigint | undefined } | undefined;
   for (const file of await logFiles(directory)) {
     const bytes = await readFile(path.join(directory, file)).catch((error: unknown) => {
       throw readError(path.join(directory, file), error);
     });
     // A later file is only started once the earlier one is complete.
     if (torn !== undefined && hasRecord(bytes, 0)) return torn;
-    const offset = await firstFault(bytes);
+    const { fault: offset, lastRecord } = await scanLog(bytes);
+    // A power cut may also end the earlier file between two records.
+    if (
+      previous !== undefined &&
+      lastRecord !== undefined &&
+      readSequences(bytes, 0).first !== previous.nextSequence
+    )
+      return previous.end;
+    const nextSequence =
+      lastRecord === undefined ? previous?.nextSequence : readSequences(bytes, lastRecord).next;
+    previous = { end: { file, offset: bytes.length }, nextSequence };
     if (offset === undefined) continue;
     torn ??= { file, offset };
     if (hasRecordAfter(bytes, offset)) return torn;
@@ -70,8 +83,25 @@ async function logFiles(directory: string): Promise<string[]> {
   return names.filter((name) => /^\d+\.log$/.test(name)).sort((a, b) => parseInt(a, 10) - parseInt(b, 10));
 }
 
-/** Offset of the first damaged fragment. */
-async function firstFault(bytes: Buffer): Promise<number | undefined> {
+/** The sequence numbers of the intact record at `at`, and of the one that must follow it. */
+function readSequences(bytes: Buffer, at: number): { readonly first: bigint; readonly next: bigint } {
+  const start = at + HEADER_BYTES;
+  const end = start + Math.min(bytes.readUInt16LE(at + 4), BATCH_HEADER_BYTES);
+  // At the end of a block, the rest of the batch's header is in the next fragment.
+  const header = Buffer.concat(
+    [bytes.subarray(start, end), bytes.subarray(end + HEADER_BYTES)],
+    BATCH_HEADER_BYTES,
+  );
+  const first = header.readBigUInt64LE(0);
+  return { first, next: first + BigInt(header.readUInt32LE(8)) };
+}
+
+/** The offsets of the first damaged fragment, and of the last whole record before it. */
+async function scanLog(
+  bytes: Buffer,
+): Promise<{ fault: number | undefined; lastRecord: number | undefined }> {
+  let lastRecord: number | undefined;
+  let recordStart = 0;
   let at = 0;
   let turnEnd = TURN_BYTES;
   while (at < bytes.length) {
@@ -82,15 +112,18 @@ async function firstFault(bytes: Buffer): Promise<number | undefined> {
     const blockEnd = Math.min(bytes.length, at - (at % BLOCK_BYTES) + BLOCK_BYTES);
     if (BLOCK_BYTES - (at % BLOCK_BYTES) < HEADER_BYTES) {
       // The rest of a block that is too small for a header is zero-filled.
-      if (bytes.subarray(at, blockEnd).some((byte) => byte !== 0)) return at;
+      if (bytes.subarray(at, blockEnd).some((byte) => byte !== 0)) return { fault: at, lastRecord };
       at = blockEnd;
       continue;
     }
     const end = fragmentEnd(bytes, at, blockEnd);
-    if (end === undefined) return at;
+    if (end === undefined) return { fault: at, lastRecord };
+    const type = bytes[at + 6];
+    if (type === FULL || type === FIRST) recordStart = at;
+    if (type === FULL || type === LAST) lastRecord = recordStart;
     at = end;
   }
-  return undefined;
+  return { fault: undefined, lastRecord };
 }
 
 /** End of the fragment at `at`; undefined when it is damaged. */
@@ -98,7 +131,7 @@ function fragmentEnd(bytes: Buffer, at: number, blockEnd: number): number | unde
   if (at + HEADER_BYTES > blockEnd) return undefined;
   const type = bytes.readUInt8(at + 6);
   const end = at + HEADER_BYTES + bytes.readUInt16LE(at + 4);
-  if (type < FULL || type > TYPE_MAX || end > blockEnd) return undefined;
+  if (type < FULL || type > LAST || end > blockEnd) return undefined;
   const checksum = mask(crc32c(bytes, at + 6, end));
   return checksum === bytes.readUInt32LE(at) ? end : undefined;
 }

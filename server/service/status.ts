@@ -29,6 +29,8 @@ export interface StatusOptions {
   readonly addresses: StatusResponse['addresses'];
   readonly cluster: string;
   readonly version: string;
+  /** The name of the storage engine; absent: the state is in memory. */
+  readonly engine?: string;
   /** A member counts as unreachable after this time without a message. */
   readonly unreachableAfterMs: number;
   /** Absent: no snapshots. */
@@ -88,6 +90,7 @@ export class StatusReport {
       cluster: this.#options.cluster,
       clusterId: configuration.clusterId,
       version: this.#options.version,
+      ...(this.#options.engine !== undefined && { engine: this.#options.engine }),
       stateFormat: this.#node.stateFormat,
       uptimeMs: Math.round(this.#clock.nowMs() - this.#startMs),
       snapshot: this.#options.snapshots?.progress(undefined) ?? null,

@@ -49,6 +49,7 @@ export function createServices(context: NodeContext, node: Node, snapshots: Snap
     addresses: addressesOf(config),
     cluster: config.cluster.name,
     version,
+    engine: data.claim.engine.name,
     unreachableAfterMs: maxElectionMs,
     versionOf: (id) => addressBook.introductionOf(id)?.version,
     formatOf: (id) => addressBook.formatOf(id),

@@ -1,7 +1,7 @@
 /**
  * `node engine-change.js <path of Node.js 20> <path of another Node.js>...`, run by `npm run
- * test:nodes`: a cluster that stored its state with RocksDB continues under releases of Node.js
- * that can't load it, and serves all of its data.
+ * test:nodes`: a cluster that stored its state with the package `rocksdb` continues under releases
+ * of Node.js that can't load it, and serves all of its data.
  */
 
 import { deepStrictEqual, match } from 'node:assert/strict';
@@ -74,7 +74,7 @@ try {
   cluster.startAll();
   await cluster.ready(cluster.ids, READY_MS);
   for (const id of cluster.ids)
-    match(cluster.logs(id).join('\n'), /rocksdb can't be loaded .*rebuilt with classic-level/);
+    match(cluster.logs(id).join('\n'), /rocksdb can't be loaded .*rebuilt with rocksdb-native/);
   deepStrictEqual(await contents(), written);
   const { ttlLeftMs: _, ...kept } = lease;
   const { ttlLeftMs: __, ...found } = await call('GET', '/leases/7');

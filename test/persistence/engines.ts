@@ -24,7 +24,9 @@ const skipped = new Set<Error>();
 
 /** Declares a test that needs this engine. */
 export function withEngine(name: EngineName): Test {
-  if (name === 'rocksdb' && !process.versions.node.startsWith('20.')) return onlyOn('Node.js 20', false);
+  // It is discontinued, and tested where someone has installed it.
+  if (name === 'rocksdb')
+    return onlyOn('Node.js 20 with the package rocksdb', engineNamed(name) !== undefined);
   return needs({ name: `the engine ${name}`, isMet: () => engineNamed(name) !== undefined });
 }
 

@@ -1,20 +1,19 @@
-import { readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import test from 'ava';
 import { ENGINE_NAMES } from '../../persistence/engine/engine.js';
 import { withEngine } from '../persistence/engines.js';
 import { fileWith, kvServer, ready, seedFile, temporaryDirectory } from './process.js';
-import { onlyOn } from '../needs.js';
 
 const engineSetting = (engine: string): string => `storage: { engine: ${engine} }\n`;
 
-/** Has a process find no RocksDB, wherever it is installed. */
+/** Has a process find no RocksDB, as on a system that it has no binary for. */
 function withoutRocksdb(directory: string): NodeJS.ProcessEnv {
   const file = fileWith(
     directory,
     `const Module = require('node:module');
 const resolve = Module._resolveFilename;
 Module._resolveFilename = function (name, ...rest) {
-  if (name === 'rocksdb') throw Object.assign(new Error('Cannot find rocksdb'), { code: 'MODULE_NOT_FOUND' });
+  if (name === 'rocksdb' || name === 'require-addon') throw Object.assign(new Error('Cannot find rocksdb'), { code: 'MODULE_NOT_FOUND' });
   return resolve.call(this, name, ...rest);
 };
 `,
@@ -31,7 +30,10 @@ async function put(url: string, key: string, value: string): Promise<void> {
 
 for (const engine of ENGINE_NAMES) {
   withEngine(engine).serial(`a node with ${engine} keeps its data`, async (t) => {
-    const { file, url } = await seedFile(temporaryDirectory(t), engineSetting(engine));
+    const { file, url } = await seedFile(
+      temporaryDirectory(t),
+      engineSetting(engine === 'rocksdb-native' ? 'auto' : engine),
+    );
     for (let round = 0; round < 2; round += 1) {
       const server = kvServer(t, ['--config', file]);
       await Promise.race([ready(url), server.exit]);
@@ -44,45 +46,47 @@ for (const engine of ENGINE_NAMES) {
   });
 }
 
-withEngine('rocksdb').serial('a single node whose RocksDB is missing serves all of its data', async (t) => {
-  const directory = temporaryDirectory(t);
-  const settings = `  trailingLog: 1KiB\n${engineSetting('rocksdb')}`;
-  const { file, url, dataDir } = await seedFile(directory, settings);
-  const everything = async (): Promise<unknown> => {
-    const { entries } = (await (await fetch(`${url}/kv?limit=1000`)).json()) as { entries: unknown[] };
-    t.is(entries.length, 169);
-    return entries;
-  };
+withEngine('rocksdb-native').serial(
+  'a single node whose RocksDB is missing serves all of its data',
+  async (t) => {
+    const directory = temporaryDirectory(t);
+    const settings = `  trailingLog: 1KiB\n`;
+    const { file, url, dataDir } = await seedFile(directory, settings);
+    const everything = async (): Promise<unknown> => {
+      const { entries } = (await (await fetch(`${url}/kv?limit=1000`)).json()) as { entries: unknown[] };
+      t.is(entries.length, 169);
+      return entries;
+    };
 
-  const writer = kvServer(t, ['--config', file]);
-  await Promise.race([ready(url), writer.exit]);
-  for (let at = 0; at < 200; at += 1) await put(url, `key${at % 150}`, `value ${at} `.repeat(20));
-  await fetch(`${url}/kv/key7`, { method: 'DELETE' });
-  t.true((await fetch(`${url}/snapshot`, { method: 'POST' })).ok);
-  // The log is cut off behind the snapshot, so that it alone does not bring everything back.
-  for (let first = 1; first === 1;)
-    ({ firstLogIndex: first } = (await (await fetch(`${url}/status`)).json()) as { firstLogIndex: number });
-  for (let at = 0; at < 20; at += 1) await put(url, `late${at}`, 'late');
-  const written = await everything();
-  writer.kill('SIGTERM');
-  t.is((await writer.exit).code, 0);
+    const writer = kvServer(t, ['--config', file]);
+    await Promise.race([ready(url), writer.exit]);
+    for (let at = 0; at < 200; at += 1) await put(url, `key${at % 150}`, `value ${at} `.repeat(20));
+    await fetch(`${url}/kv/key7`, { method: 'DELETE' });
+    t.true((await fetch(`${url}/snapshot`, { method: 'POST' })).ok);
+    // The log is cut off behind the snapshot, so that it alone does not bring everything back.
+    for (let first = 1; first === 1;)
+      ({ firstLogIndex: first } = (await (await fetch(`${url}/status`)).json()) as { firstLogIndex: number });
+    for (let at = 0; at < 20; at += 1) await put(url, `late${at}`, 'late');
+    const written = await everything();
+    writer.kill('SIGTERM');
+    t.is((await writer.exit).code, 0);
 
-  writeFileSync(file, readFileSync(file, 'utf8').replace(engineSetting('rocksdb'), ''));
-  for (const env of [withoutRocksdb(directory), {}]) {
-    const reader = kvServer(t, ['--config', file], env);
-    await Promise.race([ready(url), reader.exit]);
-    t.deepEqual(await everything(), written);
-    reader.kill('SIGTERM');
-    const { code, stdout } = await reader.exit;
-    t.is(code, 0);
-    const isChange = 'NODE_OPTIONS' in env;
-    t.is(/rocksdb can't be loaded .*rebuilt with classic-level/.test(stdout), isChange);
-  }
-  t.deepEqual(
-    readdirSync(dataDir).filter((name) => name.startsWith('state')),
-    ['state.classic-level'],
-  );
-});
+    for (const env of [withoutRocksdb(directory), {}]) {
+      const reader = kvServer(t, ['--config', file], env);
+      await Promise.race([ready(url), reader.exit]);
+      t.deepEqual(await everything(), written);
+      reader.kill('SIGTERM');
+      const { code, stdout } = await reader.exit;
+      t.is(code, 0);
+      const isChange = 'NODE_OPTIONS' in env;
+      t.is(/rocksdb-native can't be loaded .*rebuilt with classic-level/.test(stdout), isChange);
+    }
+    t.deepEqual(
+      readdirSync(dataDir).filter((name) => name.startsWith('state')),
+      ['state.classic-level'],
+    );
+  },
+);
 
 const REPLACED = /rocksdb can't be loaded under Node v\S+ on \S+: .*: using classic-level instead/;
 
@@ -93,7 +97,7 @@ test.serial('a node with a missing engine in its configuration uses another one'
   t.is(check.code, 0);
   t.regex(
     check.complaints.join('\n'),
-    /warning: .*rocksdb can't be loaded .*: it is not installed; install it/,
+    /warning: .*rocksdb-native can't be loaded .*; on Linux, its binary needs glibc/,
   );
 
   const server = kvServer(t, ['--config', file], withoutRocksdb(directory));
@@ -105,15 +109,19 @@ test.serial('a node with a missing engine in its configuration uses another one'
   t.regex(stdout, REPLACED);
 });
 
-onlyOn('Node.js 22 and later', !process.versions.node.startsWith('20.')).serial(
-  'an engine whose binary crashes is replaced likewise',
-  async (t) => {
-    const { file, url } = await seedFile(temporaryDirectory(t), engineSetting('rocksdb'));
-    const server = kvServer(t, ['--config', file]);
-    await Promise.race([ready(url), server.exit]);
-    server.kill('SIGTERM');
-    const { code, stdout } = await server.exit;
-    t.is(code, 0);
-    t.regex(stdout, REPLACED);
-  },
-);
+for (const setting of ['auto', 'rocksdb'])
+  withEngine('rocksdb-native').serial(
+    `a new node with storage.engine: ${setting} uses RocksDB, and says so`,
+    async (t) => {
+      const { file, url } = await seedFile(temporaryDirectory(t), engineSetting(setting));
+      const server = kvServer(t, ['--config', file]);
+      await Promise.race([ready(url), server.exit]);
+      const { engine } = (await (await fetch(`${url}/status`)).json()) as { engine: string };
+      t.regex(engine, /^rocksdb/);
+      server.kill('SIGTERM');
+      const { code, stdout } = await server.exit;
+      t.is(code, 0);
+      t.regex(stdout, /the state is stored with rocksdb/);
+      t.notRegex(stdout, /can't be loaded/);
+    },
+  );

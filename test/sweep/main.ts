@@ -26,7 +26,7 @@ const options = new Command('sweep')
   .option('--flips <n>', 'bits to flip', count, 200)
   .option('--cuts <n>', 'files to truncate', count, 200)
   .option('--seed <n>', 'seed of the random faults', count, Math.floor(Date.now() / 1000))
-  .option('--engine <name>', 'storage.engine of the cluster', 'classic-level')
+  .option('--engine <name>', 'storage.engine of the cluster', 'auto')
   .option('--encrypted', 'with storage.encryption; no file may show a key or value', false)
   .parse()
   .opts<Options>();

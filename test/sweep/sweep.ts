@@ -34,7 +34,7 @@ export interface SweepOptions {
   readonly flips: number;
   readonly cuts: number;
   readonly seed: number;
-  /** Default: classic-level. */
+  /** Default: auto. */
   readonly engine?: string;
   /** Default: false. */
   readonly isEncrypted?: boolean;
@@ -70,7 +70,7 @@ export async function sweep(options: SweepOptions): Promise<SweepReport> {
   const snapshots = { snapshotInterval: 0.2, snapshotThreshold: 1024, trailingLog: '64KiB', maxSnapshots: 2 };
   const raft = { ...snapshots, electionTimeout: ['800ms', '1600ms'] };
   const encryption = { keyCommand: options.isEncrypted === true ? 'printf %064d 1' : '' };
-  const settings = { storage: { engine: options.engine ?? 'classic-level', encryption } };
+  const settings = { storage: { engine: options.engine ?? 'auto', encryption } };
   const cluster = await Cluster.create({ raft, settings });
   const run = new Run(cluster, options);
   try {

@@ -75,6 +75,7 @@ const statusShape = {
   cluster: text,
   clusterId: text.nullable(),
   version: text,
+  engine: text.optional(),
   stateFormat: uint.optional(),
   uptimeMs: uint,
   snapshot: progress.nullable(),

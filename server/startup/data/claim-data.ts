@@ -23,9 +23,6 @@ export interface ClaimedData extends Claim {
   readonly keys: KeyRing | undefined;
 }
 
-/** The only engine that supports encryption. */
-const ENCRYPTION_ENGINE = 'classic-level';
-
 /**
  * @throws as `claimDirectory`; ConfigError for keys that can't be read; StorageError `unusable`
  *   if they don't decrypt the directory
@@ -35,7 +32,7 @@ export async function claimData(config: Config, logger: Logger): Promise<Claimed
   if (keys !== undefined && !(await disableCoreDumps()))
     logger.warn('a core dump of this process would contain keys and values: start it with ulimit -c 0');
   const { dataDir } = config.raft;
-  const claim = await claimDirectory(dataDir, keys?.current ? ENCRYPTION_ENGINE : config.storage.engine);
+  const claim = await claimDirectory(dataDir, config.storage.engine);
   try {
     await finishConversion(dataDir);
     const encryption = await openEncryption(claim, keys, config, logger);
@@ -124,13 +121,10 @@ async function convert(
   const other = (await stateFolders(dataDir)).find((name) => name !== folder);
   if (other !== undefined || readStateMarker(dataDir) !== undefined) {
     const why = other === undefined ? 'its state needs a repair' : `${other} belongs to another engine`;
-    const remedy =
-      to === undefined
-        ? 'its current key on the first line'
-        : `storage.engine: ${ENCRYPTION_ENGINE} and without storage.encryption`;
+    const remedy = to === undefined ? 'with its current key on the first line' : 'without storage.encryption';
     throw new StorageError(
       'unusable',
-      `${dataDir} can't be ${what} yet: ${why}; first start this node with ${remedy}, and wait until it is ready`,
+      `${dataDir} can't be ${what} yet: ${why}; first start this node ${remedy}, and wait until it is ready`,
     );
   }
   logger.info(

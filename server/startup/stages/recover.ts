@@ -20,6 +20,8 @@ export async function recover(context: NodeContext): Promise<Recovered> {
   const { storage, rejoin } = data;
   const { logger, config } = options;
   const { dataDir, nodeID } = config.raft;
+  const { name: engine } = data.claim.engine;
+  logger.info({ engine }, `the state is stored with ${engine}`);
   if (storage.stateDamage !== undefined)
     logger.error({ why: storage.stateDamage }, 'the state was damaged and is set aside; it is rebuilt');
   if (storage.engineWarning !== undefined) logger.warn(storage.engineWarning);

@@ -64,6 +64,27 @@ test('a new directory uses the preferred engine that loads, and keeps it', (t) =
     t.deepEqual(await foldersIn(dataDir), ['state']);
   }));
 
+test('a new directory uses RocksDB, and one of LevelDB stays with it', async (t) => {
+  const all = loading('rocksdb-native', 'classic-level', 'rocksdb');
+  const shipped = loading('rocksdb-native', 'classic-level');
+  const cases = [
+    [undefined, 'auto', all, 'rocksdb-native'],
+    [undefined, 'rocksdb', all, 'rocksdb'],
+    [undefined, 'rocksdb', shipped, 'rocksdb-native'],
+    ['classic-level', 'auto', all, 'classic-level'],
+    ['rocksdb-native', 'rocksdb', all, 'rocksdb-native'],
+    ['rocksdb', 'auto', all, 'rocksdb'],
+  ] as const;
+  for (const [writer, setting, load, expected] of cases)
+    await inTemporaryDirectory(async (dataDir) => {
+      if (writer !== undefined) await closed(await opened(dataDir, writer, all));
+      const storage = await opened(dataDir, setting, load);
+      t.is(storage.claim.engine.name, expected, `written by ${writer}, with ${setting}`);
+      t.is(storage.engineWarning, undefined);
+      await closed(storage);
+    });
+});
+
 test('a directory keeps its engine as long as that loads', (t) =>
   inTemporaryDirectory(async (dataDir) => {
     await withOneRow(dataDir, 'rocksdb');
@@ -113,10 +134,10 @@ test('if its engine does not load, a new state starts beside the old one, with t
 
 test('if no engine loads, a directory is refused with the remedy before anything changes', (t) =>
   inTemporaryDirectory(async (dataDir) => {
-    for (const setting of ['auto', 'classic-level'] as const)
+    for (const setting of ['auto', 'rocksdb-native'] as const)
       await t.throwsAsync(claimDirectory(dataDir, setting, loading()), {
         instanceOf: EngineUnavailableError,
-        message: "storage.engine: classic-level can't be loaded; do something",
+        message: "storage.engine: rocksdb-native can't be loaded; do something",
       });
     t.deepEqual(await readdir(dataDir), []);
   }));

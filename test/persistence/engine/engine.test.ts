@@ -4,16 +4,16 @@ import test from 'ava';
 import { loadEngine, probe } from '../../../persistence/engine/load-engine.js';
 import { engineContract } from '../../contracts/engine.js';
 import { inTemporaryDirectory } from '../directories.js';
-import { anyEngine, onEachEngine } from '../engines.js';
+import { onEachEngine } from '../engines.js';
 
 onEachEngine((engine) => {
   engineContract(test, { engine, inTemporaryDirectory });
+  engineContract(test, { engine, inTemporaryDirectory, key: 'b1'.repeat(32) });
   test(`${engine.name} is loaded by its name`, async (t) => {
     t.is(await loadEngine(engine.name), engine);
     t.is(await probe(engine.name), undefined);
   });
 });
-engineContract(test, { engine: anyEngine, inTemporaryDirectory, key: 'b1'.repeat(32) });
 
 test('a package is tested in a separate process', (t) =>
   inTemporaryDirectory(async (directory) => {

@@ -116,6 +116,23 @@ onEachEngine((engine) => {
     }),
   );
 
+  test(name('a log that ends between two records is a gap unless the next one continues it'), (t) =>
+    inTemporaryDirectory(async (directory) => {
+      const file = await filled(engine, directory);
+      const whole = await readFile(file);
+      const recordBytes = HEADER_BYTES + whole.readUInt16LE(4);
+      await writeFile(path.join(directory, '999999.log'), whole.subarray(2 * recordBytes, 3 * recordBytes));
+      for (const records of [0, 1, 2]) {
+        const offset = records * recordBytes;
+        await writeFile(file, whole.subarray(0, offset));
+        t.deepEqual(
+          await findGap(directory),
+          records === 2 ? undefined : { file: path.basename(file), offset },
+        );
+      }
+    }),
+  );
+
   test(name('later files are removed as well'), (t) =>
     inTemporaryDirectory(async (directory) => {
       const file = await filled(engine, directory);

@@ -1,0 +1,63 @@
+/** The part of `rocksdb-native` 3.18 that is used; it ships no types. */
+declare module 'rocksdb-native' {
+  class RocksDB {
+    constructor(directory: string, options: RocksDB.Options);
+    /** Opens the database. */
+    ready(): Promise<void>;
+    /** Of a snapshot: releases it, once its reads are done. */
+    close(): Promise<void>;
+    /** A view of the database as of the call. */
+    snapshot(): RocksDB;
+    read(options: RocksDB.BatchOptions): RocksDB.ReadBatch;
+    write(options: RocksDB.BatchOptions): RocksDB.WriteBatch;
+    iterator(options: RocksDB.IteratorOptions): AsyncIterable<{ key: Buffer; value: Buffer }>;
+    /** Writes the memtables to table files, and syncs those. */
+    flush(): Promise<void>;
+    getProperty(name: string): Promise<string | null | undefined>;
+  }
+
+  namespace RocksDB {
+    interface Options {
+      writeBufferSize: number;
+      maxBackgroundJobs: number;
+      maxOpenFiles: number;
+      tableBlockSize: number;
+      tableCacheIndexAndFilterBlocks: boolean;
+      /** Of 32 MiB. */
+      blockCache: boolean;
+    }
+
+    interface BatchOptions {
+      /** The number of operations to allocate memory for. */
+      capacity: number;
+      /** Whether the batch is released once it is done. */
+      autoDestroy: boolean;
+    }
+
+    interface ReadBatch {
+      /** Settles after a flush; null for a missing key. */
+      get(key: Buffer): Promise<Buffer | null>;
+      tryFlush(): void;
+    }
+
+    /** The Buffers are not copied, so they must not change before `flush` is done. */
+    interface WriteBatch {
+      tryPut(key: Buffer, value: Buffer): void;
+      tryDelete(key: Buffer): void;
+      /** Writes atomically, without a sync. The error of RocksDB is the `cause` of a rejection. */
+      flush(): Promise<void>;
+    }
+
+    /** An empty bound is no bound. */
+    interface IteratorOptions {
+      gte: Buffer;
+      lt: Buffer;
+      reverse: boolean;
+      limit: number;
+      /** Rows per call of the thread pool. */
+      capacity: number;
+    }
+  }
+
+  export = RocksDB;
+}

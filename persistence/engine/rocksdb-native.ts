@@ -1,0 +1,159 @@
+/**
+ * RocksDB through `rocksdb-native`; the only file that imports it. Its binaries are built without
+ * compression. Every table file gets a Bloom filter, and every read verifies block checksums.
+ */
+
+import { createRequire } from 'node:module';
+import type RocksDB from 'rocksdb-native';
+import { oneLine } from '../errors.js';
+import { errorCode } from '../files.js';
+import type { Engine, EngineRow, Operation, RowIterator, RowRange } from './engine.js';
+import { removeOldInfoLogs, trimInfoLog } from './info-log.js';
+
+/** If the binary does not fit, an `import` also ends Node.js 20 with an unhandled rejection. */
+const Database = createRequire(import.meta.url)('rocksdb-native') as typeof RocksDB;
+
+const SETTINGS = Object.freeze({
+  // One flush and one compaction, so that the event loop keeps a core of a small machine.
+  maxBackgroundJobs: 2,
+  maxOpenFiles: 1000,
+  tableBlockSize: 4096,
+  // The block cache has a fixed size, which the filters of a large state would fill.
+  tableCacheIndexAndFilterBlocks: false,
+});
+/**
+ * RocksDB preallocates 1.1 times this for each write-ahead log. Two logs and a table file exist
+ * during a flush, and must fit into the default of `limits.freeBytes`.
+ */
+const WRITE_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
+
+/** The block cache has 32 MiB or is off; it is off for a caller that asks for less than this. */
+const BLOCK_CACHE_BYTES_MIN = 1024 * 1024;
+
+/** The size that an iteration assumes for rows until it has read some. */
+const FIRST_ROW_BYTES = 2048;
+const ROWS_PER_READ_MAX = 256;
+
+/** RocksDB's own names; all values are numbers. */
+const PROPERTIES = [
+  'estimate-num-keys',
+  'cur-size-all-mem-tables',
+  'estimate-table-readers-mem',
+  'block-cache-usage',
+  'num-files-at-level0',
+  'estimate-pending-compaction-bytes',
+  'total-sst-files-size',
+  'is-write-stopped',
+];
+/** The binding only reports properties asynchronously, so they are sampled. */
+const SAMPLE_INTERVAL_MS = 5_000;
+
+export const rocksdbNativeEngine: Engine = {
+  name: 'rocksdb-native',
+  supportsBlobs: true,
+  async open({ directory, cacheBytes, writeBufferBytes }) {
+    await removeOldInfoLogs(directory);
+    const database = new Database(directory, {
+      ...SETTINGS,
+      writeBufferSize: Math.min(writeBufferBytes, WRITE_BUFFER_BYTES_MAX),
+      blockCache: cacheBytes >= BLOCK_CACHE_BYTES_MIN,
+    });
+    await database.ready().catch(throwWithKind);
+    let properties = await readProperties(database);
+    const maintain = async (): Promise<void> => {
+      properties = await readProperties(database);
+      await trimInfoLog(directory);
+    };
+    // Neither affects the data, and the next pass tries again.
+    const timer = setInterval(() => void maintain().catch(() => undefined), SAMPLE_INTERVAL_MS).unref();
+    return {
+      batch: (operations) => write(database, operations).catch(throwWithKind),
+      // The binding can't sync a write-ahead log; table files are synced.
+      sync: () => database.flush().catch(throwWithKind),
+      getMany: (keys) => getMany(database, keys).catch(throwWithKind),
+      iterator: (range) => iterate(database, range),
+      properties: () => properties,
+      close() {
+        clearInterval(timer);
+        return database.close();
+      },
+    };
+  },
+};
+
+async function write(database: RocksDB, operations: readonly Operation[]): Promise<void> {
+  if (operations.length === 0) return;
+  const batch = database.write({ capacity: operations.length, autoDestroy: true });
+  for (const operation of operations) {
+    if (operation.type === 'put') batch.tryPut(operation.key, operation.value);
+    else batch.tryDelete(operation.key);
+  }
+  await batch.flush();
+}
+
+async function getMany(database: RocksDB, keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
+  if (keys.length === 0) return [];
+  // Otherwise the view would be taken in the thread pool, possibly after a later write.
+  const snapshot = database.snapshot();
+  try {
+    const batch = snapshot.read({ capacity: keys.length, autoDestroy: true });
+    const values = keys.map((key) => batch.get(key));
+    batch.tryFlush();
+    return (await Promise.all(values)).map((value) => value ?? undefined);
+  } finally {
+    await snapshot.close();
+  }
+}
+
+/**
+ * The binding reads ahead by a fixed number of rows, whatever their size. So each read is an
+ * iteration of its own on one snapshot, with as many rows as the last ones suggest.
+ */
+function iterate(database: RocksDB, range: RowRange): RowIterator {
+  const { reverse, readAheadBytes } = range;
+  const snapshot = database.snapshot();
+  let { gte, lt } = range;
+  let rowsLeft = range.limit < 0 ? Infinity : range.limit;
+  let rowBytes = FIRST_ROW_BYTES;
+  const next = async (): Promise<readonly EngineRow[]> => {
+    const limit = Math.min(rowsLeft, ROWS_PER_READ_MAX, Math.ceil(readAheadBytes / rowBytes));
+    if (limit === 0 || gte.compare(lt) >= 0) return [];
+    const rows: EngineRow[] = [];
+    let bytes = 0;
+    // With spare capacity, the binding needs no second read to find the end.
+    for await (const { key, value } of snapshot.iterator({ gte, lt, reverse, limit, capacity: limit + 1 })) {
+      rows.push([key, value]);
+      bytes += key.length + value.length;
+    }
+    rowsLeft = rows.length < limit ? 0 : rowsLeft - limit;
+    const [lastKey] = rows.at(-1) ?? [];
+    if (lastKey === undefined) return rows;
+    rowBytes = Math.max(1, bytes / rows.length);
+    if (reverse) lt = Buffer.from(lastKey);
+    else gte = Buffer.concat([lastKey, Buffer.of(0)]);
+    return rows;
+  };
+  return { next: () => next().catch(throwWithKind), end: () => snapshot.close() };
+}
+
+async function readProperties(database: RocksDB): Promise<Readonly<Record<string, number>>> {
+  const properties: Record<string, number> = {};
+  for (const name of PROPERTIES) {
+    const text = await database.getProperty(`rocksdb.${name}`);
+    if (typeof text === 'string') properties[name.replaceAll('-', '_')] = Number(text);
+  }
+  return properties;
+}
+
+/**
+ * Restores the prefix of RocksDB's messages. The binding drops it, and has one code for damage and
+ * for failed system calls; RocksDB describes the latter as `While <doing something>`.
+ */
+function throwWithKind(error: unknown): never {
+  const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
+  const code = errorCode(cause);
+  if (code === undefined) throw error;
+  const message = oneLine(cause);
+  const isSystemCall = /^(while |lock hold )/i.test(message) || code === 'ENOSPC' || code === 'ENOENT';
+  throw new Error(`${isSystemCall ? 'IO error' : 'Corruption'}: ${message}`, { cause });
+}
