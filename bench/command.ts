@@ -51,7 +51,8 @@ export function messageOf(error: unknown): string {
 /** Describes this invocation of `npm run <script>`. */
 export function originOf(script: string, machine: string): Origin {
   const args = process.argv.slice(2);
-  const command = [`npm run ${script}`, ...(args.length === 0 ? [] : ['--', ...args])].join(' ');
+  const separator = args.length === 0 || script.includes('--') ? [] : ['--'];
+  const command = [`npm run ${script}`, ...separator, ...args].join(' ');
   return { machine, command, date: new Date().toISOString() };
 }
 

@@ -1,6 +1,6 @@
 /**
- * `npm run bench:console`: measures the overhead of an open console and a manager, as the servers'
- * CPU time per put, alternately with and without them.
+ * `npm run bench -- console`: measures the overhead of an open console and a manager, as the
+ * servers' CPU time per put, alternately with and without them.
  */
 
 import { spawn } from 'node:child_process';
@@ -42,7 +42,7 @@ const POLLS: readonly (readonly [path: () => string, everyMs: number])[] = [
 ];
 
 function consoleOptions(args: readonly string[]): ConsoleOptions {
-  return benchCommand('bench:console', 'The cost of puts with and without an open console and a manager.')
+  return benchCommand('bench -- console', 'The cost of puts with and without an open console and a manager.')
     .option('--rounds <n>', 'runs of each kind', positive, 5)
     .option('--seconds <n>', 'how long each run takes', positive, 10)
     .option('--connections <n>', 'connections, each with one put at a time', positive, 64)

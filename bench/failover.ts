@@ -1,5 +1,5 @@
 /**
- * `npm run bench:failover`: measures how long no write succeeds after the leader is killed with
+ * `npm run bench -- failover`: measures how long no write succeeds after the leader is killed with
  * `kill -9` under write load, from the last success before to the first one after, over all
  * writers.
  */
@@ -27,7 +27,7 @@ interface Options extends ReportOptions {
 
 export function failoverOptions(args: readonly string[]): Options {
   const description = `Kills the leader of ${NODES} nodes under the load of ${WRITERS} writers: shipped defaults, fsync on.`;
-  return reportCommand('bench:failover', description, 60)
+  return reportCommand('bench -- failover', description, 60)
     .option('--kills <n>', 'how often the leader is killed', positive, 30)
     .parse(args, { from: 'user' })
     .opts<Options>();
@@ -200,7 +200,7 @@ async function main(options: Options, signal: AbortSignal): Promise<number> {
   const machineInfo = machine(undefined, options.peer === 'etcd');
   console.log(machineInfo);
   const all = await measureFailovers(options, signal, (line) => console.log(line));
-  const origin = originOf('bench:failover', machineInfo);
+  const origin = originOf('bench -- failover', machineInfo);
   const text = [
     ...heading('# Without a leader', origin),
     `${NODES} nodes with their defaults, fsync on, under ${WRITERS} writers; the leader is killed with \`kill -9\`, and comes back before the next kill.`,

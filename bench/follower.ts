@@ -1,7 +1,7 @@
 /**
- * `npm run bench:follower`: compares puts per second with a dead or slow follower to those of the
- * healthy cluster, alternately. A majority does not need the third node, so the throughput must not
- * depend on it.
+ * `npm run bench -- follower`: compares puts per second with a dead or slow follower to those of
+ * the healthy cluster, alternately. A majority does not need the third node, so the throughput must
+ * not depend on it.
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
@@ -55,7 +55,7 @@ export interface Pair {
 
 export function followerOptions(args: readonly string[]): FollowerOptions {
   const description = `Puts to the leader with and without a disturbed follower; fails below ${RATIO_MIN} times the healthy throughput.`;
-  return reportCommand('bench:follower', description, 60)
+  return reportCommand('bench -- follower', description, 60)
     .option('--only <list>', `any of ${DISTURBANCES.join(', ')}`, listOf(oneOf(DISTURBANCES)), [
       ...DISTURBANCES,
     ])
@@ -201,7 +201,7 @@ async function main(options: FollowerOptions, signal: AbortSignal): Promise<numb
   const machineInfo = machine(tool, options.peer === 'etcd');
   console.log(machineInfo);
   const pairs = await measureFollowers(options, tool, signal, (line) => console.log(line));
-  const origin = originOf('bench:follower', machineInfo);
+  const origin = originOf('bench -- follower', machineInfo);
   const { nodes, keys, size, connections, seconds, rounds, save } = options;
   const text = [
     ...heading('# With one follower less', origin),

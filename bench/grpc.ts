@@ -1,6 +1,6 @@
 /**
- * `npm run bench:grpc`: put and get through etcd's gRPC API, alternately on etcd and quorumkv, each
- * on a fresh cluster, with the same client.
+ * `npm run bench -- grpc`: put and get through etcd's gRPC API, alternately on etcd and quorumkv,
+ * each on a fresh cluster, with the same client.
  */
 
 import { execFile } from 'node:child_process';
@@ -36,7 +36,7 @@ const result = z.object({
 function parseOptions(): Options {
   const description =
     'Put and get over gRPC, alternately on etcd and quorumkv: shipped defaults, values of 256 bytes.';
-  return benchCommand('bench:grpc', description)
+  return benchCommand('bench -- grpc', description)
     .option('--connections <n>', 'connections, each with one call at a time', positive, 64)
     .option('--nodes <n>', 'number of nodes', positive, 3)
     .option('--seconds <n>', 'how long each run takes', positive, 5)

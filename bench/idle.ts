@@ -1,5 +1,5 @@
 /**
- * `npm run bench:idle`: the resources used by an idle cluster: CPU, context switches, traffic
+ * `npm run bench -- idle`: the resources used by an idle cluster: CPU, context switches, traffic
  * between nodes, disk, memory.
  */
 
@@ -42,7 +42,7 @@ export interface IdleNode {
 
 export function idleOptions(args: readonly string[]): IdleOptions {
   const description = 'The resources that an idle cluster uses: needs /proc, and ss for the traffic.';
-  return reportCommand('bench:idle', description, 15)
+  return reportCommand('bench -- idle', description, 15)
     .option('--nodes <n>', 'number of nodes', positive, 3)
     .option('--keys <n>', 'number of keys, loaded first', positive, 10_000)
     .option('--size <n>', 'bytes of a value', positive, 256)
@@ -163,7 +163,7 @@ async function main(options: IdleOptions, signal: AbortSignal): Promise<number> 
     console.log(`${name}: idle for ${seconds} s ...`);
     all.push(await measureIdle(name, options, signal));
   }
-  const origin = originOf('bench:idle', machineInfo);
+  const origin = originOf('bench -- idle', machineInfo);
   const text = [
     ...heading('# An idle cluster', origin),
     `${nodes} nodes with their defaults, ${integer(keys)} keys of ${size} B, watched for ${seconds} s. Bytes between nodes are those that TCP carried, without its own headers.`,

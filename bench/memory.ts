@@ -1,5 +1,5 @@
 /**
- * `npm run bench:memory`: measures the resident memory per node with many small keys, optionally
+ * `npm run bench -- memory`: measures the resident memory per node with many small keys, optionally
  * compared with etcd.
  */
 
@@ -26,7 +26,7 @@ interface Options {
 }
 
 const options = benchCommand(
-  'bench:memory',
+  'bench -- memory',
   `Resident memory of each of ${NODES} nodes with their defaults, after loading.`,
 )
   .addOption(new Option('--peer <name>', 'also measures this system').choices(PEERS))

@@ -1,6 +1,6 @@
 /**
- * `npm run bench:scale`: measures throughput and p99 depending on one dimension at a time: nodes,
- * keys, value size, and connections. Each point uses a fresh cluster.
+ * `npm run bench -- scale`: measures throughput and p99 depending on one dimension at a time:
+ * nodes, keys, value size, and connections. Each point uses a fresh cluster.
  */
 
 import { readFileSync, existsSync } from 'node:fs';
@@ -59,7 +59,7 @@ interface ScaleOptions extends ReportOptions {
 export function scaleOptions(args: readonly string[]): ScaleOptions {
   const description =
     'Throughput and p99 along one dimension at a time: shipped defaults, real disk, fsync on.';
-  const program = reportCommand('bench:scale', description, 120)
+  const program = reportCommand('bench -- scale', description, 120)
     .option('--dimension <list>', `any of ${DIMENSIONS.join(', ')}`, listOf(oneOf(DIMENSIONS)), DIMENSIONS)
     .option('--only <list>', 'only these points, as in --dimension keys --only 5000000', listOf(positive))
     .option('--workloads <list>', 'as for npm run bench', listOf(oneOf(WORKLOADS)), ['put', 'get'])
@@ -150,7 +150,7 @@ async function main(options: ScaleOptions, signal: AbortSignal): Promise<number>
     const one: DimensionResult = {
       dimension,
       points,
-      ...originOf('bench:scale', machineInfo),
+      ...originOf('bench -- scale', machineInfo),
       nodes,
       keys,
       size,

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:sdk`: measures the throughput of one client, with and without pipelining, on a
+ * `npm run bench -- sdk`: measures the throughput of one client, with and without pipelining, on a
  * fresh cluster of three nodes.
  */
 
@@ -36,7 +36,7 @@ const CALLS: Readonly<Record<string, Call>> = {
 
 function parseOptions(): Options {
   const description = `Calls of one client on ${NODES} nodes: shipped defaults, fsync on, values of ${VALUE.length} bytes.`;
-  return benchCommand('bench:sdk', description)
+  return benchCommand('bench -- sdk', description)
     .option('--calls <n>', 'concurrent calls', positive, 256)
     .option('--seconds <n>', 'how long each run takes', positive, 10)
     .parse()

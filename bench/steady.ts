@@ -1,5 +1,5 @@
 /**
- * `npm run bench:steady`: a long steady load with a line per minute, and the drift between the
+ * `npm run bench -- steady`: a long steady load with a line per minute, and the drift between the
  * first and the last third.
  */
 
@@ -40,7 +40,7 @@ const EXTRA_MINUTES = 15;
 export function steadyOptions(args: readonly string[]): SteadyOptions {
   const description =
     'A long load on a fresh cluster: one line per minute, and the drift from the first third to the last.';
-  return benchCommand('bench:steady', description)
+  return benchCommand('bench -- steady', description)
     .option('--minutes <n>', 'duration', positive, 30)
     .option('--every <seconds>', 'interval of the lines', positive, 60)
     .option('--rate <n>', 'requests per second; default: as fast as possible', positive)
@@ -149,7 +149,7 @@ async function main(options: SteadyOptions, signal: AbortSignal): Promise<number
 /** Also reports what was measured before an error, or Ctrl-C. */
 function report(options: SteadyOptions, machineInfo: string, intervals: readonly Interval[]): void {
   const { system, workload: name, rate, connections, keys, size, nodes, target, every, save } = options;
-  const origin = originOf('bench:steady', machineInfo);
+  const origin = originOf('bench -- steady', machineInfo);
   const sent = rate === undefined ? 'as fast as they are answered' : `${integer(rate)} per second`;
   const text = [
     ...heading('# A steady load', origin),

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:storage`: loads a cluster of three and measures small writes from 16 connections,
- * alternating between idle periods, creating a snapshot, and sending one to a node with an empty
- * disk. Then measures a restart, and the disk usage while overwriting 1,000 keys.
+ * `npm run bench -- storage`: loads a cluster of three and measures small writes from 16
+ * connections, alternating between idle periods, creating a snapshot, and sending one to a node
+ * with an empty disk. Then measures a restart, and the disk usage while overwriting 1,000 keys.
  */
 
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -216,7 +216,7 @@ async function overwrite(cluster: Cluster, seconds: number): Promise<void> {
 }
 
 const description = 'Snapshots, transfers and restarts of three nodes, and their effect on writes.';
-const options = benchCommand('bench:storage', description)
+const options = benchCommand('bench -- storage', description)
   .option('--keys <n>', 'number of keys, loaded first', positive, 1_000_000)
   .option('--size <n>', 'bytes of a value', positive, 256)
   .option('--rounds <n>', 'runs of each kind', positive, 3)

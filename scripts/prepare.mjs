@@ -4,17 +4,7 @@
  */
 import '../bin/node-version.js';
 import { spawn } from 'node:child_process';
-import {
-  cpSync,
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -154,10 +144,7 @@ export async function installRocksDB(options = {}) {
   const { peerDependencies } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'));
   const wanted = `rocksdb@${peerDependencies.rocksdb}`;
   // Without `--save-dev`, npm skips optional peer dependencies.
-  const { atime, mtime } = statSync(INSTALLED);
   const code = await install(['install', '--no-save', '--save-dev', wanted], options);
-  // No bundle contains it, so nothing has to be built again.
-  utimesSync(INSTALLED, atime, mtime);
   if (code !== 0)
     console.log(`${wanted} could not be installed; everything but storage.engine: rocksdb works.`);
 }
@@ -198,16 +185,13 @@ export function removeOrphans(outputs) {
     if (!entry.isFile() || stem === undefined) continue;
     const folder = path.relative(outputs, entry.parentPath);
     // These folders are cleaned by the tools that write them.
-    if (/^(bundle|test-groups|ui)\b/.test(folder) || existsSync(path.join(ROOT, folder, `${stem}.ts`)))
-      continue;
+    if (/^(bundle|ui)\b/.test(folder) || existsSync(path.join(ROOT, folder, `${stem}.ts`))) continue;
     rmSync(path.join(entry.parentPath, entry.name));
     found = true;
   }
   return found;
 }
 
-/** Unlinks the old files first: overwriting a binary would crash the nodes that have it loaded. */
-export function replaceFiles(from, to) {
-  rmSync(to, { recursive: true, force: true });
-  cpSync(from, to, { recursive: true });
-}
+// npm's `prepare` script, run at each `npm install` and `npm pack`, and at the first `npx kv` in a
+// clone. It only builds after a change, since a cluster may be running from `dist/`.
+if (process.argv[1] === import.meta.filename) await ensureBuilt();

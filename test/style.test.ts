@@ -34,3 +34,17 @@ test('a folder of the source has at most a dozen files of code', (t) => {
     [],
   );
 });
+
+test('no test passes by itself, or is skipped without a reason', (t) => {
+  const tests = path.join(ROOT, 'test');
+  const files = readdirSync(tests, { recursive: true, encoding: 'utf8' }).filter(
+    (file) => file.endsWith('.ts') && file !== 'needs.ts',
+  );
+  const forbidden = /\bt\.pass\(|\b(?:test|serial)\.(?:skip|todo|failing|only)\b|\bt\.\w+\.skip\(/;
+  t.true(files.includes('style.test.ts'));
+  t.deepEqual(
+    files.filter((file) => forbidden.test(readFileSync(path.join(tests, file), 'utf8'))),
+    [],
+    'assert what the test is about, and declare what it needs with test/needs.ts',
+  );
+});

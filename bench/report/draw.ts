@@ -1,4 +1,4 @@
-/** `npm run bench:report`: draws plots of `bench/results/latest.json`, in the same folder. */
+/** `npm run bench -- report`: draws plots of `bench/results/latest.json`, in the same folder. */
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';

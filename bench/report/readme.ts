@@ -1,5 +1,5 @@
 /**
- * `npm run bench:readme`: generates `latest.md`, and the tables of docs/performance.md and the
+ * `npm run bench -- readme`: generates `latest.md`, and the tables of docs/performance.md and the
  * README between their markers, from `bench/results/latest.json`. `npm run bench` does the same
  * when it saves its results.
  */

@@ -1,4 +1,4 @@
-/** Formats the results of `npm run bench:scale`: one table per dimension. */
+/** Formats the results of `npm run bench -- scale`: one table per dimension. */
 
 import { compare, type Comparison } from './compare.js';
 import { heading, integer, type Origin, percent, tableHead, tableRow } from './format.js';

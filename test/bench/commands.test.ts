@@ -36,12 +36,14 @@ function directory(t: ExecutionContext): string {
 }
 
 test('each command lists its options, and refuses unknown ones', (t) => {
-  for (const name of ['main', 'follower', 'failover', 'scale', 'idle', 'steady', 'memory', 'console']) {
+  for (const name of ['', 'follower', 'failover', 'scale', 'idle', 'steady', 'memory', 'console']) {
     const run = (...args: string[]) =>
-      spawnSync(process.execPath, [path.join(ROOT, `dist/bench/${name}.js`), ...args], { encoding: 'utf8' });
+      spawnSync(process.execPath, [path.join(ROOT, 'dist/scripts/bench.js'), name, ...args].filter(Boolean), {
+        encoding: 'utf8',
+      });
     const help = run('--help');
     t.is(help.status, 0, name);
-    t.regex(help.stdout, /^Usage: npm run bench/, name);
+    t.true(help.stdout.startsWith(`Usage: npm run bench -- ${name}`), help.stdout);
     t.is(run('--unknown').status, 1, name);
   }
 });
@@ -113,7 +115,13 @@ test.serial("one dimension at a time; a point that can't be measured has a reaso
   const { nodes, keys, size, connections, target, seconds, rounds } = options;
   const text = scaleMarkdown([
     {
-      ...{ dimension: 'values', points, machine: 'a machine', command: 'npm run bench:scale', date: 'today' },
+      ...{
+        dimension: 'values',
+        points,
+        machine: 'a machine',
+        command: 'npm run bench -- scale',
+        date: 'today',
+      },
       ...{ nodes, keys, size, connections, target, seconds, rounds },
     },
   ]);

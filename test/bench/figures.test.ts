@@ -99,10 +99,10 @@ test('traffic between nodes is counted per process', (t) => {
 test('the README and docs/performance.md show the latest results', (t) => {
   const results = latestResults();
   const shown = (file: string): string => blockIn(readFileSync(path.join(ROOT, file), 'utf8'));
-  t.is(shown('README.md'), headlineBlock(results), 'npm run bench:readme updates it');
-  t.is(shown('docs/performance.md'), performanceBlock(results), 'npm run bench:readme updates it');
+  t.is(shown('README.md'), headlineBlock(results), 'npm run bench -- readme updates it');
+  t.is(shown('docs/performance.md'), performanceBlock(results), 'npm run bench -- readme updates it');
   const latest = readFileSync(path.join(ROOT, 'bench/results/latest.md'), 'utf8');
-  t.is(latest, markdown(results), 'npm run bench:readme updates it');
+  t.is(latest, markdown(results), 'npm run bench -- readme updates it');
 });
 
 test('each ratio of the README says what it compares', (t) => {

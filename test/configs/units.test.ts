@@ -89,35 +89,38 @@ test('property: a formatted value is read as the same amount', (t) => {
     fc.nat(100).map((n) => n * 60_000),
     fc.nat(4096).map((n) => n * 1024 ** 2),
   );
-  fc.assert(
-    fc.property(
-      amounts,
-      (amount) => ms(formatDurationMs(amount)) === amount && bytes(formatSizeBytes(amount)) === amount,
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(
+        amounts,
+        (amount) => ms(formatDurationMs(amount)) === amount && bytes(formatSizeBytes(amount)) === amount,
+      ),
     ),
   );
-  t.pass();
 });
 
 test('property: a decimal with a unit is its exact product, or refused when that is not whole', (t) => {
   const units = { B: 1n, kB: 1000n, KiB: 1024n, MB: 1000_000n, MiB: 1024n ** 2n, GiB: 1024n ** 3n };
   const unit = fc.constantFrom(...(Object.keys(units) as (keyof typeof units)[]));
-  fc.assert(
-    fc.property(fc.nat(99_999), fc.stringMatching(/^[0-9]{1,6}$/), unit, (whole, fraction, name) => {
-      const product = BigInt(`${whole}${fraction}`) * units[name];
-      const divisor = 10n ** BigInt(fraction.length);
-      const result = bytes(`${whole}.${fraction} ${name}`);
-      return product % divisor === 0n ? result === Number(product / divisor) : typeof result === 'string';
-    }),
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.nat(99_999), fc.stringMatching(/^[0-9]{1,6}$/), unit, (whole, fraction, name) => {
+        const product = BigInt(`${whole}${fraction}`) * units[name];
+        const divisor = 10n ** BigInt(fraction.length);
+        const result = bytes(`${whole}.${fraction} ${name}`);
+        return product % divisor === 0n ? result === Number(product / divisor) : typeof result === 'string';
+      }),
+    ),
   );
-  t.pass();
 });
 
 test('property: no input throws, and each is a number in range or a one-line problem', (t) => {
-  fc.assert(
-    fc.property(fc.anything(), (value) => {
-      const reading = readSizeBytes(value, { min: 1, max: 100 });
-      return reading.ok ? reading.value >= 1 && reading.value <= 100 : !reading.problem.includes('\n');
-    }),
+  t.notThrows(() =>
+    fc.assert(
+      fc.property(fc.anything(), (value) => {
+        const reading = readSizeBytes(value, { min: 1, max: 100 });
+        return reading.ok ? reading.value >= 1 && reading.value <= 100 : !reading.problem.includes('\n');
+      }),
+    ),
   );
-  t.pass();
 });

@@ -1,13 +1,4 @@
-import {
-  closeSync,
-  mkdirSync,
-  mkdtempSync,
-  openSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -16,9 +7,8 @@ import test from 'ava';
 interface Prepare {
   readonly install: (command: readonly string[]) => Promise<number | null>;
   readonly removeOrphans: (outputs: string) => boolean;
-  readonly replaceFiles: (from: string, to: string) => void;
 }
-const { install, removeOrphans, replaceFiles } = (await import(
+const { install, removeOrphans } = (await import(
   pathToFileURL(path.resolve('scripts/prepare.mjs')).href
 )) as Prepare;
 
@@ -34,21 +24,6 @@ test('only compiled files without a source are removed, so that a complete build
   t.false(removeOrphans(outputs));
   const left = readdirSync(outputs, { recursive: true }).filter((file) => String(file).endsWith('.js'));
   t.deepEqual(left.sort(), kept);
-});
-
-test('a build does not overwrite the binaries that a running node has open', (t) => {
-  const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-binaries-'));
-  t.teardown(() => rmSync(folder, { recursive: true }));
-  const [from, to] = [path.join(folder, 'installed'), path.join(folder, 'built')];
-  mkdirSync(from);
-  writeFileSync(path.join(from, 'engine.node'), 'former');
-  replaceFiles(from, to);
-  const used = openSync(path.join(to, 'engine.node'), 'r');
-  t.teardown(() => closeSync(used));
-  writeFileSync(path.join(from, 'engine.node'), 'new');
-  replaceFiles(from, to);
-  t.is(readFileSync(used, 'utf8'), 'former');
-  t.is(readFileSync(path.join(to, 'engine.node'), 'utf8'), 'new');
 });
 
 test.serial('packages come from the cache of npm, which asks the registry only if that fails', async (t) => {

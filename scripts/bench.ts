@@ -1,0 +1,32 @@
+/** `npm run bench -- [NAME] [options]`: runs a program of `bench/`; by default, the throughput. */
+
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+
+const PROGRAMS: Readonly<Record<string, string>> = {
+  throughput: 'main.js',
+  console: 'console.js',
+  failover: 'failover.js',
+  follower: 'follower.js',
+  grpc: 'grpc.js',
+  idle: 'idle.js',
+  memory: 'memory.js',
+  scale: 'scale.js',
+  sdk: 'sdk.js',
+  stalls: 'probes/stalls.js',
+  steady: 'steady.js',
+  storage: 'storage.js',
+  readme: 'report/readme.js',
+  report: 'report/draw.js',
+};
+
+const args = process.argv.slice(2).filter((arg) => arg !== '--');
+const name = args[0]?.startsWith('-') === false ? args.shift() : 'throughput';
+const [, program] = Object.entries(PROGRAMS).find(([known]) => known === name) ?? [];
+if (program === undefined) {
+  console.error(`unknown benchmark; the names are ${Object.keys(PROGRAMS).join(', ')}`);
+  process.exit(1);
+}
+const file = path.join(import.meta.dirname, '../bench', program);
+process.argv = [process.execPath, file, ...args];
+await import(pathToFileURL(file).href);
