@@ -15,14 +15,16 @@ export interface GlobalOptions {
   /** In milliseconds. */
   readonly timeout?: number;
   readonly token?: string;
+  readonly fastPath?: boolean;
   /** PEM files. */
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
 }
 
-/** The credentials and trusted authorities of every request. */
+/** How every request is sent: its credentials, the trusted authorities, and the transport. */
 export interface Access {
+  readonly fastPath: boolean;
   readonly auth: { readonly token: string } | undefined;
   readonly tls: { readonly ca?: Buffer; readonly cert?: Buffer; readonly key?: Buffer } | undefined;
 }
@@ -114,11 +116,12 @@ export function failureOf(error: unknown): { readonly exitCode: number; readonly
   };
 }
 
-function accessOf({ token, ca, cert, key }: GlobalOptions): Access {
+function accessOf({ token, ca, cert, key, fastPath = true }: GlobalOptions): Access {
   const files = Object.entries({ ca, cert, key }).flatMap(([name, file]) =>
     file === undefined ? [] : [[name, pemOf(`--${name}`, file)] as const],
   );
   return {
+    fastPath,
     // `$(cat token.txt)` keeps the carriage return and the byte order mark of a file from Windows.
     auth: token === undefined ? undefined : { token: token.trim() },
     tls: files.length === 0 ? undefined : Object.fromEntries(files),

@@ -1,10 +1,10 @@
 /** HTTP requests to one specific node. Everything else uses the SDK. */
 
-import type { IncomingMessage } from 'node:http';
 import { text as textOf } from 'node:stream/consumers';
 import { messageOf } from '../configs/problem.js';
 import { PATHS } from '../api/paths.js';
-import { createAgents, send, Timeouts } from '../client/transport/http.js';
+import { createAgents, Timeouts } from '../client/transport/http.js';
+import { send, type HttpResponse } from '../client/transport/send.js';
 import type { Access, Context } from './context.js';
 import { remedyOf, warn } from './output.js';
 
@@ -28,7 +28,7 @@ export async function getFrom(
 }
 
 /** `body` is the parsed text; undefined if it is not JSON, such as a proxy's error page. */
-export async function readResponse(response: IncomingMessage, stallMsMax: number) {
+export async function readResponse(response: HttpResponse, stallMsMax: number) {
   const text = await textOf(bodyOf(response, stallMsMax));
   return { status: response.statusCode ?? 0, text, body: tryParseJson(text) };
 }
@@ -120,14 +120,19 @@ export function tryParseJson(json: string): unknown {
 
 /** Sends a GET. Resolves with the response once its headers arrive; rejects after `headMsMax`. */
 export async function openStream(
-  { access: { auth, tls }, signal }: Pick<Context, 'access' | 'signal'>,
+  { access: { auth, tls, fastPath }, signal }: Pick<Context, 'access' | 'signal'>,
   url: URL,
   headMsMax: number,
-): Promise<IncomingMessage> {
+): Promise<HttpResponse> {
   const headers = auth === undefined ? {} : { authorization: `Bearer ${auth.token}` };
   const timeouts = new Timeouts({ remainingMs: headMsMax, phaseMs: headMsMax, signal });
   try {
-    const response = await send(createAgents({}, tls), { method: 'GET', url: url.href, headers }, timeouts);
+    const response = await send(
+      createAgents({}, tls),
+      { method: 'GET', url: url.href, headers },
+      timeouts,
+      fastPath,
+    );
     timeouts.clear();
     return response.once('close', () => timeouts.end());
   } catch (error) {
@@ -138,7 +143,7 @@ export async function openStream(
 }
 
 /** Yields the body. Throws if the connection breaks, or a chunk takes more than `stallMsMax`. */
-export async function* bodyOf(response: IncomingMessage, stallMsMax: number): AsyncGenerator<Uint8Array> {
+export async function* bodyOf(response: HttpResponse, stallMsMax: number): AsyncGenerator<Uint8Array> {
   const startTimer = () =>
     setTimeout(
       () => response.destroy(new Error(`nothing received for ${Math.round(stallMsMax / 1000)} s`)),

@@ -93,6 +93,7 @@ function addOptions(program: KVCommand): void {
     .addOption(
       new Option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https').env('KV_CA'),
     )
+    .option('--no-fast-path', 'send every request with got, which takes longer to load')
     .addOption(new Option('--cert <file>', 'client certificate, in PEM').env('KV_CERT'))
     .addOption(new Option('--key <file>', 'private key of --cert, in PEM').env('KV_KEY')).examples(`
   kv set greeting hello            store a value

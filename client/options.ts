@@ -190,4 +190,9 @@ export interface KVClientOptions<V = string> {
    * then applied in the order in which they were made. Default: true.
    */
   autoPipeline?: boolean | undefined;
+  /**
+   * Sends calls on keys with node:http instead of got, which takes about half of the CPU time per
+   * request. Default: true.
+   */
+  fastPath?: boolean | undefined;
 }

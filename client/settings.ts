@@ -22,7 +22,17 @@ export const DEFAULTS = Object.freeze({
 /** The longest delay of a timer in Node.js. */
 const TIMER_MS_MAX = 2_147_483_647;
 
-const OPTIONS = ['endpoints', 'timeoutMs', 'retry', 'auth', 'tls', 'codec', 'consistency', 'autoPipeline'];
+const OPTIONS = [
+  'endpoints',
+  'timeoutMs',
+  'retry',
+  'auth',
+  'tls',
+  'codec',
+  'consistency',
+  'autoPipeline',
+  'fastPath',
+];
 const TLS_OPTIONS = ['ca', 'cert', 'key', 'passphrase', 'rejectUnauthorized'];
 const RETRY_OPTIONS = Object.keys(DEFAULTS.retry);
 
@@ -58,6 +68,7 @@ export function settingsOf<V>(options: KVClientOptions<V>) {
     tls: tlsOf(options.tls),
     timeoutMs: checkDuration('timeoutMs', options.timeoutMs, DEFAULTS.timeoutMs),
     consistency: consistencyOf(options.consistency, 'linearizable'),
+    fastPath: checkFlag('fastPath', options.fastPath, true),
     autoPipeline: checkFlag('autoPipeline', options.autoPipeline, true),
     // Without a codec, `V` is string, which the type can't express.
     codec: options.codec ?? (codecs.string as unknown as Codec<V>),

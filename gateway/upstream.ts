@@ -11,9 +11,9 @@ import {
   IDLE_MS_MAX,
   type RequestLimits,
   type OutgoingRequest,
-  send,
   Timeouts,
 } from '../client/transport/http.js';
+import { sendFast } from '../client/transport/fast/send.js';
 import type { Exchange } from '../client/transport/transport.js';
 
 const BUFFERED_BYTES_MAX = 256 * 1024;
@@ -50,7 +50,7 @@ export function createUpstream(ca: Buffer | undefined) {
 async function attempt(request: UpstreamRequest, agents: Agents): Promise<Exchange | Streaming> {
   const timeouts = new Timeouts(request);
   try {
-    const response = await send(agents, request, timeouts);
+    const response = await sendFast(agents, request, timeouts);
     const { statusCode: status = 0, headers } = response;
     const received: Buffer[] = [];
     const streaming = { kind: 'streaming', response, received } as const;

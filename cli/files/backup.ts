@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import path from 'node:path';
-import type { IncomingMessage } from 'node:http';
+import type { HttpResponse } from '../../client/transport/send.js';
 import type { Writable } from 'node:stream';
 import { messageOf } from '../../configs/problem.js';
 import { PATHS } from '../../api/paths.js';
@@ -80,7 +80,7 @@ async function download(context: Omit<Context, 'client'>) {
   }
 }
 
-async function* chunksOf(response: IncomingMessage, host: string): AsyncGenerator<Uint8Array> {
+async function* chunksOf(response: HttpResponse, host: string): AsyncGenerator<Uint8Array> {
   try {
     yield* bodyOf(response, STALL_MS_MAX);
   } catch (error) {

@@ -1,11 +1,13 @@
 /** Reads the keys of an etcd cluster through its v3 JSON gateway, as JSON lines for `kv import`. */
 
+import { got } from 'got';
 import { z } from 'zod';
 import { keyFromBytes } from '../../api/byte-keys.js';
 import { tryParseJson } from '../http.js';
 import { jsonLine } from '../output.js';
 
 const PAGE_KEYS = 500;
+const STALL_MS_MAX = 300_000;
 const EVERY_KEY = { key: 'AA==', range_end: 'AA==' };
 
 const rangeResponse = z.object({
@@ -30,21 +32,25 @@ export async function* etcdEntries(address: string, signal: AbortSignal): AsyncG
   const { username, password } = url;
   const headers: Record<string, string> = { 'Content-Type': 'application/json' };
   const post = async <T>(path: string, body: object, schema: z.ZodType<T>): Promise<T> => {
-    const response = await fetch(new URL(path, url.origin), {
-      method: 'POST',
-      headers,
-      signal,
-      body: JSON.stringify(body),
-    }).catch((error: unknown) => {
-      signal.throwIfAborted();
-      throw new Error(`${url.origin} does not respond; give the client URL of an etcd member`, {
-        cause: error,
+    const response = await got
+      .post(new URL(path, url.origin), {
+        retry: { limit: 0 },
+        throwHttpErrors: false,
+        timeout: { socket: STALL_MS_MAX },
+        headers,
+        signal,
+        body: JSON.stringify(body),
+      })
+      .catch((error: unknown) => {
+        signal.throwIfAborted();
+        throw new Error(`${url.origin} does not respond; give the client URL of an etcd member`, {
+          cause: error,
+        });
       });
-    });
-    const text = await response.text();
+    const text = response.body;
     if (response.ok) return schema.parse(JSON.parse(text));
     const parsed = errorResponse.safeParse(tryParseJson(text));
-    throw new Error(`${url.origin}: ${parsed.success ? parsed.data.message : `HTTP ${response.status}`}`);
+    throw new Error(`${url.origin}: ${parsed.success ? parsed.data.message : `HTTP ${response.statusCode}`}`);
   };
   if (username !== '') {
     const login = { name: decodeURIComponent(username), password: decodeURIComponent(password) };

@@ -10,7 +10,6 @@ import { messageOf } from '../../configs/problem.js';
 import { openStdin, type Context } from '../context.js';
 import { checkEntries } from './check.js';
 import { LineError, type Entry, type OnIgnored } from './entry.js';
-import { etcdEntries } from './etcd-source.js';
 import { readEntries, type ReadOptions } from './formats.js';
 import { printable, printLine, warn } from '../output.js';
 import { createProgress } from './progress.js';
@@ -50,9 +49,13 @@ export async function importFile(
   const tally = { entries: 0, bytes: 0 };
   const progress = createProgress(stats?.size ?? 0);
   const options = { ...flags, onIgnored: createIgnoredWarning(name) };
-  let source: Source = (signal) => {
-    if (fromEtcd !== undefined) return etcdEntries(fromEtcd, signal);
-    return file === '-' ? openStdin({ ...context, signal }) : addAbortSignal(signal, createReadStream(file));
+  let source: Source = async function* (signal) {
+    // Loaded on demand, since it loads got.
+    if (fromEtcd !== undefined) yield* (await import('./etcd-source.js')).etcdEntries(fromEtcd, signal);
+    else
+      yield* file === '-'
+        ? openStdin({ ...context, signal })
+        : addAbortSignal(signal, createReadStream(file));
   };
   let copy: FileHandle | undefined;
   try {

@@ -1,13 +1,7 @@
-/** One HTTP request over node:http: its connection, its limits, and the headers of its response. */
+/** The connections and time limits of HTTP requests, and whether a request may have been sent. */
 
-import {
-  Agent,
-  request as httpRequest,
-  type AgentOptions,
-  type IncomingMessage,
-  type OutgoingHttpHeaders,
-} from 'node:http';
-import { Agent as TlsAgent, request as httpsRequest, type AgentOptions as TlsAgentOptions } from 'node:https';
+import { Agent, type AgentOptions, type OutgoingHttpHeaders } from 'node:http';
+import { Agent as TlsAgent, type AgentOptions as TlsAgentOptions } from 'node:https';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { AbortSignalLike, TlsOptions } from '../options.js';
@@ -45,32 +39,6 @@ export interface FailedExchange {
   /** The timeout that expired, if that was the cause. */
   readonly timedOutMs: number | undefined;
   readonly cause: unknown;
-}
-
-/** Resolves once the response headers have arrived. */
-export function send(
-  agents: Agents,
-  { url, path, method, headers, body }: OutgoingRequest,
-  timeouts: Timeouts,
-): Promise<IncomingMessage> {
-  const options = { method, headers, signal: timeouts.signal, ...(path !== undefined && { path }) };
-  return new Promise((resolve, reject) => {
-    const request = url.startsWith('https:')
-      ? httpsRequest(url, { ...options, agent: agents.https })
-      : httpRequest(url, { ...options, agent: agents.http });
-    request.once('socket', (socket) => timeouts.onSocket(socket));
-    request.on('error', reject);
-    // If the server switches protocols (101), there is neither a response nor an error.
-    const onClose = (): void => reject(new Error('the connection was closed without a response'));
-    request.once('close', onClose);
-    request.once('response', (response) => {
-      request.off('close', onClose);
-      // The reader gets the error. Without a listener, it would end the process.
-      response.on('error', () => undefined);
-      resolve(response);
-    });
-    request.end(body);
-  });
 }
 
 export type Agents = ReturnType<typeof createAgents>;

@@ -1,9 +1,6 @@
 /** Sends one HTTP request. Retries and redirects are up to the caller. */
 
-import { once } from 'node:events';
-import type { ClientRequest, IncomingHttpHeaders } from 'node:http';
-import type { Socket } from 'node:net';
-import type { PlainResponse } from 'got';
+import type { IncomingHttpHeaders } from 'node:http';
 import type { AbortSignalLike, AuthOptions, KVClientOptions } from '../options.js';
 import { checkToken } from '../settings.js';
 import {
@@ -13,9 +10,9 @@ import {
   type FailedExchange,
   IDLE_MS_MAX,
   type RequestLimits,
-  send,
   Timeouts,
 } from './http.js';
+import { send, unwrapError } from './send.js';
 import { withTimeout } from './signals.js';
 
 /** Connections per node; further requests wait for one of them. */
@@ -64,12 +61,16 @@ type StreamExchange =
 
 export type Transport = ReturnType<typeof createTransport>;
 
-export function createTransport({ auth, tls }: Pick<KVClientOptions, 'auth' | 'tls'>) {
+export function createTransport({
+  auth,
+  tls,
+  fastPath = true,
+}: Pick<KVClientOptions, 'auth' | 'tls' | 'fastPath'>) {
   const agents = createAgents({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: IDLE_MS_MAX }, tls);
   // Streams keep their connections, which must not be taken from other requests.
   const streamAgents = createAgents({ maxSockets: STREAMS_MAX }, tls);
   return {
-    exchange: (request: Request) => exchange(request, auth, agents),
+    exchange: (request: Request) => exchange(request, auth, agents, fastPath),
     stream: (request: StreamRequest) => openStream(request, auth, streamAgents),
     /** Closes all connections. */
     destroy: () => destroyAgents(agents, streamAgents),
@@ -78,7 +79,12 @@ export function createTransport({ auth, tls }: Pick<KVClientOptions, 'auth' | 't
 
 const USER_AGENT = { 'user-agent': 'quorumkv-client' };
 
-async function exchange(request: Request, auth: AuthOptions | undefined, agents: Agents): Promise<Exchange> {
+async function exchange(
+  request: Request,
+  auth: AuthOptions | undefined,
+  agents: Agents,
+  fastPath: boolean,
+): Promise<Exchange> {
   const timeouts = new Timeouts(request);
   try {
     const credentials = await credentialsOf(auth, request.remainingMs, request.signal);
@@ -86,11 +92,11 @@ async function exchange(request: Request, auth: AuthOptions | undefined, agents:
     const { method, url } = request;
     const body = request.body?.();
     const headers = { ...USER_AGENT, ...request.headers, ...credentials, ...contentType(body) };
-    const response = await send(agents, { method, url, headers, body }, timeouts);
+    const response = await send(agents, { method, url, headers, body }, timeouts, fastPath);
     const { statusCode: status = 0, headers: responseHeaders } = response;
     return { kind: 'response', status, headers: responseHeaders, body: await readAll(response) };
   } catch (error) {
-    return timeouts.failure(error);
+    return timeouts.failure(unwrapError(error));
   } finally {
     timeouts.end();
   }
@@ -105,28 +111,13 @@ async function openStream(
   if ('kind' in credentials) return credentials;
   const timeouts = new Timeouts({ ...request, remainingMs: 2 * request.phaseMs });
   try {
-    // Imported only for watches, because loading it takes longer than the rest of this package.
-    const { got } = await import('got');
-    const stream = got.stream(request.url, {
+    const outgoing = {
+      method: 'GET',
+      url: request.url,
       headers: { ...USER_AGENT, ...request.headers, ...credentials },
-      signal: timeouts.signal,
-      agent: agents,
-      // The watch decides about retries.
-      retry: { limit: 0 },
-      followRedirect: false,
-      throwHttpErrors: false,
-    });
-    // The reader gets the error. Without a listener, it would end the process.
-    stream.on('error', () => undefined);
-    void stream.on('request', (sent: ClientRequest) =>
-      sent.once('socket', (socket) => timeouts.onSocket(socket)),
-    );
-    // got does not settle if the server switches protocols (101).
-    void stream.on('upgrade', (_response: unknown, socket: Socket) => {
-      socket.destroy();
-      stream.destroy(new Error('the server switched to another protocol'));
-    });
-    const [{ statusCode: status, headers }] = (await once(stream, 'response')) as [PlainResponse];
+    };
+    const stream = await send(agents, outgoing, timeouts, false);
+    const { statusCode: status = 0, headers } = stream;
     // Any other response with status 200 will never contain events.
     if (status === 200 && headers['content-type']?.startsWith('text/event-stream') === true) {
       timeouts.clear();
@@ -137,9 +128,7 @@ async function openStream(
     return { kind: 'response', status, headers, body };
   } catch (error) {
     timeouts.end();
-    // The errors of got keep the request and its buffers in memory; their cause is sufficient.
-    const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-    return timeouts.failure(cause);
+    return timeouts.failure(unwrapError(error));
   }
 }
 

@@ -37,7 +37,7 @@ function backUp(file: string, ...endpoints: string[]): Promise<void> {
   return backup(
     {
       endpoints,
-      access: { auth: undefined, tls: undefined },
+      access: { auth: undefined, tls: undefined, fastPath: true },
       format: 'plain',
       consistency: undefined,
       isPrompt: false,
