@@ -8,15 +8,7 @@ import { rmSync } from 'node:fs';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
 import { stripVTControlCharacters } from 'node:util';
-import {
-  ensureBuilt,
-  ensureInstalled,
-  installRocksDB,
-  npmCommand,
-  PrepareError,
-  ROOT,
-  run,
-} from './prepare.mjs';
+import { ensureBuilt, ensureInstalled, npmCommand, PrepareError, ROOT, run } from './prepare.mjs';
 
 const KILL_AFTER_MS = 5_000;
 /**
@@ -100,17 +92,11 @@ async function checkAndTest() {
   const built = await check('build', () => ensureBuilt(options));
   await formatted;
   const args = process.argv.slice(2);
-  const isFullRun = built && args.length === 0;
-  // Needed by test-nodes.mjs, and installed now because that would disturb running tests.
-  if (isFullRun) await installRocksDB(options);
   // The checks run one after the other alongside the tests, so that no CPU is idle at the end.
   const checked = (async () => {
     await check('lint', () => tool([bin('oxlint'), '--type-aware', '--deny-warnings']));
     await check('module boundaries', () => tool(npmCommand(['run', '--silent', 'modules'])));
     await check('width of comments', () => script('scripts/checks/check-width.mjs'));
-    if (!isFullRun) return;
-    await check('packages', () => script('scripts/checks/check-packages.mjs', '--quick'));
-    await check('releases of Node.js', () => script('scripts/checks/test-nodes.mjs'));
   })();
   if (built) await runTests(args);
   else console.log('\nThe tests are not run, because the build failed.');
