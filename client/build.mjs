@@ -1,18 +1,17 @@
 /**
- * Builds `dist/`: declarations by tsc, and one CommonJS bundle that serves both `require` and
- * `import`, so that both get the same classes.
+ * Compiles the ES modules with tsc, and writes the entry points. `require` loads the same modules
+ * as `import`, so both get the same classes.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import path from 'node:path';
-import { bundle } from './bundle.mjs';
 
 const ROOT = import.meta.dirname;
 const DIST = path.join(ROOT, 'dist');
 const ENTRIES = ['index', 'keyv'];
 
-// The declarations belong to the CommonJS files, although the sources are ES modules. Written
+// TypeScript before 5.8 lets CommonJS programs use only declarations that are CommonJS. Written
 // first: its modification time is the start of the build (`scripts/prepare.mjs`).
 mkdirSync(path.join(DIST, 'types'), { recursive: true });
 writeFileSync(path.join(DIST, 'types/package.json'), '{ "type": "commonjs" }\n');
@@ -24,13 +23,8 @@ try {
 } catch (error) {
   process.exit(error.status ?? 1);
 }
-await bundle(DIST, [
-  {
-    input: Object.fromEntries(ENTRIES.map((name) => [name, path.join(ROOT, `${name}.ts`)])),
-    output: { format: 'cjs', strict: true, entryFileNames: '[name].cjs', chunkFileNames: '[name].cjs' },
-  },
-]);
 for (const name of ENTRIES) {
-  writeFileSync(path.join(DIST, `${name}.mjs`), `export * from './${name}.cjs';\n`);
+  writeFileSync(path.join(DIST, `${name}.mjs`), `export * from './esm/client/${name}.js';\n`);
+  writeFileSync(path.join(DIST, `${name}.cjs`), `module.exports = require('./esm/client/${name}.js');\n`);
   writeFileSync(path.join(DIST, `${name}.d.mts`), `export * from './types/client/${name}.js';\n`);
 }

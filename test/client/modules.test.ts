@@ -1,11 +1,13 @@
 /** `require` and `import` must work on every supported release of Node.js. */
 
 import { execFile } from 'node:child_process';
-import { writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { cp, symlink, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
+import { build } from 'esbuild';
 import { consumer } from './consumer.js';
+import { ok, scripted } from './scripted-server.js';
 
 const run = promisify(execFile);
 
@@ -28,12 +30,14 @@ test('require and import return the same module', async (t) => {
 
 test('instanceof accepts errors of another copy of the package', async (t) => {
   const directory = await consumer(t);
+  for (const name of ['dist', 'package.json'])
+    await cp(join('client', name), join(directory, 'copy', name), { recursive: true });
+  await symlink(resolve('node_modules'), join(directory, 'copy/node_modules'));
   const file = join(directory, 'main.cjs');
   await writeFile(
     file,
     `const { KVError, ClosedError, ConflictError } = require('quorumkv-client');
-     for (const name of Object.keys(require.cache)) delete require.cache[name];
-     const { KVClient, ClosedError: Other } = require('quorumkv-client');
+     const { KVClient, ClosedError: Other } = require('./copy');
      (async () => {
        const kv = new KVClient('localhost:1');
        await kv.close();
@@ -45,4 +49,25 @@ test('instanceof accepts errors of another copy of the package', async (t) => {
   );
   const { stdout } = await run(process.execPath, [file]);
   t.is(stdout, 'false true true false\nfalse false false\n');
+});
+
+test('a program runs when esbuild has bundled it with the package', async (t) => {
+  const directory = await consumer(t);
+  const node = await scripted(t, ok({ key: 'k', value: 'bundled', revision: '1' }));
+  const main = join(directory, 'main.mjs');
+  // Without the fast path, the call also needs what is loaded on first use.
+  await writeFile(
+    main,
+    `import { KVClient } from 'quorumkv-client';
+     const kv = new KVClient({ endpoints: '${node.address}', fastPath: false, autoPipeline: false });
+     kv.get('k').then(console.log).finally(() => kv.close());`,
+  );
+  for (const [format, name] of [
+    ['esm', 'bundle.mjs'],
+    ['cjs', 'bundle.cjs'],
+  ] as const) {
+    const outfile = join(directory, name);
+    await build({ entryPoints: [main], outfile, bundle: true, platform: 'node', format });
+    t.is((await run(process.execPath, [outfile])).stdout, 'bundled\n', format);
+  }
 });
