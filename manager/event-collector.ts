@@ -59,7 +59,9 @@ export class EventCollector {
     this.#client = got.extend({
       retry: { limit: 0 },
       timeout: { request: TIMEOUT_MS },
-      ...(token !== undefined && { headers: { authorization: `Bearer ${token}` } }),
+      // A connection that is polled never becomes idle, and would stay with a node whose name has
+      // moved to another one.
+      headers: { connection: 'close', ...(token !== undefined && { authorization: `Bearer ${token}` }) },
       ...(ca !== undefined && { https: { certificateAuthority: ca } }),
     });
   }

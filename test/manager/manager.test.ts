@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { createServer, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -20,6 +20,8 @@ interface Node {
   readonly address: string;
   /** Records this many more events. */
   addEvents(count: number): void;
+  /** The connection of each request for events. */
+  readonly polledOver: Socket[];
   /** How it handles requests for events. */
   mode: 'answers' | 'is cut off' | 'loses its answer';
 }
@@ -27,12 +29,13 @@ interface Node {
 /** A fake node that serves events. */
 async function nodeOf(t: ExecutionContext): Promise<Node> {
   const events: ClusterEvent[] = [];
-  const server = createServer(({ url = '' }, response) => {
+  const server = createServer(({ url = '', socket }, response) => {
     const { pathname, searchParams } = new URL(url, 'http://node');
     const members = [{ id: 'n1', http: node.address, role: 'leader', voter: true }];
     if (node.mode === 'is cut off') response.destroy();
     else if (pathname !== '/events') send(response, { leaderId: 'n1', term: 3, members });
     else {
+      node.polledOver.push(socket);
       const since = events.findIndex(({ id }) => id === searchParams.get('since'));
       const body = JSON.stringify({ events: events.slice(since + 1) });
       if (node.mode === 'answers') response.end(body);
@@ -50,6 +53,7 @@ async function nodeOf(t: ExecutionContext): Promise<Node> {
   const node: Node = {
     address: `127.0.0.1:${(server.address() as AddressInfo).port}`,
     mode: 'answers',
+    polledOver: [],
     addEvents(count) {
       for (let left = count; left > 0; left -= 1) {
         const number = events.length;
@@ -116,6 +120,7 @@ test('events of a node that is cut off arrive once, also across restarts of the 
   const first = await start();
   node.addEvents(30);
   await expectEvents(first.url, 30);
+  t.is(new Set(node.polledOver).size, node.polledOver.length, 'each poll resolves the name again');
   node.mode = 'is cut off';
   node.addEvents(570);
   const lines = (): Promise<ManagerLogResponse> => ask(`${first.url}/log`);
