@@ -23,7 +23,7 @@ const HOLD_MS_MAX = 50;
 /** Covers the work that follows an answer, such as writing the state. */
 const SETTLE_MS = 300;
 
-const { dir } = benchCommand('bench:stalls', 'The longest hold of the event loop by one request.')
+const { dir } = benchCommand('bench -- stalls', 'The longest hold of the event loop by one request.')
   .parse()
   .opts<{ readonly dir: string }>();
 mkdirSync(dir, { recursive: true });

@@ -1,7 +1,8 @@
 /** Everything that `quorumkv/testing` imports, directly or not, is in the package. */
 
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
 import path from 'node:path';
 import test from 'ava';
 import { ROOT } from '../../bench/systems/cluster.js';
@@ -35,4 +36,27 @@ test('the package contains everything that it needs', (t) => {
     [],
   );
   t.false(files.has('dist/test/simulation/cluster/cluster.js'), 'it is in the bundle');
+});
+
+test('every package that the programs import is declared as a dependency', (t) => {
+  const manifest = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as Record<
+    string,
+    object
+  >;
+  const declared = ['dependencies', 'optionalDependencies', 'peerDependencies'].flatMap((field) =>
+    Object.keys(manifest[field] ?? {}),
+  );
+  const folder = path.join(ROOT, 'dist/bundle');
+  const imported = readdirSync(folder)
+    .flatMap((file) => [
+      ...readFileSync(path.join(folder, file), 'utf8').matchAll(
+        /(?:^import .*?|\bimport\()"((?:@[\w-]+\/)?\w[^"/]*)/gm,
+      ),
+    ])
+    .map(([, name = '']) => name);
+  t.true(imported.includes('koa'));
+  t.deepEqual(
+    imported.filter((name) => !isBuiltin(name) && !declared.includes(name)),
+    [],
+  );
 });
