@@ -19,8 +19,9 @@ const IS_INSTALLED: Readonly<Record<PeerName, () => boolean>> = {
   etcd: () => etcdVersion() !== undefined,
   zookeeper: hasZookeeper,
   nats: hasNats,
+  'classic-level': () => true,
 };
-const PACKAGES: Readonly<Record<PeerName, string>> = {
+const PACKAGES: Readonly<Partial<Record<PeerName, string>>> = {
   etcd: 'etcd-server',
   zookeeper: 'zookeeper',
   nats: 'nats-server',

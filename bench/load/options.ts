@@ -26,6 +26,7 @@ export interface Options extends ReportOptions {
   readonly beside?: number;
   readonly rounds: number;
   readonly profile?: string;
+  readonly cache?: string;
 }
 
 /** The median of fewer rounds is not reliable. */
@@ -97,6 +98,7 @@ export function parseOptions(args: readonly string[]): Options {
     .option('--warm-up <n>', 'seconds of warm-up for each workload', positive, 30)
     .option('--beside <bytes>', 'during each run, also puts values of this size, one at a time', positive)
     .option('--rounds <n>', `runs of each kind; default: 1, with a peer ${ROUNDS_WITH_PEER}`, positive)
+    .option('--cache <size>', 'limits.cacheBytes of quorumkv, to measure a state that exceeds it')
     .option('--profile <directory>', 'writes CPU profiles of the leader and of a follower there')
     .parse(args, { from: 'user' })
     .opts<Omit<Options, 'rounds'> & { rounds?: number }>();

@@ -65,13 +65,14 @@ export async function runAll(
   print: (line: string) => void,
 ): Promise<Run[]> {
   const program = options.profile === undefined ? undefined : PROFILED_SERVER;
+  const settings = options.cache === undefined ? {} : { limits: { cacheBytes: options.cache } };
   const runs: Run[] = [];
   for (const valueBytes of options.sizes) {
     const data = { keys: options.keys, value: randomValue(valueBytes) };
     const running: RunningSystem[] = [];
     try {
       for (const name of systemsToMeasure(options.peer)) {
-        const system = getSystem(name, program);
+        const system = getSystem(name, program, settings);
         const cluster = await startProduct(system.product, options.nodes, options.dir, signal);
         running.push({ system, cluster });
         print(`${name}: loading ${data.keys} keys of ${valueBytes} B ...`);

@@ -26,6 +26,7 @@ export const PEER_NOTES: Readonly<Record<PeerName, string>> = Object.freeze({
   etcd: 'its HTTP JSON gateway',
   zookeeper: 'its own protocol; its reads are compared with stale ones',
   nats: 'a key-value bucket; puts are acknowledged before they are synced, so a power cut may lose them',
+  'classic-level': 'quorumkv with this storage engine',
 });
 
 /** The range, unless it is a single value. */

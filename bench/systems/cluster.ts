@@ -117,12 +117,16 @@ export function startCluster(size: number, parent: string): Promise<Cluster> {
 /**
  * quorumkv as built here.
  * @param program the Node.js arguments that start a server
+ * @param settings sections of the configuration that differ from the defaults
  */
-export function quorumkv(program: readonly string[] = [path.join(ROOT, 'bin/kv-server.js')]): Product {
+export function quorumkv(
+  program: readonly string[] = [path.join(ROOT, 'bin/kv-server.js')],
+  settings: object = {},
+): Product {
   return {
     name: 'quorumkv',
     command(self, peers, directory) {
-      const config = writeConfig(directory, self, peers);
+      const config = writeConfig(directory, self, peers, settings);
       // Tests run with flags that suit short-lived processes.
       return [process.execPath, ...process.execArgv, ...program, '--config', config];
     },
@@ -145,13 +149,19 @@ async function allocateAddresses(size: number): Promise<readonly NodeAddresses[]
   });
 }
 
-function writeConfig(directory: string, self: NodeAddresses, peers: readonly NodeAddresses[]): string {
+function writeConfig(
+  directory: string,
+  self: NodeAddresses,
+  peers: readonly NodeAddresses[],
+  settings: object,
+): string {
   const file = path.join(directory, `${self.id}.json`);
   const config = {
     httpAddr: self.http,
     rpcAddr: self.rpc,
     raft: { nodeID: self.id, bindAddr: self.raft, dataDir: path.join(directory, self.id) },
     cluster: { name: 'bench', peers },
+    ...settings,
   };
   writeFileSync(file, JSON.stringify(config));
   return file;

@@ -14,7 +14,8 @@ import { zookeeper } from './zookeeper.js';
 export const PEERS = ['etcd'] as const;
 /** Those that `bench/load/socket-load.ts` calls over their own protocols. */
 const SOCKET_PEERS = Object.freeze({ zookeeper, nats });
-export const ALL_PEERS = Object.freeze(['etcd', 'zookeeper', 'nats'] as const);
+/** `classic-level` is quorumkv with that storage engine. */
+export const ALL_PEERS = Object.freeze(['etcd', 'zookeeper', 'nats', 'classic-level'] as const);
 export type PeerName = (typeof ALL_PEERS)[number];
 export type SystemName = 'quorumkv' | PeerName;
 
@@ -55,10 +56,10 @@ const CONSISTENCIES: Readonly<Record<Workload, Consistency>> = {
 const quorumkvEntry = z.object({ value: z.string() });
 const quorumkvStatus = z.object({ lastApplied: z.number() });
 
-function quorumkvSystem(program?: readonly string[]): System {
+function quorumkvSystem(program?: readonly string[], settings?: object): System {
   return {
     name: 'quorumkv',
-    product: quorumkv(program),
+    product: quorumkv(program, settings),
     keyEncoding: 'plain',
     responseBytesMin: (valueBytes) => valueBytes,
     put: ({ value }) => ({
@@ -175,9 +176,11 @@ function socketSystem(name: keyof typeof SOCKET_PEERS): System {
 /** The encoded placeholder of a key, without padding. */
 const PLACEHOLDER_BASE64 = '~'.repeat((KEY_PLACEHOLDER.length / 3) * 4);
 
-/** @param program the Node.js arguments that start a server of quorumkv */
-export function getSystem(name: SystemName, program?: readonly string[]): System {
-  if (name === 'quorumkv') return quorumkvSystem(program);
+/** `program` and `settings` apply to the servers of quorumkv, as in {@link quorumkv}. */
+export function getSystem(name: SystemName, program?: readonly string[], settings?: object): System {
+  if (name === 'quorumkv') return quorumkvSystem(program, settings);
+  if (name === 'classic-level')
+    return { ...quorumkvSystem(program, { ...settings, storage: { engine: name } }), name };
   return name === 'etcd' ? etcdSystem : socketSystem(name);
 }
 
