@@ -113,12 +113,6 @@ function checkEncryption({ storage }: Config, report: Report): void {
       `excludes ${settings}.keyFile; keep one of the two`,
       `${settings}.keyFile`,
     );
-  else if (storage.engine === 'rocksdb' && keyFile + keyCommand !== '')
-    report(
-      'storage.engine',
-      'does not support encryption; write classic-level, or remove storage.encryption',
-      settings,
-    );
 }
 
 const KINDS = ['raft', 'rpc', 'http'] as const;

@@ -3,9 +3,8 @@
  * the binary of `rocksdb` doesn't.
  */
 
-import { statfs } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
-import { CHAINED_OPERATIONS_MIN, SYNC_OPERATIONS, addOperations } from './engine.js';
+import { CHAINED_OPERATIONS_MIN, SYNC_OPERATIONS, addOperations, isCompactionDue } from './engine.js';
 import type { Engine, EngineDatabase } from './engine.js';
 
 type Level = ClassicLevel<Buffer, Buffer>;
@@ -23,8 +22,6 @@ const DIRECT_READS_MS_MAX = 2;
 /** A key that no store uses. */
 const NO_ROW = Buffer.alloc(1);
 const AFTER_ALL_ROWS = Buffer.of(0xff);
-/** With less free space, a sync also compacts the tables. */
-const LOW_DISK_BYTES = 256 * 1024 * 1024;
 
 export const classicLevelEngine: Engine = {
   name: 'classic-level',
@@ -94,17 +91,7 @@ async function getMany(level: Level, keys: readonly Buffer[]): Promise<(Buffer |
  */
 async function sync(level: Level): Promise<void> {
   await level.compactRange(NO_ROW, NO_ROW);
-  if (await isCompactionDue(level)) await level.compactRange(NO_ROW, AFTER_ALL_ROWS);
+  if (await isCompactionDue(level.location, () => level.approximateSize(NO_ROW, AFTER_ALL_ROWS)))
+    await level.compactRange(NO_ROW, AFTER_ALL_ROWS);
   await level.batch([...SYNC_OPERATIONS], { sync: true });
-}
-
-/**
- * Deleted rows keep their space until a compaction, which only further writes cause, and a full
- * disk admits none. A compaction that runs out of space ends the node, so a copy of all tables must
- * fit; that also bounds its duration.
- */
-async function isCompactionDue(level: Level): Promise<boolean> {
-  const disk = await statfs(level.location).catch(() => undefined);
-  const freeBytes = disk === undefined ? Infinity : disk.bavail * disk.bsize;
-  return freeBytes < LOW_DISK_BYTES && (await level.approximateSize(NO_ROW, AFTER_ALL_ROWS)) < freeBytes;
 }

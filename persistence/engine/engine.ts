@@ -4,6 +4,8 @@
  * stores rely on.
  */
 
+import { statfs } from 'node:fs/promises';
+
 /** The names of their npm packages, in order of preference. */
 export const ENGINE_NAMES = ['rocksdb-native', 'classic-level', 'rocksdb'] as const;
 /** Engines can't read each other's files. */
@@ -102,4 +104,21 @@ export function addOperations<Batch extends ChainedBatch>(
     else batch.del(operation.key);
   }
   return batch;
+}
+
+/** With less free space, a sync also compacts the tables. */
+const LOW_DISK_BYTES = 256 * 1024 * 1024;
+
+/**
+ * Deleted rows keep their space until a compaction, which only further writes cause, and a full
+ * disk admits none. A compaction that runs out of space ends the node, so a copy of all tables must
+ * fit; that also bounds its duration.
+ */
+export async function isCompactionDue(
+  directory: string,
+  tableBytes: () => Promise<number>,
+): Promise<boolean> {
+  const disk = await statfs(directory).catch(() => undefined);
+  const freeBytes = disk === undefined ? Infinity : disk.bavail * disk.bsize;
+  return freeBytes < LOW_DISK_BYTES && (await tableBytes()) < freeBytes;
 }

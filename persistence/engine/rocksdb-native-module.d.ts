@@ -13,6 +13,8 @@ declare module 'rocksdb-native' {
     iterator(options: RocksDB.IteratorOptions): AsyncIterable<{ key: Buffer; value: Buffer }>;
     /** Writes the memtables to table files, and syncs those. */
     flush(): Promise<void>;
+    /** Merges all table files. */
+    compact(): Promise<void>;
     getProperty(name: string): Promise<string | null | undefined>;
   }
 

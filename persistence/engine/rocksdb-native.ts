@@ -7,6 +7,7 @@ import { createRequire } from 'node:module';
 import type RocksDB from 'rocksdb-native';
 import { oneLine } from '../errors.js';
 import { errorCode } from '../files.js';
+import { isCompactionDue } from './engine.js';
 import type { Engine, EngineRow, Operation, RowIterator, RowRange } from './engine.js';
 import { removeOldInfoLogs, trimInfoLog } from './info-log.js';
 
@@ -68,8 +69,7 @@ export const rocksdbNativeEngine: Engine = {
     const timer = setInterval(() => void maintain().catch(() => undefined), SAMPLE_INTERVAL_MS).unref();
     return {
       batch: (operations) => write(database, operations).catch(throwWithKind),
-      // The binding can't sync a write-ahead log; table files are synced.
-      sync: () => database.flush().catch(throwWithKind),
+      sync: () => sync(database, directory).catch(throwWithKind),
       getMany: (keys) => getMany(database, keys).catch(throwWithKind),
       iterator: (range) => iterate(database, range),
       properties: () => properties,
@@ -89,6 +89,14 @@ async function write(database: RocksDB, operations: readonly Operation[]): Promi
     else batch.tryDelete(operation.key);
   }
   await batch.flush();
+}
+
+/** The binding can't sync a write-ahead log, so this flushes: table files are synced. */
+async function sync(database: RocksDB, directory: string): Promise<void> {
+  await database.flush();
+  const tableBytes = async (): Promise<number> =>
+    Number(await database.getProperty('rocksdb.total-sst-files-size'));
+  if (await isCompactionDue(directory, tableBytes)) await database.compact();
 }
 
 async function getMany(database: RocksDB, keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
@@ -142,7 +150,9 @@ async function readProperties(database: RocksDB): Promise<Readonly<Record<string
     const text = await database.getProperty(`rocksdb.${name}`);
     if (typeof text === 'string') properties[name.replaceAll('-', '_')] = Number(text);
   }
-  return properties;
+  const { cur_size_all_mem_tables: memtables = 0, block_cache_usage: cache = 0 } = properties;
+  // As LevelDB reports it.
+  return { ...properties, approximate_memory_usage: memtables + cache };
 }
 
 /**

@@ -2,7 +2,9 @@ import { existsSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync 
 import path from 'node:path';
 import test from 'ava';
 import { KEY_COUNT_ROW } from '../../kv/rows.js';
+import { recordedEngine } from '../../persistence/directory/identity.js';
 import { openDatabase } from '../../persistence/engine/database.js';
+import type { EngineName } from '../../persistence/engine/engine.js';
 import { putRow } from '../../persistence/state/state-rows.js';
 import { loadEngine } from '../../persistence/engine/load-engine.js';
 import type { Cluster } from './cluster.js';
@@ -121,7 +123,7 @@ test.serial('a snapshot can be requested, and appears in the status', async (t) 
 async function corruptRow(dataDir: string): Promise<void> {
   const [generation] = readdirSync(path.join(dataDir, 'state'));
   const database = await openDatabase({
-    engine: await loadEngine('classic-level'),
+    engine: await loadEngine((await recordedEngine(dataDir)) as EngineName),
     ...{ directory: path.join(dataDir, 'state', generation!), compression: true },
     ...{ cacheBytes: 2 ** 20, writeBufferBytes: 2 ** 20 },
     fatal: (error) => {
