@@ -20,7 +20,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   report: 'report/draw.js',
 };
 
-const args = process.argv.slice(2).filter((arg) => arg !== '--');
+const args = process.argv.slice(2);
 const name = args[0]?.startsWith('-') === false ? args.shift() : 'throughput';
 const [, program] = Object.entries(PROGRAMS).find(([known]) => known === name) ?? [];
 if (program === undefined) {

@@ -55,7 +55,7 @@ export const targetOption = (): Option =>
     .default('leader');
 
 export function benchCommand(script: string, description: string): Command {
-  return new Command(`npm run ${script} --`)
+  return new Command(script.includes('--') ? `npm run ${script}` : `npm run ${script} --`)
     .description(description)
     .option('--dir <path>', 'directory for the data; on a real disk', path.join(ROOT, 'data'));
 }
