@@ -178,6 +178,7 @@ test('refused input: the line, the cause and the remedy', async (t) => {
     ['key,value,note\na,1,5,\n', 2, /more cells than there are columns/],
     ['key,value,note\na,{"x":1,"y":2}\n', 2, /quotes .* are ambiguous/],
     ['key\tvalue\na\t"open\nb\t{"x":1}\n', 2, /quotes .* are ambiguous/],
+    ['key,value,ttlMs\na,x,5\nTotal,,5\n', 3, /the total row of a spreadsheet/],
     ['key\na\n', 1, /a column is missing/],
     ['key,value,Value\na,1,2', 1, /two columns "value"/],
     ['key,value\na,1\n,2\n', 3, /"key" must not be empty/],

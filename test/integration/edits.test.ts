@@ -35,6 +35,22 @@ test.serial('an import with a row that the cluster refuses changes nothing', asy
   t.is(await client.get('rows/good'), 'fine');
 });
 
+test.serial('an import with a key that the user may not write changes nothing', async (t) => {
+  const token = 'administrator-0123456789';
+  const auth = { clients: [{ name: 'root', token, rights: 'admin' }], peerSecret: 'peers-0123456789-abc' };
+  const cluster = await startCluster(t, { nodes: 1, settings: { auth } });
+  const url = cluster.urls.join();
+  const admin = new KVClient({ endpoints: url, auth: { token } });
+  t.teardown(() => admin.close());
+  await admin.auth.setRole('shop', { rules: [{ prefix: 'shop/', right: 'write' }] });
+  await admin.auth.setUser('kim', { roles: ['shop'] });
+  const args = ['import', '-', '--token', (await admin.auth.createToken('kim')).token];
+  const { stderr } = await kv(t, url, args, 'key,value\nshop/a,1\nshop/b,2\nbank/c,3\nshop/d,4\n');
+  t.regex(stderr, /^kv: standard input:4: .*forbidden/);
+  t.is(await admin.get('shop/a'), undefined);
+  t.is((await kv(t, url, args, 'key,value\nshop/a,1\n')).code, 0);
+});
+
 test.serial('an export and its import leave a key on its lease', async (t) => {
   const { url, client } = await node();
   const lease = await client.leases.grant(HOUR_MS);

@@ -24,6 +24,8 @@ const HEAD_CHARACTERS_MAX = 1 << 16;
 const LINE_ENDINGS = ['\r\n', '\n', '\r'];
 const LINE = /[^\r\n]*(?:\r\n|\n|\r|$)/g;
 
+const TOTAL = /^(?:(?:Grand )?Total|Sum)$/;
+
 interface CsvRecord {
   readonly record: readonly string[];
   readonly raw: string;
@@ -72,7 +74,13 @@ export async function* readCsv(
       }
       const current = header;
       atLine(line, () => checkQuotes(record, raw, delimiter));
-      yield { entry: atLine(line, () => entryOf(fieldsOf(record, current, delimiter))), line };
+      const entry = atLine(line, () => entryOf(fieldsOf(record, current, delimiter)));
+      if (TOTAL.test(entry.key) && entry.value === '' && !raw.includes(`"${entry.key}"`))
+        throw new LineError(
+          line,
+          'this looks like the total row of a spreadsheet: remove it, or put the key in quotes',
+        );
+      yield { entry, line };
     }
   } catch (error) {
     const isCsv = error instanceof Error && 'code' in error && 'lines' in error;
