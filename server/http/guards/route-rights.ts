@@ -30,7 +30,7 @@ function firstSegment(path: string): string {
  */
 export function requiredRights(method: string, path: string): Rights | undefined {
   const top = firstSegment(path);
-  if (PUBLIC.has(top)) return undefined;
+  if (path === '/' || PUBLIC.has(top)) return undefined;
   if (FOR_ADMINS.has(top)) return 'admin';
   // The operations of a pipeline are checked one by one.
   if (method === 'GET' || method === 'HEAD' || path === PATHS.pipeline) return 'read';

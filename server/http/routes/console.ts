@@ -1,4 +1,7 @@
-/** Serves the files of the console at `/ui/`. They contain no data, and need no credentials. */
+/**
+ * Serves the files of the console at `/ui/`, and redirects `/` there. They contain no data, and
+ * need no credentials.
+ */
 
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -36,9 +39,9 @@ function filesIn(directory: string): ReadonlyMap<string, Buffer> {
 
 export function addConsoleRoute(router: Router<RequestState>, directory: string): void {
   let files: ReadonlyMap<string, Buffer> | undefined;
-  router.get(new RegExp(`^${PATHS.console}(?:/|$)`), (ctx) => {
+  router.get(new RegExp(`^/$|^${PATHS.console}(?:/|$)`), (ctx) => {
     const { path: requested } = ctx.state.target;
-    if (requested === PATHS.console) {
+    if (requested === '/' || requested === PATHS.console) {
       ctx.redirect(`${PATHS.console}/`);
       return;
     }

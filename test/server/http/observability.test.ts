@@ -72,6 +72,7 @@ test('the console only serves its own files, and needs no token', async (t) => {
   const node = await startNode(t, { consoleDirectory: directory, auth: { clients } });
   const page = await fetch(`${node.url}/ui`);
   t.is(page.url, `${node.url}/ui/`);
+  t.is((await fetch(node.url)).url, `${node.url}/ui/`);
   t.is(await page.text(), '<title>quorumkv</title>');
   t.regex(page.headers.get('content-security-policy') ?? '', /default-src 'self'/);
   const script = await fetch(`${node.url}/ui/assets/a.js`);
