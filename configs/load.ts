@@ -1,5 +1,7 @@
 /** Loads the configuration of a node from the file, the environment and the command line. */
 
+import { existsSync } from 'node:fs';
+import { basename } from 'node:path';
 import type { Config } from './config.js';
 import { readDocument, type ConfigDocument } from './sources/document.js';
 import { findNodeEnv, withEnvFile } from './sources/env-file.js';
@@ -14,7 +16,12 @@ import { readTextFile } from './system/text.js';
 import { deepFreeze, withValueAt } from './tree.js';
 import { validate } from './checks/validate.js';
 
-const REMEDY = 'give --config the path of a YAML or JSON file';
+/** What to do if the file can't be read. In a clone, the sample files are in `configs/`. */
+function remedyFor(path: string): string {
+  const sample = `configs/${basename(path)}`;
+  if (!existsSync(path) && existsSync(sample)) return `did you mean --config ${sample}?`;
+  return 'give --config the path of a YAML or JSON file';
+}
 
 interface Source {
   /** The path of the file, `command line` or `environment`. */
@@ -100,7 +107,7 @@ export function loadConfig(
   { origins, notes = [], withoutId = false }: LoadOptions = {},
 ): Config {
   const hasFlags = Object.values(flags).some((flag) => flag !== undefined);
-  const document = readDocument(path === undefined ? '' : readTextFile(path, REMEDY), env);
+  const document = readDocument(path === undefined ? '' : readTextFile(path, remedyFor(path)), env);
   const environment = environmentOverrides(env, document.tree, origins);
   const commandLine = flagOverrides(flags);
   // Lists of peers are not merged: the one with the highest precedence replaces the others.
