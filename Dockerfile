@@ -16,6 +16,8 @@ FROM node:24-slim
 ENV NODE_ENV=production PATH=/opt/quorumkv/bin:$PATH
 COPY --from=build /opt/quorumkv /opt/quorumkv
 COPY deploy/container.env deploy/healthcheck.mjs /opt/quorumkv/
+# RocksDB needs libatomic.
+RUN apt-get update && apt-get install -y --no-install-recommends libatomic1 && rm -rf /var/lib/apt/lists
 RUN install -d -o node -g node /var/lib/quorumkv
 
 # Relative data directories (data/node1) are in the volume; nothing else is written.
