@@ -1,0 +1,36 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    name: npm ${{ matrix.script }}, Node.js ${{ matrix.node }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 40
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 24, 26]
+        script: [test]
+        include:
+          - { node: 24, script: 'test:real' }
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The test of the rolling upgrade builds the previous release.
+          fetch-depth: 0
+      - uses: actions/setup-node@v5
+        with:
+          node-version: ${{ matrix.node }}
+          cache: npm
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.script == 'test:real'
+      # As root, since the tests of full disks mount file systems.
+      - run: sudo env "PATH=$PATH" bash .ci/run ${{ matrix.script }}
