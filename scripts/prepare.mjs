@@ -138,17 +138,6 @@ export async function install(command, options = {}) {
   return code === 0 ? code : run(full, options);
 }
 
-/** Uses the prebuilt binary, since compiling takes minutes. */
-export async function installRocksDB(options = {}) {
-  if (existsSync(path.join(ROOT, 'node_modules/rocksdb'))) return;
-  const { peerDependencies } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'));
-  const wanted = `rocksdb@${peerDependencies.rocksdb}`;
-  // Without `--save-dev`, npm skips optional peer dependencies.
-  const code = await install(['install', '--no-save', '--save-dev', wanted], options);
-  if (code !== 0)
-    console.log(`${wanted} could not be installed; everything but storage.engine: rocksdb works.`);
-}
-
 /** Compiles changed files, and removes compiled files whose source was deleted. */
 export async function ensureBuilt(options = {}) {
   const removed = OUTPUTS.map(removeOrphans).some(Boolean);

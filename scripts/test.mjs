@@ -1,7 +1,7 @@
 /**
  * `npm test [-- <arguments of ava>]`: installs and builds what is outdated, then runs every check
  * and every test. The last line on stdout is `N passed, N failed, N skipped`, counting each check
- * as one; the exit code is 0 if none failed.
+ * as one; the exit code is 0 if none failed. `npm run test:real [-- NAME]` runs `test/real/`.
  */
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
@@ -86,12 +86,11 @@ async function tool(command) {
 const bin = (name) => path.join(ROOT, 'node_modules/.bin', name);
 const script = (...args) => tool([process.execPath, ...args]);
 
-async function checkAndTest() {
+async function checkAndTest(args) {
   // Formatting needs no build; the other checks run in parallel with the tests.
   const formatted = check('format', () => tool([bin('oxfmt'), '--check', '.']));
   const built = await check('build', () => ensureBuilt(options));
   await formatted;
-  const args = process.argv.slice(2);
   // The checks run one after the other alongside the tests, so that no CPU is idle at the end.
   const checked = (async () => {
     await check('lint', () => tool([bin('oxlint'), '--type-aware', '--deny-warnings']));
@@ -140,6 +139,14 @@ async function runTests(args) {
   failed += code === 0 ? 0 : Math.max(counts.failed, 1);
 }
 
-if (await check('install', () => ensureInstalled(options))) await checkAndTest();
+async function testReal(names) {
+  if (!(await check('build', () => ensureBuilt(options)))) return;
+  const files = (names.length === 0 ? ['*'] : names).map((name) => `dist/test/real/${name}.test.js`);
+  await runTests(['--concurrency=2', '--timeout=6m', ...files]);
+}
+
+const given = process.argv.slice(2);
+if (await check('install', () => ensureInstalled(options)))
+  await (given[0] === '--real' ? testReal(given.slice(1)) : checkAndTest(given));
 console.log(`\n${passed} passed, ${failed} failed, ${skipped} skipped`);
 process.exit(failed === 0 ? 0 : 1);

@@ -1,7 +1,6 @@
 /**
  * Tests the store through Keyv 5, and through Keyv 6 if that is installed as `keyv6` (it can't be a
- * dependency, since it refuses older releases of Node.js). `npm run test:keyv` runs Keyv's own
- * suites.
+ * dependency, since it refuses older releases of Node.js). `test/real/` runs Keyv's own suites.
  */
 
 import test, { type ExecutionContext } from 'ava';

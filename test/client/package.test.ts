@@ -92,7 +92,7 @@ test('its types name no type parameter of Uint8Array, which TypeScript before 5.
   for (const name of files) t.notRegex(await readFile(join(directory, name), 'utf8'), /Uint8Array</, name);
 });
 
-// `npm run check:packages` does more, and takes longer: it installs the packages and uses them.
+// `test/real/packages.test.ts` installs the packages and uses them.
 test('publint finds nothing', async (t) => {
   t.is(await output('publint/src/cli.js', 'client', '--strict'), '');
 });

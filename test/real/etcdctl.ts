@@ -1,34 +1,25 @@
 /** Runs etcdctl, and makes what it prints comparable. */
 
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { waitFor } from '../integration/wait-for.js';
 
 /**
  * A command of etcdctl, as one types it. `<lease>` stands for the lease that was granted last,
- * `<revision>` for the revision in the last JSON output.
+ * `<revision>` for the revision in the last JSON output, and `<next>` for the one after it.
  */
 export interface Step {
   readonly args: readonly string[];
   readonly input?: string;
-  /**
-   * The command is stopped after this many lines; the steps of `meanwhile` run once it has started.
-   */
+  /** The command is stopped after this many lines, once the steps of `meanwhile` have ended. */
   readonly until?: number;
   readonly meanwhile?: readonly Step[];
 }
 
-/** The version of etcdctl; undefined if it is not installed. */
-export function etcdctlVersion(): string | undefined {
-  const { stdout, error } = spawnSync('etcdctl', ['version'], { encoding: 'utf8' });
-  return error === undefined ? /etcdctl version: (\S+)/.exec(stdout)?.[1] : undefined;
-}
-
 const STEP_MS_MAX = 90_000;
-/** A watch or an election has started by then; no output confirms it. */
-const STARTUP_MS = 1500;
 
 /** The working directory of etcdctl, which overwrites existing files. */
 const directory = mkdtempSync(path.join(tmpdir(), 'quorumkv-etcdctl-'));
@@ -38,29 +29,33 @@ let lastLease = '';
 let lastRevision = '';
 
 /** The output and exit code of a step, without the log of etcdctl, which reports retries. */
-export async function run(endpoints: readonly string[], step: Step): Promise<readonly string[]> {
-  const args = step.args.map((arg) => arg.replace('<lease>', lastLease).replace('<revision>', lastRevision));
+export async function runStep(endpoints: readonly string[], step: Step): Promise<readonly string[]> {
+  const args = step.args.map((arg) =>
+    arg
+      .replace('<lease>', lastLease)
+      .replace('<revision>', lastRevision)
+      .replace('<next>', String(Number(lastRevision) + 1)),
+  );
   const child = spawn('etcdctl', ['--endpoints', endpoints.join(','), ...args], {
     cwd: directory,
     env: { PATH: process.env['PATH'], ETCDCTL_API: '3' },
+    timeout: STEP_MS_MAX,
+    killSignal: 'SIGKILL',
   });
-  const timer = setTimeout(() => child.kill('SIGKILL'), STEP_MS_MAX);
-  let text = '';
-  const take = (piece: Buffer): void => {
-    text += piece.toString('utf8');
-    if (step.until !== undefined && text.split('\n').length > step.until) child.kill('SIGTERM');
-  };
-  child.stdout.on('data', take);
-  child.stderr.on('data', take);
-  child.stdin.end(step.input ?? '');
   const ended = once(child, 'close');
+  let text = '';
+  for (const output of [child.stdout, child.stderr])
+    output.setEncoding('utf8').on('data', (piece: string) => (text += piece));
+  child.stdin.end(step.input ?? '');
   const others: string[] = [];
-  if (step.meanwhile !== undefined) {
-    await new Promise((resolve) => setTimeout(resolve, STARTUP_MS));
-    for (const one of step.meanwhile) others.push(...(await run(endpoints, one)));
+  for (const other of step.meanwhile ?? []) others.push(...(await runStep(endpoints, other)));
+  const { until } = step;
+  if (until !== undefined) {
+    const description = `etcdctl ${args.join(' ')} prints ${until} lines`;
+    await waitFor(description, () => text.split('\n').length > until, STEP_MS_MAX);
+    child.kill('SIGTERM');
   }
   const [code] = (await ended) as [number | null];
-  clearTimeout(timer);
   lastRevision = /^\{"header":.*?"revision":(\d+)/m.exec(text)?.[1] ?? lastRevision;
   lastLease = /^lease (\w+) granted/m.exec(text)?.[1] ?? lastLease;
   const lines = text.split('\n').filter((line) => line !== '' && !line.startsWith('{"level":'));
@@ -94,18 +89,19 @@ export function comparable(lines: readonly string[], addresses: readonly string[
         `${name}${space}r${ranks.get(Number(digits)) ?? ''}`,
     );
     for (const [address, name] of addressOf) text = text.replaceAll(address, name);
+    // Any member may answer.
+    text = text.replace(/("member_id":|"MemberID" : )\d+/g, '$1<member>');
     return text
       .replace(
-        /("(?:cluster_id|member_id|ID|id|lease|leader)":)(\d{6,})/g,
+        /("(?:cluster_id|ID|id|lease|leader)":)(\d{6,})/g,
         (_, name: string, id: string) => name + idOf(BigInt(id).toString(16)),
       )
       .replace(
-        /("(?:ClusterID|MemberID|ID|Lease|Leader)" : )(\d{6,})/g,
+        /("(?:ClusterID|ID|Lease|Leader)" : )(\d{6,})/g,
         (_, name: string, id: string) => name + idOf(BigInt(id).toString(16)),
       )
       .replace(/\b[0-9a-f]{10,16}\b/g, idOf)
       .replace(/("raft_term":|"RaftTerm" : )\d+/g, '$1<term>')
-      .replace(/("member_id":|"MemberID" : )(?:<id \d+>|\d+)/g, '$1<member>')
       .replace(/took = \S+/g, 'took = <time>')
       .replace(/^<id \d+>, started/, '<member>, started')
       .replace(/remaining\(\d+s\)/g, 'remaining(<time>)')

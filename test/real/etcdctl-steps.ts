@@ -6,7 +6,6 @@ const of = (line: string, input?: string): Step => {
   return { args: line.split(' '), ...(input !== undefined && { input }) };
 };
 
-/** Takes a few seconds. */
 const KEYS: readonly Step[] = [
   of('put a 1'),
   of('put a 2 -w json'),
@@ -74,12 +73,19 @@ const REVISIONS: readonly Step[] = [
   { ...of('watch r --prefix --rev <revision> --prev-kv'), until: 30 },
 ];
 
+/** No output says that a watch has started, so it names the revision from which it follows. */
+const watchDuring = (target: string, until: number, writes: readonly string[]): readonly Step[] => [
+  of('put start 1 -w json'),
+  { ...of(`watch ${target} --rev <next>`), until, meanwhile: writes.map((write) => of(write)) },
+];
+
 const WATCHES: readonly Step[] = [
-  { ...of('watch w'), until: 8, meanwhile: [of('put w 1'), of('put x 1'), of('put w 2'), of('del w')] },
-  { ...of('watch w --prefix -w json'), until: 2, meanwhile: [of('put w/1 1'), of('del w/1')] },
-  { ...of('watch v z'), until: 6, meanwhile: [of('put u 1'), of('put v 1'), of('put y 1'), of('put z 1')] },
-  { ...of('watch w --prev-kv'), until: 8, meanwhile: [of('put w 3'), of('put w 4')] },
-  { ...of('watch w --rev 1'), until: 6 },
+  ...watchDuring('w', 9, ['put w 1', 'put x 1', 'put w 2', 'del w']),
+  ...watchDuring('w --prefix -w json', 1, ['put w/1 1']),
+  ...watchDuring('w --prefix -w json', 1, ['del w/1']),
+  ...watchDuring('v z', 6, ['put u 1', 'put v 1', 'put z 1', 'put y 1']),
+  ...watchDuring('w --prev-kv', 8, ['put w 3', 'put w 4']),
+  { ...of('watch w --rev 1'), until: 15 },
 ];
 
 const LEASES: readonly Step[] = [
@@ -163,12 +169,6 @@ const USERS: readonly Step[] = [
   of('get other'),
 ];
 
-/** Takes a minute on each. */
-const PERFORMANCE: readonly Step[] = [of('check perf')];
-
-/** The slow lists only run on request. */
-export const LONG_LISTS: readonly string[] = ['performance'];
-
 export const LISTS: Readonly<Record<string, readonly Step[]>> = {
   keys: KEYS,
   ranges: RANGES,
@@ -178,5 +178,4 @@ export const LISTS: Readonly<Record<string, readonly Step[]>> = {
   locks: LOCKS,
   users: USERS,
   cluster: CLUSTER,
-  performance: PERFORMANCE,
 };

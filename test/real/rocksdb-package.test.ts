@@ -1,35 +1,40 @@
 /**
- * `node engine-change.js <path of Node.js 20> <path of another Node.js>...`, run by `npm run
- * test:nodes`: a cluster that stored its state with the package `rocksdb` continues under releases
- * of Node.js that can't load it, and serves all of its data.
+ * A cluster that stored its state with the package `rocksdb`, under Node.js 20, continues under
+ * releases that can't load that package.
  */
 
-import { deepStrictEqual, match } from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import { Cluster } from './cluster.js';
-import type { Answer } from './http.js';
+import { existsSync } from 'node:fs';
+import path from 'node:path';
+import { ROOT } from '../../bench/systems/cluster.js';
+import { Cluster } from '../integration/cluster.js';
+import type { Answer } from '../integration/http.js';
+import { needs } from '../needs.js';
+import { installNode } from './programs.js';
 
-const [writer = '', ...readers] = process.argv.slice(2);
 const LENGTHS = [0, 1, 200, 2047, 2049, 5_000, 120_000];
 const READY_MS = 60_000;
 
-let nodePath: (id: string) => string = () => writer;
-const cluster = await Cluster.create({
-  settings: { storage: { engine: 'rocksdb' } },
-  // The log is compacted after a snapshot, so that replaying it can't restore everything.
-  raft: { trailingLog: 1024, electionTimeout: ['1s', '2s'] },
-  nodePath: (id) => nodePath(id),
+const withPackage = needs({
+  name: 'npm install --no-save --save-dev rocksdb@5',
+  isMet: () => existsSync(path.join(ROOT, 'node_modules/rocksdb')),
 });
-const [url = ''] = cluster.urls;
+
+let cluster: Cluster;
 
 /** Repeated until it succeeds, since the leader may change on a busy machine. */
-function call(method: string, path: string, body?: object, base = url): Promise<Answer['body']> {
+function call(
+  method: string,
+  route: string,
+  body?: object,
+  base = cluster.url('n1'),
+): Promise<Answer['body']> {
   const attempt = async (): Promise<Answer['body']> => {
-    const answer = await cluster.http.call(base, method, path, body);
+    const answer = await cluster.http.call(base, method, route, body);
     if (answer.status >= 300) throw new Error(`answered ${JSON.stringify(answer)}`);
     return answer.body;
   };
-  return cluster.waitFor(`${method} ${path}`, attempt, READY_MS);
+  return cluster.waitFor(`${method} ${route}`, attempt, READY_MS);
 }
 
 async function put(prefix: string): Promise<void> {
@@ -49,7 +54,18 @@ function contents(): Promise<string[][]> {
   );
 }
 
-try {
+withPackage('three nodes serve what they stored with the package rocksdb', async (t) => {
+  const [writer, ...readers] = await Promise.all(
+    ['20', '22', '24', '26'].map((major) => installNode(t, major)),
+  );
+  let nodes = [writer, writer, writer];
+  cluster = await Cluster.create({
+    settings: { storage: { engine: 'rocksdb' } },
+    // The log is compacted after a snapshot, so that replaying it can't restore everything.
+    raft: { trailingLog: 1024, electionTimeout: ['1s', '2s'] },
+    nodePath: (id) => path.join(nodes[cluster.ids.indexOf(id)]?.bin ?? '', 'node'),
+  });
+  t.teardown(() => cluster.close());
   cluster.startAll();
   await cluster.ready(cluster.ids, READY_MS);
   await put('a');
@@ -68,20 +84,17 @@ try {
   await cluster.caughtUp();
   const written = await contents();
   const lease = await call('GET', '/leases/7');
-  for (const id of cluster.ids) deepStrictEqual(await cluster.stop(id), 0);
+  for (const id of cluster.ids) t.deepEqual(await cluster.stop(id), 0);
 
-  nodePath = (id) => readers[cluster.ids.indexOf(id) % readers.length] ?? '';
+  nodes = readers;
   cluster.startAll();
   await cluster.ready(cluster.ids, READY_MS);
   for (const id of cluster.ids)
-    match(cluster.logs(id).join('\n'), /rocksdb can't be loaded .*rebuilt with rocksdb-native/);
-  deepStrictEqual(await contents(), written);
+    t.regex(cluster.logs(id).join('\n'), /rocksdb can't be loaded .*rebuilt with rocksdb-native/);
+  t.deepEqual(await contents(), written);
   const { ttlLeftMs: _, ...kept } = lease;
   const { ttlLeftMs: __, ...found } = await call('GET', '/leases/7');
-  deepStrictEqual(found, kept);
+  t.deepEqual(found, kept);
   await call('DELETE', '/leases/7');
-  deepStrictEqual((await cluster.http.get(url, 'leased')).status, 404);
-  console.log(`ok: ${cluster.ids.length} nodes serve what they stored with RocksDB`);
-} finally {
-  await cluster.close();
-}
+  t.deepEqual((await cluster.http.get(cluster.url('n1'), 'leased')).status, 404);
+});

@@ -1,6 +1,4 @@
-/**
- * Programs that use the client, written by `check:packages` into the folders where it is installed.
- */
+/** Programs that use the client, to be written into a folder where it is installed. */
 
 const BODY = `
 async function main() {
@@ -17,7 +15,7 @@ async function main() {
 void main();
 `;
 
-export function clientFiles(packageName) {
+export function clientFiles(packageName: string): Record<string, string> {
   const imports = `import { KVClient, KVError } from '${packageName}';
 import { KeyvQuorum } from '${packageName}/keyv';
 `;
@@ -59,7 +57,9 @@ export const typescriptProjects = {
   },
 };
 
-export const jestTest = (packageName) => `const { KVClient, KVError } = require('${packageName}');
+export const jestTest = (
+  packageName: string,
+): string => `const { KVClient, KVError } = require('${packageName}');
 
 test('reads, writes and watches', async () => {
   const kv = new KVClient(process.env.KV_ENDPOINTS);

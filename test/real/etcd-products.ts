@@ -1,0 +1,17 @@
+/** Checks of the etcd API run on etcd as well, which shows that they expect the right thing. */
+
+import { startProduct, type Cluster, type Product } from '../../bench/systems/cluster.js';
+import { etcd, quorumkvAsEtcd } from '../../bench/systems/etcd.js';
+import type { Scope } from '../integration/shared-fixture.js';
+import { run, temporaryFolder } from './programs.js';
+
+export { etcd, quorumkvAsEtcd };
+
+/** Three nodes that serve the etcd API at their `http` addresses, until the test ends. */
+export async function startThreeNodes(t: Scope, product: Product): Promise<Cluster> {
+  const folder = temporaryFolder(t);
+  if (product === etcd) await run(folder, ['etcd', '--version']);
+  const cluster = await startProduct(product, 3, folder);
+  t.teardown(() => cluster.stop());
+  return cluster;
+}

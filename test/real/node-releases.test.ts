@@ -1,0 +1,28 @@
+/** The tests of what depends on the release of Node.js, under every supported release. */
+
+import path from 'node:path';
+import test from 'ava';
+import { ROOT } from '../../bench/systems/cluster.js';
+import { installNode, programIn, run } from './programs.js';
+
+/** The oldest supported release, and the newest of each later line. */
+const VERSIONS = ['20.19.0', '22', '24', '26'];
+
+/** Native modules, the start of a node and of `npm start`, and import and require of the SDK. */
+const TEST_FILES = [
+  'persistence/directory/choose-engine',
+  'persistence/engine/engine',
+  'persistence/state/disk-state-store',
+  'server/engine',
+  'scripts/cluster',
+  'client/modules',
+  'client/keyv',
+  'manager/manager',
+].map((name) => path.join('dist/test', `${name}.test.js`));
+
+for (const version of VERSIONS)
+  test.serial(`engines, start-up and SDK work under Node.js ${version}`, async (t) => {
+    const { env } = await installNode(t, version);
+    t.true((await run(ROOT, ['node', '--version'], env)).startsWith(`v${version}`));
+    t.regex(await run(ROOT, [programIn(ROOT, 'ava'), '--no-color', ...TEST_FILES], env), /\d+ tests passed/);
+  });

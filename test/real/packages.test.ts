@@ -1,0 +1,164 @@
+/**
+ * Installs the packages into empty folders, as users do: from `npm pack` and from a git URL, with
+ * npm, pnpm and yarn. The git URL names the last commit, so it lacks uncommitted changes.
+ */
+
+import { spawn } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import test, { type ExecutionContext } from 'ava';
+import { ROOT } from '../../bench/systems/cluster.js';
+import { freeAddresses } from '../../bench/systems/loopback.js';
+import { stopChild } from '../../scripts/processes.js';
+import { shared } from '../integration/shared-fixture.js';
+import {
+  installNode,
+  installPackages,
+  NPM_INSTALL,
+  programIn,
+  run,
+  temporaryFolder,
+  type Command,
+  type Environment,
+} from './programs.js';
+import { clientFiles, jestTest, typescriptProjects } from './sample-programs.js';
+
+/** What the programs of `clientFiles` print. */
+const EXPECTED = 'hello revision-mismatch v';
+const STOP_MS_MAX = 10_000;
+/** An installation that tries to compile something fails. */
+const NO_COMPILER = { CC: 'false', CXX: 'false' };
+
+const fixture = shared(async (scope) => {
+  const tools = await installPackages(scope, ['pnpm@10', 'yarn@1', 'jest@30']);
+  const pack = async (directory: string): Promise<string> => {
+    const command = ['npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', tools];
+    return path.join(tools, await run(directory, command));
+  };
+  const repository = await run(ROOT, ['git', 'rev-parse', '--path-format=absolute', '--git-common-dir']);
+  return {
+    server: await pack(ROOT),
+    client: await pack(path.join(ROOT, 'client')),
+    gitUrl: `git+${pathToFileURL(repository).href}#${await run(ROOT, ['git', 'rev-parse', 'HEAD'])}`,
+    pnpm: [programIn(tools, 'pnpm'), 'add', '--store-dir', path.join(tools, 'pnpm-store')],
+    // Yarn's cache is its own, since it fails if a cached repository has changed its branches.
+    yarn: [programIn(tools, 'yarn'), 'add', '--cache-folder', path.join(tools, 'yarn-cache')],
+    jest: [programIn(tools, 'jest'), '--silent', '--rootDir', '.'],
+  };
+});
+
+type Fixture = Awaited<ReturnType<typeof fixture>>;
+
+/** Starts the installed `kv-server` and uses it with `kv`; returns the variables that lead to it. */
+async function serve(t: ExecutionContext, programs: string, env: Environment): Promise<Environment> {
+  const [address = ''] = await freeAddresses(1);
+  // Its own folder, since Jest would mistake the node's snapshots for its own.
+  const cwd = temporaryFolder(t);
+  const server = spawn(path.join(programs, 'kv-server'), ['--id', 'n1', '--listen', address], {
+    cwd,
+    env: { ...process.env, ...env },
+    stdio: ['ignore', 'ignore', 'inherit'],
+  });
+  t.teardown(() => stopChild(server, STOP_MS_MAX));
+  const kv = path.join(programs, 'kv');
+  const clientEnv = { ...env, KV_ENDPOINTS: address };
+  // Waits for the start of the node.
+  await run(cwd, [kv, 'set', 'colour', 'blue', '--timeout', '60s'], clientEnv);
+  t.is(await run(cwd, [kv, 'get', 'colour'], clientEnv), 'blue');
+  t.regex(await (await fetch(`http://${address}/status`)).text(), /"engine":"rocksdb/);
+  t.regex(await (await fetch(`http://${address}/ui/`)).text(), /<title>/);
+  return clientEnv;
+}
+
+/** Uses the SDK by import and require, compiled under every module resolution, and in Jest. */
+async function useSdk(t: ExecutionContext, folder: string, name: string, env: Environment): Promise<void> {
+  const files = { ...clientFiles(name), 'client.test.js': jestTest(name) };
+  for (const [file, text] of Object.entries(files)) writeFileSync(path.join(folder, file), text);
+  for (const program of ['plain.mjs', 'plain.cjs'])
+    t.is(await run(folder, ['node', program], env), EXPECTED, `${name}: ${program}`);
+  for (const [resolution, { config, programs }] of Object.entries(typescriptProjects)) {
+    writeFileSync(path.join(folder, 'tsconfig.json'), JSON.stringify(config));
+    await run(folder, [
+      path.join(ROOT, 'node_modules/typescript-7/bin/tsc'),
+      '--typeRoots',
+      path.join(ROOT, 'node_modules/@types'),
+    ]);
+    for (const program of programs)
+      t.is(await run(folder, ['node', program], env), EXPECTED, `${name}: ${resolution}, ${program}`);
+  }
+  await run(folder, (await fixture()).jest, env);
+}
+
+interface Installation {
+  readonly command: (fixture: Fixture) => Command;
+  readonly packages: readonly string[];
+  /** Default: the one that runs the tests. */
+  readonly node?: string;
+}
+
+const BOTH = ['quorumkv', 'quorumkv-client'];
+const npmPacked: Installation = { command: (f) => [...NPM_INSTALL, f.server, f.client], packages: BOTH };
+const npmGit: Installation = { command: (f) => [...NPM_INSTALL, f.gitUrl], packages: ['quorumkv'] };
+
+const INSTALLATIONS: Readonly<Record<string, Installation>> = {
+  'npm, packed, Node.js 20': { ...npmPacked, node: '20' },
+  'npm, packed, Node.js 24': { ...npmPacked, node: '24' },
+  'npm, git, Node.js 20': { ...npmGit, node: '20' },
+  'npm, git, Node.js 24': { ...npmGit, node: '24' },
+  'pnpm, packed': { command: (f) => [...f.pnpm, f.server, f.client], packages: BOTH },
+  // Packages from git are only built if that is allowed.
+  'pnpm, git': {
+    command: (f) => [...f.pnpm, `--allow-build=quorumkv@${f.gitUrl}`, f.gitUrl],
+    packages: ['quorumkv'],
+  },
+  'yarn, packed': { command: (f) => [...f.yarn, f.server, f.client], packages: BOTH },
+  'yarn, git': { command: (f) => [...f.yarn, f.gitUrl], packages: ['quorumkv'] },
+};
+
+for (const [title, { command, packages, node }] of Object.entries(INSTALLATIONS))
+  test.serial(`the installed packages serve with RocksDB, and the SDK works: ${title}`, async (t) => {
+    const folder = temporaryFolder(t);
+    const env = node === undefined ? {} : (await installNode(t, node)).env;
+    await run(folder, command(await fixture()), { ...env, ...NO_COMPILER });
+    const clientEnv = await serve(t, path.join(folder, 'node_modules/.bin'), env);
+    for (const name of packages) await useSdk(t, folder, name, clientEnv);
+  });
+
+test.serial('the programs work after a global installation', async (t) => {
+  const prefix = temporaryFolder(t);
+  await run(prefix, [...NPM_INSTALL, '--global', '--prefix', prefix, (await fixture()).server], NO_COMPILER);
+  await serve(t, path.join(prefix, 'bin'), {});
+});
+
+test.serial('the package of the server contains the manual and the deployment files', async (t) => {
+  const folder = temporaryFolder(t);
+  await run(folder, ['tar', '--extract', '--strip-components=1', '--file', (await fixture()).server]);
+  const tracked = (await run(ROOT, ['git', 'ls-files', 'docs', 'deploy'])).split('\n');
+  t.deepEqual(
+    tracked.filter((file) => !existsSync(path.join(folder, file))),
+    [],
+  );
+  const binaries = readdirSync(folder, { recursive: true }).filter((file) =>
+    /\.(node|wasm)$/.test(String(file)),
+  );
+  t.deepEqual(binaries, []);
+});
+
+for (const name of ['server', 'client'] as const) {
+  test.serial(`the README of the ${name}'s package links only to what the package contains`, async (t) => {
+    const folder = temporaryFolder(t);
+    await run(folder, ['tar', '--extract', '--strip-components=1', '--file', (await fixture())[name]]);
+    const links = [...readFileSync(path.join(folder, 'README.md'), 'utf8').matchAll(/\]\(([^)#\s]+)/g)];
+    const files = links.map(([, link = '']) => link).filter((link) => !/^https?:/.test(link));
+    t.deepEqual(
+      files.filter((file) => file.startsWith('..') || !existsSync(path.join(folder, file))),
+      [],
+    );
+  });
+
+  test.serial(`the ${name}'s package passes npm publish --dry-run`, async (t) => {
+    const output = await run(ROOT, ['npm', 'publish', '--dry-run', (await fixture())[name]]);
+    t.regex(output, /^\+ quorumkv(-client)?@\d/m);
+  });
+}

@@ -1,0 +1,64 @@
+/** Installs and runs other people's programs, in folders that end with the test. */
+
+import { execFile } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import type { Scope } from '../integration/shared-fixture.js';
+
+export type Command = readonly string[];
+export type Environment = Readonly<Record<string, string>>;
+
+const COMMAND_MS_MAX = 600_000;
+const OUTPUT_BYTES_MAX = 64 * 2 ** 20;
+
+/** Without the variables by which `npm run` points package managers at this repository. */
+const INHERITED = Object.fromEntries(
+  Object.entries(process.env).filter(([name]) => !/^npm_(package|lifecycle|config_local_prefix)/.test(name)),
+);
+const NO_VERSION_CHECKS = { npm_config_update_notifier: 'false', YARN_DISABLE_SELF_UPDATE_CHECK: 'true' };
+
+export const NPM_INSTALL: Command = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund'];
+
+export function temporaryFolder(t: Scope): string {
+  const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-real-'));
+  t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 10 }));
+  return folder;
+}
+
+/** Resolves with the trimmed standard output; rejects with all output if the command fails. */
+export function run(cwd: string, [file = '', ...args]: Command, env: Environment = {}): Promise<string> {
+  const options = {
+    cwd,
+    env: { ...INHERITED, ...NO_VERSION_CHECKS, ...env },
+    timeout: COMMAND_MS_MAX,
+    maxBuffer: OUTPUT_BYTES_MAX,
+  };
+  return new Promise((resolve, reject) => {
+    execFile(file, args, options, (error, stdout) => {
+      if (error === null) resolve(stdout.trim());
+      else if (error.code === 'ENOENT') reject(new Error(`${file} is not installed; see docs/testing.md`));
+      else reject(new Error(`${error.message}\n${stdout}`));
+    });
+  });
+}
+
+/** Installs packages of the npm registry into a new folder, and returns that folder. */
+export async function installPackages(t: Scope, packages: readonly string[]): Promise<string> {
+  const folder = temporaryFolder(t);
+  writeFileSync(path.join(folder, 'package.json'), '{"type": "module"}');
+  await run(folder, [...NPM_INSTALL, '--ignore-scripts', ...packages]);
+  return folder;
+}
+
+/** The path of a program that a package in `folder` provides. */
+export const programIn = (folder: string, name: string): string =>
+  path.join(folder, 'node_modules/.bin', name);
+
+/** Installs a release of Node.js. `bin` is its folder, and `env` puts that first on the PATH. */
+export async function installNode(t: Scope, version: string) {
+  const name = `node-${process.platform}-${process.arch}`;
+  const folder = await installPackages(t, [`${name}@${version}`]);
+  const bin = path.join(folder, 'node_modules', name, 'bin');
+  return { bin, env: { PATH: [bin, process.env['PATH']].join(path.delimiter) } };
+}

@@ -1,0 +1,8 @@
+import test from 'ava';
+import { ROOT } from '../../bench/systems/cluster.js';
+import { run } from './programs.js';
+
+test('actionlint finds nothing wrong with the workflows', async (t) => {
+  const workflows = ['ci', 'release'].map((name) => `.github/workflows/${name}.yml`);
+  t.is(await run(ROOT, ['actionlint', ...workflows]), '');
+});
