@@ -1,31 +1,22 @@
 /** What programs do with the npm client `etcd3`, on etcd and on quorumkv. */
 
 import { once } from 'node:events';
-import { createRequire } from 'node:module';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
-import path from 'node:path';
 import test, { registerCompletionHandler, type ExecutionContext } from 'ava';
+import { Etcd3, type IKeyValue } from 'etcd3';
 import { shared } from '../integration/shared-fixture.js';
 import { waitFor } from '../integration/wait-for.js';
 import { etcd, quorumkvAsEtcd, startThreeNodes } from './etcd-products.js';
-import { installPackages } from './programs.js';
 
-/** The package is installed when the tests run, so its types are unknown. */
-type Untyped = ReturnType<NodeJS.Require>;
-type Check = (t: ExecutionContext, client: Untyped, fixture: Fixture) => Promise<void>;
-
-interface Fixture {
-  readonly Etcd3: Untyped;
-  readonly hosts: readonly string[];
-}
+type Check = (t: ExecutionContext, client: Etcd3, hosts: readonly string[]) => Promise<void>;
 
 const EVENTS_MS_MAX = 30_000;
 
 // A closed client keeps trying to reconnect, to etcd as well, which keeps the process alive.
 registerCompletionHandler(() => process.exit());
 
-function connectClient(t: ExecutionContext, { Etcd3, hosts }: Fixture): Untyped {
-  const client = new Etcd3({ hosts });
+function connectClient(t: ExecutionContext, hosts: readonly string[]): Etcd3 {
+  const client = new Etcd3({ hosts: [...hosts] });
   t.teardown(() => client.close());
   return client;
 }
@@ -100,7 +91,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
 
   async 'a watch reports puts and deletes, and resumes at a revision'(t, client) {
     const seen: string[] = [];
-    const note = (kind: string) => (kv: Untyped) =>
+    const note = (kind: string) => (kv: IKeyValue) =>
       void seen.push(`${kind} ${kv.key.toString()} ${kv.value.toString()}`);
     const watcher = await client.watch().prefix('w/').create();
     watcher.on('put', note('put')).on('delete', note('delete'));
@@ -118,19 +109,19 @@ const CHECKS: Readonly<Record<string, Check>> = {
       .prefix('w/')
       .startRevision(String(Number(header.revision) + 1))
       .create();
-    later.on('put', (kv: Untyped) => void again.push(kv.key.toString()));
-    later.on('delete', (kv: Untyped) => void again.push(`-${kv.key.toString()}`));
+    later.on('put', (kv: IKeyValue) => void again.push(kv.key.toString()));
+    later.on('delete', (kv: IKeyValue) => void again.push(`-${kv.key.toString()}`));
     await untilCount(again, 2);
     t.deepEqual(again, ['w/2', '-w/1']);
     await later.cancel();
   },
 
-  async 'a watch misses nothing while its connection is lost'(t, client, { Etcd3, hosts }) {
+  async 'a watch misses nothing while its connection is lost'(t, client, hosts) {
     const proxy = await startProxy(t, hosts[0] ?? '');
-    const proxied = connectClient(t, { Etcd3, hosts: [proxy.address] });
+    const proxied = connectClient(t, [proxy.address]);
     const seen: string[] = [];
     const watcher = await proxied.watch().key('r').create();
-    watcher.on('put', (kv: Untyped) => void seen.push(kv.value.toString()));
+    watcher.on('put', (kv: IKeyValue) => void seen.push(kv.value.toString()));
     await client.put('r').value('1');
     await untilCount(seen, 1);
     proxy.cut();
@@ -192,15 +183,10 @@ async function startProxy(t: ExecutionContext, target: string) {
 }
 
 for (const product of [etcd, quorumkvAsEtcd]) {
-  const fixture = shared(async (scope): Promise<Fixture> => {
-    const folder = await installPackages(scope, ['etcd3@1']);
-    const { Etcd3 } = createRequire(path.join(folder, 'package.json'))('etcd3');
-    const { nodes } = await startThreeNodes(scope, product);
-    return { Etcd3, hosts: nodes.map(({ http }) => http) };
-  });
+  const cluster = shared((scope) => startThreeNodes(scope, product));
   for (const [name, check] of Object.entries(CHECKS))
     test.serial(`etcd3 on ${product.name}: ${name}`, async (t) => {
-      const started = await fixture();
-      await check(t, connectClient(t, started), started);
+      const hosts = (await cluster()).nodes.map(({ http }) => http);
+      await check(t, connectClient(t, hosts), hosts);
     });
 }

@@ -50,7 +50,7 @@ const fixture = shared(async (scope) => {
 
 type Fixture = Awaited<ReturnType<typeof fixture>>;
 
-/** Starts the installed `kv-server` and uses it with `kv`; returns the variables that lead to it. */
+/** Starts the installed `kv-server`, uses it with `kv`, and returns the variables for clients. */
 async function serve(t: ExecutionContext, programs: string, env: Environment): Promise<Environment> {
   const [address = ''] = await freeAddresses(1);
   // Its own folder, since Jest would mistake the node's snapshots for its own.
