@@ -63,7 +63,9 @@ needs(COMPILER).serial(
       await large;
       const errorLines = cluster.logs(victim).filter((line) => line.startsWith('kv-server: '));
       t.is(errorLines.length, 1, `${what}\n${errorLines.join('\n')}`);
-      t.deepEqual(disk.failures().length, 1, `${what}: ${disk.failures().join()}`);
+      // RocksDB reports the failure in its text log, which holds no data.
+      const failures = disk.failures().filter((file) => path.basename(file) !== 'LOG');
+      t.is(failures.length, 1, `${what}: ${failures.join()}`);
       // The others go on.
       await waitForWrites(cluster, load, 20);
       disk.heal();
