@@ -1,6 +1,6 @@
 /**
- * Compiles the ES modules with tsc, and writes the entry points. `require` loads the same modules
- * as `import`, so both get the same classes.
+ * Compiles the ES modules with tsc, and writes the entry points. Node.js loads them for `require`
+ * too, so that it gets the same classes as `import`. A CommonJS copy serves Jest, which can't.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
@@ -10,21 +10,28 @@ import path from 'node:path';
 const ROOT = import.meta.dirname;
 const DIST = path.join(ROOT, 'dist');
 const ENTRIES = ['index', 'keyv'];
+const COMMONJS = [
+  '--module commonjs --moduleResolution bundler --verbatimModuleSyntax false --noCheck',
+  '--outDir dist/cjs --composite false --declaration false --declarationDir null --tsBuildInfoFile null',
+].flatMap((options) => options.split(' '));
 
 // TypeScript before 5.8 lets CommonJS programs use only declarations that are CommonJS. Written
 // first: its modification time is the start of the build (`scripts/prepare.mjs`).
-mkdirSync(path.join(DIST, 'types'), { recursive: true });
-writeFileSync(path.join(DIST, 'types/package.json'), '{ "type": "commonjs" }\n');
+for (const folder of ['types', 'cjs']) {
+  mkdirSync(path.join(DIST, folder), { recursive: true });
+  writeFileSync(path.join(DIST, folder, 'package.json'), '{ "type": "commonjs" }\n');
+}
 
 const compiler = createRequire(import.meta.url).resolve('typescript-7/package.json');
 const tsc = path.join(path.dirname(compiler), 'bin/tsc');
 try {
-  execFileSync(process.execPath, [tsc, '-p', ROOT], { stdio: 'inherit' });
+  for (const options of [[], COMMONJS])
+    execFileSync(process.execPath, [tsc, ...options], { cwd: ROOT, stdio: 'inherit' });
 } catch (error) {
   process.exit(error.status ?? 1);
 }
 for (const name of ENTRIES) {
   writeFileSync(path.join(DIST, `${name}.mjs`), `export * from './esm/client/${name}.js';\n`);
-  writeFileSync(path.join(DIST, `${name}.cjs`), `module.exports = require('./esm/client/${name}.js');\n`);
+  writeFileSync(path.join(DIST, `${name}.cjs`), `module.exports = require('./cjs/client/${name}.js');\n`);
   writeFileSync(path.join(DIST, `${name}.d.mts`), `export * from './types/client/${name}.js';\n`);
 }

@@ -32,13 +32,15 @@ export async function send(
 /** got is loaded on first use, because that takes longer than loading the rest of this package. */
 let loading: Promise<Got | undefined> | undefined;
 
-/** Undefined in an ES module bundle of esbuild, where the CommonJS dependencies of got fail. */
+/**
+ * Undefined where got can't be loaded: in Jest, since it is an ES module, and in an ES module
+ * bundle of esbuild, since its dependencies are not. The fast path then sends every request.
+ */
 async function loadGot(): Promise<Got | undefined> {
   try {
     return (await import('got')).got;
-  } catch (error) {
-    if (error instanceof Error && error.message.startsWith('Dynamic require of')) return undefined;
-    throw error;
+  } catch {
+    return undefined;
   }
 }
 

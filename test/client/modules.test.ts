@@ -51,6 +51,19 @@ test('instanceof accepts errors of another copy of the package', async (t) => {
   t.is(stdout, 'false true true false\nfalse false false\n');
 });
 
+test('require works where it can not load ES modules, as in Jest', async (t) => {
+  const directory = await consumer(t);
+  const node = await scripted(t, ok({ key: 'k', value: 'required', revision: '1' }));
+  const file = join(directory, 'main.cjs');
+  await writeFile(
+    file,
+    `const { KVClient } = require('quorumkv-client');
+     const kv = new KVClient({ endpoints: '${node.address}', fastPath: false, autoPipeline: false });
+     kv.get('k').then(console.log).finally(() => kv.close());`,
+  );
+  t.is((await run(process.execPath, ['--no-experimental-require-module', file])).stdout, 'required\n');
+});
+
 test('a program runs when esbuild has bundled it with the package', async (t) => {
   const directory = await consumer(t);
   const node = await scripted(t, ok({ key: 'k', value: 'bundled', revision: '1' }));
