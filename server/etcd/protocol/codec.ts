@@ -5,7 +5,6 @@
  */
 
 import protobuf from 'protobufjs/light.js';
-import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
 import {
   ENUMS,
   MESSAGES,
@@ -15,6 +14,7 @@ import {
   type FieldType,
   type MessageName,
 } from './messages.js';
+import { FIELDS_MAX, requestTooLarge, tooManyOperations } from './request-size.js';
 import { EtcdError } from './status.js';
 
 // Without `Long`, integers are decoded as numbers instead of objects.
@@ -41,28 +41,27 @@ export function encode(name: MessageName, message: object): Uint8Array {
   return typeOf(name).encode(message).finish();
 }
 
-/** Returns a `Received`, which shares memory with `bytes`; throws if they are invalid. */
-export function decode(name: MessageName, bytes: Uint8Array): object {
-  return typeOf(name).decode(name === 'TxnRequest' ? cutExcess(bytes) : bytes);
-}
-
-/** More than this in the three lists of a transaction means that one of them is too long. */
-const TXN_PARTS_MAX = TXN_CHECKS_MAX + 2 * TXN_OPS_MAX;
-
 /**
- * Shortens a transaction with too many parts to one that is still refused by `checkRequestSize`:
- * a message can hold millions of empty ones, which take seconds to decode.
+ * Returns a `Received`, which shares memory with `bytes`. Throws if they are invalid, and an
+ * `EtcdError` if they have too many fields.
  */
-function cutExcess(bytes: Uint8Array): Uint8Array {
-  const reader = protobuf.Reader.create(bytes);
-  for (let parts = 0; reader.pos < reader.len && parts <= TXN_PARTS_MAX;) {
-    const tag = reader.uint32();
-    reader.skipType(tag & 7);
-    if (TXN_LIST_TAGS.includes(tag)) parts += 1;
-  }
-  return bytes.subarray(0, reader.pos);
+export function decode(name: MessageName, bytes: Uint8Array): object {
+  // A field takes at least one byte.
+  return typeOf(name).decode(bytes.length > FIELDS_MAX ? boundedReader(name, bytes) : bytes);
 }
-const TXN_LIST_TAGS = fieldsOf('TxnRequest').map(({ id }) => (id << 3) | 2);
+
+/** Counts fields at every depth: a message can hold millions, which take seconds to decode. */
+function boundedReader(name: MessageName, bytes: Uint8Array): protobuf.Reader {
+  const reader = protobuf.Reader.create(bytes);
+  const readTag = reader.tag.bind(reader);
+  let fields = 0;
+  reader.tag = () => {
+    fields += 1;
+    if (fields > FIELDS_MAX) throw name === 'TxnRequest' ? tooManyOperations() : requestTooLarge();
+    return readTag();
+  };
+  return reader;
+}
 
 type JsonObject = Readonly<Record<string, unknown>>;
 

@@ -177,6 +177,7 @@ function decodeRequest(name: MessageName, message: Buffer): object {
   try {
     return decode(name, message);
   } catch (error) {
+    if (error instanceof EtcdError) throw error;
     throw new EtcdError('INTERNAL', `the message is not a valid ${name}`, { cause: error });
   }
 }

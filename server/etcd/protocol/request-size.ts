@@ -4,18 +4,31 @@ import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
 import type { MessageName, Received } from './messages.js';
 import { EtcdError } from './status.js';
 
+/** Fields of a request, with nested ones. The largest allowed transaction has 40,000. */
+export const FIELDS_MAX = 65_536;
+
 /** Throws etcd's error if the request has too many operations, or a value that is too long. */
 export function checkRequestSize(name: MessageName, request: object, valueBytesMax: number): void {
   if (name === 'TxnRequest') {
     const { compare, success, failure } = request as Received<'TxnRequest'>;
     if (compare.length > TXN_CHECKS_MAX || Math.max(success.length, failure.length) > TXN_OPS_MAX)
-      throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: too many operations in txn request');
-    for (const { request_put: put } of [...success, ...failure])
+      throw tooManyOperations();
+    for (const { request_put: put, request_txn: inner } of [...success, ...failure]) {
       if (put !== null) checkRequestSize('PutRequest', put, valueBytesMax);
+      if (inner !== null) checkRequestSize('TxnRequest', inner, valueBytesMax);
+    }
   } else if (
     'value' in request &&
     request.value instanceof Uint8Array &&
     request.value.length > valueBytesMax
   )
-    throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: request is too large');
+    throw requestTooLarge();
+}
+
+export function tooManyOperations(): EtcdError {
+  return new EtcdError('INVALID_ARGUMENT', 'etcdserver: too many operations in txn request');
+}
+
+export function requestTooLarge(): EtcdError {
+  return new EtcdError('INVALID_ARGUMENT', 'etcdserver: request is too large');
 }
