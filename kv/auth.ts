@@ -39,14 +39,21 @@ export function authRow({ kind, name }: Pick<AuthCommand, 'kind' | 'name'>): Row
   return AUTH_PREFIX + KINDS[kind] + toLatin1(name);
 }
 
+export function isAuthRow(row: Row): boolean {
+  return row.startsWith(AUTH_PREFIX);
+}
+
+export function decodeAuthRow(row: Row): Pick<AuthCommand, 'kind' | 'name'> {
+  return { kind: kindOf(row.charAt(1)), name: fromLatin1(row.slice(2)) };
+}
+
 /** Decodes a row of `AUTH_ROWS`: the revision, followed by the record. */
 export function decodeAuthRecord(
   row: Row,
   stored: Buffer,
 ): Required<Pick<AuthCommand, 'kind' | 'name' | 'record'>> & { readonly revision: number } {
   return {
-    kind: kindOf(row.charAt(1)),
-    name: fromLatin1(row.slice(2)),
+    ...decodeAuthRow(row),
     revision: readInteger(stored, 0),
     record: stored.subarray(INTEGER_BYTES),
   };

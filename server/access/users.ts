@@ -1,14 +1,12 @@
 /**
  * The users and roles of the cluster in the memory of a node: loaded once from the state, and
- * updated by each entry that changes them.
+ * updated before each change reaches the store.
  */
 
 import type { BaseLogger } from 'pino';
 import type { AccessRule } from '../../api/types.js';
-import { AUTH_OP, AUTH_ROWS, type AuthCommand, type AuthKind, decodeAuthRecord } from '../../kv/auth.js';
-import { STAMP_BYTES, decodeCommand } from '../../kv/codec/commands.js';
-import type { StateStore } from '../../persistence/state-store.js';
-import type { AppliedEntry } from '../node/apply/applier.js';
+import { AUTH_ROWS, type AuthKind, decodeAuthRecord, decodeAuthRow, isAuthRow } from '../../kv/auth.js';
+import type { StateBatch, StateRestore, StateRow, StateStore } from '../../persistence/state-store.js';
 import { StateReads } from '../service/reads/state-reads.js';
 import { KeyRights } from './key-rights.js';
 import type { Principal } from './principal.js';
@@ -28,7 +26,6 @@ export interface StoredRecord<T> {
 }
 
 type Tables = { readonly [Kind in AuthKind]: Map<string, StoredRecord<RecordOf[Kind]>> };
-type Change = Pick<AuthCommand, 'kind' | 'name' | 'record'> & { readonly revision: number };
 
 export class Users {
   readonly #logger: Pick<BaseLogger, 'error'>;
@@ -41,46 +38,72 @@ export class Users {
   isRequired = false;
   /** Called after each change. */
   onChange: () => void = () => undefined;
-  /** Changes that were applied while the state was being loaded. */
-  #pending: Change[] | undefined;
 
   constructor(logger: Pick<BaseLogger, 'error'>) {
     this.#logger = logger;
   }
 
-  /** Loads all records: at the start, and after a snapshot has replaced the state. */
+  /** Loads all records. Nothing may write to the store meanwhile. */
   async load(store: Pick<StateStore, 'scan' | 'getMany'>): Promise<void> {
-    const pending: Change[] = (this.#pending = []);
-    const rows = await new StateReads(store, { isStopped: false }).all(AUTH_ROWS);
-    // A later call has superseded this one.
-    if (this.#pending !== pending) return;
-    this.#pending = undefined;
+    this.#replace(await new StateReads(store, { isStopped: false }).all(AUTH_ROWS));
+  }
+
+  /**
+   * Wraps the store to which a node applies entries and snapshots. Readers may see a write before
+   * it is done, so its records take effect here before it begins: no data is ever newer than the
+   * rights that it is checked against. Being early is safe, since the write is committed.
+   */
+  track(store: StateStore): StateStore {
+    return {
+      ...store,
+      write: (batch, done) => {
+        this.update(batch);
+        store.write(batch, done);
+      },
+      beginRestore: (done) => store.beginRestore((restore) => done(this.#trackRestore(restore))),
+    };
+  }
+
+  #trackRestore(restore: StateRestore): StateRestore {
+    const records: StateRow[] = [];
+    return {
+      ...restore,
+      write(rows, done) {
+        // Copied, since the caller may reuse the buffers.
+        for (const [row, stored] of rows) if (isAuthRow(row)) records.push([row, Buffer.from(stored)]);
+        restore.write(rows, done);
+      },
+      finish: (applied, done) => {
+        this.#replace(records);
+        restore.finish(applied, done);
+      },
+    };
+  }
+
+  /** Takes over the records that the batch changes, if any. */
+  update({ puts, deletes }: Pick<StateBatch, 'puts' | 'deletes'>): void {
+    const written = puts.filter(([row]) => isAuthRow(row));
+    const deleted = deletes.filter(isAuthRow).map(decodeAuthRow);
+    if (written.length === 0 && deleted.length === 0) return;
+    for (const { kind, name } of deleted) this.#tables[kind].delete(name);
+    this.#put(written);
+  }
+
+  #replace(rows: readonly StateRow[]): void {
     this.#tables = newTables();
-    this.#apply([...rows.map(([row, stored]) => decodeAuthRecord(row, stored)), ...pending]);
+    this.#put(rows);
   }
 
-  applied(applied: readonly AppliedEntry[]): void {
-    for (const { entry, results } of applied) {
-      if (entry.type !== 'command' || entry.data[STAMP_BYTES + 1] !== AUTH_OP) continue;
-      const command = decodeCommand(entry.data);
-      const [result] = results;
-      if (command.op !== 'auth' || (result?.status !== 'set' && result?.status !== 'deleted')) continue;
-      const change = { ...command, revision: entry.index };
-      if (this.#pending === undefined) this.#apply([change]);
-      else this.#pending.push(change);
-    }
-  }
-
-  #apply(changes: readonly Change[]): void {
-    for (const { kind, name, record, revision } of changes) {
+  #put(rows: StateBatch['puts']): void {
+    for (const [row, stored] of rows) {
+      const { kind, name, record, revision } = decodeAuthRecord(row, stored);
       const table: Map<string, StoredRecord<unknown>> = this.#tables[kind];
-      const read = record && readRecord(kind, record);
+      const read = readRecord(kind, record);
       if (read !== undefined) table.set(name, { revision, record: read });
       else {
         table.delete(name);
         // Written by a later release: a record that can't be parsed gives no rights.
-        if (record !== undefined)
-          this.#logger.error({ kind, name }, "this record can't be read: it gives no rights");
+        this.#logger.error({ kind, name }, "this record can't be read: it gives no rights");
       }
     }
     this.#byToken = new Map(

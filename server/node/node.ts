@@ -384,7 +384,6 @@ export class Node implements Inbox {
       if (this.#stopped) return;
       this.#applier.reopen(applied, () => {
         if (this.#stopped) return;
-        this.#events.restored?.();
         this.#drive(() => this.#core.installed());
         this.#logClock.follow(this.#applier.summary.logTimeMs);
         this.#proposals.appended.skipped(applied.index);

@@ -48,8 +48,6 @@ export interface NodeEvents {
   unfit(why: string | undefined): void;
   /** Entries were applied, in order. */
   applied?(applied: readonly AppliedEntry[]): void;
-  /** The state was replaced by that of a snapshot. */
-  restored?(): void;
   /**
    * Applying the entries up to `index`, or loading the state machine, threw an error. The process
    * must exit, and the error is rethrown.

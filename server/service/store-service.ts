@@ -75,14 +75,7 @@ export class StoreService implements Service {
     this.#watches = new Watches({
       node,
       clock,
-      async page(after, withPrevious) {
-        const page = await readHistory(reader.state, after, withPrevious);
-        // The store shows entries while they are being applied, and one of them may end the rights
-        // of a watcher.
-        const newest = page.status === 'complete' ? (page.revisions.at(-1)?.revision ?? 0) : 0;
-        if (newest > node.appliedIndex) await node.whenApplied(newest, parts.requestTimeoutMs);
-        return page;
-      },
+      page: (after, withPrevious) => readHistory(reader.state, after, withPrevious),
     });
   }
 

@@ -259,7 +259,8 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
     logDisk.hardState = hardState;
   }
   const { store: logStore, recovered } = openMemoryLogStore({ disk: logDisk, tailBytesMax: 65_536, defer });
-  const stateStore = openMemoryStateStore({ disk: stateDisk, defer: deferState });
+  const users = new Users({ error: () => undefined });
+  const stateStore = users.track(openMemoryStateStore({ disk: stateDisk, defer: deferState }));
   if (isFresh(recovered, stateStore.recovered)) throw new Error('the disk is empty');
   const snapshots = await clock.until(
     openMemorySnapshots(on.snapshotDisk, defer),
@@ -273,7 +274,6 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
   const start = await clock.until(recoverFrom(remains, snapshots), `${id} recovers`);
   const refusals: string[] = [];
   const found: string[] = [];
-  const users = new Users({ error: () => undefined });
   const verifying: { current?: Verification } = {};
   const transport = {
     send(messages: Parameters<Node['receive']>[0][]): void {
@@ -305,7 +305,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
       changed: () => undefined,
       unfit: () => undefined,
       refused: (what) => void refusals.push(what),
-      applied: (applied) => [verifying.current, users].forEach((one) => one?.applied(applied)),
+      applied: (applied) => verifying.current?.applied(applied),
       invariantViolated(error) {
         throw error;
       },

@@ -3,7 +3,8 @@
 import test from 'ava';
 import { UserAdmin } from '../../server/access/user-admin.js';
 import { digestOf } from '../../server/common/bearer.js';
-import { startCluster } from './cluster.js';
+import { type TestNode, startCluster } from './cluster.js';
+import { RARE_SNAPSHOTS } from './memory-snapshots.js';
 
 test('within a second every node refuses a revoked token, whichever node was asked', async (t) => {
   const cluster = await startCluster();
@@ -29,3 +30,35 @@ test('within a second every node refuses a revoked token, whichever node was ask
     t.true(clock.nowMs() - startMs < 1000, `${clock.nowMs() - startMs} ms`);
   }
 });
+
+for (const source of ['entries', 'a snapshot'] as const) {
+  test(`a node that catches up from ${source} has no data that is newer than its users`, async (t) => {
+    const creator = { intervalMs: 100, thresholdBytes: 1, filesMax: 5, trailingLogBytes: 0 };
+    const snapshots = source === 'entries' ? RARE_SNAPSHOTS : { ...RARE_SNAPSHOTS, creator };
+    const stateDelaysMs = new Map<string, number>();
+    const cluster = await startCluster({ snapshots, stateDelaysMs });
+    const { clock } = cluster;
+    const leader = await cluster.leader();
+    const [behind, other] = cluster.followers() as [TestNode, TestNode];
+    const { users, service } = leader;
+    const admin = new UserAdmin({ users, logger: { info: () => undefined }, hasPeerAuth: () => true });
+    const asking = { service, by: {} };
+    await clock.until(admin.changeUser(asking, 'alice', { roles: [] }), 'a user');
+    await clock.when(() => behind.users.users.has('alice'), 'the follower knows the user');
+
+    cluster.partition([leader, other]);
+    await clock.until(admin.deleteUser(asking, 'alice'), 'the user is deleted');
+    await clock.until(admin.changeUser(asking, 'bob', { roles: [] }), 'another user');
+    const changedAt = leader.node.appliedIndex;
+    // Each is a batch of its own, so the store shows the first while the others are being applied.
+    for (const prefix of ['a', 'b', 'c'])
+      await clock.until(service.deletePrefix({ op: 'delete-prefix', prefix }), 'a later write');
+    await clock.run(2000);
+    t.is(leader.node.state.log.base.index > changedAt, source === 'a snapshot');
+
+    stateDelaysMs.set(behind.id, 10);
+    cluster.heal();
+    await clock.when(() => behind.stateDisk.applied.index > changedAt, 'the store shows a later write');
+    t.deepEqual([...behind.users.users.keys()], ['bob']);
+  });
+}

@@ -112,13 +112,21 @@ function rightsChanged(): EtcdError {
   return new EtcdError('UNAVAILABLE', 'quorumkv: the rights of this call have changed or ended; repeat it');
 }
 
+/** Shared, since each watch of a stream waits, and Node.js warns about that many listeners. */
+const drains = new WeakMap<Writable, Promise<void>>();
+
 /** Resolves when the stream has drained or closed. */
 export function waitForDrain(stream: Writable): Promise<void> {
-  return new Promise((resolve) => {
-    const done = (): void => {
-      stream.off('drain', done).off('close', done);
-      resolve();
-    };
-    stream.on('drain', done).on('close', done);
-  });
+  const drained =
+    drains.get(stream) ??
+    new Promise<void>((resolve) => {
+      const done = (): void => {
+        drains.delete(stream);
+        stream.off('drain', done).off('close', done);
+        resolve();
+      };
+      stream.on('drain', done).on('close', done);
+    });
+  drains.set(stream, drained);
+  return drained;
 }

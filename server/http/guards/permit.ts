@@ -41,12 +41,13 @@ export class Permit {
     };
     const review = (): void => {
       clearTimeout(timer);
+      // Taken first, or a token that expires during the review would get no timer.
+      const leftMs = (this.#principal?.expiresMs ?? 0) - Date.now();
       if (this.#hasChanged()) {
         unsubscribe();
         end();
         return;
       }
-      const leftMs = (this.#principal?.expiresMs ?? 0) - Date.now();
       if (leftMs >= 0) timer = setTimeout(review, leftMs + 1).unref();
     };
     const stopListening = this.#authenticator.onChange(review);

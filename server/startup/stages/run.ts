@@ -56,14 +56,10 @@ export async function run(
   const { config, logger } = options;
   const { storage } = data;
   const logTime = await openLogTimeFile(config.raft.dataDir, storage.identity.incarnation, logger);
-  const state = metrics.stores.state(storage.state);
+  const state = users.track(metrics.stores.state(storage.state));
   const { node, snapshots } = createNode(context, recovered, state, {
     logTime: logTime.saved,
-    applied(applied) {
-      verification.applied(applied);
-      users.applied(applied);
-    },
-    restored: () => void users.load(state),
+    applied: (applied) => verification.applied(applied),
   });
   warnAboutPeers(options, node.raftStatus.configuration);
   storage.releaseTail();
@@ -110,7 +106,7 @@ function createNode(
   { options, data, metrics, transport }: NodeContext,
   recovered: Recovered,
   stateStore: StateStore,
-  { logTime, ...handlers }: Pick<NodeOptions, 'logTime'> & Required<Pick<NodeEvents, 'applied' | 'restored'>>,
+  { logTime, ...handlers }: Pick<NodeOptions, 'logTime'> & Required<Pick<NodeEvents, 'applied'>>,
 ): { readonly node: Node; readonly snapshots: Snapshots } {
   const { config, logger } = options;
   const { dataDir } = config.raft;

@@ -13,6 +13,10 @@ import { testNodes } from '../startup/nodes.js';
 
 const ROOT = 'admin-0123456789';
 const WAIT_MS = 10_000;
+/** Per node. */
+const WATCHES_MAX = 1000;
+const name = Buffer.from('app/l');
+const WATCH = { create_request: { key: Buffer.from('app/k') } };
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 async function start(t: ExecutionContext) {
@@ -60,10 +64,29 @@ async function start(t: ExecutionContext) {
       async () => (await ask(ROOT, 'GET /kv?prefix=app/l/')).text.split('"key"').length === count + 1,
       WAIT_MS,
     );
-  return { etcd, ask, addUser, open, untilContenders };
+  const logIn = async (name: string, password: string): Promise<string> => {
+    await ask(ROOT, `PUT /auth/users/${name}`, { password });
+    const { text } = await ask('', 'POST /v3/auth/authenticate', { name, password });
+    return (JSON.parse(text) as { token: string }).token;
+  };
+  /** Opens a stream of each kind, which needs a holder of the lock and the lease 7. */
+  const openStreams = async (token: string) => {
+    const streams = [
+      open(token, 'etcdserverpb.Watch/Watch', 'WatchRequest', WATCH),
+      open(token, 'etcdserverpb.Lease/LeaseKeepAlive', 'LeaseRequest', { ID: 7 }),
+      open(token, 'v3electionpb.Election/Observe', 'LeaderRequest', { name }),
+    ];
+    await waitFor('the first responses', () => streams.every(({ seen }) => seen.text !== ''), WAIT_MS);
+    return streams;
+  };
+  return { etcd, ask, addUser, logIn, open, openStreams, untilContenders };
 }
 
-const name = Buffer.from('app/l');
+/** The gRPC status of each call, once all have ended. */
+async function statusesOf(calls: readonly { seen: { status: unknown } }[]): Promise<unknown[]> {
+  await waitFor('the end of all calls', () => calls.every(({ seen }) => seen.status !== undefined), WAIT_MS);
+  return calls.map(({ seen }) => seen.status);
+}
 
 test('a lease with a foreign key can be neither used nor seen', async (t) => {
   const { ask, addUser } = await start(t);
@@ -102,7 +125,7 @@ test('a lease with a foreign key can be neither used nor seen', async (t) => {
 });
 
 test('long gRPC calls end with the rights of their client', async (t) => {
-  const { ask, addUser, open, untilContenders } = await start(t);
+  const { ask, addUser, open, openStreams, untilContenders } = await start(t);
   await addUser('first');
   await ask(ROOT, 'POST /v3/lock/lock', { name: base64('app/l') });
   await ask(ROOT, 'POST /leases', { id: '7', ttlMs: 600_000 });
@@ -111,33 +134,76 @@ test('long gRPC calls end with the rights of their client', async (t) => {
     ['PUT /auth/roles/alice', { rules: [] }],
   ] as const) {
     const alice = await addUser('alice');
-    const create = { key: Buffer.from('app/k') };
-    const streams = [
-      open(alice, 'etcdserverpb.Watch/Watch', 'WatchRequest', { create_request: create }),
-      open(alice, 'etcdserverpb.Lease/LeaseKeepAlive', 'LeaseRequest', { ID: 7 }),
-      open(alice, 'v3electionpb.Election/Observe', 'LeaderRequest', { name }),
-    ];
+    const streams = await openStreams(alice);
     const lock = open(alice, 'v3lockpb.Lock/Lock', 'LockRequest', { name });
     lock.stream.end();
-    const latePut = open(alice, 'etcdserverpb.KV/Put', 'PutRequest', create);
+    const latePut = open(alice, 'etcdserverpb.KV/Put', 'PutRequest', { key: Buffer.from('app/k') });
     await untilContenders(2);
-    await waitFor('the first responses', () => streams.every(({ seen }) => seen.text !== ''), WAIT_MS);
     await ask(ROOT, route, body);
     await ask(ROOT, 'POST /set', { key: 'app/k', value: 'too late' });
     latePut.stream.end();
-    const calls = [...streams, lock, latePut];
-    await waitFor(
-      'the end of all calls',
-      () => calls.every(({ seen }) => seen.status !== undefined),
-      WAIT_MS,
-    );
     const refused = body === undefined ? '16' : '7';
-    t.deepEqual(
-      calls.map(({ seen }) => seen.status),
-      ['14', '14', '14', refused, refused],
-    );
+    t.deepEqual(await statusesOf([...streams, lock, latePut]), ['14', '14', '14', refused, refused]);
     t.notRegex(streams[0]!.seen.text, /too late/);
     await untilContenders(1);
+  }
+});
+
+// Serial, since it sets the clock of the process.
+test.serial('gRPC streams end with the token or password that opened them, and no others', async (t) => {
+  const { ask, addUser, logIn, openStreams } = await start(t);
+  const bystander = await addUser('alice');
+  await ask(ROOT, 'POST /v3/lock/lock', { name: base64('app/l') });
+  await ask(ROOT, 'POST /leases', { id: '7', ttlMs: 600_000 });
+  const others = await openStreams(bystander);
+  const assertEnd = async (token: string, cause: string, end: () => unknown): Promise<void> => {
+    const streams = await openStreams(token);
+    await end();
+    await ask(ROOT, 'POST /set', { key: 'app/k', value: cause });
+    t.deepEqual(await statusesOf(streams), ['14', '14', '14'], cause);
+    t.false(streams[0]!.seen.text.includes(cause), cause);
+    await waitFor('the event of the other watch', () => others[0]!.seen.text.includes(cause), WAIT_MS);
+  };
+
+  const created = await ask(ROOT, 'POST /auth/users/alice/tokens');
+  const { id, token } = JSON.parse(created.text) as { id: string; token: string };
+  await assertEnd(token, 'revoked token', () => ask(ROOT, `DELETE /auth/users/alice/tokens/${id}`));
+
+  await assertEnd(await logIn('alice', 'first-password'), 'changed password', () =>
+    ask(ROOT, 'PUT /auth/users/alice', { password: 'second-password' }),
+  );
+
+  const expiring = await logIn('alice', 'third-password');
+  const expiresMs = Number(expiring.split('~')[1]);
+  const { now } = Date;
+  t.teardown(() => void (Date.now = now));
+  Date.now = () => expiresMs - 20;
+  const streams = await openStreams(expiring);
+  Date.now = () => expiresMs;
+  t.deepEqual(await statusesOf(streams), ['14', '14', '14'], 'expired token');
+  t.true(others.every(({ seen }) => seen.status === undefined));
+});
+
+test('the watches of a closed gRPC connection are released', async (t) => {
+  const { ask, addUser, open } = await start(t);
+  const alice = await addUser('alice');
+  // From a revision, which saves each watch a round of consensus.
+  const watch = { create_request: { key: Buffer.from('app/k'), start_revision: 1 } };
+  /** Opens as many watches as a node allows; undefined if it refuses one of them. */
+  const fill = async () => {
+    const { socket, stream, seen } = open(alice, 'etcdserverpb.Watch/Watch', 'WatchRequest', watch);
+    for (let at = 1; at < WATCHES_MAX; at += 1) stream.write(frame(encode('WatchRequest', watch)));
+    // Each watch repeats the only event of the key.
+    const isFull = (): boolean => seen.text.split('the event').length === WATCHES_MAX + 1;
+    await waitFor('all watches', () => isFull() || seen.status !== undefined, WAIT_MS);
+    return isFull() ? socket : void socket.destroy();
+  };
+  await ask(ROOT, 'POST /set', { key: 'app/k', value: 'the event' });
+  let socket = await fill();
+  for (const close of ['end', 'resetAndDestroy'] as const) {
+    t.regex((await ask(alice, 'GET /watch?key=app/k')).text, /overloaded/);
+    socket?.[close]();
+    socket = await waitFor(`room for all watches after ${close}`, fill, WAIT_MS);
   }
 });
 

@@ -4,8 +4,8 @@ import { Readable } from 'node:stream';
 import { pino } from 'pino';
 import type { LeaderHint } from '../../../api/errors.js';
 import type { Consistency, HealthResponse, LogEntrySummary, StatusResponse } from '../../../api/types.js';
-import type { AuthCommand, AuthResult } from '../../../kv/auth.js';
-import { encodeCommand } from '../../../kv/codec/commands.js';
+import { type AuthCommand, type AuthResult, authRow } from '../../../kv/auth.js';
+import { INTEGER_BYTES, writeInteger } from '../../../kv/codec/integers.js';
 import { Users } from '../../../server/access/users.js';
 import type { TxnCommand, TxnOp, TxnOpResult, Update, Write, WriteResult } from '../../../kv/command.js';
 import type {
@@ -128,10 +128,12 @@ export function memoryService(): MemoryService {
     changeQuota: () => answer(() => ({ status: 'set', revision: ++index })),
     quotas: () => answer(() => [{ prefix: 'a', keysMax: 10, bytesMax: 0, keys: 1, bytes: 2 }]),
     applyAuth(command) {
-      const entry = { index: ++index, term: 1, type: 'command', data: encodeCommand(command) } as const;
-      const status = command.record === undefined ? 'deleted' : 'set';
-      service.users.applied([{ entry, results: [{ status, revision: index }] }]);
-      return { status, revision: index };
+      const { record } = command;
+      const row = authRow(command);
+      const stored = Buffer.concat([Buffer.alloc(INTEGER_BYTES), record ?? Buffer.alloc(0)]);
+      writeInteger(stored, ++index, 0);
+      service.users.update(record ? { puts: [[row, stored]], deletes: [] } : { puts: [], deletes: [row] });
+      return { status: record ? 'set' : 'deleted', revision: index };
     },
     openSession: () => answer(() => ++index),
     grantLease: (ttlMs, id) => answer(() => ({ id: id ?? ++index, ttlMs })),
