@@ -50,6 +50,7 @@ function listOf(what: string): (text: string) => string[] {
 
 export const parseCount = countUpTo(Number.MAX_SAFE_INTEGER, 'a positive whole number');
 export const parseConcurrency = countUpTo(128, 'a number from 1 to 128');
+export const parseRevisionBump = countUpTo(10 ** 13 - 1, 'a positive whole number of at most 13 digits');
 
 function countUpTo(max: number, what: string): (text: string) => number {
   return (text) => {

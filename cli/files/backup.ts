@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { mkdir, readdir, stat } from 'node:fs/promises';
+import { mkdir, readdir, rm, stat } from 'node:fs/promises';
 import path from 'node:path';
 import type { HttpResponse } from '../../client/transport/send.js';
 import type { Writable } from 'node:stream';
@@ -11,7 +11,7 @@ import { PATHS } from '../../api/paths.js';
 import { openStdin, type Context } from '../context.js';
 import { readResponse, bodyOf, tryEndpoints, openStream, stringIn, urlOf } from '../http.js';
 import { jsonLine, printable, printLine, remedyOf, write } from '../output.js';
-import { isStdout, writeOutput } from './output-file.js';
+import { isStdout, writeOutput, writeText } from './output-file.js';
 import { startBar } from './progress.js';
 
 const DIGEST_BYTES = 32;
@@ -22,6 +22,7 @@ const HEADER_BYTES = MAGIC.length + 8;
 const READ_BYTES = 1 << 20;
 /** A node looks for this file at its first start. */
 const RESTORE_FILE = 'restore.snap';
+const BUMP_FILE = `${RESTORE_FILE}.bump`;
 
 /** A node allows ten minutes for a snapshot; this is longer, so its own error arrives first. */
 const SNAPSHOT_MS_MAX = 660_000;
@@ -91,6 +92,11 @@ async function* chunksOf(response: HttpResponse, host: string): AsyncGenerator<U
   }
 }
 
+export interface RestoreFlags {
+  readonly dataDir: readonly string[];
+  readonly bumpRevision?: number;
+}
+
 /**
  * Copies a backup into the data directories of a new cluster, which must be empty or missing. The
  * nodes restore it at their first start.
@@ -99,6 +105,7 @@ export async function restore(
   context: Pick<Context, 'format' | 'isPrompt' | 'signal'>,
   file: string,
   directories: readonly string[],
+  bumpRevision?: number,
 ): Promise<void> {
   for (const directory of directories) await checkEmpty(directory);
   let digest = '';
@@ -111,6 +118,9 @@ export async function restore(
     const from =
       source === '-' ? openStdin(context) : createReadStream(source, { highWaterMark: READ_BYTES });
     ({ digest } = await copy(from, found?.isFile() === true ? found.size : undefined, target));
+    const bumpFile = path.join(directory, BUMP_FILE);
+    if (bumpRevision === undefined) await rm(bumpFile, { force: true });
+    else await writeText(bumpFile, [`${bumpRevision}\n`]);
     source = target;
   }
   const text = `${directories.map(printable).join(', ')}: ready; now start the nodes`;

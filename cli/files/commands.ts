@@ -2,7 +2,8 @@
 
 import { Option } from 'commander';
 import type { KVCommand } from '../command.js';
-import { FILE_FORMATS, parseConcurrency, parseEncoding } from '../options.js';
+import { FILE_FORMATS, parseConcurrency, parseEncoding, parseRevisionBump } from '../options.js';
+import type { RestoreFlags } from './backup.js';
 import type { ExportFlags } from './export.js';
 import type { ImportFlags } from './import.js';
 
@@ -51,6 +52,10 @@ export function addFileCommands(program: KVCommand): void {
     .option('--leased', 'also keys on a lease, with the time that it has left as their ttlMs')
     .option('--stale', 'the current state of one node: the same as --consistency stale')
     .addOption(formatOption('csv or tsv if the file name ends with it, else jsonl'));
+  addBackupCommands(program);
+}
+
+function addBackupCommands(program: KVCommand): void {
   program
     .add(
       'backup',
@@ -66,15 +71,20 @@ export function addFileCommands(program: KVCommand): void {
     .add(
       'restore',
       'Start a new cluster from a backup: verifies it and copies it into the empty data directory of every ' +
-        'node, before their first start. Run it on each machine that has a node. New revisions are far above ' +
-        'those of the backup; sessions and the history of changes are not restored.',
-      async (context, file: string, { dataDir }: { readonly dataDir: readonly string[] }) =>
-        (await import('./backup.js')).restore(context, file, dataDir),
+        'node, before their first start. Run it on each machine that has a node. New revisions start above ' +
+        'those of the backup, by 30,000 for each second of its age; sessions and the history of changes are not restored.',
+      async (context, file: string, { dataDir, bumpRevision }: RestoreFlags) =>
+        (await import('./backup.js')).restore(context, file, dataDir, bumpRevision),
     )
     .examples('\n  kv restore monday.snap --data-dir data/node1 data/node2 data/node3')
     .summary('Start a new cluster from a backup.')
     .argument('<file>', 'the file; - reads standard input')
-    .requiredOption('--data-dir <directories...>', 'the raft.dataDir of one or more nodes');
+    .requiredOption('--data-dir <directories...>', 'the raft.dataDir of one or more nodes')
+    .option(
+      '--bump-revision <n>',
+      'start this many revisions above the backup, whatever its age; the same for every node',
+      parseRevisionBump,
+    );
 }
 
 function formatOption(fallback: string): Option {

@@ -21,7 +21,7 @@ const POSITION_BYTES = 8;
 /** The number of entries per increment of the upper 32 bits. */
 const STEP = 2 ** 32 / COMMANDS_MAX;
 
-/** The result is a safe integer up to the eighth restore of a backup. */
+/** The result is a safe integer: a restore that would start beyond them is refused. */
 export function etcdRevisionOf({ revision, commandIndex }: CommandPosition): number {
   return revision * COMMANDS_MAX + commandIndex;
 }

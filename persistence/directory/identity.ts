@@ -1,11 +1,10 @@
 /**
  * The owner of a data directory. `identity.json` keeps a node from using the data of another node,
- * another cluster or a newer format. It also holds the incarnation, a random id created with the
+ * another cluster or a newer format. It also holds the incarnation, a unique id created with the
  * directory, which tells a wiped disk from the one that voted under the same node id (see
  * `Member.incarnation`).
  */
 
-import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { readdir, readFile } from 'node:fs/promises';
 import path from 'node:path';
@@ -15,6 +14,7 @@ import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { EngineName } from '../engine/engine.js';
 import { StorageError, openError } from '../errors.js';
 import { errorCode, ifExists, jsonOf, makeDirectory, replaceFile, replaceFileSync } from '../files.js';
+import { createIncarnation } from './incarnation.js';
 
 /**
  * The version of a directory whose state has format 1 (`kv/state-format.ts`); each later format has
@@ -155,7 +155,7 @@ async function create(dataDir: string, file: string, expected: ExpectedIdentity)
     clusterName: expected.clusterName,
     clusterId: null,
     nodeId: expected.nodeId,
-    incarnation: randomUUID(),
+    incarnation: createIncarnation(Date.now()),
     ...(expected.isEncrypted === true && { isEncrypted: true }),
   });
   await replaceFile(file, text);

@@ -1,8 +1,8 @@
 import { execFile } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { Cluster, startCluster } from './cluster.js';
 
 const run = promisify(execFile);
@@ -66,4 +66,68 @@ test.serial('a backup is restored into a new cluster, whose revisions start high
   t.is((await fresh.http.get(on!, 'key0')).body['value'], 'new');
   t.is((await fresh.http.get(on!, 'long')).body['value'], 'n'.repeat(30_000));
   t.is((await fresh.http.get(on!, 'longer')).body['value'], 'l'.repeat(200_000));
+});
+
+/** Writes a key, and returns its revision. */
+async function writeKey(cluster: Cluster): Promise<number> {
+  const { status, body } = await cluster.http.call(cluster.urls[0]!, 'POST', '/set', {
+    key: 'a',
+    value: 'b',
+  });
+  if (status !== 200) throw new Error(`the write failed: ${status} ${JSON.stringify(body)}`);
+  return Number(body['revision']);
+}
+
+/** Backs up a node, which then writes once more and stops. */
+async function backUpAndStop(t: ExecutionContext) {
+  const old = await startCluster(t, { nodes: 1 });
+  const file = path.join(old.folder, 'monday.snap');
+  const { stdout } = await kv('--endpoints', old.urls[0]!, '--output', 'json', 'backup', file);
+  const last = await writeKey(old);
+  await old.kill9('n1');
+  return { file, revision: Number((JSON.parse(stdout) as { revision: string }).revision), last };
+}
+
+test.serial(
+  'a backup that is restored twice repeats no revision, and etcd revisions stay short',
+  async (t) => {
+    t.timeout(90_000);
+    const backup = await backUpAndStop(t);
+    let { last } = backup;
+    for (const nodes of [2, 1]) {
+      const fresh = await Cluster.create({ nodes });
+      t.teardown(() => fresh.close());
+      await kv('restore', backup.file, '--data-dir', ...fresh.ids.map((id) => fresh.dataDir(id)));
+      fresh.startAll();
+      await fresh.ready();
+      const first = await writeKey(fresh);
+      t.true(first > last, `revision ${first} follows ${last}`);
+      last = await writeKey(fresh);
+      await fresh.close();
+    }
+    t.true(last * 1024 < 1e14, `the etcd revision of ${last} has at most 14 digits`);
+  },
+);
+
+test.serial('--bump-revision sets the jump of a restore, and must be the same on every node', async (t) => {
+  t.timeout(90_000);
+  const { file, revision } = await backUpAndStop(t);
+  const fresh = await Cluster.create({ nodes: 2 });
+  t.teardown(() => fresh.close());
+  const restore = (bump: string, ...ids: string[]) =>
+    kv('restore', file, '--bump-revision', bump, '--data-dir', ...ids.map((id) => fresh.dataDir(id)));
+  await t.throwsAsync(restore('1e13', 'n1'), { message: /at most 13 digits/ });
+  await restore('5000', 'n1', 'n2');
+  await kv('restore', file, '--data-dir', fresh.dataDir('n2'));
+  fresh.startAll();
+  const isRefused = (): boolean => fresh.logs('n1').some((line) => line.includes('--bump-revision'));
+  await fresh.waitFor('n1 reports the difference', isRefused, 20_000);
+  await fresh.kill9('n2');
+  rmSync(fresh.dataDir('n2'), { recursive: true });
+  await restore('5000', 'n2');
+  fresh.start('n2');
+  await fresh.ready();
+  const jump = (await writeKey(fresh)) - revision;
+  t.true(jump > 5000 && jump < 5100, `revisions jump by ${jump}`);
+  t.false(readdirSync(fresh.dataDir('n1')).some((name) => name.startsWith('restore.snap')));
 });

@@ -99,7 +99,7 @@ async function formOrJoin(context: NodeContext, backup: Backup | undefined): Pro
   // With a backup, a new cluster is intended.
   if (peers.length === 1 && backup === undefined && (await isCalledByCluster(context)))
     return { configuration: await joinCluster(context), isRunning: true };
-  const firstVoters = firstVotersDigest(peers, backup?.verified.digest);
+  const firstVoters = firstVotersDigest(peers, backup?.id);
   local.firstVoters = firstVoters;
   const race = new AbortController();
   const signal = AbortSignal.any([options.signal, race.signal]);
@@ -110,7 +110,7 @@ async function formOrJoin(context: NodeContext, backup: Backup | undefined): Pro
   const start = {
     self,
     peers,
-    backup: backup?.verified.digest,
+    backup: backup?.id,
     askPeer: async (peer: (typeof peers)[number]) => {
       const hello = await waitForPeer(search, peer, firstVoters);
       if (hello.clusterId !== null) onClusterSeen();

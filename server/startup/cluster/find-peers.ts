@@ -68,7 +68,7 @@ export function waitForPeer(search: Search, peer: Peer, own: string): Promise<He
     throw new Error(
       firstVoters === null
         ? 'it is still looking for its peers'
-        : 'its cluster.peers differs from that of this node, or only one of the two starts from a backup: use the same ids and addresses on every node; if kv restore was skipped on a node, stop it, delete its data directory, and restore there',
+        : 'its cluster.peers differs from that of this node, or the two do not start from the same backup and --bump-revision: use the same ids and addresses on every node; if kv restore was skipped or differed on a node, stop it, delete its data directory, and restore there',
     );
   });
 }

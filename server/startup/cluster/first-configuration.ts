@@ -9,6 +9,7 @@ import { createHash } from 'node:crypto';
 import type { Peer } from '../../../configs/config.js';
 import type { Configuration, Member, NodeId } from '../../../membership/configuration.js';
 import { configuration, encodeConfiguration } from '../../../membership/configuration.js';
+import { newestCreationMs } from '../../../persistence/directory/incarnation.js';
 import type { LogBatch } from '../../../persistence/log-store.js';
 
 /** What a peer reports about itself in `raft.hello`. */
@@ -26,7 +27,7 @@ export interface FirstStart {
   readonly peers: readonly Peer[];
   /** Asks a peer until it answers; rejects if it refuses this node. */
   readonly askPeer: (peer: Peer) => Promise<Pick<HelloResponse, 'incarnation' | 'clusterId'>>;
-  /** The digest of the backup to start from; absent: none. */
+  /** The id of the backup to start from; absent: none. */
   readonly backup?: string | undefined;
 }
 
@@ -85,6 +86,10 @@ function configurationOf(answers: readonly Answer[], backup: string | undefined)
     voter: true,
   }));
   const rows = members.map(({ id, incarnation, raft, rpc, http }) => [id, incarnation, raft, rpc, http]);
+  // The time decides where revisions start. An earlier release ignores it and starts elsewhere, so
+  // it must not arrive at the same cluster id.
+  const restoredAtMs = backup === undefined ? undefined : newestCreationMs(members);
+  if (restoredAtMs !== undefined) rows.push([String(restoredAtMs)]);
   return configuration(digestOf(rows, backup), members);
 }
 

@@ -6,7 +6,6 @@
 import path from 'node:path';
 import { open, rm, type FileHandle } from 'node:fs/promises';
 import { messageOf } from '../../../configs/problem.js';
-import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
 import { restoreFilter, rowsAddedOnRestore } from '../../../kv/restore.js';
 import type { Configuration } from '../../../membership/configuration.js';
 import type { KeyRing } from '../../../persistence/encryption/key-ring.js';
@@ -28,24 +27,20 @@ import type { Recovered } from '../../node/options.js';
 import { SNAPSHOT_CODEC } from '../../snapshots/open.js';
 import type { Storage } from '../../../persistence/storage.js';
 import { emptyLog, isFresh, startFrom } from './recovery.js';
+import { BUMP_FILE, calculateFirstRevision, readBump } from './revision-jump.js';
 
 export const RESTORE_FILE = 'restore.snap';
-
-/**
- * The distance between the revisions of the backup and those of the new cluster. The old cluster
- * may have continued for an unknown time: at 30,000 writes per second, this lasts for a year. Safe
- * integers allow eight consecutive restores, since etcd revisions are 1,024 times larger.
- */
-const REVISION_GAP = 1_000_000_000_000;
-const REVISION_MAX = indexOfRevision(Number.MAX_SAFE_INTEGER);
 
 /** A backup that was read completely and is intact. Close `handle` after use. */
 export interface Backup {
   readonly file: string;
   readonly handle: FileHandle;
   readonly source: SnapshotSource;
-  /** `digest` is the same on every node that starts from the same backup. */
   readonly verified: ReadSnapshot;
+  /** The value of `kv restore --bump-revision`. */
+  readonly bump: number | undefined;
+  /** The same on every node that starts from the same backup, with the same bump. */
+  readonly id: string;
 }
 
 /**
@@ -64,7 +59,9 @@ export async function openBackup(dataDir: string, keys: KeyRing | undefined): Pr
   try {
     const source = await decryptedBackup(sourceOf(handle, await snapshotBytes(handle)), keys);
     const verified = await readSnapshot({ source, codec: SNAPSHOT_CODEC });
-    return { file, handle, source, verified };
+    const bump = await readBump(dataDir);
+    const id = bump === undefined ? verified.digest : `${verified.digest}+${bump}`;
+    return { file, handle, source, verified, bump, id };
   } catch (error) {
     await handle.close();
     throw restoreError(file, error);
@@ -74,23 +71,19 @@ export async function openBackup(dataDir: string, keys: KeyRing | undefined): Pr
 /** The backup was restored, and must not be used again. */
 export async function removeBackup(dataDir: string): Promise<void> {
   await rm(path.join(dataDir, RESTORE_FILE), { force: true });
+  await rm(path.join(dataDir, BUMP_FILE), { force: true });
   await syncDirectory(dataDir);
 }
 
 /** Writes the state first: while the log is empty, everything is repeated after a crash. */
 export async function restoreBackup(
-  { file, source, verified }: Backup,
+  backup: Backup,
   first: Configuration,
   { state, log }: Pick<Storage, 'state' | 'log'>,
 ): Promise<Recovered> {
-  const { applied: old } = verified.header;
-  const position = { index: old.index + REVISION_GAP, term: old.term + 1 };
-  // A cluster that is beyond the limit already loses nothing more by a restore.
-  if (old.index <= REVISION_MAX && position.index > REVISION_MAX)
-    throw new StorageError(
-      'unusable',
-      `${path.resolve(file)} cannot be restored: revisions would start at ${position.index}, but those of the etcd API are exact only up to revision ${REVISION_MAX}; use a backup from before the last restore, or move the keys to an empty cluster with "kv export" and "kv import"`,
-    );
+  const { file, source, verified } = backup;
+  const index = calculateFirstRevision(backup, first.members);
+  const position = { index, term: verified.header.applied.term + 1 };
   const base = { ...position, configuration: first, configurationIndex: position.index };
   const target = { beginRestore: beginRestore(state, base) };
   const restored = await restoreSnapshot({ source, codec: SNAPSHOT_CODEC, state: target }).catch(
