@@ -49,7 +49,7 @@ export function addFileCommands(program: KVCommand): void {
   kv export --stale --endpoints n2:8080    the state of node n2`)
     .argument('[file]', 'the file; - writes to standard output', '-')
     .option('--prefix <text>', 'only keys with this prefix')
-    .option('--leased', 'also keys on a lease, with the time that it has left as their ttlMs')
+    .option('--no-leased', 'leave out keys on a lease; otherwise they get its remaining time as ttlMs')
     .option('--stale', 'the current state of one node: the same as --consistency stale')
     .addOption(formatOption('csv or tsv if the file name ends with it, else jsonl'));
   addBackupCommands(program);

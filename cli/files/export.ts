@@ -24,7 +24,7 @@ export async function exportFile(context: Context, file: string, flags: ExportFl
   const format = flags.format ?? formatOf(file);
   const consistency = flags.stale === true ? 'stale' : context.consistency;
   let entries = 0;
-  let leftOut = 0;
+  let leased = 0;
   const timeLeftOf = createTimeLeft(context);
   // Output on the same terminal shows the progress already.
   const progress = (await isStdout(file)) ? undefined : createProgress(0);
@@ -32,16 +32,13 @@ export async function exportFile(context: Context, file: string, flags: ExportFl
   async function* chunks(): AsyncGenerator<string, void> {
     let batch = headOf(format);
     for await (const entry of client.list({ prefix: flags.prefix, consistency, verbose: true, signal })) {
-      // An import would take the key off its lease, and its owner would not notice.
-      if (entry.lease !== undefined && flags.leased !== true) {
-        leftOut += 1;
-        continue;
-      }
+      if (entry.lease !== undefined && flags.leased === false) continue;
       const ttlMs = entry.lease === undefined ? entry.ttlMs : await timeLeftOf(entry.lease, entry);
       // The entry is about to expire, and an import would refuse a `ttlMs` of 0.
       if (ttlMs === 0) continue;
       batch += textOfEntry(format, { ...entry, ...(ttlMs !== undefined && { ttlMs }) });
       entries += 1;
+      if (entry.lease !== undefined) leased += 1;
       progress?.update(0, entries);
       if (batch.length < BATCH_BYTES) continue;
       yield batch;
@@ -51,7 +48,7 @@ export async function exportFile(context: Context, file: string, flags: ExportFl
   }
 
   await writeText(file, chunks()).finally(() => progress?.stop());
-  if (leftOut > 0) warn(`left out ${leftOut} keys that are on a lease; --leased exports them with a ttlMs`);
+  if (leased > 0) warn(`${leased} keys on a lease were exported with a ttlMs; --no-leased leaves them out`);
   if (file !== '-' || process.stderr.isTTY) {
     const seconds = ((performance.now() - started) / 1000).toFixed(1);
     process.stderr.write(`exported ${entries} entries in ${seconds} s\n`);

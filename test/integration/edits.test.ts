@@ -51,16 +51,16 @@ test.serial('an import with a key that the user may not write changes nothing', 
   t.is((await kv(t, url, args, 'key,value\nshop/a,1\n')).code, 0);
 });
 
-test.serial('an export and its import leave a key on its lease', async (t) => {
+test.serial('a key on a lease is exported with its remaining time, or left out', async (t) => {
   const { url, client } = await node();
   const lease = await client.leases.grant(HOUR_MS);
   await client.set('copy/held', 'me', { lease });
   await client.set('copy/plain', 'x');
-  const exported = await kv(t, url, ['export', '--prefix', 'copy/']);
+  const exported = await kv(t, url, ['export', '--prefix', 'copy/', '--no-leased']);
   t.is((await kv(t, url, ['import', '-'], exported.stdout)).code, 0);
   t.like(await client.getEntry('copy/held', { verbose: true }), { lease });
-  t.regex(exported.stderr, /left out 1 keys that are on a lease/);
-  const leased = await kv(t, url, ['export', '--prefix', 'copy/held', '--leased']);
+  const leased = await kv(t, url, ['export', '--prefix', 'copy/held']);
+  t.regex(leased.stderr, /1 keys on a lease were exported with a ttlMs/);
   const { ttlMs } = JSON.parse(leased.stdout.toString()) as { ttlMs: number };
   t.true(ttlMs > HOUR_MS / 2 && ttlMs <= HOUR_MS, String(ttlMs));
 });
