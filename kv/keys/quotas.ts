@@ -5,7 +5,8 @@
  */
 
 import type { WriteResult } from '../command.js';
-import { INTEGER, KEY, decode, encode, rest, struct, type Field } from '../codec/fields.js';
+import { INTEGER, KEY, LENGTH_BYTES, decode, encode, rest, struct, type Field } from '../codec/fields.js';
+import { INTEGER_BYTES, readInteger, writeInteger } from '../codec/integers.js';
 import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
@@ -46,16 +47,31 @@ export function decodeQuotas(record: Buffer | undefined): readonly Quota[] {
   return record === undefined ? [] : decode(QUOTAS, record);
 }
 
-/** Adds a change of a key to the usage of every quota that covers it. */
+/** Offsets within one quota of `QUOTAS`. */
+const KEYS_AT = 2 * INTEGER_BYTES;
+const BYTES_AT = 3 * INTEGER_BYTES;
+const PREFIX_LENGTH_AT = 4 * INTEGER_BYTES;
+
+/**
+ * Adds a change of a key to the usage of every quota that covers it. It runs for every key, so it
+ * changes the numbers in a copy of the record, without decoding it.
+ */
 export function addQuotaUsage(set: WorkingSet, key: string, keys: number, bytes: number): void {
   const record = set.get(QUOTAS_ROW);
   if (record === undefined) return;
-  const quotas = decodeQuotas(record);
-  if (!quotas.some(({ prefix }) => key.startsWith(prefix))) return;
-  const updated = quotas.map((quota) =>
-    key.startsWith(quota.prefix) ? { ...quota, keys: quota.keys + keys, bytes: quota.bytes + bytes } : quota,
-  );
-  set.put(QUOTAS_ROW, encode(QUOTAS, updated));
+  const keyBytes = Buffer.from(key);
+  let updated: Buffer | undefined;
+  for (let at = 0; at < record.length;) {
+    const length = record.readUInt16BE(at + PREFIX_LENGTH_AT);
+    const start = at + PREFIX_LENGTH_AT + LENGTH_BYTES;
+    if (length <= keyBytes.length && keyBytes.compare(record, start, start + length, 0, length) === 0) {
+      updated ??= Buffer.from(record);
+      writeInteger(updated, readInteger(record, at + KEYS_AT) + keys, at + KEYS_AT);
+      writeInteger(updated, readInteger(record, at + BYTES_AT) + bytes, at + BYTES_AT);
+    }
+    at = start + length;
+  }
+  if (updated !== undefined) set.put(QUOTAS_ROW, updated);
 }
 
 /** @param usage the current usage under the prefix; undefined if there is too much to count */

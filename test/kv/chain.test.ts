@@ -25,3 +25,13 @@ test('one different byte in a large value changes the chain', (t) => {
     t.not(chainAfter(value.subarray(1), format), chain);
   }
 });
+
+test('every release computes the same chain for keys under quotas', (t) => {
+  const machine = new Machine(2);
+  for (const prefix of ['a', 'aé', 'aéé', 'b'.repeat(2000)])
+    machine.apply(1, { op: 'quota', prefix, keysMax: 9, bytesMax: 0 });
+  const keys = ['a', 'aé', 'aè', 'aéé!', 'b'.repeat(2001), 'c'];
+  for (const key of keys) machine.apply(2, { op: 'set', key, value: Buffer.from(key) });
+  for (const key of keys.slice(1, 4)) machine.apply(3, { op: 'delete', key });
+  t.is(machine.rows.get(CHAIN_ROW)?.toString('hex'), '2497ee9b06e2b627');
+});
