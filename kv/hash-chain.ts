@@ -101,10 +101,10 @@ function paddedWordAt(bytes: Uint8Array, at: number): number {
 /** Hashes a string, usually a row key, two characters per word. */
 export function hashString(chain: ChainState, text: string): void {
   hashWord(chain, text.length);
-  for (let at = 0; at < text.length; at += 2) {
-    // Past the end, `charCodeAt` returns NaN, which counts as 0.
-    hashWord(chain, text.charCodeAt(at) | (text.charCodeAt(at + 1) << 16));
-  }
+  // Never reads past the end; see `fullWordAt`.
+  const last = text.length - 1;
+  for (let at = 0; at < last; at += 2) hashWord(chain, text.charCodeAt(at) | (text.charCodeAt(at + 1) << 16));
+  if (text.length % 2 === 1) hashWord(chain, text.charCodeAt(last));
 }
 
 /** Hashes an integer up to 2^53. */

@@ -5,6 +5,7 @@
  * thousand of them. Memory that was never used is never taken from the system.
  */
 
+import { crc32 } from 'node:zlib';
 import { headOf, type RowKey } from '../../state-store.js';
 
 /** Null: the row is known not to exist. */
@@ -41,6 +42,12 @@ const ROWS_MIN = 16;
  * CPU instead of 0.61.
  */
 const SHARED_BYTES_MIN = 16 * 1024;
+
+/**
+ * A longer key is hashed, compared and copied by native code, whose call costs more than a short
+ * loop. Measured: a key of 4 KiB takes a third of the CPU time.
+ */
+const LOOPED_KEY_BYTES_MAX = 256;
 
 export class RowCache {
   readonly #words: Int32Array;
@@ -149,6 +156,8 @@ export class RowCache {
   #hasKey(address: Address, key: RowKey): boolean {
     if (this.#word(address + KEY_BYTES) !== key.length) return false;
     const start = keyStart(address);
+    if (key.length > LOOPED_KEY_BYTES_MAX)
+      return this.#bytes.toString('latin1', start, start + key.length) === key;
     for (let at = 0; at < key.length; at += 1)
       if (this.#bytes[start + at] !== key.charCodeAt(at)) return false;
     return true;
@@ -164,7 +173,8 @@ export class RowCache {
     this.#words[address + SIZE_WORDS] = sizeWords;
     this.#words[address + KEY_BYTES] = key.length;
     const start = keyStart(address);
-    for (let at = 0; at < key.length; at += 1) this.#bytes[start + at] = key.charCodeAt(at);
+    if (key.length > LOOPED_KEY_BYTES_MAX) this.#bytes.write(key, start, 'latin1');
+    else for (let at = 0; at < key.length; at += 1) this.#bytes[start + at] = key.charCodeAt(at);
     this.#fill(address, row);
   }
 
@@ -267,8 +277,9 @@ function keyStart(address: Address): number {
   return 4 * (address + HEADER_WORDS);
 }
 
-/** FNV-1a, the upper half folded into the lower one, which selects the bucket. */
+/** FNV-1a, the upper half folded into the lower one, which selects the bucket; or CRC-32. */
 function hashOf(key: RowKey): number {
+  if (key.length > LOOPED_KEY_BYTES_MAX) return crc32(Buffer.from(key, 'latin1')) | 0;
   let hash = 0x811c9dc5;
   for (let at = 0; at < key.length; at += 1) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
   return hash ^ (hash >>> 16);

@@ -2,7 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { RowCache } from '../../../persistence/state/cache/row-cache.js';
 
-const id = fc.constantFrom('a', 'b', 'c', 'd', 'e');
+const id = fc.constantFrom('a', 'b', 'c', 'd', 'e', `${'\xff'.repeat(300)}a`, `${'\xff'.repeat(300)}b`);
 // Up to rows that have memory of their own.
 const row = fc.option(fc.integer({ min: 0, max: 40 }).map((size) => Buffer.alloc(size * size * 20, size)));
 const step = fc.oneof(
@@ -38,6 +38,16 @@ test('it returns the latest rows, wherever they are stored', (t) => {
     ),
     { numRuns: 2000 },
   );
+});
+
+test('rows with long keys of any bytes are found again, and told apart', (t) => {
+  const cache = new RowCache(1_000_000);
+  const keys = Array.from(
+    { length: 256 },
+    (_, at) => '\xff'.repeat(255 + (at % 3)) + String.fromCharCode(at),
+  );
+  for (const [at, key] of keys.entries()) cache.keep(key, Buffer.of(at));
+  for (const [at, key] of keys.entries()) t.deepEqual(cache.get(key), Buffer.of(at));
 });
 
 test('returned values do not change when the row is written again', (t) => {
