@@ -233,7 +233,16 @@ export interface FieldType {
   readonly isRepeated: boolean;
 }
 
+/** Cached, since every element of a list asks for its fields. */
+const parsedFields = new Map<MessageName, readonly FieldType[]>();
+
 export function fieldsOf(name: MessageName): readonly FieldType[] {
+  const fields = parsedFields.get(name) ?? parseFields(name);
+  parsedFields.set(name, fields);
+  return fields;
+}
+
+function parseFields(name: MessageName): readonly FieldType[] {
   return Object.entries(MESSAGES[name]).map(([field, definition]: [string, string]) => {
     const words = definition.split(' ');
     return {
