@@ -228,7 +228,7 @@ async function measureWatches(): Promise<void> {
 const grant = (ID: number): Send => grpc('Lease/LeaseGrant', encode('LeaseGrantRequest', { ID, TTL: 3600 }));
 const revoke = (ID: number): Send => grpc('Lease/LeaseRevoke', encode('LeaseRequest', { ID }));
 
-/** Attaches the most keys to a new lease. Together they have nearly 4 MiB, as much as may be deleted. */
+/** Attaches the most keys to a new lease; together they have nearly 4 MiB. */
 async function fillLease(lease: number, prefix: string): Promise<void> {
   await prepare(1, () => grant(lease));
   const set = (at: number): object => ({
