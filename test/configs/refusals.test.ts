@@ -105,9 +105,9 @@ test('the text itself: syntax, documents, aliases, tags, nesting, structure', (t
 });
 
 test('a sample file that is named without its folder is pointed out', (t) => {
-  t.deepEqual(problemsOf(t, 'config1.yaml', {}), [
-    "F: can't be read: there is no such file; did you mean --config configs/config1.yaml?",
-  ]);
+  t.throws(() => loadConfig('config1.yaml', {}), {
+    message: /no such file; did you mean --config configs\/config1\.yaml\?/,
+  });
 });
 
 test('a file that cannot be read', (t) => {
