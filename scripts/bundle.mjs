@@ -23,10 +23,7 @@ const results = await build(
     input,
     platform: 'node',
     external: /^(?!quorumkv-client$)[@a-z]/,
-    resolve: {
-      alias: { 'quorumkv-client': path.join(ROOT, 'client/index.ts') },
-      extensionAlias: { '.js': ['.ts', '.js'] },
-    },
+    resolve: { extensionAlias: { '.js': ['.ts', '.js'] } },
     output: { dir, comments: false, chunkFileNames: `${Object.keys(input)[0]}-[name].js` },
   })),
 );

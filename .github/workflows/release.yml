@@ -36,10 +36,12 @@ jobs:
       - run: npm ci
       - name: Name the repository, against which npm resolves the links of the READMEs
         run: |
-          npm pkg set --workspaces --include-workspace-root \
-            repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
-          npm pkg set --workspace client repository.directory=client
-      - run: npm publish --workspaces --include-workspace-root --provenance --access public
+          url="git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
+          npm pkg set repository.type=git "repository.url=$url"
+          cd client
+          npm pkg set repository.type=git "repository.url=$url" repository.directory=client
+      - run: npm publish ./client --provenance --access public
+      - run: npm publish --provenance --access public
       - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes
         env:
           GH_TOKEN: ${{ github.token }}
