@@ -113,7 +113,8 @@ const INSTALLATIONS: Readonly<Record<string, Installation>> = {
     packages: ['quorumkv'],
   },
   'yarn, packed': { command: (f) => [...f.yarn, f.server, f.client], packages: BOTH },
-  'yarn, git': { command: (f) => [...f.yarn, f.gitUrl], packages: ['quorumkv'] },
+  // Yarn ignores package-lock.json, and the newest tools of the build refuse Node.js 20.
+  'yarn, git, Node.js 24': { command: (f) => [...f.yarn, f.gitUrl], packages: ['quorumkv'], node: '24' },
 };
 
 for (const [title, { command, packages, node }] of Object.entries(INSTALLATIONS))
