@@ -24,6 +24,8 @@ const INTERVAL_SPREAD = 0.5;
 const FULL_INTERVALS = 10;
 /** The longest pause: a block that took longer was delayed by something else. */
 const PAUSE_MS_MAX = 20;
+/** Until the log has grown by this during a snapshot, the snapshot always pauses. */
+const PACED_GROWTH_BYTES = 8 * 1024 * 1024;
 /** Between two regular checks, log and disk are watched at this interval. */
 const WATCH_MS = 200;
 /** Between two regular checks, a snapshot is due only if the log has grown by at least this. */
@@ -215,17 +217,21 @@ export class SnapshotCreator {
 
   /**
    * Limits a long task to half of a core: the returned function is called after each block, and
-   * pauses for as long as the block took.
+   * pauses for as long as the block took. There are no pauses while the log grows faster than the
+   * snapshot, since log and state can't be trimmed until it is done.
    */
   #halfLoadPause(): () => Promise<void> {
     const { clock } = this.#host;
+    const logBytesBefore = this.#sizes.totalBytes;
     let startMs = clock.nowMs();
     return async () => {
       const tookMs = clock.nowMs() - startMs;
-      await new Promise<void>((resolve) => {
-        this.#resume = resolve;
-        clock.after(Math.min(tookMs, PAUSE_MS_MAX), resolve);
-      });
+      const grownBytes = this.#sizes.totalBytes - logBytesBefore;
+      if (grownBytes <= Math.max(PACED_GROWTH_BYTES, this.progress?.stateBytes ?? 0))
+        await new Promise<void>((resolve) => {
+          this.#resume = resolve;
+          clock.after(Math.min(tookMs, PAUSE_MS_MAX), resolve);
+        });
       startMs = clock.nowMs();
     };
   }
