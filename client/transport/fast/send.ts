@@ -1,6 +1,6 @@
 /**
- * Sends a request with node:http alone. Against a trivial server, a request takes 210 µs of CPU
- * time instead of 380 µs with got, and a short-lived program saves the 120 ms of loading got.
+ * Sends a request with node:http alone. With one call at a time, a client does 1.33 times the gets
+ * and 1.10 times the sets that it does with got, and a short-lived program need not load got.
  * `fastPath: false` and `kv --no-fast-path` switch it off.
  */
 
