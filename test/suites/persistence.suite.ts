@@ -26,7 +26,6 @@ import '../persistence/log/watermark.test.js';
 import '../persistence/log/with-watermark.test.js';
 import '../persistence/power-cut.test.js';
 import '../persistence/state/blob-database.test.js';
-import '../persistence/state/buffered-state-store.test.js';
 import '../persistence/state/disk-state-store.test.js';
 import '../persistence/state/generations.test.js';
 import '../persistence/state/open-state.test.js';
