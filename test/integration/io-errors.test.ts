@@ -65,7 +65,10 @@ needs(COMPILER).serial(
       t.is(errorLines.length, 1, `${what}\n${errorLines.join('\n')}`);
       // RocksDB reports the failure in its text log, which holds no data.
       const failures = disk.failures().filter((file) => path.basename(file) !== 'LOG');
-      t.is(failures.length, 1, `${what}: ${failures.join()}`);
+      // The engine's own threads write tables, so one of those may fail beside the node's write.
+      const tables = failures.filter((file) => file.endsWith('.sst'));
+      const counts = [failures.length - tables.length, tables.length];
+      t.is(Math.max(...counts), 1, `${what}: ${failures.join()}`);
       // The others go on.
       await waitForWrites(cluster, load, 20);
       disk.heal();
