@@ -75,8 +75,8 @@ export interface CommandEntry {
  */
 export function mustApplyAlone(command: Command): boolean {
   if (command.op === 'quota' || command.op === 'delete-prefix' || command.op === 'end-lease') return true;
-  // Later commands need complete records.
-  if (command.op === 'keep-previous') return true;
+  // These change what later commands read.
+  if (command.op === 'keep-previous' || command.op === 'upgrade') return true;
   if (command.op === 'compare-txn') return needsMoreThanHeaders(command);
   return command.op === 'txn' && keysReadBy(command).length > 0;
 }

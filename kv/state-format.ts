@@ -10,7 +10,7 @@ import { decodeCount, type Row } from './rows.js';
 export const FORMAT_ROW: Row = 'mformat';
 
 /** The newest format that this release supports. */
-export const STATE_FORMAT = 4;
+export const STATE_FORMAT = 5;
 
 export function decodeFormat(record: Buffer | undefined): number {
   return record === undefined ? 1 : decodeCount(record);
