@@ -10,97 +10,107 @@ import type { PeersWarning } from './cluster/configured-peers.js';
 import type { ClusterAnswer, ClusterRequest } from '../members/request.js';
 import { throttledWarn } from '../common/throttled-warn.js';
 import { noLeader } from '../service/leadership.js';
-import type { Caller, Service } from '../service/service.js';
+import type { Caller, ClientService, NodeStatusSource, Service } from '../service/service.js';
 import { consensusOf } from '../service/status.js';
 import { addressesOf, type StartOptions } from './options.js';
 
-export function createStartupService({ config, version, logger }: StartOptions) {
-  const startMs = performance.now();
-  const info = throttledWarn({ warn: (fields, message) => logger.info(fields, message) });
-  let reason = 'the node is starting';
-  let isServing = false;
-  let peersWarnings: () => readonly PeersWarning[] = () => [];
-  const status = (): StatusResponse => statusAtStart(config, version, performance.now() - startMs);
-  const unavailable = refusingService(status, () => reason);
+/** How far the start has come. */
+interface Stage {
   /** The real service, once there is one. It provides the status even while it is suspended. */
-  let running = unavailable;
-  const service = { ...unavailable };
+  running?: Service;
+  /** The same service, unless it is suspended. */
+  serving?: Service | undefined;
+  /** Why requests are refused while there is no `serving`. */
+  reason: string;
+  peersWarnings: () => readonly PeersWarning[];
+}
 
-  const withWarnings = <Status extends StatusResponse>(answer: Status): Status => {
-    const isSuspended = running !== unavailable && !isServing;
-    const warnings = [...(isSuspended ? [reason] : []), ...peersWarnings().map(({ text }) => text)];
-    return warnings.length === 0 ? answer : { ...answer, warnings };
-  };
-  /** Copies the methods of `current` into `service`, which saves a wrapper for each of them. */
-  const delegateTo = (current: Service): void => {
-    isServing = current !== unavailable;
-    Object.assign(service, current, {
-      status: () => withWarnings(running.status()),
-      clusterStatus: () => withWarnings(running.clusterStatus()),
-      notReady() {
-        const critical = isServing ? peersWarnings().find(({ isCritical }) => isCritical) : undefined;
-        return critical?.text ?? current.notReady();
-      },
-      changeCluster: (request, by) => logMembershipChange(info, request, by, current.changeCluster(request)),
-    } satisfies Partial<Service>);
-  };
-  delegateTo(unavailable);
+export function createStartupService(options: StartOptions) {
+  const stage: Stage = { reason: 'the node is starting', peersWarnings: () => [] };
+  const service: Service = { ...delegateRequests(stage, options), ...delegateStatus(stage, options) };
   return {
     service,
     /** Sets the reason that `/readyz` and refused requests report, in one line. */
     waitFor(what: string): void {
-      reason = what;
+      stage.reason = what;
     },
     /** From now on `next` answers, unless it is suspended. */
     serve(next: Service, warnings: () => readonly PeersWarning[]): void {
-      running = next;
-      peersWarnings = warnings;
-      delegateTo(next);
+      stage.running = next;
+      stage.serving = next;
+      stage.peersWarnings = warnings;
     },
     /** Refuses requests with this reason, but still reports the status; undefined resumes. */
     suspend(why: string | undefined): void {
-      reason = why ?? reason;
-      delegateTo(why === undefined ? running : unavailable);
+      stage.reason = why ?? stage.reason;
+      stage.serving = why === undefined ? stage.running : undefined;
     },
   };
 }
 
-/** Reports the status, and refuses everything else with the current reason. */
-function refusingService(status: () => StatusResponse, reason: () => string): Service {
-  const refuse = (): Promise<never> => Promise.reject(noLeader(reason()));
+function delegateRequests(stage: Readonly<Stage>, { logger }: StartOptions): ClientService {
+  const info = throttledWarn({ warn: (fields, message) => logger.info(fields, message) });
+  const refuse = (): Promise<never> => Promise.reject(noLeader(stage.reason));
   return {
-    read: refuse,
-    list: refuse,
-    watch: refuse,
-    log: refuse,
-    backup: refuse,
-    takeSnapshot: refuse,
-    write: refuse,
-    transact: refuse,
-    compareTxn: refuse,
-    deletePrefix: refuse,
-    pipeline: refuse,
-    grantLease: refuse,
-    keepAlive: refuse,
-    revokeLease: refuse,
-    leases: refuse,
-    lease: refuse,
-    openSession: refuse,
-    changeAuth: refuse,
-    changeQuota: refuse,
-    quotas: refuse,
-    changeCluster: refuse,
-    status,
-    clusterStatus: () => ({ ...status(), members: [], waitingFor: null }),
-    leaderMembers: () => Promise.resolve(undefined),
-    health: () => ({ status: 'unhealthy', keys: 0, role: 'follower', leader: null, reason: reason() }),
-    notReady: reason,
-    leader: () => undefined,
-    membersIndex: () => undefined,
-    isLeader: () => false,
-    term: () => 0,
-    revision: () => 0,
-    etcdRevision: () => 0,
+    read: (...args) => stage.serving?.read(...args) ?? refuse(),
+    list: (...args) => stage.serving?.list(...args) ?? refuse(),
+    watch: (...args) => stage.serving?.watch(...args) ?? refuse(),
+    log: (...args) => stage.serving?.log(...args) ?? refuse(),
+    backup: (...args) => stage.serving?.backup(...args) ?? refuse(),
+    takeSnapshot: (...args) => stage.serving?.takeSnapshot(...args) ?? refuse(),
+    write: (...args) => stage.serving?.write(...args) ?? refuse(),
+    transact: (...args) => stage.serving?.transact(...args) ?? refuse(),
+    compareTxn: (...args) => stage.serving?.compareTxn(...args) ?? refuse(),
+    deletePrefix: (...args) => stage.serving?.deletePrefix(...args) ?? refuse(),
+    pipeline: (...args) => stage.serving?.pipeline(...args) ?? refuse(),
+    grantLease: (...args) => stage.serving?.grantLease(...args) ?? refuse(),
+    keepAlive: (...args) => stage.serving?.keepAlive(...args) ?? refuse(),
+    revokeLease: (...args) => stage.serving?.revokeLease(...args) ?? refuse(),
+    leases: (...args) => stage.serving?.leases(...args) ?? refuse(),
+    lease: (...args) => stage.serving?.lease(...args) ?? refuse(),
+    openSession: (...args) => stage.serving?.openSession(...args) ?? refuse(),
+    changeAuth: (...args) => stage.serving?.changeAuth(...args) ?? refuse(),
+    changeQuota: (...args) => stage.serving?.changeQuota(...args) ?? refuse(),
+    quotas: (...args) => stage.serving?.quotas(...args) ?? refuse(),
+    changeCluster: (request, by) =>
+      logMembershipChange(info, request, by, stage.serving?.changeCluster(request) ?? refuse()),
+  };
+}
+
+function delegateStatus(stage: Readonly<Stage>, { config, version }: StartOptions): NodeStatusSource {
+  const startMs = performance.now();
+  const starting = (): StatusResponse => statusAtStart(config, version, performance.now() - startMs);
+  const withWarnings = <Status extends StatusResponse>(answer: Status): Status => {
+    const isSuspended = stage.running !== stage.serving;
+    const warnings = [
+      ...(isSuspended ? [stage.reason] : []),
+      ...stage.peersWarnings().map(({ text }) => text),
+    ];
+    return warnings.length === 0 ? answer : { ...answer, warnings };
+  };
+  return {
+    status: () => withWarnings(stage.running?.status() ?? starting()),
+    clusterStatus: () =>
+      withWarnings(stage.running?.clusterStatus() ?? { ...starting(), members: [], waitingFor: null }),
+    leaderMembers: async () => stage.serving?.leaderMembers(),
+    health: () =>
+      stage.serving?.health() ?? {
+        status: 'unhealthy',
+        keys: 0,
+        role: 'follower',
+        leader: null,
+        reason: stage.reason,
+      },
+    notReady() {
+      if (stage.serving === undefined) return stage.reason;
+      return stage.peersWarnings().find(({ isCritical }) => isCritical)?.text ?? stage.serving.notReady();
+    },
+    leader: () => stage.serving?.leader(),
+    membersIndex: () => stage.serving?.membersIndex(),
+    isLeader: () => stage.serving?.isLeader() ?? false,
+    term: () => stage.serving?.term() ?? 0,
+    revision: () => stage.serving?.revision() ?? 0,
+    etcdRevision: () => stage.serving?.etcdRevision() ?? 0,
   };
 }
 
