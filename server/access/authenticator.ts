@@ -31,6 +31,8 @@ export class Authenticator {
   #config: AuthConfig;
   #logins: LoginTokens;
   readonly #listeners = new Set<() => void>();
+  /** By connection, which may carry many calls, and forgets its certificate when it closes. */
+  readonly #certifiedNames = new WeakMap<object, string | undefined>();
   #generation = 0;
 
   constructor(config: AuthConfig, users: Users) {
@@ -59,9 +61,15 @@ export class Authenticator {
   principalOf(request: AuthRequest): Principal | undefined {
     const token = tokenOfBearer(request);
     if (token !== undefined) return this.#byToken(token);
-    const acceptsCertificates = (this.#config.tls?.clientCaFile ?? '') !== '';
-    const name = acceptsCertificates ? nameInCertificate(request.socket) : undefined;
+    const name = this.certifiedName(request.socket);
     return name === undefined ? undefined : this.#users.byName(name);
+  }
+
+  /** The common name of the client's certificate, if `tls.clientCaFile` vouches for it. */
+  certifiedName(socket: object): string | undefined {
+    if ((this.#config.tls?.clientCaFile ?? '') === '') return undefined;
+    if (!this.#certifiedNames.has(socket)) this.#certifiedNames.set(socket, nameInCertificate(socket));
+    return this.#certifiedNames.get(socket);
   }
 
   /** Exchanges a password, or a token in its place, for a token; undefined if it is wrong. */

@@ -34,6 +34,8 @@ interface UserAdminOptions {
   readonly hasPeerAuth: () => boolean;
   /** Whether clients can log in with a password, which only the etcd API offers. */
   readonly acceptsPasswords?: boolean;
+  /** Whether a client certificate stands for the user of its name. */
+  readonly acceptsCertificates?: () => boolean;
 }
 
 export class UserAdmin {
@@ -176,12 +178,12 @@ export class UserAdmin {
   }
 
   #hasAdmin(changed: ReadonlyMap<string, UserRecord | undefined> = new Map()): boolean {
-    return [...this.#options.users.users].some(([name, { record }]) => {
+    const { users, acceptsPasswords = false, acceptsCertificates } = this.#options;
+    return [...users.users].some(([name, { record }]) => {
       const user = changed.has(name) ? changed.get(name) : record;
       if (user?.roles.includes(ADMIN_ROLE) !== true) return false;
-      return (
-        user.tokens.length > 0 || (this.#options.acceptsPasswords === true && user.password !== undefined)
-      );
+      if (acceptsCertificates?.() === true) return true;
+      return user.tokens.length > 0 || (acceptsPasswords && user.password !== undefined);
     });
   }
 

@@ -14,6 +14,8 @@ export interface NodeTls {
   readonly ca: Buffer | undefined;
   /** The CA of client certificates; undefined: they are not asked for a certificate. */
   readonly clientCa?: Buffer | undefined;
+  /** The handshake fails unless the other side has a certificate of `ca`. */
+  readonly requiresCertificate?: boolean;
 }
 
 export interface Credentials {

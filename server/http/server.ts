@@ -187,7 +187,7 @@ function boundedServer({ limits, tls, alpnProtocols, upgrade }: HttpServerOption
           handshakeTimeout: headersTimeoutMs,
           // `/rpc` checks the certificate itself: clients on the same port have none.
           requestCert: tls.ca !== undefined,
-          rejectUnauthorized: false,
+          rejectUnauthorized: tls.requiresCertificate === true,
         });
   // A client that has closed its sending side still waits for its answer. Without this, node:http
   // closes the connection first.

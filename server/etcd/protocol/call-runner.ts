@@ -7,7 +7,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Logger } from 'pino';
 import { PATHS } from '../../../api/paths.js';
 import { ServiceError, type Service } from '../../service/service.js';
-import type { Authenticator } from '../../access/authenticator.js';
+import type { Authenticator, AuthRequest } from '../../access/authenticator.js';
 import type { AccessCheck } from '../../http/guards/access.js';
 import { Permit } from '../../http/guards/permit.js';
 import type { BodyBudget } from '../../http/body.js';
@@ -51,7 +51,7 @@ export class CallRunner {
     const startMs = performance.now();
     let status = 200;
     try {
-      const admission = this.#admit(method, tokenOf(headers), socket?.remoteAddress);
+      const admission = this.#admit(method, tokenOf(headers), socket ?? {});
       if ('unary' in handler) await runUnary(method, handler.unary, exchange, admission);
       else await runStream(handler.stream, exchange, admission);
     } catch (error) {
@@ -67,23 +67,23 @@ export class CallRunner {
   #admit(
     { rights }: Pick<Method, 'rights'>,
     token: string | undefined,
-    remote: string | undefined,
+    socket: AuthRequest['socket'],
   ): Admission {
+    const remote = socket.remoteAddress;
     if (rights === 'none') return { service: this.#options.service, by: { remote } };
     this.#checkFormat();
     const { admit, authenticator } = this.#options;
-    const request = {
-      headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
-      socket: { remoteAddress: remote },
-    };
+    const request = { headers: token === undefined ? {} : { authorization: `Bearer ${token}` }, socket };
     try {
       // Admitted like `/kv`, whose keys are also checked one by one.
       const { service, principal } = admit(request, PATHS.kv, rights);
       const by = { client: principal?.name, remote };
       return { service, by, permit: new Permit(authenticator, request, principal) };
     } catch (error) {
-      // etcd has a special error for a missing token, which makes its clients log in.
       if (token !== undefined || !isUnauthenticated(error)) throw error;
+      if (authenticator.certifiedName(socket) !== undefined)
+        throw new EtcdError('PERMISSION_DENIED', 'etcdserver: permission denied', { cause: error });
+      // etcd has a special error for a missing token, which makes its clients log in.
       throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: user name is empty', { cause: error });
     }
   }
@@ -96,7 +96,7 @@ export class CallRunner {
     if (token !== undefined) return token;
     try {
       // Logs and limits wrong passwords like wrong tokens.
-      this.#admit({ rights: 'read' }, password, by.remote);
+      this.#admit({ rights: 'read' }, password, { remoteAddress: by.remote });
     } catch (error) {
       if (!isUnauthenticated(error)) throw error;
     }
