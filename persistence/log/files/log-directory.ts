@@ -81,7 +81,9 @@ async function openForWriting(file: string, flags: number): Promise<LogFile> {
   const handle = await open(file, constants.O_WRONLY | DSYNC | flags, 0o644);
   return {
     async write(bytes, zeros, at) {
-      const { bytesWritten } = await handle.writev([bytes, ZEROS.subarray(0, zeros)], at);
+      // libuv writes an empty buffer at the end by a call of its own, and hides its failure.
+      const parts = zeros === 0 ? [bytes] : [bytes, ZEROS.subarray(0, zeros)];
+      const { bytesWritten } = await handle.writev(parts, at);
       if (bytesWritten !== bytes.length + zeros) throw shortWrite(bytesWritten, bytes.length + zeros);
       if (DSYNC === 0) await handle.datasync();
     },
