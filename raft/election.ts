@@ -9,6 +9,7 @@ import { committedConfiguration } from './log/configurations.js';
 import type { HardState } from './entry.js';
 import type { PreVote, PreVoteResponse, RequestVote, RequestVoteResponse, TimeoutNow } from './messages.js';
 import { replyTo } from './messages.js';
+import { isMerelySlow } from './reads.js';
 import type { RaftState } from './state.js';
 import {
   becomeCandidate,
@@ -26,6 +27,8 @@ import { ownVote, traceReceived, traceSent } from './trace.js';
 /** No leader was heard from within the election timeout. */
 export function onElectionTimeout(state: RaftState): void {
   resetElectionTimer(state);
+  const leader = leaderOf(state);
+  if (leader !== undefined && isMerelySlow(state, leader, state.leaderTick)) return;
   if (!mayCampaign(state)) return;
   becomePreCandidate(state);
   requestVotes(state, false);

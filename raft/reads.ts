@@ -135,14 +135,20 @@ export function holdsLease(state: Pick<RaftState, 'log' | 'clockMs'>, lead: Lead
 }
 
 /**
- * Check-quorum (thesis §6.2): false if no majority of the voters, including this one, was heard
- * from for one maximum election timeout. Such a leader can't commit anything, and should not keep
- * clients waiting.
+ * Check-quorum (thesis §6.2): whether a majority of the voters, including this one, has answered
+ * within one maximum election timeout or is merely slow. A leader without one can't commit
+ * anything, and should not keep clients waiting.
  */
 export function isQuorumActive(state: RaftState, lead: LeaderState): boolean {
-  return electorate(state.configuration).every(
-    (ids) => ids.filter((id) => !isInactive(state, lead, id)).length >= majority(ids.length),
+  return isMajority(
+    state,
+    (id) => !isInactive(state, lead, id) || isMerelySlow(state, id, lead.progress.get(id)?.contactTick),
   );
+}
+
+/** Whether the voters for which `holds` is true are a majority, in both parts of a joint one. */
+export function isMajority(state: Readonly<RaftState>, holds: (id: NodeId) => boolean): boolean {
+  return electorate(state.configuration).every((ids) => ids.filter(holds).length >= majority(ids.length));
 }
 
 /** Whether the leader has not heard from the member for one maximum election timeout. */
@@ -150,4 +156,14 @@ export function isInactive(state: Readonly<RaftState>, lead: LeaderState, id: No
   const [, maxTicks] = state.options.electionTicks;
   const contact = id === state.id ? state.now : lead.progress.get(id)?.contactTick;
   return contact === undefined || state.now - contact > maxTicks;
+}
+
+/**
+ * Whether a peer that was last heard from at `heardTick` is probably alive. The kernel closes the
+ * connections of a process that has died, but not of one that waits for a busy processor. This only
+ * delays elections and check-quorum, so no guarantee depends on it.
+ */
+export function isMerelySlow({ now, options }: RaftState, peer: NodeId, heardTick = -Infinity): boolean {
+  const { slowNodes } = options;
+  return slowNodes !== undefined && now - heardTick < slowNodes.ticks && slowNodes.isConnected(peer);
 }

@@ -18,6 +18,11 @@ export interface RaftOptions {
   /** The range of the election timeout in ticks, inclusive; its start is above `heartbeatTicks`. */
   readonly electionTicks: readonly [min: number, max: number];
   readonly heartbeatTicks: number;
+  /**
+   * A silent peer whose connection is open counts as slow, not as dead, for this many ticks; see
+   * `isMerelySlow`. Absent: the election timeout alone decides.
+   */
+  readonly slowNodes?: { readonly ticks: number; readonly isConnected: (peer: NodeId) => boolean };
   /** Size of the entries in one AppendEntries, unless there is only one. */
   readonly appendBytesMax: number;
   /** The limit of unacknowledged appends per follower. */

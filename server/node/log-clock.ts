@@ -13,6 +13,7 @@
 
 import { readStamp } from '../../kv/codec/commands.js';
 import type { Entry } from '../../raft/entry.js';
+import { isInactive, isMajority } from '../../raft/reads.js';
 import { leaderOf, type RaftState } from '../../raft/state.js';
 import type { Clock } from '../common/ports.js';
 
@@ -92,9 +93,13 @@ export class LogClock {
   }
 }
 
-/** A follower that can't campaign, such as a learner, remembers a leader that is gone. */
+/**
+ * The role alone does not tell: a leader waits for slow followers, and a follower remembers a
+ * leader that is slow or, if it can't campaign, one that is gone.
+ */
 export function hasLiveLeader(state: Readonly<RaftState>): boolean {
-  if (state.current.role === 'leader') return true;
+  const { current } = state;
+  if (current.role === 'leader') return isMajority(state, (id) => !isInactive(state, current, id));
   const { now, leaderTick = -Infinity, options } = state;
   return leaderOf(state) !== undefined && now - leaderTick <= options.electionTicks[1];
 }

@@ -1,6 +1,7 @@
 /** Converts a node's configuration to the units of the core. */
 
 import type { Config } from '../../configs/config.js';
+import type { NodeId } from '../../membership/configuration.js';
 import type { RaftOptions } from '../../raft/state.js';
 
 /** The unit of time of the core: precise enough for elections, and cheap. */
@@ -21,7 +22,11 @@ const APPLY_BYTES_MAX = 1024 * 1024;
  */
 const CLOCK_DRIFT_MAX = 0.1;
 
-export function raftOptions({ raft, limits }: Config, incarnation: string): RaftOptions {
+export function raftOptions(
+  { raft, limits }: Config,
+  incarnation: string,
+  isConnected: (peer: NodeId) => boolean,
+): RaftOptions {
   const ticks = (ms: number): number => Math.max(1, Math.round(ms / TICK_MS));
   const [minMs, maxMs] = raft.electionTimeoutMs;
   const heartbeatTicks = ticks(raft.heartbeatIntervalMs);
@@ -31,6 +36,7 @@ export function raftOptions({ raft, limits }: Config, incarnation: string): Raft
     incarnation,
     electionTicks: [minTicks, Math.max(minTicks, ticks(maxMs))],
     heartbeatTicks,
+    slowNodes: { ticks: ticks(raft.slowNodeTimeoutMs), isConnected },
     appendBytesMax: raft.appendBytesMax,
     window: { appendsMax: raft.inflightAppendsMax, bytesMax: raft.inflightBytesMax },
     uncommittedBytesMax: raft.uncommittedBytesMax,

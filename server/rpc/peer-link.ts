@@ -1,6 +1,7 @@
 /** The connection to one peer, opened when there is something to send, and again after it broke. */
 
 import type { CallType } from '../../api/observability.js';
+import type { Config } from '../../configs/config.js';
 import { messageOf } from '../../configs/problem.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { Request } from '../../raft/messages.js';
@@ -23,6 +24,8 @@ export interface PeerLinkOptions {
   /** The possible `host:port` of a member for Raft messages, which are tried in turn. */
   readonly addressesOf: (id: NodeId) => readonly string[];
   readonly electionTimeoutMs: ElectionTimeout;
+  /** A connection on which nothing arrives for this time is closed. */
+  readonly keepaliveTimeoutMs: number;
   readonly logger: Logger;
   /** A call without an answer counts as a lost message after this time, in ms. */
   readonly callTimeoutMs: number;
@@ -35,7 +38,11 @@ export interface PeerLinkOptions {
 
 /** The limit for connecting, and again for the first call. */
 const CONNECT_TIMEOUT_MS = 1000;
-const KEEPALIVE_TIMEOUT_MS = 1000;
+
+/** A slow node must not be disconnected sooner than the others would replace it. */
+export function keepaliveTimeoutMs({ raft }: Config): number {
+  return Math.max(3000, 3 * raft.electionTimeoutMs[1], 2 * raft.slowNodeTimeoutMs);
+}
 
 /**
  * Messages that wait while connecting: enough for an election or a heartbeat, but not a backlog.
@@ -78,6 +85,10 @@ export class PeerLink {
   constructor(id: NodeId, options: PeerLinkOptions) {
     this.#id = id;
     this.#options = options;
+  }
+
+  get isOpen(): boolean {
+    return this.#open !== undefined;
   }
 
   /** Why the peer refused this node at the last attempt; undefined if it did not. */
@@ -139,8 +150,7 @@ export class PeerLink {
       logger,
       credentials,
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
-      // A slow node must not be disconnected sooner than the others would replace it.
-      keepaliveTimeoutMs: Math.max(KEEPALIVE_TIMEOUT_MS, 3 * electionTimeoutMs[1]),
+      keepaliveTimeoutMs: this.#options.keepaliveTimeoutMs,
     });
     const to = { id: this.#id, incarnation };
     try {

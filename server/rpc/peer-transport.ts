@@ -15,6 +15,7 @@ const DEFAULTS = {
   callTimeoutMs: 5000,
   /** Calls of other nodes that wait for the core's answer; further ones are `overloaded`. */
   inboundCallsMax: 4096,
+  keepaliveTimeoutMs: 1000,
   credentials: NO_CREDENTIALS,
   random: Math.random,
 };
@@ -24,6 +25,8 @@ export type PeerTransportOptions = Omit<PeerLinkOptions, keyof typeof DEFAULTS> 
 export interface PeerTransport extends Transport {
   /** The `raft.*` methods, for the Raft address. */
   readonly methods: Methods;
+  /** Whether a connection with the peer is open, no matter who opened it. */
+  readonly isConnected: (peer: NodeId) => boolean;
   /** In one line, which peer refuses this node, and why; undefined if none does. */
   refusal(): string | undefined;
   /** Closes all connections; nothing is sent or received any more. */
@@ -72,6 +75,7 @@ export function createPeerTransport(options: PeerTransportOptions): PeerTranspor
       // disk.
       for (const link of links.values()) link.flush();
     },
+    isConnected: (peer) => links.get(peer)?.isOpen === true || calls.hasChannelOf(peer),
     refusal() {
       for (const [id, { refusal }] of links)
         if (refusal !== undefined) return `${id} refuses this node: "${refusal}"`;

@@ -15,6 +15,7 @@ import { CallLog } from '../observability/call-log.js';
 import { EventLog } from '../observability/event-log.js';
 import { createControlClient } from '../rpc/control-client.js';
 import type { Roster } from '../rpc/methods/identity.js';
+import { keepaliveTimeoutMs } from '../rpc/peer-link.js';
 import { createPeerTransport } from '../rpc/peer-transport.js';
 import { OtherClusters } from './cluster/other-clusters.js';
 import type { OpenedData } from './data/open-data.js';
@@ -111,6 +112,7 @@ function createPeerConnections(options: StartOptions, { credentials }: Settings,
     logger,
     credentials,
     electionTimeoutMs: config.raft.electionTimeoutMs,
+    keepaliveTimeoutMs: keepaliveTimeoutMs(config),
     inbox: {
       receive: (message) => local.running?.node.receive(message),
       unreachable: (peer) => local.running?.node.unreachable(peer),

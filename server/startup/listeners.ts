@@ -18,6 +18,7 @@ import {
 import { createHttpServer, secureContext, type HttpServer } from '../http/server.js';
 import type { Methods } from '../rpc/connection/rpc-server.js';
 import { peerGate } from '../rpc/connection/gate.js';
+import { keepaliveTimeoutMs } from '../rpc/peer-link.js';
 import { createRpcHost, type RpcHost } from '../rpc/connection/host.js';
 import { keysByAddress, listenOn } from './addresses.js';
 
@@ -109,7 +110,8 @@ function createListener(address: string, connectionsMax: number, options: Listen
     ...(address === config.rpcAddr ? options.controlMethods : {}),
     ...(address === config.raft.bindAddr ? options.raftMethods : {}),
   };
-  const host = Object.keys(methods).length === 0 ? undefined : createRpcHost({ methods, logger, gate });
+  const hostOptions = { methods, logger, gate, keepaliveTimeoutMs: keepaliveTimeoutMs(config) };
+  const host = Object.keys(methods).length === 0 ? undefined : createRpcHost(hostOptions);
   const rpc = host && { endpoint: host.post, gate };
   const servesClients = address === config.httpAddr;
   const isDebug = !servesClients && host === undefined;

@@ -80,6 +80,7 @@ raft:
   heartbeatInterval: 100
   diskStallTimeout: "3s"
   loopStallTimeout: 2500
+  slowNodeTimeout: 3500
   entryCacheBytes: 1
   appendBytesMax: 2
   inflightAppendsMax: 3
@@ -159,6 +160,7 @@ storage: { engine: classic-level }
     heartbeatIntervalMs: 100,
     diskStallTimeoutMs: 3000,
     loopStallTimeoutMs: 2500,
+    slowNodeTimeoutMs: 3500,
     entryCacheBytes: 1,
     appendBytesMax: 2,
     inflightAppendsMax: 3,

@@ -92,3 +92,23 @@ for (const victim of ['the leader', 'a follower'] as const) {
     }
   });
 }
+
+test.serial('a paused leader keeps its term, and a killed one is replaced without that wait', async (t) => {
+  t.timeout(120_000);
+  const raft = { slowNodeTimeout: '1h', loopStallTimeout: '1h', diskStallTimeout: '1h' };
+  const cluster = await startCluster(t, { raft, settings: { http: { requestTimeout: '2s' } } });
+  const leader = await cluster.leader();
+  const follower = cluster.ids.find((id) => id !== leader)!;
+  await cluster.http.store(cluster.url(follower), 'key', 'before');
+  const term = await cluster.statusNumber(leader, 'term');
+
+  // The request takes its whole time limit, which is several election timeouts.
+  cluster.pause(leader);
+  t.is((await cluster.http.set(cluster.url(follower), 'other', 'meanwhile')).status, 504);
+  cluster.resume(leader);
+  await cluster.http.store(cluster.url(follower), 'key', 'after');
+  t.is(await cluster.statusNumber(follower, 'term'), term);
+
+  await cluster.kill9(leader);
+  t.not(await cluster.leader(), leader);
+});

@@ -51,7 +51,7 @@ export type HelloResult = z.infer<typeof helloResult>;
 export function helloMethod(
   roster: Roster,
   electionTimeoutMs: ElectionTimeout,
-  onHandshake: (channel: Channel) => void,
+  onHandshake: (channel: Channel, peer: NodeId) => void,
 ): Method {
   return (params, { channel }): HelloResult => {
     const hello = parseParams(helloSchema, params);
@@ -82,7 +82,7 @@ export function helloMethod(
     }
     checkFormat(hello.from.id, introduction, roster);
     if (introduction !== undefined) roster.remember(hello.from, introduction);
-    if (channel !== undefined) onHandshake(channel);
+    if (channel !== undefined) onHandshake(channel, hello.from.id);
     return {
       ...self,
       clusterId: roster.clusterId() ?? null,

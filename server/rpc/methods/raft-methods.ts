@@ -3,6 +3,7 @@
  * its answers.
  */
 
+import type { NodeId } from '../../../membership/configuration.js';
 import type { Request, Response } from '../../../raft/messages.js';
 import type { Inbox } from '../../common/ports.js';
 import { ServiceError } from '../../service/service.js';
@@ -27,7 +28,9 @@ export function raftMethods(
       return calls.ask(decodeRequest(type, { from: from.id, to: to.id }, fields, attached), channel);
     });
   return {
-    [HELLO_METHOD]: helloMethod(roster, electionTimeoutMs, (channel) => calls.addChannel(channel)),
+    [HELLO_METHOD]: helloMethod(roster, electionTimeoutMs, (channel, peer) =>
+      calls.addChannel(channel, peer),
+    ),
     [RAFT_METHODS.preVote]: method('preVote'),
     [RAFT_METHODS.requestVote]: method('requestVote'),
     [RAFT_METHODS.heartbeat]: method('heartbeat'),
@@ -54,7 +57,7 @@ export class InboundCalls {
   readonly #timeoutMs: number;
   readonly #waiting = new Map<number, PendingCall>();
   /** Connections that have passed `raft.hello`; the port limits their number. */
-  readonly #channels = new Set<Channel>();
+  readonly #channels = new Map<Channel, NodeId>();
   #lastCall = 0;
   #isClosed = false;
 
@@ -93,9 +96,13 @@ export class InboundCalls {
     return this.#channels.has(channel);
   }
 
-  addChannel(channel: Channel): void {
+  hasChannelOf(peer: NodeId): boolean {
+    return [...this.#channels.values()].includes(peer);
+  }
+
+  addChannel(channel: Channel, peer: NodeId): void {
     if (this.#channels.has(channel)) return;
-    this.#channels.add(channel);
+    this.#channels.set(channel, peer);
     void channel.closed.then(() => {
       this.#channels.delete(channel);
       // Their answers can't be sent any more.

@@ -132,7 +132,10 @@ function createNode(
       snapshots: (host) => (created.snapshots = connectSnapshots(snapshotOptions, host)),
     },
     {
-      raft: { ...raftOptions(config, identity.incarnation), ...(trace !== undefined && { trace }) },
+      raft: {
+        ...raftOptions(config, identity.incarnation, transport.isConnected),
+        ...(trace !== undefined && { trace }),
+      },
       tickMs: TICK_MS,
       pendingMax: config.limits.pendingRequests,
       watchdog: config.raft,
