@@ -45,6 +45,12 @@ export interface KeyChange {
   readonly commandIndex?: number;
 }
 
+/** The changes of one entry, in order. */
+export interface EntryChanges {
+  readonly revision: number;
+  readonly changes: readonly KeyChange[];
+}
+
 interface Cell {
   readonly row: Row;
   /** Undefined if the row does not exist, or was deleted. */
@@ -96,6 +102,8 @@ export class WorkingSet {
    * The position of the newest change in this batch, from state format 2 on; 0 if there is none.
    */
   readonly newestChange = { revision: 0, commandIndex: 0 };
+  /** What `takeKeyChanges` has returned, for watches. */
+  readonly entryChanges: EntryChanges[] = [];
 
   /** `values` are the stored records of `rows`, in order. */
   constructor(rows: readonly Row[], values: readonly (Buffer | undefined)[]) {
@@ -242,7 +250,9 @@ export class WorkingSet {
   /** Returns and clears the recorded changes. */
   takeKeyChanges(): readonly KeyChange[] {
     const changes = this.#keyChanges;
-    if (changes.length > 0) this.#keyChanges = [];
+    if (changes.length === 0) return changes;
+    this.#keyChanges = [];
+    this.entryChanges.push({ revision: this.revision, changes });
     return changes;
   }
 

@@ -15,6 +15,7 @@ import type { WorkingSet } from '../../../kv/working-set.js';
 import type { Applied, StateStore } from '../../../persistence/state-store.js';
 import { entryBytes, type Entry, type Index } from '../../../raft/entry.js';
 import type { Clock } from '../../common/ports.js';
+import type { ChangeListener } from './change-listener.js';
 import { readFor, type RowReader } from './reads.js';
 
 export interface AppliedEntry {
@@ -58,6 +59,8 @@ export class Applier {
   };
   #commandCount = 0;
   #stopped = false;
+  listener: ChangeListener | undefined;
+
   /**
    * @param applied the position up to which the store is applied
    * @param unappliable called with errors of reading or applying, before they become uncaught
@@ -104,6 +107,7 @@ export class Applier {
   reopen(applied: Applied, done: () => void): void {
     this.open(() => {
       this.#applied = applied;
+      this.listener?.skipped({});
       done();
     });
   }
@@ -114,6 +118,7 @@ export class Applier {
    */
   stop(): void {
     this.#stopped = true;
+    this.listener?.stopped();
   }
 
   /** Applies consecutive entries that follow `applied`. Must not be called again before `done`. */
@@ -167,6 +172,7 @@ export class Applier {
       this.#commandCount += results.reduce((sum, ofEntry) => sum + ofEntry.length, 0);
       const [count, clock] = [set.get(KEY_COUNT_ROW), set.get(CLOCK_ROW)];
       this.#setSummary(count, clock, set.format, set.previousSince, set.writtenRecord(REVISION_ROW));
+      this.listener?.applied(set.entryChanges);
       let next = 0;
       done(
         entries.map((entry) => ({

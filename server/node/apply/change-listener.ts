@@ -1,0 +1,16 @@
+import type { KeyRange } from '../../../kv/rows.js';
+import type { EntryChanges } from '../../../kv/working-set.js';
+
+/**
+ * Learns of every change of a key. Whenever the applied index moves, the applier calls `applied` or
+ * `skipped` before anybody else can see the new index.
+ */
+export interface ChangeListener {
+  /** Whether somebody waits for changes, so that a follower does not defer applying them. */
+  readonly isWaiting: boolean;
+  /** All changes since the last call, in order. */
+  applied(entries: readonly EntryChanges[]): void;
+  /** Keys of this range may have changed, by a snapshot or by an entry with too many changes. */
+  skipped(range: KeyRange): void;
+  stopped(): void;
+}
