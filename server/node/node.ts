@@ -16,6 +16,7 @@ import type { Append, CommittedEntries, Fetch } from '../../raft/ready.js';
 import type { RaftInitialState, RaftState } from '../../raft/state.js';
 import { Applier, bytesOf, type AppliedEntry } from './apply/applier.js';
 import { ApplyOrder } from './apply/apply-order.js';
+import type { ChangeListener } from './apply/change-listener.js';
 import { LogClock, hasLiveLeader, lastStamp, type LogTime } from './log-clock.js';
 import { LogWriter } from './log-writer.js';
 import type { ChangeOutcome, NodeEvents, NodeOptions, NodePorts } from './options.js';
@@ -67,7 +68,7 @@ export class Node implements Inbox {
     this.#applyOrder = new ApplyOrder(
       ports.clock,
       (committed) => this.#apply(committed),
-      () => this.waitingReads > 0,
+      () => this.waitingReads > 0 || this.#applier.listener?.isWaiting === true,
     );
     this.#proposals = new Proposals({
       core: this.#core,
@@ -143,6 +144,10 @@ export class Node implements Inbox {
     });
     this.#timers.push(stop);
     return stop;
+  }
+
+  setChangeListener(listener: ChangeListener): void {
+    this.#applier.listener = listener;
   }
 
   get isStopped(): boolean {
