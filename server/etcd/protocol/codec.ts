@@ -2,16 +2,21 @@
  * Messages as Protocol Buffers, and in the JSON format of etcd's gateway: bytes in base64, 64-bit
  * integers as strings, field names as in the definition, defaults omitted. Input may also have
  * names in camelCase, integers as numbers, and unknown fields.
+ *
+ * protobufjs generates the code that encodes and decodes a message, when it is first needed.
  */
 
 import protobuf from 'protobufjs/light.js';
 import {
   ENUMS,
+  LISTS,
   MESSAGES,
   fieldsOf,
+  hasList,
   isEnum,
   isMessage,
   type FieldType,
+  type InPieces,
   type MessageName,
 } from './messages.js';
 import { FIELDS_MAX, requestTooLarge, tooManyOperations } from './request-size.js';
@@ -20,6 +25,46 @@ import { EtcdError } from './status.js';
 // Without `Long`, integers are decoded as numbers instead of objects.
 Reflect.deleteProperty(protobuf.util, 'Long');
 protobuf.configure();
+
+// For a field of a scalar type, the generated code calls the method of that name.
+for (const table of [protobuf.types.basic, protobuf.types.long, protobuf.types.defaults])
+  Object.assign(table, { id64: table.int64 });
+
+class Reader extends protobuf.BufferReader {
+  id64(): number | bigint {
+    const start = this.pos;
+    const rounded = Number(this.int64());
+    if (Number.isSafeInteger(rounded)) return rounded;
+    const groups = this.buf.subarray(start, this.pos);
+    const bits = groups.reduceRight((high, byte) => (high << 7n) | BigInt(byte & 0x7f), 0n);
+    return BigInt.asIntN(64, bits);
+  }
+}
+
+/** Counts fields at every depth: a message can hold millions, which take seconds to decode. */
+class BoundedReader extends Reader {
+  readonly #name: MessageName;
+  #fieldCount = 0;
+
+  constructor(name: MessageName, bytes: Buffer) {
+    super(bytes);
+    this.#name = name;
+  }
+
+  override tag(): number {
+    this.#fieldCount += 1;
+    if (this.#fieldCount <= FIELDS_MAX) return super.tag();
+    throw this.#name === 'TxnRequest' ? tooManyOperations() : requestTooLarge();
+  }
+}
+
+class Writer extends protobuf.BufferWriter {
+  id64(id: number | bigint): protobuf.Writer {
+    if (typeof id === 'number') return this.int64(id);
+    const [low, high] = [Number(BigInt.asIntN(32, id)), Number(BigInt.asIntN(32, id >> 32n))];
+    return this.int64({ low, high, unsigned: false });
+  }
+}
 
 const root = new protobuf.Root();
 const types = new Map<MessageName, protobuf.Type>();
@@ -31,6 +76,17 @@ for (const name of Object.keys(MESSAGES).filter(isMessage)) {
   root.add(type);
   types.set(name, type);
 }
+for (const name of Object.keys(LISTS).filter(isMessage)) appendPieces(typeOf(name));
+
+/** Extends the generated encoder, so that a message may have pieces inside a transaction too. */
+function appendPieces(type: protobuf.Type): void {
+  const encodeFields = type.setup().encode.bind(type);
+  type.encode = (message: InPieces, given) => {
+    const writer = encodeFields(message, given);
+    for (const piece of message.pieces ?? []) writer.raw(piece);
+    return writer;
+  };
+}
 
 function typeOf(name: MessageName): protobuf.Type {
   return types.get(name) ?? root.lookupType(name);
@@ -38,36 +94,33 @@ function typeOf(name: MessageName): protobuf.Type {
 
 /** @param message a `Message` of this name */
 export function encode(name: MessageName, message: object): Uint8Array {
-  return typeOf(name).encode(message).finish();
+  return typeOf(name).encode(message, new Writer()).finish();
+}
+
+/** Like `encode`, but leaves the pieces of the message as they are, instead of copying them. */
+export function encodeInPieces(name: MessageName, message: object & InPieces): readonly Uint8Array[] {
+  const { pieces } = message;
+  if (pieces === undefined) return [encode(name, message)];
+  return [encode(name, { ...message, pieces: undefined }), ...pieces];
 }
 
 /**
  * Returns a `Received`, which shares memory with `bytes`. Throws if they are invalid, and an
- * `EtcdError` if they have too many fields.
+ * `EtcdError` if a request has too many fields.
  */
 export function decode(name: MessageName, bytes: Uint8Array): object {
+  const buffer = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   // A field takes at least one byte.
-  return typeOf(name).decode(bytes.length > FIELDS_MAX ? boundedReader(name, bytes) : bytes);
-}
-
-/** Counts fields at every depth: a message can hold millions, which take seconds to decode. */
-function boundedReader(name: MessageName, bytes: Uint8Array): protobuf.Reader {
-  const reader = protobuf.Reader.create(bytes);
-  const readTag = reader.tag.bind(reader);
-  let fields = 0;
-  reader.tag = () => {
-    fields += 1;
-    if (fields > FIELDS_MAX) throw name === 'TxnRequest' ? tooManyOperations() : requestTooLarge();
-    return readTag();
-  };
-  return reader;
+  const isBounded = bytes.length > FIELDS_MAX && !name.endsWith('Response');
+  return typeOf(name).decode(isBounded ? new BoundedReader(name, buffer) : new Reader(buffer));
 }
 
 type JsonObject = Readonly<Record<string, unknown>>;
 
-export function toJson(name: MessageName, message: object): JsonObject {
+export function toJson(name: MessageName, message: object & InPieces): JsonObject {
   const json: Record<string, unknown> = {};
-  const values: JsonObject = { ...message };
+  const isInPieces = hasList(name) && message.pieces !== undefined;
+  const values: JsonObject = { ...(isInPieces ? decode(name, encode(name, message)) : message) };
   for (const { name: field, type } of fieldsOf(name)) {
     const value = values[field];
     if (isDefault(value)) continue;
@@ -88,7 +141,7 @@ function fieldToJson(type: string, value: unknown): unknown {
   if (isEnum(type)) return Object.entries(ENUMS[type]).find(([, number]) => number === value)?.[0] ?? value;
   if (value instanceof Uint8Array)
     return Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64');
-  return type === 'int64' || type === 'uint64' ? String(value) : value;
+  return type.endsWith('64') ? String(value) : value;
 }
 
 /** Returns a `Received` of this name; throws an `EtcdError` that names the field. */
@@ -131,9 +184,16 @@ function fieldFromJson({ type }: FieldType, value: unknown, path: string): unkno
       if (typeof value === 'boolean') return value;
       throw badField(path, 'true or false');
     default:
-      if (/^-?\d{1,19}$/.test(String(value)) && typeof value !== 'object') return Number(value);
-      throw badField(path, 'a whole number, in a string');
+      if ((typeof value !== 'string' && typeof value !== 'number') || !/^-?\d{1,19}$/.test(String(value)))
+        throw badField(path, 'a whole number, in a string');
+      return type === 'id64' ? parseId(String(value), path) : Number(value);
   }
+}
+
+function parseId(digits: string, path: string): bigint {
+  const id = BigInt(digits);
+  if (id !== BigInt.asIntN(64, id)) throw badField(path, 'a signed integer of 64 bits');
+  return id;
 }
 
 /** Accepts both the standard and the URL-safe alphabet. */

@@ -185,13 +185,17 @@ export const MESSAGES = {
   ProclaimRequest: { leader: 'LeaderKey 1', value: 'bytes 2' },
 } as const;
 
-/** Integers are numbers: the store's are all exact, and a client's larger ones match nothing. */
+/**
+ * Integers are numbers: the store's are all exact, and a client's larger ones match nothing. The
+ * exception is `id64`, an `int64` that clients choose: it is a bigint if it is no safe integer.
+ */
 interface Scalars {
   readonly bytes: Uint8Array;
   readonly string: string;
   readonly bool: boolean;
   readonly int64: number;
   readonly uint64: number;
+  readonly id64: number | bigint;
 }
 
 export type MessageName = keyof typeof MESSAGES;
@@ -214,10 +218,26 @@ type Value<
     ? Element<Type, Direction>
     : never;
 
+/** The messages that can be sent in pieces, each with the list that the pieces continue. */
+export const LISTS = {
+  RangeResponse: 'kvs',
+  DeleteRangeResponse: 'prev_kvs',
+  WatchResponse: 'events',
+} as const;
+
+/**
+ * Protocol Buffers merges messages that follow each other. So a long list can be encoded page by
+ * page, and events once for all their receivers.
+ */
+export interface InPieces {
+  /** Encoded messages of the same type, which hold nothing but further elements of its list. */
+  readonly pieces?: readonly Uint8Array[];
+}
+
 /** A message to send; omitted fields have their defaults. */
 export type Message<Name extends MessageName> = {
   readonly [Field in keyof Fields<Name>]?: Value<Fields<Name>[Field], 'sent'>;
-};
+} & (Name extends keyof typeof LISTS ? InPieces : unknown);
 
 /** A received message: all fields are present; nested messages may be null. */
 export type Received<Name extends MessageName> = {
@@ -256,6 +276,10 @@ function parseFields(name: MessageName): readonly FieldType[] {
 
 export function isMessage(type: string): type is MessageName {
   return Object.hasOwn(MESSAGES, type);
+}
+
+export function hasList(name: string): name is keyof typeof LISTS {
+  return Object.hasOwn(LISTS, name);
 }
 
 export function isEnum(type: string): type is keyof typeof ENUMS {
