@@ -3,7 +3,7 @@ const MODULES = {
   membership: [],
   api: [],
   configs: [],
-  kv: [],
+  kv: ['api'],
   raft: ['membership'],
   persistence: ['raft', 'membership', 'kv'],
   snapshot: ['raft', 'membership', 'kv', 'persistence'],

@@ -1,7 +1,7 @@
 /**
  * The layout of the state in an ordered map of bytes. The first letter of a row selects its table:
  *
- * - `k` + key in UTF-8: the record of a key (`keys/records.ts`), so that rows sort like keys
+ * - `k` + the bytes of a key: the record of a key (`keys/records.ts`), so that rows sort like keys
  * - `x`: keys by deadline
  * - `v`: blobs
  * - `h`: the history (`keys/history.ts`)
@@ -11,6 +11,7 @@
  * - `m`: metadata, such as counters and the clock
  */
 
+import { bytesOfKey, keyFromBytes } from '../api/byte-keys.js';
 import { INTEGER_BYTES, integerToLatin1, readInteger, writeInteger } from './codec/integers.js';
 
 /**
@@ -19,7 +20,7 @@ import { INTEGER_BYTES, integerToLatin1, readInteger, writeInteger } from './cod
  */
 export type Row = string;
 
-/** The UTF-8 bytes of a string, as part of a row key. ASCII is unchanged. */
+/** The UTF-8 bytes of a name, as part of a row. ASCII is unchanged. For keys, see `KeyOrder`. */
 export function toLatin1(text: string): Row {
   return isAscii(text) ? text : Buffer.from(text, 'utf8').toString('latin1');
 }
@@ -68,10 +69,6 @@ export interface RowBounds {
 
 export const KEY_ROWS: RowBounds = rowsUnder(KEY_PREFIX);
 
-export function keyRow(key: string): Row {
-  return KEY_PREFIX + toLatin1(key);
-}
-
 export function isKeyRow(row: Row): boolean {
   return row.startsWith(KEY_PREFIX);
 }
@@ -80,18 +77,76 @@ export function keyBytesIn(row: Row): number {
   return row.length - 1;
 }
 
-export function keyOfRow(row: Row): string {
-  return fromLatin1(row.slice(1));
-}
-
 /** The keys from `start` (inclusive) to `end` (exclusive), in byte order. Both are optional. */
 export interface KeyRange {
   readonly start?: string | undefined;
   readonly end?: string | undefined;
 }
 
-export function rangeRows({ start = '', end }: KeyRange): RowBounds {
-  return { gte: keyRow(start), lt: end === undefined ? KEY_ROWS.lt : keyRow(end) };
+/** How keys become part of rows, which decides their order. */
+export interface KeyOrder {
+  /** The key as part of a row. These strings compare as the keys do. */
+  readonly encodeKey: (key: string) => string;
+  readonly decodeKey: (encoded: string) => string;
+  readonly keyRow: (key: string) => Row;
+  readonly keyOfRow: (row: Row) => string;
+  readonly rangeRows: (range: KeyRange) => RowBounds;
+  /** The rows of all keys that begin with `prefix`. */
+  readonly prefixRows: (prefix: string) => RowBounds;
+}
+
+function createOrder(encode: KeyOrder['encodeKey'], decode: KeyOrder['decodeKey']): KeyOrder {
+  const toRow = (key: string): Row => KEY_PREFIX + encode(key);
+  return {
+    encodeKey: encode,
+    decodeKey: decode,
+    keyRow: toRow,
+    keyOfRow: (row) => decode(row.slice(1)),
+    rangeRows: ({ start = '', end }) => ({
+      gte: toRow(start),
+      lt: end === undefined ? KEY_ROWS.lt : toRow(end),
+    }),
+    prefixRows: (prefix) => rowsUnder(toRow(prefix)),
+  };
+}
+
+/** Rows hold the bytes of a key (`api/byte-keys.ts`). */
+export const BYTE_ORDER = createOrder(
+  (key) => (isAscii(key) ? key : bytesOfKey(key).toString('latin1')),
+  (encoded) => (isAscii(encoded) ? encoded : keyFromBytes(Buffer.from(encoded, 'latin1'))),
+);
+
+/** Rows hold the UTF-8 of a key's text, so escaped bytes sort after nearly all characters. */
+export const TEXT_ORDER = createOrder(toLatin1, fromLatin1);
+
+/** The first format of the state with `BYTE_ORDER`. */
+export const BYTE_ORDER_FORMAT = 5;
+
+/** The order of the rows in a state of this format. */
+export function keyOrderOf(format: number): KeyOrder {
+  return format < BYTE_ORDER_FORMAT ? TEXT_ORDER : BYTE_ORDER;
+}
+
+/** For comparisons in memory. The rows of a state that may be older need `keyOrderOf`. */
+export const { encodeKey, decodeKey, keyRow, keyOfRow, rangeRows, prefixRows } = BYTE_ORDER;
+
+/** In byte order: negative, 0, or positive. */
+export function compareKeys(one: string, other: string): number {
+  return one === other ? 0 : encodeKey(one) < encodeKey(other) ? -1 : 1;
+}
+
+export function hasPrefix(key: string, prefix: string): boolean {
+  return encodeKey(key).startsWith(encodeKey(prefix));
+}
+
+export function rangeContains({ start = '', end }: KeyRange, key: string): boolean {
+  return compareKeys(start, key) <= 0 && (end === undefined || compareKeys(key, end) < 0);
+}
+
+/** The keys that begin with `prefix`, in byte order. */
+export function rangeOfPrefix(prefix: string): KeyRange {
+  const { lt } = prefixRows(prefix);
+  return lt === KEY_ROWS.lt ? { start: prefix } : { start: prefix, end: keyOfRow(lt) };
 }
 
 /** How many of the sorted rows are less than `row`. */
@@ -103,11 +158,6 @@ export function countBelow(sorted: readonly Row[], row: Row): number {
     else high = middle;
   }
   return low;
-}
-
-/** The rows of all keys that begin with `prefix`. */
-export function prefixRows(prefix: string): RowBounds {
-  return rowsUnder(keyRow(prefix));
 }
 
 /** The row of a blob (`keys/records.ts`), identified by the change that wrote it. */
@@ -129,23 +179,20 @@ export function rowsUnder(prefix: Row): RowBounds {
 }
 
 /** Orders keys by their deadline: the bytes of positive floats sort as the numbers do. */
-export function expiryRow(deadlineMs: number, key: string): Row {
-  return EXPIRY_PREFIX + encodeTime(deadlineMs).toString('latin1') + toLatin1(key);
+export function expiryRow(deadlineMs: number, key: string, order = BYTE_ORDER): Row {
+  return EXPIRY_PREFIX + encodeTime(deadlineMs).toString('latin1') + order.encodeKey(key);
 }
 
-export function keyOfExpiryRow(row: Row): string {
-  return fromLatin1(row.slice(1 + INTEGER_BYTES));
+export function keyOfExpiryRow(row: Row, order = BYTE_ORDER): string {
+  return order.decodeKey(row.slice(1 + INTEGER_BYTES));
 }
 
 export const EXPIRY_ROWS: RowBounds = rowsUnder(EXPIRY_PREFIX);
 
 /** The expiry rows of the keys that have expired at `logTimeMs`. */
-export function dueRows(logTimeMs: number): { readonly gte: Row; readonly lte: Row } {
-  return { gte: EXPIRY_ROWS.gte, lte: expiryRow(logTimeMs, '') + AFTER_ALL_KEYS };
+export function dueRows(logTimeMs: number): RowBounds {
+  return { gte: EXPIRY_ROWS.gte, lt: rowsUnder(expiryRow(logTimeMs, '')).lt };
 }
-
-/** This byte never occurs in UTF-8. */
-const AFTER_ALL_KEYS = '\xff';
 
 export function encodeCount(count: number): Buffer {
   const record = Buffer.allocUnsafe(INTEGER_BYTES);
