@@ -78,7 +78,13 @@ const defaults = {
   tls: { certFile: '', keyFile: '', caFile: '', clientCaFile: '' },
   sessions: { ttlMs: 600_000, max: 10_000 },
   snapshots: { bytesPerSecond: 64 * MIB, chunkBytes: MIB / 4 },
-  watch: { historyBytes: 64 * MIB, previousValues: false },
+  watch: {
+    historyBytes: 64 * MIB,
+    previousValues: false,
+    max: 100_000,
+    maxPerClient: 50_000,
+    progressIntervalMs: 5000,
+  },
   storage: {
     engine: 'auto' as NonNullable<FileConfig['storage']['engine']>,
     encryption: { keyFile: '', keyCommand: '' },

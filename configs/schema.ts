@@ -135,6 +135,9 @@ export const FILE_SCHEMA = strict('', {
   watch: section('watch', {
     historyBytes: field.sizeBytes(),
     previousValues: field.booleanOrAuto(),
+    max: field.count(1, 10_000_000),
+    maxPerClient: field.count(1, 10_000_000),
+    progressInterval: field.durationMs('ms', 100),
   }),
   storage: section('storage', {
     engine: field.oneOf(['auto', 'classic-level', 'rocksdb']),

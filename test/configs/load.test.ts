@@ -143,7 +143,13 @@ storage: { engine: classic-level }
     tls: { certFile: 'c.pem', keyFile: 'k.pem', caFile: 'ca.pem' },
     sessions: { ttlMs: 60_000, max: 10 },
     snapshots: { bytesPerSecond: 1024 * 1024, chunkBytes: 2048 },
-    watch: { historyBytes: 1024 * 1024, previousValues: false },
+    watch: {
+      historyBytes: 1024 * 1024,
+      previousValues: false,
+      max: 100_000,
+      maxPerClient: 50_000,
+      progressIntervalMs: 5000,
+    },
     storage: { engine: 'classic-level' },
   });
   t.deepEqual(config.raft, {
