@@ -149,6 +149,7 @@ export const FILE_SCHEMA = strict('', {
   etcd: section('etcd', {
     addr: field.emptyOr(field.readListenAddress),
     advertisedAddr: field.emptyOr(field.readPeerAddress),
+    clientCertAuth: field.boolean(),
   }),
   manager: section('manager', {
     rpcAddr: field.listenAddress(),

@@ -87,7 +87,7 @@ function checkClients({ auth }: Config, file: FileConfig, report: Report): void 
     );
 }
 
-function checkTls({ tls, httpAddr, rpcAddr, raft }: Config, report: Report): void {
+function checkTls({ tls, etcd, httpAddr, rpcAddr, raft }: Config, report: Report): void {
   if ((tls.certFile === '') !== (tls.keyFile === '')) {
     const [given, missing] = tls.certFile === '' ? ['keyFile', 'certFile'] : ['certFile', 'keyFile'];
     report(`tls.${given}`, `needs tls.${missing} as well; give both, or none`, `tls.${missing}`);
@@ -96,6 +96,8 @@ function checkTls({ tls, httpAddr, rpcAddr, raft }: Config, report: Report): voi
       if (tls[key] !== '')
         report(`tls.${key}`, 'needs tls.certFile and tls.keyFile of this node as well', 'tls.certFile');
   }
+  if (etcd.clientCertAuth && tls.clientCaFile === '')
+    report('etcd.clientCertAuth', 'needs tls.clientCaFile, the CA of the clients', 'tls.clientCaFile');
   if (tls.clientCaFile !== '' && (httpAddr === rpcAddr || httpAddr === raft.bindAddr))
     report(
       'tls.clientCaFile',

@@ -67,6 +67,7 @@ export function createContext(options: StartOptions, settings: Settings, data: O
       logger,
       hasPeerAuth: () => settings.credentials.peerSecret !== undefined,
       acceptsPasswords: settings.config.etcd.addr !== '',
+      acceptsCertificates: () => settings.config.tls.clientCaFile !== '',
     }),
     authenticator: new Authenticator(settings.config, users),
   };

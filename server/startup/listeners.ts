@@ -149,7 +149,12 @@ function renewCertificate(server: Server, tls: NodeTls | undefined): void {
 async function createEtcdListener(connectionsMax: number, options: ListenersOptions): Promise<Listener> {
   const { config, credentials } = options;
   const etcd = await import('../etcd/listener.js');
-  const tls = (): NodeTls | undefined => credentials.tls && { ...credentials.tls, ca: undefined };
+  const tls = (): NodeTls | undefined =>
+    credentials.tls && {
+      ...credentials.tls,
+      ca: credentials.tls.clientCa,
+      requiresCertificate: config.etcd.clientCertAuth,
+    };
   const listener = etcd.createEtcdListener({
     ...options,
     tls: tls(),
