@@ -54,6 +54,11 @@ export interface Range {
    */
   readonly limit: number;
   readonly bytesMax: number;
+  /**
+   * Gets the rows, in order and before `done`, instead of `entries`: so a scan of any length holds
+   * no memory. It must not throw. A result of false refuses the row, and ends the scan with `more`.
+   */
+  readonly visit?: (row: StateRow) => boolean;
 }
 
 export interface Scan {
@@ -135,7 +140,7 @@ export interface StateStore {
    */
   write(batch: StateBatch, done: () => void): void;
 
-  /** Reads from one consistent view, unaffected by writes meanwhile. */
+  /** Reads from one consistent view, unaffected by writes meanwhile. Any number may run at once. */
   scan(range: Range, done: (scan: Scan) => void): void;
 
   /** Throws when `VIEWS_MAX` are open. */

@@ -25,21 +25,23 @@ export class ScanPage {
   readonly entries: StateRow[] = [];
   /** Whether the range has more. */
   more = false;
-  readonly #limits: Pick<Range, 'limit' | 'bytesMax'>;
+  readonly #range: Range;
+  #rows = 0;
   #bytes = 0;
 
-  constructor(limits: Pick<Range, 'limit' | 'bytesMax'>) {
-    this.#limits = limits;
+  constructor(range: Range) {
+    this.#range = range;
   }
 
   /** Adds the next entry of the range; false, without adding it, when the page is full. */
-  take([key, value]: StateRow): boolean {
-    const { limit, bytesMax } = this.#limits;
-    const { length } = this.entries;
-    this.more = length >= limit || (length > 0 && this.#bytes >= bytesMax);
+  take(row: StateRow): boolean {
+    const { limit, bytesMax, visit } = this.#range;
+    const isFull = this.#rows >= limit || (this.#rows > 0 && this.#bytes >= bytesMax);
+    this.more ||= isFull || visit?.(row) === false;
     if (this.more) return false;
-    this.entries.push([key, value]);
-    this.#bytes += key.length + value.length;
+    if (visit === undefined) this.entries.push(row);
+    this.#rows += 1;
+    this.#bytes += row[0].length + row[1].length;
     return true;
   }
 }

@@ -3,13 +3,14 @@
  * store in order, batched, a moment later. Durability does not depend on that: the state is not
  * synced anyway, and what a crash loses is applied again from the log, since the applied position
  * is written with the rows. Calls that need durability or a view wait until everything before them
- * is written.
+ * is written; a scan does not, since it merges the unwritten rows into its result.
  * Rows that were read recently are cached, so that reading them needs no call to the engine; rows
  * that were only written are not, since most of them are never read. Buffers are not copied: nobody
  * changes one that was written or read (`state-store.ts`).
  */
 
 import { once } from 'node:events';
+import { scanMerged } from './merged-scan.js';
 import { PendingRows } from './pending-rows.js';
 import { headOf, VIEWS_MAX } from '../../state-store.js';
 import { boundsOf, checkApplied, positionOf } from '../range.js';
@@ -269,13 +270,17 @@ export class BufferedStateStore implements StateStore, RowCounter {
 
   readonly scan: StateStore['scan'] = (range, done) => {
     this.#checkOpen();
-    const isUnwritten = this.#pending.mayTouch(range) || this.#flushing?.mayTouch(range) === true;
-    if (isUnwritten || this.#restoring) {
+    if (this.#restoring) {
       this.#whenWritten(() => this.#store.scan(range, done));
       return;
     }
-    // The store now has every row of the range; the writes it lacks concern other rows.
     const applied = this.#appliedDone;
+    const unwritten = (this.#flushing?.within(range) ?? []).concat(this.#pending.within(range));
+    if (unwritten.length > 0) {
+      scanMerged(this.#store, range, unwritten, (found) => done({ ...found, applied }));
+      return;
+    }
+    // The store has every row of the range; the writes it lacks concern other rows.
     const table = tableOf(range);
     if (table !== undefined && this.#emptyTables.has(table)) {
       this.#timers.soon(() => {
@@ -285,7 +290,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
     }
     const version = this.#storeVersion;
     this.#store.scan(range, (found) => {
-      const isEmpty = found.entries.length === 0 && !found.more;
+      const isEmpty = range.visit === undefined && found.entries.length === 0 && !found.more;
       // Rows written meanwhile may be in the range but not in this view.
       const isUnchanged = version === this.#storeVersion && this.#flushing === undefined && !this.#restoring;
       if (isEmpty && isUnchanged && table !== undefined && isWhole(range, table))

@@ -7,6 +7,9 @@ import { boundsOf } from '../range.js';
 import { BLOB_BYTES_MIN } from '../state-rows.js';
 import type { Applied, Range, RowKey } from '../../state-store.js';
 
+/** Null for a deletion. */
+export type UnwrittenRow = readonly [key: RowKey, value: Buffer | null];
+
 export class PendingRows {
   /** Consecutive from 1; they are written in this order. */
   readonly number: number;
@@ -57,10 +60,15 @@ export class PendingRows {
     if (valueBytes >= BLOB_BYTES_MIN) this.blobBytes += sign * (key.length + valueBytes);
   }
 
-  /** False when certainly no row here is in the range. */
-  mayTouch(range: Range): boolean {
+  /** The rows that are in the range, in no order. */
+  within(range: Range): UnwrittenRow[] {
     const { from, end } = boundsOf(range);
     const [first, last] = [from.charAt(0), end?.charAt(0)];
-    return [...this.tables].some((table) => table >= first && (last === undefined || table <= last));
+    if (![...this.tables].some((table) => table >= first && (last === undefined || table <= last))) return [];
+    const found: UnwrittenRow[] = [];
+    this.rows.forEach((value, key) => {
+      if (key >= from && (end === undefined || key < end)) found.push([key, value]);
+    });
+    return found;
   }
 }

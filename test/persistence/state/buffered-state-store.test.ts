@@ -165,16 +165,21 @@ test('a write waits if too many rows are pending, however short they are', async
   t.deepEqual(done, [1, 2, 3]);
 });
 
-test('pending rows are written before a scan that may include them, and before no other', async (t) => {
-  const { store, reached } = spyOn(0, setImmediate);
-  await written(store, batchOf(1, { ka: '1', x: '1' }, ['m']));
-  const { applied } = await scanOf(store, { ...EVERYTHING, gte: 'l', lt: 'm\0' });
-  t.is(reached.length, 3, 'a deletion is one as well');
-  t.is(applied.index, 1);
-  await written(store, batchOf(2, { ka: '2' }));
-  t.is((await scanOf(store, { ...EVERYTHING, gt: 'l', lte: 'x' })).applied.index, 2);
-  t.is(reached.length, 3);
-  t.is((await scanOf(store, { ...EVERYTHING, gte: 'kb' })).entries.length, 1);
+test('a scan sees pending rows without having them written', async (t) => {
+  const { store, reached, flush } = spyOn(0, setImmediate);
+  const textOf = async (range: Partial<Range>): Promise<string> => {
+    const { entries, more, applied } = await scanOf(store, { ...EVERYTHING, ...range });
+    return `${entries.map(([key, value]) => `${key}=${String(value)}`).join()} ${more} ${applied.index}`;
+  };
+  await written(store, batchOf(1, { ka: '1', kc: '1', kd: '1', kf: '1' }));
+  flush();
+  await written(store, batchOf(2, { kb: '2', kc: '2', kg: '2' }, ['ka', 'kf']));
+  t.is(await textOf({}), 'kb=2,kc=2,kd=1,kg=2 false 2');
+  t.is(await textOf({ reverse: true, limit: 2 }), 'kg=2,kd=1 true 2');
+  t.is(await textOf({ lt: 'kg', limit: 3 }), 'kb=2,kc=2,kd=1 false 2', 'what follows is deleted');
+  const visited: string[] = [];
+  t.is(await textOf({ visit: ([key]) => visited.push(key) < 3 }), ' true 2');
+  t.deepEqual(visited, ['kb', 'kc', 'kd']);
   t.is(reached.length, 4);
   await store.close();
 });
