@@ -17,7 +17,6 @@ import {
   type PipelineOutcome,
   type PipelineResult,
   type Service,
-  type StoredEntry,
   type WatchItem,
   type WatchQuery,
 } from '../service/service.js';
@@ -99,30 +98,11 @@ export class GuardedService implements ClientService {
 
   /** Reads only the permitted parts of the range, so that no cursor reveals another key. */
   async list(query: ListQuery, consistency: Consistency): Promise<ListResult> {
-    const { prefix = '', start, end, after, reverse, limit, bytesMax, keysOnly, at: moment } = query;
+    const { prefix = '', start, end } = query;
     const range = intersection(rangeOfPrefix(prefix), { start, end });
     if (query.requiresFullAccess === true) this.#checkAll('read', range, withPrefix(prefix));
     this.#checkReader(range, prefix);
-    const remaining =
-      after === undefined ? range : intersection(range, reverse ? { end: after } : { start: `${after}\0` });
-    const parts = [...this.#principal.keys.partsOf('read', remaining)];
-    if (reverse) parts.reverse();
-    const entries: StoredEntry[] = [];
-    let [revision, etcdRevision] = [this.#service.revision(), this.#service.etcdRevision()];
-    let bytes = 0;
-    for (const [at, part] of parts.entries()) {
-      const rest = { limit: limit - entries.length, bytesMax: bytesMax - bytes, at: moment };
-      // The local state is now at least as fresh as the first part was.
-      const freshness = at === 0 ? consistency : 'stale';
-      const page = await this.#service.list({ keysOnly, reverse, ...part, ...rest }, freshness);
-      // Reports the oldest revision, so that a watch that starts there misses nothing.
-      if (at === 0) ({ revision, etcdRevision } = page);
-      entries.push(...page.entries);
-      for (const { key, value } of page.entries) bytes += Buffer.byteLength(key) + value.length;
-      if (page.more || entries.length >= limit || bytes >= bytesMax)
-        return { entries, more: page.more || at + 1 < parts.length, revision, etcdRevision };
-    }
-    return { entries, more: false, revision, etcdRevision };
+    return this.#service.list({ ...query, within: this.#principal.keys.partsOf('read', range) }, consistency);
   }
 
   async watch(

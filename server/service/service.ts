@@ -89,11 +89,36 @@ export interface ListQuery {
   readonly requiresFullAccess?: boolean;
   /** The keys as they were then; `revision-compacted` if that is no longer known. */
   readonly at?: Moment | undefined;
+  /** Without `at`: the keys at this revision if this node has it, else the current ones. */
+  readonly preferredRevision?: number | undefined;
+  /** Only the keys in these ranges, which are sorted and disjoint. */
+  readonly within?: readonly KeyRange[];
+  /** Keys that contain this after the prefix are returned as folders, which `limit` includes. */
+  readonly delimiter?: string | undefined;
+  /** Also count the keys, from the start of the page to the end of the range. `limit` may be 0. */
+  readonly count?: boolean;
+  /** Ends a long count whose client has left. */
+  readonly signal?: Pick<AbortSignal, 'aborted'>;
+}
+
+/** The keys of a listing that are the same up to the first delimiter after its prefix. */
+export interface Folder {
+  /** Ends with the delimiter. */
+  readonly prefix: string;
+  readonly count: number;
+  /** The size of their keys and values. */
+  readonly bytes: number;
 }
 
 export interface ListResult extends Omit<ReadResult, 'entries'> {
   readonly entries: readonly StoredEntry[];
+  /** With `delimiter`. */
+  readonly folders?: readonly Folder[] | undefined;
   readonly more: boolean;
+  /** The `after` of the next page; undefined if this one is empty. */
+  readonly lastKey?: string | undefined;
+  /** With `count`. */
+  readonly count?: number | undefined;
 }
 
 export type CompareOutcome = Extract<CompareTxnResult, { readonly status: 'compared' }>;

@@ -17,7 +17,7 @@ import { readHistory } from './reads/history-reader.js';
 import { shuttingDown } from './leadership.js';
 import { summarizeLog } from './log-summary.js';
 import { LargeRequestQueue } from './large-request-queue.js';
-import { listPast, readPast } from './reads/past-reads.js';
+import { readPast } from './reads/past-reads.js';
 import { Pipeline } from './pipeline.js';
 import { propose, type ProposerParts } from './writes/proposer.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
@@ -231,10 +231,8 @@ export class StoreService implements Service {
   };
 
   readonly list: Service['list'] = async (query, consistency) => {
-    const { at } = query;
     await this.#fresh(consistency);
-    if (at === undefined) return this.#parts.reader.list(query);
-    return this.#pastReads.runAlone(0, this.#begin(), () => listPast(this.#parts, { ...query, at }));
+    return this.#parts.reader.list(query);
   };
 
   readonly takeSnapshot: Service['takeSnapshot'] = async () => this.#begin().race(this.#snapshots().take());

@@ -3,33 +3,55 @@
 import { ttlLeftMs } from '../../../kv/keys/keys.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { blobRowOf, decodeHeader, decodeMetadata, inlineValue } from '../../../kv/keys/records.js';
-import { keyRow, prefixRows, type Row } from '../../../kv/rows.js';
-import type { Range } from '../../../persistence/state-store.js';
-import type { KeyVersion, ListQuery, StoredEntry } from '../service.js';
+import type { KeyOrder, Row } from '../../../kv/rows.js';
+import type { StateRow } from '../../../persistence/state-store.js';
+import type { KeyVersion, StoredEntry } from '../service.js';
 
 /** Blobs by row; undefined if it was no longer there. */
 export type Blobs = ReadonlyMap<Row, Buffer | undefined>;
 
+/** The blob of a record was deleted after the record was read. */
+export interface MissingBlob {
+  readonly missingBlob: Row;
+}
+
 const NOT_READ = Buffer.alloc(0);
 
-/**
- * The entry of a record, or the row of its blob if that is missing. Without `blobs`, they are not
- * read; without `logTimeMs`, the remaining time is left out.
- */
-export function entryOf(
+/** Without `blobs`, they are not read; without `logTimeMs`, the remaining time is left out. */
+export function decodeEntry(
   key: string,
   record: Buffer,
   blobs: Blobs | undefined,
   logTimeMs?: number,
-): StoredEntry | Row {
+): StoredEntry | MissingBlob {
   const header = decodeHeader(record);
   const { revision, deadlineMs } = header;
   const row = blobRowOf(header);
-  const value = row === undefined ? inlineValue(record) : blobs === undefined ? NOT_READ : blobs.get(row);
-  if (value === undefined) return row ?? '';
+  let value: Buffer = row === undefined ? inlineValue(record) : NOT_READ;
+  if (row !== undefined && blobs !== undefined) {
+    const blob = blobs.get(row);
+    if (blob === undefined) return { missingBlob: row };
+    value = blob;
+  }
   const ttlMs = logTimeMs === undefined ? undefined : ttlLeftMs(deadlineMs, logTimeMs);
   const entry = { key, value, revision, version: versionOfRecord(revision, record) };
   return ttlMs === undefined ? entry : { ...entry, ttlMs };
+}
+
+/** `decodeEntry` for each of the rows. */
+export function decodeEntries(
+  rows: readonly StateRow[],
+  { keyOfRow }: KeyOrder,
+  blobs: Blobs | undefined,
+  logTimeMs?: number,
+): StoredEntry[] | MissingBlob {
+  const entries: StoredEntry[] = [];
+  for (const [row, record] of rows) {
+    const entry = decodeEntry(keyOfRow(row), record, blobs, logTimeMs);
+    if ('missingBlob' in entry) return entry;
+    entries.push(entry);
+  }
+  return entries;
 }
 
 /** The version in the record of a key that was written at this revision. */
@@ -39,18 +61,17 @@ export function versionOfRecord(revision: number, record: Buffer): KeyVersion {
   return { etcdRevision, etcdCreateRevision: etcdRevisionOf(created), version, lease };
 }
 
-/** The rows of the query: keys with the prefix, from `start` to `end`, and beyond `after`. */
-export function rangeOf(query: ListQuery): Range {
-  const { prefix = '', start = '', end, after, reverse, limit, bytesMax } = query;
-  const rows = prefixRows(prefix);
-  const first = keyRow(start);
-  const ends = [end, reverse ? after : undefined].flatMap((key) => (key === undefined ? [] : keyRow(key)));
-  return {
-    reverse,
-    limit,
-    bytesMax,
-    gte: first > rows.gte ? first : rows.gte,
-    lt: ends.reduce((least, row) => (row < least ? row : least), rows.lt),
-    ...(after !== undefined && !reverse && { gt: keyRow(after) }),
-  };
+/**
+ * Reads again after a blob was missing because its key was written after the record was read: the
+ * new record refers to another blob. If the same one is missing twice, the state is damaged.
+ */
+export async function retryOnMissingBlob<Result extends object>(
+  read: () => Promise<Result | MissingBlob>,
+): Promise<Result> {
+  let found = await read();
+  for (const missed = new Set<Row>(); 'missingBlob' in found; found = await read()) {
+    if (missed.has(found.missingBlob)) throw new Error('a key refers to a value that is gone');
+    missed.add(found.missingBlob);
+  }
+  return found;
 }

@@ -12,7 +12,7 @@ import { blobRowOf, decodeHeader } from '../../../kv/keys/records.js';
 import { HISTORY_TRIMMED_ROW, decodeCount, type Row } from '../../../kv/rows.js';
 import type { Scan } from '../../../persistence/state-store.js';
 import type { Index } from '../../../raft/entry.js';
-import { entryOf, type Blobs } from './entries.js';
+import { decodeEntry, type Blobs } from './entries.js';
 import type { WatchChange } from '../service.js';
 import type { StateReads } from './state-reads.js';
 
@@ -86,6 +86,6 @@ function resolveChange(
   const value = blobRow === undefined ? undefined : blobs.get(blobRow);
   const seen = value === undefined ? change : { ...change, value };
   if (!withPrevious || previous === undefined || previous.length === 0) return seen;
-  const replaced = entryOf(change.key, previous, blobs);
-  return typeof replaced === 'string' ? seen : { ...seen, replaced };
+  const replaced = decodeEntry(change.key, previous, blobs);
+  return 'missingBlob' in replaced ? seen : { ...seen, replaced };
 }

@@ -14,11 +14,10 @@ import type { HistoryChange } from '../../../kv/keys/history.js';
 import { HISTORY_ROWS, decodeChanges, historyRow, revisionOfHistoryRow } from '../../../kv/keys/history.js';
 import { decodeHeader } from '../../../kv/keys/records.js';
 import type { Row } from '../../../kv/rows.js';
-import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW, decodeCount, keyOfRow, keyRow } from '../../../kv/rows.js';
-import type { Range, StateRow } from '../../../persistence/state-store.js';
+import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW, decodeCount, keyRow } from '../../../kv/rows.js';
+import type { Range, Scan, StateRow } from '../../../persistence/state-store.js';
 import type { Index } from '../../../raft/entry.js';
-import { entryOf, rangeOf } from './entries.js';
-import type { ListQuery, ListResult, Moment, ReadResult, StoredEntry } from '../service.js';
+import type { Moment, ReadResult, StoredEntry } from '../service.js';
 import { ServiceError } from '../service.js';
 import type { Reader, ReaderNode } from './reader.js';
 import type { StateReads } from './state-reads.js';
@@ -28,36 +27,26 @@ interface PastReadParts {
   readonly reader: Reader;
 }
 
-interface PastQuery extends ListQuery {
-  readonly at: Moment;
-}
-
 /** A page of the history or of the current keys, which is decoded in one turn. */
 const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
 
-/** Rejects with `revision-compacted` if the history lacks the values of that revision. */
-export async function listPast({ node, reader }: PastReadParts, query: PastQuery): Promise<ListResult> {
-  const { state } = reader;
-  const { revision } = query.at;
-  if (revision > node.appliedIndex)
-    throw new ServiceError(
-      'bad-request',
-      `there is no revision ${revision} yet; the newest is ${node.appliedIndex}`,
-    );
-  const replaced = new PreviousRecords(query, state);
+/**
+ * The rows of keys as they were at that moment, which must be applied here. Rejects with
+ * `revision-compacted` if the history lacks them.
+ */
+export async function scanAt(
+  state: StateReads,
+  range: Range,
+  at: Moment,
+): Promise<Pick<Scan, 'entries' | 'more'>> {
+  const replaced = new PreviousRecords(range, at, state);
   const { rows, more } = await replaced.page();
-  const blobs = query.keysOnly ? undefined : await state.blobs(rows.map(([, record]) => record));
   // Read after everything else, to detect changes that were trimmed in the meantime.
   const [lost, newest, since] = await state.get([HISTORY_TRIMMED_ROW, REVISION_ROW, PREVIOUS_SINCE_ROW]);
-  const hasChanged = newest !== undefined && isAfter(query.at, readPosition(newest, 0));
-  const isTrimmed = hasChanged && decodeCount(lost) > lastCompleteIndex(query.at);
-  const isGone = [...(blobs?.values() ?? [])].includes(undefined);
-  if (isTrimmed || replaced.isUnknown || isGone) throw compactedError(decodeCount(lost), decodeCount(since));
-  const entries = rows.flatMap(([row, record]) => {
-    const entry = entryOf(keyOfRow(row), record, blobs);
-    return typeof entry === 'string' ? [] : entry;
-  });
-  return { entries, more, revision, etcdRevision: etcdRevisionOf(node.newestChange) };
+  const hasChanged = newest !== undefined && isAfter(at, readPosition(newest, 0));
+  const isTrimmed = hasChanged && decodeCount(lost) > lastCompleteIndex(at);
+  if (isTrimmed || replaced.isUnknown) throw compactedError(decodeCount(lost), decodeCount(since));
+  return { entries: rows, more };
 }
 
 export async function readPast(
@@ -68,7 +57,7 @@ export async function readPast(
   const one = { limit: 1, bytesMax: Infinity, reverse: false, keysOnly: false, at };
   const entries: (StoredEntry | undefined)[] = [];
   for (const key of keys) {
-    const found = await listPast(parts, { ...one, start: key, end: `${key}\0` });
+    const found = await parts.reader.list({ ...one, start: key, end: `${key}\0` });
     entries.push(found.entries[0]);
   }
   const etcdRevision = etcdRevisionOf(parts.node.newestChange);
@@ -101,24 +90,26 @@ function compactedError(lost: number, since: number): ServiceError {
 class PreviousRecords {
   /** Whether the history lacks one of these records. */
   isUnknown = false;
-  readonly #query: PastQuery;
+  readonly #range: Range;
+  readonly #at: Moment;
   readonly #state: StateReads;
   /** By the row of the key; empty: there was no such key. */
   readonly #records = new Map<Row, Buffer>();
   #seen: Index;
 
-  constructor(query: PastQuery, state: StateReads) {
-    this.#query = query;
+  constructor(range: Range, at: Moment, state: StateReads) {
+    this.#range = range;
+    this.#at = at;
     this.#state = state;
-    this.#seen = lastCompleteIndex(query.at);
+    this.#seen = lastCompleteIndex(at);
   }
 
   /** The keys that existed then, in the order of the query, up to its limits. */
   async page(): Promise<{ readonly rows: readonly StateRow[]; readonly more: boolean }> {
-    const { limit, bytesMax, reverse } = this.#query;
+    const { limit, bytesMax, reverse } = this.#range;
     const rows: StateRow[] = [];
     let bytes = 0;
-    let range: Range = { ...rangeOf(this.#query), limit: Math.max(limit, PAGE.limit) };
+    let range: Range = { ...this.#range, limit: Math.max(limit, PAGE.limit) };
     for (;;) {
       const { entries, more, applied } = await this.#state.scan(range);
       await this.#readTo(applied.index);
@@ -140,7 +131,7 @@ class PreviousRecords {
     const others = [...this.#records].filter(([row, record]) => record.length > 0 && isWithin(part, row));
     if (others.length === 0) return same;
     const sorted = [...same, ...others].sort(([one], [other]) => (one < other ? -1 : 1));
-    return this.#query.reverse ? sorted.reverse() : sorted;
+    return this.#range.reverse ? sorted.reverse() : sorted;
   }
 
   /** Reads the history up to this entry at least. */
@@ -159,8 +150,8 @@ class PreviousRecords {
   /** Only the first change of a key counts. */
   #take(revision: Index, { key, commandIndex = 0, previous }: HistoryChange): void {
     const row = keyRow(key);
-    if (this.#records.has(row) || !isWithin(rangeOf(this.#query), row)) return;
-    if (!isAfter(this.#query.at, { revision, commandIndex })) return;
+    if (this.#records.has(row) || !isWithin(this.#range, row)) return;
+    if (!isAfter(this.#at, { revision, commandIndex })) return;
     if (previous === undefined) this.isUnknown = true;
     // A copy, so that it does not keep all of the entry's changes in memory.
     else this.#records.set(row, Buffer.from(previous));

@@ -12,10 +12,10 @@ import {
   leaseRow,
 } from '../../../kv/keys/leases.js';
 import { type Quota, QUOTAS_ROW, decodeQuotas } from '../../../kv/keys/quotas.js';
-import { decodeHeader } from '../../../kv/keys/records.js';
-import { decodeCount, keyOfRow, keyRow, type KeyRange, type Row } from '../../../kv/rows.js';
+import { decodeCount, keyOrderOf, type KeyRange } from '../../../kv/rows.js';
 import type { Scan, StateStore } from '../../../persistence/state-store.js';
-import { entryOf, rangeOf } from './entries.js';
+import { decodeEntry, retryOnMissingBlob, type MissingBlob } from './entries.js';
+import { RangeReader } from './ranges/range-reader.js';
 import type { Node } from '../../node/node.js';
 import type { Clock } from '../../common/ports.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
@@ -29,12 +29,13 @@ interface PendingRead {
 }
 
 /** The parts of a node that a reader needs. */
-export type ReaderNode = Pick<Node, 'appliedIndex' | 'isStopped' | 'logTimeMs' | 'newestChange'>;
+export type ReaderNode = Pick<Node, 'appliedIndex' | 'isStopped' | 'logTimeMs' | 'newestChange' | 'stateFormat'>;
 
 export class Reader {
   readonly state: StateReads;
   readonly #clock: Clock;
   readonly #node: ReaderNode;
+  readonly #ranges: RangeReader;
   /** Requests of one turn of the event loop, which are read from the store together. */
   #pending: PendingRead[] = [];
 
@@ -42,6 +43,7 @@ export class Reader {
     this.state = new StateReads(store, node);
     this.#clock = clock;
     this.#node = node;
+    this.#ranges = new RangeReader(this.state, node);
   }
 
   get(keys: readonly string[]): Promise<ReadResult> {
@@ -65,18 +67,20 @@ export class Reader {
     }
   }
 
-  /** Resolves with the result, or with the row of a blob that is missing. */
-  async #read(keys: readonly string[]): Promise<ReadResult | Row> {
+  async #read(keys: readonly string[]): Promise<ReadResult | MissingBlob> {
     let revision = this.#node.appliedIndex;
     let etcdRevision = etcdRevisionOf(this.#node.newestChange);
-    const records = await this.state.get(keys.map(keyRow));
+    const { stateFormat } = this.#node;
+    const records = await this.state.get(keys.map(keyOrderOf(stateFormat).keyRow));
+    // An upgrade of the state may have moved the rows.
+    if (this.#node.stateFormat !== stateFormat) return this.#read(keys);
     const blobs = await this.state.blobs(records);
     const logTimeMs = this.#node.logTimeMs();
     const entries: (StoredEntry | undefined)[] = [];
     for (const key of keys) {
       const record = records[entries.length];
-      const entry = record && entryOf(key, record, blobs, logTimeMs);
-      if (typeof entry === 'string') return entry;
+      const entry = record && decodeEntry(key, record, blobs, logTimeMs);
+      if (entry !== undefined && 'missingBlob' in entry) return entry;
       entries.push(entry);
       // A batch that is being written may be visible already, and is then part of the answer.
       revision = Math.max(revision, entry?.revision ?? 0);
@@ -86,23 +90,7 @@ export class Reader {
   }
 
   list(query: ListQuery): Promise<ListResult> {
-    return retryOnMissingBlob(async () => {
-      const range = rangeOf(query);
-      let etcdRevision = etcdRevisionOf(this.#node.newestChange);
-      const scan = await this.state.scan(range);
-      const page = query.keysOnly ? scan.entries : limitPage(scan.entries, range.bytesMax);
-      const blobs = query.keysOnly ? undefined : await this.state.blobs(page.map(([, record]) => record));
-      const logTimeMs = this.#node.logTimeMs();
-      const entries: StoredEntry[] = [];
-      for (const [row, record] of page) {
-        const entry = entryOf(keyOfRow(row), record, blobs, logTimeMs);
-        if (typeof entry === 'string') return entry;
-        entries.push(entry);
-        etcdRevision = Math.max(etcdRevision, entry.version?.etcdRevision ?? 0);
-      }
-      const more = scan.more || page.length < scan.entries.length;
-      return { entries, more, revision: scan.applied.index, etcdRevision };
-    });
+    return this.#ranges.list(query);
   }
 
   async quotas(): Promise<readonly Quota[]> {
@@ -116,6 +104,7 @@ export class Reader {
     const counts = await this.state.get(rows.map(([row]) => leaseKeysRow(idOfLeaseRow(row))));
     const all = rows.map(([row, record], at) => this.#leaseOf(idOfLeaseRow(row), record, counts[at]));
     if (isVisible === undefined) return all;
+    const { keyOfRow } = keyOrderOf(this.#node.stateFormat);
     const visible = new Map<number, number>();
     await this.state.forEach(ATTACHED_ROWS, ([row]) => {
       const id = idOfLeaseRow(row);
@@ -140,6 +129,7 @@ export class Reader {
       probed === undefined || lease.keyCount <= probed.length
         ? await this.state.all(attachedRows(id))
         : (await Promise.all(probed.map(firstIn))).flat();
+    const { keyOfRow } = keyOrderOf(this.#node.stateFormat);
     return { ...lease, keys: attached.map(([row]) => keyOfRow(keyRowOfAttached(row))) };
   }
 
@@ -148,27 +138,4 @@ export class Reader {
     const left = ttlLeftMs(deadlineMs, this.#node.logTimeMs()) ?? 0;
     return { id, ttlMs, ttlLeftMs: left, keyCount: decodeCount(count) };
   }
-}
-
-/**
- * Reads again after a blob was missing because its key was written after the record was read: the
- * new record refers to another blob. Otherwise the state is damaged.
- */
-async function retryOnMissingBlob<Result extends object>(read: () => Promise<Result | Row>): Promise<Result> {
-  let found = await read();
-  for (const missed = new Set<Row>(); typeof found === 'string'; found = await read()) {
-    if (missed.has(found)) throw new Error('a key refers to a value that is gone');
-    missed.add(found);
-  }
-  return found;
-}
-
-/** The rows up to the one that reaches `bytesMax`, including blobs. */
-function limitPage(rows: Scan['entries'], bytesMax: number): Scan['entries'] {
-  let bytes = 0;
-  const last = rows.findIndex(([row, record]) => {
-    bytes += row.length + decodeHeader(record).valueBytes;
-    return bytes >= bytesMax;
-  });
-  return last < 0 ? rows : rows.slice(0, last + 1);
 }

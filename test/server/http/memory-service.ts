@@ -5,6 +5,7 @@ import { pino } from 'pino';
 import type { LeaderHint } from '../../../api/errors.js';
 import type { Consistency, HealthResponse, LogEntrySummary, StatusResponse } from '../../../api/types.js';
 import { type AuthCommand, type AuthResult, authRow } from '../../../kv/auth.js';
+import { rangeContains } from '../../../kv/rows.js';
 import { INTEGER_BYTES, writeInteger } from '../../../kv/codec/integers.js';
 import { Users } from '../../../server/access/users.js';
 import type { TxnCommand, TxnOp, TxnOpResult, Update, Write, WriteResult } from '../../../kv/command.js';
@@ -233,14 +234,17 @@ export function memoryService(): MemoryService {
 }
 
 function page(all: readonly StoredEntry[], query: ListQuery): Omit<ListResult, 'revision'> {
-  const { prefix = '', start = '', end, after, limit, reverse } = query;
+  const { prefix = '', start = '', end, after, limit, reverse, within = [{}] } = query;
   const compare = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
   const found = all
     .filter(({ key }) => key.startsWith(prefix) && compare(key, start) >= 0)
     .filter(({ key }) => end === undefined || compare(key, end) < 0)
+    .filter(({ key }) => within.some((part) => rangeContains(part, key)))
     .toSorted((a, b) => compare(a.key, b.key) * (reverse ? -1 : 1))
     .filter(({ key }) => after === undefined || compare(key, after) * (reverse ? -1 : 1) > 0);
-  return { entries: found.slice(0, limit), more: found.length > limit, etcdRevision: 0 };
+  const entries = found.slice(0, limit);
+  const count = query.count === true ? found.length : undefined;
+  return { entries, more: found.length > limit, lastKey: entries.at(-1)?.key, count, etcdRevision: 0 };
 }
 
 function status(service: MemoryService, index: number): StatusResponse {

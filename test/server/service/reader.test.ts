@@ -1,9 +1,9 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { encodeRecord } from '../../../kv/keys/records.js';
-import { KEY_COUNT_ROW, encodeCount, keyOfRow, keyRow } from '../../../kv/rows.js';
+import { BYTE_ORDER, KEY_COUNT_ROW, encodeCount, keyRow } from '../../../kv/rows.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../memory/state-store.js';
-import { rangeOf } from '../../../server/service/reads/entries.js';
+import { rowRangesOf } from '../../../server/service/reads/ranges/range-reader.js';
 import { Reader } from '../../../server/service/reads/reader.js';
 import type { ListQuery } from '../../../server/service/service.js';
 import { systemClock } from '../../../server/common/clock.js';
@@ -73,7 +73,7 @@ test('a listing matches a naive model, and tells whether there is more', async (
       const store = storeOf(all);
       const reader = new Reader(store, systemClock, {
         appliedIndex: all.length,
-        isStopped: false,
+        isStopped: false, stateFormat: 5,
         newestChange: { revision: 0, commandIndex: 0 },
         logTimeMs: () => 0,
       });
@@ -95,7 +95,7 @@ test('pages that each start after the last key add up to the whole listing', asy
     fc.asyncProperty(someKeys, firstPages, async (all, query) => {
       const reader = new Reader(storeOf(all), systemClock, {
         appliedIndex: all.length,
-        isStopped: false,
+        isStopped: false, stateFormat: 5,
         newestChange: { revision: 0, commandIndex: 0 },
         logTimeMs: () => 0,
       });
@@ -117,11 +117,7 @@ test('pages that each start after the last key add up to the whole listing', asy
 test('a range never includes rows other than those of keys', (t) => {
   fc.assert(
     fc.property(queries, (query) => {
-      const range = rangeOf(query);
-      const lower = range.gt ?? range.gte;
-      t.is(lower?.[0], 'k');
-      t.true(range.lt! <= 'l');
-      t.is(typeof keyOfRow(lower!), 'string');
+      for (const { gte, lt } of rowRangesOf(query, BYTE_ORDER)) t.true(gte >= 'k' && lt <= 'l');
     }),
   );
 });
@@ -129,7 +125,7 @@ test('a range never includes rows other than those of keys', (t) => {
 test('a page is limited by the requested bytes', async (t) => {
   const reader = new Reader(storeOf(['a', 'b', 'c']), systemClock, {
     appliedIndex: 3,
-    isStopped: false,
+    isStopped: false, stateFormat: 5,
     newestChange: { revision: 0, commandIndex: 0 },
     logTimeMs: () => 0,
   });
@@ -151,7 +147,7 @@ test('reads of one turn share a fetch, and each gets its own keys in order', asy
   };
   const reader = new Reader(counting, systemClock, {
     appliedIndex: 2,
-    isStopped: false,
+    isStopped: false, stateFormat: 5,
     newestChange: { revision: 0, commandIndex: 0 },
     logTimeMs: () => 0,
   });
@@ -172,7 +168,7 @@ test('reads of one turn share a fetch, and each gets its own keys in order', asy
 test('an answer with a newer entry has its revision', async (t) => {
   const reader = new Reader(storeOf(['a', 'b']), systemClock, {
     appliedIndex: 1,
-    isStopped: false,
+    isStopped: false, stateFormat: 5,
     newestChange: { revision: 0, commandIndex: 0 },
     logTimeMs: () => 0,
   });
