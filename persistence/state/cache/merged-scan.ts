@@ -11,7 +11,8 @@ export function scanMerged(
   unwritten: readonly UnwrittenRow[],
   done: (found: Pick<Scan, 'entries' | 'more'>) => void,
 ): void {
-  const precedes = (one: string, other: string): boolean => (range.reverse === true ? one > other : one < other);
+  const precedes = (one: string, other: string): boolean =>
+    range.reverse === true ? one > other : one < other;
   const values = new Map(unwritten);
   // From the last to the first, so that the next one is at the end.
   const keys = [...values.keys()].sort();
@@ -28,7 +29,8 @@ export function scanMerged(
     }
     return !page.more;
   };
-  const visit = (row: StateRow): boolean => takeUnwritten(row[0]) && (keys.at(-1) === row[0] || page.take(row));
+  const visit = (row: StateRow): boolean =>
+    takeUnwritten(row[0]) && (keys.at(-1) === row[0] || page.take(row));
 
   // Each unwritten row hides one row at most, so the page is full before the store's scan ends.
   store.scan({ ...range, limit: range.limit + keys.length + 1, bytesMax: Infinity, visit }, () => {

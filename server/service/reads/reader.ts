@@ -29,7 +29,10 @@ interface PendingRead {
 }
 
 /** The parts of a node that a reader needs. */
-export type ReaderNode = Pick<Node, 'appliedIndex' | 'isStopped' | 'logTimeMs' | 'newestChange' | 'stateFormat'>;
+export type ReaderNode = Pick<
+  Node,
+  'appliedIndex' | 'isStopped' | 'logTimeMs' | 'newestChange' | 'stateFormat'
+>;
 
 export class Reader {
   readonly state: StateReads;

@@ -81,6 +81,10 @@ function spyOn(
   };
 }
 
+function flushAll(store: StateStore): Promise<unknown> {
+  return new Promise((resolve) => store.persist(resolve));
+}
+
 /** The size of V8's old space, which holds objects that survived two scavenges. */
 function oldBytes(): number {
   return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'old_space')?.space_used_size ?? 0;
@@ -114,6 +118,7 @@ test('a missing row that is added and deleted is never written', async (t) => {
   await written(store, batchOf(2, { k: '2' }, ['r']));
   t.deepEqual(await valuesOf(store, ['r']), [undefined]);
   t.is((await scanOf(store)).entries.length, 1);
+  await flushAll(store);
   t.deepEqual(reached, ['+k']);
   await store.close();
 });
@@ -211,7 +216,7 @@ test('a row that may exist is deleted in the store', async (t) => {
   const { store, reached } = spyOn(10_000, setImmediate);
   await written(store, batchOf(1, { r: '1' }));
   await written(store, batchOf(2, {}, ['r']));
-  await scanOf(store);
+  await flushAll(store);
   t.deepEqual(reached, ['-r']);
   await store.close();
 });
@@ -224,7 +229,7 @@ test('a row marked as new that is added and deleted is never written, even if it
   };
   await written(store, isNew(1));
   await written(store, batchOf(2, {}, ['r']));
-  await scanOf(store);
+  await flushAll(store);
   t.deepEqual(reached, []);
   await written(store, isNew(3));
   flush();
@@ -233,6 +238,7 @@ test('a row marked as new that is added and deleted is never written, even if it
   await written(store, isNew(5));
   await written(store, batchOf(6, {}, ['r']));
   t.deepEqual((await scanOf(store)).entries, []);
+  await flushAll(store);
   t.deepEqual(reached, ['+r', '-r']);
   await store.close();
 });
@@ -240,7 +246,7 @@ test('a row marked as new that is added and deleted is never written, even if it
 test('a row that is likely to be read is cached when it is written', async (t) => {
   const { store, asked } = spyOn(10_000, setImmediate);
   await written(store, batchOf(1, { k: '1', z: '1' }));
-  await scanOf(store);
+  await flushAll(store);
   const found = await valuesOf(store, ['k', 'z']);
   t.deepEqual(found.map(String), ['1', '1']);
   t.deepEqual(asked, ['z']);

@@ -73,7 +73,8 @@ test('a listing matches a naive model, and tells whether there is more', async (
       const store = storeOf(all);
       const reader = new Reader(store, systemClock, {
         appliedIndex: all.length,
-        isStopped: false, stateFormat: 5,
+        isStopped: false,
+        stateFormat: 5,
         newestChange: { revision: 0, commandIndex: 0 },
         logTimeMs: () => 0,
       });
@@ -95,7 +96,8 @@ test('pages that each start after the last key add up to the whole listing', asy
     fc.asyncProperty(someKeys, firstPages, async (all, query) => {
       const reader = new Reader(storeOf(all), systemClock, {
         appliedIndex: all.length,
-        isStopped: false, stateFormat: 5,
+        isStopped: false,
+        stateFormat: 5,
         newestChange: { revision: 0, commandIndex: 0 },
         logTimeMs: () => 0,
       });
@@ -125,7 +127,8 @@ test('a range never includes rows other than those of keys', (t) => {
 test('a page is limited by the requested bytes', async (t) => {
   const reader = new Reader(storeOf(['a', 'b', 'c']), systemClock, {
     appliedIndex: 3,
-    isStopped: false, stateFormat: 5,
+    isStopped: false,
+    stateFormat: 5,
     newestChange: { revision: 0, commandIndex: 0 },
     logTimeMs: () => 0,
   });
@@ -147,7 +150,8 @@ test('reads of one turn share a fetch, and each gets its own keys in order', asy
   };
   const reader = new Reader(counting, systemClock, {
     appliedIndex: 2,
-    isStopped: false, stateFormat: 5,
+    isStopped: false,
+    stateFormat: 5,
     newestChange: { revision: 0, commandIndex: 0 },
     logTimeMs: () => 0,
   });
@@ -168,7 +172,8 @@ test('reads of one turn share a fetch, and each gets its own keys in order', asy
 test('an answer with a newer entry has its revision', async (t) => {
   const reader = new Reader(storeOf(['a', 'b']), systemClock, {
     appliedIndex: 1,
-    isStopped: false, stateFormat: 5,
+    isStopped: false,
+    stateFormat: 5,
     newestChange: { revision: 0, commandIndex: 0 },
     logTimeMs: () => 0,
   });

@@ -148,5 +148,12 @@ async function walkAt(state: StateReads, range: Range, at: Moment, firstRows: nu
 /** Leaves out where the first range starts, which is all that changes from page to page. */
 function memoIdOf(at: Moment, format: number, ranges: readonly RowBounds[], reverse: boolean): string {
   const [first, ...rest] = ranges;
-  return JSON.stringify([at.revision, at.commandIndex, format, reverse, reverse ? first?.gte : first?.lt, rest]);
+  return JSON.stringify([
+    at.revision,
+    at.commandIndex,
+    format,
+    reverse,
+    reverse ? first?.gte : first?.lt,
+    rest,
+  ]);
 }
