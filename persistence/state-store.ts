@@ -30,6 +30,8 @@ export interface StateBatch {
    * otherwise.
    */
   readonly applied: Applied;
+  /** The batch may have the index of the previous one, whose last entry it continues. */
+  readonly isContinued?: boolean;
   /**
    * Applied after `deletes`; the last one of a key wins. `isNew` is a hint that saves work: the
    * caller knows, from an earlier read, that the row does not exist yet.

@@ -18,6 +18,7 @@ import { BufferedStateStore, type RowCounter } from './state/cache/buffered-stat
 import { openDiskStateStore } from './state/disk-state-store.js';
 import { withFormatTracking } from './state/format-tracking.js';
 import { stateFolder, stateFolders } from './directory/choose-engine.js';
+import { withGate, type StateGate } from './state/gate.js';
 import { openOrResetState, removeFormerStates } from './state/open-state.js';
 import { writeStateMarker } from './state/state-marker.js';
 import type { StateStore } from './state-store.js';
@@ -48,6 +49,7 @@ export interface Storage {
    */
   readonly releaseTail: () => void;
   readonly state: StateStore;
+  readonly stateGate: StateGate;
   /** Counts the rows of `state` that are read and written. */
   readonly rows: RowCounter;
   /** The damage for which the state was set aside; undefined if it is intact. */
@@ -171,8 +173,10 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
     recordStateFormat(dataDir, format);
     stateFormat = format;
   };
+  const { store, gate } = withGate(withFormatTracking(rows, stateFormat, record, fatal));
   return {
-    state: withFormatTracking(rows, stateFormat, record, fatal),
+    state: store,
+    stateGate: gate,
     rows,
     stateDamage: removed,
     engineWarning: isRebuilt

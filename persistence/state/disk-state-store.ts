@@ -183,7 +183,7 @@ class DiskStateStore implements StateStore {
   readonly write: StateStore['write'] = (batch, done) => {
     if (this.#writing !== undefined) throw new Error('write was called before the last one was done');
     if (this.#restoring) throw new Error('write was called during a restore');
-    checkApplied(this.#appliedRequested, batch.applied);
+    checkApplied(this.#appliedRequested, batch);
     const applied = positionOf(batch.applied);
     this.#lifecycle.run(
       () => {

@@ -1,7 +1,7 @@
 /** Interprets ranges of keys, for all state stores. */
 
 import type { Position } from '../../raft/entry.js';
-import type { Range, RowKey, StateRow } from '../state-store.js';
+import type { Range, RowKey, StateBatch, StateRow } from '../state-store.js';
 
 /**
  * The first key of a range, and the first one after it (undefined: it has no upper bound). Of two
@@ -52,8 +52,8 @@ export function positionOf({ index, term }: Position): Position {
 }
 
 /** Entries must never be applied twice, so the applied index only grows. @throws Error */
-export function checkApplied(before: Position, after: Position): void {
-  if (after.index <= before.index || after.term < before.term) {
+export function checkApplied(before: Position, { applied: after, isContinued }: StateBatch): void {
+  if (after.index < before.index + (isContinued === true ? 0 : 1) || after.term < before.term) {
     throw new Error(
       `the applied position goes from index ${before.index}, term ${before.term} to index ${after.index}, term ${after.term}`,
     );

@@ -1,6 +1,7 @@
 /** The parts and events of a node's event loop (`node.ts`). */
 
 import type { LogStore } from '../../persistence/log-store.js';
+import type { StateGate } from '../../persistence/state/gate.js';
 import type { Applied, StateStore } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import type { ChangeRefusal } from '../../raft/membership.js';
@@ -23,6 +24,8 @@ export interface NodePorts {
   readonly transport: Transport;
   readonly logStore: LogStore;
   readonly stateStore: StateStore;
+  /** Everybody who reads the state must do so through this gate. */
+  readonly stateGate: StateGate;
   /** Created together with the loop, since each calls the other. */
   readonly snapshots: (host: SnapshotHost) => NodeSnapshots;
 }

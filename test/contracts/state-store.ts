@@ -308,6 +308,21 @@ export function stateStoreContract(test: TestFn, name: string, contract: StateCo
       await store.close();
     }));
 
+  test(`${name}: a batch may continue the last entry, but not an earlier one`, (t) =>
+    withHarness(async (harness) => {
+      const store = await harness.open();
+      await written(store, batchOf(5, { a: '1' }));
+      await new Promise((resolve) => store.persist(resolve));
+      await written(store, { ...batchOf(5, { b: '2' }), isContinued: true });
+      t.throws(() => store.write({ ...batchOf(4, {}), isContinued: true }, () => t.fail()), {
+        message: /applied position/,
+      });
+      await store.close();
+      const reopened = await harness.open();
+      t.is((await scanOf(reopened)).entries.length, 2);
+      await reopened.close();
+    }));
+
   test(`${name}: completes asynchronously, and never changes buffers of either side`, (t) =>
     withHarness(async (harness) => {
       const store = await harness.open();

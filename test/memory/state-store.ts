@@ -60,7 +60,7 @@ export function openMemoryStateStore(options: MemoryStateStoreOptions): StateSto
     write(batch, done) {
       if (writing) throw new Error('write was called before the last one was done');
       if (restoring) throw new Error('write was called during a restore');
-      checkApplied(disk.applied, batch.applied);
+      checkApplied(disk.applied, batch);
       const copy: StateBatch = {
         applied: { ...batch.applied },
         puts: batch.puts.map(([key, value]) => copyOf([key, value])),

@@ -12,6 +12,7 @@ import { memoryLogDisk, openMemoryLogStore } from '../memory/log-store.js';
 import type { MemoryLogDisk } from '../memory/log-store.js';
 import { memoryStateDisk, openMemoryStateStore } from '../memory/state-store.js';
 import type { MemoryStateDisk } from '../memory/state-store.js';
+import { withGate } from '../../persistence/state/gate.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import { ClusterInvariants } from '../raft/invariants.js';
@@ -260,7 +261,8 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
   }
   const { store: logStore, recovered } = openMemoryLogStore({ disk: logDisk, tailBytesMax: 65_536, defer });
   const users = new Users({ error: () => undefined });
-  const stateStore = users.track(openMemoryStateStore({ disk: stateDisk, defer: deferState }));
+  const { store, gate: stateGate } = withGate(openMemoryStateStore({ disk: stateDisk, defer: deferState }));
+  const stateStore = users.track(store);
   if (isFresh(recovered, stateStore.recovered)) throw new Error('the disk is empty');
   const snapshots = await clock.until(
     openMemorySnapshots(on.snapshotDisk, defer),
@@ -291,6 +293,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
       transport: { send: (messages) => transport.send([...messages]) },
       logStore,
       stateStore,
+      stateGate,
       snapshots: bindSnapshots(snapshots, stateStore, start.log, options.snapshots ?? RARE_SNAPSHOTS),
     },
     {

@@ -156,7 +156,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
     this.#checkOpen();
     if (this.#writing) throw new Error('write was called before the last one was done');
     if (this.#restoring) throw new Error('write was called during a restore');
-    checkApplied(this.#appliedRequested, batch.applied);
+    checkApplied(this.#appliedRequested, batch);
     this.#appliedRequested = batch.applied;
     this.#writing = true;
     // The write is invisible until it is done: reads until then report the previous applied
@@ -239,7 +239,8 @@ export class BufferedStateStore implements StateStore, RowCounter {
       if (value === null) deletes.push(key);
       else puts.push([key, value]);
     }
-    this.#store.write({ applied, puts, deletes }, () => this.#flushed(flushing));
+    // The last flush may have ended within the same entry; `write` has checked the positions.
+    this.#store.write({ applied, puts, deletes, isContinued: true }, () => this.#flushed(flushing));
     if (!this.#isBlocked) return;
     this.#isBlocked = false;
     this.#timers.soon(() => this.#finishWrite());

@@ -128,6 +128,7 @@ function createNode(
       clock: systemClock,
       transport,
       stateStore,
+      stateGate: data.storage.stateGate,
       logStore: metrics.stores.log(log.store),
       snapshots: (host) => (created.snapshots = connectSnapshots(snapshotOptions, host)),
     },

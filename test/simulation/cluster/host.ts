@@ -281,6 +281,7 @@ export class Host {
         transport: this.#transport(generation, callers),
         logStore: opened.logStore,
         stateStore: opened.state,
+        stateGate: opened.stateGate,
         snapshots: opened.createSnapshots,
       },
       {

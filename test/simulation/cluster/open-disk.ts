@@ -10,6 +10,7 @@ import { withWatermark } from '../../../persistence/log/with-watermark.js';
 import { openMemoryLogStore } from '../../memory/log-store.js';
 import { openMemoryStateStore } from '../../memory/state-store.js';
 import { openMemoryWatermark } from '../../memory/watermark.js';
+import { withGate, type StateGate } from '../../../persistence/state/gate.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { LogTime } from '../../../server/node/log-clock.js';
 import type { Recovered } from '../../../server/node/options.js';
@@ -43,6 +44,7 @@ type Task = () => void;
 export interface OpenStores {
   readonly logStore: LogStore;
   readonly state: StateStore;
+  readonly stateGate: StateGate;
   readonly saveLogTime: (logTime: LogTime) => void;
   /** What the core starts from. */
   readonly recovered: Recovered;
@@ -87,7 +89,7 @@ export async function openDisk(
   const logStore = withWatermark(log.store, log.recovered, mark.watermark, mark.recovered);
   const defer = deferTo((task) => disk.deferState(task));
   const written = disk.guard(openMemoryStateStore({ disk: disk.state, defer }));
-  const state = new BufferedStateStore(written, { ...BUFFER, timers });
+  const { store: state, gate: stateGate } = withGate(new BufferedStateStore(written, { ...BUFFER, timers }));
   const snapshots = await openMemorySnapshots(
     disk.snapshots,
     deferTo((task) => disk.deferSnapshot(task)),
@@ -121,5 +123,5 @@ export async function openDisk(
   const created: { current: Snapshots | undefined } = { current: undefined };
   const createSnapshots = (host: SnapshotHost): Snapshots => (created.current = bound(host));
   const saveLogTime = (logTime: LogTime): void => void (disk.logTime = logTime);
-  return { logStore, state, saveLogTime, recovered, createSnapshots, snapshots: created };
+  return { logStore, state, stateGate, saveLogTime, recovered, createSnapshots, snapshots: created };
 }
