@@ -93,9 +93,16 @@ export interface KeyOrder {
   readonly rangeRows: (range: KeyRange) => RowBounds;
   /** The rows of all keys that begin with `prefix`. */
   readonly prefixRows: (prefix: string) => RowBounds;
+  /** The keys that begin with `prefix`. */
+  readonly rangeOfPrefix: (prefix: string) => KeyRange;
 }
 
-function createOrder(encode: KeyOrder['encodeKey'], decode: KeyOrder['decodeKey']): KeyOrder {
+/** @param prefixEnd the first key after all that begin with the prefix, if there is one */
+function createOrder(
+  encode: KeyOrder['encodeKey'],
+  decode: KeyOrder['decodeKey'],
+  prefixEnd: (prefix: string) => string | undefined,
+): KeyOrder {
   const toRow = (key: string): Row => KEY_PREFIX + encode(key);
   return {
     encodeKey: encode,
@@ -107,17 +114,32 @@ function createOrder(encode: KeyOrder['encodeKey'], decode: KeyOrder['decodeKey'
       lt: end === undefined ? KEY_ROWS.lt : toRow(end),
     }),
     prefixRows: (prefix) => rowsUnder(toRow(prefix)),
+    rangeOfPrefix: (prefix) => ({ start: prefix, end: prefixEnd(prefix) }),
   };
 }
 
 /** Rows hold the bytes of a key (`api/byte-keys.ts`). */
-export const BYTE_ORDER = createOrder(
+export const BYTE_ORDER: KeyOrder = createOrder(
   (key) => (isAscii(key) ? key : bytesOfKey(key).toString('latin1')),
   (encoded) => (isAscii(encoded) ? encoded : keyFromBytes(Buffer.from(encoded, 'latin1'))),
+  (prefix) => {
+    const { lt } = BYTE_ORDER.prefixRows(prefix);
+    return lt === KEY_ROWS.lt ? undefined : BYTE_ORDER.keyOfRow(lt);
+  },
 );
 
 /** Rows hold the UTF-8 of a key's text, so escaped bytes sort after nearly all characters. */
-export const TEXT_ORDER = createOrder(toLatin1, fromLatin1);
+export const TEXT_ORDER = createOrder(toLatin1, fromLatin1, (prefix) => {
+  const points = Array.from(prefix, (character) => character.codePointAt(0) ?? 0);
+  while (points.at(-1) === 0x10ffff) points.pop();
+  const last = points.pop();
+  return last === undefined ? undefined : String.fromCodePoint(...points) + characterAtOrAfter(last + 1);
+});
+
+/** The first character at or after this code point, skipping surrogates. */
+export function characterAtOrAfter(codePoint: number): string {
+  return String.fromCodePoint(codePoint < 0xd800 ? codePoint : Math.max(codePoint, 0xe000));
+}
 
 /** The first format of the state with `BYTE_ORDER`. */
 export const BYTE_ORDER_FORMAT = 5;
@@ -128,7 +150,7 @@ export function keyOrderOf(format: number): KeyOrder {
 }
 
 /** For comparisons in memory. The rows of a state that may be older need `keyOrderOf`. */
-export const { encodeKey, decodeKey, keyRow, keyOfRow, rangeRows, prefixRows } = BYTE_ORDER;
+export const { encodeKey, decodeKey, keyRow, keyOfRow, rangeRows, prefixRows, rangeOfPrefix } = BYTE_ORDER;
 
 /** In byte order: negative, 0, or positive. */
 export function compareKeys(one: string, other: string): number {
@@ -141,12 +163,6 @@ export function hasPrefix(key: string, prefix: string): boolean {
 
 export function rangeContains({ start = '', end }: KeyRange, key: string): boolean {
   return compareKeys(start, key) <= 0 && (end === undefined || compareKeys(key, end) < 0);
-}
-
-/** The keys that begin with `prefix`, in byte order. */
-export function rangeOfPrefix(prefix: string): KeyRange {
-  const { lt } = prefixRows(prefix);
-  return lt === KEY_ROWS.lt ? { start: prefix } : { start: prefix, end: keyOfRow(lt) };
 }
 
 /** How many of the sorted rows are less than `row`. */

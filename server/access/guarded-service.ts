@@ -7,7 +7,7 @@
 import type { Consistency } from '../../api/types.js';
 import type { DeletePrefixCommand, TxnCommand, Write } from '../../kv/command.js';
 import type { CompareTxnCommand, CompareTxnOp, KeyOrRange } from '../../kv/compare-txn/command.js';
-import type { KeyRange } from '../../kv/rows.js';
+import { BYTE_ORDER, rangeOfPrefix, type KeyRange } from '../../kv/rows.js';
 import {
   ServiceError,
   type ClientService,
@@ -20,7 +20,7 @@ import {
   type WatchItem,
   type WatchQuery,
 } from '../service/service.js';
-import { EVERY_KEY, intersection, rangeOfPrefix } from './key-rights.js';
+import { EVERY_KEY, intersection } from './key-rights.js';
 import type { Principal } from './principal.js';
 
 /** The error for a principal that lacks a right; `where` names the keys. */
@@ -99,7 +99,7 @@ export class GuardedService implements ClientService {
   /** Reads only the permitted parts of the range, so that no cursor reveals another key. */
   async list(query: ListQuery, consistency: Consistency): Promise<ListResult> {
     const { prefix = '', start, end } = query;
-    const range = intersection(rangeOfPrefix(prefix), { start, end });
+    const range = intersection(BYTE_ORDER, rangeOfPrefix(prefix), { start, end });
     if (query.requiresFullAccess === true) this.#checkAll('read', range, withPrefix(prefix));
     this.#checkReader(range, prefix);
     return this.#service.list({ ...query, within: this.#principal.keys.partsOf('read', range) }, consistency);

@@ -4,35 +4,45 @@
  */
 
 import type { AccessRule } from '../../api/types.js';
-import { fromLatin1, toLatin1, type KeyRange } from '../../kv/rows.js';
+import { BYTE_ORDER, type KeyOrder, type KeyRange } from '../../kv/rows.js';
 
 /** `write` includes `read`, as conditions and results of a write reveal the key. */
 type KeyRight = AccessRule['right'];
 
 export const EVERY_KEY: KeyRange = Object.freeze({});
 
-/** The bounds are UTF-8 bytes in latin1 strings, which sort in the same order as keys. */
+/** The bounds are encoded keys (`KeyOrder`), which compare as strings. */
 interface Part {
   readonly start: string;
   readonly end: string;
 }
 
-/** Sorts after every key, since UTF-8 never contains this byte. */
-const END = '\xff';
+/** Sorts after every key, since it is above every byte. */
+const END = '\u0100';
 
 export class KeyRights {
   /** Sorted, and neither overlapping nor adjacent. */
   readonly #readable: readonly Part[];
   readonly #writable: readonly Part[];
+  readonly #rules: readonly AccessRule[];
+  readonly #order: KeyOrder;
+  #reordered: KeyRights | undefined;
 
   /**
    * For each key, the rule with the longest prefix decides; among rules with the same prefix,
    * `deny` wins, then `write`. Without a rule, a key is denied.
    */
-  constructor(rules: readonly AccessRule[]) {
-    const parts = partition(rules);
+  constructor(rules: readonly AccessRule[], order = BYTE_ORDER) {
+    this.#rules = rules;
+    this.#order = order;
+    const parts = partition(rules, order);
     this.#readable = mergeAdjacent(parts.filter(({ right }) => right !== 'deny'));
     this.#writable = mergeAdjacent(parts.filter(({ right }) => right === 'write'));
+  }
+
+  /** The same rules for ranges of a state with this order, which decides what a range contains. */
+  inOrder(order: KeyOrder): KeyRights {
+    return order === this.#order ? this : (this.#reordered ??= new KeyRights(this.#rules, order));
   }
 
   /** Whether these rights allow everything that `other` allows. */
@@ -41,16 +51,16 @@ export class KeyRights {
   }
 
   mayRead(key: string): boolean {
-    return isWithin(this.#readable, toLatin1(key));
+    return isWithin(this.#readable, this.#order.encodeKey(key));
   }
 
   mayWrite(key: string): boolean {
-    return isWithin(this.#writable, toLatin1(key));
+    return isWithin(this.#writable, this.#order.encodeKey(key));
   }
 
   /** Whether the right applies to every possible key of the range. */
   allows(right: 'read' | 'write', range: KeyRange): boolean {
-    const { start, end } = boundsOf(range);
+    const { start, end } = boundsOf(this.#order, range);
     if (start >= end) return true;
     const [part, ...others] = this.#within(right, { start, end });
     return part !== undefined && others.length === 0 && part.start === start && part.end === end;
@@ -58,14 +68,14 @@ export class KeyRights {
 
   /** The parts of the range to which the right applies, in order. */
   partsOf(right: 'read' | 'write', range: KeyRange): readonly KeyRange[] {
-    return this.#within(right, boundsOf(range)).map(rangeOf);
+    return this.#within(right, boundsOf(this.#order, range)).map((part) => rangeOf(this.#order, part));
   }
 
   /** The ranges of the keys that may not be written, in order. */
   unwritableParts(): readonly KeyRange[] {
     const starts = ['', ...this.#writable.map(({ end }) => end)];
     const gaps = starts.map((start, at) => ({ start, end: this.#writable[at]?.start ?? END }));
-    return gaps.filter(({ start, end }) => start < end).map(rangeOf);
+    return gaps.filter(({ start, end }) => start < end).map((part) => rangeOf(this.#order, part));
   }
 
   #within(right: 'read' | 'write', range: Part): readonly Part[] {
@@ -78,40 +88,22 @@ export class KeyRights {
   }
 }
 
-/** The range of the keys that begin with `prefix`. */
-export function rangeOfPrefix(prefix: string): KeyRange {
-  return { start: prefix, end: prefixEnd(prefix) };
-}
-
-/** The first string after all that begin with `prefix`; undefined if there is none. */
-function prefixEnd(prefix: string): string | undefined {
-  const points = Array.from(prefix, (character) => character.codePointAt(0) ?? 0);
-  while (points.at(-1) === 0x10ffff) points.pop();
-  const last = points.pop();
-  return last === undefined ? undefined : String.fromCodePoint(...points) + characterAtOrAfter(last + 1);
-}
-
-/** The first character at or after this code point, skipping surrogates. */
-export function characterAtOrAfter(codePoint: number): string {
-  return String.fromCodePoint(codePoint < 0xd800 ? codePoint : Math.max(codePoint, 0xe000));
-}
-
-export function intersection(...ranges: readonly KeyRange[]): KeyRange {
-  const bounds = ranges.map(boundsOf);
+export function intersection(order: KeyOrder, ...ranges: readonly KeyRange[]): KeyRange {
+  const bounds = ranges.map((range) => boundsOf(order, range));
   const start = bounds.reduce((latest, one) => (one.start > latest ? one.start : latest), '');
   const end = bounds.reduce((first, one) => (one.end < first ? one.end : first), END);
-  return rangeOf({ start, end });
+  return rangeOf(order, { start, end });
 }
 
-function rangeOf({ start, end }: Part): KeyRange {
+function rangeOf({ decodeKey }: KeyOrder, { start, end }: Part): KeyRange {
   return {
-    ...(start !== '' && { start: fromLatin1(start) }),
-    ...(end !== END && { end: fromLatin1(end) }),
+    ...(start !== '' && { start: decodeKey(start) }),
+    ...(end !== END && { end: decodeKey(end) }),
   };
 }
 
-function boundsOf({ start = '', end }: KeyRange): Part {
-  return { start: toLatin1(start), end: end === undefined ? END : toLatin1(end) };
+function boundsOf({ encodeKey }: KeyOrder, { start = '', end }: KeyRange): Part {
+  return { start: encodeKey(start), end: end === undefined ? END : encodeKey(end) };
 }
 
 function isWithin(parts: readonly Part[], key: string): boolean {
@@ -125,9 +117,12 @@ function covers(parts: readonly Part[], others: readonly Part[]): boolean {
 const PRECEDENCE: readonly KeyRight[] = ['deny', 'write', 'read'];
 
 /** Splits the key space wherever a rule begins or ends, and finds the right for each part. */
-function partition(rules: readonly AccessRule[]): readonly (Part & { readonly right: KeyRight })[] {
+function partition(
+  rules: readonly AccessRule[],
+  order: KeyOrder,
+): readonly (Part & { readonly right: KeyRight })[] {
   const byLength = rules
-    .map(({ prefix, right }) => ({ ...boundsOf(rangeOfPrefix(prefix)), right }))
+    .map(({ prefix, right }) => ({ ...boundsOf(order, order.rangeOfPrefix(prefix)), right }))
     .sort(
       (a, b) => b.start.length - a.start.length || PRECEDENCE.indexOf(a.right) - PRECEDENCE.indexOf(b.right),
     );

@@ -1,19 +1,14 @@
-/**
- * Converts the keys and ranges of requests from bytes to text (`api/byte-keys.ts`). The order stays
- * the same, since UTF-8 sorts by code points; only keys that are not UTF-8 sort after all others
- * with the same prefix.
- */
+/** Converts the keys and ranges of requests from bytes to their text (`api/byte-keys.ts`). */
 
 import { isUtf8 } from 'node:buffer';
 import { keyFromBytes } from '../../api/byte-keys.js';
 import { KEY_BYTES_MAX, keyError } from '../../api/limits.js';
 import type { KeyOrRange } from '../../kv/compare-txn/command.js';
-import { keyRow, rangeRows, type KeyRange } from '../../kv/rows.js';
-import { characterAtOrAfter, rangeOfPrefix } from '../access/key-rights.js';
+import { BYTE_ORDER, TEXT_ORDER, characterAtOrAfter } from '../../kv/rows.js';
 import { EtcdError } from './protocol/status.js';
 
-/** Bytes of a range's end beyond these can't change how it compares with a key. */
-const END_BYTES_MAX = KEY_BYTES_MAX + 1;
+/** Bytes of a range's bound beyond these can't change how it compares with a key. */
+const BOUND_BYTES_MAX = KEY_BYTES_MAX + 1;
 
 /** Converts the key of a write. */
 export function keyOf(bytes: Uint8Array): string {
@@ -27,23 +22,19 @@ export function keyOf(bytes: Uint8Array): string {
 /**
  * Interprets `key` and `range_end` of a request; an end of one zero byte means no end. Returns
  * `none` for an empty range or an invalid key.
+ *
+ * @param order that of the rows in which the range will be looked up
  */
-export function keysOf(key: Uint8Array, rangeEnd: Uint8Array): KeyOrRange | 'none' {
+export function keysOf(key: Uint8Array, rangeEnd: Uint8Array, order = BYTE_ORDER): KeyOrRange | 'none' {
   if (key.length === 0) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: key is not provided');
-  const start = textOf(key);
+  const start = textOf(key.subarray(0, BOUND_BYTES_MAX));
   if (rangeEnd.length === 0) return keyError(start) === undefined ? { key: start } : 'none';
   if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { start };
-  // If the start is not UTF-8, the end is escaped in the same way, to stay among such keys.
-  const end = isUtf8(key) ? firstKeyAtOrAfter(rangeEnd.subarray(0, END_BYTES_MAX)) : textOf(rangeEnd);
+  const bound = rangeEnd.subarray(0, BOUND_BYTES_MAX);
+  // In the order of text, an escaped end would lie far beyond a start that is UTF-8.
+  const end = order === TEXT_ORDER && isUtf8(key) ? firstKeyAtOrAfter(bound) : textOf(bound);
   if (end === undefined) return { start };
-  return keyRow(start) < keyRow(end) ? { start, end } : 'none';
-}
-
-/** A range without an end contains every key from its start on. */
-export function rangeContains(range: KeyRange, key: string): boolean {
-  const { gte, lt } = rangeRows(range);
-  const row = keyRow(key);
-  return row >= gte && row < lt;
+  return order.keyRow(start) < order.keyRow(end) ? { start, end } : 'none';
 }
 
 /** The prefix that the range is equivalent to; undefined if there is none. */
@@ -75,7 +66,7 @@ export function firstKeyAtOrAfter(bytes: Uint8Array): string | undefined {
   while (!isUtf8(bytes.subarray(0, validBytes))) validBytes -= 1;
   const valid = textOf(bytes.subarray(0, validBytes));
   const next = characterAfter(bytes.subarray(validBytes));
-  return next === undefined ? rangeOfPrefix(valid).end : valid + next;
+  return next === undefined ? TEXT_ORDER.rangeOfPrefix(valid).end : valid + next;
 }
 
 /** The first character whose UTF-8 is greater than `bytes`, which are not a character. */

@@ -3,7 +3,9 @@
 import test from 'ava';
 import fc from 'fast-check';
 import type { AccessRule } from '../../../api/types.js';
-import { KeyRights, intersection, rangeOfPrefix } from '../../../server/access/key-rights.js';
+import { bytesOfKey, keyFromBytes } from '../../../api/byte-keys.js';
+import { BYTE_ORDER, TEXT_ORDER, rangeOfPrefix } from '../../../kv/rows.js';
+import { KeyRights, intersection } from '../../../server/access/key-rights.js';
 
 /** Short, so that prefixes overlap; with characters at the boundaries of UTF-16 and UTF-8. */
 const text = fc
@@ -20,7 +22,7 @@ function expectedRight(given: readonly AccessRule[], key: string): string {
   return ['deny', 'write', 'read'].find((one) => rights.includes(one as AccessRule['right'])) ?? 'deny';
 }
 
-const isBefore = (a: string, b: string): boolean => Buffer.compare(Buffer.from(a), Buffer.from(b)) < 0;
+const isBefore = (a: string, b: string): boolean => Buffer.compare(bytesOfKey(a), bytesOfKey(b)) < 0;
 
 test('the longest prefix decides, and for the same prefix the strictest rule', (t) => {
   fc.assert(
@@ -52,7 +54,7 @@ test('the parts of a range contain exactly its readable keys, in order', (t) => 
         t.true(at === 0 || isBefore(parts[at - 1]?.end ?? '\u{10ffff}', start));
       // A range that is not allowed as a whole has a gap, or no readable part.
       const [only] = parts;
-      const { start, end } = intersection(query);
+      const { start, end } = intersection(BYTE_ORDER, query);
       if (!rights.allows('read', query))
         t.false(parts.length === 1 && only?.start === start && only?.end === end);
     }),
@@ -89,4 +91,23 @@ test('a prefix is allowed unless a key below it is denied', (t) => {
     { start: 'app/secret0', end: 'app0' },
     { start: 'shared/', end: 'shared0' },
   ]);
+});
+
+test('a rule covers the keys that begin with its bytes, and no others', (t) => {
+  const binary = (bytes: string): string => keyFromBytes(Buffer.from(bytes, 'latin1'));
+  const rights = new KeyRights([
+    { prefix: 'ÿ', right: 'read' },
+    { prefix: binary('n\xc3'), right: 'read' },
+    { prefix: binary('\xff'), right: 'read' },
+  ]);
+  const keys = ['\xc3\xbf\xff', '\xc3\xc0', 'n\xc3\xa9', 'n\xc4', '\xff\xff\x01'].map(binary);
+  t.deepEqual(
+    keys.map((key) => rights.mayRead(key)),
+    [true, false, true, false, true],
+  );
+});
+
+test('in a state that is ordered by text, the parts of a prefix end at the next character', (t) => {
+  const rights = new KeyRights([{ prefix: 'ÿ', right: 'read' }]).inOrder(TEXT_ORDER);
+  t.deepEqual(rights.partsOf('read', {}), [{ start: 'ÿ', end: 'Ā' }]);
 });

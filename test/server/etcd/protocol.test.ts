@@ -9,7 +9,8 @@ import fc from 'fast-check';
 import { headerFactory } from '../../../server/etcd/cluster.js';
 import { memoryService } from '../http/memory-service.js';
 import { bytesOfKey, keyFromBytes } from '../../../api/byte-keys.js';
-import { firstKeyAtOrAfter, rangeContains, keysOf } from '../../../server/etcd/keys.js';
+import { BYTE_ORDER, TEXT_ORDER, rangeContains, type KeyOrder } from '../../../kv/rows.js';
+import { firstKeyAtOrAfter, keysOf } from '../../../server/etcd/keys.js';
 import { decode, encode, fromJson, toJson } from '../../../server/etcd/protocol/codec.js';
 import { firstMessage, frame, messagesOf } from '../../../server/etcd/protocol/frames.js';
 import { bodyBudget, readStream } from '../../../server/http/body.js';
@@ -59,19 +60,38 @@ test('a prefix includes keys that are not UTF-8, and those can be listed in page
     end[end.length - 1] = (end.at(-1) ?? 0) + 1;
     return end;
   };
-  const hasAll = (start: Buffer, end: Buffer, keys: readonly Buffer[]): boolean => {
-    const range = keysOf(start, end);
-    return (
-      range !== 'none' && 'start' in range && keys.every((key) => rangeContains(range, keyFromBytes(key)))
-    );
+  const hasAll = (order: KeyOrder, start: Buffer, end: Buffer, keys: readonly Buffer[]): boolean => {
+    const range = keysOf(start, end, order);
+    if (range === 'none' || 'key' in range) return false;
+    const { gte, lt } = order.rangeRows(range);
+    return keys.map((key) => order.keyRow(keyFromBytes(key))).every((row) => row >= gte && row < lt);
   };
   const prefix = fc.constantFrom('a', 'a/', '\x7f', '\xc3\xa9', '\xff', 'a\xfe').map(bytes);
-  const isListed = fc.property(prefix, anyBytes, (start, rest) => {
-    const end = start.at(-1) === 0xff ? Buffer.alloc(1) : ends(start);
-    const key = Buffer.concat([start, rest]);
-    return hasAll(start, end, [key]) && hasAll(key, end, [key, Buffer.concat([key, bytes('\0')])]);
-  });
+  const isListed = fc.property(
+    fc.constantFrom(BYTE_ORDER, TEXT_ORDER),
+    prefix,
+    anyBytes,
+    (order, start, rest) => {
+      const end = start.at(-1) === 0xff ? Buffer.alloc(1) : ends(start);
+      const key = Buffer.concat([start, rest]);
+      return (
+        hasAll(order, start, end, [key]) && hasAll(order, key, end, [key, Buffer.concat([key, bytes('\0')])])
+      );
+    },
+  );
   t.notThrows(() => fc.assert(isListed, OPTIONS));
+});
+
+test('key and range_end select the keys between their bytes', (t) => {
+  const given = fc
+    .oneof(anyBytes, brokenText)
+    .filter((one) => one.length > 0 && !one.equals(Buffer.alloc(1)));
+  const agrees = fc.property(given, given, given, (start, end, key) => {
+    const range = keysOf(start, end);
+    const isFound = range !== 'none' && !('key' in range) && rangeContains(range, keyFromBytes(key));
+    return isFound === (start.compare(key) <= 0 && key.compare(end) < 0);
+  });
+  t.notThrows(() => fc.assert(agrees, OPTIONS));
 });
 
 test('key and range_end select a key, a range or nothing', (t) => {

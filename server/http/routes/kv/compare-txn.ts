@@ -8,7 +8,8 @@ import type {
   CompareTxnOp,
   KeyOrRange,
 } from '../../../../kv/compare-txn/command.js';
-import { intersection, rangeOfPrefix } from '../../../access/key-rights.js';
+import { BYTE_ORDER, rangeOfPrefix } from '../../../../kv/rows.js';
+import { intersection } from '../../../access/key-rights.js';
 import type { CompareOutcome } from '../../../service/service.js';
 import { wireValue } from '../../answer.js';
 import type { JsonObject } from '../../body.js';
@@ -79,7 +80,7 @@ function keysOf({ key, prefix, start, end }: KeysInBody): KeyOrRange {
   if ((key !== undefined) === isRange)
     throw badField('key', 'or a range (prefix, start, end) is needed, and only one of the two');
   if (key !== undefined) return { key };
-  return intersection(rangeOfPrefix(prefix ?? ''), { start, end: end === '' ? undefined : end });
+  return intersection(BYTE_ORDER, rangeOfPrefix(prefix ?? ''), { start, end: end === '' ? undefined : end });
 }
 
 export function compareTxnResponse({ succeeded, revision, results }: CompareOutcome): CompareTxnResponse {
