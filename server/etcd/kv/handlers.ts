@@ -6,12 +6,14 @@ import { bufferOf, keyOf, keysOf, prefixOf } from '../keys.js';
 import type { Handlers } from '../protocol/methods.js';
 import { revisionOfWrite } from './entries.js';
 import { futureRevision, readRange } from './range.js';
+import { ResponseBudget } from './range/response-budget.js';
 import { runOne, runTxn } from './txn.js';
 
 export function kvHandlers(service: NodeStatusSource): Handlers {
+  const budget = new ResponseBudget();
   return {
     async 'etcdserverpb.KV/Range'(request, call) {
-      const { revision, found } = await readRange(call.service, request);
+      const { revision, found } = await readRange(call, budget, request);
       return { header: { revision }, ...found };
     },
     async 'etcdserverpb.KV/Put'(request, call) {

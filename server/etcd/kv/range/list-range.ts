@@ -1,0 +1,152 @@
+/**
+ * A `Range` of many keys. It is read in pages of one revision, and each is encoded at once, so the
+ * response takes little more memory than its size on the wire.
+ */
+
+import type { Consistency } from '../../../../api/types.js';
+import type { KeyRange } from '../../../../kv/rows.js';
+import { inTurnIfLarge } from '../../../http/turns.js';
+import { ServiceError, type ListQuery, type Moment, type StoredEntry } from '../../../service/service.js';
+import type { Call } from '../../protocol/call.js';
+import { encode } from '../../protocol/codec.js';
+import { ENUMS, type Message } from '../../protocol/messages.js';
+import { EtcdError } from '../../protocol/status.js';
+import { keyValueOf } from '../entries.js';
+import { applyFilters, countCandidates, hasFilters, limitOf, orderOf, type RangeRequest } from './options.js';
+import type { Reserve, ResponseBudget } from './response-budget.js';
+import { Sorter } from './sorter.js';
+
+type PageSize = Pick<ListQuery, 'limit' | 'bytesMax'>;
+
+/** Decoded in one turn of the event loop, and encoded in another. */
+const PAGE: PageSize = { limit: 1000, bytesMax: 1024 * 1024 };
+/** The first page needs no history, so a read that lost its revision tries again with a long one. */
+const LONG_PAGE: PageSize = { limit: 100_000, bytesMax: 64 * 1024 * 1024 };
+/** What an entry takes in memory besides its key and value, generously. */
+const ENTRY_OVERHEAD_BYTES = 1024;
+
+export interface RangeRead {
+  readonly request: RangeRequest;
+  readonly keys: KeyRange;
+  /** Undefined: the current revision. */
+  readonly at: Moment | undefined;
+  readonly consistency: Consistency;
+}
+
+export interface RangeResult {
+  /** The newest etcd revision when it was read. */
+  readonly revision: number;
+  readonly found: Message<'RangeResponse'>;
+}
+
+export async function listRange(call: Call, budget: ResponseBudget, read: RangeRead): Promise<RangeResult> {
+  let reserved: Reserve | undefined;
+  const reserve: Reserve = (bytes) => (reserved ??= budget.open(call.signal))(bytes);
+  for (const size of [PAGE, LONG_PAGE, LONG_PAGE]) {
+    try {
+      return await readPages(call, read, size, new Response(read.request, reserve));
+    } catch (error) {
+      // A client that named no revision must not hear that it was compacted.
+      const isOvertaken = error instanceof ServiceError && error.code === 'revision-compacted';
+      if (!isOvertaken || read.at !== undefined) throw error;
+    }
+  }
+  throw new EtcdError('UNAVAILABLE', 'quorumkv: the history was compacted during the read; repeat it');
+}
+
+async function readPages(call: Call, read: RangeRead, size: PageSize, response: Response): Promise<RangeResult> {
+  const { request, keys, consistency } = read;
+  const { SortOrder, SortTarget } = ENUMS;
+  const isByKey = request.sort_target === SortTarget.KEY;
+  // Without filters, the order of the keys tells which of them can be in the response.
+  let wanted = isByKey && !hasFilters(request) ? limitOf(request) : countCandidates(request);
+  if (request.count_only) wanted = 0;
+  const query = {
+    ...keys,
+    reverse: isByKey && request.sort_order === SortOrder.DESCEND,
+    keysOnly: request.keys_only && request.sort_target !== SortTarget.VALUE,
+    bytesMax: size.bytesMax,
+    signal: call.signal,
+  };
+  // A read of every key counts them on the way.
+  const firstPage = { limit: Math.min(wanted, size.limit), at: read.at, count: wanted < Infinity };
+  const first = await call.service.list({ ...query, ...firstPage }, consistency);
+  const at = read.at ?? { revision: first.revision };
+  let seen = 0;
+  for (let page = first; ;) {
+    seen += page.entries.length;
+    const isLast = !page.more || seen >= wanted;
+    await response.add(page.entries, isLast);
+    if (isLast) break;
+    const nextPage = { limit: Math.min(wanted - seen, size.limit), at, after: page.lastKey };
+    // The local state is at least as fresh as it was for the first page.
+    page = await call.service.list({ ...query, ...nextPage }, 'stale');
+  }
+  const count = first.count ?? seen;
+  if (request.count_only) return { revision: first.etcdRevision, found: { count } };
+  const { pieces, more } = await response.finish();
+  return { revision: first.etcdRevision, found: { pieces, more: more || seen < count, count } };
+}
+
+/** Filters, sorts, limits and encodes the entries of a response. */
+class Response {
+  readonly #request: RangeRequest;
+  readonly #reserve: Reserve;
+  readonly #limit: number;
+  /** Absent if the entries arrive in their order. */
+  readonly #sorter: Sorter | undefined;
+  readonly #pieces: Uint8Array[] = [];
+  #encodedBytes = 0;
+  /** The number and size of the entries that passed the filters. */
+  #matches = 0;
+  #matchedBytes = 0;
+
+  constructor(request: RangeRequest, reserve: Reserve) {
+    this.#request = request;
+    this.#reserve = reserve;
+    this.#limit = limitOf(request);
+    if (request.sort_target !== ENUMS.SortTarget.KEY) this.#sorter = new Sorter(orderOf(request), this.#limit);
+  }
+
+  async add(page: readonly StoredEntry[], isLast: boolean): Promise<void> {
+    const entries = applyFilters(this.#request, page);
+    if (this.#sorter === undefined) await this.#encode(entries.slice(0, Math.max(0, this.#limit - this.#matches)));
+    else await this.#sorter.add(entries);
+    this.#matches += entries.length;
+    this.#matchedBytes += sumBytes(entries);
+    if (!isLast) await this.#reserve(this.#encodedBytes + this.#estimateSorted());
+  }
+
+  /** Twice their size, since sorted entries are held until all of them are encoded. */
+  #estimateSorted(): number {
+    const kept = this.#sorter?.length ?? 0;
+    return kept === 0 ? 0 : kept * (ENTRY_OVERHEAD_BYTES + (2 * this.#matchedBytes) / this.#matches);
+  }
+
+  async finish(): Promise<{ readonly pieces: readonly Uint8Array[]; readonly more: boolean }> {
+    await this.#encode((await this.#sorter?.finish()) ?? []);
+    return { pieces: this.#pieces, more: this.#matches > this.#limit };
+  }
+
+  /** A page makes one piece. */
+  async #encode(entries: readonly StoredEntry[]): Promise<void> {
+    for (let at = 0; at < entries.length;) {
+      const kvs: Message<'KeyValue'>[] = [];
+      let bytes = 0;
+      for (const entry of entries.slice(at, at + PAGE.limit)) {
+        kvs.push(keyValueOf(entry, this.#request.keys_only));
+        bytes += entry.key.length + entry.value.length;
+        if (bytes >= PAGE.bytesMax) break;
+      }
+      const work = bytes + kvs.length * ENTRY_OVERHEAD_BYTES;
+      const piece = await inTurnIfLarge(work, () => encode('RangeResponse', { kvs }));
+      this.#pieces.push(piece);
+      this.#encodedBytes += piece.length;
+      at += kvs.length;
+    }
+  }
+}
+
+function sumBytes(entries: readonly StoredEntry[]): number {
+  return entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+}
