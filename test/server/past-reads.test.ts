@@ -160,7 +160,11 @@ test.serial('clients of etcd read earlier revisions, and get an error for compac
   const range = async (request: Message<'RangeRequest'>): Promise<readonly string[]> => {
     const whole = decode('RangeRequest', encode('RangeRequest', request)) as Received<'RangeRequest'>;
     const handler = kvHandlers(service)['etcdserverpb.KV/Range']!;
-    const { kvs = [], header } = await clock.until(Promise.resolve(handler(whole, call)), 'a range');
+    const answer = await clock.until(Promise.resolve(handler(whole, call)), 'a range');
+    const { kvs, header } = decode(
+      'RangeResponse',
+      encode('RangeResponse', answer),
+    ) as Received<'RangeResponse'>;
     t.is(header!.revision, newest());
     return kvs.map(({ key: name, value: found }) => `${String(name)}=${String(found)}`);
   };

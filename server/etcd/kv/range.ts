@@ -12,7 +12,11 @@ import { listRange, type RangeResult } from './range/list-range.js';
 import { applyFilters, countCandidates, limitOf, orderOf, type RangeRequest } from './range/options.js';
 import type { ResponseBudget } from './range/response-budget.js';
 
-export async function readRange(call: Call, budget: ResponseBudget, request: RangeRequest): Promise<RangeResult> {
+export async function readRange(
+  call: Call,
+  budget: ResponseBudget,
+  request: RangeRequest,
+): Promise<RangeResult> {
   checkOptions(request);
   const { service } = call;
   const keys = keysOf(request.key, request.range_end);
@@ -51,5 +55,9 @@ export function rangeResponse(
   const candidates = applyFilters(request, entries.slice(0, countCandidates(request)));
   const limit = limitOf(request);
   const sorted = candidates.toSorted(orderOf(request)).slice(0, limit);
-  return { kvs: sorted.map((entry) => keyValueOf(entry, request.keys_only)), more: candidates.length > limit, count };
+  return {
+    kvs: sorted.map((entry) => keyValueOf(entry, request.keys_only)),
+    more: candidates.length > limit,
+    count,
+  };
 }

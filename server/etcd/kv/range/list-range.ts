@@ -54,7 +54,12 @@ export async function listRange(call: Call, budget: ResponseBudget, read: RangeR
   throw new EtcdError('UNAVAILABLE', 'quorumkv: the history was compacted during the read; repeat it');
 }
 
-async function readPages(call: Call, read: RangeRead, size: PageSize, response: Response): Promise<RangeResult> {
+async function readPages(
+  call: Call,
+  read: RangeRead,
+  size: PageSize,
+  response: Response,
+): Promise<RangeResult> {
   const { request, keys, consistency } = read;
   const { SortOrder, SortTarget } = ENUMS;
   const isByKey = request.sort_target === SortTarget.KEY;
@@ -105,12 +110,14 @@ class Response {
     this.#request = request;
     this.#reserve = reserve;
     this.#limit = limitOf(request);
-    if (request.sort_target !== ENUMS.SortTarget.KEY) this.#sorter = new Sorter(orderOf(request), this.#limit);
+    if (request.sort_target !== ENUMS.SortTarget.KEY)
+      this.#sorter = new Sorter(orderOf(request), this.#limit);
   }
 
   async add(page: readonly StoredEntry[], isLast: boolean): Promise<void> {
     const entries = applyFilters(this.#request, page);
-    if (this.#sorter === undefined) await this.#encode(entries.slice(0, Math.max(0, this.#limit - this.#matches)));
+    if (this.#sorter === undefined)
+      await this.#encode(entries.slice(0, Math.max(0, this.#limit - this.#matches)));
     else await this.#sorter.add(entries);
     this.#matches += entries.length;
     this.#matchedBytes += sumBytes(entries);

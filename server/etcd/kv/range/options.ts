@@ -37,7 +37,8 @@ export function applyFilters(request: RangeRequest, entries: readonly StoredEntr
 const ORDERS: Readonly<Record<number, Order>> = {
   [SortTarget.KEY]: (one, other) => compareKeys(one.key, other.key),
   [SortTarget.VERSION]: (one, other) => versionOf(one).version - versionOf(other).version,
-  [SortTarget.CREATE]: (one, other) => versionOf(one).etcdCreateRevision - versionOf(other).etcdCreateRevision,
+  [SortTarget.CREATE]: (one, other) =>
+    versionOf(one).etcdCreateRevision - versionOf(other).etcdCreateRevision,
   [SortTarget.MOD]: (one, other) => versionOf(one).etcdRevision - versionOf(other).etcdRevision,
   [SortTarget.VALUE]: (one, other) => Buffer.compare(one.value, other.value),
 };

@@ -47,13 +47,15 @@ export class ResponseBudget {
     return async (bytes) => {
       const { sharedBytes, responseBytes, waitMs } = this.#limits;
       if (bytes > responseBytes) throw tooLarge(responseBytes);
-      for (const endMs = performance.now() + waitMs; ; await this.#nextRelease(endMs)) {
+      const endMs = performance.now() + waitMs;
+      for (;;) {
         if (ended.aborted) throw new EtcdError('CANCELLED', 'context canceled');
         const fits = this.#sharedBytes - response.sharedBytes + bytes <= sharedBytes;
         if (!fits) this.#oversized ??= response;
-        if (this.#oversized === response) return share(0);
-        if (fits) return share(bytes);
+        if (fits || this.#oversized === response) break;
+        await this.#nextRelease(endMs);
       }
+      share(this.#oversized === response ? 0 : bytes);
     };
   }
 
@@ -63,10 +65,13 @@ export class ResponseBudget {
 
   #nextRelease(endMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
-        this.#waiting.delete(wake);
-        reject(new EtcdError('RESOURCE_EXHAUSTED', 'etcdserver: too many requests'));
-      }, Math.max(0, endMs - performance.now()));
+      const timer = setTimeout(
+        () => {
+          this.#waiting.delete(wake);
+          reject(new EtcdError('RESOURCE_EXHAUSTED', 'etcdserver: too many requests'));
+        },
+        Math.max(0, endMs - performance.now()),
+      );
       const wake = (): void => {
         this.#waiting.delete(wake);
         clearTimeout(timer);
