@@ -1,10 +1,11 @@
-/** The `Maintenance` service: status, alarms and snapshots. */
+/** The `Maintenance` service: status, alarms, hashes and snapshots. */
 
 import { createHash } from 'node:crypto';
 import { trailerOf } from '../../snapshot/trailer.js';
 import type { ClusterObserver } from '../observability/cluster-observer.js';
 import type { NodeStatusSource, Service } from '../service/service.js';
 import { membersOf, numericId } from './cluster.js';
+import { hashHandlers } from './hash.js';
 import { ENUMS } from './protocol/messages.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
@@ -26,6 +27,7 @@ export function maintenanceHandlers(
   observer: Pick<ClusterObserver, 'latestVitals'>,
 ): Handlers {
   return {
+    ...hashHandlers(service),
     async 'etcdserverpb.Maintenance/Alarm'({ action }) {
       const full = (await membersOf(service)).filter(({ shortOf }) => shortOf !== null);
       if (action === ENUMS.AlarmAction.GET || (action === ENUMS.AlarmAction.DEACTIVATE && full.length === 0))

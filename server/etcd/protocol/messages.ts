@@ -134,6 +134,7 @@ export const MESSAGES = {
     isLearner: 'bool 5',
   },
   MemberAddRequest: { peerURLs: 'repeated string 1', isLearner: 'bool 2' },
+  MemberAddResponse: { ...HEADER, member: 'Member 2', members: 'repeated Member 3' },
   MemberRequest: { ID: 'uint64 1' },
   MemberUpdateRequest: { ID: 'uint64 1', peerURLs: 'repeated string 2' },
   MemberListRequest: { linearizable: 'bool 1' },
@@ -154,10 +155,13 @@ export const MESSAGES = {
     dbSizeInUse: 'int64 9',
     isLearner: 'bool 10',
   },
+  HashResponse: { ...HEADER, hash: 'uint32 2' },
   HashKVRequest: { revision: 'int64 1' },
+  HashKVResponse: { ...HEADER, hash: 'uint32 2', compact_revision: 'int64 3' },
   SnapshotResponse: { ...HEADER, remaining_bytes: 'uint64 2', blob: 'bytes 3' },
   MoveLeaderRequest: { targetID: 'uint64 1' },
 
+  AuthStatusResponse: { ...HEADER, enabled: 'bool 2', authRevision: 'uint64 3' },
   AuthenticateRequest: { name: 'string 1', password: 'string 2' },
   AuthenticateResponse: { ...HEADER, token: 'string 2' },
   UserAddOptions: { no_password: 'bool 1' },
@@ -193,6 +197,7 @@ interface Scalars {
   readonly bytes: Uint8Array;
   readonly string: string;
   readonly bool: boolean;
+  readonly uint32: number;
   readonly int64: number;
   readonly uint64: number;
   readonly id64: number | bigint;

@@ -26,7 +26,7 @@ const METHODS = {
     'LeaseTimeToLiveRequest LeaseTimeToLiveResponse read /v3/lease/timetolive',
   'etcdserverpb.Lease/LeaseLeases': 'Empty LeaseLeasesResponse read /v3/lease/leases',
 
-  'etcdserverpb.Cluster/MemberAdd': 'MemberAddRequest MembersResponse admin /v3/cluster/member/add',
+  'etcdserverpb.Cluster/MemberAdd': 'MemberAddRequest MemberAddResponse admin /v3/cluster/member/add',
   'etcdserverpb.Cluster/MemberRemove': 'MemberRequest MembersResponse admin /v3/cluster/member/remove',
   'etcdserverpb.Cluster/MemberUpdate': 'MemberUpdateRequest MembersResponse admin /v3/cluster/member/update',
   'etcdserverpb.Cluster/MemberList': 'MemberListRequest MembersResponse none /v3/cluster/member/list',
@@ -35,14 +35,16 @@ const METHODS = {
   'etcdserverpb.Maintenance/Alarm': 'AlarmRequest AlarmResponse read /v3/maintenance/alarm',
   'etcdserverpb.Maintenance/Status': 'Empty StatusResponse none /v3/maintenance/status',
   'etcdserverpb.Maintenance/Defragment': 'Empty OnlyHeader admin /v3/maintenance/defragment',
-  'etcdserverpb.Maintenance/Hash': 'Empty OnlyHeader admin /v3/maintenance/hash',
-  'etcdserverpb.Maintenance/HashKV': 'HashKVRequest OnlyHeader admin /v3/maintenance/hash',
+  'etcdserverpb.Maintenance/Hash': 'Empty HashResponse admin /v3/maintenance/hash',
+  'etcdserverpb.Maintenance/HashKV': 'HashKVRequest HashKVResponse admin /v3/maintenance/hashkv',
   'etcdserverpb.Maintenance/Snapshot': 'stream Empty SnapshotResponse admin /v3/maintenance/snapshot',
   'etcdserverpb.Maintenance/MoveLeader':
     'MoveLeaderRequest OnlyHeader admin /v3/maintenance/transfer-leadership',
+  'etcdserverpb.Maintenance/Downgrade': 'Empty OnlyHeader admin /v3/maintenance/downgrade',
 
   'etcdserverpb.Auth/AuthEnable': 'Empty OnlyHeader admin /v3/auth/enable',
   'etcdserverpb.Auth/AuthDisable': 'Empty OnlyHeader admin /v3/auth/disable',
+  'etcdserverpb.Auth/AuthStatus': 'Empty AuthStatusResponse admin /v3/auth/status',
   'etcdserverpb.Auth/Authenticate': 'AuthenticateRequest AuthenticateResponse none /v3/auth/authenticate',
   'etcdserverpb.Auth/UserAdd': 'AuthUserAddRequest OnlyHeader admin /v3/auth/user/add',
   'etcdserverpb.Auth/UserGet': 'AuthNameRequest AuthRolesResponse admin /v3/auth/user/get',
@@ -99,13 +101,24 @@ type HandlerOf<Definition> =
 /** Missing ones are answered `UNIMPLEMENTED`. */
 export type Handlers = { readonly [Name in MethodName]?: HandlerOf<(typeof METHODS)[Name]> };
 
-/** A method for the transports; `request` and `response` are the names of its messages. */
-export interface Method {
+/** A row of the table; `request` and `response` are the names of its messages. */
+export interface MethodType {
   readonly name: MethodName;
   readonly path: string;
   readonly rights: Rights | 'none';
   readonly request: MessageName;
   readonly response: MessageName;
+  readonly isStream: boolean;
+}
+
+export const METHOD_TYPES = Object.entries(METHODS).map(([name, definition]: [string, string]) => {
+  const words = definition.split(' ');
+  const [request, response, rights, path] = words.slice(-4);
+  return { name, path, rights, request, response, isStream: words[0] === 'stream' } as MethodType;
+});
+
+/** A method for the transports. */
+export interface Method extends Omit<MethodType, 'isStream'> {
   readonly handler:
     | { readonly unary: UnaryHandler<object, Promise<object>> }
     | { readonly stream: StreamHandler<object, object> };
@@ -125,21 +138,18 @@ export function methodsOf(
     ...answer,
     header: headerOf(answer?.header),
   });
-  return Object.entries(METHODS).map(([name, definition]: [string, string]) => {
-    const words = definition.split(' ');
-    const [request, response, rights, path] = words.slice(-4);
-    const found = handlers[name as MethodName] ?? (() => Promise.reject(unimplemented(name)));
+  return METHOD_TYPES.map(({ isStream, ...method }) => {
+    const found = handlers[method.name] ?? (() => Promise.reject(unimplemented(method.name)));
     const unary = found as UnaryHandler<object, WithHeader | Promise<WithHeader | undefined>>;
     const stream = found as StreamHandler<object, object>;
-    const handler: Method['handler'] =
-      words.length === 5
-        ? { stream: (requests, send, call) => stream(requests, (answer) => send(withHeader(answer)), call) }
-        : {
-            async unary(message, call) {
-              checkRequestSize(request as MessageName, message, valueBytesMax());
-              return withHeader(await unary(message, call));
-            },
-          };
-    return { name, path, rights, request, response, handler } as Method;
+    const handler: Method['handler'] = isStream
+      ? { stream: (requests, send, call) => stream(requests, (answer) => send(withHeader(answer)), call) }
+      : {
+          async unary(message, call) {
+            checkRequestSize(method.request, message, valueBytesMax());
+            return withHeader(await unary(message, call));
+          },
+        };
+    return { ...method, handler };
   });
 }

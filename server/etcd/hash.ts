@@ -1,0 +1,48 @@
+/**
+ * `Hash` and `HashKV`, by which operators compare members. etcd hashes its history too; here nodes
+ * keep histories of different lengths, so the hash covers the keys as they were at one revision.
+ */
+
+import { crc32 } from 'node:zlib';
+import { positionOfRevision } from '../../kv/keys/etcd-revision.js';
+import type { ListResult, NodeStatusSource } from '../service/service.js';
+import { keyValueOf } from './kv/entries.js';
+import { futureRevision } from './kv/range.js';
+import type { Call } from './protocol/call.js';
+import { encode } from './protocol/codec.js';
+import type { Handlers } from './protocol/methods.js';
+
+const PAGE = { limit: 1000, bytesMax: 1024 * 1024, reverse: false, keysOnly: false } as const;
+/** etcd's value for a hash that no compaction has affected. */
+const NOT_COMPACTED = -1;
+
+export function hashHandlers(service: NodeStatusSource): Handlers {
+  return {
+    async 'etcdserverpb.Maintenance/Hash'(_request, call) {
+      const revision = service.etcdRevision();
+      return { header: { revision }, hash: await hashKeys(call, revision) };
+    },
+    async 'etcdserverpb.Maintenance/HashKV'({ revision: given }, call) {
+      // The revision may come from a member that is ahead of this one.
+      if (given > service.etcdRevision()) await call.service.read([], 'linearizable');
+      const revision = service.etcdRevision();
+      // An empty store reports the revision 1.
+      if (given > Math.max(1, revision)) throw futureRevision();
+      const hash = await hashKeys(call, given > 0 ? Math.min(given, revision) : revision);
+      return { header: { revision }, hash, compact_revision: NOT_COMPACTED };
+    },
+  };
+}
+
+/** The CRC-32 of the answer to a `Range` of all keys, which is read page by page. */
+async function hashKeys({ service, signal }: Call, revision: number): Promise<number> {
+  const at = positionOfRevision(revision);
+  let hash = 0;
+  let page: ListResult | undefined;
+  do {
+    page = await service.list({ ...PAGE, at, after: page?.lastKey, signal }, 'stale');
+    const kvs = page.entries.map((entry) => keyValueOf(entry));
+    if (kvs.length > 0) hash = crc32(encode('RangeResponse', { kvs }), hash);
+  } while (page.more);
+  return hash;
+}
