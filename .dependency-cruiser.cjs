@@ -55,6 +55,13 @@ module.exports = {
       to: { circular: true, viaOnly: { dependencyTypesNot: ['type-only'] } },
     },
     {
+      name: 'no-circular-types',
+      severity: 'error',
+      comment: 'In these modules, not even the imports of types form a circle.',
+      from: { path: '^(kv|api|configs|membership|persistence|snapshot)/' },
+      to: { circular: true },
+    },
+    {
       name: 'one-file-imports-rocksdb',
       severity: 'error',
       from: { pathNot: '^persistence/engine/rocksdb\\.ts$' },

@@ -3,15 +3,11 @@
  * replaced as a whole if its revision matches. `server/access/` interprets them.
  */
 
-import type { WriteResult } from './command.js';
 import { CommandFormatError } from './codec/cursor.js';
 import { INTEGER, KEY, concat, struct, type Field } from './codec/fields.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from './codec/integers.js';
 import { fromLatin1, rowsUnder, toLatin1, type Row, type RowBounds } from './rows.js';
 import type { WorkingSet } from './working-set.js';
-
-/** The `op` byte of the command. */
-export const AUTH_OP = 20;
 
 /** The letters are part of the format. */
 const KINDS = { user: 'u', role: 'r', setting: 's' } as const;
@@ -30,7 +26,10 @@ export interface AuthCommand {
   readonly ifRevision: number;
 }
 
-export type AuthResult = Exclude<WriteResult, { readonly status: 'not-found' }>;
+export type AuthResult =
+  | { readonly status: 'set'; readonly revision: number }
+  | { readonly status: 'deleted'; readonly revision: number }
+  | { readonly status: 'revision-mismatch'; readonly currentRevision: number };
 
 const AUTH_PREFIX = 'u';
 export const AUTH_ROWS: RowBounds = rowsUnder(AUTH_PREFIX);

@@ -5,19 +5,7 @@ import type { ChainHash } from './hash-chain.js';
 import type { CompareTxnCommand, CompareTxnResult } from './compare-txn/command.js';
 import type { QuotaCommand, QuotaResult } from './keys/quotas.js';
 import type { BlobRef } from './keys/records.js';
-
-/**
- * Keeps an update from being applied twice (thesis §6.3): retries with the same session and
- * sequence number get the first result.
- */
-export interface SessionTag {
-  /** The id that `register` returned. */
-  readonly clientId: number;
-  /** The sequence number of this update in its session; never reused. */
-  readonly seq: number;
-  /** The client has the results of all lower sequence numbers, and will not retry them. */
-  readonly lowestPending: number;
-}
+import type { SessionTag } from './sessions/session-rows.js';
 
 /** Writes a key if all given conditions hold. */
 export interface SetCommand {
@@ -205,12 +193,6 @@ export type CommandResult =
 
 /** The most pending updates of one session: `seq` must be below `lowestPending` plus this. */
 export const SESSION_WINDOW = 1024;
-
-/** A key has 1 to this many bytes in UTF-8. */
-export const KEY_BYTES_MAX = 4096;
-
-/** A hundred years, so that adding a TTL to a log time stays exact. */
-export const TTL_MS_MAX = 100 * 365 * 24 * 3_600_000;
 
 export const TXN_CHECKS_MAX = 1000;
 export const TXN_OPS_MAX = 1000;

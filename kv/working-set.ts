@@ -9,10 +9,7 @@
 
 import { CRC_THRESHOLD_BYTES, extendChain, type ChainState } from './hash-chain.js';
 import { invariant } from './invariant.js';
-import { LEASE_KEYS_PREFIX, leaseKeysRow } from './keys/leases.js';
-import { leaseOf } from './keys/records.js';
-import type { KeyRange, Row, RowBounds } from './rows.js';
-import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, isKeyRow, rangeRows } from './rows.js';
+import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, type Row } from './rows.js';
 import {
   RESULTS_PER_ROW,
   decodeBucket,
@@ -67,20 +64,11 @@ interface DecodedRow<T> {
   /** Changed by the current entry. */
   isDirty: boolean;
   /** Returns undefined to delete the row. */
-  readonly encode: (value: T) => Buffer | undefined;
-}
-
-/** There is no row for a lease without keys. */
-function encoderOf(row: Row): (count: number) => Buffer | undefined {
-  if (!row.startsWith(LEASE_KEYS_PREFIX)) return encodeCount;
-  return (count) => (count === 0 ? undefined : encodeCount(count));
+  encode: (value: T) => Buffer | undefined;
 }
 
 export class WorkingSet {
   readonly #cells = new Map<Row, Cell>();
-  readonly #ranges = new Map<KeyRange, readonly Row[]>();
-  /** The leases of the fetched keys. */
-  readonly #leases = new Set<number>();
   /** The cells to write, in the order of their first change. */
   readonly #changed: Cell[] = [];
   readonly #counters = new Map<Row, DecodedRow<number>>();
@@ -112,36 +100,23 @@ export class WorkingSet {
 
   /** Adds a row as read from the store, before it is used. */
   addFetched(row: Row, record: Buffer | undefined): void {
-    if (record !== undefined && isKeyRow(row) && leaseOf(record) > 0) this.#leases.add(leaseOf(record));
     this.#cells.set(row, { row, record, isNew: record === undefined, isChanged: false });
   }
 
-  /** Adds the keys that the store has in a range, with their headers. */
-  addFetchedRange(range: KeyRange, found: readonly (readonly [row: Row, header: Buffer])[]): void {
-    // A key may have been fetched already, with its value.
-    for (const [row, header] of found) if (!this.#cells.has(row)) this.addFetched(row, header);
-    this.#ranges.set(
-      range,
-      found.map(([row]) => row),
-    );
-  }
-
-  /** The bounds of a fetched range, and the rows that were found in it. */
-  rowsIn(range: KeyRange): RowBounds & { readonly rows: readonly Row[] } {
-    const rows = this.#ranges.get(range);
-    invariant(rows !== undefined, 'a range was not fetched before it was read');
-    return { ...rangeRows(range), rows };
-  }
-
-  /** The rows still to fetch so that any fetched key can be detached from its lease. */
-  missingLeaseRows(): Row[] {
-    if (this.#leases.size === 0) return [];
-    return [...this.#leases].map(leaseKeysRow).filter((row) => !this.#cells.has(row));
+  /** Whether the row was fetched or changed, so that `get` knows it. */
+  has(row: Row): boolean {
+    return this.#cells.has(row);
   }
 
   /** From now on, every change except `putUnchained` is added to `chain`. */
   trackChain(chain: ChainState): void {
     this.#chain = chain;
+  }
+
+  /** The hash chain up to the latest change. */
+  get chain(): ChainState {
+    invariant(this.#chain !== undefined, 'the hash chain is not tracked');
+    return this.#chain;
   }
 
   get(row: Row): Buffer | undefined {
@@ -196,10 +171,11 @@ export class WorkingSet {
     return this.#counter(row).value;
   }
 
-  /** Adds to the counter in `row`. */
-  count(row: Row, change: number): void {
+  /** Adds to the counter in `row`. If `encode` returns undefined, the row is deleted. */
+  count(row: Row, change: number, encode: (count: number) => Buffer | undefined = encodeCount): void {
     if (change === 0) return;
     const counter = this.#counter(row);
+    counter.encode = encode;
     this.#update(counter, counter.value + change);
   }
 
@@ -276,7 +252,7 @@ export class WorkingSet {
   #counter(row: Row): DecodedRow<number> {
     let counter = this.#counters.get(row);
     if (counter === undefined) {
-      counter = { row, value: decodeCount(this.get(row)), isDirty: false, encode: encoderOf(row) };
+      counter = { row, value: decodeCount(this.get(row)), isDirty: false, encode: encodeCount };
       this.#counters.set(row, counter);
     }
     return counter;

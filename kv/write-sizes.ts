@@ -1,22 +1,12 @@
 /** The writes of a command, for checking size limits and quotas before it is proposed. */
 
 import type { Command } from './command.js';
+import { definitionOf } from './commands/table.js';
 import type { CompareTxnOp } from './compare-txn/command.js';
 
-type Op = CompareTxnOp | { readonly op: 'get' | 'delete'; readonly key: string };
-
 /** The operations of a command that sets keys, by branch; only one branch is executed. */
-export function branchesOf(command: Command): readonly (readonly Op[])[] {
-  switch (command.op) {
-    case 'set':
-      return [[command]];
-    case 'txn':
-      return [command.ops];
-    case 'compare-txn':
-      return [command.then, command.else];
-    default:
-      return [];
-  }
+export function branchesOf(command: Command): readonly (readonly CompareTxnOp[])[] {
+  return definitionOf(command).branches?.(command) ?? [];
 }
 
 interface WriteSize {

@@ -6,17 +6,18 @@
  */
 
 import type { Command, Write } from '../command.js';
+import { COMMANDS } from '../commands/table.js';
 import {
   HEADER_BYTES,
   BATCH_OP,
   STAMP_BYTES,
   decodeCommand,
-  decodeWrite,
   decodeWith,
   allocateCommand,
   isWriteOp,
 } from './commands.js';
 import { CommandFormatError, Cursor } from './cursor.js';
+import { decodeWrite } from './writes.js';
 
 const LENGTH_BYTES = 4;
 
@@ -58,7 +59,7 @@ function decodeBatch(input: Buffer): readonly Write[] {
     if (cursor.uint8() !== format) throw new CommandFormatError('a write has another format than its batch');
     const op = cursor.uint8();
     if (!isWriteOp(op)) throw new CommandFormatError('a batch may only contain writes');
-    const write = decodeWrite(cursor, op, end);
+    const write = decodeWrite(cursor, op === COMMANDS.set.code, end);
     if (cursor.at !== end) throw new CommandFormatError('a write in a batch has trailing bytes');
     if (keys.has(write.key)) throw new CommandFormatError('a key occurs twice in a batch');
     keys.add(write.key);

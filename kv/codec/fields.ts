@@ -3,8 +3,7 @@
  * and its decoding. Integers are big-endian.
  */
 
-import { KEY_BYTES_MAX } from '../command.js';
-import { CommandFormatError, Cursor } from './cursor.js';
+import { CommandFormatError, Cursor, KEY_BYTES_MAX } from './cursor.js';
 import { encodePosition, readPosition, type CommandPosition } from '../keys/etcd-revision.js';
 import { INTEGER_BYTES, writeInteger } from './integers.js';
 

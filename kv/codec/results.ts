@@ -1,11 +1,13 @@
-/** The binary encoding of update results, as stored in sessions. */
+/** The binary encoding of results: in sessions, and between nodes from state format 5 on. */
 
-import type { TxnOpResult, UpdateResult } from '../command.js';
+import type { CommandResult, TxnOpResult } from '../command.js';
 import type { CompareTxnResult, TxnEntry } from '../compare-txn/command.js';
+import { CHAIN } from './bodies.js';
 import {
   BOOLEAN,
   INTEGER,
   KEY,
+  LEASE_ID,
   POSITION,
   UINT16,
   UINT32,
@@ -77,9 +79,22 @@ const COMPARED: Field<VariantOf<ComparedResult, 'status', 'compared'>> = struct(
   results: rest(struct({ count: UINT32, entries: list(ENTRY, Infinity, UINT32) })),
 });
 
-const RESULT: Field<UpdateResult> = variants('status', {
-  set: REVISION,
-  deleted: REVISION,
+/** The revision (8), and the command index (2) if there is one. */
+const WRITTEN: Field<{ readonly revision: number; readonly commandIndex?: number | undefined }> = {
+  write({ revision, commandIndex }, out) {
+    INTEGER.write(revision, out);
+    if (commandIndex !== undefined) UINT16.write(commandIndex, out);
+  },
+  read(cursor) {
+    const revision = cursor.integer();
+    return cursor.remaining === 0 ? { revision } : { revision, commandIndex: cursor.uint16() };
+  },
+};
+
+/** The order is part of the format: a new result is added at the end. */
+const RESULT: Field<CommandResult> = variants('status', {
+  set: WRITTEN,
+  deleted: WRITTEN,
   'not-found': REVISION,
   'revision-mismatch': struct({ currentRevision: INTEGER }),
   txn: concat(REVISION, struct<{ readonly results: readonly TxnOpResult[] }>({ results: rest(OP_RESULT) })),
@@ -90,10 +105,23 @@ const RESULT: Field<UpdateResult> = variants('status', {
   'lease-full': NOTHING,
   compared: COMPARED,
   'key-missing': NOTHING,
+  'session-expired': NOTHING,
+  'session-conflict': NOTHING,
+  registered: struct({ clientId: INTEGER }),
+  'sessions-full': NOTHING,
+  marked: struct({ chain: CHAIN }),
+  attested: struct({ index: INTEGER, chain: CHAIN, node: KEY }),
+  upgraded: struct({ format: INTEGER }),
+  granted: struct({ id: LEASE_ID, ttlMs: INTEGER }),
+  'lease-exists': NOTHING,
+  'leases-full': NOTHING,
+  'kept-alive': struct({ ttlMs: INTEGER }),
+  'lease-ended': struct({ revision: INTEGER, deleted: INTEGER }),
+  expired: struct({ count: INTEGER }),
 });
 
-export const encodeResult = (result: UpdateResult): Buffer => encode(RESULT, result);
-export const decodeResult = (bytes: Buffer): UpdateResult => decode(RESULT, bytes);
+export const encodeResult = (result: CommandResult): Buffer => encode(RESULT, result);
+export const decodeResult = (bytes: Buffer): CommandResult => decode(RESULT, bytes);
 
 /** Without its status. */
 export const encodeCompareTxnResult = (result: ComparedResult): Buffer => encode(COMPARED, result);

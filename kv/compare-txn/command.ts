@@ -3,10 +3,10 @@
  * `else`. Requires state format 3.
  */
 
-import type { SessionTag } from '../command.js';
 import type { CommandPosition } from '../keys/etcd-revision.js';
 import type { KeyMetadata } from '../keys/records.js';
 import type { KeyRange } from '../rows.js';
+import type { SessionTag } from '../sessions/session-rows.js';
 
 export type KeyOrRange = { readonly key: string } | KeyRange;
 
@@ -56,6 +56,11 @@ export interface CompareTxnCommand {
   readonly session?: SessionTag;
 }
 
+/** Its compares and the operations of both branches. */
+export function partsOf(txn: CompareTxnCommand): readonly (Compare | CompareTxnOp)[] {
+  return [...txn.compares, ...txn.then, ...txn.else];
+}
+
 /** A key with its value and metadata, as read by an operation. */
 export interface TxnEntry extends KeyMetadata {
   readonly key: string;
@@ -88,3 +93,5 @@ export type CompareTxnResult =
 
 /** The total size of the keys, values and metadata that one transaction may return. */
 export const COMPARE_TXN_READ_BYTES_MAX = 4 * 1024 * 1024;
+/** The same from state format 5 on. The result must fit into one message between nodes. */
+export const LARGE_TXN_READ_BYTES_MAX = 32 * 1024 * 1024;

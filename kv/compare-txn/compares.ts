@@ -1,24 +1,53 @@
-/** Evaluates the compares of a transaction, and finds the keys that it names. */
+/** Evaluates the compares of a transaction, on the state before its first operation. */
 
 import { etcdRevisionOf } from '../keys/etcd-revision.js';
 import { recordOf, valueOf } from '../keys/keys.js';
 import { decodeHeader, decodeMetadata } from '../keys/records.js';
-import { keyRow, type Row } from '../rows.js';
-import type { WorkingSet } from '../working-set.js';
-import type { Compare, KeyOrRange, NumberTarget, Operator } from './command.js';
-import { WrittenRows } from './written-rows.js';
+import { fetchValues, type Reading } from '../reads.js';
+import type { Row } from '../rows.js';
+import type { Compare, NumberTarget, Operator } from './command.js';
+import type { TxnView } from './txn-view.js';
 
-export function holds(set: WorkingSet, compare: Compare): boolean {
-  const isTrue = OPERATIONS[compare.operator];
-  const rows = rowsOf(set, compare);
-  if (rows.length > 0) return rows.every((row) => isTrue(compareWithOperand(set, compare, row)));
-  return compare.target !== 'value' && isTrue(0 - compare.operand);
+type NumberCompare = Compare & { readonly target: NumberTarget };
+
+/**
+ * Whether all compares hold; undefined if they read too much to tell.
+ *
+ * @param bytesMax the total size of the values that they may read
+ */
+export function* evaluateCompares(
+  view: TxnView,
+  compares: readonly Compare[],
+  bytesMax: number,
+): Reading<boolean | undefined> {
+  const { set } = view;
+  let allHold = true;
+  let bytes = 0;
+  for (const compare of compares) {
+    if (compare.target !== 'value') {
+      allHold = (yield* holdsForNumbers(view, compare)) && allHold;
+      continue;
+    }
+    const { rows } = yield* view.findFirst(compare);
+    for (const row of rows) bytes += decodeHeader(recordOf(set, row)).valueBytes;
+    if (bytes > bytesMax || view.isTooLarge) return undefined;
+    yield* fetchValues(set, rows);
+    const holdsFor = (row: Row): boolean =>
+      OPERATIONS[compare.operator](Buffer.compare(valueOf(set, row), compare.operand), 0);
+    allHold &&= rows.length > 0 && rows.every(holdsFor);
+  }
+  return view.isTooLarge ? undefined : allHold;
 }
 
-/** Compares the key with the operand: negative, 0, or positive. */
-function compareWithOperand(set: WorkingSet, compare: Compare, row: Row): number {
-  if (compare.target === 'value') return Buffer.compare(valueOf(set, row), compare.operand);
-  return numberOf(recordOf(set, row), compare.target) - compare.operand;
+function* holdsForNumbers(view: TxnView, compare: NumberCompare): Reading<boolean> {
+  const isTrue = OPERATIONS[compare.operator];
+  let holds: boolean | undefined;
+  const visit = (_row: Row, record: Buffer): void => {
+    holds = holds !== false && isTrue(numberOf(record, compare.target), compare.operand);
+  };
+  if ('key' in compare) for (const row of view.findKey(compare.key).rows) visit(row, recordOf(view.set, row));
+  else yield* view.scan(compare, visit);
+  return holds ?? isTrue(0, compare.operand);
 }
 
 function numberOf(record: Buffer, target: NumberTarget): number {
@@ -35,15 +64,9 @@ function numberOf(record: Buffer, target: NumberTarget): number {
   return numbers[target];
 }
 
-const OPERATIONS: Readonly<Record<Operator, (difference: number) => boolean>> = {
-  '=': (difference) => difference === 0,
-  '!=': (difference) => difference !== 0,
-  '<': (difference) => difference < 0,
-  '>': (difference) => difference > 0,
+const OPERATIONS: Readonly<Record<Operator, (actual: number, operand: number) => boolean>> = {
+  '=': (actual, operand) => actual === operand,
+  '!=': (actual, operand) => actual !== operand,
+  '<': (actual, operand) => actual < operand,
+  '>': (actual, operand) => actual > operand,
 };
-
-/** The rows of the matching keys that exist after the writes in `written`, in order. */
-export function rowsOf(set: WorkingSet, keys: KeyOrRange, written = new WrittenRows(set)): readonly Row[] {
-  if ('key' in keys) return [keyRow(keys.key)].filter((row) => written.exists(row));
-  return written.rowsIn(set.rowsIn(keys));
-}

@@ -52,8 +52,7 @@ export function idOfLeaseRow(row: Row): number {
   return integerFromLatin1(row, 1);
 }
 
-/** The prefix of `leaseKeysRow`. */
-export const LEASE_KEYS_PREFIX = 'mleasekeys';
+const LEASE_KEYS_PREFIX = 'mleasekeys';
 
 /** Holds the number of keys that are attached to the lease; absent if there are none. */
 export function leaseKeysRow(id: number): Row {
@@ -119,12 +118,16 @@ export function checkAttach(
 
 export function attach(set: WorkingSet, id: number, key: string): void {
   set.put(attachedRow(id, key), encodeCount(0));
-  set.count(leaseKeysRow(id), 1);
+  set.count(leaseKeysRow(id), 1, encodeKeyCount);
 }
 
 export function detach(set: WorkingSet, id: number, key: string): void {
   set.delete(attachedRow(id, key));
-  set.count(leaseKeysRow(id), -1);
+  set.count(leaseKeysRow(id), -1, encodeKeyCount);
+}
+
+function encodeKeyCount(count: number): Buffer | undefined {
+  return count === 0 ? undefined : encodeCount(count);
 }
 
 export function grantLease(set: WorkingSet, id: number, ttlMs: number): CommandResult {

@@ -4,7 +4,6 @@
  * (`server/node/proposals/quota-guard.ts`); a committed write is never refused.
  */
 
-import type { WriteResult } from '../command.js';
 import { INTEGER, KEY, LENGTH_BYTES, decode, encode, rest, struct, type Field } from '../codec/fields.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from '../codec/integers.js';
 import type { Row } from '../rows.js';
@@ -35,7 +34,9 @@ export interface QuotaCommand extends QuotaLimits {
 }
 
 export type QuotaResult =
-  | Exclude<WriteResult, { readonly status: 'revision-mismatch' }>
+  | { readonly status: 'set'; readonly revision: number }
+  | { readonly status: 'deleted'; readonly revision: number }
+  | { readonly status: 'not-found'; readonly revision: number }
   /** There are too many quotas, or too many keys to count in one entry. */
   | { readonly status: 'too-large' };
 

@@ -7,9 +7,7 @@
  * result itself (`codec/results.ts`).
  */
 
-import type { UpdateResult } from '../command.js';
 import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
-import { decodeResult, encodeResult } from '../codec/results.js';
 import { rowsUnder, type Row, type RowBounds } from '../rows.js';
 
 const SESSION_PREFIX = 's';
@@ -19,6 +17,19 @@ const RESULT_PREFIX = 'r';
 export const SESSION_COUNT_ROW: Row = 'msessions';
 
 export const SESSION_ROWS: RowBounds = rowsUnder(SESSION_PREFIX);
+
+/**
+ * Keeps an update from being applied twice (thesis §6.3): retries with the same session and
+ * sequence number get the first result.
+ */
+export interface SessionTag {
+  /** The id that `register` returned. */
+  readonly clientId: number;
+  /** The sequence number of this update in its session; never reused. */
+  readonly seq: number;
+  /** The client has the results of all lower sequence numbers, and will not retry them. */
+  readonly lowestPending: number;
+}
 
 export interface Session {
   readonly ttlMs: number;
@@ -83,7 +94,8 @@ const RESULT_HEADER_BYTES = 1 + INTEGER_BYTES + 4;
 export interface StoredResult {
   /** The fingerprint of the update. */
   readonly fingerprint: number;
-  readonly result: UpdateResult;
+  /** Encoded. */
+  readonly result: Buffer;
 }
 
 /** The results in one bucket, by sequence number. */
@@ -94,11 +106,10 @@ export function encodeBucket(results: ResultBucket, lowest: number): Buffer | un
   const parts: Buffer[] = [];
   for (const [seq, { fingerprint, result }] of results) {
     if (seq < lowest) continue;
-    const encoded = encodeResult(result);
     const header = Buffer.allocUnsafe(RESULT_HEADER_BYTES);
     const at = header.writeDoubleBE(fingerprint, header.writeUInt8(seq % RESULTS_PER_ROW, 0));
-    header.writeUInt32BE(encoded.length, at);
-    parts.push(header, encoded);
+    header.writeUInt32BE(result.length, at);
+    parts.push(header, result);
   }
   return parts.length === 0 ? undefined : Buffer.concat(parts);
 }
@@ -111,7 +122,7 @@ export function decodeBucket(record: Buffer, first: number): ResultBucket {
     const seq = first + record.readUInt8(at);
     const start = at + RESULT_HEADER_BYTES;
     const end = start + record.readUInt32BE(start - 4);
-    const result = decodeResult(record.subarray(start, end));
+    const result = record.subarray(start, end);
     results.set(seq, { fingerprint: record.readDoubleBE(at + 1), result });
     at = end;
   }

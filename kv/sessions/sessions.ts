@@ -5,55 +5,78 @@
  * A session has one row of its own, and further ones for its results (`session-rows.ts`).
  */
 
-import { hashBytes, hashNumber, hashString, type ChainState } from '../hash-chain.js';
-import { encodeCommand } from '../codec/commands.js';
-import type { CommandResult, SessionTag, Update, UpdateResult, Write } from '../command.js';
-import { SESSION_WINDOW } from '../command.js';
-import { resultBucketOf, resultsRow, type Session } from './session-rows.js';
+import { decodeResult, encodeResult } from '../codec/results.js';
+import { SESSION_WINDOW, type CommandResult } from '../command.js';
+import { invariant } from '../invariant.js';
 import type { WorkingSet } from '../working-set.js';
+import {
+  SESSION_COUNT_ROW,
+  resultBucketOf,
+  resultsRow,
+  type Session,
+  type SessionTag,
+} from './session-rows.js';
 
 export function hasExpired(session: Session, logTimeMs: number): boolean {
   return logTimeMs - session.lastActiveMs > session.ttlMs;
 }
 
+export function openSession(set: WorkingSet, ttlMs: number, sessionsMax: number): CommandResult {
+  if (set.getCounter(SESSION_COUNT_ROW) >= sessionsMax) return { status: 'sessions-full' };
+  set.openSession({ ttlMs, lastActiveMs: set.logTimeMs, lowestPending: 0, highest: -1 });
+  set.count(SESSION_COUNT_ROW, 1);
+  return { status: 'registered', clientId: set.revision };
+}
+
 /**
- * Applies a tagged update exactly once; a retry gets the first result. Results below
- * `lowestPending` are dropped, since the client has them.
+ * The answer to a tagged update that must not be applied: its first result, or why the session
+ * refuses it. Undefined for a new update, whose result is then passed to `recordResult`.
  */
-export function applyOnce(
-  set: WorkingSet,
-  update: Update,
-  tag: SessionTag,
-  apply: () => UpdateResult,
-): CommandResult {
+export function findAnswer(set: WorkingSet, tag: SessionTag, fingerprint: number): CommandResult | undefined {
   const { clientId, seq } = tag;
-  const { logTimeMs } = set;
   const session = set.session(clientId);
-  if (session === undefined || hasExpired(session, logTimeMs)) return { status: 'session-expired' };
+  if (session === undefined || hasExpired(session, set.logTimeMs)) return { status: 'session-expired' };
   const lowestPending = Math.max(session.lowestPending, tag.lowestPending);
   if (seq < lowestPending) return { status: 'session-expired' };
   if (seq >= lowestPending + SESSION_WINDOW) return { status: 'session-conflict' };
-  const fingerprint = fingerprintOf(update);
   const stored = set.getResult(clientId, seq);
-  if (stored !== undefined)
-    return stored.fingerprint === fingerprint ? stored.result : { status: 'session-conflict' };
-  const result = apply();
-  if (lowestPending > session.lowestPending)
-    deleteBuckets(set, clientId, session, resultBucketOf(lowestPending) - 1);
-  set.putResult(clientId, seq, { fingerprint, result });
-  const highest = Math.max(session.highest, seq);
-  const lastActiveMs = Math.max(session.lastActiveMs, logTimeMs);
-  set.putSession(clientId, { ttlMs: session.ttlMs, lastActiveMs, lowestPending, highest });
-  return result;
+  if (stored === undefined) return undefined;
+  return stored.fingerprint === fingerprint ? decodeResult(stored.result) : { status: 'session-conflict' };
 }
 
-/** Deletes the session if it has expired, and returns whether it did. */
-export function deleteIfExpired(set: WorkingSet, clientId: number): boolean {
+/** Results below `lowestPending` are dropped, since the client has them. */
+export function recordResult(
+  set: WorkingSet,
+  tag: SessionTag,
+  fingerprint: number,
+  applied: CommandResult,
+): void {
+  const { clientId, seq } = tag;
   const session = set.session(clientId);
-  if (session === undefined || !hasExpired(session, set.logTimeMs)) return false;
-  deleteBuckets(set, clientId, session, Infinity);
-  set.putSession(clientId, undefined);
-  return true;
+  invariant(session !== undefined, 'a session ended while its update was applied');
+  const lowestPending = Math.max(session.lowestPending, tag.lowestPending);
+  if (lowestPending > session.lowestPending)
+    deleteBuckets(set, clientId, session, resultBucketOf(lowestPending) - 1);
+  const isWrite = applied.status === 'set' || applied.status === 'deleted';
+  const result = encodeResult(isWrite ? { status: applied.status, revision: applied.revision } : applied);
+  set.putResult(clientId, seq, { fingerprint, result });
+  const highest = Math.max(session.highest, seq);
+  const lastActiveMs = Math.max(session.lastActiveMs, set.logTimeMs);
+  set.putSession(clientId, { ttlMs: session.ttlMs, lastActiveMs, lowestPending, highest });
+}
+
+/** Deletes those of the sessions that have expired. */
+export function expireSessions(set: WorkingSet, clientIds: readonly number[]): CommandResult {
+  let count = 0;
+  for (const clientId of clientIds) {
+    const session = set.session(clientId);
+    if (session === undefined || !hasExpired(session, set.logTimeMs)) continue;
+    deleteBuckets(set, clientId, session, Infinity);
+    set.putSession(clientId, undefined);
+    count += 1;
+  }
+  set.count(SESSION_COUNT_ROW, -count);
+  return { status: 'expired', count };
 }
 
 /** Deletes the session's buckets of results, up to and including `last`. */
@@ -66,40 +89,4 @@ function deleteBuckets(
   const end = Math.min(last, resultBucketOf(highest));
   for (let bucket = resultBucketOf(lowestPending); bucket <= end; bucket += 1)
     set.delete(resultsRow(clientId, bucket));
-}
-
-/**
- * Distinguishes two updates that a client sent under the same number by mistake: 53 bits of a hash
- * over everything but session and stamp, which differ between attempts. It is no defence against
- * malice: anyone who can use a session can write in its name anyway.
- */
-function fingerprintOf(update: Update): number {
-  const hash: ChainState = { a: 0, b: 0 };
-  if (update.op === 'set' || update.op === 'delete') hashWrite(hash, update);
-  else {
-    const { session, ...untagged } = update;
-    hashBytes(hash, encodeCommand(untagged));
-  }
-  return (hash.a >>> 11) * 2 ** 32 + (hash.b >>> 0);
-}
-
-/** Field by field; as the fingerprint is part of the state, this can't change. */
-function hashWrite(hash: ChainState, write: Write): void {
-  const { key, ifRevision, ifPresent } = write;
-  const ttlMs = write.op === 'set' ? write.ttlMs : undefined;
-  const lease = write.op === 'set' ? write.lease : undefined;
-  const ifAbsent = write.op === 'set' && write.ifAbsent === true;
-  const fields =
-    (write.op === 'set' ? 1 : 0) |
-    (ifRevision === undefined ? 0 : 2) |
-    (ttlMs === undefined ? 0 : 4) |
-    (ifAbsent ? 8 : 0) |
-    (ifPresent === true ? 16 : 0) |
-    (lease === undefined ? 0 : 32);
-  hashNumber(hash, fields);
-  if (ifRevision !== undefined) hashNumber(hash, ifRevision);
-  if (ttlMs !== undefined) hashNumber(hash, ttlMs);
-  if (lease !== undefined) hashNumber(hash, lease);
-  hashString(hash, key);
-  if (write.op === 'set') hashBytes(hash, write.value);
 }

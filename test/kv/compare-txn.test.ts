@@ -200,7 +200,7 @@ test('the newest change is that of the transaction, or the last one before it', 
 });
 
 test('a transaction that reads too much changes nothing', (t) => {
-  const machine = new Machine();
+  const machine = new Machine(4);
   const half = 'v'.repeat(COMPARE_TXN_READ_BYTES_MAX / 2);
   machine.apply(0, set('a', half), set('b', half));
   const change: CompareTxnOp = { op: 'delete', ...ALL };

@@ -2,7 +2,7 @@ import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import fc from 'fast-check';
 import type { Command } from '../../kv/command.js';
-import { TTL_MS_MAX } from '../../kv/command.js';
+import { TTL_MS_MAX } from '../../kv/codec/cursor.js';
 import type { HistoryChange } from '../../kv/keys/history.js';
 import {
   HISTORY_BYTES_ROW,

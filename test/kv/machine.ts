@@ -1,20 +1,39 @@
-import type { PrefixRows, CommandEntry } from '../../kv/apply.js';
-import { applyAll, rowsToFetch, dependentRowsToFetch, mustApplyAlone } from '../../kv/apply.js';
+import { applyBatch, mustApplyAlone, type AppliedBatch, type CommandEntry } from '../../kv/apply.js';
 import type { Command, CommandResult } from '../../kv/command.js';
-import { attachedRows, keyRowOfAttached } from '../../kv/keys/leases.js';
-import { decodeHeader, headerOf, inlineValue, blobRowOf } from '../../kv/keys/records.js';
+import { decodeHeader, inlineValue, blobRowOf } from '../../kv/keys/records.js';
+import type { Reading } from '../../kv/reads.js';
 import type { Row } from '../../kv/rows.js';
-import {
-  PREVIOUS_SINCE_ROW,
-  decodeCount,
-  encodeCount,
-  isKeyRow,
-  keyOfRow,
-  prefixRows,
-} from '../../kv/rows.js';
-import { FORMAT_ROW, STATE_FORMAT } from '../../kv/state-format.js';
-import { WorkingSet } from '../../kv/working-set.js';
-import { readTxn } from './read-txn.js';
+import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, keyOfRow, prefixRows } from '../../kv/rows.js';
+import { FORMAT_ROW, STATE_FORMAT, decodeFormat } from '../../kv/state-format.js';
+
+/** Serves the reads of the state machine from a map, and truncates what it may. */
+export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: Reading<T>): T {
+  for (;;) {
+    const step = reading.next();
+    if (step.done === true) return step.value;
+    const request = step.value;
+    if ('rows' in request) {
+      request.take(request.rows.map((row) => rows.get(row)?.subarray(0, request.headBytes)));
+      continue;
+    }
+    const { range } = request;
+    const found = [...rows]
+      .filter(([row]) => ('gt' in range ? row > range.gt : row >= range.gte) && row < range.lt)
+      .sort(([a], [b]) => (a < b ? -1 : 1));
+    request.take({ entries: found.slice(0, range.limit), more: found.length > range.limit });
+  }
+}
+
+/** Applies one batch of entries to the map. */
+export function applyToRows(rows: Map<Row, Buffer>, entries: readonly CommandEntry[]): AppliedBatch {
+  const stateFormat = decodeFormat(rows.get(FORMAT_ROW));
+  const previousSince = decodeCount(rows.get(PREVIOUS_SINCE_ROW));
+  const applied = readFrom(rows, applyBatch(entries, { stateFormat, previousSince }));
+  const { puts, deletes } = applied.set.changes();
+  for (const row of deletes) rows.delete(row);
+  for (const [row, value] of puts) rows.set(row, value);
+  return applied;
+}
 
 /** A state machine on a map of rows, driven like the server's applier. */
 export class Machine {
@@ -47,43 +66,8 @@ export class Machine {
   }
 
   #applyBatch(stampMs: number, batch: readonly (readonly Command[])[]): CommandResult[] {
-    const commands = batch.flat();
-    const [first] = commands;
-    const found = this.#found(first);
-    const read = [...rowsToFetch(commands), ...(found ?? [])];
-    const set = new WorkingSet(
-      read,
-      read.map((row) => {
-        const record = this.rows.get(row);
-        const isHeader = first?.op === 'compare-txn' && isKeyRow(row) && !this.rows.has(PREVIOUS_SINCE_ROW);
-        return isHeader ? record && headerOf(record) : record;
-      }),
-    );
-    for (const row of dependentRowsToFetch(set, commands)) set.addFetched(row, this.rows.get(row));
-    if (first?.op === 'compare-txn' && mustApplyAlone(first)) readTxn(set, first, this.rows);
-    const results = applyAll(
-      set,
-      batch.map((commands): CommandEntry => ({
-        commands,
-        index: ++this.index,
-        stampMs,
-        ...(found !== undefined && { prefixRows: found satisfies PrefixRows }),
-      })),
-    );
-    const { puts, deletes } = set.changes();
-    for (const row of deletes) this.rows.delete(row);
-    for (const [row, value] of puts) this.rows.set(row, value);
-    return results.flat();
-  }
-
-  /** The rows that the server's applier would fetch for a prefix or a lease. */
-  #found(command: Command | undefined): Row[] | undefined {
-    if (command?.op === 'delete-prefix' || command?.op === 'quota') return this.rowsUnder(command.prefix);
-    if (command?.op !== 'end-lease') return undefined;
-    const { gte, lt } = attachedRows(command.id);
-    return this.#sorted()
-      .filter((row) => row >= gte && row < lt)
-      .map(keyRowOfAttached);
+    const entries = batch.map((commands) => ({ commands, index: ++this.index, stampMs }));
+    return applyToRows(this.rows, entries).results.flat();
   }
 
   register(stampMs: number, ttlMs: number, sessionsMax = 10): number {

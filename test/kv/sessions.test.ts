@@ -1,8 +1,8 @@
 import test from 'ava';
 import fc from 'fast-check';
-import type { Command, CommandResult, SessionTag, Update, Write } from '../../kv/command.js';
+import type { Command, CommandResult, Update, Write } from '../../kv/command.js';
 import { SESSION_WINDOW } from '../../kv/command.js';
-import { RESULTS_PER_ROW, decodeBucket } from '../../kv/sessions/session-rows.js';
+import { RESULTS_PER_ROW, decodeBucket, type SessionTag } from '../../kv/sessions/session-rows.js';
 import { SESSION_COUNT_ROW } from '../../kv/sessions/session-rows.js';
 import { commands, fewKeys, updates } from './arbitraries.js';
 import { Machine } from './machine.js';

@@ -6,7 +6,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import { PIPELINE_READ_BYTES_MAX } from '../../api/limits.js';
-import { KEY_BYTES_MAX, PREFIX_KEYS_MAX, TXN_OPS_MAX } from '../../kv/command.js';
+import { KEY_BYTES_MAX } from '../../kv/codec/cursor.js';
+import { PREFIX_KEYS_MAX, TXN_OPS_MAX } from '../../kv/command.js';
 import type { Command } from '../../kv/command.js';
 import { SMALL_REQUEST_BYTES_MAX } from '../../server/service/large-request-queue.js';
 import type { PipelineOp, PipelineOutcome } from '../../server/service/service.js';

@@ -4,7 +4,7 @@
  */
 
 import { decodeConfiguration, type Configuration } from '../../../membership/configuration.js';
-import { applyAll, mustApplyAlone, type CommandEntry } from '../../../kv/apply.js';
+import { applyBatch, mustApplyAlone, type CommandEntry } from '../../../kv/apply.js';
 import { readStamp } from '../../../kv/codec/commands.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
 import type { CommandResult } from '../../../kv/command.js';
@@ -16,7 +16,7 @@ import type { Applied, StateStore } from '../../../persistence/state-store.js';
 import { entryBytes, type Entry, type Index } from '../../../raft/entry.js';
 import type { Clock } from '../../common/ports.js';
 import type { ChangeListener } from './change-listener.js';
-import { readFor, type RowReader } from './reads.js';
+import { runReading, type RowReader } from './reads.js';
 
 export interface AppliedEntry {
   readonly entry: Entry;
@@ -149,14 +149,15 @@ export class Applier {
 
   #applyBatch(batch: Batch, done: (applied: readonly AppliedEntry[]) => void): void {
     const { entries, commandEntries } = batch;
-    const store = this.#readerFor(entries.at(-1)?.index ?? this.#applied.index);
-    const commands = commandEntries.flatMap((one) => one.commands);
-    const options = { store, isStopped: () => this.#stopped, keepsPrevious: this.#summary.previousSince > 0 };
-    readFor(options, commands, ({ set, prefixRows }) => {
-      const all =
-        prefixRows === undefined ? commandEntries : commandEntries.map((one) => ({ ...one, prefixRows }));
-      this.#write(batch, set, applyAll(set, all), done);
-    });
+    const index = entries.at(-1)?.index ?? this.#applied.index;
+    this.#reportErrors(index, () =>
+      runReading(
+        this.#readerFor(index),
+        applyBatch(commandEntries, this.#summary),
+        () => this.#stopped,
+        ({ set, results }) => this.#write(batch, set, results, done),
+      ),
+    );
   }
 
   /** @param results of the commands of each entry that has any */

@@ -4,7 +4,8 @@
  */
 
 import { encodeCommand } from '../../../kv/codec/commands.js';
-import { EXPIRE_KEYS_MAX, KEY_BYTES_MAX, TRIM_REVISIONS_MAX } from '../../../kv/command.js';
+import { KEY_BYTES_MAX } from '../../../kv/codec/cursor.js';
+import { EXPIRE_KEYS_MAX, TRIM_REVISIONS_MAX } from '../../../kv/command.js';
 import type { Check, Command } from '../../../kv/command.js';
 import {
   HISTORY_BYTES_ROW,

@@ -76,7 +76,9 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
             proposeHere(node, options.space?.(), group, deadline),
           ),
         );
-        return outcomes.flat().map((outcome) => wireOutcome(outcome ?? { status: 'unresolved' }));
+        return outcomes
+          .flat()
+          .map((outcome) => wireOutcome(outcome ?? { status: 'unresolved' }, node.stateFormat));
       }),
     ),
     [KV_METHODS.readIndex]: identifiedMethod(roster, kvShapes.readIndex, async ({ lease, timeoutMs }) => {

@@ -5,8 +5,10 @@
 
 import { z } from 'zod';
 import type { MembersReport, SpaceStatus } from '../../../api/types.js';
-import { decodeCompareTxnResult, encodeCompareTxnResult } from '../../../kv/codec/results.js';
+import { decodeResult, encodeResult } from '../../../kv/codec/results.js';
+import { STATE_FORMAT } from '../../../kv/state-format.js';
 import { dataSchema } from './entries-wire.js';
+import { jsonResultSchema, toJsonResult } from './json-results.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../../node/proposals/waiters.js';
 
 export const KV_METHODS = Object.freeze({
@@ -22,67 +24,27 @@ export const COMMANDS_MAX = 1024;
 
 const index = z.int().nonnegative();
 
-/** Values are in base64. */
-const opResultSchema = z.union([
-  z.strictObject({ status: z.enum(['set', 'deleted', 'not-found', 'missing']) }),
-  z
-    .strictObject({
-      status: z.literal('got'),
-      revision: index,
-      ttlMs: index.nullable(),
-      value: z.base64(),
-    })
-    .transform(({ ttlMs, value, ...got }) => ({
-      ...got,
-      value: Buffer.from(value, 'base64'),
-      ...(ttlMs !== null && { ttlMs }),
-    })),
-]);
-
-export function wireOutcome(outcome: ProposalOutcome): object {
+/** @param stateFormat that of the leader: from format 5 on, every member reads encoded results */
+export function wireOutcome(outcome: ProposalOutcome, stateFormat = STATE_FORMAT): object {
   if (outcome.status === 'overwritten') return { status: 'displaced' };
   if (outcome.status !== 'applied') return outcome;
-  if (outcome.result.status === 'compared') {
-    const { status } = outcome.result;
-    return {
-      ...outcome,
-      result: { status, bytes: encodeCompareTxnResult(outcome.result).toString('base64') },
-    };
-  }
-  if (outcome.result.status !== 'txn') return outcome;
-  const results = outcome.result.results.map((result) =>
-    result.status === 'got'
-      ? { ...result, ttlMs: result.ttlMs ?? null, value: result.value.toString('base64') }
-      : result,
-  );
-  return { ...outcome, result: { ...outcome.result, results } };
+  const { result } = outcome;
+  return {
+    ...outcome,
+    result: stateFormat >= 5 ? encodeResult(result).toString('base64') : toJsonResult(result),
+  };
 }
 
-const resultSchema = z.discriminatedUnion('status', [
-  z.strictObject({ status: z.literal('set'), revision: index, commandIndex: index.optional() }),
-  z.strictObject({ status: z.literal('deleted'), revision: index, commandIndex: index.optional() }),
-  z.strictObject({ status: z.literal('not-found'), revision: index }),
-  z.strictObject({ status: z.literal('revision-mismatch'), currentRevision: index }),
-  z.strictObject({ status: z.literal('session-expired') }),
-  z.strictObject({ status: z.literal('session-conflict') }),
-  z.strictObject({ status: z.literal('registered'), clientId: index }),
-  z.strictObject({ status: z.literal('sessions-full') }),
-  z.strictObject({ status: z.literal('expired'), count: index }),
-  z.strictObject({ status: z.literal('txn'), revision: index, results: z.array(opResultSchema) }),
-  z
-    .strictObject({ status: z.literal('compared'), bytes: z.base64() })
-    .transform(({ bytes }) => decodeCompareTxnResult(Buffer.from(bytes, 'base64'))),
-  z.strictObject({ status: z.literal('key-missing') }),
-  z.strictObject({ status: z.literal('check-failed'), failed: z.array(index) }),
-  z.strictObject({ status: z.literal('prefix-deleted'), revision: index, deleted: index }),
-  z.strictObject({ status: z.literal('too-large') }),
-  z.strictObject({ status: z.literal('marked'), chain: z.string() }),
-  z.strictObject({ status: z.literal('upgraded'), format: index }),
-  z.strictObject({ status: z.literal('granted'), id: index, ttlMs: index }),
-  z.strictObject({ status: z.literal('kept-alive'), ttlMs: index }),
-  z.strictObject({ status: z.literal('lease-ended'), revision: index, deleted: index }),
-  z.strictObject({ status: z.enum(['lease-exists', 'leases-full', 'no-lease', 'lease-full']) }),
-  z.strictObject({ status: z.literal('attested'), node: z.string(), index, chain: z.string() }),
+const resultSchema = z.union([
+  z.string().transform((text, context) => {
+    try {
+      return decodeResult(Buffer.from(text, 'base64'));
+    } catch {
+      context.addIssue('is not the result of a command');
+      return z.NEVER;
+    }
+  }),
+  jsonResultSchema,
 ]);
 
 const refusal = z.enum(['not-leader', 'overloaded', 'transferring']);

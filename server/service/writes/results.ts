@@ -12,7 +12,7 @@ import {
   type CommandResult,
   type TxnOp,
 } from '../../../kv/command.js';
-import { COMPARE_TXN_READ_BYTES_MAX, type CompareTxnOp } from '../../../kv/compare-txn/command.js';
+import { LARGE_TXN_READ_BYTES_MAX, type CompareTxnOp } from '../../../kv/compare-txn/command.js';
 import { LEASES_MAX, LEASE_KEYS_MAX } from '../../../kv/keys/leases.js';
 import { ServiceError } from '../service.js';
 
@@ -59,26 +59,9 @@ const REFUSALS: { readonly [Status in CommandResult['status']]?: readonly [Error
 
 const TOO_LARGE: { readonly [Op in Command['op']]?: string } = {
   txn: `a transaction reads at most ${TXN_READ_BYTES_MAX} bytes of values, ${TXN_SESSION_READ_BYTES_MAX} under a session; read them separately`,
-  'compare-txn': `a transaction reads at most ${COMPARE_TXN_READ_BYTES_MAX} bytes of entries, ${TXN_SESSION_READ_BYTES_MAX} under a session, and ${PREFIX_KEYS_MAX} keys in ranges; divide it`,
+  'compare-txn': `a transaction reads at most ${LARGE_TXN_READ_BYTES_MAX} bytes of entries, ${TXN_SESSION_READ_BYTES_MAX} under a session, and deletes at most ${PREFIX_KEYS_MAX} keys in ranges; divide it`,
   'delete-prefix': `more than ${PREFIX_KEYS_MAX} keys (or ${PREFIX_KEY_BYTES_MAX} bytes of them), or more than ${PREFIX_VALUE_BYTES_MAX} bytes of values, begin with the prefix; delete them in parts, by longer prefixes`,
 };
-
-/** The first format of the state that supports each command; default: 1. */
-const FORMATS: { readonly [Op in Command['op']]?: number } = {
-  auth: 2,
-  quota: 2,
-  'grant-lease': 2,
-  'keep-alive': 2,
-  'end-lease': 2,
-  'compare-txn': 3,
-};
-
-/** The format of the state (`kv/state-format.ts`) that the command needs. */
-export function formatOf(command: Command): number {
-  const ops = command.op === 'txn' ? command.ops : [command];
-  const isAttached = ops.some((op) => op.op === 'set' && op.lease !== undefined);
-  return FORMATS[command.op] ?? (isAttached ? 2 : 1);
-}
 
 export function checkTxnSize(ops: readonly (TxnOp | CompareTxnOp)[]): void {
   const bytes = ops.reduce((sum, op) => sum + (op.op === 'set' ? (op.value?.length ?? 0) : 0), 0);

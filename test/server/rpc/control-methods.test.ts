@@ -17,6 +17,7 @@ import { envelope, rosterOf } from './fixtures.js';
 
 const VALUE_BYTES_MAX = 8;
 const APPLIED: ProposalOutcome = { status: 'applied', index: 1, result: { status: 'set', revision: 1 } };
+const SENT = wireOutcome(APPLIED);
 
 function leader(): {
   proposed: Buffer[];
@@ -89,7 +90,7 @@ test('commands come as attached bytes, too', async (t) => {
   const [first, second] = [encodeCommand(set('a')), encodeCommand(set('b', 5))];
   const bytes = Buffer.concat([first, second]);
   const commands = [first.length, second.length];
-  t.deepEqual(await call({ commands }, bytes), [APPLIED, APPLIED]);
+  t.deepEqual(await call({ commands }, bytes), [SENT, SENT]);
   t.deepEqual(proposed, [Buffer.from(first), Buffer.from(second)]);
   for (const wrong of [bytes.subarray(1), Buffer.concat([bytes, first]), undefined])
     t.true((await t.throwsAsync(call({ commands }, wrong))) instanceof RpcError);
@@ -101,11 +102,11 @@ test('commands of one request are in order per key, and different requests do no
   const undecided = { status: 'refused', why: 'not-leader' };
   const commands = [set('a', 0), remove('a'), remove('b')].map(text);
   const together = leader();
-  t.deepEqual(await together.call({ commands, groups: [3] }), [refused, undecided, APPLIED]);
+  t.deepEqual(await together.call({ commands, groups: [3] }), [refused, undecided, SENT]);
   t.is(together.proposed.length, 1);
   const separate = leader();
-  t.deepEqual(await separate.call({ commands, groups: [1, 2] }), [refused, APPLIED, APPLIED]);
-  t.deepEqual(await leader().call({ commands }), [refused, APPLIED, APPLIED]);
+  t.deepEqual(await separate.call({ commands, groups: [1, 2] }), [refused, SENT, SENT]);
+  t.deepEqual(await leader().call({ commands }), [refused, SENT, SENT]);
 });
 
 test('all commands are proposed unchanged', async (t) => {
@@ -151,7 +152,7 @@ const RESULTS: readonly CommandResult[] = [
 
 test('results are returned unchanged; invalid ones are rejected', (t) => {
   const outcomes = RESULTS.map((result): ProposalOutcome => ({ status: 'applied', index: 1, result }));
-  const sent: unknown = JSON.parse(JSON.stringify(outcomes.map(wireOutcome)));
+  const sent: unknown = JSON.parse(JSON.stringify(outcomes.map((outcome) => wireOutcome(outcome))));
   t.deepEqual(readProposalOutcomes(sent, outcomes.length), outcomes);
   for (const result of [
     { status: 'txn', revision: 9, results: [{ status: 'got', revision: 3, value: '!', ttlMs: null }] },

@@ -21,8 +21,8 @@ const RESULTS: { readonly [S in CommandResult['status']]: Extract<CommandResult,
   'session-conflict': { status: 'session-conflict' },
   registered: { status: 'registered', clientId: 1 },
   'sessions-full': { status: 'sessions-full' },
-  marked: { status: 'marked', chain: 'c' },
-  attested: { status: 'attested', node: 'n1', index: 1, chain: 'c' },
+  marked: { status: 'marked', chain: 'c'.repeat(16) },
+  attested: { status: 'attested', node: 'n1', index: 1, chain: 'c'.repeat(16) },
   expired: { status: 'expired', count: 1 },
   txn: {
     status: 'txn',
@@ -59,6 +59,8 @@ test('every result of a command is returned unchanged by the leader, whatever sh
     index: 1,
     result,
   }));
-  const sent: unknown = JSON.parse(JSON.stringify(outcomes.map(wireOutcome)));
-  t.deepEqual(readProposalOutcomes(sent, outcomes.length), outcomes);
+  for (const format of [4, 5]) {
+    const sent: unknown = JSON.parse(JSON.stringify(outcomes.map((one) => wireOutcome(one, format))));
+    t.deepEqual(readProposalOutcomes(sent, outcomes.length), outcomes);
+  }
 });

@@ -4,22 +4,17 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { applyAll, rowsToFetch, dependentRowsToFetch, mustApplyAlone } from '../../../kv/apply.js';
 import { STAMP_BYTES, encodeCommand, readStamp } from '../../../kv/codec/commands.js';
 import type { Command, CommandResult, TxnCommand } from '../../../kv/command.js';
 import { encodeCompareTxnResult } from '../../../kv/codec/results.js';
 import { decodeChanges, historyRow } from '../../../kv/keys/history.js';
-import { attachedRows, keyRowOfAttached } from '../../../kv/keys/leases.js';
 import type { Row } from '../../../kv/rows.js';
-import { prefixRows } from '../../../kv/rows.js';
-import { resultBucketOf, resultsRow } from '../../../kv/sessions/session-rows.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
 import type { KeyChange } from '../../../kv/working-set.js';
-import { WorkingSet } from '../../../kv/working-set.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { Entry, Index } from '../../../raft/entry.js';
 import type { ReadResult, StoredEntry, WatchItem } from '../../../server/service/service.js';
-import { readTxn } from '../../kv/read-txn.js';
+import { applyToRows } from '../../kv/machine.js';
 
 export type Rows = Map<Row, Buffer>;
 
@@ -33,41 +28,12 @@ export function applyEntry(
 ): { readonly command: Command; readonly result: CommandResult }[] {
   if (type !== 'command') return [];
   const commands = commandsOf(data);
-  const [command] = commands;
-  const names = command === undefined ? [] : rowsFound(rows, command);
-  // Always fetched, even where `dependentRowsToFetch` assumes that there is no result.
-  const results = commands.flatMap((one) =>
-    'session' in one ? [resultsRow(one.session.clientId, resultBucketOf(one.session.seq))] : [],
-  );
-  const read = [...rowsToFetch(commands), ...results, ...names];
-  const set = new WorkingSet(
-    read,
-    read.map((row) => rows.get(row)),
-  );
-  for (const row of dependentRowsToFetch(set, commands)) set.addFetched(row, rows.get(row));
-  if (command?.op === 'compare-txn' && mustApplyAlone(command)) readTxn(set, command, rows);
-  const [entryResults = []] = applyAll(set, [
-    { commands, index, stampMs: readStamp(data), prefixRows: names },
-  ]);
+  const [entryResults = []] = applyToRows(rows, [{ commands, index, stampMs: readStamp(data) }]).results;
   invariant(entryResults.length === commands.length, () => `entry ${index} has as many results as commands`);
-  const { puts, deletes } = set.changes();
-  for (const [row, value] of puts) rows.set(row, value);
-  for (const row of deletes) rows.delete(row);
   return entryResults.flatMap((result, at) => {
     const done = commands[at];
     return done === undefined ? [] : [{ command: done, result }];
   });
-}
-
-function rowsFound(rows: Rows, command: Command): Row[] {
-  if (command.op === 'delete-prefix' || command.op === 'quota')
-    return rowsIn(rows, prefixRows(command.prefix));
-  if (command.op === 'end-lease') return rowsIn(rows, attachedRows(command.id)).map(keyRowOfAttached);
-  return [];
-}
-
-function rowsIn(rows: Rows, { gte, lt }: { readonly gte: Row; readonly lt: Row }): Row[] {
-  return [...rows.keys()].filter((row) => row >= gte && row < lt).sort();
 }
 
 interface Version {

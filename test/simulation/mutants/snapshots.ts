@@ -199,7 +199,7 @@ const KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'checks-ignored',
-    file: 'kv/txn.js',
+    file: 'kv/commands/txn.js',
     breaks: 'a transaction is executed only if all its checks succeed',
     original: 'if (failed.length > 0)',
     replacement: 'if (failed.length < 0)',
@@ -208,8 +208,8 @@ const KEY_MUTANTS: readonly Mutant[] = [
     name: 'compares-ignored',
     file: 'kv/compare-txn/apply.js',
     breaks: 'a transaction takes the branch that its compares call for',
-    original: 'const succeeded = compares.every(',
-    replacement: 'const succeeded = true || compares.every(',
+    original: 'const succeeded = yield* ',
+    replacement: 'const succeeded = true; yield* ',
   },
   {
     name: 'compares-evaluated-before-the-log',
@@ -228,10 +228,10 @@ const KEY_MUTANTS: readonly Mutant[] = [
     name: 'else-executed-twice',
     file: 'kv/compare-txn/apply.js',
     breaks: 'each operation of a branch is executed once',
-    original: 'const results = ops.map(',
+    original: 'const outcome = yield* executeOps(',
     replacement:
-      "for (const op of succeeded ? [] : ops) if (op.op === 'set') applySet(set, op);\n" +
-      '    const results = ops.map(',
+      "for (const op of succeeded ? [] : txn.else) if (op.op === 'set') applySet(set, op);\n" +
+      '    const outcome = yield* executeOps(',
   },
   {
     name: 'lease-ends-though-kept-alive',

@@ -9,7 +9,7 @@ import {
   RESULT_KINDS,
   readRequest,
 } from '../../../../api/pipeline-codec.js';
-import type { SessionTag } from '../../../../kv/command.js';
+import type { SessionTag } from '../../../../kv/sessions/session-rows.js';
 import type { PipelineOp, PipelineOutcome } from '../../../service/service.js';
 import { JSON_PARTS_MAX, parseJsonObject } from '../../body.js';
 import { badField } from '../../errors.js';

@@ -1,0 +1,33 @@
+/** Fields that only the bodies of commands have (`commands/table.ts`). */
+
+import type { Check, TxnOp } from '../command.js';
+import { STATE_FORMAT } from '../state-format.js';
+import { CommandFormatError } from './cursor.js';
+import { INTEGER, KEY, LEASE_ID, TTL_MS, VALUE, struct, variants, type Field } from './fields.js';
+import { FLAG_LEASE, FLAG_TTL } from './writes.js';
+
+export const CHECK: Field<Check> = struct({ revision: INTEGER, key: KEY });
+
+export const TXN_OP: Field<TxnOp> = variants(
+  'op',
+  {
+    set: struct({ ttlMs: [FLAG_TTL, TTL_MS], lease: [FLAG_LEASE, LEASE_ID], key: KEY, value: VALUE }),
+    delete: struct({ key: KEY }),
+    get: struct({ key: KEY }),
+  },
+  1,
+);
+
+export const CHAIN: Field<string> = {
+  write: (chain, out) => void out.push(Buffer.from(chain, 'hex')),
+  read: (cursor) => cursor.bytes(8).toString('hex'),
+};
+
+export const FORMAT: Field<number> = {
+  ...INTEGER,
+  read(cursor) {
+    const format = cursor.integer();
+    if (format >= 2 && format <= STATE_FORMAT) return format;
+    throw new CommandFormatError(`unknown state format ${format}`);
+  },
+};

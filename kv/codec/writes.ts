@@ -1,0 +1,92 @@
+/**
+ * The body of `set` and `delete`: flags (1), [ifRevision (8)], [ttlMs (8)], [lease (8)],
+ * [session (24)], key, value (the rest; `set` only). It is written out rather than composed of
+ * fields, since most commands are these two.
+ */
+
+import type { DeleteCommand, SetCommand, Write } from '../command.js';
+import type { SessionTag } from '../sessions/session-rows.js';
+import { CommandFormatError, type Cursor } from './cursor.js';
+import { INTEGER, LENGTH_BYTES, keyBytesOf, struct, type Field } from './fields.js';
+import { INTEGER_BYTES, writeInteger } from './integers.js';
+
+const FLAG_IF_REVISION = 1;
+const FLAG_IF_ABSENT = 2;
+export const FLAG_SESSION = 4;
+export const FLAG_TTL = 8;
+const FLAG_IF_PRESENT = 16;
+/** Since state format 2. */
+export const FLAG_LEASE = 32;
+
+export const SESSION: Field<SessionTag> = struct({ clientId: INTEGER, seq: INTEGER, lowestPending: INTEGER });
+
+export const SET: Field<Omit<SetCommand, 'op'>> = {
+  write(write, out) {
+    encodeWrite(write, out);
+    out.push(write.value);
+  },
+  read: (cursor) => decodeWrite(cursor, true, cursor.at + cursor.remaining) as SetCommand,
+};
+
+export const DELETE: Field<Omit<DeleteCommand, 'op'>> = {
+  write: ({ key, ifRevision, ifPresent, session }, out) =>
+    encodeWrite({ key, ifRevision, ifPresent, session }, out),
+  read: (cursor) => decodeWrite(cursor, false, cursor.at + cursor.remaining),
+};
+
+function encodeWrite(write: WriteHead, out: Uint8Array[]): void {
+  const { ttlMs, lease, ifAbsent, key, session, ifRevision, ifPresent } = write;
+  const flags =
+    (ifRevision === undefined ? 0 : FLAG_IF_REVISION) |
+    (ifAbsent === true ? FLAG_IF_ABSENT : 0) |
+    (ifPresent === true ? FLAG_IF_PRESENT : 0) |
+    (session === undefined ? 0 : FLAG_SESSION) |
+    (ttlMs === undefined ? 0 : FLAG_TTL) |
+    (lease === undefined ? 0 : FLAG_LEASE);
+  const keyBytes = keyBytesOf(key);
+  const keyAt = keyOffset(flags);
+  const head = Buffer.allocUnsafe(keyAt + LENGTH_BYTES + keyBytes);
+  let at = head.writeUInt8(flags, 0);
+  for (const number of [ifRevision, ttlMs, lease, ...numbersOf(session)])
+    if (number !== undefined) at = writeInteger(head, number, at);
+  head.write(key, head.writeUInt16BE(keyBytes, at), 'utf8');
+  out.push(head);
+}
+
+function numbersOf(session: SessionTag | undefined): readonly number[] {
+  return session === undefined ? [] : [session.clientId, session.seq, session.lowestPending];
+}
+
+/** The offset of a write's key, with its length; it follows the optional integers. */
+export function keyOffset(flags: number): number {
+  const integers =
+    ((flags & FLAG_IF_REVISION) === 0 ? 0 : 1) +
+    ((flags & FLAG_TTL) === 0 ? 0 : 1) +
+    ((flags & FLAG_LEASE) === 0 ? 0 : 1) +
+    ((flags & FLAG_SESSION) === 0 ? 0 : 3);
+  return 1 + integers * INTEGER_BYTES;
+}
+
+/** Decodes the body of a write, which ends at offset `end`. */
+export function decodeWrite(cursor: Cursor, isSet: boolean, end: number): Write {
+  const flags = cursor.flags(
+    FLAG_IF_REVISION | FLAG_IF_PRESENT | FLAG_SESSION | (isSet ? FLAG_IF_ABSENT | FLAG_TTL | FLAG_LEASE : 0),
+  );
+  const options: { -readonly [Name in keyof WriteOptions]: WriteOptions[Name] } = {};
+  if ((flags & FLAG_IF_REVISION) !== 0) options.ifRevision = cursor.integer();
+  if ((flags & FLAG_IF_PRESENT) !== 0) options.ifPresent = true;
+  if ((flags & FLAG_IF_ABSENT) !== 0) options.ifAbsent = true;
+  if ((flags & FLAG_TTL) !== 0) options.ttlMs = cursor.ttlMs();
+  if ((flags & FLAG_LEASE) !== 0) options.lease = cursor.leaseId();
+  if ((flags & FLAG_SESSION) !== 0) options.session = SESSION.read(cursor);
+  const key = cursor.key();
+  if (isSet) return { op: 'set', key, value: cursor.bytes(end - cursor.at), ...options };
+  if (cursor.at !== end) throw new CommandFormatError('a delete has trailing bytes');
+  return { op: 'delete', key, ...options };
+}
+
+type WriteOptions = Omit<SetCommand, 'op' | 'key' | 'value'>;
+type WriteHead = { readonly [Name in keyof WriteOptions]?: WriteOptions[Name] | undefined } & Pick<
+  Write,
+  'key'
+>;

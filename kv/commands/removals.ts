@@ -1,0 +1,84 @@
+/** The commands that remove several keys, and the bounds of what one entry reads of ranges. */
+
+import type { CommandResult, DeletePrefixResult, ExpireKeysCommand } from '../command.js';
+import { PREFIX_KEYS_MAX, PREFIX_KEY_BYTES_MAX, PREFIX_VALUE_BYTES_MAX } from '../command.js';
+import { findKey, removeKey } from '../keys/keys.js';
+import { attachedRows, endLease, keyRowOfAttached } from '../keys/leases.js';
+import { decodeHeader } from '../keys/records.js';
+import { fetchKeys, keepKey, scanRows, type Reading } from '../reads.js';
+import { keyBytesIn, keyOfRow, prefixRows, type Row } from '../rows.js';
+import type { WorkingSet } from '../working-set.js';
+
+/** The running total of the keys that one entry has found in ranges. */
+export class RangeBudget {
+  #keys = 0;
+  #keyBytes = 0;
+  #valueBytes = 0;
+
+  get isExceeded(): boolean {
+    return (
+      this.#keys > PREFIX_KEYS_MAX ||
+      this.#keyBytes > PREFIX_KEY_BYTES_MAX ||
+      this.#valueBytes > PREFIX_VALUE_BYTES_MAX
+    );
+  }
+
+  /** Adds a key, and returns whether the total is still within the bounds. */
+  charge(row: Row, record: Buffer): boolean {
+    this.#keys += 1;
+    this.#keyBytes += row.length;
+    this.#valueBytes += decodeHeader(record).valueBytes;
+    return !this.isExceeded;
+  }
+}
+
+export function* deletePrefix(set: WorkingSet, prefix: string): Reading<DeletePrefixResult> {
+  const budget = new RangeBudget();
+  const rows: Row[] = [];
+  yield* scanRows(prefixRows(prefix), (row, record) => {
+    keepKey(set, row, record);
+    rows.push(row);
+    return budget.charge(row, record);
+  });
+  if (budget.isExceeded) return { status: 'too-large' };
+  yield* fetchKeys(set, rows);
+  return { status: 'prefix-deleted', revision: set.revision, deleted: removeKeys(set, rows, 'delete') };
+}
+
+/** The number and total size of the keys under a prefix; undefined if there are too many to count. */
+export function* measurePrefix(prefix: string): Reading<{ keys: number; bytes: number } | undefined> {
+  const budget = new RangeBudget();
+  const usage = { keys: 0, bytes: 0 };
+  yield* scanRows(prefixRows(prefix), (row, record) => {
+    usage.keys += 1;
+    usage.bytes += keyBytesIn(row) + decodeHeader(record).valueBytes;
+    return budget.charge(row, record);
+  });
+  return budget.isExceeded ? undefined : usage;
+}
+
+export function* endLeaseWithKeys(set: WorkingSet, id: number, isExpired: boolean): Reading<CommandResult> {
+  const rows: Row[] = [];
+  yield* scanRows(attachedRows(id), (row) => rows.push(keyRowOfAttached(row)) > 0);
+  yield* fetchKeys(set, rows);
+  return endLease(set, id, isExpired, () => removeKeys(set, rows, isExpired ? 'expired' : 'delete'));
+}
+
+/** Returns how many of the keys existed. */
+function removeKeys(set: WorkingSet, rows: readonly Row[], kind: 'delete' | 'expired'): number {
+  return rows.filter((row) => removeKey(set, findKey(set, keyOfRow(row)), kind)).length;
+}
+
+/**
+ * Checks each key again: it must have expired at the log time of this entry, and must not have been
+ * rewritten since the leader found it.
+ */
+export function expireKeys(set: WorkingSet, { keys }: ExpireKeysCommand): CommandResult {
+  const due = keys.filter(({ key, revision }) => {
+    const found = findKey(set, key);
+    const { header } = found;
+    if (header?.revision !== revision || header.deadlineMs === 0) return false;
+    return set.logTimeMs >= header.deadlineMs && removeKey(set, found, 'expired');
+  });
+  return { status: 'expired', count: due.length };
+}

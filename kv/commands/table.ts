@@ -1,0 +1,224 @@
+/** The commands of the state machine, one row each. Their types are in `../command.ts`. */
+
+import { AUTH, applyAuth, authRow } from '../auth.js';
+import { CHAIN, CHECK, FORMAT, TXN_OP } from '../codec/bodies.js';
+import {
+  BOOLEAN,
+  INTEGER,
+  KEY,
+  LEASE_ID,
+  TTL_MS,
+  UINT32,
+  concat,
+  list,
+  rest,
+  struct,
+  type Field,
+} from '../codec/fields.js';
+import { DELETE, FLAG_SESSION, SESSION, SET } from '../codec/writes.js';
+import type { Command, CommandResult } from '../command.js';
+import { EXPIRE_KEYS_MAX, TRIM_REVISIONS_MAX, TXN_CHECKS_MAX, TXN_OPS_MAX } from '../command.js';
+import { applyCompareTxn, readsValues } from '../compare-txn/apply.js';
+import { COMPARE_TXN } from '../compare-txn/codec.js';
+import { partsOf, type CompareTxnOp } from '../compare-txn/command.js';
+import { chainToHex } from '../hash-chain.js';
+import { REVISION_ROW } from '../keys/etcd-revision.js';
+import { trimHistory } from '../keys/history.js';
+import { LEASE_COUNT_ROW, grantLease, keepAlive, leaseKeysRow, leaseRow } from '../keys/leases.js';
+import { applyQuota } from '../keys/quotas.js';
+import type { Reading } from '../reads.js';
+import type { Row } from '../rows.js';
+import { SESSION_COUNT_ROW, sessionRow, type SessionTag } from '../sessions/session-rows.js';
+import { expireSessions, openSession } from '../sessions/sessions.js';
+import type { WorkingSet } from '../working-set.js';
+import { deletePrefix, endLeaseWithKeys, expireKeys, measurePrefix } from './removals.js';
+import { applyTxn } from './txn.js';
+import { applyWrite } from './writes.js';
+
+export interface CommandDefinition<C extends Command> {
+  /** Its `op` byte. 8 and 12 were used by earlier releases; 11 is a batch of writes. */
+  readonly code: number;
+  /** The state format (`state-format.ts`) that introduced it. */
+  readonly format: number;
+  /** The state format that its options need, if some were introduced later. */
+  formatOfOptions?(command: C): number;
+  /** Its body. A `session` in it makes the command apply exactly once. */
+  readonly codec: Field<Omit<C, 'op'>>;
+  /** The keys that it names. Their records are fetched beforehand, perhaps without the values. */
+  keys?(command: C): readonly string[];
+  /** Further rows to fetch beforehand. Before format 5, only their first bytes may be fetched. */
+  rows?(command: C): readonly Row[];
+  /** If it sets keys: its writes, for limits and quotas. Only one of the branches is executed. */
+  branches?(command: C): readonly (readonly CompareTxnOp[])[];
+  /** It needs a batch of its own: it scans, stores a large result, or changes how rows are read. */
+  isAlone?(command: C): boolean;
+  /** What it does. If it reads more than `keys` and `rows`, it is a generator (`reads.ts`). */
+  apply(set: WorkingSet, command: C): CommandResult | Reading<CommandResult>;
+}
+
+const always = (): boolean => true;
+const keyOf = ({ key }: { readonly key: string }): string => key;
+const leaseRows = (id: number): Row[] => [leaseRow(id), leaseKeysRow(id)];
+
+/** The leases to which the operations attach keys. */
+function leasesOf(ops: readonly CompareTxnOp[]): number[] {
+  return ops.flatMap((op) => (op.op === 'set' && op.lease !== 'kept' ? (op.lease ?? []) : []));
+}
+
+export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C> } = {
+  set: {
+    code: 1,
+    format: 1,
+    formatOfOptions: ({ lease }) => (lease === undefined ? 1 : 2),
+    codec: SET,
+    keys: ({ key }) => [key],
+    rows: ({ lease }) => (lease === undefined ? [] : leaseRows(lease)),
+    branches: (write) => [[write]],
+    apply: applyWrite,
+  },
+  delete: { code: 2, format: 1, codec: DELETE, keys: ({ key }) => [key], apply: applyWrite },
+  register: {
+    code: 3,
+    format: 1,
+    codec: struct({ ttlMs: INTEGER, sessionsMax: INTEGER }),
+    rows: () => [SESSION_COUNT_ROW],
+    apply: (set, { ttlMs, sessionsMax }) => openSession(set, ttlMs, sessionsMax),
+  },
+  'expire-sessions': {
+    code: 4,
+    format: 1,
+    codec: struct({ clientIds: rest(INTEGER) }),
+    rows: ({ clientIds }) => [SESSION_COUNT_ROW, ...clientIds.map(sessionRow)],
+    apply: (set, { clientIds }) => expireSessions(set, clientIds),
+  },
+  'expire-keys': {
+    code: 5,
+    format: 1,
+    codec: struct({ keys: rest(CHECK, EXPIRE_KEYS_MAX) }),
+    keys: ({ keys }) => keys.map(keyOf),
+    apply: expireKeys,
+  },
+  txn: {
+    code: 6,
+    format: 1,
+    formatOfOptions: ({ ops }) => (leasesOf(ops).length === 0 ? 1 : 2),
+    codec: struct({
+      session: [FLAG_SESSION, SESSION],
+      checks: list(CHECK, TXN_CHECKS_MAX),
+      ops: rest(TXN_OP, TXN_OPS_MAX),
+    }),
+    keys: ({ checks, ops }) => [...checks, ...ops].map(keyOf),
+    rows: ({ ops }) => leasesOf(ops).flatMap(leaseRows),
+    branches: ({ ops }) => [ops],
+    isAlone: ({ ops }) => ops.some(readsValues),
+    apply: applyTxn,
+  },
+  'delete-prefix': {
+    code: 7,
+    format: 1,
+    codec: struct({ session: [FLAG_SESSION, SESSION], prefix: KEY }),
+    isAlone: always,
+    apply: (set, { prefix }) => deletePrefix(set, prefix),
+  },
+  mark: {
+    code: 9,
+    format: 1,
+    codec: struct({}),
+    apply: (set) => ({ status: 'marked', chain: chainToHex(set.chain) }),
+  },
+  attest: {
+    code: 10,
+    format: 1,
+    codec: struct({ index: INTEGER, chain: CHAIN, node: KEY }),
+    apply: (_set, { node, index, chain }) => ({ status: 'attested', node, index, chain }),
+  },
+  'trim-history': {
+    code: 13,
+    format: 1,
+    codec: struct({
+      bytes: INTEGER,
+      revisions: list(INTEGER, TRIM_REVISIONS_MAX),
+      values: rest(struct({ changeIndex: UINT32, revision: INTEGER, key: KEY })),
+    }),
+    keys: ({ values }) => values.map(keyOf),
+    apply: (set, command) => ({ status: 'expired', count: trimHistory(set, command) }),
+  },
+  upgrade: {
+    code: 14,
+    format: 2,
+    codec: struct({ format: FORMAT }),
+    isAlone: always,
+    apply(set, { format }) {
+      set.raiseFormat(format);
+      return { status: 'upgraded', format: set.format };
+    },
+  },
+  'grant-lease': {
+    code: 15,
+    format: 2,
+    codec: struct({ id: LEASE_ID, ttlMs: TTL_MS }),
+    rows: ({ id }) => [LEASE_COUNT_ROW, leaseRow(id)],
+    apply: (set, { id, ttlMs }) => grantLease(set, id, ttlMs),
+  },
+  'keep-alive': {
+    code: 16,
+    format: 2,
+    codec: struct({ id: LEASE_ID }),
+    rows: ({ id }) => [leaseRow(id)],
+    apply: (set, { id }) => keepAlive(set, id),
+  },
+  'end-lease': {
+    code: 17,
+    format: 2,
+    codec: struct({ id: LEASE_ID, isExpired: BOOLEAN }),
+    rows: ({ id }) => [LEASE_COUNT_ROW, ...leaseRows(id)],
+    isAlone: always,
+    apply: (set, { id, isExpired }) => endLeaseWithKeys(set, id, isExpired),
+  },
+  auth: { code: 20, format: 2, codec: AUTH, rows: (command) => [authRow(command)], apply: applyAuth },
+  quota: {
+    code: 21,
+    format: 2,
+    codec: struct({ keysMax: INTEGER, bytesMax: INTEGER, prefix: KEY }),
+    isAlone: always,
+    *apply(set, command) {
+      return applyQuota(set, command, yield* measurePrefix(command.prefix));
+    },
+  },
+  'compare-txn': {
+    code: 22,
+    format: 3,
+    codec: concat(
+      struct<{ readonly session?: SessionTag }>({ session: [FLAG_SESSION, SESSION] }),
+      COMPARE_TXN,
+    ),
+    keys: (txn) => partsOf(txn).flatMap((part) => ('key' in part ? part.key : [])),
+    rows: (txn) => [REVISION_ROW, ...leasesOf([...txn.then, ...txn.else]).flatMap(leaseRows)],
+    branches: (txn) => [txn.then, txn.else],
+    isAlone: (txn) =>
+      partsOf(txn).some(
+        (part) => !('key' in part) || ('session' in txn && 'op' in part && readsValues(part)),
+      ),
+    apply: applyCompareTxn,
+  },
+  'keep-previous': {
+    code: 23,
+    format: 4,
+    codec: struct({}),
+    isAlone: always,
+    apply(set) {
+      set.keepPrevious();
+      return { status: 'upgraded', format: set.format };
+    },
+  },
+};
+
+export function definitionOf({ op }: Command): CommandDefinition<Command> {
+  return COMMANDS[op];
+}
+
+/** The format that the state must have before the command is proposed. */
+export function formatOf(command: Command): number {
+  const definition = definitionOf(command);
+  return Math.max(definition.format, definition.formatOfOptions?.(command) ?? 1);
+}

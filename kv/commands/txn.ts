@@ -1,0 +1,38 @@
+/**
+ * The transaction with checks: all operations or none, at one revision. It is executed like a
+ * branch of the one with compares, but reports which checks failed.
+ */
+
+import type { LeaseFailure, TxnCommand, TxnOp, TxnOpResult, TxnResult } from '../command.js';
+import { TXN_READ_BYTES_MAX, TXN_SESSION_READ_BYTES_MAX } from '../command.js';
+import { executeOps } from '../compare-txn/apply.js';
+import type { CompareTxnOpResult } from '../compare-txn/command.js';
+import { TxnView } from '../compare-txn/txn-view.js';
+import { invariant } from '../invariant.js';
+import { findKey } from '../keys/keys.js';
+import type { Reading } from '../reads.js';
+import type { WorkingSet } from '../working-set.js';
+
+export function* applyTxn(set: WorkingSet, txn: TxnCommand): Reading<TxnResult | LeaseFailure> {
+  const failed = txn.checks.flatMap(({ key, revision }, at) =>
+    (findKey(set, key).header?.revision ?? 0) === revision ? [] : [at],
+  );
+  if (failed.length > 0) return { status: 'check-failed', failed };
+  const bytesMax = txn.session === undefined ? TXN_READ_BYTES_MAX : TXN_SESSION_READ_BYTES_MAX;
+  const outcome = yield* executeOps(new TxnView(set, { bytesMax, countsKeys: false }), txn.ops);
+  if (outcome.status === 'executed') {
+    const results = txn.ops.map((op, at) => opResultOf(op, outcome.results[at]));
+    return { status: 'txn', revision: set.revision, results };
+  }
+  invariant(outcome.status !== 'key-missing', 'a transaction with checks keeps no values');
+  return outcome;
+}
+
+function opResultOf({ op }: TxnOp, result: CompareTxnOpResult | undefined): TxnOpResult {
+  if (op === 'set') return { status: 'set' };
+  if (op === 'delete') return { status: result?.count === 0 ? 'not-found' : 'deleted' };
+  const [entry] = result?.entries ?? [];
+  if (entry === undefined) return { status: 'missing' };
+  const { revision, value, ttlMs } = entry;
+  return { status: 'got', revision, value, ...(ttlMs !== undefined && { ttlMs }) };
+}

@@ -1,0 +1,28 @@
+/** `set` and `delete`: the writes of one key. */
+
+import type { LeaseFailure, Write, WriteResult } from '../command.js';
+import { findKey, putKey, removeKey } from '../keys/keys.js';
+import { checkAttach } from '../keys/leases.js';
+import type { WorkingSet } from '../working-set.js';
+
+export function applyWrite(set: WorkingSet, write: Write): WriteResult | LeaseFailure {
+  const { key } = write;
+  const found = findKey(set, key);
+  const currentRevision = found.header?.revision ?? 0;
+  if (violatesCondition(write, currentRevision)) return { status: 'revision-mismatch', currentRevision };
+  const { revision, commandIndex } = set;
+  const position = commandIndex === 0 || set.format < 2 ? { revision } : { revision, commandIndex };
+  if (write.op === 'delete')
+    return removeKey(set, found) ? { status: 'deleted', ...position } : { status: 'not-found', revision };
+  const { lease = 0 } = write;
+  const failure = lease === 0 ? undefined : checkAttach(set, lease, found.record);
+  if (failure !== undefined) return failure;
+  putKey(set, found, write);
+  return { status: 'set', ...position };
+}
+
+function violatesCondition(write: Write, currentRevision: number): boolean {
+  if (write.ifRevision !== undefined && write.ifRevision !== currentRevision) return true;
+  if (write.ifPresent === true && currentRevision === 0) return true;
+  return write.op === 'set' && write.ifAbsent === true && currentRevision !== 0;
+}

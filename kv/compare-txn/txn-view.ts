@@ -1,0 +1,131 @@
+/**
+ * The keys as a transaction sees them while it is planned: those of the state, with the writes of
+ * its earlier operations. Nothing is changed yet, so that nothing has to be rolled back.
+ */
+
+import { RangeBudget } from '../commands/removals.js';
+import { recordOf } from '../keys/keys.js';
+import { decodeHeader } from '../keys/records.js';
+import { keepKey, scanRows, type Reading } from '../reads.js';
+import { countBelow, keyRow, rangeRows, type KeyRange, type Row } from '../rows.js';
+import type { WorkingSet } from '../working-set.js';
+import type { KeyOrRange } from './command.js';
+
+export interface ReadLimit {
+  /** The total size of the entries that the transaction may return. */
+  readonly bytesMax: number;
+  /** Whether their keys and metadata count, besides their values. */
+  readonly countsKeys: boolean;
+}
+
+/** The size of an entry in a result, without its key and value. */
+const ENTRY_BYTES = 64;
+
+export interface FoundKeys {
+  readonly count: number;
+  /** The rows of the first ones, in order. They are in the working set. */
+  readonly rows: readonly Row[];
+}
+
+export class TxnView {
+  readonly set: WorkingSet;
+  readonly #limit: ReadLimit;
+  readonly #budget = new RangeBudget();
+  /** Undefined for a deleted key. */
+  readonly #written = new Map<Row, Uint8Array | undefined>();
+  /** The keys that exist only through these writes. Sorted, since later ranges search them. */
+  readonly #added: Row[] = [];
+  #returnedBytes = 0;
+  #isTooLarge = false;
+
+  constructor(set: WorkingSet, limit: ReadLimit) {
+    this.set = set;
+    this.#limit = limit;
+  }
+
+  /** Whether the transaction reads more than it may. What was found is incomplete then. */
+  get isTooLarge(): boolean {
+    return this.#isTooLarge || this.#budget.isExceeded || this.#returnedBytes > this.#limit.bytesMax;
+  }
+
+  /** @param value undefined deletes the key */
+  write(row: Row, value: Uint8Array | undefined): void {
+    if (this.set.get(row) === undefined && this.exists(row) !== (value !== undefined)) {
+      const at = countBelow(this.#added, row);
+      if (value === undefined) this.#added.splice(at, 1);
+      else this.#added.splice(at, 0, row);
+    }
+    this.#written.set(row, value);
+  }
+
+  exists(row: Row): boolean {
+    return (this.#written.has(row) ? this.#written.get(row) : this.set.get(row)) !== undefined;
+  }
+
+  /** The value that an earlier operation has set. */
+  writtenValue(row: Row): Uint8Array | undefined {
+    return this.#written.get(row);
+  }
+
+  /** Adds existing keys to the size of the result. */
+  chargeReturned(rows: readonly Row[]): void {
+    for (const row of rows) this.#returnedBytes += this.#entryBytes(row);
+  }
+
+  #entryBytes(row: Row): number {
+    const valueBytes = this.#written.get(row)?.length ?? decodeHeader(recordOf(this.set, row)).valueBytes;
+    return valueBytes + (this.#limit.countsKeys ? ENTRY_BYTES + row.length : 0);
+  }
+
+  /** Finds the keys to delete. Their number is bounded, since one step deletes them all. */
+  *findAll(keys: KeyOrRange): Reading<FoundKeys> {
+    if ('key' in keys) return this.findKey(keys.key);
+    return yield* this.#findInRange(keys, Infinity, true);
+  }
+
+  /** Finds the first keys, to read their values, and counts the others without keeping them. */
+  *findFirst(keys: KeyOrRange, limit = Infinity): Reading<FoundKeys> {
+    if (!('key' in keys)) return yield* this.#findInRange(keys, limit, false);
+    const { count, rows } = this.findKey(keys.key);
+    return { count, rows: rows.slice(0, limit) };
+  }
+
+  findKey(key: string): FoundKeys {
+    const row = keyRow(key);
+    return this.exists(row) ? { count: 1, rows: [row] } : { count: 0, rows: [] };
+  }
+
+  /**
+   * Visits the keys that the store has in a range. Before state format 5, all of them count against
+   * the bounds of one entry.
+   */
+  *scan(range: KeyRange, visit: (row: Row, record: Buffer) => void, isBounded = false): Reading {
+    if (this.isTooLarge) return;
+    const isCharged = isBounded || this.set.format < 5;
+    yield* scanRows(rangeRows(range), (row, record) => {
+      if (isCharged) this.#budget.charge(row, record);
+      visit(row, record);
+      return !this.isTooLarge;
+    });
+  }
+
+  *#findInRange(range: KeyRange, limit: number, isDeleted: boolean): Reading<FoundKeys> {
+    const { gte, lt } = rangeRows(range);
+    const added = this.#added.slice(countBelow(this.#added, gte), countBelow(this.#added, lt));
+    const stored: Row[] = [];
+    let count = added.length;
+    let keptBytes = 0;
+    const visit = (row: Row, record: Buffer): void => {
+      if (this.#written.has(row) && !this.exists(row)) return;
+      count += 1;
+      if (stored.length >= limit) return;
+      keepKey(this.set, row, record);
+      stored.push(row);
+      if (isDeleted || this.set.format < 5) return;
+      keptBytes += this.#entryBytes(row);
+      this.#isTooLarge ||= keptBytes > this.#limit.bytesMax;
+    };
+    yield* this.scan(range, visit, isDeleted);
+    return { count, rows: added.length === 0 ? stored : [...stored, ...added].sort().slice(0, limit) };
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * How the state machine reads rows without doing I/O: it is a generator that yields what it needs,
+ * and is resumed once that was read. Nothing is written to the store meanwhile.
+ */
+
+import { leaseKeysRow } from './keys/leases.js';
+import { blobRowOf, decodeHeader, headerOf, isComplete, leaseOf } from './keys/records.js';
+import { RECORD_HEADER_BYTES_MAX, isKeyRow, type Row, type RowBounds } from './rows.js';
+import type { WorkingSet } from './working-set.js';
+
+export type RowWithRecord = readonly [row: Row, record: Buffer];
+
+interface GetRequest {
+  readonly rows: readonly Row[];
+  /** If given, longer records may be truncated to this length. */
+  readonly headBytes: number | undefined;
+  readonly take: (records: readonly (Buffer | undefined)[]) => void;
+}
+
+interface ScanRequest {
+  readonly range: ({ readonly gte: Row } | { readonly gt: Row }) & { readonly lt: Row } & typeof PAGE;
+  readonly take: (page: { readonly entries: readonly RowWithRecord[]; readonly more: boolean }) => void;
+}
+
+/** A computation that reads from the store. It is resumed after `take` has been called. */
+export type Reading<T = void> = Generator<GetRequest | ScanRequest, T, void>;
+
+/** Rows per read, since an engine reads each row whole before it truncates it. */
+const READ_ROWS_MAX = 256;
+/** A page of a scan; small, since it is decoded in one turn of the event loop. */
+const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
+
+/** Whether a write of a key stores the record that it replaces, and so needs all of it. */
+export function needsWholeRecords(format: number, previousSince: number): boolean {
+  return format >= 5 || previousSince > 0;
+}
+
+/** Reads the rows into the working set, in place of what it has of them. */
+export function* readRows(set: WorkingSet, rows: readonly Row[], headBytes?: number): Reading {
+  for (let from = 0; from < rows.length; from += READ_ROWS_MAX) {
+    const chunk = rows.slice(from, from + READ_ROWS_MAX);
+    const take: GetRequest['take'] = (records) =>
+      chunk.forEach((row, at) => set.addFetched(row, records[at]));
+    yield { rows: chunk, headBytes, take };
+  }
+}
+
+/** Fetches those of the rows that the working set lacks. */
+export function fetchRows(set: WorkingSet, rows: Iterable<Row>, headBytes?: number): Reading {
+  const missing = [...new Set(rows)].filter((row) => !set.has(row));
+  return readRows(set, missing, headBytes);
+}
+
+/** Fetches what it takes to overwrite or delete the keys of these rows. */
+export function* fetchKeys(set: WorkingSet, rows: readonly Row[]): Reading {
+  const isWhole = needsWholeRecords(set.format, set.previousSince);
+  yield* fetchRows(set, rows, isWhole ? undefined : RECORD_HEADER_BYTES_MAX);
+  yield* fetchRows(set, leaseCountRows(set, rows));
+}
+
+/** The rows that it takes to detach the keys among the fetched `rows` from their leases. */
+export function leaseCountRows(set: WorkingSet, rows: readonly Row[]): Row[] {
+  const counts: Row[] = [];
+  for (const row of rows) {
+    const record = isKeyRow(row) ? set.get(row) : undefined;
+    if (record !== undefined && leaseOf(record) !== 0) counts.push(leaseKeysRow(leaseOf(record)));
+  }
+  return counts;
+}
+
+/** Fetches the values of keys whose records, or their headers, are in the working set. */
+export function* fetchValues(set: WorkingSet, rows: Iterable<Row>): Reading {
+  const missing = new Set<Row>();
+  for (const row of rows) {
+    const record = set.get(row);
+    if (record === undefined) continue;
+    const blobRow = blobRowOf(decodeHeader(record));
+    if (blobRow !== undefined && !set.has(blobRow)) missing.add(blobRow);
+    if (!isComplete(record)) missing.add(row);
+  }
+  yield* readRows(set, [...missing]);
+}
+
+/**
+ * Passes on the rows of a range in order, while `visit` returns true, and keeps none. It sees the
+ * store, not the working set, so only a command that is applied alone may scan.
+ */
+export function* scanRows({ gte, lt }: RowBounds, visit: (row: Row, record: Buffer) => boolean): Reading {
+  let from: { readonly gte: Row } | { readonly gt: Row } | undefined = gte < lt ? { gte } : undefined;
+  const take: ScanRequest['take'] = ({ entries, more }) => {
+    const wantsMore = entries.every(([row, record]) => visit(row, record));
+    const last = entries.at(-1);
+    from = wantsMore && more && last !== undefined ? { gt: last[0] } : undefined;
+  };
+  while (from !== undefined) yield { range: { ...from, lt, ...PAGE }, take };
+}
+
+/** Adds a key that a scan has found to the working set, without its value if that is not needed. */
+export function keepKey(set: WorkingSet, row: Row, record: Buffer): void {
+  if (set.has(row)) return;
+  set.addFetched(row, needsWholeRecords(set.format, set.previousSince) ? record : headerOf(record));
+}

@@ -1,0 +1,39 @@
+import { encodeCommand } from '../codec/commands.js';
+import type { Update, Write } from '../command.js';
+import { hashBytes, hashNumber, hashString, type ChainState } from '../hash-chain.js';
+
+/**
+ * Distinguishes two updates that a client sent under the same number by mistake: 53 bits of a hash
+ * over everything but session and stamp, which differ between attempts. It is no defence against
+ * malice: anyone who can use a session can write in its name anyway.
+ */
+export function fingerprintOf(update: Update): number {
+  const hash: ChainState = { a: 0, b: 0 };
+  if (update.op === 'set' || update.op === 'delete') hashWrite(hash, update);
+  else {
+    const { session, ...untagged } = update;
+    hashBytes(hash, encodeCommand(untagged));
+  }
+  return (hash.a >>> 11) * 2 ** 32 + (hash.b >>> 0);
+}
+
+/** Field by field; as the fingerprint is part of the state, this can't change. */
+function hashWrite(hash: ChainState, write: Write): void {
+  const { key, ifRevision, ifPresent } = write;
+  const ttlMs = write.op === 'set' ? write.ttlMs : undefined;
+  const lease = write.op === 'set' ? write.lease : undefined;
+  const ifAbsent = write.op === 'set' && write.ifAbsent === true;
+  const fields =
+    (write.op === 'set' ? 1 : 0) |
+    (ifRevision === undefined ? 0 : 2) |
+    (ttlMs === undefined ? 0 : 4) |
+    (ifAbsent ? 8 : 0) |
+    (ifPresent === true ? 16 : 0) |
+    (lease === undefined ? 0 : 32);
+  hashNumber(hash, fields);
+  if (ifRevision !== undefined) hashNumber(hash, ifRevision);
+  if (ttlMs !== undefined) hashNumber(hash, ttlMs);
+  if (lease !== undefined) hashNumber(hash, lease);
+  hashString(hash, key);
+  if (write.op === 'set') hashBytes(hash, write.value);
+}
