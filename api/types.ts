@@ -61,8 +61,22 @@ export interface DeleteResponse {
 /** An entry of a listing; without a value if `keysOnly` was requested. */
 export type ListEntry = GetResponse | KeyMetadata;
 
+/** The keys of a listing that are the same up to the first delimiter after its prefix. */
+export interface Folder {
+  /** Ends with the delimiter. */
+  readonly prefix: string;
+  /** The number of keys in it, at any depth. */
+  readonly count: number;
+  /** The size of those keys and their values. */
+  readonly bytes: number;
+}
+
 export interface ListResponse {
   readonly entries: readonly ListEntry[];
+  /** With `delimiter`. */
+  readonly folders?: readonly Folder[];
+  /** With `countOnly`. */
+  readonly count?: number;
   /** For the next page; null on the last one. */
   readonly cursor: string | null;
   readonly revision: string;

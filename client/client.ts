@@ -6,7 +6,7 @@ import { createAuth } from './operations/auth.js';
 import { createCluster } from './operations/cluster.js';
 import type { Codec } from './codec.js';
 import { fieldOf, type ResponseBody } from './transport/response.js';
-import { listEntries } from './operations/list.js';
+import { countKeys, listEntries, listPages } from './operations/list.js';
 import { createElection } from './operations/election.js';
 import { createLeases, acquireLease } from './operations/leases.js';
 import { acquireLock } from './operations/lock.js';
@@ -18,8 +18,10 @@ import type {
   EntryOptions,
   KVClientOptions,
   LeaseOptions,
+  CountOptions,
   KeysOnlyOptions,
   ListOptions,
+  PageOptions,
   LockOptions,
   ReadOptions,
   SetOptions,
@@ -33,7 +35,7 @@ import type {
   Cluster,
   Election,
   KVEntry,
-  KVKey,
+  KVKey, ListPage,
   Lease,
   Leases,
   Lock,
@@ -156,14 +158,28 @@ export class KVClient<V = string> implements AsyncDisposable {
   }
 
   /**
-   * Lists entries in the byte order of their keys, page by page. Each page is a separate read, so
-   * concurrent writes may or may not be included. `timeoutMs` applies to each page. A `stale`
-   * listing stays on one node as long as it responds. With `keysOnly`, no values are fetched.
+   * Lists entries in the byte order of their keys, page by page, as they were at the revision of
+   * the first page. If the history loses that revision meanwhile, the listing goes on at a newer
+   * one; with the option `revision`, it fails with a `CompactedError` instead. `timeoutMs` applies
+   * to each page. A `stale` listing stays on one node as long as it responds. With `keysOnly`, no
+   * values are fetched.
    */
   list(options: KeysOnlyOptions): AsyncIterableIterator<KVKey>;
   list(options?: ListOptions): AsyncIterableIterator<KVEntry<V>>;
   list(options: ListOptions | KeysOnlyOptions = {}): AsyncIterableIterator<KVKey> {
     return listEntries(this.#namespace, options);
+  }
+
+  /** Like `list`, but yields whole pages, with their revision, cursor and folders. */
+  listPages(options: PageOptions & KeysOnlyOptions): AsyncIterableIterator<ListPage<KVKey>>;
+  listPages(options?: PageOptions): AsyncIterableIterator<ListPage<KVEntry<V>>>;
+  listPages(options: PageOptions = {}): AsyncIterableIterator<ListPage<KVKey>> {
+    return listPages(this.#namespace, options);
+  }
+
+  /** The number of keys in a range. The node reads all of them, so millions need a `timeoutMs`. */
+  count(options: CountOptions = {}): Promise<number> {
+    return countKeys(this.#namespace, options);
   }
 
   /**

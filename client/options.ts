@@ -97,20 +97,32 @@ export interface CampaignOptions extends LeaseOptions {
   waitMs?: number | undefined;
 }
 
-/** Options of `list`. Keys are compared by their bytes in UTF-8. */
-export interface ListOptions extends EntryOptions {
+/** Options of `count`. Keys are compared by their bytes in UTF-8. */
+export interface CountOptions extends ReadOptions {
   /** Only keys with this prefix. */
   prefix?: string | undefined;
   /** The first key (inclusive). */
   start?: string | undefined;
   /** The end of the range (exclusive). */
   end?: string | undefined;
+}
+
+/** Options of `list`. */
+export interface ListOptions extends CountOptions, EntryOptions {
   /** The maximum number of entries; a positive integer. Default: no limit. */
   limit?: number | undefined;
   /** In descending order. Default: false. */
   reverse?: boolean | undefined;
-  /** Continue a listing from the `cursor` that `GET /kv` returned. */
+  /** Continue a listing from the `cursor` of one of its pages. */
   cursor?: string | undefined;
+}
+
+/** Options of `listPages`. Its limits count entries and folders together. */
+export interface PageOptions extends ListOptions {
+  /** Keys that contain this after the prefix are returned as folders. */
+  delimiter?: string | undefined;
+  /** The maximum number of entries of a page. Default, and at most: 1,000. */
+  pageSize?: number | undefined;
 }
 
 /** Options of a `list` that does not fetch the values. */

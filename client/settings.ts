@@ -83,6 +83,8 @@ export function settingsOf<V>(options: KVClientOptions<V>) {
 
 const CALL_NAMES = ['signal', 'timeoutMs'];
 const READ_NAMES = [...CALL_NAMES, 'consistency', 'revision'];
+const RANGE_NAMES = [...READ_NAMES, 'prefix', 'start', 'end'];
+const LIST_NAMES = [...RANGE_NAMES, 'limit', 'reverse', 'cursor', 'keysOnly', 'verbose'];
 
 const CALL_OPTIONS = Object.freeze({
   plain: CALL_NAMES,
@@ -93,7 +95,9 @@ const CALL_OPTIONS = Object.freeze({
   atomicSet: ['ttlMs'],
   watch: ['signal', 'fromRevision', 'previous'],
   lock: [...CALL_NAMES, 'ttlMs', 'waitMs'],
-  list: [...READ_NAMES, 'prefix', 'start', 'end', 'limit', 'reverse', 'cursor', 'keysOnly', 'verbose'],
+  count: RANGE_NAMES,
+  list: LIST_NAMES,
+  listPages: [...LIST_NAMES, 'delimiter', 'pageSize'],
 });
 
 /** Throws an `InvalidArgumentError` for unknown options, or an invalid `signal`. */

@@ -5,6 +5,7 @@
 import type {
   AuthResponse,
   ClusterStatusResponse,
+  Folder,
   KeyMetadata,
   LeaseResponse,
   LogEntrySummary,
@@ -24,6 +25,20 @@ export type KVKey = KeyMetadata;
 export interface KVEntry<V = string> extends KVKey {
   /** As decoded by the codec. */
   readonly value: V;
+}
+
+/** The keys that are the same up to a delimiter. */
+export type KVFolder = Folder;
+
+/** One page of a listing. */
+export interface ListPage<Entry extends KVKey = KVEntry> {
+  readonly entries: readonly Entry[];
+  /** Empty without a `delimiter`. */
+  readonly folders: readonly KVFolder[];
+  /** Continues the listing after this page; null on the last one. */
+  readonly cursor: string | null;
+  /** The page shows the keys as they were at this revision. */
+  readonly revision: string;
 }
 
 /** One key, or a range: a prefix, or keys from `start` (inclusive) to `end` (exclusive). */

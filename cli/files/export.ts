@@ -28,10 +28,18 @@ export async function exportFile(context: Context, file: string, flags: ExportFl
   const timeLeftOf = createTimeLeft(context);
   // Output on the same terminal shows the progress already.
   const progress = (await isStdout(file)) ? undefined : createProgress(0);
+  const revisions = new Set<string>();
+
+  async function* listEntries() {
+    for await (const page of client.listPages({ prefix: flags.prefix, consistency, verbose: true, signal })) {
+      revisions.add(page.revision);
+      yield* page.entries;
+    }
+  }
 
   async function* chunks(): AsyncGenerator<string, void> {
     let batch = headOf(format);
-    for await (const entry of client.list({ prefix: flags.prefix, consistency, verbose: true, signal })) {
+    for await (const entry of listEntries()) {
       if (entry.lease !== undefined && flags.leased === false) continue;
       const ttlMs = entry.lease === undefined ? entry.ttlMs : await timeLeftOf(entry.lease, entry);
       // The entry is about to expire, and an import would refuse a `ttlMs` of 0.
@@ -48,6 +56,8 @@ export async function exportFile(context: Context, file: string, flags: ExportFl
   }
 
   await writeText(file, chunks()).finally(() => progress?.stop());
+  if (revisions.size > 1)
+    warn('the entries are of several revisions: the history no longer had that of the first page');
   if (leased > 0) warn(`${leased} keys on a lease were exported with a ttlMs; --no-leased leaves them out`);
   if (file !== '-' || process.stderr.isTTY) {
     const seconds = ((performance.now() - started) / 1000).toFixed(1);

@@ -60,7 +60,8 @@ function addManyKeys(program: KVCommand): void {
     .add('list', 'Print entries in the byte order of their keys.', list)
     .examples(`
   kv list users/
-  kv list --keys-only | wc -l
+  kv list users/ --count
+  kv list --delimiter /                folders, with their counts and sizes
   kv list tmp/ --keys-only -0 | xargs -0 -n 1 kv delete
   kv list logs/ --reverse --limit 10 --output json`)
     .aliases(['all', 'ls'])
@@ -71,6 +72,10 @@ function addManyKeys(program: KVCommand): void {
     .option('--limit <n>', 'the maximum number of entries', parseCount)
     .option('--reverse', 'in descending order')
     .option('--rev, --revision <revision>', 'read the keys at this past revision')
+    .option('--delimiter <text>', 'show the keys that contain this after the prefix as folders')
+    .addOption(
+      new Option('--count', 'print only the number of keys').conflicts(['delimiter', 'limit', 'reverse', 'keysOnly']),
+    )
     .option('--keys-only', 'omit the values; in a pipe, print one unescaped key per line')
     .option('-0, --null', 'with --keys-only: end each key with a NUL, for xargs -0');
   program

@@ -35,7 +35,7 @@ export async function attempt<T>(
     phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
     // Membership changes are not retried, and the server needs the time to report what they are
     // waiting for.
-    responseMs: operation.isAtMostOnce === true ? remainingMs : undefined,
+    responseMs: operation.isAtMostOnce === true || operation.isSlow === true ? remainingMs : undefined,
   });
   const result = interpret(origin, statuses, exchange);
   const failure = 'failure' in result ? result.failure : undefined;

@@ -8,6 +8,7 @@ import { openApiDocument } from '../schema/openapi.js';
 import { addConsoleRoute } from './console.js';
 import { OLD_GET, deleteRoute, getRoute, keyRoutes, setRoute } from './kv/keys.js';
 import { leaseRoutes } from './kv/leases.js';
+import { listRoute } from './kv/list.js';
 import { manyKeysRoutes, sessionRoute } from './kv/many-keys.js';
 import { memberRoutes, membersRoute } from './members.js';
 import { observabilityRoutes } from './observability.js';
@@ -24,6 +25,7 @@ let document: object | undefined;
 export const OPERATIONS: readonly Route[] = [
   ...keyRoutes,
   ...leaseRoutes,
+  listRoute,
   ...manyKeysRoutes,
   pipelineRoute,
   watchRoute,

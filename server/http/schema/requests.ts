@@ -217,6 +217,10 @@ export const params = {
     reverse: flag,
     cursor: z.string().optional(),
     keysOnly: flag,
+    delimiter: keyField
+      .meta({ description: 'Keys that contain this after the prefix are returned as folders' })
+      .optional(),
+    countOnly: flagField.meta({ description: 'Return the number of keys, and no entries' }).optional(),
     consistency,
     verbose,
     revision,

@@ -1,12 +1,11 @@
-/** `GET /kv`, `DELETE /kv?prefix=`, `POST /txn` and `POST /sessions`. */
+/** `DELETE /kv?prefix=`, `POST /txn` and `POST /sessions`. */
 
-import { isUtf8 } from 'node:buffer';
-import { KEY_BYTES_MAX, LIST_LIMIT_MAX, batchBodyBytesMax } from '../../../../api/limits.js';
+import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { PATHS } from '../../../../api/paths.js';
-import type { ListResponse, TxnResponse } from '../../../../api/types.js';
+import type { TxnResponse } from '../../../../api/types.js';
 import type { TxnCommand, TxnOp, TxnOpResult } from '../../../../kv/command.js';
 import { ServiceError } from '../../../service/service.js';
-import { answerValues, wireEntry, wireMetadata, wireWrite } from '../../answer.js';
+import { answerValues, wireEntry, wireWrite } from '../../answer.js';
 import type { JsonObject } from '../../body.js';
 import type { Exchange } from '../../context.js';
 import { badField, withinField } from '../../errors.js';
@@ -15,13 +14,7 @@ import { inTurn } from '../../turns.js';
 import { compareTxnResponse, compareTxnOf, hasCompares } from './compare-txn.js';
 import { refuseConditions } from './conditions.js';
 import { readJson, refuseBody, refuseOctetStream, sessionOf, withValue } from '../request.js';
-import { READ_ERRORS, type Route, WRITE_ERRORS, route } from '../route.js';
-
-/**
- * A page ends early at this size: it is read in one turn of the event loop, and held in memory
- * several times until it is sent.
- */
-const PAGE_BYTES_MAX = 1024 * 1024;
+import { type Route, WRITE_ERRORS, route } from '../route.js';
 
 export const sessionRoute = route(
   'post',
@@ -39,36 +32,6 @@ export const sessionRoute = route(
 );
 
 export const manyKeysRoutes: readonly Route[] = [
-  route('get', PATHS.kv, 'List keys in byte order, a page at a time', {
-    query: params.list,
-    answers: 'ListAnswer',
-    errors: [...READ_ERRORS, 'revision-compacted'],
-    // Each page is a read of its own.
-    async answer(ctx, { consistency, cursor, revision: at, verbose, ...bounds }) {
-      const { limit = LIST_LIMIT_MAX, reverse = false, keysOnly = false, end } = bounds;
-      const query = {
-        ...bounds,
-        end: end === '' ? undefined : end,
-        limit,
-        reverse,
-        keysOnly,
-        after: cursor === undefined || cursor === '' ? undefined : keyInCursor(cursor, reverse),
-        at: at === undefined ? undefined : { revision: at },
-        bytesMax: PAGE_BYTES_MAX,
-      };
-      const { entries, more, revision } = await ctx.state.service.list(query, consistency);
-      const last = entries.at(-1);
-      const body = (): ListResponse => ({
-        entries: entries.map((entry) =>
-          keysOnly ? { key: entry.key, ...wireMetadata(entry, verbose) } : wireEntry(entry, verbose),
-        ),
-        cursor: more && last !== undefined ? cursorAfter(last.key, reverse) : null,
-        revision: String(revision),
-      });
-      ctx.state.revision = revision;
-      await answerValues(ctx, bytesOf(entries), body);
-    },
-  }),
   route('delete', PATHS.kv, 'Delete every key with a prefix, atomically', {
     // The prefix must not be empty: that is more likely an unset variable than the intent to delete
     // everything.
@@ -164,19 +127,4 @@ function resultBody(
     case undefined:
       throw new Error('an operation of a transaction has no result');
   }
-}
-
-function cursorAfter(key: string, reverse: boolean): string {
-  return Buffer.from(`${reverse ? '<' : '>'}${key}`).toString('base64url');
-}
-
-function keyInCursor(cursor: string, reverse: boolean): string {
-  const bytes = Buffer.from(cursor, 'base64url');
-  const decoded = bytes.toString('utf8');
-  const intact = bytes.toString('base64url') === cursor && isUtf8(bytes) && /^[<>]./su.test(decoded);
-  if (!intact || bytes.length > KEY_BYTES_MAX + 1)
-    throw badField('cursor', 'must be one that a listing returned');
-  if (decoded.startsWith('<') !== reverse)
-    throw badField('cursor', 'goes in the other direction; keep reverse as it was');
-  return decoded.slice(1);
 }

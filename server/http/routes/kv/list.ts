@@ -1,0 +1,80 @@
+/** `GET /kv`: a page of a listing, with its folders, or a count. */
+
+import { isUtf8 } from 'node:buffer';
+import { LIST_LIMIT_MAX, keyError } from '../../../../api/limits.js';
+import { PATHS } from '../../../../api/paths.js';
+import type { ListResponse } from '../../../../api/types.js';
+import type { ListQuery } from '../../../service/service.js';
+import { answerValues, wireEntry, wireMetadata } from '../../answer.js';
+import { badField } from '../../errors.js';
+import { params } from '../../schema/requests.js';
+import { READ_ERRORS, route } from '../route.js';
+
+/** A page ends early at this size, since it is held in memory several times until it is sent. */
+const PAGE_BYTES_MAX = 1024 * 1024;
+
+/** Until the state has this format, a member may run a release that refuses a cursor's revision. */
+const CURSOR_REVISION_FORMAT = 5;
+
+export const listRoute = route('get', PATHS.kv, 'List keys in byte order, a page at a time', {
+  details:
+    'A cursor continues at the revision of its page while the history has it, and else at the current one. With the parameter revision, every page is of that revision, or fails.',
+  query: params.list,
+  answers: 'ListAnswer',
+  errors: [...READ_ERRORS, 'revision-compacted'],
+  async answer(ctx, { consistency, cursor = '', revision: at, verbose, countOnly, ...bounds }, { service }) {
+    const { limit = LIST_LIMIT_MAX, reverse = false, keysOnly = false, end, delimiter } = bounds;
+    if (countOnly === true && delimiter !== undefined)
+      throw badField('delimiter', 'does not go with countOnly; each folder has its count anyway');
+    const { socket } = ctx.req;
+    const query: ListQuery = {
+      ...bounds,
+      ...(cursor !== '' && decodeCursor(cursor, reverse)),
+      end: end === '' ? undefined : end,
+      limit: countOnly === true ? 0 : limit,
+      count: countOnly === true,
+      reverse,
+      keysOnly,
+      at: at === undefined ? undefined : { revision: at },
+      bytesMax: PAGE_BYTES_MAX,
+      signal: {
+        get aborted() {
+          return socket.destroyed;
+        },
+      },
+    };
+    const { entries, folders, count, more, lastKey, revision } = await ctx.state.service.list(query, consistency);
+    const carried = service.stateFormat() >= CURSOR_REVISION_FORMAT ? revision : undefined;
+    const body = (): ListResponse => ({
+      entries: entries.map((entry) =>
+        keysOnly ? { key: entry.key, ...wireMetadata(entry, verbose) } : wireEntry(entry, verbose),
+      ),
+      ...(folders !== undefined && { folders }),
+      ...(count !== undefined && { count }),
+      cursor: more && lastKey !== undefined ? encodeCursor(carried, reverse, lastKey) : null,
+      revision: String(revision),
+    });
+    const entryBytes = entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+    const folderBytes = folders?.reduce((sum, { prefix }) => sum + prefix.length, 0) ?? 0;
+    ctx.state.revision = revision;
+    await answerValues(ctx, entryBytes + folderBytes, body);
+  },
+});
+
+/** The text of a cursor: its revision if it has one, its direction, and the last key of its page. */
+const CURSOR = /^([1-9]\d{0,15})?([<>])(.+)$/su;
+
+function encodeCursor(revision: number | undefined, reverse: boolean, key: string): string {
+  return Buffer.from(`${revision ?? ''}${reverse ? '<' : '>'}${key}`).toString('base64url');
+}
+
+function decodeCursor(cursor: string, reverse: boolean): Pick<ListQuery, 'after' | 'preferredRevision'> {
+  const bytes = Buffer.from(cursor, 'base64url');
+  const isIntact = bytes.toString('base64url') === cursor && isUtf8(bytes);
+  const [, revision, direction, after] = (isIntact ? CURSOR.exec(bytes.toString()) : null) ?? [];
+  if (after === undefined || keyError(after) !== undefined)
+    throw badField('cursor', 'must be one that a listing returned');
+  if ((direction === '<') !== reverse)
+    throw badField('cursor', 'goes in the other direction; keep reverse as it was');
+  return { after, preferredRevision: revision === undefined ? undefined : Number(revision) };
+}
