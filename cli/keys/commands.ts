@@ -74,7 +74,12 @@ function addManyKeys(program: KVCommand): void {
     .option('--rev, --revision <revision>', 'read the keys at this past revision')
     .option('--delimiter <text>', 'show the keys that contain this after the prefix as folders')
     .addOption(
-      new Option('--count', 'print only the number of keys').conflicts(['delimiter', 'limit', 'reverse', 'keysOnly']),
+      new Option('--count', 'print only the number of keys').conflicts([
+        'delimiter',
+        'limit',
+        'reverse',
+        'keysOnly',
+      ]),
     )
     .option('--keys-only', 'omit the values; in a pipe, print one unescaped key per line')
     .option('-0, --null', 'with --keys-only: end each key with a NUL, for xargs -0');

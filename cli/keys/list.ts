@@ -34,7 +34,12 @@ export async function list(
   const head = flags.keysOnly === true ? ['key'] : ['key', 'value', 'revision'];
   let batch: Entry[] = [];
   const flush = async () => {
-    await print(format, batch.map(documentOf), head, batch.map((entry) => rowOf(entry).slice(0, head.length)));
+    await print(
+      format,
+      batch.map(documentOf),
+      head,
+      batch.map((entry) => rowOf(entry).slice(0, head.length)),
+    );
     batch = [];
   };
   for await (const entry of entries) {
@@ -45,7 +50,10 @@ export async function list(
 }
 
 /** The entries and folders of the pages, in one order. */
-async function* flatten(pages: AsyncIterable<ListPage<KVKey>>, isReversed: boolean): AsyncGenerator<Entry, void> {
+async function* flatten(
+  pages: AsyncIterable<ListPage<KVKey>>,
+  isReversed: boolean,
+): AsyncGenerator<Entry, void> {
   const compare = (one: Entry, other: Entry): number =>
     Buffer.compare(bytesOfKey(nameOf(one)), bytesOfKey(nameOf(other))) * (isReversed ? -1 : 1);
   for await (const { entries, folders } of pages)

@@ -95,7 +95,9 @@ function decodePage<V>(namespace: Namespace<V>, body: ResponseBody, isKeysOnly: 
   if (cursor !== null && typeof cursor !== 'string') throw new Error('the cursor is missing');
   if (typeof revision !== 'string') throw new Error('the revision is missing');
   return {
-    entries: entries.map((entry) => (isKeysOnly ? keyOf(namespace.prefix, entry) : entryOf(namespace, entry))),
+    entries: entries.map((entry) =>
+      isKeysOnly ? keyOf(namespace.prefix, entry) : entryOf(namespace, entry),
+    ),
     folders: folders.map((folder) => decodeFolder(namespace.prefix, folder)),
     cursor,
     revision,

@@ -138,11 +138,19 @@ export const answers = {
   Entry: entry,
   SetAnswer: setAnswer,
   DeleteAnswer: deleteAnswer,
-  ListAnswer: z.strictObject({ 
-entries: z.array(entry),
-folders: z.array(z.strictObject({ prefix: text, count: uint, bytes: uint })).optional().meta({ description: 'With delimiter: the number of keys in each folder, and the size of their keys and values' }),
-count: uint.optional().meta({ description: 'With countOnly' }),
-cursor: text.nullable(), revision: anyRevision }),
+  ListAnswer: z.strictObject({
+    entries: z.array(entry),
+    folders: z
+      .array(z.strictObject({ prefix: text, count: uint, bytes: uint }))
+      .optional()
+      .meta({
+        description:
+          'With delimiter: the number of keys in each folder, and the size of their keys and values',
+      }),
+    count: uint.optional().meta({ description: 'With countOnly' }),
+    cursor: text.nullable(),
+    revision: anyRevision,
+  }),
   DeletePrefixAnswer: z.strictObject({ deleted: uint, revision: anyRevision }),
   TxnAnswer: z.strictObject({
     succeeded: z.boolean().meta({ description: 'Whether the compares held' }),
