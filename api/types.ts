@@ -336,6 +336,14 @@ export interface AccessRule {
   readonly right: 'read' | 'write' | 'deny';
 }
 
+/** A single key, or those from `start` on and before `end`; without an `end`, all that follow. */
+export type RuleKeys =
+  | { readonly key: string }
+  | { readonly start: string; readonly end?: string | undefined };
+
+/** A permission granted through the etcd API. It adds to other rights, but not to a `deny`. */
+export type RangeRule = RuleKeys & { readonly right: 'read' | 'write' };
+
 /** A change of a user; omitted fields stay unchanged. */
 export interface UserChange {
   /** Replaces all roles. `admin` may do everything. */
@@ -350,7 +358,7 @@ export interface UserChange {
 
 /** A change of a role; omitted fields stay unchanged. */
 export interface RoleChange {
-  /** Replaces all rules. */
+  /** Replaces all rules, also those for ranges. */
   readonly rules?: readonly AccessRule[];
   /** Each replaces the rule with the same prefix. */
   readonly grant?: readonly AccessRule[];
@@ -369,7 +377,12 @@ export interface AuthResponse {
     readonly hasPassword: boolean;
     readonly requestsPerSecond?: number;
   }[];
-  readonly roles: readonly { readonly name: string; readonly rules: readonly AccessRule[] }[];
+  readonly roles: readonly {
+    readonly name: string;
+    readonly rules: readonly AccessRule[];
+    /** Absent if there are none. */
+    readonly ranges?: readonly RangeRule[];
+  }[];
 }
 
 /** The answer to `GET /auth/quotas`. */

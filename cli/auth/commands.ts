@@ -2,6 +2,7 @@
 
 import { Argument } from 'commander';
 import type { AccessRule } from 'quorumkv-client';
+import { describeKeys } from '../../api/rules.js';
 import type { KVCommand } from '../command.js';
 import { decodeStdin, openStdin, type Context } from '../context.js';
 import { parseCount, parseRoles, parseSize } from '../options.js';
@@ -96,7 +97,10 @@ async function listUsers({ client, format, signal }: Context): Promise<void> {
 
 async function listRoles({ client, format, signal }: Context): Promise<void> {
   const { roles } = await client.auth.status({ signal });
-  const rows = roles.flatMap(({ name, rules }) => rules.map(({ right, prefix }) => [name, right, prefix]));
+  const rows = roles.flatMap(({ name, rules, ranges = [] }) => [
+    ...rules.map(({ right, prefix }) => [name, right, prefix]),
+    ...ranges.map((rule) => [name, rule.right, describeKeys(rule)]),
+  ]);
   await print(format, [{ roles }], ['role', 'right', 'prefix'], rows);
 }
 

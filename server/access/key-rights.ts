@@ -3,7 +3,7 @@
  * a prefix or a range.
  */
 
-import type { AccessRule } from '../../api/types.js';
+import type { AccessRule, RangeRule } from '../../api/types.js';
 import { BYTE_ORDER, type KeyOrder, type KeyRange } from '../../kv/rows.js';
 
 /** `write` includes `read`, as conditions and results of a write reveal the key. */
@@ -24,15 +24,16 @@ export class KeyRights {
   /** Sorted, and neither overlapping nor adjacent. */
   readonly #readable: readonly Part[];
   readonly #writable: readonly Part[];
-  readonly #rules: readonly AccessRule[];
+  readonly #rules: readonly (AccessRule | RangeRule)[];
   readonly #order: KeyOrder;
   #reordered: KeyRights | undefined;
 
   /**
    * For each key, the rule with the longest prefix decides; among rules with the same prefix,
-   * `deny` wins, then `write`. Without a rule, a key is denied.
+   * `deny` wins, then `write`. Rules for ranges add their rights to that, unless it is `deny`.
+   * Without a rule, a key is denied.
    */
-  constructor(rules: readonly AccessRule[], order = BYTE_ORDER) {
+  constructor(rules: readonly (AccessRule | RangeRule)[], order = BYTE_ORDER) {
     this.#rules = rules;
     this.#order = order;
     const parts = partition(rules, order);
@@ -118,19 +119,32 @@ const PRECEDENCE: readonly KeyRight[] = ['deny', 'write', 'read'];
 
 /** Splits the key space wherever a rule begins or ends, and finds the right for each part. */
 function partition(
-  rules: readonly AccessRule[],
+  rules: readonly (AccessRule | RangeRule)[],
   order: KeyOrder,
 ): readonly (Part & { readonly right: KeyRight })[] {
   const byLength = rules
+    .filter((rule) => 'prefix' in rule)
     .map(({ prefix, right }) => ({ ...boundsOf(order, order.rangeOfPrefix(prefix)), right }))
     .sort(
       (a, b) => b.start.length - a.start.length || PRECEDENCE.indexOf(a.right) - PRECEDENCE.indexOf(b.right),
     );
-  const cuts = [...new Set(['', END, ...byLength.flatMap(({ start, end }) => [start, end])])].sort();
+  const ranges = rules.flatMap((rule) =>
+    'prefix' in rule ? [] : [{ ...boundsOf(order, rangeOfRule(rule)), right: rule.right }],
+  );
+  const bounds = [...byLength, ...ranges].flatMap(({ start, end }) => [start, end]);
+  const cuts = [...new Set(['', END, ...bounds])].sort();
   return cuts.slice(0, -1).map((start, at) => {
-    const rule = byLength.find((one) => start.startsWith(one.start));
-    return { start, end: cuts[at + 1] ?? END, right: rule?.right ?? 'deny' };
+    const rights = [
+      byLength.find((one) => start.startsWith(one.start)),
+      ...ranges.filter((one) => one.start <= start && start < one.end),
+    ].map((rule) => rule?.right);
+    const right = PRECEDENCE.find((one) => rights.includes(one)) ?? 'deny';
+    return { start, end: cuts[at + 1] ?? END, right };
   });
+}
+
+function rangeOfRule(rule: RangeRule): KeyRange {
+  return 'key' in rule ? { start: rule.key, end: `${rule.key}\0` } : rule;
 }
 
 function mergeAdjacent(parts: readonly Part[]): readonly Part[] {

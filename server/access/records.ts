@@ -13,6 +13,11 @@ export const ruleSchema = z.strictObject({
   prefix: z.string({ error: 'must be a string; an empty one matches every key' }).max(1024),
   right: z.enum(['read', 'write', 'deny'], { error: 'must be read, write or deny' }),
 });
+const rangeRight = z.enum(['read', 'write']);
+export const rangeRuleSchema = z.union([
+  z.strictObject({ key: z.string(), right: rangeRight }),
+  z.strictObject({ start: z.string(), end: z.string().optional(), right: rangeRight }),
+]);
 const digest = z.string().regex(/^[0-9a-f]{64}$/);
 const hex = z.string().regex(/^(?:[0-9a-f]{2})+$/);
 
@@ -24,7 +29,11 @@ const userSchema = z.strictObject({
   password: z.strictObject({ salt: hex, key: hex }).optional(),
   requestsPerSecond: z.number().positive().optional(),
 });
-const roleSchema = z.strictObject({ rules: z.array(ruleSchema).max(ENTRIES_MAX) });
+const roleSchema = z.strictObject({
+  rules: z.array(ruleSchema).max(ENTRIES_MAX),
+  /** From state format 5 on: older releases can't read a record that has them. */
+  ranges: z.array(rangeRuleSchema).max(ENTRIES_MAX).optional(),
+});
 const settingSchema = z.strictObject({ value: z.boolean() });
 
 const SCHEMAS = { user: userSchema, role: roleSchema, setting: settingSchema } as const;

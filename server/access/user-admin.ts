@@ -5,14 +5,29 @@
 
 import { randomBytes } from 'node:crypto';
 import type { BaseLogger } from 'pino';
-import type { AuthResponse, RoleChange, TokenResponse, UserChange } from '../../api/types.js';
+import type {
+  AuthResponse,
+  RangeRule,
+  RoleChange,
+  RuleKeys,
+  TokenResponse,
+  UserChange,
+} from '../../api/types.js';
 import { AUTH_RECORD_BYTES_MAX, type AuthKind } from '../../kv/auth.js';
 import { PREFIX_KEYS_MAX } from '../../kv/command.js';
 import { QUOTAS_MAX, type QuotaLimits } from '../../kv/keys/quotas.js';
+import { type KeyRange, rangeOfPrefix } from '../../kv/rows.js';
 import { digestOf } from '../common/bearer.js';
 import { type Caller, type ClientService, ServiceError } from '../service/service.js';
 import { hashPassword } from './password.js';
-import { ENTRIES_MAX, type RecordOf, type UserRecord, encodeRecord, readRecord } from './records.js';
+import {
+  ENTRIES_MAX,
+  type RecordOf,
+  type RoleRecord,
+  type UserRecord,
+  encodeRecord,
+  readRecord,
+} from './records.js';
 import { ADMIN_ROLE, REQUIRED_SETTING, type StoredRecord, type Users } from './users.js';
 
 /** The client that requests a change, and the service restricted to its rights. */
@@ -60,8 +75,17 @@ export class UserAdmin {
         hasPassword: record.password !== undefined,
         ...(record.requestsPerSecond !== undefined && { requestsPerSecond: record.requestsPerSecond }),
       })),
-      roles: [...users.roles].map(([name, { record }]) => ({ name, rules: record.rules })),
+      roles: [...users.roles].map(([name, { record }]) => ({
+        name,
+        rules: record.rules,
+        ...(record.ranges && { ranges: record.ranges }),
+      })),
     };
+  }
+
+  /** The revision of the newest user, role or setting. */
+  get revision(): number {
+    return this.#options.users.revision;
   }
 
   /** Creates the user if it doesn't exist. */
@@ -128,7 +152,32 @@ export class UserAdmin {
     const replaced = new Set([...revoke, ...grant.map(({ prefix }) => prefix)]);
     await this.#change(requester, 'role', name, { rules, grant, revoke }, (before = { rules: [] }) => {
       const kept = (rules ?? before.rules).filter(({ prefix }) => !replaced.has(prefix));
-      return { rules: [...kept, ...grant] };
+      const ranges = (rules === undefined ? (before.ranges ?? []) : []).filter(
+        (rule) => ![...replaced].some((prefix) => hasKeys(rule, rangeOfPrefix(prefix))),
+      );
+      return createRole([...kept, ...grant], ranges);
+    });
+  }
+
+  /**
+   * Replaces the rule for these keys; without a `right`, removes it. Granting one requires state
+   * format 5.
+   */
+  async changeRange(
+    requester: Requester,
+    name: string,
+    keys: RuleKeys,
+    right?: RangeRule['right'],
+  ): Promise<void> {
+    const granted = right === undefined ? [] : [{ ...keys, right }];
+    await this.#change(requester, 'role', name, { ...keys, right: right ?? 'revoked' }, (before) => {
+      if (before === undefined) throw conflict(`there is no role ${name}; create it first`);
+      const { rules, ranges = [] } = before;
+      const at = ranges.findIndex((rule) => hasKeys(rule, keys));
+      return createRole(
+        rules.filter(({ prefix }) => !hasKeys(keys, rangeOfPrefix(prefix))),
+        at < 0 ? [...ranges, ...granted] : ranges.toSpliced(at, 1, ...granted),
+      );
     });
   }
 
@@ -231,6 +280,17 @@ function encodeValidRecord<Kind extends AuthKind>(kind: Kind, name: string, reco
   throw conflict(
     `${name} would have more than ${ENTRIES_MAX} roles, tokens or rules, or more than ${AUTH_RECORD_BYTES_MAX} bytes of them`,
   );
+}
+
+/** Leaves out an empty list of ranges, so that older releases can read the record. */
+function createRole(rules: RoleRecord['rules'], ranges: RangeRule[]): RoleRecord {
+  return ranges.length === 0 ? { rules } : { rules, ranges };
+}
+
+/** Whether a rule is for exactly these keys. */
+export function hasKeys(rule: RuleKeys, keys: RuleKeys | KeyRange): boolean {
+  if ('key' in rule) return 'key' in keys && rule.key === keys.key;
+  return !('key' in keys) && rule.start === keys.start && rule.end === keys.end;
 }
 
 /** A token is identified by the start of its digest. */

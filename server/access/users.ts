@@ -124,6 +124,13 @@ export class Users {
     return this.#tables.role;
   }
 
+  /** The revision of the newest record; 0 without any. */
+  get revision(): number {
+    const { user, role, setting } = this.#tables;
+    const records = [...user.values(), ...role.values(), ...setting.values()];
+    return records.reduce((newest, { revision }) => Math.max(newest, revision), 0);
+  }
+
   find<Kind extends AuthKind>(kind: Kind, name: string): StoredRecord<RecordOf[Kind]> | undefined {
     return this.#tables[kind].get(name);
   }
@@ -142,7 +149,8 @@ export class Users {
     if (known !== undefined) return known;
     const { roles, requestsPerSecond } = user;
     const isAdmin = roles.includes(ADMIN_ROLE);
-    const rules = roles.flatMap((role) => this.#tables.role.get(role)?.record.rules ?? []);
+    const records = roles.flatMap((role) => this.#tables.role.get(role)?.record ?? []);
+    const rules = records.flatMap((record) => [...record.rules, ...(record.ranges ?? [])]);
     const keys = new KeyRights(isAdmin ? [ADMIN_RULE, ...rules] : rules);
     const principal = { name, isAdmin, keys, ...(requestsPerSecond !== undefined && { requestsPerSecond }) };
     this.#principals.set(name, principal);

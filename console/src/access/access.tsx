@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact';
+import { describeKeys } from '../../../api/rules.js';
 import type { AuthResponse, TokenResponse } from '../../../api/types.js';
 import { call } from '../api.js';
 import { type Action, useAction, usePolled } from '../hooks.js';
@@ -132,6 +133,16 @@ function Roles({ auth, action }: SectionProps) {
                   Remove
                 </ActionButton>
               </td>
+            </tr>
+          )),
+        )}
+        {auth.roles.flatMap(({ name, ranges = [] }) =>
+          ranges.map((rule) => (
+            <tr key={`${name} ${describeKeys(rule)}`}>
+              <td>{name}</td>
+              <td>{rule.right}</td>
+              <td>{describeKeys(rule)}</td>
+              <td class="muted">granted through the etcd API</td>
             </tr>
           )),
         )}

@@ -2,7 +2,7 @@
 
 import { z } from 'zod';
 import { ERRORS } from '../../../api/errors.js';
-import { ruleSchema } from '../../access/records.js';
+import { rangeRuleSchema, ruleSchema } from '../../access/records.js';
 import { anyRevision, base64Field, each, keyField, valueField } from './fields.js';
 
 const text = z.string();
@@ -176,7 +176,9 @@ export const answers = {
   AuthAnswer: z.strictObject({
     required: z.boolean(),
     users: z.array(user),
-    roles: z.array(z.strictObject({ name: text, rules: z.array(ruleSchema) })),
+    roles: z.array(
+      z.strictObject({ name: text, rules: z.array(ruleSchema), ranges: z.array(rangeRuleSchema).optional() }),
+    ),
   }),
   QuotasAnswer: z.strictObject({
     quotas: z.array(

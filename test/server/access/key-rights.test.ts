@@ -35,6 +35,42 @@ test('the longest prefix decides, and for the same prefix the strictest rule', (
   );
 });
 
+test('rules for ranges add their rights to all others, except to a deny', (t) => {
+  const keys = fc.oneof(range, fc.record({ key: text }));
+  const ranges = fc.array(fc.tuple(keys, fc.constantFrom('read', 'write')), { maxLength: 4 });
+  fc.assert(
+    fc.property(rules, ranges, text, (prefixes, granted, key) => {
+      const rights = new KeyRights([...prefixes, ...granted.map(([one, right]) => ({ ...one, right }))]);
+      const added = granted
+        .filter(([one]) =>
+          'key' in one
+            ? one.key === key
+            : !isBefore(key, one.start) && (one.end === undefined || isBefore(key, one.end)),
+        )
+        .map(([, right]) => right);
+      const byPrefix = prefixes.some(({ prefix }) => key.startsWith(prefix))
+        ? [expectedRight(prefixes, key)]
+        : [];
+      const all = byPrefix.includes('deny') ? [] : [...byPrefix, ...added];
+      t.is(rights.mayRead(key), all.length > 0);
+      t.is(rights.mayWrite(key), all.includes('write'));
+    }),
+    { numRuns: 500 },
+  );
+});
+
+test('a range is allowed if several rules cover it together', (t) => {
+  const rights = new KeyRights([
+    { start: 'a', end: 'c', right: 'write' },
+    { key: 'c', right: 'read' },
+    { start: 'c\0', end: 'e', right: 'write' },
+    { prefix: 'e', right: 'read' },
+  ]);
+  t.true(rights.allows('read', { start: 'b', end: 'f' }));
+  t.false(rights.allows('read', { start: 'b', end: 'f\0' }));
+  t.false(rights.allows('write', { start: 'b', end: 'd' }));
+});
+
 test('the parts of a range contain exactly its readable keys, in order', (t) => {
   fc.assert(
     fc.property(rules, range, fc.array(text, { maxLength: 20 }), (given, query, keys) => {
