@@ -20,13 +20,15 @@ import {
   RECORD_HEADER_BYTES_MAX,
   decodeTime,
   encodeTime,
-  keyRow,
+  keyOrderOf,
   type Row,
 } from './rows.js';
 import { fingerprintOf } from './sessions/fingerprint.js';
 import { resultBucketOf, resultsRow, sessionRow } from './sessions/session-rows.js';
 import { findAnswer, recordResult } from './sessions/sessions.js';
-import { FORMAT_ROW } from './state-format.js';
+import { FORMAT_ROW, STATE_FORMAT } from './state-format.js';
+import { REMAINDER_ROW, encodeRemainder, type Remainder } from './steps/remainder.js';
+import { STEP_ROWS_MAX, runStep } from './steps/step.js';
 import { WorkingSet } from './working-set.js';
 
 /** A committed entry of the log that holds commands. */
@@ -51,6 +53,8 @@ export interface AppliedBatch {
   readonly set: WorkingSet;
   /** The results of each entry's commands. */
   readonly results: readonly (readonly CommandResult[])[];
+  /** Set if the entry is not finished: once the changes are written, `applyStep` goes on. */
+  readonly remainder: Remainder | undefined;
 }
 
 /** Whether the command must be the only one of its batch. */
@@ -77,7 +81,8 @@ const ALWAYS_READ: readonly Row[] = [
 ];
 
 /** The rows that the commands name, without duplicates. They are read together, beforehand. */
-export function rowsToFetch(commands: readonly Command[]): Row[] {
+export function rowsToFetch(commands: readonly Command[], format = STATE_FORMAT): Row[] {
+  const { keyRow } = keyOrderOf(format);
   const rows = new Set<Row>(ALWAYS_READ);
   const clients = new Set<number>();
   for (const command of commands) {
@@ -91,7 +96,7 @@ export function rowsToFetch(commands: readonly Command[]): Row[] {
 
 function* fetchWorkingSet(commands: readonly Command[], facts: StateFacts): Reading<WorkingSet> {
   const set = new WorkingSet([], []);
-  const rows = rowsToFetch(commands);
+  const rows = rowsToFetch(commands, facts.stateFormat);
   const isWhole = needsWholeRecords(facts.stateFormat, facts.previousSince);
   yield* readRows(set, rows, isWhole ? undefined : RECORD_HEADER_BYTES_MAX);
   if (!isWhole && set.get(QUOTAS_ROW) !== undefined) yield* readRows(set, [QUOTAS_ROW]);
@@ -137,7 +142,35 @@ export function* applyBatch(entries: readonly CommandEntry[], facts: StateFacts)
   const { revision, commandIndex } = set.newestChange;
   if (revision > 0) set.putUnchained(REVISION_ROW, encodePosition(revision, commandIndex));
   if (set.logTimeMs > beforeMs) set.putUnchained(CLOCK_ROW, encodeTime(set.logTimeMs));
-  return { set, results };
+  return { set, results, remainder: storeRemainder(set, set.tasks) };
+}
+
+/** Applies the next step of an unfinished entry. Nobody may read the state between two steps. */
+export function* applyStep(
+  { revision, changeCount, tasks }: Remainder,
+  facts: StateFacts,
+  rowsMax = STEP_ROWS_MAX,
+): Reading<Omit<AppliedBatch, 'results'>> {
+  const set = yield* fetchWorkingSet([], facts);
+  set.logTimeMs = decodeTime(set.get(CLOCK_ROW));
+  set.revision = revision;
+  set.firstChangeIndex = changeCount;
+  const chain = decodeChain(set.get(CHAIN_ROW));
+  set.trackChain(chain);
+  const left = yield* runStep(set, tasks, rowsMax);
+  appendHistory(set);
+  set.endStep();
+  set.putUnchained(CHAIN_ROW, encodeChain(chain));
+  if (left.length === 0) set.delete(REMAINDER_ROW);
+  return { set, remainder: storeRemainder(set, left) };
+}
+
+function storeRemainder(set: WorkingSet, tasks: Remainder['tasks']): Remainder | undefined {
+  if (tasks.length === 0) return undefined;
+  const changeCount = set.firstChangeIndex + (set.entryChanges.at(-1)?.changes.length ?? 0);
+  const remainder = { revision: set.revision, changeCount, tasks };
+  set.putUnchained(REMAINDER_ROW, encodeRemainder(remainder));
+  return remainder;
 }
 
 /** A command with a session is applied only once; a retry gets the first result. */

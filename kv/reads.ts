@@ -19,7 +19,12 @@ interface GetRequest {
 
 interface ScanRequest {
   readonly range: ({ readonly gte: Row } | { readonly gt: Row }) & { readonly lt: Row } & typeof PAGE;
-  readonly take: (page: { readonly entries: readonly RowWithRecord[]; readonly more: boolean }) => void;
+  readonly take: (page: RowPage) => void;
+}
+
+interface RowPage {
+  readonly entries: readonly RowWithRecord[];
+  readonly more: boolean;
 }
 
 /** A computation that reads from the store. It is resumed after `take` has been called. */
@@ -93,6 +98,13 @@ export function* scanRows({ gte, lt }: RowBounds, visit: (row: Row, record: Buff
     from = wantsMore && more && last !== undefined ? { gt: last[0] } : undefined;
   };
   while (from !== undefined) yield { range: { ...from, lt, ...PAGE }, take };
+}
+
+/** The first rows of a range, as the store has them. */
+export function* scanPage({ gte, lt }: RowBounds, limit: number): Reading<RowPage> {
+  let page: RowPage = { entries: [], more: false };
+  if (gte < lt) yield { range: { gte, lt, ...PAGE, limit }, take: (found: RowPage) => void (page = found) };
+  return page;
 }
 
 /** Adds a key that a scan has found to the working set, without its value if that is not needed. */

@@ -9,7 +9,7 @@
 
 import { CRC_THRESHOLD_BYTES, extendChain, type ChainState } from './hash-chain.js';
 import { invariant } from './invariant.js';
-import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, type Row } from './rows.js';
+import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, keyOrderOf, type KeyOrder, type Row } from './rows.js';
 import {
   RESULTS_PER_ROW,
   decodeBucket,
@@ -24,6 +24,7 @@ import {
   type Session,
 } from './sessions/session-rows.js';
 import { FORMAT_ROW, decodeFormat } from './state-format.js';
+import type { Task } from './steps/remainder.js';
 
 /** A change of a key, as recorded in the history. */
 export interface KeyChange {
@@ -90,6 +91,10 @@ export class WorkingSet {
    * The position of the newest change in this batch, from state format 2 on; 0 if there is none.
    */
   readonly newestChange = { revision: 0, commandIndex: 0 };
+  /** What the entry leaves to later steps; it must be applied alone then. */
+  readonly tasks: Task[] = [];
+  /** The number of changes that earlier steps of the entry have made. */
+  firstChangeIndex = 0;
   /** What `takeKeyChanges` has returned, for watches. */
   readonly entryChanges: EntryChanges[] = [];
 
@@ -142,6 +147,10 @@ export class WorkingSet {
   get format(): number {
     this.#format ??= decodeFormat(this.get(FORMAT_ROW));
     return this.#format;
+  }
+
+  get order(): KeyOrder {
+    return keyOrderOf(this.format);
   }
 
   /** Upgrades the state to `format`; never downgrades it. */
@@ -208,6 +217,12 @@ export class WorkingSet {
   endEntry(): void {
     for (const write of this.#writeBacks) write();
     this.#writeBacks = [];
+  }
+
+  /** Like `endEntry`, but stops the hash chain first, which must not depend on where steps end. */
+  endStep(): void {
+    this.#chain = undefined;
+    this.endEntry();
   }
 
   /** Records a change for the history. */

@@ -6,7 +6,8 @@ import { findKey, removeKey } from '../keys/keys.js';
 import { attachedRows, endLease, keyRowOfAttached } from '../keys/leases.js';
 import { decodeHeader } from '../keys/records.js';
 import { fetchKeys, keepKey, scanRows, type Reading } from '../reads.js';
-import { keyBytesIn, keyOfRow, prefixRows, type Row } from '../rows.js';
+import type { Row } from '../rows.js';
+import { DeferredDeletes, STEPS_FORMAT } from '../steps/deferred-deletes.js';
 import type { WorkingSet } from '../working-set.js';
 
 /** The running total of the keys that one entry has found in ranges. */
@@ -34,24 +35,35 @@ export class RangeBudget {
 
 export function* deletePrefix(set: WorkingSet, prefix: string): Reading<DeletePrefixResult> {
   const budget = new RangeBudget();
+  const deferred = new DeferredDeletes(set);
+  const bounds = set.order.prefixRows(prefix);
   const rows: Row[] = [];
-  yield* scanRows(prefixRows(prefix), (row, record) => {
+  let deleted = 0;
+  yield* scanRows(bounds, (row, record) => {
+    deleted += 1;
+    if (deferred.defers(row, record)) return true;
     keepKey(set, row, record);
     rows.push(row);
-    return budget.charge(row, record);
+    return set.format >= STEPS_FORMAT || budget.charge(row, record);
   });
   if (budget.isExceeded) return { status: 'too-large' };
   yield* fetchKeys(set, rows);
-  return { status: 'prefix-deleted', revision: set.revision, deleted: removeKeys(set, rows, 'delete') };
+  removeKeys(set, rows, 'delete');
+  deferred.endRange(bounds);
+  deferred.schedule();
+  return { status: 'prefix-deleted', revision: set.revision, deleted };
 }
 
 /** The number and total size of the keys under a prefix; undefined if there are too many to count. */
-export function* measurePrefix(prefix: string): Reading<{ keys: number; bytes: number } | undefined> {
+export function* measurePrefix(
+  { order }: WorkingSet,
+  prefix: string,
+): Reading<{ keys: number; bytes: number } | undefined> {
   const budget = new RangeBudget();
   const usage = { keys: 0, bytes: 0 };
-  yield* scanRows(prefixRows(prefix), (row, record) => {
+  yield* scanRows(order.prefixRows(prefix), (row, record) => {
     usage.keys += 1;
-    usage.bytes += keyBytesIn(row) + decodeHeader(record).valueBytes;
+    usage.bytes += Buffer.byteLength(order.keyOfRow(row)) + decodeHeader(record).valueBytes;
     return budget.charge(row, record);
   });
   return budget.isExceeded ? undefined : usage;
@@ -66,7 +78,7 @@ export function* endLeaseWithKeys(set: WorkingSet, id: number, isExpired: boolea
 
 /** Returns how many of the keys existed. */
 function removeKeys(set: WorkingSet, rows: readonly Row[], kind: 'delete' | 'expired'): number {
-  return rows.filter((row) => removeKey(set, findKey(set, keyOfRow(row)), kind)).length;
+  return rows.filter((row) => removeKey(set, findKey(set, set.order.keyOfRow(row)), kind)).length;
 }
 
 /**

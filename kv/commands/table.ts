@@ -27,9 +27,10 @@ import { trimHistory } from '../keys/history.js';
 import { LEASE_COUNT_ROW, grantLease, keepAlive, leaseKeysRow, leaseRow } from '../keys/leases.js';
 import { applyQuota } from '../keys/quotas.js';
 import type { Reading } from '../reads.js';
-import type { Row } from '../rows.js';
+import { KEY_COUNT_ROW, type Row } from '../rows.js';
 import { SESSION_COUNT_ROW, sessionRow, type SessionTag } from '../sessions/session-rows.js';
 import { expireSessions, openSession } from '../sessions/sessions.js';
+import { KEY_MIGRATION } from '../steps/key-migration.js';
 import type { WorkingSet } from '../working-set.js';
 import { deletePrefix, endLeaseWithKeys, expireKeys, measurePrefix } from './removals.js';
 import { applyTxn } from './txn.js';
@@ -149,7 +150,9 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
     codec: struct({ format: FORMAT }),
     isAlone: always,
     apply(set, { format }) {
+      const { order } = set;
       set.raiseFormat(format);
+      if (set.order !== order && set.getCounter(KEY_COUNT_ROW) > 0) set.tasks.push(...KEY_MIGRATION);
       return { status: 'upgraded', format: set.format };
     },
   },
@@ -182,7 +185,7 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
     codec: struct({ keysMax: INTEGER, bytesMax: INTEGER, prefix: KEY }),
     isAlone: always,
     *apply(set, command) {
-      return applyQuota(set, command, yield* measurePrefix(command.prefix));
+      return applyQuota(set, command, yield* measurePrefix(set, command.prefix));
     },
   },
   'compare-txn': {

@@ -9,7 +9,7 @@ import { REVISION_ROW, readPosition, type CommandPosition } from '../keys/etcd-r
 import { checkAttach } from '../keys/leases.js';
 import { decodeHeader, decodeMetadata, leaseOf } from '../keys/records.js';
 import { fetchKeys, fetchValues, type Reading } from '../reads.js';
-import { keyOfRow, keyRow, type Row } from '../rows.js';
+import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import type {
   CompareTxnCommand,
@@ -61,7 +61,9 @@ export function* executeOps(view: TxnView, ops: readonly CompareTxnOp[]): Readin
   /** The keys whose values come from the state rather than from earlier operations. */
   const stored: Row[] = [];
   for (const op of ops) {
-    const found = yield* op.op === 'get' ? view.findFirst(op, op.limit) : view.findAll(op);
+    const found = yield* op.op === 'get'
+      ? view.findFirst(op, op.limit)
+      : view.findAll(op, op.previous === true);
     if (readsValues(op)) {
       view.chargeReturned(found.rows);
       for (const row of found.rows) if (view.writtenValue(row) === undefined) stored.push(row);
@@ -69,7 +71,7 @@ export function* executeOps(view: TxnView, ops: readonly CompareTxnOp[]): Readin
     if (view.isTooLarge) return { status: 'too-large' };
     if (op.op === 'delete') for (const row of found.rows) view.write(row, undefined);
     if (op.op === 'set' && (op.value !== undefined || found.count === 0))
-      view.write(keyRow(op.key), op.value ?? EMPTY);
+      view.write(set.order.keyRow(op.key), op.value ?? EMPTY);
     steps.push({ op, ...found });
   }
   if (steps.some(({ op, count }) => count === 0 && needsKey(op))) return { status: 'key-missing' };
@@ -77,6 +79,7 @@ export function* executeOps(view: TxnView, ops: readonly CompareTxnOp[]): Readin
   if (failure !== undefined) return failure;
   yield* fetchValues(set, stored);
   for (const { op, rows } of steps) if (op.op === 'delete' && !('key' in op)) yield* fetchKeys(set, rows);
+  view.deferred.schedule();
   return { status: 'executed', results: steps.map((step) => executeStep(set, step)) };
 }
 
@@ -105,7 +108,7 @@ function checkLeases(set: WorkingSet, ops: readonly CompareTxnOp[]): LeaseFailur
 
 function executeStep(set: WorkingSet, { op, count, rows }: Step): CompareTxnOpResult {
   const entries = returnsEntries(op) ? rows.map((row) => entryOf(set, row)) : [];
-  if (op.op === 'delete') for (const row of rows) removeKey(set, findKey(set, keyOfRow(row)));
+  if (op.op === 'delete') for (const row of rows) removeKey(set, findKey(set, set.order.keyOfRow(row)));
   if (op.op === 'set') applySet(set, op);
   return { count, entries };
 }
@@ -130,6 +133,11 @@ function entryOf(set: WorkingSet, row: Row): TxnEntry {
   const record = recordOf(set, row);
   const { revision, deadlineMs } = decodeHeader(record);
   const ttlMs = ttlLeftMs(deadlineMs, set.logTimeMs);
-  const entry = { key: keyOfRow(row), value: valueOf(set, row), revision, ...decodeMetadata(record) };
+  const entry = {
+    key: set.order.keyOfRow(row),
+    value: valueOf(set, row),
+    revision,
+    ...decodeMetadata(record),
+  };
   return ttlMs === undefined ? entry : { ...entry, ttlMs };
 }

@@ -7,7 +7,8 @@ import { RangeBudget } from '../commands/removals.js';
 import { recordOf } from '../keys/keys.js';
 import { decodeHeader } from '../keys/records.js';
 import { keepKey, scanRows, type Reading } from '../reads.js';
-import { countBelow, keyRow, rangeRows, type KeyRange, type Row } from '../rows.js';
+import { countBelow, type KeyRange, type Row } from '../rows.js';
+import { DeferredDeletes } from '../steps/deferred-deletes.js';
 import type { WorkingSet } from '../working-set.js';
 import type { KeyOrRange } from './command.js';
 
@@ -29,6 +30,7 @@ export interface FoundKeys {
 
 export class TxnView {
   readonly set: WorkingSet;
+  readonly deferred: DeferredDeletes;
   readonly #limit: ReadLimit;
   readonly #budget = new RangeBudget();
   /** Undefined for a deleted key. */
@@ -40,6 +42,7 @@ export class TxnView {
 
   constructor(set: WorkingSet, limit: ReadLimit) {
     this.set = set;
+    this.deferred = new DeferredDeletes(set);
     this.#limit = limit;
   }
 
@@ -77,21 +80,21 @@ export class TxnView {
     return valueBytes + (this.#limit.countsKeys ? ENTRY_BYTES + row.length : 0);
   }
 
-  /** Finds the keys to delete. Their number is bounded, since one step deletes them all. */
-  *findAll(keys: KeyOrRange): Reading<FoundKeys> {
+  /** Finds the keys to delete. Unless they are returned, most of them may be left to `deferred`. */
+  *findAll(keys: KeyOrRange, areReturned: boolean): Reading<FoundKeys> {
     if ('key' in keys) return this.findKey(keys.key);
-    return yield* this.#findInRange(keys, Infinity, true);
+    return yield* this.#findInRange(keys, Infinity, areReturned ? 'take' : 'delete');
   }
 
   /** Finds the first keys, to read their values, and counts the others without keeping them. */
   *findFirst(keys: KeyOrRange, limit = Infinity): Reading<FoundKeys> {
-    if (!('key' in keys)) return yield* this.#findInRange(keys, limit, false);
+    if (!('key' in keys)) return yield* this.#findInRange(keys, limit, 'read');
     const { count, rows } = this.findKey(keys.key);
     return { count, rows: rows.slice(0, limit) };
   }
 
   findKey(key: string): FoundKeys {
-    const row = keyRow(key);
+    const row = this.set.order.keyRow(key);
     return this.exists(row) ? { count: 1, rows: [row] } : { count: 0, rows: [] };
   }
 
@@ -102,30 +105,32 @@ export class TxnView {
   *scan(range: KeyRange, visit: (row: Row, record: Buffer) => void, isBounded = false): Reading {
     if (this.isTooLarge) return;
     const isCharged = isBounded || this.set.format < 5;
-    yield* scanRows(rangeRows(range), (row, record) => {
+    yield* scanRows(this.set.order.rangeRows(range), (row, record) => {
       if (isCharged) this.#budget.charge(row, record);
       visit(row, record);
       return !this.isTooLarge;
     });
   }
 
-  *#findInRange(range: KeyRange, limit: number, isDeleted: boolean): Reading<FoundKeys> {
-    const { gte, lt } = rangeRows(range);
+  /** @param use `take` deletes the keys and returns them, so they are bounded like one batch */
+  *#findInRange(range: KeyRange, limit: number, use: 'read' | 'delete' | 'take'): Reading<FoundKeys> {
+    const { gte, lt } = this.set.order.rangeRows(range);
     const added = this.#added.slice(countBelow(this.#added, gte), countBelow(this.#added, lt));
     const stored: Row[] = [];
     let count = added.length;
     let keptBytes = 0;
     const visit = (row: Row, record: Buffer): void => {
-      if (this.#written.has(row) && !this.exists(row)) return;
+      if (this.#written.has(row) ? !this.exists(row) : this.deferred.has(row)) return;
       count += 1;
-      if (stored.length >= limit) return;
+      if (stored.length >= limit || (use === 'delete' && this.deferred.defers(row, record))) return;
       keepKey(this.set, row, record);
       stored.push(row);
-      if (isDeleted || this.set.format < 5) return;
+      if (use !== 'read' || this.set.format < 5) return;
       keptBytes += this.#entryBytes(row);
       this.#isTooLarge ||= keptBytes > this.#limit.bytesMax;
     };
-    yield* this.scan(range, visit, isDeleted);
+    yield* this.scan(range, visit, use === 'take');
+    this.deferred.endRange({ gte, lt });
     return { count, rows: added.length === 0 ? stored : [...stored, ...added].sort().slice(0, limit) };
   }
 }

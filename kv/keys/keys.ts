@@ -16,16 +16,7 @@ import {
 } from './records.js';
 import { attach, detach } from './leases.js';
 import { invariant } from '../invariant.js';
-import {
-  DATA_BYTES_ROW,
-  KEY_COUNT_ROW,
-  encodeCount,
-  expiryRow,
-  keyBytesIn,
-  keyRow,
-  blobRowAt,
-  type Row,
-} from '../rows.js';
+import { DATA_BYTES_ROW, KEY_COUNT_ROW, encodeCount, expiryRow, blobRowAt, type Row } from '../rows.js';
 import { releaseFromKey } from './blobs.js';
 import type { WorkingSet } from '../working-set.js';
 
@@ -40,7 +31,7 @@ interface KeyState {
 }
 
 export function findKey(set: WorkingSet, key: string): KeyState {
-  const row = keyRow(key);
+  const row = set.order.keyRow(key);
   const record = set.get(row);
   return { key, row, header: record === undefined ? undefined : decodeHeader(record), record };
 }
@@ -65,10 +56,10 @@ export function putKey(set: WorkingSet, found: KeyState, { value, ttlMs, lease =
   const record = encodeRecord({ revision, changeIndex, deadlineMs }, value, metadata);
   set.put(row, record);
   if (isBlob(value.length)) set.put(blobRowAt(revision, changeIndex), asBuffer(value));
-  if (deadlineMs > 0) set.put(expiryRow(deadlineMs, key), encodeCount(revision));
+  if (deadlineMs > 0) set.put(expiryRow(deadlineMs, key, set.order), encodeCount(revision));
   if (before === undefined) set.count(KEY_COUNT_ROW, 1);
   set.addKeyChange({ kind: 'put', key, value, record, previous, commandIndex });
-  const newKeyBytes = before === undefined ? keyBytesIn(row) : 0;
+  const newKeyBytes = before === undefined ? Buffer.byteLength(key) : 0;
   const bytes = newKeyBytes + value.length - (before?.valueBytes ?? 0);
   set.count(DATA_BYTES_ROW, bytes);
   addQuotaUsage(set, key, before === undefined ? 1 : 0, bytes);
@@ -83,7 +74,7 @@ export function removeKey(set: WorkingSet, found: KeyState, kind: 'delete' | 'ex
   moveLease(set, key, record, 0);
   set.addKeyChange({ kind, key, previous, commandIndex: set.commandIndex });
   set.count(KEY_COUNT_ROW, -1);
-  const bytes = keyBytesIn(row) + before.valueBytes;
+  const bytes = Buffer.byteLength(key) + before.valueBytes;
   set.count(DATA_BYTES_ROW, -bytes);
   addQuotaUsage(set, key, -1, -bytes);
   return true;
@@ -95,7 +86,7 @@ export function removeKey(set: WorkingSet, found: KeyState, kind: 'delete' | 'ex
  */
 function releasePrevious(set: WorkingSet, { key, header, record }: KeyState): Buffer | undefined {
   if (header === undefined || record === undefined) return NO_RECORD;
-  if (header.deadlineMs > 0) set.delete(expiryRow(header.deadlineMs, key));
+  if (header.deadlineMs > 0) set.delete(expiryRow(header.deadlineMs, key, set.order));
   if (!releaseFromKey(set, header)) return undefined;
   invariant(isComplete(record), 'the history needs a record that was fetched without its value');
   return record;

@@ -10,11 +10,12 @@ import type { CommandResult, LeaseFailure } from '../command.js';
 import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
 import { leaseOf } from './records.js';
 import {
+  BYTE_ORDER,
   encodeCount,
   encodeTime,
   keyRow,
   rowsUnder,
-  toLatin1,
+  type KeyOrder,
   type KeyRange,
   type Row,
   type RowBounds,
@@ -59,13 +60,13 @@ export function leaseKeysRow(id: number): Row {
   return LEASE_KEYS_PREFIX + integerToLatin1(id);
 }
 
-function attachedRow(id: number, key: string): Row {
-  return ATTACHED_PREFIX + integerToLatin1(id) + toLatin1(key);
+export function attachedRow(id: number, key: string, order: KeyOrder): Row {
+  return ATTACHED_PREFIX + integerToLatin1(id) + order.encodeKey(key);
 }
 
-export function attachedRows(id: number, { start = '', end }: KeyRange = {}): RowBounds {
-  const lt = end === undefined ? rowsUnder(attachedRow(id, '')).lt : attachedRow(id, end);
-  return { gte: attachedRow(id, start), lt };
+export function attachedRows(id: number, { start = '', end }: KeyRange = {}, order = BYTE_ORDER): RowBounds {
+  const lt = end === undefined ? rowsUnder(attachedRow(id, '', order)).lt : attachedRow(id, end, order);
+  return { gte: attachedRow(id, start, order), lt };
 }
 
 /** The row of the key that an `a` row refers to. */
@@ -117,12 +118,12 @@ export function checkAttach(
 }
 
 export function attach(set: WorkingSet, id: number, key: string): void {
-  set.put(attachedRow(id, key), encodeCount(0));
+  set.put(attachedRow(id, key, set.order), encodeCount(0));
   set.count(leaseKeysRow(id), 1, encodeKeyCount);
 }
 
 export function detach(set: WorkingSet, id: number, key: string): void {
-  set.delete(attachedRow(id, key));
+  set.delete(attachedRow(id, key, set.order));
   set.count(leaseKeysRow(id), -1, encodeKeyCount);
 }
 

@@ -6,7 +6,7 @@
 
 import { INTEGER, KEY, LENGTH_BYTES, decode, encode, rest, struct, type Field } from '../codec/fields.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from '../codec/integers.js';
-import type { Row } from '../rows.js';
+import { TEXT_ORDER, hasPrefix, type Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 
 /** Holds all quotas; absent if there are none. */
@@ -57,15 +57,26 @@ const PREFIX_LENGTH_AT = 4 * INTEGER_BYTES;
  * Adds a change of a key to the usage of every quota that covers it. It runs for every key, so it
  * changes the numbers in a copy of the record, without decoding it.
  */
-export function addQuotaUsage(set: WorkingSet, key: string, keys: number, bytes: number): void {
+export function addQuotaUsage(
+  set: WorkingSet,
+  key: string,
+  keys: number,
+  bytes: number,
+  order = set.order,
+): void {
   const record = set.get(QUOTAS_ROW);
   if (record === undefined) return;
   const keyBytes = Buffer.from(key);
+  // The record has the UTF-8 of each prefix, which is not its bytes if it has escaped ones.
+  const mayCompareUtf8 = keyBytes.length === key.length || order === TEXT_ORDER;
   let updated: Buffer | undefined;
   for (let at = 0; at < record.length;) {
     const length = record.readUInt16BE(at + PREFIX_LENGTH_AT);
     const start = at + PREFIX_LENGTH_AT + LENGTH_BYTES;
-    if (length <= keyBytes.length && keyBytes.compare(record, start, start + length, 0, length) === 0) {
+    const isCovered = mayCompareUtf8
+      ? length <= keyBytes.length && keyBytes.compare(record, start, start + length, 0, length) === 0
+      : hasPrefix(key, record.toString('utf8', start, start + length));
+    if (isCovered) {
       updated ??= Buffer.from(record);
       writeInteger(updated, readInteger(record, at + KEYS_AT) + keys, at + KEYS_AT);
       writeInteger(updated, readInteger(record, at + BYTES_AT) + bytes, at + BYTES_AT);

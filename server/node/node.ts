@@ -62,7 +62,7 @@ export class Node implements Inbox {
     this.#options = options;
     this.#events = events;
     this.#core = new Raft(options.raft, recovered.seed);
-    this.#applier = new Applier(ports.stateStore, recovered.applied, ports.clock, (index, error) =>
+    this.#applier = new Applier(ports, recovered.applied, (index, error) =>
       events.applyFailed?.(index, error),
     );
     this.#applyOrder = new ApplyOrder(
@@ -218,6 +218,11 @@ export class Node implements Inbox {
   /** Commands applied since the start. */
   get commandCount(): number {
     return this.#applier.commandCount;
+  }
+
+  /** See `Applier.scanCount`. */
+  get scanCount(): number {
+    return this.#applier.scanCount;
   }
 
   /** Reads that wait for an index to be applied here. */

@@ -1,10 +1,18 @@
-import { applyBatch, mustApplyAlone, type AppliedBatch, type CommandEntry } from '../../kv/apply.js';
+import {
+  applyBatch,
+  applyStep,
+  mustApplyAlone,
+  type AppliedBatch,
+  type CommandEntry,
+  type StateFacts,
+} from '../../kv/apply.js';
 import type { Command, CommandResult } from '../../kv/command.js';
 import { decodeHeader, inlineValue, blobRowOf } from '../../kv/keys/records.js';
 import type { Reading } from '../../kv/reads.js';
 import type { Row } from '../../kv/rows.js';
-import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, keyOfRow, prefixRows } from '../../kv/rows.js';
+import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, keyOrderOf, type KeyOrder } from '../../kv/rows.js';
 import { FORMAT_ROW, STATE_FORMAT, decodeFormat } from '../../kv/state-format.js';
+import { REMAINDER_ROW, decodeRemainder } from '../../kv/steps/remainder.js';
 
 /** Serves the reads of the state machine from a map, and truncates what it may. */
 export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: Reading<T>): T {
@@ -24,14 +32,30 @@ export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: Reading<T>)
   }
 }
 
-/** Applies one batch of entries to the map. */
-export function applyToRows(rows: Map<Row, Buffer>, entries: readonly CommandEntry[]): AppliedBatch {
-  const stateFormat = decodeFormat(rows.get(FORMAT_ROW));
-  const previousSince = decodeCount(rows.get(PREVIOUS_SINCE_ROW));
-  const applied = readFrom(rows, applyBatch(entries, { stateFormat, previousSince }));
-  const { puts, deletes } = applied.set.changes();
+function factsOf(rows: ReadonlyMap<Row, Buffer>): StateFacts {
+  return {
+    stateFormat: decodeFormat(rows.get(FORMAT_ROW)),
+    previousSince: decodeCount(rows.get(PREVIOUS_SINCE_ROW)),
+  };
+}
+
+function writeTo(rows: Map<Row, Buffer>, { set }: Pick<AppliedBatch, 'set'>): void {
+  const { puts, deletes } = set.changes();
   for (const row of deletes) rows.delete(row);
   for (const [row, value] of puts) rows.set(row, value);
+}
+
+/** Applies one batch of entries to the map, with all of its steps. */
+export function applyToRows(
+  rows: Map<Row, Buffer>,
+  entries: readonly CommandEntry[],
+  stepRows?: number,
+): AppliedBatch {
+  const applied = readFrom(rows, applyBatch(entries, factsOf(rows)));
+  writeTo(rows, applied);
+  // From the rows alone, as after a crash.
+  for (let record; (record = rows.get(REMAINDER_ROW)) !== undefined;)
+    writeTo(rows, readFrom(rows, applyStep(decodeRemainder(record), factsOf(rows), stepRows)));
   return applied;
 }
 
@@ -39,6 +63,8 @@ export function applyToRows(rows: Map<Row, Buffer>, entries: readonly CommandEnt
 export class Machine {
   readonly rows = new Map<Row, Buffer>();
   index = 0;
+  /** The size of the steps of a large entry; by default that of the server. */
+  stepRows: number | undefined;
 
   /** @param format the state format */
   constructor(format = STATE_FORMAT) {
@@ -67,7 +93,7 @@ export class Machine {
 
   #applyBatch(stampMs: number, batch: readonly (readonly Command[])[]): CommandResult[] {
     const entries = batch.map((commands) => ({ commands, index: ++this.index, stampMs }));
-    return applyToRows(this.rows, entries).results.flat();
+    return applyToRows(this.rows, entries, this.stepRows).results.flat();
   }
 
   register(stampMs: number, ttlMs: number, sessionsMax = 10): number {
@@ -77,7 +103,7 @@ export class Machine {
   }
 
   rowsUnder(prefix: string): Row[] {
-    const { gte, lt } = prefixRows(prefix);
+    const { gte, lt } = this.#order.prefixRows(prefix);
     return this.#sorted().filter((row) => row >= gte && row < lt);
   }
 
@@ -98,8 +124,12 @@ export class Machine {
       const { revision, deadlineMs } = header;
       const blobRow = blobRowOf(header);
       const value = blobRow === undefined ? inlineValue(record) : this.rows.get(blobRow)!;
-      return { key: keyOfRow(row), value: value.toString('hex'), revision, deadlineMs };
+      return { key: this.#order.keyOfRow(row), value: value.toString('hex'), revision, deadlineMs };
     });
+  }
+
+  get #order(): KeyOrder {
+    return keyOrderOf(factsOf(this.rows).stateFormat);
   }
 
   #sorted(): Row[] {

@@ -153,8 +153,14 @@ test('a prefix delete includes writes before it in the same batch, and nothing e
   t.is(leader.node.keyCount, 2);
 });
 
-test('a prefix with more keys than one entry deletes is refused, and none is deleted', async (t) => {
-  const cluster = await startCluster({ size: 1, pendingMax: 20_000, raft: { uncommittedBytesMax: 1e8 } });
+test('before state format 5, a prefix with too many keys is refused, and none is deleted', async (t) => {
+  const formats = new Map([['n2', 1]]);
+  const cluster = await startCluster({
+    size: 2,
+    formats,
+    pendingMax: 20_000,
+    raft: { uncommittedBytesMax: 1e8 },
+  });
   const leader = await cluster.leader();
   const keys = Array.from({ length: PREFIX_KEYS_MAX + 1 }, (_, at) => `p/${at}`);
   for (let from = 0; from < keys.length; from += 1000) {

@@ -1,22 +1,32 @@
 /**
  * Applies committed entries to the state machine in batches: reads the rows that they need, applies
- * them, and writes the changes.
+ * them, and writes the changes. An entry that is too large for one batch takes further steps, while
+ * the gate of the state is closed.
  */
 
 import { decodeConfiguration, type Configuration } from '../../../membership/configuration.js';
-import { applyBatch, mustApplyAlone, type CommandEntry } from '../../../kv/apply.js';
+import {
+  applyBatch,
+  applyStep,
+  mustApplyAlone,
+  type AppliedBatch,
+  type CommandEntry,
+} from '../../../kv/apply.js';
 import { readStamp } from '../../../kv/codec/commands.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
 import type { CommandResult } from '../../../kv/command.js';
 import { REVISION_ROW, readPosition, type CommandPosition } from '../../../kv/keys/etcd-revision.js';
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
 import { CLOCK_ROW, KEY_COUNT_ROW, PREVIOUS_SINCE_ROW, decodeCount, decodeTime } from '../../../kv/rows.js';
-import type { WorkingSet } from '../../../kv/working-set.js';
+import type { Reading } from '../../../kv/reads.js';
+import { REMAINDER_ROW, decodeRemainder, type Remainder } from '../../../kv/steps/remainder.js';
+import type { StateGate } from '../../../persistence/state/gate.js';
 import type { Applied, StateStore } from '../../../persistence/state-store.js';
 import { entryBytes, type Entry, type Index } from '../../../raft/entry.js';
 import type { Clock } from '../../common/ports.js';
 import type { ChangeListener } from './change-listener.js';
 import { runReading, type RowReader } from './reads.js';
+import { describeUnfinished } from './unfinished-entry.js';
 
 export interface AppliedEntry {
   readonly entry: Entry;
@@ -45,8 +55,15 @@ export function bytesOf(applied: readonly AppliedEntry[]): number {
   return applied.reduce((sum, { entry }) => sum + entryBytes(entry), 0);
 }
 
+interface ApplierPorts {
+  readonly stateStore: StateStore;
+  readonly stateGate: StateGate;
+  readonly clock: Pick<Clock, 'soon'>;
+}
+
 export class Applier {
   readonly #store: StateStore;
+  readonly #gate: StateGate;
   readonly #clock: Pick<Clock, 'soon'>;
   readonly #onFailure: (index: Index, error: unknown) => void;
   #applied: Applied;
@@ -58,6 +75,7 @@ export class Applier {
     newestChange: { revision: 0, commandIndex: 0 },
   };
   #commandCount = 0;
+  #scanCount = 0;
   #stopped = false;
   listener: ChangeListener | undefined;
 
@@ -67,12 +85,12 @@ export class Applier {
    * exceptions
    */
   constructor(
-    store: StateStore,
+    { stateStore, stateGate, clock }: ApplierPorts,
     applied: Applied,
-    clock: Pick<Clock, 'soon'>,
     unappliable: (index: Index, error: unknown) => void = () => undefined,
   ) {
-    this.#store = store;
+    this.#store = stateStore;
+    this.#gate = stateGate;
     this.#clock = clock;
     this.#applied = applied;
     this.#onFailure = unappliable;
@@ -92,15 +110,40 @@ export class Applier {
     return this.#commandCount;
   }
 
-  /** Loads the summary. */
+  /** Pages of ranges read since the start. It grows all the while a large entry is applied. */
+  get scanCount(): number {
+    return this.#scanCount;
+  }
+
+  /** Loads the summary, and finishes an entry that was interrupted between two steps. */
   open(done: () => void): void {
-    const rows = [KEY_COUNT_ROW, CLOCK_ROW, FORMAT_ROW, PREVIOUS_SINCE_ROW, REVISION_ROW];
-    this.#store.getMany(rows, ([count, clock, format, previousSince, newest]) => {
-      this.#reportErrors(this.#applied.index, () =>
-        this.#setSummary(count, clock, decodeFormat(format), decodeCount(previousSince), newest),
-      );
-      done();
+    const rows = [KEY_COUNT_ROW, CLOCK_ROW, FORMAT_ROW, PREVIOUS_SINCE_ROW, REVISION_ROW, REMAINDER_ROW];
+    this.#store.getMany(rows, ([count, clock, format, previousSince, newest, record]) => {
+      const remainder = this.#reportErrors(this.#applied.index, () => {
+        this.#summary = this.#summarize(
+          count,
+          clock,
+          decodeFormat(format),
+          decodeCount(previousSince),
+          newest,
+        );
+        return record && decodeRemainder(record);
+      });
+      if (remainder === undefined) done();
+      else this.#resume(remainder, done);
     });
+  }
+
+  #resume(remainder: Remainder, done: () => void): void {
+    const finish = (summary: StateSummary): void => {
+      this.#summary = summary;
+      this.#gate.open();
+      done();
+    };
+    this.#gate.close(
+      () => false,
+      () => this.#takeSteps(remainder, this.#applied, this.#summary, finish),
+    );
   }
 
   /** To be called when the store was restored from a snapshot and reflects `applied`. */
@@ -147,52 +190,87 @@ export class Applier {
     next(0);
   }
 
-  #applyBatch(batch: Batch, done: (applied: readonly AppliedEntry[]) => void): void {
-    const { entries, commandEntries } = batch;
+  #applyBatch({ entries, commandEntries }: Batch, done: (applied: readonly AppliedEntry[]) => void): void {
     const index = entries.at(-1)?.index ?? this.#applied.index;
-    this.#reportErrors(index, () =>
-      runReading(
-        this.#readerFor(index),
-        applyBatch(commandEntries, this.#summary),
-        () => this.#stopped,
-        ({ set, results }) => this.#write(batch, set, results, done),
-      ),
+    this.#read(this.#store, index, applyBatch(commandEntries, this.#summary), (batch) =>
+      this.#write(batch, entries.reduce(nextApplied, this.#applied), () => {
+        const { results } = batch;
+        this.#commandCount += results.reduce((sum, ofEntry) => sum + ofEntry.length, 0);
+        let next = 0;
+        done(
+          entries.map((entry) => ({
+            entry,
+            results: entry.type === 'command' ? (results[next++] ?? []) : [],
+          })),
+        );
+      }),
     );
   }
 
-  /** @param results of the commands of each entry that has any */
-  #write(
-    { entries }: Batch,
-    set: WorkingSet,
-    results: readonly (readonly CommandResult[])[],
-    done: (applied: readonly AppliedEntry[]) => void,
-  ): void {
-    const applied = entries.reduce(nextApplied, this.#applied);
+  #write(batch: AppliedBatch, applied: Applied, done: () => void): void {
+    const { set, remainder } = batch;
+    if (remainder !== undefined) {
+      this.#writeInSteps(batch, remainder, applied, done);
+      return;
+    }
     this.#store.write({ applied, ...set.changes() }, () => {
       this.#applied = applied;
-      this.#commandCount += results.reduce((sum, ofEntry) => sum + ofEntry.length, 0);
-      const [count, clock] = [set.get(KEY_COUNT_ROW), set.get(CLOCK_ROW)];
-      this.#setSummary(count, clock, set.format, set.previousSince, set.writtenRecord(REVISION_ROW));
+      this.#summary = this.#summaryAfter(batch);
       this.listener?.applied(set.entryChanges);
-      let next = 0;
-      done(
-        entries.map((entry) => ({
-          entry,
-          results: entry.type === 'command' ? (results[next++] ?? []) : [],
-        })),
+      done();
+    });
+  }
+
+  /** The position and the summary stay those from before the entry until its last step is written. */
+  #writeInSteps(first: AppliedBatch, remainder: Remainder, applied: Applied, done: () => void): void {
+    const { isUnchanged, changedKeys } = describeUnfinished(first.set);
+    const finish = (summary: StateSummary): void => {
+      this.#applied = applied;
+      this.#summary = summary;
+      if (changedKeys === undefined) this.listener?.applied([]);
+      else this.listener?.skipped(changedKeys);
+      this.#gate.open();
+      done();
+    };
+    this.#gate.close(isUnchanged, () => {
+      if (this.#stopped) return;
+      this.#store.write({ applied, ...first.set.changes() }, () =>
+        this.#takeSteps(remainder, applied, this.#summaryAfter(first), finish),
       );
     });
   }
 
-  /** The store; errors about rows for entries up to `index` are reported. */
-  #readerFor(index: Index): RowReader {
+  /** Each step has a turn of the event loop of its own, so that consensus goes on. */
+  #takeSteps(
+    first: Remainder,
+    applied: Applied,
+    before: StateSummary,
+    done: (after: StateSummary) => void,
+  ): void {
+    const write = ({ set, remainder }: Omit<AppliedBatch, 'results'>): void =>
+      this.#store.write({ applied, isContinued: true, ...set.changes() }, () => {
+        if (remainder === undefined) done({ ...before, keyCount: decodeCount(set.get(KEY_COUNT_ROW)) });
+        else next(remainder);
+      });
+    const next = (remainder: Remainder): void =>
+      this.#clock.soon(() => {
+        if (!this.#stopped) this.#read(this.#gate.bypass, applied.index, applyStep(remainder, before), write);
+      });
+    next(first);
+  }
+
+  /** Errors about rows for entries up to `index` are reported. */
+  #read<T>(store: RowReader, index: Index, reading: Reading<T>, done: (result: T) => void): void {
     const run = (found: () => void): void => this.#reportErrors(index, found);
-    return {
-      getHeads: (keys, bytes, found) =>
-        this.#store.getHeads(keys, bytes, (values) => run(() => found(values))),
-      getMany: (keys, found) => this.#store.getMany(keys, (values) => run(() => found(values))),
-      scan: (range, found) => this.#store.scan(range, (scan) => run(() => found(scan))),
+    const reader: RowReader = {
+      getHeads: (keys, bytes, found) => store.getHeads(keys, bytes, (values) => run(() => found(values))),
+      getMany: (keys, found) => store.getMany(keys, (values) => run(() => found(values))),
+      scan: (range, found) => {
+        this.#scanCount += 1;
+        store.scan(range, (scan) => run(() => found(scan)));
+      },
     };
+    run(() => runReading(reader, reading, () => this.#stopped, done));
   }
 
   #reportErrors<T>(index: Index, action: () => T): T {
@@ -204,16 +282,21 @@ export class Applier {
     }
   }
 
-  #setSummary(
+  #summaryAfter({ set }: AppliedBatch): StateSummary {
+    const [count, clock] = [set.get(KEY_COUNT_ROW), set.get(CLOCK_ROW)];
+    return this.#summarize(count, clock, set.format, set.previousSince, set.writtenRecord(REVISION_ROW));
+  }
+
+  #summarize(
     count: Buffer | undefined,
     clock: Buffer | undefined,
     stateFormat: number,
     previousSince: number,
     newest: Buffer | undefined,
-  ): void {
+  ): StateSummary {
     const newestChange = newest === undefined ? this.#summary.newestChange : readPosition(newest, 0);
     const [keyCount, logTimeMs] = [decodeCount(count), decodeTime(clock)];
-    this.#summary = { keyCount, logTimeMs, stateFormat, previousSince, newestChange };
+    return { keyCount, logTimeMs, stateFormat, previousSince, newestChange };
   }
 }
 

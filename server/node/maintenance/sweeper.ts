@@ -17,7 +17,14 @@ import {
   blobsOf,
 } from '../../../kv/keys/history.js';
 import { dueLeaseRows, idOfDeadlineRow } from '../../../kv/keys/leases.js';
-import { HISTORY_TRIMMED_ROW, decodeCount, dueRows, keyOfExpiryRow, type Row } from '../../../kv/rows.js';
+import {
+  HISTORY_TRIMMED_ROW,
+  decodeCount,
+  dueRows,
+  keyOfExpiryRow,
+  keyOrderOf,
+  type Row,
+} from '../../../kv/rows.js';
 import { SESSION_ROWS, clientIdOfRow, decodeSession } from '../../../kv/sessions/session-rows.js';
 import { hasExpired } from '../../../kv/sessions/sessions.js';
 import type { BlobRef } from '../../../kv/keys/records.js';
@@ -103,7 +110,7 @@ async function sweepKeys({ node, store, propose }: Parts): Promise<boolean> {
   const { entries, more } = await scan(store, { ...dueRows(node.logTimeMs()), ...PAGE });
   if (!leads(node)) return false;
   const keys = entries.map(([row, revision]) => ({
-    key: keyOfExpiryRow(row),
+    key: keyOfExpiryRow(row, keyOrderOf(node.stateFormat)),
     revision: decodeCount(revision),
   }));
   const areApplied = await Promise.all(

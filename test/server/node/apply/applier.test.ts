@@ -4,6 +4,7 @@ import test from 'ava';
 import { encodeCommand } from '../../../../kv/codec/commands.js';
 import { BufferedStateStore } from '../../../../persistence/state/cache/buffered-state-store.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../memory/state-store.js';
+import { withGate } from '../../../../persistence/state/gate.js';
 import { NOTHING_APPLIED } from '../../../../persistence/state-store.js';
 import type { Entry } from '../../../../raft/entry.js';
 import type { AppliedEntry } from '../../../../server/node/apply/applier.js';
@@ -27,8 +28,11 @@ async function openApplier(): Promise<Setup> {
     cacheBytes: 1024 ** 2,
     isLikelyRead: () => true,
   });
-  const applier = new Applier(store, NOTHING_APPLIED, { soon: setImmediate }, (index) =>
-    failures.push(index),
+  const { store: stateStore, gate: stateGate } = withGate(store);
+  const applier = new Applier(
+    { stateStore, stateGate, clock: { soon: setImmediate } },
+    NOTHING_APPLIED,
+    (index) => failures.push(index),
   );
   await new Promise<void>((done) => applier.open(done));
   return { applier, failures };

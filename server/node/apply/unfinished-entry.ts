@@ -1,0 +1,40 @@
+/** Which keys an entry may change that is applied in steps, judging by its first batch. */
+
+import {
+  KEY_ROWS,
+  isBlobRow,
+  isKeyRow,
+  keyOfRow,
+  type KeyRange,
+  type Row,
+  type RowBounds,
+} from '../../../kv/rows.js';
+import type { WorkingSet } from '../../../kv/working-set.js';
+
+export interface UnfinishedEntry {
+  /** Whether the row is the same before, during and after the entry. */
+  readonly isUnchanged: (row: Row) => boolean;
+  /** Covers the keys that it writes or deletes; undefined if it only moves rows. */
+  readonly changedKeys: KeyRange | undefined;
+}
+
+export function describeUnfinished(set: WorkingSet): UnfinishedEntry {
+  const { tasks } = set;
+  if (tasks.some(({ kind }) => kind !== 'delete-keys'))
+    return { isUnchanged: () => false, changedKeys: undefined };
+  const { puts, deletes } = set.changes();
+  const written = new Set([...puts.map(([row]) => row), ...deletes].filter(isKeyRow));
+  const isDeleted = (row: Row): boolean => tasks.some(({ gte, lt }) => row >= gte && row < lt);
+  const { gte, lt } = [...tasks, ...Array.from(written, (row) => ({ gte: row, lt: `${row}\0` }))].reduce(
+    cover,
+  );
+  return {
+    // The history keeps the blobs of deleted keys.
+    isUnchanged: (row) => isBlobRow(row) || (isKeyRow(row) && !written.has(row) && !isDeleted(row)),
+    changedKeys: { start: keyOfRow(gte), end: lt === KEY_ROWS.lt ? undefined : keyOfRow(lt) },
+  };
+}
+
+function cover(one: RowBounds, other: RowBounds): RowBounds {
+  return { gte: one.gte < other.gte ? one.gte : other.gte, lt: one.lt > other.lt ? one.lt : other.lt };
+}
