@@ -30,7 +30,7 @@ export interface Operation<T> {
   readonly isAtMostOnce?: boolean;
   /** A write without a session that is harmless to apply twice, so it is always retried. */
   readonly isIdempotent?: boolean;
-  /** The node may need long for it, so an attempt waits for the response as long as the call may. */
+  /** It may take the node long, so an attempt waits for the response as long as the call may. */
   readonly isSlow?: boolean;
   readonly route: Route;
   /** The node to ask first. */

@@ -33,7 +33,8 @@ const BLOCK_CACHE_BYTES_MIN = 1024 * 1024;
 
 /** The size that an iteration assumes for rows until it has read some. */
 const FIRST_ROW_BYTES = 2048;
-const ROWS_PER_READ_MAX = 256;
+/** The least size that it assumes later, which bounds a read if the next rows are larger. */
+const ROW_BYTES_MIN = 256;
 
 /** RocksDB's own names; all values are numbers. */
 const PROPERTIES = [
@@ -124,7 +125,7 @@ function iterate(database: RocksDB, range: RowRange): RowIterator {
   let rowsLeft = range.limit < 0 ? Infinity : range.limit;
   let rowBytes = FIRST_ROW_BYTES;
   const next = async (): Promise<readonly EngineRow[]> => {
-    const limit = Math.min(rowsLeft, ROWS_PER_READ_MAX, Math.ceil(readAheadBytes / rowBytes));
+    const limit = Math.min(rowsLeft, Math.ceil(readAheadBytes / rowBytes));
     if (limit === 0 || gte.compare(lt) >= 0) return [];
     const rows: EngineRow[] = [];
     let bytes = 0;
@@ -136,7 +137,7 @@ function iterate(database: RocksDB, range: RowRange): RowIterator {
     rowsLeft = rows.length < limit ? 0 : rowsLeft - limit;
     const [lastKey] = rows.at(-1) ?? [];
     if (lastKey === undefined) return rows;
-    rowBytes = Math.max(1, bytes / rows.length);
+    rowBytes = Math.max(ROW_BYTES_MIN, bytes / rows.length);
     if (reverse) lt = Buffer.from(lastKey);
     else gte = Buffer.concat([lastKey, Buffer.of(0)]);
     return rows;

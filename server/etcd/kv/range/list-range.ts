@@ -20,7 +20,7 @@ type PageSize = Pick<ListQuery, 'limit' | 'bytesMax'>;
 
 /** Decoded in one turn of the event loop, and encoded in another. */
 const PAGE: PageSize = { limit: 1000, bytesMax: 1024 * 1024 };
-/** The first page needs no history, so a read that lost its revision tries again with a long one. */
+/** A first page needs no history, so a read that lost its revision tries a long one next. */
 const LONG_PAGE: PageSize = { limit: 100_000, bytesMax: 64 * 1024 * 1024 };
 /** What an entry takes in memory besides its key and value, generously. */
 const ENTRY_OVERHEAD_BYTES = 1024;

@@ -1,7 +1,7 @@
 /**
  * Bounds the memory of the `Range` responses of a node that take more than one page, from their
- * first page until they are sent. They share a budget, and one at a time may go beyond it, up to the
- * size of a gRPC message. So one of them can always go on, and the others wait for it.
+ * first page until they are sent. They share a budget, and one at a time may go beyond it, up to
+ * the size of a gRPC message. So one of them can always go on, and the others wait for it.
  */
 
 import { EtcdError } from '../../protocol/status.js';

@@ -64,7 +64,7 @@ export const listRoute = route('get', PATHS.kv, 'List keys in byte order, a page
   },
 });
 
-/** The text of a cursor: its revision if it has one, its direction, and the last key of its page. */
+/** A cursor as text: its revision if it has one, its direction, and the last key of its page. */
 const CURSOR = /^([1-9]\d{0,15})?([<>])(.+)$/su;
 
 function encodeCursor(revision: number | undefined, reverse: boolean, key: string): string {

@@ -1,7 +1,7 @@
 /**
  * Remembers, for some rows of a range that was counted, how many keys follow. A client that pages
- * through the range at that revision then gets each count from the first such row that a page meets,
- * whatever its page size, and even if other nodes serve the pages in between.
+ * through the range at that revision then gets each count from the first such row that a page
+ * meets, whatever its page size, and even if other nodes serve the pages in between.
  */
 
 import type { Row } from '../../../../kv/rows.js';
