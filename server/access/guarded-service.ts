@@ -17,7 +17,6 @@ import {
   type PipelineOutcome,
   type PipelineResult,
   type Service,
-  type WatchItem,
   type WatchQuery,
 } from '../service/service.js';
 import { EVERY_KEY, intersection } from './key-rights.js';
@@ -105,21 +104,25 @@ export class GuardedService implements ClientService {
     return this.#service.list({ ...query, within: this.#principal.keys.partsOf('read', range) }, consistency);
   }
 
-  async watch(
-    query: WatchQuery,
-    from: { readonly after: number; readonly n: number } | undefined,
-    end?: AbortSignal,
-  ): Promise<AsyncGenerator<WatchItem, void>> {
-    if ('key' in query) this.#check('read', query.key);
-    else this.#checkReader(rangeOfPrefix(query.prefix), query.prefix);
-    const items = await this.#service.watch(query, from, end);
-    const mayReadAll = 'key' in query || this.#principal.keys.allows('read', rangeOfPrefix(query.prefix));
-    return mayReadAll ? items : this.#readableOf(items);
+  async openWatch(...[query, from]: Parameters<Service['openWatch']>) {
+    return this.#service.openWatch(this.#restrictWatch(query), from);
   }
 
-  async *#readableOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<WatchItem, void> {
-    const { keys } = this.#principal;
-    for await (const item of items) if (item.type !== 'event' || keys.mayRead(item.change.key)) yield item;
+  async watch(...[query, from, end]: Parameters<Service['watch']>) {
+    return this.#service.watch(this.#restrictWatch(query), from, end);
+  }
+
+  #restrictWatch(query: WatchQuery): WatchQuery {
+    const { keys, name: client } = this.#principal;
+    if ('key' in query) {
+      this.#check('read', query.key);
+      return { ...query, client };
+    }
+    const [range, prefix] =
+      'prefix' in query ? [rangeOfPrefix(query.prefix), query.prefix] : [query.range, ''];
+    this.#checkReader(range, prefix);
+    if (keys.allows('read', range)) return { ...query, client };
+    return { ...query, client, isVisible: (key) => keys.mayRead(key) };
   }
 
   /** A session only returns a result to a client that repeats the write, which is checked again. */

@@ -27,7 +27,7 @@ import { CallRunner } from './protocol/call-runner.js';
 import { createGateway } from './protocol/gateway.js';
 import { createGrpcServer } from './protocol/grpc.js';
 import { methodsOf } from './protocol/methods.js';
-import { watchHandlers } from './watch.js';
+import { watchHandlers } from './watch/handlers.js';
 
 interface EtcdListenerOptions {
   readonly config: Config;
@@ -55,7 +55,7 @@ export function createEtcdListener(options: EtcdListenerOptions) {
   });
   const handlers = {
     ...kvHandlers(service),
-    ...watchHandlers(service),
+    ...watchHandlers(service, config.watch.progressIntervalMs),
     ...leaseHandlers,
     ...concurrencyHandlers,
     ...authHandlers(users, runner),

@@ -138,9 +138,18 @@ export interface PipelineResult {
 }
 
 /** An empty prefix matches every key. */
-export type WatchQuery = ({ readonly key: string } | { readonly prefix: string }) & {
+export type WatchedKeys =
+  | { readonly key: string }
+  | { readonly prefix: string }
+  | { readonly range: KeyRange };
+
+export type WatchQuery = WatchedKeys & {
   /** Events include the previous value if it is known (`watch.previousValues`). */
   readonly previous?: boolean;
+  /** Events of other keys are left out. */
+  readonly isVisible?: (key: string) => boolean;
+  /** Whose share of the node's watches it takes (`watch.maxPerClient`). */
+  readonly client?: string;
 };
 
 export interface WatchChange extends KeyChange {
@@ -148,31 +157,45 @@ export interface WatchChange extends KeyChange {
   readonly replaced?: StoredEntry;
 }
 
-export type WatchItem =
-  /** Number `n` of the `of` changes of one entry, from 1. */
-  | {
-      readonly type: 'event';
-      readonly change: WatchChange;
-      readonly revision: number;
-      readonly n: number;
-      readonly of: number;
-    }
-  /**
-   * All events up to the revision `seen`, and the first `n` of the next one, have been sent. Sent
-   * at the start, and after a while without events.
-   */
-  | { readonly type: 'progress'; readonly seen: number; readonly n?: number }
-  /**
-   * The last item, unless the consumer ends the watch. Changes after `seen` must be requested
-   * again, from `oldest` on if earlier ones are lost.
-   */
-  | {
-      readonly type: 'cut-off';
-      readonly why: 'revision-compacted' | 'shutting-down' | 'no-leader';
-      readonly seen: number;
-      readonly n?: number;
-      readonly oldest?: number;
-    };
+/** Number `n` of the `of` changes of one entry, from 1. All watches of its key share the object. */
+export interface ChangeEvent {
+  readonly type: 'event';
+  readonly change: WatchChange;
+  readonly revision: number;
+  readonly n: number;
+  readonly of: number;
+}
+
+/** After all events up to the revision `seen`, and after the first `n` changes of the next one. */
+export interface WatchPosition {
+  readonly seen: number;
+  readonly n?: number;
+}
+
+/** The end of a watch. Later changes must be requested again, from `oldest` on if some are lost. */
+export interface CutOff extends WatchPosition {
+  readonly type: 'cut-off';
+  readonly why: 'revision-compacted' | 'shutting-down' | 'no-leader';
+  readonly oldest?: number;
+}
+
+/** `progress` comes first, and after a while without events. */
+export type WatchItem = ChangeEvent | (WatchPosition & { readonly type: 'progress' }) | CutOff;
+
+/** An open watch. It must be closed, unless it was cut off. */
+export interface Watch {
+  /** The etcd revision of the newest change when it opened. */
+  readonly etcdRevision: number;
+  /** How far it has been read. */
+  readonly position: WatchPosition;
+  /** False if it has returned all changes that this node has applied. */
+  readonly isReadable: boolean;
+  /** Called when it becomes readable, possibly by the applier: only schedule the read. */
+  onReadable: (() => void) | undefined;
+  /** Some of the next events, possibly none, up to the revision `through`. One call at a time. */
+  read(through?: number): Promise<readonly ChangeEvent[] | CutOff>;
+  close(): void;
+}
 
 /** A snapshot that is being sent to a client. It stays on disk until the stream has ended. */
 export interface BackupStream extends SnapshotInfo {
@@ -228,7 +251,13 @@ export interface Service extends NodeStatusSource {
   /**
    * Watches changes after the first `n` of the revision `after` + 1; without `from`, after
    * everything that was acknowledged before. `revision-compacted`: the history begins later.
+   * `bad-request`: the cluster has never had that revision.
    */
+  openWatch(
+    query: WatchQuery,
+    from: { readonly after: number; readonly n: number } | undefined,
+  ): Promise<Watch>;
+  /** `openWatch`, read item by item. */
   watch(
     query: WatchQuery,
     from: { readonly after: number; readonly n: number } | undefined,

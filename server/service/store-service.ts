@@ -14,7 +14,6 @@ import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import type { Members } from '../members/members.js';
 import { changeCluster } from './writes/cluster-changes.js';
 import { FreshReads, checkReadable } from './reads/fresh-reads.js';
-import { readHistory } from './reads/history-reader.js';
 import { shuttingDown } from './leadership.js';
 import { summarizeLog } from './log-summary.js';
 import { LargeRequestQueue } from './large-request-queue.js';
@@ -28,7 +27,9 @@ import { ServiceError, type Service } from './service.js';
 import { SnapshotsOnDemand, type SnapshotsOnDemandParts } from './snapshots-on-demand.js';
 import { type StatusReport, membersOfLeader } from './status.js';
 import { upgradePending } from './upgrade-error.js';
-import { Watches } from './reads/watches.js';
+import { Dispatcher, lastRevisionSeen, type WatchLimits, type WatchStats } from './watches/dispatcher.js';
+import { readEventPage } from './watches/event-store.js';
+import { iterateWatch } from './watches/items.js';
 
 /** The dependencies of the service. */
 export interface ServiceParts extends ProposerParts {
@@ -42,6 +43,7 @@ export interface ServiceParts extends ProposerParts {
   readonly members: Members;
   /** The limits of sessions that are opened here. */
   readonly sessions: { readonly ttlMs: number; readonly max: number };
+  readonly watches: WatchLimits;
 }
 
 /**
@@ -58,7 +60,7 @@ const LEASE_IDS_MAX = 2 ** 47;
 export class StoreService implements Service {
   readonly #parts: ServiceParts;
   readonly #freshReads: FreshReads;
-  readonly #watches: Watches;
+  readonly #watches: Dispatcher;
   readonly #largeRequests: LargeRequestQueue;
   /** Reads of earlier revisions run one at a time, since each may read all of the history. */
   readonly #pastReads: LargeRequestQueue;
@@ -73,11 +75,13 @@ export class StoreService implements Service {
     this.#largeRequests = new LargeRequestQueue(clock);
     this.#pastReads = new LargeRequestQueue(clock);
     this.#onDemand = snapshots && new SnapshotsOnDemand(snapshots, node.state);
-    this.#watches = new Watches({
+    this.#watches = new Dispatcher({
       node,
-      clock,
-      page: (after, withPrevious) => readHistory(reader.state, after, withPrevious),
+      limits: parts.watches,
+      readPage: (from, withPrevious) => readEventPage(reader.state, from, withPrevious),
+      readBlobs: (records) => reader.state.blobs(records),
     });
+    node.setChangeListener(this.#watches);
   }
 
   /** Makes the node not ready, so that no new clients come; requests are still served. */
@@ -89,7 +93,7 @@ export class StoreService implements Service {
   /** From now on, new requests fail with `shutting-down`. */
   stop(): void {
     this.#state = 'stopped';
-    this.#watches.close();
+    this.#watches.stopped();
   }
 
   /** This node is no longer a member: refuses requests, and redirects clients. */
@@ -111,6 +115,10 @@ export class StoreService implements Service {
     if (this.#parts.node.stateFormat >= format) return;
     const report = await this.leaderMembers();
     throw upgradePending(format, report?.members ?? []);
+  }
+
+  watchStats(): WatchStats {
+    return this.#watches.stats();
   }
 
   #begin(): Deadline {
@@ -217,11 +225,18 @@ export class StoreService implements Service {
     return found;
   };
 
-  readonly watch: Service['watch'] = async (query, from, end) => {
-    checkReadable(this.#parts.node.state);
-    if (from !== undefined) return this.#watches.open(query, from.after, from.n, end);
-    return this.#watches.open(query, await this.#fresh('linearizable'), 0, end);
+  readonly openWatch: Service['openWatch'] = async (query, from) => {
+    const { node } = this.#parts;
+    const position = from && (from.n > 0 ? { seen: from.after, n: from.n } : { seen: from.after });
+    checkReadable(node.state);
+    // Only the leader knows whether a revision that this node lacks exists.
+    if (position === undefined || lastRevisionSeen(position) > node.appliedIndex)
+      await this.#fresh('linearizable');
+    return this.#watches.open(query, position);
   };
+
+  readonly watch: Service['watch'] = async (query, from, end) =>
+    iterateWatch(await this.openWatch(query, from), this.#parts.clock, end);
 
   readonly log: Service['log'] = async (limit) => summarizeLog(this.#parts, limit);
 

@@ -79,6 +79,7 @@ export function createServices(context: NodeContext, node: Node, snapshots: Snap
     },
     requestTimeoutMs,
     sessions: config.sessions,
+    watches: config.watch,
   });
   return { node, space, service, members, readIndexes, report };
 }

@@ -54,6 +54,7 @@ function delegateRequests(stage: Readonly<Stage>, { logger }: StartOptions): Cli
   return {
     read: (...args) => stage.serving?.read(...args) ?? refuse(),
     list: (...args) => stage.serving?.list(...args) ?? refuse(),
+    openWatch: (...args) => stage.serving?.openWatch(...args) ?? refuse(),
     watch: (...args) => stage.serving?.watch(...args) ?? refuse(),
     log: (...args) => stage.serving?.log(...args) ?? refuse(),
     backup: (...args) => stage.serving?.backup(...args) ?? refuse(),

@@ -361,6 +361,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
     report,
     members,
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    watches: { max: 1000, maxPerClient: 1000, backlogBytesMax: 1024 * 1024 },
     sessions: { ttlMs: 600_000, max: 10 },
   });
   on.methods = controlMethods({

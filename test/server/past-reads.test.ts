@@ -9,7 +9,7 @@ import { kvHandlers } from '../../server/etcd/kv/handlers.js';
 import { Call } from '../../server/etcd/protocol/call.js';
 import { decode, encode } from '../../server/etcd/protocol/codec.js';
 import type { Message, Received } from '../../server/etcd/protocol/messages.js';
-import { watchHandlers } from '../../server/etcd/watch.js';
+import { watchHandlers } from '../../server/etcd/watch/handlers.js';
 import { positionOfRevision } from '../../kv/keys/etcd-revision.js';
 import type { ListQuery, ListResult, Moment, StoredEntry } from '../../server/service/service.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
@@ -189,11 +189,12 @@ test.serial('watches have previous values if they ask for them', async (t) => {
     yield await Promise.resolve(decode('WatchRequest', encode('WatchRequest', request)) as never);
   })();
   const send = (response: Message<'WatchResponse'>): Promise<void> => {
-    events.push(...(response.events ?? []));
+    const received = decode('WatchResponse', encode('WatchResponse', response)) as Message<'WatchResponse'>;
+    events.push(...(received.events ?? []));
     return Promise.resolve();
   };
   const watching = new Call(service);
-  const ended = watchHandlers(service)['etcdserverpb.Watch/Watch']!(requests, send, watching);
+  const ended = watchHandlers(service, 5000)['etcdserverpb.Watch/Watch']!(requests, send, watching);
   const from = { after: node.appliedIndex, n: 0 };
   const plain = await clock.until(service.watch({ key: 'w' }, from), 'a watch');
   const full = await clock.until(service.watch({ key: 'w', previous: true }, from), 'a watch');
@@ -203,7 +204,7 @@ test.serial('watches have previous values if they ask for them', async (t) => {
   await clock.when(() => events.length === 4, 'all events');
   const expected = [undefined, '1', long, '2'];
   t.deepEqual(
-    events.map(({ prev_kv: previous }) => previous && String(previous.value)),
+    events.map(({ prev_kv: previous }) => (previous ? String(previous.value) : undefined)),
     expected,
   );
   t.deepEqual(
@@ -235,7 +236,8 @@ test.serial('every way to change a key keeps its previous value', async (t) => {
   await clock.until(service.revokeLease(id), 'its end');
   await put('x/ttl', { ttlMs: 1 });
   const { entries } = await list({ prefix: 'x/ttl' });
-  await clock.run(10);
+  const deadlineMs = node.logTimeMs() + 1;
+  await clock.when(() => node.logTimeMs() >= deadlineMs, 'its deadline');
   await clock.until(service.maintain({ op: 'expire-keys', keys: entries }), 'an expiry');
   await put('x/1');
   await put('x/2');

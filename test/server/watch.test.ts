@@ -141,7 +141,7 @@ test('a watch that is interrupted anywhere and resumed elsewhere returns every c
   );
 });
 
-test('the history survives a restart, and a watch of a future revision waits for it', async (t) => {
+test('the history survives a restart, and a watch of a revision that never existed is refused', async (t) => {
   const cluster = await startCluster({ size: 1 });
   const leader = await cluster.leader();
   await write(cluster, leader, 'a', '1');
@@ -150,12 +150,20 @@ test('the history survives a restart, and a watch of a future revision waits for
   const restarted = await cluster.start(leader.id);
   await cluster.leader();
   const past = await watch(cluster, restarted, { key: 'a' }, { after: 0, n: 0 });
-  const future = await watch(cluster, restarted, { key: 'a' }, { after: revision + 20, n: 0 });
+  await write(cluster, restarted, 'b', '1');
+  const newest = restarted.node.appliedIndex;
+  for (const from of [
+    { after: newest + 1, n: 0 },
+    { after: newest, n: 1 },
+  ]) {
+    const { as } = await ended(cluster, restarted.service.watch({ key: 'a' }, from));
+    t.is(as, 'bad-request not-applied');
+  }
+  const next = await watch(cluster, restarted, { key: 'a' }, { after: newest, n: 0 });
   for (let number = 2; number < 25; number += 1) await write(cluster, restarted, 'a', String(number));
   await cluster.clock.when(() => past.events().length === 24, 'all events');
   t.is(past.events()[0], `put a=1 ${revision}.1/1`);
-  t.true(future.events().length > 0);
-  for (const event of future.events()) t.true(Number(/ (\d+)\./.exec(event)![1]) > revision + 20);
+  t.deepEqual(next.events(), past.events().slice(1));
 });
 
 test('with changing leaders, every node has the same changes in the same order, each once, and none missing', async (t) => {

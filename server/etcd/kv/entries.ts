@@ -4,7 +4,7 @@ import { bytesOfKey } from '../../../api/byte-keys.js';
 import type { WriteResult } from '../../../kv/command.js';
 import { versionOfRecord } from '../../service/reads/entries.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import type { KeyVersion, StoredEntry, WatchItem } from '../../service/service.js';
+import type { ChangeEvent, KeyVersion, StoredEntry } from '../../service/service.js';
 import { bufferOf } from '../keys.js';
 import type { Message } from '../protocol/messages.js';
 
@@ -27,14 +27,12 @@ export function versionOf({ revision, version }: Pick<StoredEntry, 'revision' | 
   return version ?? { etcdRevision, etcdCreateRevision: etcdRevision, version: 1, lease: 0 };
 }
 
-export type Event = WatchItem & { readonly type: 'event' };
-
-export function revisionOfEvent({ revision, n, change }: Event): number {
+export function revisionOfEvent({ revision, n, change }: ChangeEvent): number {
   return etcdRevisionOf({ revision, commandIndex: change.commandIndex ?? n - 1 });
 }
 
 /** The key after the change; undefined if it was deleted. */
-export function entryOf(event: Event): StoredEntry | undefined {
+export function entryOf(event: ChangeEvent): StoredEntry | undefined {
   const { kind, key, value = new Uint8Array(), record } = event.change;
   if (kind !== 'put') return undefined;
   const entry = { key, value: bufferOf(value), revision: event.revision };

@@ -23,7 +23,7 @@ async function start(t: ExecutionContext) {
   const node = (await testNodes(t, 1))[0]!;
   const [etcd = ''] = await freeAddresses(1);
   const auth = { peerSecret: 'peers-0123456789', clients: [{ name: 'root', token: ROOT, rights: 'admin' }] };
-  node.settings = { auth, etcd: { addr: etcd } };
+  node.settings = { auth, etcd: { addr: etcd }, watch: { max: WATCHES_MAX } };
   node.start();
   await node.waitUntilReady();
   const ask = async (token: string, route: string, body?: object) => {

@@ -7,7 +7,7 @@ import { KeyRights } from '../../../server/access/key-rights.js';
 import { concurrencyHandlers } from '../../../server/etcd/concurrency.js';
 import { decode, encode } from '../../../server/etcd/protocol/codec.js';
 import { etcdErrorOf } from '../../../server/etcd/protocol/status.js';
-import { watchHandlers } from '../../../server/etcd/watch.js';
+import { watchHandlers } from '../../../server/etcd/watch/handlers.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
 import type { Message } from '../../../server/etcd/protocol/messages.js';
 import { ServiceError, type ClientService } from '../../../server/service/service.js';
@@ -306,7 +306,7 @@ test.serial(
   async (t) => {
     const [alone] = cluster.followers();
     const { service } = alone!;
-    const handler = watchHandlers(service)['etcdserverpb.Watch/Watch']!;
+    const handler = watchHandlers(service, 5000)['etcdserverpb.Watch/Watch']!;
     const request = encode('WatchRequest', { create_request: { key: name } });
     const requests = (async function* () {
       yield await Promise.resolve(decode('WatchRequest', request) as never);

@@ -1,35 +1,193 @@
 /** The `Watch` service on a cluster in one process. */
 
-import { Readable } from 'node:stream';
-import test from 'ava';
+import { PassThrough } from 'node:stream';
+import test, { type ExecutionContext } from 'ava';
+import { revisionOfWrite } from '../../../server/etcd/kv/entries.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
 import { decode, encode } from '../../../server/etcd/protocol/codec.js';
 import type { Message } from '../../../server/etcd/protocol/messages.js';
-import { watchHandlers } from '../../../server/etcd/watch.js';
-import { startCluster } from '../cluster.js';
+import { watchHandlers } from '../../../server/etcd/watch/handlers.js';
+import { waitFor } from '../../integration/wait-for.js';
+import { startCluster, type Cluster, type TestNode } from '../cluster.js';
+import { setOf } from '../requests.js';
+
+type Response = Message<'WatchResponse'>;
+
+const key = Buffer.from('k');
+const EVERY_KEY = { key: Buffer.of(0), range_end: Buffer.of(0) };
+const PROGRESS = { progress_request: {} };
+const NEVER_MS = 3_600_000;
+
+function openStream(t: ExecutionContext, { clock }: Cluster, { service }: TestNode, intervalMs = NEVER_MS) {
+  const requests = new PassThrough({ objectMode: true });
+  const sent: Response[] = [];
+  const stream = {
+    sent,
+    /** The client reads nothing until this resolves. */
+    stall: Promise.resolve(),
+    request: (request: Message<'WatchRequest'>) =>
+      void requests.write(decode('WatchRequest', encode('WatchRequest', request))),
+    /** Resolves with all responses once one meets the condition. */
+    async until(holds: (response: Response) => boolean): Promise<Response[]> {
+      await clock.when(() => sent.some(holds), 'a response');
+      return sent.splice(0);
+    },
+    create(request: Message<'WatchCreateRequest'>): Promise<Response[]> {
+      stream.request({ create_request: request });
+      return stream.until(({ created }) => created === true);
+    },
+  };
+  const send = (response: Response): Promise<void> => {
+    sent.push(decode('WatchResponse', encode('WatchResponse', response)));
+    return stream.stall;
+  };
+  const call = new Call(service);
+  const ended = watchHandlers(service, intervalMs)['etcdserverpb.Watch/Watch']!(requests, send, call);
+  t.teardown(async () => {
+    call.abort();
+    await ended;
+  });
+  return stream;
+}
+
+/** Resolves with the etcd revision. */
+async function put({ clock }: Cluster, { service }: TestNode, name = 'k', value = 'v'): Promise<number> {
+  return revisionOfWrite(await clock.until(service.write(setOf(name, value)), 'a write'));
+}
+
+const isProgress = ({ watch_id: id, created }: Response): boolean => id === -1 && created !== true;
+const hasEvents = ({ events = [] }: Response): boolean => events.length > 0;
+const revisionsOf = (responses: readonly Response[]) =>
+  responses.flatMap(({ events = [] }) => events.map(({ kv }) => kv?.mod_revision));
 
 test('a duplicate watch id is refused, and the watch with that id continues', async (t) => {
+  const cluster = await startCluster({ size: 1 });
+  const leader = await cluster.leader();
+  const stream = openStream(t, cluster, leader);
+  t.like(await stream.create({ key, watch_id: 7 }), [{ watch_id: 7, created: true }]);
+  t.like(await stream.create({ key, watch_id: 7 }), [{ watch_id: -1, created: true, canceled: true }]);
+  await put(cluster, leader);
+  t.like(await stream.until(hasEvents), [{ watch_id: 7, events: [{ kv: { value: Buffer.from('v') } }] }]);
+});
+
+test('progress on a follower that lags follows the events, and reaches the revision of the leader', async (t) => {
+  const delays = new Map<string, number>();
+  const cluster = await startCluster({ stateDelaysMs: delays });
+  const leader = await cluster.leader();
+  const [follower] = cluster.followers();
+  const stream = openStream(t, cluster, follower!);
+  await stream.create({ key });
+  delays.set(follower!.id, 100);
+  const watched = await put(cluster, leader);
+  const other = await put(cluster, leader, 'other');
+  await cluster.clock.until(leader.service.grantLease(60_000), 'an entry without changes');
+  stream.request(PROGRESS);
+  const responses = await stream.until(isProgress);
+  t.deepEqual(revisionsOf(responses), [watched]);
+  t.like(responses.at(-1), { watch_id: -1, header: { revision: other } });
+});
+
+test('progress is neither ahead of the events of a slow client nor behind them', async (t) => {
+  const cluster = await startCluster({ size: 1 });
+  const leader = await cluster.leader();
+  const written: number[] = [];
+  const write = async (): Promise<number> =>
+    written.push(await put(cluster, leader, 'k', 'v'.repeat(100_000)));
+  for (let count = 0; count < 20; count += 1) await write();
+  const stream = openStream(t, cluster, leader);
+  stream.request({ create_request: { key, start_revision: 1 } });
+  stream.request(PROGRESS);
+  while (!stream.sent.some(isProgress)) {
+    const writing = write();
+    stream.stall = writing.then(() => undefined);
+    await writing;
+  }
+  await write();
+  const responses = await stream.until(({ header }) => header?.revision === written.at(-1));
+  const at = responses.findIndex(isProgress);
+  const revision = responses[at]!.header!.revision!;
+  t.true(revision >= written[19]!);
+  t.deepEqual(
+    revisionsOf(responses.slice(0, at)),
+    written.filter((one) => one <= revision),
+  );
+  t.deepEqual(revisionsOf(responses), written);
+});
+
+test('no progress names a revision before the start of a watch', async (t) => {
+  const cluster = await startCluster({ size: 1 });
+  const leader = await cluster.leader();
+  const newest = await put(cluster, leader);
+  const stream = openStream(t, cluster, leader, 1);
+  await stream.create({ key, start_revision: newest + 1, progress_notify: true, watch_id: 1 });
+  stream.request(PROGRESS);
+  stream.request({ create_request: { key, progress_notify: true, watch_id: 2 } });
+  await cluster.clock.when(() => stream.sent.length > 0, 'the second watch');
+  await waitFor('two notifications', () => stream.sent.length >= 3, 5000);
+  for (const response of stream.sent) t.like(response, { watch_id: 2, header: { revision: newest } });
+  const next = await put(cluster, leader, 'other');
+  const notification = await waitFor(
+    'progress',
+    () => stream.sent.find(({ watch_id: id }) => id === 1),
+    5000,
+  );
+  t.is(notification.header?.revision, next);
+});
+
+test('a watch from now gets exactly the events after the revision of its creation', async (t) => {
   const cluster = await startCluster();
-  const { clock } = cluster;
-  const { service } = await cluster.leader();
-  const create = { key: Buffer.from('k'), watch_id: 7 };
-  const request = decode('WatchRequest', encode('WatchRequest', { create_request: create }));
-  const sent: Message<'WatchResponse'>[] = [];
-  const send = (response: Message<'WatchResponse'>): Promise<void> =>
-    Promise.resolve(void sent.push(response));
-  const call = new Call(service);
-  const handler = watchHandlers(service)['etcdserverpb.Watch/Watch']!;
-  const ended = handler(Readable.from([request, request]), send, call);
+  const leader = await cluster.leader();
+  const stream = openStream(t, cluster, cluster.followers()[0]!);
+  const written: number[] = [];
+  for (let id = 1; id <= 20; id += 1) {
+    stream.request({ create_request: { ...EVERY_KEY, watch_id: id } });
+    written.push(...(await Promise.all(['a', 'b', 'c'].map((name) => put(cluster, leader, name)))));
+  }
+  stream.request(PROGRESS);
+  const responses = await stream.until(isProgress);
+  for (let id = 1; id <= 20; id += 1) {
+    const [created, ...rest] = responses.filter(({ watch_id: watchId }) => watchId === id);
+    t.deepEqual(
+      revisionsOf(rest),
+      written.filter((revision) => revision > created!.header!.revision!),
+    );
+  }
+});
 
-  await clock.when(() => sent.some(({ canceled }) => canceled === true), 'the refusal');
-  t.like(sent, [
-    { watch_id: 7, created: true },
-    { watch_id: -1, created: true, canceled: true },
+test('the events of a revision are in one response, or in fragments with nothing between them', async (t) => {
+  const cluster = await startCluster({ size: 1 });
+  const leader = await cluster.leader();
+  const stream = openStream(t, cluster, leader);
+  for (const fragment of [true, false, true]) await stream.create({ ...EVERY_KEY, fragment });
+  const ops = ['a', 'b', 'c', 'd', 'e'].map((name) => setOf(name, 'v'.repeat(800_000)));
+  await cluster.clock.until(leader.service.transact({ op: 'txn', checks: [], ops }), 'a transaction');
+  stream.request(PROGRESS);
+  const responses = (await stream.until(isProgress)).filter(hasEvents);
+  t.deepEqual(
+    responses.map(
+      ({ watch_id: id, events, fragment }) => `${id}: ${events?.length}${fragment === true ? '+' : ''}`,
+    ),
+    ['0: 2+', '0: 2+', '0: 1', '1: 5', '2: 2+', '2: 2+', '2: 1'],
+  );
+});
+
+test('a revision that the cluster never had cancels the watch; one that a follower lacks does not', async (t) => {
+  const delays = new Map<string, number>();
+  const cluster = await startCluster({ stateDelaysMs: delays });
+  const leader = await cluster.leader();
+  const [follower] = cluster.followers();
+  const stream = openStream(t, cluster, follower!);
+  delays.set(follower!.id, 100);
+  for (let count = 0; count < 3; count += 1) await put(cluster, leader);
+  const newest = leader.service.etcdRevision();
+  await stream.create({ key, start_revision: newest + 1 });
+  await stream.create({ key, start_revision: 2 ** 62 });
+  stream.request({ create_request: { key, start_revision: newest + 1_000_000 } });
+  t.like(await stream.until(({ canceled }) => canceled === true), [
+    { watch_id: 2, created: true },
+    { watch_id: 2, canceled: true, compact_revision: newest },
   ]);
-  await clock.until(service.write({ op: 'set', key: 'k', value: Buffer.from('v') }), 'a write');
-  await clock.when(() => sent.length === 3, 'the event');
-  t.like(sent[2], { watch_id: 7, events: [{ kv: { value: Buffer.from('v') } }] });
-
-  call.abort();
-  await clock.until(ended, 'the end of the stream');
+  const next = await put(cluster, leader);
+  t.like(await stream.until(hasEvents), [{ watch_id: 0, events: [{ kv: { mod_revision: next } }] }]);
+  t.is(follower!.service.watchStats().watches, 2);
 });

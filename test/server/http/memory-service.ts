@@ -172,11 +172,14 @@ export function memoryService(): MemoryService {
         if (ops.some(({ op }) => op === 'get')) service.reads.push(consistency);
         return { outcomes: ops.map(runOne), revision: index };
       }),
+    openWatch: () => Promise.reject(new Error('watches of the etcd API need a real node')),
     watch: (query, from) =>
       answer(async function* () {
         service.watched.push({ query, from });
         await Promise.resolve();
-        yield* service.items;
+        yield* service.items.filter(
+          (item) => item.type !== 'event' || query.isVisible?.(item.change.key) !== false,
+        );
       }),
     log: (limit) => answer(() => service.lines.slice(0, limit)),
     read(keys, consistency): Promise<ReadResult> {

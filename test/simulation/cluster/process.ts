@@ -82,6 +82,7 @@ export function assemble(parts: ProcessParts): Process {
     report,
     members,
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
+    watches: { max: 1000, maxPerClient: 1000, backlogBytesMax: 4096 },
     sessions,
   });
   sweep(node, state, { sessionsEveryMs: 700, historyBytes: () => parts.values.historyBytes });

@@ -5,7 +5,7 @@ import type { z } from 'zod';
 import { PATHS } from '../../../../api/paths.js';
 import type { WatchCutOff, WatchEvent } from '../../../../api/types.js';
 import { progressComment } from '../../../../api/watch-progress.js';
-import type { WatchItem, WatchQuery } from '../../../service/service.js';
+import type { ChangeEvent, WatchItem, WatchQuery } from '../../../service/service.js';
 import { wireEntry, wireValue } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
@@ -33,6 +33,8 @@ export const watchRoute = route(
         const end = new AbortController();
         const items = await ctx.state.service.watch(query, from, end.signal);
         beginEventStream(ctx, () => end.abort());
+        // The client may have left while the watch was opening.
+        if (ctx.res.closed) end.abort();
         ctx.body = Readable.from(textOf(items), { objectMode: false, highWaterMark: BUFFER_BYTES });
       }
       ctx.status = 200;
@@ -68,18 +70,9 @@ function startOf(
 async function* textOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<string | Buffer, void> {
   for await (const item of items) {
     switch (item.type) {
-      case 'event': {
-        const { kind, value, replaced } = item.change;
-        const head = headOf(kind === 'put' ? 'put' : 'delete', `${item.revision}.${item.n}`);
-        if (isLarge((value?.length ?? 0) + (replaced?.value.length ?? 0))) {
-          yield head;
-          yield await jsonInTurns(() => eventOf(item));
-          yield END;
-        } else {
-          yield await inTurn(() => `${head}${JSON.stringify(eventOf(item))}${END}`);
-        }
+      case 'event':
+        yield* await encodeOnce(item);
         break;
-      }
       case 'progress':
         // An id without data triggers no event, but sets where the client resumes.
         yield `: ${progressComment(item.seen + 1)}\nid: ${resumeIdOf(item)}\n\n`;
@@ -95,6 +88,26 @@ async function* textOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<s
   }
 }
 
+/** Watches share their events. */
+const encoded = new WeakMap<ChangeEvent, Promise<readonly (string | Buffer)[]>>();
+
+function encodeOnce(event: ChangeEvent): Promise<readonly (string | Buffer)[]> {
+  let parts = encoded.get(event);
+  if (parts === undefined) {
+    parts = encodeEvent(event);
+    encoded.set(event, parts);
+  }
+  return parts;
+}
+
+async function encodeEvent(event: ChangeEvent): Promise<readonly (string | Buffer)[]> {
+  const { kind, value, replaced } = event.change;
+  const head = headOf(kind === 'put' ? 'put' : 'delete', `${event.revision}.${event.n}`);
+  if (isLarge((value?.length ?? 0) + (replaced?.value.length ?? 0)))
+    return [head, await jsonInTurns(() => eventOf(event)), END];
+  return [await inTurn(() => Buffer.from(`${head}${JSON.stringify(eventOf(event))}${END}`))];
+}
+
 /** The id that resumes after everything that the client has received. */
 function resumeIdOf({ seen, n = 0 }: { readonly seen: number; readonly n?: number }): string {
   return `${seen + 1}.${n}`;
@@ -106,7 +119,7 @@ function headOf(event: string, id: string): string {
 }
 const END = '\n\n';
 
-function eventOf({ change, revision, n, of }: WatchItem & { readonly type: 'event' }): WatchEvent {
+function eventOf({ change, revision, n, of }: ChangeEvent): WatchEvent {
   const { kind, key, value, replaced } = change;
   return {
     type: kind === 'put' ? 'put' : 'delete',

@@ -1,0 +1,204 @@
+/**
+ * The watches of a node. The applier hands over each change, and an index finds the watches that it
+ * concerns, so the others cost a write nothing. See "Watches" in `docs/state-machine.md`.
+ */
+
+import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
+import type { KeyRange } from '../../../kv/rows.js';
+import type { EntryChanges, KeyChange } from '../../../kv/working-set.js';
+import { hasLostLeader } from '../../members/announce-address.js';
+import type { ChangeListener } from '../../node/apply/change-listener.js';
+import type { Node } from '../../node/node.js';
+import { shuttingDown } from '../leadership.js';
+import {
+  ServiceError,
+  type ChangeEvent,
+  type Watch,
+  type WatchPosition,
+  type WatchQuery,
+} from '../service.js';
+import { Backlog } from './backlog.js';
+import { EventStore, type EventStoreParts } from './event-store.js';
+import { WatchIndex, type Group } from './watch-index.js';
+import { Watcher, type WatcherContext } from './watcher.js';
+
+const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
+/** Watches end if the node has no leader at two checks in a row; one may fall into an election. */
+const LEADER_CHECK_MS = 15_000;
+
+export interface WatchLimits {
+  readonly max: number;
+  readonly maxPerClient: number;
+  readonly backlogBytesMax?: number;
+}
+
+export interface DispatcherParts extends EventStoreParts {
+  readonly node: EventStoreParts['node'] & Pick<Node, 'newestChange' | 'stateFormat' | 'every'>;
+  readonly limits: WatchLimits;
+}
+
+export interface WatchStats {
+  readonly watches: number;
+  /** Those of them that read the history. */
+  readonly lagging: number;
+  readonly backlogBytes: number;
+  /** Since the start: events that watches have read, and queues that they have lost. */
+  readonly events: number;
+  readonly evictions: number;
+}
+
+export class Dispatcher implements ChangeListener {
+  readonly #node: DispatcherParts['node'];
+  readonly #limits: WatchLimits;
+  readonly #context: WatcherContext;
+  readonly #watchers = new Set<Watcher>();
+  readonly #countByClient = new Map<string, number>();
+  #hadLostLeader = false;
+  #isStopped = false;
+
+  constructor(parts: DispatcherParts) {
+    const { node, limits } = parts;
+    this.#node = node;
+    this.#limits = limits;
+    this.#context = {
+      dispatched: node.appliedIndex,
+      index: new WatchIndex(),
+      backlog: new Backlog(limits.backlogBytesMax ?? BACKLOG_BYTES_MAX),
+      store: new EventStore(parts),
+      totals: { events: 0, evictions: 0 },
+      onEnd: (watcher) => {
+        this.#watchers.delete(watcher);
+        this.#count(watcher.query, -1);
+      },
+    };
+    node.every(LEADER_CHECK_MS, () => {
+      this.#checkLeader();
+      this.#context.store.dropPages();
+    });
+  }
+
+  /**
+   * Watches the changes after `from`, or after those that are applied here. Rejects with
+   * `revision-compacted`, with `overloaded`, or with `bad-request` if this node has not applied
+   * `from`.
+   */
+  async open(query: WatchQuery, from: WatchPosition = { seen: this.#context.dispatched }): Promise<Watch> {
+    const { dispatched, store } = this.#context;
+    if (this.#isStopped || this.#node.isStopped) throw shuttingDown();
+    if (lastRevisionSeen(from) > dispatched)
+      throw new ServiceError(
+        'bad-request',
+        `this cluster has never had revision ${lastRevisionSeen(from)}: its newest is ${dispatched}; read the keys again and watch from there`,
+        { field: 'fromRevision' },
+      );
+    this.#checkRoom(query);
+    const watcher = new Watcher(this.#context, query, from, etcdRevisionOf(this.#node.newestChange));
+    this.#watchers.add(watcher);
+    this.#count(query, 1);
+    if (!watcher.isLagging) return watcher;
+    try {
+      const page = await store.page(from, query.previous === true, dispatched);
+      if (page.status === 'complete') return watcher;
+      throw new ServiceError(
+        'revision-compacted',
+        `changes are kept from revision ${page.oldest} on; read the keys again and watch from there`,
+        { oldestRevision: page.oldest },
+      );
+    } catch (error) {
+      watcher.close();
+      throw error;
+    }
+  }
+
+  get isWaiting(): boolean {
+    return this.#watchers.size > 0;
+  }
+
+  applied(entries: readonly EntryChanges[]): void {
+    const { backlog } = this.#context;
+    this.#context.dispatched = this.#node.appliedIndex;
+    if (this.#watchers.size === 0) return;
+    for (const [{ members }, events] of this.#match(entries)) backlog.add(events, [...members]);
+    backlog.trim();
+  }
+
+  skipped(range: KeyRange): void {
+    const { appliedIndex } = this.#node;
+    if (appliedIndex === this.#context.dispatched) return;
+    for (const { members } of this.#context.index.overlapping(range))
+      for (const watcher of members) watcher.fallBehind(appliedIndex);
+    this.#context.dispatched = appliedIndex;
+  }
+
+  /** Ends all watches, and refuses new ones. */
+  stopped(): void {
+    this.#isStopped = true;
+    for (const watcher of this.#watchers) watcher.cutOff('shutting-down');
+  }
+
+  stats(): WatchStats {
+    const { backlog, totals } = this.#context;
+    let lagging = 0;
+    for (const { isLagging } of this.#watchers) if (isLagging) lagging += 1;
+    return { watches: this.#watchers.size, lagging, backlogBytes: backlog.bytes, ...totals };
+  }
+
+  #match(entries: readonly EntryChanges[]): ReadonlyMap<Group<Watcher>, readonly ChangeEvent[]> {
+    const matched = new Map<Group<Watcher>, ChangeEvent[]>();
+    for (const { revision, changes } of entries) {
+      for (const [at, change] of changes.entries()) {
+        let event: ChangeEvent | undefined;
+        for (const group of this.#context.index.find(change.key)) {
+          event ??= {
+            type: 'event',
+            change: this.#asInHistory(change),
+            revision,
+            n: at + 1,
+            of: changes.length,
+          };
+          const events = matched.get(group);
+          if (events === undefined) matched.set(group, [event]);
+          else events.push(event);
+        }
+      }
+    }
+    return matched;
+  }
+
+  /** An event must not depend on its source, and the history of state format 1 has no versions. */
+  #asInHistory(change: KeyChange): KeyChange {
+    if (this.#node.stateFormat >= 2) return change;
+    const { kind, key, value } = change;
+    return value === undefined ? { kind, key } : { kind, key, value };
+  }
+
+  #checkRoom({ client }: WatchQuery): void {
+    const { max, maxPerClient } = this.#limits;
+    if (this.#watchers.size >= max)
+      throw new ServiceError('overloaded', `there are ${max} watches on this node already (watch.max)`);
+    if (client !== undefined && (this.#countByClient.get(client) ?? 0) >= maxPerClient)
+      throw new ServiceError(
+        'overloaded',
+        `${client} has ${maxPerClient} watches on this node already (watch.maxPerClient)`,
+      );
+  }
+
+  #count({ client }: WatchQuery, change: number): void {
+    if (client === undefined) return;
+    const count = (this.#countByClient.get(client) ?? 0) + change;
+    if (count === 0) this.#countByClient.delete(client);
+    else this.#countByClient.set(client, count);
+  }
+
+  /** Without a leader this node gets no changes, while the rest of the cluster may. */
+  #checkLeader(): void {
+    const isLost = this.isWaiting && hasLostLeader(this.#node);
+    if (isLost && this.#hadLostLeader) for (const watcher of this.#watchers) watcher.cutOff('no-leader');
+    this.#hadLostLeader = isLost && this.isWaiting;
+  }
+}
+
+/** The newest revision that must exist for a consumer to be at this position. */
+export function lastRevisionSeen({ seen, n = 0 }: WatchPosition): number {
+  return n > 0 ? seen + 1 : seen;
+}

@@ -1,0 +1,136 @@
+/**
+ * Reads what watches need from the state: pages of the history, and previous values. Watches share
+ * the results, so that each event is also encoded only once.
+ */
+
+import { encodeKey } from '../../../kv/rows.js';
+import type { Index } from '../../../raft/entry.js';
+import type { Node } from '../../node/node.js';
+import { shuttingDown } from '../leadership.js';
+import { decodeEntry } from '../reads/entries.js';
+import { unreadableReason } from '../reads/fresh-reads.js';
+import { readHistory, type HistoryPage } from '../reads/history-reader.js';
+import type { StateReads } from '../reads/state-reads.js';
+import type { ChangeEvent, WatchPosition } from '../service.js';
+
+/** Pages that are kept for other watches at the same position. */
+const PAGES_MAX = 32;
+/** Reads of the state in progress; further ones wait. */
+const READS_MAX = 8;
+/** How often a read checks whether a snapshot has been installed. */
+const INSTALL_POLL_MS = 100;
+
+export type EventPage =
+  | {
+      readonly status: 'complete';
+      readonly events: readonly { readonly encodedKey: string; readonly event: ChangeEvent }[];
+      readonly end: WatchPosition;
+    }
+  | Extract<HistoryPage, { readonly status: 'compacted' }>;
+
+export interface EventStoreParts {
+  readonly node: Pick<Node, 'appliedIndex' | 'whenApplied' | 'isStopped' | 'isAbandoned' | 'state'>;
+  readonly readPage: (from: WatchPosition, withPrevious: boolean) => Promise<EventPage>;
+  readonly readBlobs: StateReads['blobs'];
+}
+
+/** Promises reject with `shutting-down` once the node has stopped. */
+export class EventStore {
+  readonly #parts: EventStoreParts;
+  /** The oldest first, each with the applied index at which it was requested. */
+  readonly #pages = new Map<string, { readonly at: Index; readonly page: Promise<EventPage> }>();
+  /** Undefined: the previous value has been compacted. */
+  readonly #withPrevious = new WeakMap<ChangeEvent, Promise<ChangeEvent | undefined>>();
+  readonly #waiting = new Set<() => void>();
+  #reads = 0;
+
+  constructor(parts: EventStoreParts) {
+    this.#parts = parts;
+  }
+
+  /**
+   * The next events after a position that is before the applied index.
+   *
+   * @param notBefore the page is read at this applied index or later, and so knows of a compaction
+   */
+  page(from: WatchPosition, withPrevious: boolean, notBefore: Index = from.seen + 1): Promise<EventPage> {
+    const name = `${from.seen}.${from.n ?? 0} ${withPrevious}`;
+    const kept = this.#pages.get(name);
+    if (kept !== undefined && kept.at >= notBefore) return kept.page;
+    const page = this.#read(() => this.#parts.readPage(from, withPrevious));
+    this.#pages.set(name, { at: this.#parts.node.appliedIndex, page });
+    for (const oldest of this.#pages.keys()) if (this.#pages.size > PAGES_MAX) this.#pages.delete(oldest);
+    return page;
+  }
+
+  dropPages(): void {
+    this.#pages.clear();
+  }
+
+  /** Adds `replaced` to events of the applier; undefined if one of them has been compacted. */
+  async addPrevious(events: readonly ChangeEvent[]): Promise<readonly ChangeEvent[] | undefined> {
+    const fresh = events.filter((event) => hasPrevious(event) && !this.#withPrevious.has(event));
+    if (fresh.length > 0) {
+      const blobs = this.#read(() => this.#parts.readBlobs(fresh.map(({ change }) => change.previous)));
+      for (const event of fresh) {
+        const { change } = event;
+        const complete = blobs.then((found) => {
+          const replaced = change.previous && decodeEntry(change.key, change.previous, found);
+          if (replaced === undefined || 'missingBlob' in replaced) return undefined;
+          return { ...event, change: { ...change, replaced } };
+        });
+        this.#withPrevious.set(event, complete);
+      }
+    }
+    const all = await Promise.all(events.map(async (event) => this.#withPrevious.get(event) ?? event));
+    return all.every((event) => event !== undefined) ? all : undefined;
+  }
+
+  async #read<T>(read: () => Promise<T>): Promise<T> {
+    if (this.#reads < READS_MAX) this.#reads += 1;
+    else await new Promise<void>((resolve) => this.#waiting.add(resolve));
+    try {
+      return await this.#readWholeState(read);
+    } finally {
+      const [next] = this.#waiting;
+      if (next === undefined) this.#reads -= 1;
+      else {
+        this.#waiting.delete(next);
+        next();
+      }
+    }
+  }
+
+  /** While a snapshot is installed, missing rows would pass for revisions without changes. */
+  async #readWholeState<T>(read: () => Promise<T>): Promise<T> {
+    const { node } = this.#parts;
+    for (;;) {
+      if (node.isStopped || node.isAbandoned) throw shuttingDown();
+      if (unreadableReason(node.state) === undefined) {
+        const result = await read();
+        if (unreadableReason(node.state) === undefined) return result;
+      }
+      await node.whenApplied(node.appliedIndex + 1, INSTALL_POLL_MS);
+    }
+  }
+}
+
+function hasPrevious({ change: { previous } }: ChangeEvent): boolean {
+  return previous !== undefined && previous.length > 0;
+}
+
+export async function readEventPage(
+  state: StateReads,
+  from: WatchPosition,
+  withPrevious: boolean,
+): Promise<EventPage> {
+  const page = await readHistory(state, from.seen, withPrevious);
+  if (page.status === 'compacted') return page;
+  const events = page.revisions.flatMap(({ revision, changes }) =>
+    changes.map((change, at) => ({
+      encodedKey: encodeKey(change.key),
+      event: { type: 'event', change, revision, n: at + 1, of: changes.length } as const,
+    })),
+  );
+  return { status: 'complete', events, end: { seen: page.through } };
+}

@@ -1,0 +1,67 @@
+/** A watch as a sequence of items, for consumers that have one watch each. */
+
+import type { Clock } from '../../common/ports.js';
+import type { Watch, WatchItem } from '../service.js';
+
+/** The longest time without an item. */
+const HEARTBEAT_MS = 15_000;
+
+/** Closes the watch on `end`, on `return`, and after its last item. */
+export function iterateWatch(
+  watch: Watch,
+  clock: Pick<Clock, 'nowMs' | 'after'>,
+  end?: AbortSignal,
+): AsyncGenerator<WatchItem, void> {
+  let isClosed = false;
+  const close = (): void => {
+    isClosed = true;
+    end?.removeEventListener('abort', close);
+    watch.close();
+  };
+  if (end?.aborted === true) close();
+  else end?.addEventListener('abort', close);
+  const start = watch.position;
+
+  async function* items(): AsyncGenerator<WatchItem, void> {
+    try {
+      yield { type: 'progress', ...start };
+      let lastItemMs = clock.nowMs();
+      for (;;) {
+        if (!watch.isReadable) await untilReadable(watch, clock, lastItemMs + HEARTBEAT_MS - clock.nowMs());
+        const read = await watch.read();
+        if (isClosed) return;
+        if ('type' in read) {
+          yield read;
+          return;
+        }
+        if (read.length > 0) yield* read;
+        else if (clock.nowMs() - lastItemMs >= HEARTBEAT_MS) yield { type: 'progress', ...watch.position };
+        else continue;
+        lastItemMs = clock.nowMs();
+      }
+    } finally {
+      close();
+    }
+  }
+
+  // On its own, `return` would wait for the next item, and skip `finally` before the first.
+  const generator = items();
+  const finish = generator.return.bind(generator);
+  generator.return = (value) => {
+    close();
+    return finish(value);
+  };
+  return generator;
+}
+
+function untilReadable(watch: Watch, clock: Pick<Clock, 'after'>, timeoutMs: number): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      watch.onReadable = undefined;
+      stopTimer();
+      resolve();
+    };
+    const stopTimer = clock.after(Math.max(1, timeoutMs), wake);
+    watch.onReadable = wake;
+  });
+}
