@@ -48,6 +48,7 @@ export function createMetrics(sources: NodeSources) {
     },
   });
   return {
+    registry,
     contentType: registry.contentType,
     text: () => Registry.merge([PROCESS_METRICS, registry]).metrics(),
     setAlarmSource: (source: () => Promise<readonly Alarm[]>): void => void (alarms = source),

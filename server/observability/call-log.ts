@@ -43,6 +43,8 @@ export class CallLog {
   /** Monotonic, in milliseconds. */
   readonly #now: () => number;
   readonly #series = new Map<string, Series>();
+  /** Called for every call that is recorded. */
+  onCall: ((call: FinishedCall) => void) | undefined;
 
   constructor(events: EventLog, self: string, now: () => number) {
     this.#events = events;
@@ -52,6 +54,7 @@ export class CallLog {
 
   record(call: FinishedCall): void {
     const { type, to, durationMs, error, isHeartbeat = false } = call;
+    this.onCall?.(call);
     const series = this.#seriesOf(type, to, isHeartbeat);
     series.calls += 1;
     series.durations.record(Math.max(1, Math.round(durationMs * 1000)));

@@ -1,7 +1,7 @@
 /** The servers of a node: one per distinct address, which serves everything configured there. */
 
 import { readFileSync } from 'node:fs';
-import type { Server } from 'node:net';
+import type { Server, Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
 import { formatAddress, parseAddress } from '../../configs/address.js';
 import { type Config, DEFAULTS } from '../../configs/config.js';
@@ -16,6 +16,7 @@ import {
   type RpcRouteOptions,
 } from '../http/app.js';
 import { createHttpServer, secureContext, type HttpServer } from '../http/server.js';
+import type { EtcdMetrics } from '../metrics/etcd-metrics.js';
 import type { Methods } from '../rpc/connection/rpc-server.js';
 import { peerGate } from '../rpc/connection/gate.js';
 import { keepaliveTimeoutMs } from '../rpc/peer-link.js';
@@ -27,6 +28,7 @@ const DEBUG_MS_MAX = 120_000;
 
 export interface ListenersOptions extends Omit<HttpAppOptions, 'rpc'> {
   readonly credentials: Credentials;
+  readonly etcdMetrics: EtcdMetrics;
   /** For `raft.bindAddr`. */
   readonly raftMethods: Methods;
   /** For `rpcAddr`. */
@@ -160,6 +162,9 @@ async function createEtcdListener(connectionsMax: number, options: ListenersOpti
     tls: tls(),
     limits: { ...config.http, connectionsMax },
   });
+  listener.server.on(tls() === undefined ? 'connection' : 'secureConnection', (socket: Socket) =>
+    options.etcdMetrics.clientTraffic.add(socket),
+  );
   return {
     ...listener,
     host: undefined,

@@ -5,6 +5,7 @@ import path from 'node:path';
 import { DATA_BYTES_ROW, decodeCount } from '../../kv/rows.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import { certificateEndMs, isSecretMissing } from '../common/credentials.js';
+import { EtcdMetrics } from '../metrics/etcd-metrics.js';
 import type { RequestRecorder } from '../metrics/http-metrics.js';
 import { ClusterObserver } from '../observability/cluster-observer.js';
 import { Vitals } from '../observability/vitals.js';
@@ -19,6 +20,7 @@ export interface Monitoring {
   readonly observer: ClusterObserver;
   /** Records a request in the metrics and the vitals. */
   readonly request: RequestRecorder;
+  readonly etcdMetrics: EtcdMetrics;
   readonly stop: () => void;
 }
 
@@ -82,6 +84,7 @@ export function startMonitoring(context: NodeContext): Monitoring {
   metrics.setAlarmSource(() => observer.alarms());
   return {
     observer,
+    etcdMetrics: createEtcdMetrics(context, () => disk),
     request(method, route) {
       const recordMetrics = metrics.request(method, route);
       if (!VITALS_ROUTES.has(route)) return recordMetrics;
@@ -95,6 +98,25 @@ export function startMonitoring(context: NodeContext): Monitoring {
       vitals.stop();
     },
   };
+}
+
+function createEtcdMetrics(
+  { local, settings, metrics, calls, startup }: NodeContext,
+  disk: () => DiskUsage,
+): EtcdMetrics {
+  const etcdMetrics = new EtcdMetrics(metrics.registry, {
+    isLeader: () => startup.service.isLeader(),
+    space() {
+      const { limits } = settings.config;
+      const stored = local.running?.space.status.dataBytes ?? null;
+      if (limits.dataBytes > 0 && stored !== null) return { usedBytes: stored, maxBytes: limits.dataBytes };
+      const { dataBytes, freeBytes } = disk();
+      if (dataBytes === null || freeBytes === null) return undefined;
+      return { usedBytes: dataBytes, maxBytes: dataBytes + Math.max(0, freeBytes - limits.freeBytes) };
+    },
+  });
+  if (settings.config.etcd.addr !== '') calls.onCall = (call) => etcdMetrics.recordPeerCall(call);
+  return etcdMetrics;
 }
 
 async function diskUsage(dataDir: string): Promise<DiskUsage> {

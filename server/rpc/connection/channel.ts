@@ -9,6 +9,7 @@ import type { JSONRPCErrorResponse, JSONRPCID, JSONRPCRequest, JSONRPCResponse }
 import { isPlainObject } from '../../../configs/tree.js';
 import { ServiceError } from '../../service/service.js';
 import { createRpcServer, errorAnswer, idOf, type Logger, type RpcServer } from './rpc-server.js';
+import { PEER_TRAFFIC } from '../../common/traffic.js';
 import { ChannelError, parseError, RpcError, type ChannelFault } from './errors.js';
 import { bytesIn, createFrameParser, encodeFrame, FrameError } from './frames.js';
 import type { Attached, FrameParser } from './frames.js';
@@ -87,6 +88,7 @@ export class Channel {
       () => this.#checkAlive(),
       this.#options.keepaliveTimeoutMs / KEEPALIVE_CHECKS,
     ).unref();
+    PEER_TRAFFIC.add(socket);
     socket.setNoDelay(true);
     socket.setTimeout(0);
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));

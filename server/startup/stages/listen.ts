@@ -8,7 +8,10 @@ import { openListeners, type Listeners } from '../listeners.js';
 import type { Monitoring } from '../monitoring.js';
 
 /** @throws ListenError if an address is not available; then none is open */
-export function listen(context: NodeContext, { observer, request }: Monitoring): Promise<Listeners> {
+export function listen(
+  context: NodeContext,
+  { observer, request, etcdMetrics }: Monitoring,
+): Promise<Listeners> {
   const { options, settings, local, roster, transport, metrics, userAdmin, authenticator } = context;
   const { config, logger, consoleDirectory } = options;
   const { service } = context.startup;
@@ -20,6 +23,7 @@ export function listen(context: NodeContext, { observer, request }: Monitoring):
     authenticator,
     credentials: settings.credentials,
     metrics: { ...metrics, request },
+    etcdMetrics,
     users: userAdmin,
     ...(consoleDirectory !== undefined && { consoleDirectory }),
     raftMethods: transport.methods,
