@@ -16,6 +16,7 @@ const PROGRAMS: Readonly<Record<string, string>> = {
   stalls: 'probes/stalls.js',
   steady: 'steady.js',
   storage: 'storage.js',
+  watches: 'probes/watches.js',
   readme: 'report/readme.js',
   report: 'report/draw.js',
 };

@@ -18,8 +18,8 @@ import { withTimeout } from './signals.js';
 /** Connections per node; further requests wait for one of them. */
 const CONNECTIONS_MAX = 128;
 
-/** Watches per node; further ones wait. */
-const STREAMS_MAX = 1024;
+/** Watches per node, as many as a node allows one client by default; further ones wait. */
+const STREAMS_MAX = 50_000;
 
 export interface Request extends RequestLimits {
   readonly method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE';

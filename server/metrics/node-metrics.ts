@@ -10,6 +10,7 @@ import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { RaftStatus } from '../node/raft-status.js';
+import type { WatchStats } from '../service/watches/dispatcher.js';
 
 const ROLES: readonly Role[] = ['leader', 'follower', 'candidate', 'pre-candidate'];
 
@@ -22,6 +23,7 @@ export interface NodeSources {
   readonly log: () => LogSize;
   /** The space for more data; undefined while the node is starting. */
   readonly space: () => SpaceStatus | undefined;
+  readonly watches?: () => WatchStats | undefined;
 }
 
 /** Elections and changes of the leader. Call the result when term, role or leader change. */
@@ -48,6 +50,16 @@ export function raftStatusMetrics(registry: Registry) {
     lastLeader = now.leader;
   };
 }
+
+function watchMetrics(gauge: Register, total: Register, { watches }: NodeSources): void {
+  gauge('kv_watches', 'Open watches', () => watches?.()?.watches);
+  gauge('kv_watches_lagging', 'Watches that read the history to catch up', () => watches?.()?.lagging);
+  gauge('kv_watch_backlog_bytes', 'Events that are queued for watches', () => watches?.()?.backlogBytes);
+  total('kv_watch_events_total', 'Events that watches have read', () => watches?.()?.events);
+  total('kv_watch_evictions_total', 'Queues that slow watches have lost', () => watches?.()?.evictions);
+}
+
+type Register = (name: string, help: string, read: () => number | undefined) => unknown;
 
 /** Values by labels. */
 type Rows = readonly (readonly [labels: Readonly<Record<string, string>>, value: number])[];
@@ -78,6 +90,7 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
         this.inc(read() ?? 0);
       },
     });
+  watchMetrics(gauge, total, sources);
   gauge('kv_raft_term', 'The current term', () => node()?.state.term);
   gauge('kv_raft_has_leader', '1 while a leader is known', () => (node()?.raftStatus.leader ? 1 : 0));
   gauge('kv_raft_commit_index', 'The last entry known to be committed', () => node()?.state.log.commit);

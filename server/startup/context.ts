@@ -21,6 +21,7 @@ import { OtherClusters } from './cluster/other-clusters.js';
 import type { OpenedData } from './data/open-data.js';
 import { addressesOf, etcdAddressOf, type StartOptions } from './options.js';
 import type { Settings } from './settings.js';
+import type { StoreService } from '../service/store-service.js';
 import { createStartupService } from './startup-service.js';
 
 /**
@@ -36,7 +37,12 @@ interface LocalNode {
   /** The configuration that this node recovered or joined with. */
   initialConfiguration?: Configuration | undefined;
   /** Undefined until this node takes part in consensus. */
-  running?: { readonly node: Node; readonly space: SpaceGuard; readonly members: Members };
+  running?: {
+    readonly node: Node;
+    readonly space: SpaceGuard;
+    readonly members: Members;
+    readonly service: StoreService;
+  };
 }
 
 export type NodeContext = ReturnType<typeof createContext>;
@@ -60,6 +66,7 @@ export function createContext(options: StartOptions, settings: Settings, data: O
       engine: () => data.storage.properties(),
       log: () => data.storage.logSize(),
       space: () => local.running?.space.status,
+      watches: () => local.running?.service.watchStats(),
     }),
     startup: createStartupService(options),
     userAdmin: new UserAdmin({

@@ -1,7 +1,7 @@
 /**
  * One watch. The dispatcher queues its events from the moment it opens. What comes before the
  * queue, because the watch began in the past or has lost an earlier queue, is a gap that it reads
- * from the history first. The end of a gap is fixed, so a watch catches up however busy the node is.
+ * from the history first. The end of a gap is fixed, so a watch catches up under any load.
  */
 
 import type { Index } from '../../../raft/entry.js';
