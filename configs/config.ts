@@ -89,7 +89,7 @@ const defaults = {
     engine: 'auto' as NonNullable<FileConfig['storage']['engine']>,
     encryption: { keyFile: '', keyCommand: '' },
   },
-  etcd: { addr: '', advertisedAddr: '', clientCertAuth: false },
+  etcd: { addr: '', advertisedAddr: '', clientCertAuth: false, fastPath: true },
 };
 
 /** Settings with a fixed default. The others are derived (`resolve.ts`), or have none. */

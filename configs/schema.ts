@@ -150,6 +150,7 @@ export const FILE_SCHEMA = strict('', {
     addr: field.emptyOr(field.readListenAddress),
     advertisedAddr: field.emptyOr(field.readPeerAddress),
     clientCertAuth: field.boolean(),
+    fastPath: field.boolean(),
   }),
   manager: section('manager', {
     rpcAddr: field.listenAddress(),

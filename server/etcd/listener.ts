@@ -24,8 +24,11 @@ import { kvHandlers } from './kv/handlers.js';
 import { leaseHandlers } from './lease.js';
 import { infoRoutes, maintenanceHandlers } from './maintenance.js';
 import { CallRunner } from './protocol/call-runner.js';
-import { createGateway } from './protocol/gateway.js';
-import { createGrpcServer } from './protocol/grpc.js';
+import { createGateway } from './protocol/gateway/gateway.js';
+import { grpcHealthHandlers } from './protocol/grpc/health.js';
+import { createGrpcServer } from './protocol/grpc/server.js';
+import { serveWithFastPath } from './protocol/http2/fast/connection.js';
+import { serveWithNodeHttp2 } from './protocol/http2/node-http2.js';
 import { methodsOf } from './protocol/methods.js';
 import { watchHandlers } from './watch/handlers.js';
 
@@ -58,6 +61,7 @@ export function createEtcdListener(options: EtcdListenerOptions) {
     ...watchHandlers(service, config.watch.progressIntervalMs),
     ...leaseHandlers,
     ...concurrencyHandlers,
+    ...grpcHealthHandlers,
     ...authHandlers(users, runner),
     ...clusterHandlers(service, tls === undefined ? 'http' : 'https'),
     ...maintenanceHandlers(service, observer),
@@ -71,14 +75,19 @@ export function createEtcdListener(options: EtcdListenerOptions) {
   const { addr, advertisedAddr } = config.etcd;
   const crossSite = crossSiteCheck(config.http.cors, [addr, advertisedAddr]);
   const gateway = createGateway({ ...shared, crossSite, infoRoutes: infoRoutes(service) });
-  const grpc = createGrpcServer({ ...shared, keepAliveTimeoutMs: limits.keepAliveTimeoutMs });
+  const grpc = createGrpcServer({
+    ...shared,
+    serveHttp2: config.etcd.fastPath ? serveWithFastPath : serveWithNodeHttp2,
+    keepAliveTimeoutMs: limits.keepAliveTimeoutMs,
+  });
   const http = createHttpServer({
     listener: gateway,
     limits,
     tls,
     service,
     logger,
-    alpnProtocols: ['h2', 'http/1.1'],
+    // HTTP/2 is for gRPC, whose clients offer nothing else. curl and probes offer both.
+    alpnProtocols: ['http/1.1', 'h2'],
   });
   divertHttp2(http.server, tls === undefined ? 'connection' : 'secureConnection', limits, (socket) =>
     grpc.accept(socket),

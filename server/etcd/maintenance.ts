@@ -7,6 +7,7 @@ import type { NodeStatusSource, Service } from '../service/service.js';
 import { membersOf, numericId } from './cluster.js';
 import { hashHandlers } from './hash.js';
 import { ENUMS } from './protocol/messages.js';
+import type { InfoRoute } from './protocol/gateway/gateway.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
 
@@ -15,10 +16,12 @@ const ETCD_VERSION = '3.4.0';
 const SHA256_BYTES = 32;
 
 /** The answers to `GET /version`, by which clients choose their protocol, and `GET /health`. */
-export function infoRoutes(service: NodeStatusSource): ReadonlyMap<string, () => object> {
-  return new Map<string, () => object>([
-    ['/version', () => ({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION })],
-    ['/health', () => ({ health: String(service.notReady() === undefined) })],
+export function infoRoutes(service: NodeStatusSource): ReadonlyMap<string, InfoRoute> {
+  const json = (body: object) =>
+    Promise.resolve({ status: 200, type: 'application/json', body: JSON.stringify(body) });
+  return new Map<string, InfoRoute>([
+    ['/version', () => json({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION })],
+    ['/health', () => json({ health: String(service.notReady() === undefined) })],
   ]);
 }
 

@@ -3,7 +3,6 @@
  * their errors and metrics.
  */
 
-import type { IncomingHttpHeaders } from 'node:http';
 import type { Logger } from 'pino';
 import { PATHS } from '../../../api/paths.js';
 import { ServiceError, type Service } from '../../service/service.js';
@@ -15,15 +14,20 @@ import { ClientGone } from '../../http/errors.js';
 import type { RequestRecorder } from '../../metrics/http-metrics.js';
 import type { Call } from './call.js';
 import { type Admission, type Exchange, runStream, runUnary } from './exchange.js';
+import { LeaderMonitor } from './leader-monitor.js';
 import type { Method } from './methods.js';
-import { EtcdError, etcdErrorOf } from './status.js';
+import { CANCELLED, EtcdError, OK, etcdErrorOf } from './status.js';
 
 export interface CallRunnerOptions {
   readonly service: Service;
   readonly admit: AccessCheck;
   readonly authenticator: Authenticator;
   readonly observe: RequestRecorder;
+  /** Is called when a call starts, and its result once, with the gRPC code, when it ends. */
+  readonly onCall?: (method: Method) => (code: number, seconds: number) => void;
   readonly logger: Logger;
+  /** Default: one with etcd's time limit. */
+  readonly leaderMonitor?: LeaderMonitor;
 }
 
 /** What the transports have in common. */
@@ -37,30 +41,46 @@ export interface TransportOptions {
 
 export class CallRunner {
   readonly #options: CallRunnerOptions;
+  readonly #leaderMonitor: LeaderMonitor;
   /** Cached, since the format of the state never decreases. */
   #hasVersions = false;
 
   constructor(options: CallRunnerOptions) {
     this.#options = options;
+    this.#leaderMonitor = options.leaderMonitor ?? new LeaderMonitor(options.service);
   }
 
   /** Runs a call, and records its metrics once it is answered or its stream has ended. */
   async run(method: Method, exchange: Exchange): Promise<void> {
-    const { headers, socket, stream } = exchange;
+    const { metadata, socket } = exchange;
     const { handler } = method;
     const startMs = performance.now();
-    let status = 200;
+    const onEnd = this.#options.onCall?.(method);
+    let code: number = CANCELLED;
+    let status: number | undefined = 200;
     try {
-      const admission = this.#admit(method, tokenOf(headers), socket ?? {});
-      if ('unary' in handler) await runUnary(method, handler.unary, exchange, admission);
-      else await runStream(handler.stream, exchange, admission);
+      if (metadata.requiresLeader) this.#leaderMonitor.check();
+      const admission = this.#admit(method, metadata.token, socket);
+      if ('unary' in handler) {
+        const response = await runUnary(method, handler.unary, exchange, admission);
+        if (!exchange.isOver) code = OK;
+        await exchange.respond(response);
+      } else {
+        if (metadata.requiresLeader) this.#leaderMonitor.add(exchange);
+        await runStream(handler.stream, exchange, admission);
+        if (!exchange.isOver) code = OK;
+        exchange.end();
+      }
     } catch (error) {
-      if (error instanceof ClientGone || stream.destroyed) return;
-      const failure = this.#failure(method, error);
-      status = failure.httpStatus;
-      exchange.refuse(failure);
+      const failure =
+        error instanceof ClientGone || exchange.isOver ? undefined : this.#failure(method, error);
+      [code, status] = [failure?.code ?? CANCELLED, failure?.httpStatus];
+      if (failure !== undefined) exchange.refuse(failure);
     }
-    this.#options.observe('POST', `/${method.name}`)(status, (performance.now() - startMs) / 1000);
+    this.#leaderMonitor.delete(exchange);
+    const seconds = (performance.now() - startMs) / 1000;
+    onEnd?.(code, seconds);
+    if (status !== undefined) this.#options.observe('POST', `/${method.name}`)(status, seconds);
   }
 
   /** Throws if the client may not make this call. */
@@ -117,11 +137,6 @@ export class CallRunner {
     this.#options.logger.error({ err: error, method: name }, 'a call of the etcd API failed unexpectedly');
     return new EtcdError('INTERNAL', 'quorumkv: internal error; see the log of this node');
   }
-}
-
-/** etcd's clients send the token from `Authenticate` unchanged in one of these headers. */
-function tokenOf({ token, authorization }: IncomingHttpHeaders): string | undefined {
-  return typeof token === 'string' ? token : authorization?.replace(/^Bearer +/i, '').trim();
 }
 
 function isUnauthenticated(error: unknown): boolean {

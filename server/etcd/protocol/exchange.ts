@@ -2,24 +2,40 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
-import type { Writable } from 'node:stream';
 import type { Permit } from '../../http/guards/permit.js';
 import type { Caller, ClientService } from '../../service/service.js';
 import { Call } from './call.js';
 import type { Method } from './methods.js';
 import { EtcdError } from './status.js';
 
+/** The header fields of a request that concern a call, whatever its transport. */
+export interface Metadata {
+  readonly token: string | undefined;
+  /** See `LeaderMonitor`. */
+  readonly requiresLeader: boolean;
+}
+
+export function parseMetadata(headers: IncomingHttpHeaders): Metadata {
+  // etcd's clients send the token from `Authenticate` unchanged in one of these fields.
+  const { token, authorization } = headers;
+  return {
+    token: typeof token === 'string' ? token : authorization?.replace(/^Bearer +/i, '').trim(),
+    requiresLeader: (headers['hasleader'] ?? headers['grpc-metadata-hasleader']) === 'true',
+  };
+}
+
 /** The transport's side of a call. */
 export interface Exchange {
-  readonly headers: IncomingHttpHeaders;
-  readonly socket: Socket | null | undefined;
-  /** The response is written to it. */
-  readonly stream: Writable;
-  /** Calls `abort` when the call is over, or its client has disconnected. */
-  onClose(abort: () => void): void;
+  readonly metadata: Metadata;
+  /** With TLS, it has the certificate of the client. */
+  readonly socket: Socket;
+  /** Whether the call is answered, refused or cancelled. Nothing more reaches the client then. */
+  readonly isOver: boolean;
+  /** Calls `abort` once the response has left, or the call has failed or is cancelled. */
+  abortOnClose(abort: () => void): void;
   /** The request of a unary call. */
   request(): Promise<object>;
-  respond(response: object): void;
+  respond(response: object): void | Promise<void>;
   /** The requests of a streaming call. */
   requests(): AsyncIterable<object>;
   /** Resolves when the next response may be sent; rejects when the client has disconnected. */
@@ -46,16 +62,16 @@ type StreamHandler = Extract<Method['handler'], { stream: unknown }>['stream'];
  * claim that it was not applied.
  */
 export async function runUnary(
-  { name, rights }: Method,
+  method: Method,
   handler: UnaryHandler,
   exchange: Exchange,
   { service, by, permit }: Admission,
-): Promise<void> {
+): Promise<object> {
   const request = await exchange.request();
   // A client may open a call, and send its request much later.
   permit?.check();
   const call = new Call(service, by, permit);
-  exchange.onClose(() => call.abort());
+  exchange.abortOnClose(() => call.abort());
   let response;
   try {
     response = await handler(request, call);
@@ -65,8 +81,13 @@ export async function runUnary(
     throw rightsChanged();
   }
   // A read that has waited for this node to catch up may contain later writes.
-  if (rights === 'read' && name !== 'etcdserverpb.KV/Txn') permit?.check();
-  exchange.respond(response);
+  if (isReadOnly(method)) permit?.check();
+  return response;
+}
+
+/** Whether a call may be refused even after its handler has run. */
+export function isReadOnly({ name, rights }: Method): boolean {
+  return rights === 'read' && name !== 'etcdserverpb.KV/Txn';
 }
 
 /** Once the rights change, no message passes in either direction, whatever the handler does. */
@@ -76,7 +97,7 @@ export async function runStream(
   { service, by, permit }: Admission,
 ): Promise<void> {
   const call = new Call(service, by, permit);
-  exchange.onClose(() => call.abort());
+  exchange.abortOnClose(() => call.abort());
   // Not with `Promise.race`, which would retain every message until the stream ends.
   const interrupts = new Set<(error: Error) => void>();
   call.signal.addEventListener('abort', () => {
@@ -101,7 +122,6 @@ export async function runStream(
   }
   const send = (response: object): Promise<void> => whileAllowed(() => exchange.send(response));
   await whileAllowed(() => handler(requests(), send, call));
-  exchange.end();
 }
 
 /**
@@ -110,23 +130,4 @@ export async function runStream(
  */
 function rightsChanged(): EtcdError {
   return new EtcdError('UNAVAILABLE', 'quorumkv: the rights of this call have changed or ended; repeat it');
-}
-
-/** Shared, since each watch of a stream waits, and Node.js warns about that many listeners. */
-const drains = new WeakMap<Writable, Promise<void>>();
-
-/** Resolves when the stream has drained or closed. */
-export function waitForDrain(stream: Writable): Promise<void> {
-  const drained =
-    drains.get(stream) ??
-    new Promise<void>((resolve) => {
-      const done = (): void => {
-        drains.delete(stream);
-        stream.off('drain', done).off('close', done);
-        resolve();
-      };
-      stream.on('drain', done).on('close', done);
-    });
-  drains.set(stream, drained);
-  return drained;
 }

@@ -1,56 +1,78 @@
 /** The framing of gRPC messages: compressed flag (1), length (4), message. */
 
-import type { BodyBudget } from '../../http/body.js';
-import { EtcdError } from './status.js';
+import { requestTooLarge } from './request-size.js';
 
 export const PREFIX_BYTES = 5;
-/** The limit for each message of a request stream: those have few keys, and no value. */
-const STREAMED_BYTES_MAX = 64 * 1024;
+const EMPTY = Buffer.alloc(0);
 
-export function frame(message: Uint8Array): Buffer {
-  const bytes = Buffer.allocUnsafe(PREFIX_BYTES + message.length);
-  bytes.writeUInt32BE(message.length, 1);
-  bytes[0] = 0;
-  bytes.set(message, PREFIX_BYTES);
-  return bytes;
+/** What precedes an uncompressed message of this length. */
+export function encodePrefix(length: number): Buffer {
+  const prefix = Buffer.allocUnsafe(PREFIX_BYTES);
+  prefix[0] = 0;
+  prefix.writeUInt32BE(length, 1);
+  return prefix;
 }
 
-/** The first message, or undefined if it is incomplete. */
-export function firstMessage(bytes: Buffer, bytesMax = Infinity): Buffer | undefined {
-  if (bytes.length < PREFIX_BYTES) return undefined;
-  if (bytes[0] !== 0) throw new EtcdError('UNIMPLEMENTED', 'quorumkv: messages must not be compressed');
-  const length = bytes.readUInt32BE(1);
-  if (length > bytesMax) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: request is too large');
-  return bytes.length < PREFIX_BYTES + length
-    ? undefined
-    : bytes.subarray(PREFIX_BYTES, PREFIX_BYTES + length);
+export function frame(message: Uint8Array): Buffer {
+  return Buffer.concat([encodePrefix(message.length), message]);
+}
+
+export interface FramedMessage {
+  readonly isCompressed: boolean;
+  readonly bytes: Buffer;
 }
 
 /**
- * The messages of a stream, as soon as each is complete. Throws `EtcdError`.
- *
- * @param bodies is charged for incomplete messages
+ * Reassembles the messages of a stream. It has one growing buffer, not a list of chunks: a message
+ * that is sent byte by byte would take a hundred times its size.
  */
-export async function* messagesOf(
-  chunks: AsyncIterable<Buffer>,
-  bodies: BodyBudget,
-): AsyncGenerator<Buffer, void> {
-  let held: Buffer = Buffer.alloc(0);
-  const hold = (bytes: Buffer): void => {
-    bodies.heldBytes += bytes.length - held.length;
-    held = bytes;
-  };
-  try {
-    for await (const chunk of chunks) {
-      hold(Buffer.concat([held, chunk]));
-      for (let message; (message = firstMessage(held, STREAMED_BYTES_MAX)) !== undefined;) {
-        hold(held.subarray(PREFIX_BYTES + message.length));
-        yield message;
-      }
-      if (bodies.heldBytes > bodies.bytesMax)
-        throw new EtcdError('RESOURCE_EXHAUSTED', 'etcdserver: too many requests');
+export class MessageReader {
+  readonly #bytesMax: number;
+  #buffer: Buffer = EMPTY;
+  #start = 0;
+  #end = 0;
+
+  /** @param bytesMax the longest message */
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  get heldBytes(): number {
+    return this.#end - this.#start;
+  }
+
+  /** Copies the chunk. Messages that were returned earlier stay intact. */
+  push(chunk: Buffer): void {
+    const { heldBytes } = this;
+    if (this.#end + chunk.length > this.#buffer.length) {
+      const larger = Buffer.allocUnsafe(2 * heldBytes + chunk.length);
+      if (heldBytes > 0) this.#buffer.copy(larger, 0, this.#start, this.#end);
+      this.#reset(larger, heldBytes);
     }
-  } finally {
-    hold(Buffer.alloc(0));
+    this.#buffer.set(chunk, this.#end);
+    this.#end += chunk.length;
+  }
+
+  /** Undefined while the next message is incomplete. Throws once it is known to be too long. */
+  next(): FramedMessage | undefined {
+    if (this.heldBytes < PREFIX_BYTES) return undefined;
+    const [buffer, start] = [this.#buffer, this.#start];
+    const length = buffer.readUInt32BE(start + 1);
+    if (length > this.#bytesMax) throw requestTooLarge();
+    const end = start + PREFIX_BYTES + length;
+    if (end > this.#end) return undefined;
+    if (end === this.#end) this.clear();
+    else this.#start = end;
+    return { isCompressed: buffer[start] !== 0, bytes: buffer.subarray(start + PREFIX_BYTES, end) };
+  }
+
+  clear(): void {
+    this.#reset(EMPTY, 0);
+  }
+
+  #reset(buffer: Buffer, heldBytes: number): void {
+    this.#buffer = buffer;
+    this.#start = 0;
+    this.#end = heldBytes;
   }
 }

@@ -8,6 +8,7 @@ export const ENUMS = {
   EventType: { PUT: 0, DELETE: 1 },
   FilterType: { NOPUT: 0, NODELETE: 1 },
   PermissionType: { READ: 0, WRITE: 1, READWRITE: 2 },
+  ServingStatus: { UNKNOWN: 0, SERVING: 1, NOT_SERVING: 2, SERVICE_UNKNOWN: 3 },
   SortOrder: { NONE: 0, ASCEND: 1, DESCEND: 2 },
   SortTarget: { KEY: 0, VERSION: 1, CREATE: 2, MOD: 3, VALUE: 4 },
 } as const;
@@ -187,6 +188,9 @@ export const MESSAGES = {
   LeaderResponse: { ...HEADER, kv: 'KeyValue 2' },
   ResignRequest: { leader: 'LeaderKey 1' },
   ProclaimRequest: { leader: 'LeaderKey 1', value: 'bytes 2' },
+
+  HealthCheckRequest: { service: 'string 1' },
+  HealthCheckResponse: { status: 'ServingStatus 1' },
 } as const;
 
 /**

@@ -1,6 +1,6 @@
 /**
  * The calls of etcd's v3 API with their gRPC names: `[stream] <request> <response> <required
- * rights> <JSON path>`. A streaming call may have many requests and responses.
+ * rights> <JSON path, or ->`. A streaming call may have many requests and responses.
  */
 
 import type { Rights } from '../../../configs/config.js';
@@ -70,6 +70,9 @@ const METHODS = {
   'v3electionpb.Election/Leader': 'LeaderRequest LeaderResponse read /v3/election/leader',
   'v3electionpb.Election/Observe': 'stream LeaderRequest LeaderResponse read /v3/election/observe',
   'v3electionpb.Election/Resign': 'ResignRequest OnlyHeader write /v3/election/resign',
+
+  'grpc.health.v1.Health/Check': 'HealthCheckRequest HealthCheckResponse none -',
+  'grpc.health.v1.Health/Watch': 'stream HealthCheckRequest HealthCheckResponse none -',
 } as const;
 
 type MethodName = keyof typeof METHODS;

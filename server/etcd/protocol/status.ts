@@ -8,6 +8,7 @@ const CODES = {
   CANCELLED: [1, 408],
   UNKNOWN: [2, 500],
   INVALID_ARGUMENT: [3, 400],
+  DEADLINE_EXCEEDED: [4, 504],
   NOT_FOUND: [5, 404],
   PERMISSION_DENIED: [7, 403],
   RESOURCE_EXHAUSTED: [8, 503],
@@ -20,6 +21,8 @@ const CODES = {
 } as const;
 type CodeName = keyof typeof CODES;
 
+export const OK = 0;
+export const CANCELLED = CODES.CANCELLED[0];
 /** On this code, clients retry on another node. */
 export const UNAVAILABLE = CODES.UNAVAILABLE[0];
 

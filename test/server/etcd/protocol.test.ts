@@ -1,7 +1,5 @@
 /** Keys, frames and JSON of etcd's API, with arbitrary input. */
 
-import { Readable } from 'node:stream';
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
@@ -12,8 +10,7 @@ import { bytesOfKey, keyFromBytes } from '../../../api/byte-keys.js';
 import { BYTE_ORDER, TEXT_ORDER, rangeContains, type KeyOrder } from '../../../kv/rows.js';
 import { firstKeyAtOrAfter, keysOf } from '../../../server/etcd/keys.js';
 import { decode, encode, fromJson, toJson } from '../../../server/etcd/protocol/codec.js';
-import { firstMessage, frame, messagesOf } from '../../../server/etcd/protocol/frames.js';
-import { bodyBudget, readStream } from '../../../server/http/body.js';
+import { MessageReader, frame } from '../../../server/etcd/protocol/frames.js';
 import { EtcdError } from '../../../server/etcd/protocol/status.js';
 import { anyCharacter } from '../../any-character.js';
 
@@ -108,55 +105,36 @@ test('an empty store has a revision, which JSON would omit if it were 0', (t) =>
   t.like(headerFactory(memoryService())({ revision: 0 }), { revision: 1 });
 });
 
-/** The messages parsed from chunks of these sizes. */
-async function* inPieces(stream: Buffer, sizes: readonly number[]): AsyncGenerator<Buffer, void> {
-  for (let at = 0, turn = 0; at < stream.length; turn += 1) {
-    const size = sizes[turn % sizes.length] ?? 1;
-    yield await Promise.resolve(stream.subarray(at, at + size));
-    at += size;
-  }
-}
-
-test('messages are reassembled from any chunks', async (t) => {
-  await fc.assert(
-    fc.asyncProperty(
-      fc.array(anyBytes),
-      fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1 }),
-      async (sent, sizes) => {
-        const stream = Buffer.concat(sent.map(frame));
-        const bodies = bodyBudget();
-        const read: Buffer[] = [];
-        for await (const message of messagesOf(inPieces(stream, sizes), bodies)) read.push(message);
-        return bodies.heldBytes === 0 && Buffer.concat(read.map(frame)).equals(stream);
-      },
-    ),
-    OPTIONS,
-  );
-  t.throws(() => firstMessage(frame(bytes('four')), 3), {
-    instanceOf: EtcdError,
-    message: 'etcdserver: request is too large',
+test('messages are reassembled from any chunks', (t) => {
+  const sizes = fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1 });
+  const isRestored = fc.property(fc.array(anyBytes), sizes, fc.boolean(), (sent, sizes, isEager) => {
+    const stream = Buffer.concat(sent.map(frame));
+    const reader = new MessageReader(6);
+    const read: Buffer[] = [];
+    for (let at = 0, turn = 0; at < stream.length; turn += 1) {
+      reader.push(stream.subarray(at, (at += sizes[turn % sizes.length]!)));
+      if (isEager || at >= stream.length)
+        for (let next; (next = reader.next()) !== undefined;) read.push(next.bytes);
+    }
+    return reader.heldBytes === 0 && Buffer.concat(read.map(frame)).equals(stream);
   });
-  t.throws(() => firstMessage(bytes('\x01\0\0\0\0')), { instanceOf: EtcdError, message: /compressed/ });
+  fc.assert(isRestored, OPTIONS);
+  const reader = new MessageReader(3);
+  reader.push(frame(bytes('four')).subarray(0, 5));
+  t.throws(() => reader.next(), { instanceOf: EtcdError, message: 'etcdserver: request is too large' });
 });
 
-test('a message that comes byte by byte takes no more memory than others', async (t) => {
-  const stream = new Readable({ read: () => undefined });
+test('a message that comes byte by byte takes no more memory than others', (t) => {
   const message = frame(Buffer.alloc(1_000_000));
-  const body = readStream(stream, message.length, bodyBudget());
-  const push = async (at: number): Promise<void> => {
-    stream.push(message.subarray(at, at + 1));
-    if (at % 1000 === 0) await nextTurn();
-  };
+  const reader = new MessageReader(message.length);
   collectGarbage();
   const before = process.memoryUsage().heapUsed;
-  for (let at = 0; at < message.length - 1; at += 1) await push(at);
-  await nextTurn();
+  for (let at = 0; at < message.length - 1; at += 1) reader.push(message.subarray(at, at + 1));
   collectGarbage();
   const grownBytes = process.memoryUsage().heapUsed - before;
   t.true(grownBytes < 2 * 1024 ** 2, `${grownBytes} bytes beside the message`);
-  await push(message.length - 1);
-  stream.push(null);
-  t.is(firstMessage(await body)?.length, 1_000_000);
+  reader.push(message.subarray(-1));
+  t.is(reader.next()?.bytes.length, 1_000_000);
 });
 
 test('a request is the same by JSON as by gRPC', (t) => {

@@ -1,0 +1,214 @@
+/** The calls as `POST /v3/…` with JSON, compatible with etcd's gateway, and its `GET` routes. */
+
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import { parseJsonObject, readBody } from '../../../http/body.js';
+import type { AuthRequest } from '../../../access/authenticator.js';
+import type { CrossSiteCheck } from '../../../http/guards/cross-site.js';
+import { ClientGone } from '../../../http/errors.js';
+import { inTurn, inTurnIfLarge, isLarge } from '../../../http/turns.js';
+import type { TransportOptions } from '../call-runner.js';
+import { decode, fromJson, toJson } from '../codec.js';
+import { parseMetadata, type Exchange } from '../exchange.js';
+import { splitJsonObjects } from './json-stream.js';
+import { LISTS, hasList, type InPieces, type MessageName } from '../messages.js';
+import type { Method } from '../methods.js';
+
+/** Answers a `GET`; never rejects. */
+export type InfoRoute = (
+  query: URLSearchParams,
+  request: AuthRequest,
+) => Promise<{ readonly status: number; readonly type: string; readonly body: string }>;
+
+interface GatewayOptions extends TransportOptions {
+  readonly crossSite: CrossSiteCheck;
+  /** By path. */
+  readonly infoRoutes: ReadonlyMap<string, InfoRoute>;
+}
+
+/** A client that reads nothing for this long is disconnected. */
+const STALL_MS = 60_000;
+/** After this time without traffic, TCP checks that the client is still there. */
+const PROBE_AFTER_MS = 60_000;
+
+export function createGateway(options: GatewayOptions): RequestListener {
+  const { methods, infoRoutes, crossSite } = options;
+  const byPath = new Map(methods.map((method) => [method.path, method]));
+  return (request, response) => {
+    const path = pathOf(request.url ?? '');
+    const info = infoRoutes.get(path);
+    const method = byPath.get(path);
+    if (info !== undefined) void answerInfo(info, request, response);
+    else if (method === undefined) answerText(response, 404, 'Not Found');
+    else if (isRefused(crossSite, request, response)) return;
+    else if (request.method !== 'POST') answerText(response, 405, 'Method Not Allowed');
+    else void options.runner.run(method, exchangeOf(request, response, method, options));
+  };
+}
+
+async function answerInfo(
+  route: InfoRoute,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  const query = new URLSearchParams(/\?.*/.exec(request.url ?? '')?.[0]);
+  const { status, type, body } = await route(query, request);
+  response.writeHead(status, { 'Content-Type': type, 'Content-Length': Buffer.byteLength(body) }).end(body);
+}
+
+/** Maps the paths that older clients use. */
+function pathOf(url: string): string {
+  const path = url.split('?', 1)[0] ?? '';
+  return path.replace(/^\/v3beta\//, '/v3/').replace(/^\/v3\/kv\/lease\//, '/v3/lease/');
+}
+
+/** Answers web pages from other sites, and preflight requests; returns whether it did. */
+function isRefused(crossSite: CrossSiteCheck, req: IncomingMessage, response: ServerResponse): boolean {
+  const exchange = {
+    req,
+    status: 0,
+    set: (name: string, value: string) => void response.setHeader(name, value),
+  };
+  try {
+    if (!crossSite(exchange)) return false;
+    response.writeHead(exchange.status).end();
+  } catch {
+    answerText(response, 403, 'list the origin of the page under http.cors to allow it');
+  }
+  return true;
+}
+
+function exchangeOf(
+  request: IncomingMessage,
+  response: ServerResponse,
+  method: Method,
+  { bytesMax, bodies }: GatewayOptions,
+): Exchange {
+  const { socket } = request;
+  const read = async (): Promise<Buffer> => {
+    const body = await readBody(request, bytesMax, bodies);
+    // A call may wait a long time for a lock or a change.
+    socket.setTimeout(0).setKeepAlive(true, PROBE_AFTER_MS);
+    return body;
+  };
+  const parse = (json: Buffer): object =>
+    fromJson(method.request, json.length === 0 ? {} : parseJsonObject(json));
+  return {
+    metadata: parseMetadata(request.headers),
+    socket,
+    get isOver() {
+      return isOver(response);
+    },
+    abortOnClose(abort) {
+      // A client that closes its sending side has most likely disconnected. Only calls that wait
+      // end then; the others are still answered.
+      if (socket.readableEnded || response.destroyed) abort();
+      socket.once('end', abort);
+      response.once('close', () => {
+        socket.off('end', abort);
+        abort();
+      });
+    },
+    async request() {
+      const body = await read();
+      return inTurnIfLarge(body.length, () => parse(body));
+    },
+    respond(message) {
+      socket.setTimeout(STALL_MS);
+      return respond(response, method.response, message);
+    },
+    async *requests() {
+      const body = await read();
+      // Parsed one by one, and in turns: a body may hold millions.
+      for (const json of splitJsonObjects(body)) {
+        if (isOver(response)) return;
+        yield await inTurnIfLarge(body.length, () => parse(json));
+      }
+    },
+    send: (message) => send(response, method, message),
+    end: () => void response.end(),
+    refuse({ code, httpStatus, message }) {
+      if (isOver(response)) return;
+      socket.setTimeout(STALL_MS);
+      if (!response.headersSent) answerJson(response, httpStatus, { error: message, message, code });
+      else {
+        const error = { grpc_code: code, http_code: httpStatus, message };
+        response.end(`${JSON.stringify({ error })}\n`);
+      }
+    },
+  };
+}
+
+function isOver(response: ServerResponse): boolean {
+  return response.destroyed || response.writableEnded;
+}
+
+/** A long list is converted piece by piece, as fast as the client reads it. */
+async function respond(
+  response: ServerResponse,
+  name: MessageName,
+  message: object & InPieces,
+): Promise<void> {
+  const { pieces = [], ...rest } = message;
+  if (!hasList(name) || !isLarge(pieces.reduce((sum, piece) => sum + piece.length, 0))) {
+    answerJson(response, 200, toJson(name, message));
+    return;
+  }
+  const list = LISTS[name];
+  const { [list]: first = [], ...fields } = toJson(name, rest);
+  const withoutBrackets = (elements: unknown): string => JSON.stringify(elements ?? []).slice(1, -1);
+  let text = withoutBrackets(first);
+  let separator = text === '' ? '' : ',';
+  response.writeHead(200, { 'Content-Type': 'application/json' });
+  response.write(`${JSON.stringify({ ...fields, [list]: [] }).slice(0, -2)}${text}`);
+  for (const piece of pieces) {
+    text = await inTurn(() => withoutBrackets(toJson(name, decode(name, piece))[list]));
+    if (isOver(response)) return;
+    if (text === '') continue;
+    if (!response.write(`${separator}${text}`)) await waitForDrain(response);
+    separator = ',';
+  }
+  response.end(']}');
+}
+
+/** Sends one response of a stream as a line of JSON. */
+async function send(response: ServerResponse, method: Method, result: object): Promise<void> {
+  if (isOver(response)) throw new ClientGone('the client has closed its stream');
+  if (!response.headersSent)
+    response.writeHead(200, { 'Content-Type': 'application/json', 'X-Accel-Buffering': 'no' });
+  if (response.write(`${JSON.stringify({ result: toJson(method.response, result) })}\n`)) return;
+  response.socket?.setTimeout(STALL_MS);
+  await waitForDrain(response);
+  response.socket?.setTimeout(0);
+}
+
+/** Shared, since each watch of a stream waits, and Node.js warns about that many listeners. */
+const drains = new WeakMap<ServerResponse, Promise<void>>();
+
+/** Resolves when the response has drained or closed. */
+function waitForDrain(response: ServerResponse): Promise<void> {
+  const drained =
+    drains.get(response) ??
+    new Promise<void>((resolve) => {
+      const done = (): void => {
+        drains.delete(response);
+        response.off('drain', done).off('close', done);
+        resolve();
+      };
+      response.on('drain', done).on('close', done);
+    });
+  drains.set(response, drained);
+  return drained;
+}
+
+function answerJson(response: ServerResponse, status: number, body: object): void {
+  const text = JSON.stringify(body);
+  response.writeHead(status, {
+    'Content-Type': 'application/json',
+    'Content-Length': Buffer.byteLength(text),
+  });
+  response.end(text);
+}
+
+function answerText(response: ServerResponse, status: number, text: string): void {
+  response.writeHead(status, { 'Content-Type': 'text/plain; charset=utf-8' }).end(text);
+}

@@ -1,0 +1,45 @@
+/** From the bytes of a gRPC message to a request. */
+
+import { gunzipSync } from 'node:zlib';
+import { inTurn, inTurnIfLarge } from '../../../http/turns.js';
+import { decode } from '../codec.js';
+import type { FramedMessage } from '../frames.js';
+import type { MessageName } from '../messages.js';
+import { requestTooLarge } from '../request-size.js';
+import { EtcdError } from '../status.js';
+
+/**
+ * Throws or rejects with `EtcdError`.
+ *
+ * @param isGzip whether the call has announced `grpc-encoding: gzip`
+ * @param bytesMax the longest message, once it is decompressed
+ */
+export function decodeRequest(
+  name: MessageName,
+  { isCompressed, bytes }: FramedMessage,
+  isGzip: boolean,
+  bytesMax: number,
+): object | Promise<object> {
+  if (!isCompressed) return inTurnIfLarge(bytes.length, () => decodeMessage(name, bytes));
+  if (!isGzip) throw new EtcdError('UNIMPLEMENTED', 'quorumkv: a message may only be compressed with gzip');
+  // Even a short one may become large.
+  return inTurn(() => decodeMessage(name, gunzip(bytes, bytesMax)));
+}
+
+function decodeMessage(name: MessageName, bytes: Buffer): object {
+  try {
+    return decode(name, bytes);
+  } catch (error) {
+    if (error instanceof EtcdError) throw error;
+    throw new EtcdError('INTERNAL', `the message is not a valid ${name}`, { cause: error });
+  }
+}
+
+function gunzip(bytes: Buffer, bytesMax: number): Buffer {
+  try {
+    return gunzipSync(bytes, { maxOutputLength: bytesMax });
+  } catch (error) {
+    if (error instanceof RangeError) throw requestTooLarge();
+    throw new EtcdError('INTERNAL', 'the message is not valid gzip', { cause: error });
+  }
+}

@@ -1,0 +1,101 @@
+/** HTTP/2 by node:http2: the plain path, for `etcd.fastPath: false`. */
+
+import { createServer, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2';
+import { TLSSocket } from 'node:tls';
+import {
+  CONNECTION_WINDOW_BYTES,
+  HEADER_LIST_BYTES_MAX,
+  STREAMS_MAX,
+  STREAM_WINDOW_BYTES,
+  type Fields,
+  type Http2Stream,
+  type ServeHttp2,
+} from './http2.js';
+
+const OPTIONS = {
+  settings: {
+    maxConcurrentStreams: STREAMS_MAX,
+    maxHeaderListSize: HEADER_LIST_BYTES_MAX,
+    initialWindowSize: STREAM_WINDOW_BYTES,
+  },
+  // In MB. Beyond it, new streams are reset while a large response is sent; gRPC has its own bound.
+  maxSessionMemory: 1_000_000,
+};
+
+/**
+ * nghttp2 ends a connection, with all its calls, after a burst of 1,000 cancelled streams; Node.js
+ * 20 has no option for that. The client is asked to open a new connection well before, which lifts
+ * the limit for the calls that remain on this one.
+ */
+const CANCELLED_STREAMS_MAX = 500;
+
+export const serveWithNodeHttp2: ServeHttp2 = (socket, onStream) => {
+  const server = createServer(OPTIONS);
+  let session: ServerHttp2Session | undefined;
+  let cancelledCount = 0;
+  server.on('session', (opened) => {
+    session = opened.on('error', () => opened.destroy());
+    opened.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
+  });
+  server.on('stream', (stream, headers) => {
+    const listener = onStream(new NodeStream(stream), headers);
+    stream.on('data', (chunk: Buffer) => listener.onData(chunk));
+    stream.on('end', () => listener.onEnd()).on('drain', () => listener.onDrain());
+    // A broken stream also emits 'close', and there is nobody to report the error to.
+    stream.on('error', () => undefined);
+    stream.on('close', () => {
+      listener.onClose();
+      if (stream.rstCode !== 0 && ++cancelledCount === CANCELLED_STREAMS_MAX) session?.close();
+    });
+  });
+  // The client has sent the preface, whatever it has negotiated; node:http2 would refuse it.
+  if (socket instanceof TLSSocket) socket.alpnProtocol = 'h2';
+  server.emit('connection', socket);
+  return {
+    ping() {
+      if (session?.destroyed === false) session.ping(() => undefined);
+    },
+    close: () => session?.close(),
+  };
+};
+
+class NodeStream implements Http2Stream {
+  readonly #stream: ServerHttp2Stream;
+
+  constructor(stream: ServerHttp2Stream) {
+    this.#stream = stream;
+  }
+
+  get #isClosed(): boolean {
+    return this.#stream.destroyed || this.#stream.closed;
+  }
+
+  respond(fields: Fields): void {
+    if (!this.#isClosed) this.#stream.respond(fields, { waitForTrailers: true });
+  }
+
+  write(chunks: readonly Uint8Array[]): boolean {
+    if (this.#isClosed) return false;
+    this.#stream.cork();
+    for (const chunk of chunks) this.#stream.write(chunk);
+    this.#stream.uncork();
+    return !this.#stream.writableNeedDrain;
+  }
+
+  end(fields: Fields): void {
+    const stream = this.#stream;
+    if (this.#isClosed) return;
+    if (stream.headersSent) stream.once('wantTrailers', () => stream.sendTrailers(fields)).end();
+    else stream.respond(fields, { endStream: true });
+    // The stream closes only when the rest of the request has been read.
+    stream.resume();
+  }
+
+  pause(): void {
+    this.#stream.pause();
+  }
+
+  resume(): void {
+    this.#stream.resume();
+  }
+}
