@@ -10,7 +10,7 @@ import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import type { Index } from '../../raft/entry.js';
-import { deadlineAfter, type Deadline } from '../common/deadline.js';
+import type { Deadline } from '../common/deadline.js';
 import type { Members } from '../members/members.js';
 import { changeCluster } from './writes/cluster-changes.js';
 import { FreshReads, checkReadable } from './reads/fresh-reads.js';
@@ -19,7 +19,7 @@ import { summarizeLog } from './log-summary.js';
 import { LargeRequestQueue } from './large-request-queue.js';
 import { readPast } from './reads/past-reads.js';
 import { Pipeline } from './pipeline.js';
-import { propose, type ProposerParts } from './writes/proposer.js';
+import { deadlineFor, propose, type ProposerParts } from './writes/proposer.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
 import type { Reader } from './reads/reader.js';
 import { WRITE_RESULTS, checkTxnSize, resultOf, type ResultWith } from './writes/results.js';
@@ -121,9 +121,9 @@ export class StoreService implements Service {
     return this.#watches.stats();
   }
 
-  #begin(): Deadline {
+  #begin(command?: Command): Deadline {
     if (this.#state === 'stopped') throw shuttingDown();
-    return deadlineAfter(this.#parts.clock, this.#parts.requestTimeoutMs);
+    return deadlineFor(command === undefined ? [] : [command], this.#parts, this.#parts.requestTimeoutMs);
   }
 
   /** Resolves when the state is fresh enough, with the index that it reflects at least. */
@@ -137,7 +137,7 @@ export class StoreService implements Service {
     expected: readonly Status[],
   ): Promise<ResultWith<Status>> {
     if (this.#parts.node.stateFormat < STATE_FORMAT) await this.requireFormat(formatOf(command));
-    const [decision] = await propose(this.#parts, [command], this.#begin());
+    const [decision] = await propose(this.#parts, [command], this.#begin(command));
     return resultOf(command, decision, expected);
   }
 
@@ -155,7 +155,7 @@ export class StoreService implements Service {
   ): Promise<ResultWith<Status>> {
     if (this.#parts.node.stateFormat < STATE_FORMAT) await this.requireFormat(formatOf(txn));
     checkTxnSize(ops);
-    const deadline = this.#begin();
+    const deadline = this.#begin(txn);
     const [decision] = await this.#largeRequests.run(ops, deadline, () =>
       propose(this.#parts, [txn], deadline),
     );

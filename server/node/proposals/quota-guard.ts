@@ -12,7 +12,7 @@ import { encodeCommand } from '../../../kv/codec/commands.js';
 import type { Command } from '../../../kv/command.js';
 import { QUOTAS_ROW, decodeQuotas, type Quota } from '../../../kv/keys/quotas.js';
 import { decodeHeader } from '../../../kv/keys/records.js';
-import { DATA_BYTES_ROW, decodeCount, keyRow } from '../../../kv/rows.js';
+import { DATA_BYTES_ROW, decodeCount, keyOrderOf } from '../../../kv/rows.js';
 import { writeSizesOf } from '../../../kv/write-sizes.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { Node } from '../node.js';
@@ -62,6 +62,8 @@ interface Basis {
   readonly term: number;
   readonly dataBytesMax: number;
   readonly quotaChanges: number;
+  /** An upgrade may change which keys a prefix covers. */
+  readonly stateFormat: number;
 }
 
 export class QuotaGuard {
@@ -105,6 +107,7 @@ export class QuotaGuard {
     const basis = this.#basis;
     return (
       basis?.term === this.#options.node.state.term &&
+      basis.stateFormat === this.#options.node.stateFormat &&
       basis.quotaChanges === this.#quotaChanges &&
       basis.dataBytesMax === this.#options.dataBytesMax()
     );
@@ -121,7 +124,12 @@ export class QuotaGuard {
   async #recount(): Promise<void> {
     const { node, dataBytesMax } = this.#options;
     const { term } = node.state;
-    const basis = { term, dataBytesMax: dataBytesMax(), quotaChanges: this.#quotaChanges };
+    const basis = {
+      term,
+      stateFormat: node.stateFormat,
+      dataBytesMax: dataBytesMax(),
+      quotaChanges: this.#quotaChanges,
+    };
     const { batch, keys } = this.#nextBatch();
     const isDrained = this.#leads() && (await this.#drain(term)) && !node.isStopped;
     const count = isDrained ? await this.#read(keys) : undefined;
@@ -168,6 +176,7 @@ export class QuotaGuard {
 
   /** Reads from one view, so that the usage and the sizes agree. */
   async #read(keys: readonly string[]): Promise<Count> {
+    const { keyRow } = keyOrderOf(this.#options.node.stateFormat);
     const [quotas, dataBytes, ...records] = await new Promise<readonly (Buffer | undefined)[]>((resolve) =>
       this.#options.store.getMany([QUOTAS_ROW, DATA_BYTES_ROW, ...keys.map(keyRow)], resolve),
     );

@@ -6,6 +6,7 @@
 
 import type { Command } from '../../../kv/command.js';
 import type { Quota, QuotaLimits } from '../../../kv/keys/quotas.js';
+import { hasPrefix } from '../../../kv/rows.js';
 import { branchesOf } from '../../../kv/write-sizes.js';
 
 /** The size of existing keys with their values. A key that is not listed counts as new. */
@@ -28,7 +29,7 @@ export class QuotaLedger {
   /** Whether the command sets a key under any quota. */
   covers(command: Command): boolean {
     return branchesOf(command).some((ops) =>
-      ops.some((op) => op.op === 'set' && this.#quotas.some(({ prefix }) => op.key.startsWith(prefix))),
+      ops.some((op) => op.op === 'set' && this.#quotas.some(({ prefix }) => hasPrefix(op.key, prefix))),
     );
   }
 
@@ -90,7 +91,7 @@ export function lowerSizes(sizes: Map<string, number>, command: Command): void {
 function growthUnder(prefix: string, branches: readonly (readonly Change[])[]): Usage {
   const most = { keys: 0, bytes: 0 };
   for (const changes of branches) {
-    const covered = changes.filter(({ key }) => key.startsWith(prefix));
+    const covered = changes.filter(({ key }) => hasPrefix(key, prefix));
     for (const unit of ['keys', 'bytes'] as const) {
       const sum = covered.reduce((total, change) => total + change[unit], 0);
       most[unit] = Math.max(most[unit], sum);

@@ -16,7 +16,7 @@ import type { Members } from '../../members/members.js';
 import { joinSchema } from '../../members/request.js';
 import type { Node } from '../../node/node.js';
 import type { Clock } from '../../common/ports.js';
-import { proposeHere, type Space } from '../../service/writes/proposer.js';
+import { deadlineFor, proposeHere, type Space } from '../../service/writes/proposer.js';
 import { ServiceError } from '../../service/service.js';
 import { withAttachment, type Methods } from '../connection/rpc-server.js';
 import { invalidParams, parseParams } from '../connection/errors.js';
@@ -70,7 +70,11 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
           return checkedCommand(reader.read(data, field), field, valueBytesMax);
         });
         reader.end('commands');
-        const deadline = deadlineOf(timeoutMs);
+        const deadline = deadlineFor(
+          checked.map(({ command }) => command),
+          { node, clock: options.clock },
+          Math.min(timeoutMs, options.requestTimeoutMs),
+        );
         const outcomes = await Promise.all(
           groupByRequest(checked, groups).map((group) =>
             proposeHere(node, options.space?.(), group, deadline),

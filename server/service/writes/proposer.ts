@@ -1,11 +1,12 @@
 /** Proposes commands, here or through the leader, and retries while that is safe. */
 
 import type { ErrorCode } from '../../../api/errors.js';
-import { keysOf } from '../../../kv/apply.js';
+import { keysOf, mustApplyAlone } from '../../../kv/apply.js';
 import { decodeCommand, encodeCommand } from '../../../kv/codec/commands.js';
 import { CommandFormatError } from '../../../kv/codec/cursor.js';
 import type { Command } from '../../../kv/command.js';
-import type { Deadline } from '../../common/deadline.js';
+import { deadlineAfter, deadlineWithoutProgress, type Deadline } from '../../common/deadline.js';
+import type { Clock } from '../../common/ports.js';
 import { noLeader } from '../leadership.js';
 import type { Node } from '../../node/node.js';
 import type { Decision } from './results.js';
@@ -44,6 +45,16 @@ function encodeChecked(command: Command): Buffer {
     if (!(error instanceof CommandFormatError)) throw error;
     throw new ServiceError('bad-request', error.message, { cause: error });
   }
+}
+
+/** A command that scans ranges takes as long as they are large, so only a standstill times out. */
+export function deadlineFor(
+  commands: readonly Command[],
+  { node, clock }: { readonly node: Pick<Node, 'scanCount'>; readonly clock: Clock },
+  timeoutMs: number,
+): Deadline {
+  if (!commands.some(mustApplyAlone)) return deadlineAfter(clock, timeoutMs);
+  return deadlineWithoutProgress(clock, timeoutMs, () => node.scanCount);
 }
 
 /**
@@ -95,7 +106,7 @@ async function proposeToLeader(
   const leader = leadership.known ?? (await leadership.leader(deadline));
   if (leader === node.state.id) return proposeHere(node, space, commands, deadline);
   const bytes = commands.map((one) => one.bytes);
-  return deadline.race(link.propose(leader, bytes, deadline.remainingMs()));
+  return deadline.race(link.propose(leader, bytes, deadline.callMs ?? deadline.remainingMs()));
 }
 
 /**
