@@ -7,7 +7,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import { PIPELINE_READ_BYTES_MAX } from '../../api/limits.js';
 import { KEY_BYTES_MAX } from '../../kv/codec/cursor.js';
-import { PREFIX_KEYS_MAX, TXN_OPS_MAX } from '../../kv/command.js';
+import { TXN_OPS_MAX } from '../../kv/command.js';
 import type { Command } from '../../kv/command.js';
 import { SMALL_REQUEST_BYTES_MAX } from '../../server/service/large-request-queue.js';
 import type { PipelineOp, PipelineOutcome } from '../../server/service/service.js';
@@ -151,34 +151,6 @@ test('a prefix delete includes writes before it in the same batch, and nothing e
   t.is(await read(cluster, leader, 'p/1'), undefined);
   t.is(await read(cluster, leader, 'p/2'), 'v');
   t.is(leader.node.keyCount, 2);
-});
-
-test('before state format 5, a prefix with too many keys is refused, and none is deleted', async (t) => {
-  const formats = new Map([['n2', 1]]);
-  const cluster = await startCluster({
-    size: 2,
-    formats,
-    pendingMax: 20_000,
-    raft: { uncommittedBytesMax: 1e8 },
-  });
-  const leader = await cluster.leader();
-  const keys = Array.from({ length: PREFIX_KEYS_MAX + 1 }, (_, at) => `p/${at}`);
-  for (let from = 0; from < keys.length; from += 1000) {
-    const ops = keys
-      .slice(from, from + 1000)
-      .map((key) => ({ op: 'set', key, value: Buffer.from('v') }) as const);
-    const txn = leader.service.transact({ op: 'txn', checks: [], ops });
-    await cluster.clock.until(txn, 'keys are written');
-  }
-  const command = { op: 'delete-prefix', prefix: 'p/' } as const;
-  const refused = await ended(cluster, leader.service.deletePrefix(command));
-  t.is(refused.as, 'too-large not-applied');
-  t.is(leader.node.keyCount, keys.length);
-  await cluster.clock.until(leader.service.write({ op: 'delete', key: 'p/0' }), 'one goes');
-  t.like(await cluster.clock.until(leader.service.deletePrefix(command), 'the rest goes'), {
-    deleted: PREFIX_KEYS_MAX,
-  });
-  t.is(leader.node.keyCount, 0);
 });
 
 test('a pipeline is in order per key: a read sees earlier writes and no later ones', async (t) => {

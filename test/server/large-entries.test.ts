@@ -1,0 +1,166 @@
+/** Entries that are applied in steps, on the nodes of a cluster. */
+
+import test from 'ava';
+import { keyFromBytes } from '../../api/byte-keys.js';
+import { encodeCommand } from '../../kv/codec/commands.js';
+import { PREFIX_KEYS_MAX } from '../../kv/command.js';
+import { CHAIN_ROW } from '../../kv/hash-chain.js';
+import { isKeyRow } from '../../kv/rows.js';
+import { REMAINDER_ROW } from '../../kv/steps/remainder.js';
+import type { StateRow, StateView } from '../../persistence/state-store.js';
+import { REQUEST_TIMEOUT_MS, startCluster, type Cluster, type TestNode } from './cluster.js';
+import { ended, read, setOf, write } from './requests.js';
+
+const KEY_COUNT = 2600;
+const DELETE = { op: 'delete-prefix', prefix: 'p/' } as const;
+const numbered = (count: number): string[] =>
+  Array.from({ length: count }, (_, at) => `p/${String(at).padStart(5, '0')}`);
+
+async function fill(cluster: Cluster, keys: readonly string[]): Promise<TestNode> {
+  const leader = await cluster.leader();
+  for (let from = 0; from < keys.length; from += 1000) {
+    const ops = keys.slice(from, from + 1000).map((key) => setOf(key, 'v'));
+    await cluster.clock.until(leader.service.transact({ op: 'txn', checks: [], ops }), 'keys are written');
+  }
+  await caughtUp(cluster);
+  return leader;
+}
+
+function caughtUp({ clock, nodes }: Cluster): Promise<unknown> {
+  const index = Math.max(...nodes.map(({ node }) => node.state.log.lastIndex));
+  return clock.when(() => nodes.every(({ node }) => node.appliedIndex >= index), 'all have applied the log');
+}
+
+const rowOf = ({ stateDisk }: TestNode, row: string): Buffer | undefined =>
+  stateDisk.rows.find(([name]) => name === row)?.[1];
+
+function halfApplied(cluster: Cluster, on: TestNode): Promise<unknown> {
+  return cluster.clock.when(() => rowOf(on, REMAINDER_ROW) !== undefined, 'the entry is half applied');
+}
+
+test('before state format 5, a prefix with too many keys is refused, and none is deleted', async (t) => {
+  const cluster = await startCluster({
+    size: 2,
+    formats: new Map([
+      ['n1', 1],
+      ['n2', 1],
+    ]),
+  });
+  const keys = numbered(PREFIX_KEYS_MAX + 1);
+  const leader = await fill(cluster, keys);
+  const refused = await ended(cluster, leader.service.deletePrefix(DELETE));
+  t.is(refused.as, 'too-large not-applied');
+  t.is(leader.node.keyCount, keys.length);
+  await cluster.clock.until(leader.service.write({ op: 'delete', key: keys[0]! }), 'one goes');
+  t.like(await cluster.clock.until(leader.service.deletePrefix(DELETE), 'the rest goes'), {
+    deleted: PREFIX_KEYS_MAX,
+  });
+  t.is(leader.node.keyCount, 0);
+});
+
+test('nobody sees a large delete half applied, and other keys are read meanwhile', async (t) => {
+  const cluster = await startCluster({ size: 1, stateDelaysMs: new Map([['n1', 10]]) });
+  const keys = numbered(PREFIX_KEYS_MAX + 1);
+  const leader = await fill(cluster, [...keys, 'other']);
+  const { node, service, stateStore } = leader;
+  const deleting = service.deletePrefix(DELETE);
+  await halfApplied(cluster, leader);
+  const before = node.appliedIndex;
+  t.is(await read(cluster, leader, 'other', 'stale'), 'v');
+  const ends = service.read([keys[0]!, keys.at(-1)!], 'stale');
+  const query = { prefix: 'p/', limit: 10, bytesMax: 1e6, reverse: false, keysOnly: false };
+  const listing = service.list(query, 'stale');
+  const opening = new Promise<StateView>((resolve) => stateStore.openView(resolve));
+  t.deepEqual([node.appliedIndex, node.keyCount], [before, keys.length + 1]);
+
+  const { deleted, revision } = await cluster.clock.until(deleting, 'the delete');
+  t.deepEqual([deleted, node.appliedIndex, node.keyCount], [keys.length, revision, 1]);
+  t.deepEqual((await cluster.clock.until(ends, 'the read')).entries, [undefined, undefined]);
+  t.like(await cluster.clock.until(listing, 'the listing'), { entries: [], revision });
+  const view = await cluster.clock.until(opening, 'the view');
+  const all = new Promise<readonly StateRow[]>((resolve) => view.next(Infinity, resolve));
+  const rows = (await cluster.clock.until(all, 'its rows')).map(([row]) => row);
+  t.deepEqual(
+    rows.filter((row) => isKeyRow(row) || row === REMAINDER_ROW),
+    ['kother'],
+  );
+});
+
+test('a delete that outlasts the request timeout is answered, also through a follower, and the leader stays', async (t) => {
+  for (const role of ['leader', 'follower']) {
+    const stateDelaysMs = new Map<string, number>();
+    const cluster = await startCluster({ stateDelaysMs });
+    const leader = await fill(cluster, numbered(KEY_COUNT));
+    const { term } = leader.node.state;
+    for (const { id } of cluster.nodes) stateDelaysMs.set(id, 400);
+    const { service } = role === 'leader' ? leader : cluster.followers()[0]!;
+    const { as, ms } = await ended(cluster, service.deletePrefix(DELETE));
+    t.regex(as, new RegExp(`"deleted":${KEY_COUNT}`));
+    t.true(ms > REQUEST_TIMEOUT_MS, `${ms} ms`);
+    t.deepEqual(
+      cluster.nodes.map(({ node }) => node.state.term),
+      [term, term, term],
+    );
+  }
+});
+
+test('a range delete that makes no progress times out', async (t) => {
+  const cluster = await startCluster();
+  const leader = await fill(cluster, numbered(1));
+  const [follower] = cluster.followers();
+  cluster.partition([leader, cluster.followers()[1]!]);
+  const { as, ms } = await ended(cluster, follower!.service.deletePrefix(DELETE));
+  t.regex(as, /unknown$/);
+  t.true(ms <= REQUEST_TIMEOUT_MS + 10, `${ms} ms`);
+});
+
+test('a node that stops between two steps of a delete finishes it at its start, with the chain of the others', async (t) => {
+  const cluster = await startCluster({ stateDelaysMs: new Map(['n1', 'n2', 'n3'].map((id) => [id, 10])) });
+  const leader = await fill(cluster, [...numbered(KEY_COUNT), 'other']);
+  const deleting = leader.service.deletePrefix(DELETE);
+  const stopped = cluster.followers()[0]!;
+  await halfApplied(cluster, stopped);
+  await cluster.stop(stopped.id);
+  t.not(rowOf(stopped, REMAINDER_ROW), undefined);
+  await cluster.clock.until(deleting, 'the delete');
+  await write(cluster, leader, 'p/new', 'v');
+  const started = await cluster.start(stopped.id);
+  t.is(started.node.keyCount, 1);
+  await caughtUp(cluster);
+  t.deepEqual(started.stateDisk.rows.map(([row]) => row).filter(isKeyRow), ['kother', 'kp/new']);
+  t.deepEqual(rowOf(started, CHAIN_ROW), rowOf(leader, CHAIN_ROW));
+});
+
+test('a node that stops while keys move to byte order finishes that at its start; a read meanwhile finds its key', async (t) => {
+  const formats = new Map(['n1', 'n2', 'n3'].map((id) => [id, 4]));
+  const cluster = await startCluster({
+    formats,
+    stateDelaysMs: new Map(['n1', 'n2', 'n3'].map((id) => [id, 10])),
+  });
+  await cluster.clock.until(
+    (await cluster.leader()).node.propose(encodeCommand({ op: 'upgrade', format: 4 })),
+    'format 4',
+  );
+  const numbers = Array.from({ length: 1500 }, (_, at) => Buffer.of(at >> 8, at & 0xff));
+  const keys = numbers.map(keyFromBytes);
+  const leader = await fill(cluster, keys);
+  const stopped = cluster.followers()[0]!;
+  void leader.node.propose(encodeCommand({ op: 'upgrade', format: 5 }));
+  await halfApplied(cluster, leader);
+  const reading = leader.service.read([keys[0xff]!], 'stale');
+  await cluster.clock.when(
+    () => stopped.stateDisk.rows.some(([row]) => row.startsWith('t')),
+    'keys are staged',
+  );
+  await cluster.stop(stopped.id);
+  t.is((await cluster.clock.until(reading, 'the read')).entries[0]?.value.toString(), 'v');
+  const started = await cluster.start(stopped.id);
+  t.is(started.node.stateFormat, 5);
+  await caughtUp(cluster);
+  for (const one of [started, leader])
+    t.deepEqual(
+      one.stateDisk.rows.map(([row]) => row).filter(isKeyRow),
+      numbers.map((bytes) => `k${bytes.toString('latin1')}`),
+    );
+  t.deepEqual(rowOf(started, CHAIN_ROW), rowOf(leader, CHAIN_ROW));
+});
