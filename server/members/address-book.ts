@@ -5,7 +5,14 @@ import type { Addresses } from '../../membership/change.js';
 import { memberOf, type Configuration, type NodeId } from '../../membership/configuration.js';
 
 /** Features of this release that earlier ones lack. Each node reports its own in `raft.hello`. */
-export const FEATURES = ['log-time', 'state-2', 'state-3', 'state-4', 'attached-commands'] as const;
+export const FEATURES = [
+  'log-time',
+  'state-2',
+  'state-3',
+  'state-4',
+  'state-5',
+  'attached-commands',
+] as const;
 export type Feature = (typeof FEATURES)[number];
 
 /** A node and its disk; see `Member.incarnation`. */
@@ -28,7 +35,7 @@ export interface Introduction {
 
 /** The newest format of the state (`kv/state-format.ts`) that these features stand for. */
 export function formatKnownBy({ features }: Pick<Introduction, 'features'>): number {
-  return [4, 3, 2].find((format) => features.includes(`state-${format}`)) ?? 1;
+  return [5, 4, 3, 2].find((format) => features.includes(`state-${format}`)) ?? 1;
 }
 
 export class AddressBook {
