@@ -32,6 +32,7 @@ const WATCHES_MAX = 1000;
 
 const GROUPS = {
   keys: measureKeys,
+  deletes: measureDeletes,
   etcd: measureEtcd,
   quotas: measureQuotas,
   watches: measureWatches,
@@ -165,6 +166,20 @@ async function measureKeys(): Promise<void> {
   await measure('POST /txn: 500 long sets, 500 prefix gets', http('POST', '/txn', { compares: [], then }));
   await measure('GET /kv: a full page', http('GET', '/kv?prefix=p&limit=1000'));
   await measure('DELETE /kv: 1,000 long keys', http('DELETE', '/kv?prefix=p'));
+}
+
+async function measureDeletes(): Promise<void> {
+  const value = 'v'.repeat(100);
+  const fill = (prefix: string, count: number): Promise<void> => {
+    const ops = (batch: number): object[] =>
+      times(TXN_OPS_MAX, (at) => ({ op: 'set', key: `${prefix}${batch}/${at}`, value }));
+    return prepare(count / TXN_OPS_MAX, (batch) => http('POST', '/txn', { ops: ops(batch) }), 2);
+  };
+  await fill('D', 100_000);
+  await measure('DELETE /kv: 100,000 keys', http('DELETE', '/kv?prefix=D'));
+  await fill('E', 300_000);
+  const range = encode('DeleteRangeRequest', { key: bytesOf('E'), range_end: bytesOf('G') });
+  await measure('gRPC DeleteRange: 300,000 keys', grpc('KV/DeleteRange', range));
 }
 
 async function measureEtcd(): Promise<void> {

@@ -48,10 +48,9 @@ function addSingleKeys(program: KVCommand): void {
     .aliases(['del', 'rm'])
     .option('--if-revision <revision>', 'only if the key has this revision')
     .addOption(
-      new Option(
-        '--prefix',
-        'delete all keys with this prefix and print their number; atomic up to 10,000 keys, else in steps',
-      ).conflicts('ifRevision'),
+      new Option('--prefix', 'delete all keys with this prefix and print their number').conflicts(
+        'ifRevision',
+      ),
     );
 }
 
