@@ -1,27 +1,37 @@
-/**
- * The `Auth` service. Rules here apply to prefixes, and `write` includes `read`; any other
- * permission is refused. etcd's role `root` is the role `admin`.
- */
+/** The `Auth` service. etcd's role `root` is the role `admin`. */
 
-import { bytesOfKey } from '../../api/byte-keys.js';
-import type { AccessRule, AuthResponse } from '../../api/types.js';
-import type { KeyRange } from '../../kv/rows.js';
-import { EVERY_KEY, KeyRights } from '../access/key-rights.js';
+import type { AuthResponse } from '../../api/types.js';
+import { rangeOfPrefix } from '../../kv/rows.js';
 import { isValidName } from '../access/records.js';
-import type { UserAdmin } from '../access/user-admin.js';
+import { type UserAdmin, hasKeys } from '../access/user-admin.js';
 import { ADMIN_ROLE } from '../access/users.js';
-import { bufferOf, prefixOf } from './keys.js';
+import type { Service } from '../service/service.js';
+import { upgradePending } from '../service/upgrade-error.js';
+import { membersOf } from './cluster.js';
+import {
+  asPrefixRule,
+  invalidAuthManagement,
+  toPermissions,
+  toRangeRule,
+  toRuleKeys,
+} from './permissions.js';
 import type { CallRunner } from './protocol/call-runner.js';
 import type { Call } from './protocol/call.js';
-import { ENUMS, type Message, type Received } from './protocol/messages.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
 
 const ROOT = 'root';
+const ROOT_ROLE = { rules: [{ prefix: '', right: 'write' }] } as const;
+/** The first format of the state whose roles may have rules for ranges. */
+const RANGES_FORMAT = 5;
 
-export function authHandlers(users: UserAdmin, runner: Pick<CallRunner, 'authenticate'>): Handlers {
+export function authHandlers(
+  users: UserAdmin,
+  runner: Pick<CallRunner, 'authenticate'>,
+  service: Service,
+): Handlers {
   return {
-    ...withReadBarrier({ ...userHandlers(users), ...roleHandlers(users) }),
+    ...withReadBarrier({ ...userHandlers(users), ...roleHandlers(users, service) }),
     async 'etcdserverpb.Auth/Authenticate'({ name, password }, call) {
       return {
         token: (await runner.authenticate(name, password, call)) ?? fail('authentication is not enabled'),
@@ -54,18 +64,25 @@ function userHandlers(users: UserAdmin): Handlers {
       await users.require(call, true);
     },
     'etcdserverpb.Auth/AuthDisable': (_request, call) => users.require(call, false),
+    'etcdserverpb.Auth/AuthStatus': () => ({ enabled: users.list().required, authRevision: users.revision }),
     async 'etcdserverpb.Auth/UserAdd'({ name, password, options }, call) {
       checkName(name, 'user');
       if (find(name) !== undefined) fail('user name already exists');
       await users.changeUser(call, name, options?.no_password === true ? {} : { password });
     },
-    'etcdserverpb.Auth/UserGet': ({ name }) => ({
-      roles: userNamed(name)
-        .roles.map((role) => (role === ADMIN_ROLE ? ROOT : role))
-        .sort(),
-    }),
+    'etcdserverpb.Auth/UserGet'({ name }, call) {
+      requireAdminUnless(call, (caller) => caller === name);
+      return {
+        roles: userNamed(name)
+          .roles.map((role) => (role === ADMIN_ROLE ? ROOT : role))
+          .sort(),
+      };
+    },
     'etcdserverpb.Auth/UserList': () => ({ users: namesOf(users.list().users) }),
-    'etcdserverpb.Auth/UserDelete': ({ name }, call) => users.deleteUser(call, userNamed(name).name),
+    'etcdserverpb.Auth/UserDelete'({ name }, call) {
+      protectRoot(users, name);
+      return users.deleteUser(call, userNamed(name).name);
+    },
     'etcdserverpb.Auth/UserChangePassword': ({ name, password }, call) =>
       users.changeUser(call, userNamed(name).name, { password }),
     'etcdserverpb.Auth/UserGrantRole'({ user, role }, call) {
@@ -74,6 +91,7 @@ function userHandlers(users: UserAdmin): Handlers {
       return users.changeUser(call, name, { grant: [granted] });
     },
     'etcdserverpb.Auth/UserRevokeRole'({ name, role }, call) {
+      protectRoot(users, name, role);
       const revoked = role === ROOT ? ADMIN_ROLE : role;
       if (!userNamed(name).roles.includes(revoked)) fail('role is not granted to the user');
       return users.changeUser(call, name, { revoke: [revoked] });
@@ -81,7 +99,7 @@ function userHandlers(users: UserAdmin): Handlers {
   };
 }
 
-function roleHandlers(users: UserAdmin): Handlers {
+function roleHandlers(users: UserAdmin, service: Service): Handlers {
   return {
     async 'etcdserverpb.Auth/RoleAdd'({ name }, call) {
       checkName(name, 'role');
@@ -89,30 +107,51 @@ function roleHandlers(users: UserAdmin): Handlers {
       // The role root is built in.
       if (name !== ROOT) await users.changeRole(call, name, { rules: [] });
     },
-    'etcdserverpb.Auth/RoleGet': ({ role }) => ({
-      perm: permissionsOf(
-        role === ROOT ? [{ prefix: '', right: 'write' } as const] : roleNamed(users, role).rules,
-      ),
-    }),
+    'etcdserverpb.Auth/RoleGet'({ role }, call) {
+      requireAdminUnless(call, (caller) =>
+        users.list().users.some(({ name, roles }) => name === caller && roles.includes(role)),
+      );
+      return { perm: toPermissions(role === ROOT ? ROOT_ROLE : roleNamed(users, role)) };
+    },
     'etcdserverpb.Auth/RoleList': () => ({ roles: namesOf(users.list().roles) }),
     async 'etcdserverpb.Auth/RoleDelete'({ role }, call) {
+      protectRoot(users, role);
       const { name } = roleNamed(users, role);
       for (const user of users.list().users)
         if (user.roles.includes(name)) await users.changeUser(call, user.name, { revoke: [name] });
       await users.deleteRole(call, name);
     },
-    'etcdserverpb.Auth/RoleGrantPermission'({ name, perm }, call) {
-      const role = roleNamed(users, name);
-      if (perm === null) throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: perm must be given');
-      return users.changeRole(call, role.name, { grant: [ruleOf(perm)] });
+    async 'etcdserverpb.Auth/RoleGrantPermission'({ name: role, perm }, call) {
+      const rule = toRangeRule(perm);
+      const { name } = roleNamed(users, role);
+      if ((service.status().stateFormat ?? 1) < RANGES_FORMAT) {
+        const older = asPrefixRule(rule);
+        if (older === undefined) throw upgradePending(RANGES_FORMAT, await membersOf(service));
+        return users.changeRole(call, name, { grant: [older] });
+      }
+      const { right, ...keys } = rule;
+      return users.changeRange(call, name, keys, right);
     },
     'etcdserverpb.Auth/RoleRevokePermission'({ role, key, range_end: rangeEnd }, call) {
-      const { name, rules } = roleNamed(users, role);
-      const prefix = rulePrefixOf(key, rangeEnd);
-      if (!rules.some((rule) => rule.prefix === prefix)) fail('permission is not granted to the role');
-      return users.changeRole(call, name, { revoke: [prefix] });
+      const { name, rules, ranges = [] } = roleNamed(users, role);
+      const keys = toRuleKeys(key, rangeEnd);
+      const granted = [...ranges, ...rules.map(({ prefix }) => rangeOfPrefix(prefix))];
+      if (!granted.some((one) => hasKeys(keys, one))) fail('permission is not granted to the role');
+      return users.changeRange(call, name, keys);
     },
   };
+}
+
+/** @param isOwn whether the call is about this user; a token of `auth.clients` is no user */
+function requireAdminUnless({ principal }: Call, isOwn: (user: string) => boolean): void {
+  if (principal === undefined || principal.isAdmin) return;
+  if (principal.level !== undefined || !isOwn(principal.name))
+    throw new EtcdError('PERMISSION_DENIED', 'etcdserver: permission denied');
+}
+
+/** While authentication is enabled, etcd keeps the user `root`, the role, and their link. */
+function protectRoot(users: UserAdmin, ...names: readonly string[]): void {
+  if (names.every((name) => name === ROOT) && users.list().required) throw invalidAuthManagement();
 }
 
 function roleNamed(users: UserAdmin, name: string): AuthResponse['roles'][number] {
@@ -131,40 +170,4 @@ function checkName(name: string, kind: 'user' | 'role'): void {
   if (name === '') throw new EtcdError('INVALID_ARGUMENT', `etcdserver: ${kind} name is empty`);
   if (!isValidName(name) || (kind === 'role' && name === ADMIN_ROLE))
     throw new EtcdError('INVALID_ARGUMENT', `quorumkv: a ${kind} can't have the name ${name}`);
-}
-
-function ruleOf({ permType, key, range_end: rangeEnd }: Received<'Permission'>): AccessRule {
-  const { READ, WRITE } = ENUMS.PermissionType;
-  if (permType === WRITE)
-    throw new EtcdError('UNIMPLEMENTED', 'quorumkv: write includes read: grant readwrite');
-  return { prefix: rulePrefixOf(key, rangeEnd), right: permType === READ ? 'read' : 'write' };
-}
-
-/** The range of all keys has the empty prefix. */
-function rulePrefixOf(key: Uint8Array, rangeEnd: Uint8Array): string {
-  const end = bufferOf(rangeEnd);
-  const isFirst = key.length === 0 || (key.length === 1 && key[0] === 0);
-  const prefix = isFirst && end.equals(FIRST_KEY) ? '' : prefixOf(key, end);
-  if (prefix !== undefined) return prefix;
-  throw new EtcdError('UNIMPLEMENTED', 'quorumkv: permissions are for prefixes: use --prefix');
-}
-const FIRST_KEY = Buffer.alloc(1);
-
-/** Converts rules to the ranges that they allow. */
-function permissionsOf(rules: readonly AccessRule[]): Message<'Permission'>[] {
-  const { READ, READWRITE } = ENUMS.PermissionType;
-  const rights = new KeyRights(rules);
-  const writable = rights.partsOf('write', EVERY_KEY);
-  const readable = rights
-    .partsOf('read', EVERY_KEY)
-    .filter(({ start, end }) => !writable.some((part) => part.start === start && part.end === end));
-  const toPermission = (permType: number, { start, end }: KeyRange): Message<'Permission'> => ({
-    permType,
-    key: start === undefined ? FIRST_KEY : bytesOfKey(start),
-    range_end: end === undefined ? FIRST_KEY : bytesOfKey(end),
-  });
-  return [
-    ...readable.map((part) => toPermission(READ, part)),
-    ...writable.map((part) => toPermission(READWRITE, part)),
-  ];
 }

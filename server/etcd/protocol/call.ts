@@ -1,3 +1,4 @@
+import type { Principal } from '../../access/principal.js';
 import type { Permit } from '../../http/guards/permit.js';
 import type { Caller, ClientService } from '../../service/service.js';
 
@@ -18,6 +19,11 @@ export class Call {
     this.service = service;
     this.by = by;
     this.#permit = permit;
+  }
+
+  /** Undefined if the client did not have to authenticate. */
+  get principal(): Principal | undefined {
+    return this.#permit?.principal;
   }
 
   /** Aborted when the client disconnects, or its rights change. */

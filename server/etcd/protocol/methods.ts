@@ -47,14 +47,15 @@ const METHODS = {
   'etcdserverpb.Auth/AuthStatus': 'Empty AuthStatusResponse admin /v3/auth/status',
   'etcdserverpb.Auth/Authenticate': 'AuthenticateRequest AuthenticateResponse none /v3/auth/authenticate',
   'etcdserverpb.Auth/UserAdd': 'AuthUserAddRequest OnlyHeader admin /v3/auth/user/add',
-  'etcdserverpb.Auth/UserGet': 'AuthNameRequest AuthRolesResponse admin /v3/auth/user/get',
+  // Users may read their own record and roles.
+  'etcdserverpb.Auth/UserGet': 'AuthNameRequest AuthRolesResponse read /v3/auth/user/get',
   'etcdserverpb.Auth/UserList': 'Empty AuthUserListResponse admin /v3/auth/user/list',
   'etcdserverpb.Auth/UserDelete': 'AuthNameRequest OnlyHeader admin /v3/auth/user/delete',
   'etcdserverpb.Auth/UserChangePassword': 'AuthenticateRequest OnlyHeader admin /v3/auth/user/changepw',
   'etcdserverpb.Auth/UserGrantRole': 'AuthUserGrantRoleRequest OnlyHeader admin /v3/auth/user/grant',
   'etcdserverpb.Auth/UserRevokeRole': 'AuthUserRevokeRoleRequest OnlyHeader admin /v3/auth/user/revoke',
   'etcdserverpb.Auth/RoleAdd': 'AuthNameRequest OnlyHeader admin /v3/auth/role/add',
-  'etcdserverpb.Auth/RoleGet': 'AuthRoleRequest AuthRoleGetResponse admin /v3/auth/role/get',
+  'etcdserverpb.Auth/RoleGet': 'AuthRoleRequest AuthRoleGetResponse read /v3/auth/role/get',
   'etcdserverpb.Auth/RoleList': 'Empty AuthRolesResponse admin /v3/auth/role/list',
   'etcdserverpb.Auth/RoleDelete': 'AuthRoleRequest OnlyHeader admin /v3/auth/role/delete',
   'etcdserverpb.Auth/RoleGrantPermission':

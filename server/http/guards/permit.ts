@@ -6,16 +6,16 @@ import { ServiceError } from '../../service/service.js';
 import { unauthenticated } from '../errors.js';
 
 export class Permit {
+  readonly principal: Principal | undefined;
   readonly #authenticator: Authenticator;
   readonly #request: AuthRequest;
-  readonly #principal: Principal | undefined;
   readonly #generation: number;
 
   /** @param principal as which the request has just been admitted; undefined: anonymously */
   constructor(authenticator: Authenticator, request: AuthRequest, principal: Principal | undefined) {
     this.#authenticator = authenticator;
     this.#request = request;
-    this.#principal = principal;
+    this.principal = principal;
     this.#generation = authenticator.generation;
   }
 
@@ -24,7 +24,7 @@ export class Permit {
     if (!this.#isInDoubt()) return;
     const current = this.#authenticator.principalOf(this.#request);
     if (current === undefined) throw unauthenticated('the credentials of this request are no longer valid');
-    if (this.#principal === undefined || !includesRights(current, this.#principal))
+    if (this.principal === undefined || !includesRights(current, this.principal))
       throw new ServiceError('forbidden', `${current.name} has lost rights during this request; repeat it`);
   }
 
@@ -42,7 +42,7 @@ export class Permit {
     const review = (): void => {
       clearTimeout(timer);
       // Taken first, or a token that expires during the review would get no timer.
-      const leftMs = (this.#principal?.expiresMs ?? 0) - Date.now();
+      const leftMs = (this.principal?.expiresMs ?? 0) - Date.now();
       if (this.#hasChanged()) {
         unsubscribe();
         end();
@@ -57,7 +57,7 @@ export class Permit {
 
   #hasChanged(): boolean {
     if (!this.#isInDoubt()) return false;
-    const [before, current] = [this.#principal, this.#authenticator.principalOf(this.#request)];
+    const [before, current] = [this.principal, this.#authenticator.principalOf(this.#request)];
     if (before === undefined || current === undefined) return true;
     return !includesRights(current, before) || !includesRights(before, current);
   }
@@ -65,7 +65,7 @@ export class Permit {
   /** Saves hashing the token again while nothing has happened. */
   #isInDoubt(): boolean {
     const { generation, isRequired } = this.#authenticator;
-    const expiresMs = this.#principal?.expiresMs;
+    const expiresMs = this.principal?.expiresMs;
     const isExpired = expiresMs !== undefined && expiresMs <= Date.now();
     return isRequired && (generation !== this.#generation || isExpired);
   }

@@ -1,0 +1,75 @@
+/** Converts between etcd's permissions and the rules of a role. */
+
+import { bytesOfKey, keyFromBytes } from '../../api/byte-keys.js';
+import type { AccessRule, RangeRule, RuleKeys } from '../../api/types.js';
+import { type KeyRange, compareKeys, rangeOfPrefix } from '../../kv/rows.js';
+import { EVERY_KEY, KeyRights } from '../access/key-rights.js';
+import { bufferOf } from './keys.js';
+import { ENUMS, type Message, type Received } from './protocol/messages.js';
+import { EtcdError } from './protocol/status.js';
+
+const { READ, WRITE, READWRITE } = ENUMS.PermissionType;
+/** As a key, the first one; as the end of a range, none. */
+const ZERO = '\0';
+
+export function invalidAuthManagement(): EtcdError {
+  return new EtcdError('INVALID_ARGUMENT', 'etcdserver: invalid auth management');
+}
+
+export function toRuleKeys(key: Uint8Array, rangeEnd: Uint8Array): RuleKeys {
+  const [first, end] = [keyFromBytes(bufferOf(key)), keyFromBytes(bufferOf(rangeEnd))];
+  if (end === '') return { key: first };
+  // No key is empty, so a range from the first one on is that of the empty prefix.
+  const start = first === ZERO ? '' : first;
+  return end === ZERO ? { start } : { start, end };
+}
+
+export function toRangeRule(permission: Received<'Permission'> | null): RangeRule {
+  if (permission === null) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: permission not given');
+  const { permType, key, range_end: rangeEnd } = permission;
+  const keys = toRuleKeys(key, rangeEnd);
+  const isEmpty = 'start' in keys && keys.end !== undefined && compareKeys(keys.start, keys.end) >= 0;
+  // An empty key without an end also stands for all keys.
+  const lacksKey = key.length === 0 && !('start' in keys && keys.end === undefined);
+  if (isEmpty || lacksKey) throw invalidAuthManagement();
+  if (permType === WRITE)
+    throw new EtcdError('UNIMPLEMENTED', 'quorumkv: write includes read: grant readwrite');
+  if (permType !== READ && permType !== READWRITE) throw invalidAuthManagement();
+  return { ...keys, right: permType === READ ? 'read' : 'write' };
+}
+
+/** Undefined if the keys of the rule are not those of a prefix. */
+export function asPrefixRule(rule: RangeRule): AccessRule | undefined {
+  if ('key' in rule || rangeOfPrefix(rule.start).end !== rule.end) return undefined;
+  return { prefix: rule.start, right: rule.right };
+}
+
+/** Sorted by their keys. Rules for prefixes become the ranges that they allow together. */
+export function toPermissions(role: {
+  readonly rules: readonly AccessRule[];
+  readonly ranges?: readonly RangeRule[];
+}): Message<'Permission'>[] {
+  const rights = new KeyRights(role.rules);
+  const writable = rights.partsOf('write', EVERY_KEY);
+  const readable = rights
+    .partsOf('read', EVERY_KEY)
+    .filter(({ start, end }) => !writable.some((part) => part.start === start && part.end === end));
+  const toRule = (right: RangeRule['right'], { start = '', end }: KeyRange): RangeRule => ({
+    start,
+    end,
+    right,
+  });
+  return [
+    ...readable.map((part) => toRule('read', part)),
+    ...writable.map((part) => toRule('write', part)),
+    ...(role.ranges ?? []),
+  ]
+    .map(toPermission)
+    .sort((a, b) => Buffer.compare(a.key, b.key));
+}
+
+function toPermission(rule: RangeRule) {
+  const permType = rule.right === 'read' ? READ : READWRITE;
+  if ('key' in rule) return { permType, key: bytesOfKey(rule.key) };
+  return { permType, key: bytesOfKey(rule.start || ZERO), range_end: bytesOfKey(rule.end ?? ZERO) };
+}
