@@ -10,19 +10,21 @@ import type { Config } from '../../configs/config.js';
 import type { NodeTls } from '../common/credentials.js';
 import type { Authenticator } from '../access/authenticator.js';
 import type { UserAdmin } from '../access/user-admin.js';
-import { accessCheck } from '../http/guards/access.js';
+import { type AccessCheck, accessCheck } from '../http/guards/access.js';
 import { bodyBudget } from '../http/body.js';
 import { crossSiteCheck } from '../http/guards/cross-site.js';
 import { createHttpServer, type HttpServer, type HttpServerOptions } from '../http/server.js';
+import type { EtcdMetrics } from '../metrics/etcd-metrics.js';
 import type { RequestRecorder } from '../metrics/http-metrics.js';
 import type { ClusterObserver } from '../observability/cluster-observer.js';
 import type { Service } from '../service/service.js';
 import { authHandlers } from './auth.js';
 import { clusterHandlers, headerFactory } from './cluster.js';
 import { concurrencyHandlers } from './concurrency.js';
+import { infoRoutes } from './info-routes.js';
 import { kvHandlers } from './kv/handlers.js';
 import { leaseHandlers } from './lease.js';
-import { infoRoutes, maintenanceHandlers } from './maintenance.js';
+import { maintenanceHandlers } from './maintenance.js';
 import { CallRunner } from './protocol/call-runner.js';
 import { createGateway } from './protocol/gateway/gateway.js';
 import { grpcHealthHandlers } from './protocol/grpc/health.js';
@@ -38,6 +40,7 @@ interface EtcdListenerOptions {
   readonly observer: Pick<ClusterObserver, 'latestVitals'>;
   readonly users: UserAdmin;
   readonly metrics: { readonly request: RequestRecorder };
+  readonly etcdMetrics: Pick<EtcdMetrics, 'startCall' | 'contentType' | 'text'>;
   readonly authenticator: Authenticator;
   readonly logger: Logger;
   readonly tls: NodeTls | undefined;
@@ -45,16 +48,19 @@ interface EtcdListenerOptions {
 }
 
 export function createEtcdListener(options: EtcdListenerOptions) {
-  const { config, service, observer, users, metrics, logger, tls, limits, authenticator } = options;
-  let admit = accessCheck(service, config, logger, authenticator);
+  const { config, service, observer, users, metrics, etcdMetrics, logger, tls, limits, authenticator } =
+    options;
+  let check = accessCheck(service, config, logger, authenticator);
+  // `reload` replaces the check.
+  const admit: AccessCheck = (...args) => check(...args);
   let { valueBytes } = config.limits;
   const runner = new CallRunner({
     service,
     logger,
     authenticator,
     observe: metrics.request,
-    // `reload` replaces the check.
-    admit: (...args) => admit(...args),
+    onCall: ({ name, handler }) => etcdMetrics.startCall(name, 'stream' in handler),
+    admit,
   });
   const handlers = {
     ...kvHandlers(service),
@@ -62,7 +68,7 @@ export function createEtcdListener(options: EtcdListenerOptions) {
     ...leaseHandlers,
     ...concurrencyHandlers,
     ...grpcHealthHandlers,
-    ...authHandlers(users, runner),
+    ...authHandlers(users, runner, service),
     ...clusterHandlers(service, tls === undefined ? 'http' : 'https'),
     ...maintenanceHandlers(service, observer),
   };
@@ -74,7 +80,11 @@ export function createEtcdListener(options: EtcdListenerOptions) {
   };
   const { addr, advertisedAddr } = config.etcd;
   const crossSite = crossSiteCheck(config.http.cors, [addr, advertisedAddr]);
-  const gateway = createGateway({ ...shared, crossSite, infoRoutes: infoRoutes(service) });
+  const gateway = createGateway({
+    ...shared,
+    crossSite,
+    infoRoutes: infoRoutes(service, etcdMetrics, admit),
+  });
   const grpc = createGrpcServer({
     ...shared,
     serveHttp2: config.etcd.fastPath ? serveWithFastPath : serveWithNodeHttp2,
@@ -99,7 +109,7 @@ export function createEtcdListener(options: EtcdListenerOptions) {
     },
     /** Applies changed credentials and limits. */
     reload(next: Config): void {
-      admit = accessCheck(service, next, logger, authenticator);
+      check = accessCheck(service, next, logger, authenticator);
       ({ valueBytes } = next.limits);
     },
   };

@@ -3,27 +3,16 @@
 import { createHash } from 'node:crypto';
 import { trailerOf } from '../../snapshot/trailer.js';
 import type { ClusterObserver } from '../observability/cluster-observer.js';
-import type { NodeStatusSource, Service } from '../service/service.js';
+import type { Service } from '../service/service.js';
 import { membersOf, numericId } from './cluster.js';
 import { hashHandlers } from './hash.js';
 import { ENUMS } from './protocol/messages.js';
-import type { InfoRoute } from './protocol/gateway/gateway.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
 
 /** The supported version of etcd's API, not that of this product. */
-const ETCD_VERSION = '3.4.0';
+export const ETCD_VERSION = '3.4.0';
 const SHA256_BYTES = 32;
-
-/** The answers to `GET /version`, by which clients choose their protocol, and `GET /health`. */
-export function infoRoutes(service: NodeStatusSource): ReadonlyMap<string, InfoRoute> {
-  const json = (body: object) =>
-    Promise.resolve({ status: 200, type: 'application/json', body: JSON.stringify(body) });
-  return new Map<string, InfoRoute>([
-    ['/version', () => json({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION })],
-    ['/health', () => json({ health: String(service.notReady() === undefined) })],
-  ]);
-}
 
 export function maintenanceHandlers(
   service: Service,

@@ -3,6 +3,7 @@
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { PEER_TRAFFIC, Traffic } from '../common/traffic.js';
 import type { FinishedCall } from '../observability/call-log.js';
+import type { MetricsEndpoint } from './metrics.js';
 
 /** Metrics of this product that mean the same as one of etcd. */
 const ALIASES = {
@@ -33,6 +34,9 @@ export interface EtcdMetricSources {
   readonly space: () => { readonly usedBytes: number; readonly maxBytes: number } | undefined;
 }
 
+/** The metrics of this product. */
+type OwnMetrics = MetricsEndpoint & { readonly registry: Registry };
+
 /** Records the end of a call, with its gRPC code. */
 type EndCall = (code: number, seconds: number) => void;
 
@@ -40,15 +44,16 @@ export class EtcdMetrics {
   /** The connections of `etcd.addr`. */
   readonly clientTraffic = new Traffic();
   readonly #registry = new Registry();
-  readonly #own: Registry;
+  readonly #own: OwnMetrics;
+  readonly contentType: string;
   readonly #calls = new Map<string, CallCounts>();
   readonly #durations: Histogram;
   readonly #roundTrips: Histogram;
   readonly #peerFailures: Counter;
 
-  /** @param own the metrics of this product */
-  constructor(own: Registry, sources: EtcdMetricSources) {
+  constructor(own: OwnMetrics, sources: EtcdMetricSources) {
     this.#own = own;
+    this.contentType = own.contentType;
     const registers = [this.#registry];
     this.#durations = new Histogram({
       name: 'grpc_server_handling_seconds',
@@ -103,12 +108,12 @@ export class EtcdMetrics {
     else if (isHeartbeat === true) this.#roundTrips.observe({ To: to }, durationMs / 1000);
   }
 
-  /** In the text format of Prometheus. */
+  /** Together with those of this product, in the text format of Prometheus. */
   async text(): Promise<string> {
     const aliased = Object.entries(ALIASES).map(async ([alias, name]) =>
-      (await this.#own.getSingleMetricAsString(name)).replaceAll(name, alias),
+      (await this.#own.registry.getSingleMetricAsString(name)).replaceAll(name, alias),
     );
-    return (await Promise.all([...aliased, this.#registry.metrics()])).join('\n\n');
+    return (await Promise.all([this.#own.text(), ...aliased, this.#registry.metrics()])).join('\n\n');
   }
 }
 

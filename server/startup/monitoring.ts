@@ -104,7 +104,7 @@ function createEtcdMetrics(
   { local, settings, metrics, calls, startup }: NodeContext,
   disk: () => DiskUsage,
 ): EtcdMetrics {
-  const etcdMetrics = new EtcdMetrics(metrics.registry, {
+  const etcdMetrics = new EtcdMetrics(metrics, {
     isLeader: () => startup.service.isLeader(),
     space() {
       const { limits } = settings.config;

@@ -2,6 +2,7 @@ import './one-at-a-time.js';
 import '../server/etcd/client-certificates.test.js';
 import '../server/etcd/codec.test.js';
 import '../server/etcd/listener.test.js';
+import '../server/etcd/operations.test.js';
 import '../server/etcd/protocol.test.js';
 import '../server/etcd/transport/fast-path.test.js';
 import '../server/etcd/transport/gateway.test.js';

@@ -42,6 +42,11 @@ async function listen(
     }),
     observer: { latestVitals: () => undefined },
     metrics: { request: () => () => undefined },
+    etcdMetrics: {
+      startCall: () => () => undefined,
+      contentType: 'text/plain',
+      text: () => Promise.resolve('up 1'),
+    },
     limits: config.http,
   });
   server.listen(0, '127.0.0.1');
@@ -92,7 +97,7 @@ test('the same answer by gRPC and as JSON', async (t) => {
   t.deepEqual(await answer.json(), json);
   t.like(json, { version: '3.4.0' });
   t.like(await (await fetch(`http://${address}/version`)).json(), { etcdserver: '3.4.0' });
-  t.deepEqual(await (await fetch(`http://${address}/health`)).json(), { health: 'true' });
+  t.deepEqual(await (await fetch(`http://${address}/health`)).json(), { health: 'true', reason: '' });
 });
 
 test('a call as JSON may wait for longer than a request may take', async (t) => {
@@ -113,7 +118,7 @@ test('refusals have the codes and texts that clients know', async (t) => {
   t.deepEqual(await gateway.json(), { error, message: error, code: 5 });
 
   t.like((await call(t, address, '/etcdserverpb.KV/None', status)).error, { code: 12 });
-  t.like((await call(t, address, '/etcdserverpb.Maintenance/HashKV', status)).error, { code: 12 });
+  t.like((await call(t, address, '/etcdserverpb.Maintenance/Downgrade', status)).error, { code: 12 });
   t.is((await post(address, '/v3/none', '{}')).status, 404);
   t.is((await fetch(`http://${address}/v3/kv/range`)).status, 405);
   t.is((await post(address, '/v3/maintenance/status', 'no JSON')).status, 400);
@@ -144,6 +149,11 @@ test('a call without a token, or with too few rights, is refused', async (t) => 
     post(address, '/v3/auth/authenticate', JSON.stringify({ name: 'reader', password }));
   t.like(await (await login('secret')).json(), { token: 'secret' });
   t.is((await login('wrong')).status, 400);
+  t.is((await fetch(`http://${address}/metrics`)).status, 401);
+  t.is(
+    (await fetch(`http://${address}/metrics`, { headers: { Authorization: 'Bearer secret' } })).status,
+    200,
+  );
   t.is((await post(address, '/v3/maintenance/alarm', '{}')).status, 400);
   t.is((await post(address, '/v3/maintenance/alarm', '{}', { Authorization: 'secret' })).status, 200);
 });
@@ -166,7 +176,6 @@ test('users log in with passwords, and may do what their roles allow', async (t)
   t.is(await ask('auth/user/grant', { user: 'root', role: 'root' }), 'ok');
   t.is(await ask('auth/role/add', { name: 'app' }), 'ok');
   t.regex(await ask('auth/role/add', { name: 'admin' }), /can't have the name admin/);
-  t.regex(await grant({ permType: 'READ', key: base64('app/') }), /permissions are for prefixes/);
   t.regex(await grant({ permType: 'WRITE', ...range }), /grant readwrite/);
   t.is(await grant({ permType: 'READWRITE', ...range }), 'ok');
   t.is(await ask('auth/user/add', { name: 'alice', password: 'pass' }), 'ok');
@@ -182,6 +191,10 @@ test('users log in with passwords, and may do what their roles allow', async (t)
   t.is(await put('app/1', alice), 'ok');
   t.is(await put('other', alice), 'etcdserver: permission denied');
   t.is(await ask('auth/user/list', {}, alice), 'etcdserver: permission denied');
+  t.is(await ask('auth/user/get', { name: 'alice' }, alice), 'ok');
+  t.is(await ask('auth/role/get', { role: 'app' }, alice), 'ok');
+  t.is(await ask('auth/user/get', { name: 'root' }, alice), 'etcdserver: permission denied');
+  t.is(await ask('auth/role/get', { role: 'root' }, alice), 'etcdserver: permission denied');
   t.is(await put('app/1', alice.replace('alice', 'root')), 'etcdserver: invalid auth token');
   const root = await ask('auth/authenticate', { name: 'root', password: 'secret' });
   t.is(await put('other', root), 'ok');
@@ -189,6 +202,33 @@ test('users log in with passwords, and may do what their roles allow', async (t)
   t.is(await put('app/1', alice), 'etcdserver: invalid auth token');
   t.is(await ask('auth/disable', {}, root), 'ok');
   t.is(await put('other', ''), 'ok');
+});
+
+test('permissions become rules for ranges, but stay prefixes until the state has format 5', async (t) => {
+  const service = memoryService();
+  const statusBefore = service.status();
+  let stateFormat = 4;
+  service.status = () => ({ ...statusBefore, stateFormat });
+  const address = await listen(t, {}, undefined, service);
+  const ask = async (route: string, body: object): Promise<Record<string, unknown>> =>
+    (await post(address, `/v3/auth/role/${route}`, JSON.stringify(body))).json() as Promise<
+      Record<string, unknown>
+    >;
+  const stored = () => service.users.roles.get('app')?.record;
+  const prefix = { permType: 'READWRITE', key: btoa('app/'), range_end: btoa('app0') };
+  const key = { key: btoa('app/\xff') };
+  await ask('add', { name: 'app' });
+  await ask('grant', { name: 'app', perm: prefix });
+  t.like(await ask('grant', { name: 'app', perm: key }), { code: 14 });
+  t.deepEqual(stored(), { rules: [{ prefix: 'app/', right: 'write' }] });
+
+  stateFormat = 5;
+  await ask('grant', { name: 'app', perm: key });
+  t.deepEqual((await ask('get', { role: 'app' }))['perm'], [prefix, key]);
+  await ask('revoke', { role: 'app', ...prefix });
+  t.deepEqual((await ask('get', { role: 'app' }))['perm'], [key]);
+  await ask('revoke', { role: 'app', ...key });
+  t.deepEqual(stored(), { rules: [] });
 });
 
 test('both protocols work over TLS', async (t) => {
