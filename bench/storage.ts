@@ -4,7 +4,7 @@
  * with an empty disk. Then measures a restart, and the disk usage while overwriting 1,000 keys.
  */
 
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,7 +14,7 @@ import { startCluster } from './systems/cluster.js';
 import { preload } from './load/load.js';
 import { benchCommand, positive } from './load/options.js';
 import { percentiles } from './load/generator.js';
-import { diskBytes } from './probes/processes.js';
+import { diskBytes, peakBytes, processUse, resetPeak } from './probes/processes.js';
 import { medianOf } from './report/compare.js';
 import { getSystem } from './systems/systems.js';
 import { randomValue } from './load/workloads.js';
@@ -84,15 +84,7 @@ async function measureWrites(cluster: Cluster, until: Promise<unknown>): Promise
 
 const mebibytes = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(0)} MiB`;
 
-function residentBytes(node: ClusterNode, field: 'VmRSS' | 'VmHWM' = 'VmRSS'): number {
-  const status = readFileSync(`/proc/${node.process.pid ?? 0}/status`, 'utf8');
-  return Number(new RegExp(`${field}:\\s+(\\d+) kB`).exec(status)?.[1] ?? 0) * 1024;
-}
-
-/** From now on `VmHWM` is the peak memory since this call. */
-function resetPeak(node: ClusterNode): void {
-  writeFileSync(`/proc/${node.process.pid ?? 0}/clear_refs`, '5');
-}
+const pidOf = (node: ClusterNode): number => node.process.pid ?? 0;
 
 function print(what: string, { perSecond, p50Ms, p99Ms, failed }: Figures): void {
   console.log(
@@ -112,10 +104,10 @@ async function compareWithIdle(
     const quiet = await measureWrites(cluster, delay(QUIET_MS));
     print(`quiet, round ${round}`, quiet);
     const leader = await cluster.leader();
-    resetPeak(leader);
+    resetPeak(pidOf(leader));
     const busy = await measureWrites(cluster, work(leader));
     print(`${what}, round ${round}`, busy);
-    console.log(`the leader's memory, at most: ${mebibytes(residentBytes(leader, 'VmHWM'))}`);
+    console.log(`the leader's memory, at most: ${mebibytes(peakBytes(pidOf(leader)))}`);
     p99s.push({ quiet: quiet.p99Ms, busy: busy.p99Ms });
   }
   const quietMs = medianOf(p99s.map(({ quiet }) => quiet));
@@ -129,7 +121,7 @@ function printSizes(cluster: Cluster, what: string): void {
   for (const node of cluster.nodes) {
     const of = (part: string): string => mebibytes(diskBytes(path.join(cluster.directory, node.id, part)));
     console.log(
-      `${what}: ${node.id} resident ${mebibytes(residentBytes(node))}, log ${of('log')}, state ${of('state')}, snapshots ${of('snapshots')}`,
+      `${what}: ${node.id} resident ${mebibytes(processUse(pidOf(node)).residentBytes)}, log ${of('log')}, state ${of('state')}, snapshots ${of('snapshots')}`,
     );
   }
 }
@@ -175,7 +167,7 @@ async function measure(cluster: Cluster, { keys, size, seconds, rounds }: Option
       await cluster.restart(follower);
       await waitUntilReady(follower);
     });
-    console.log(`the follower's memory, at most: ${mebibytes(residentBytes(follower, 'VmHWM'))}`);
+    console.log(`the follower's memory, at most: ${mebibytes(peakBytes(pidOf(follower)))}`);
   });
   const follower = followerOf(cluster, await cluster.leader());
   await cluster.kill(follower);

@@ -1,6 +1,6 @@
 /** Resource usage of server processes under Linux. */
 
-import { lstatSync, readdirSync, readFileSync } from 'node:fs';
+import { lstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 
 /** Everything except memory is counted from the start of the process. */
@@ -25,6 +25,15 @@ export function processUse(pid: number): ProcessUse {
     writtenBytes: numberIn(readFileSync(`/proc/${pid}/io`, 'utf8'), /^write_bytes: (\d+)/m),
     residentBytes: numberIn(status, /^VmRSS:\s+(\d+) kB/m) * 1024,
   };
+}
+
+/** The most resident memory since the start of the process, or since `resetPeak`. */
+export function peakBytes(pid: number): number {
+  return numberIn(readFileSync(`/proc/${pid}/status`, 'utf8'), /^VmHWM:\s+(\d+) kB/m) * 1024;
+}
+
+export function resetPeak(pid: number): void {
+  writeFileSync(`/proc/${pid}/clear_refs`, '5');
 }
 
 /** User and system time of a process, including ended children; proc_pid_stat(5). */
