@@ -42,7 +42,7 @@ export interface Figures {
 
 export class MeasuredNode {
   readonly node: ClusterNode;
-  readonly client: KVClient<string>;
+  readonly client: KVClient;
   readonly #cluster: Cluster;
   readonly #id: string;
   readonly #signal: AbortSignal;
@@ -79,7 +79,7 @@ export class MeasuredNode {
     this.#cluster = cluster;
     this.#id = id;
     this.#signal = signal;
-    signal.addEventListener('abort', () => this.client.close());
+    signal.addEventListener('abort', () => void this.client.close());
   }
 
   get #pid(): number {
@@ -185,7 +185,7 @@ export class MeasuredNode {
   }
 
   async stop(): Promise<void> {
-    this.client.close();
+    await this.client.close();
     await this.#cluster.stop();
   }
 }

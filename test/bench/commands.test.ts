@@ -36,7 +36,18 @@ function directory(t: ExecutionContext): string {
 }
 
 test('each command lists its options, and refuses unknown ones', (t) => {
-  for (const name of ['', 'follower', 'failover', 'scale', 'idle', 'steady', 'memory', 'console']) {
+  for (const name of [
+    '',
+    'follower',
+    'failover',
+    'scale',
+    'idle',
+    'steady',
+    'memory',
+    'console',
+    'ranges',
+    'large',
+  ]) {
     const run = (...args: string[]) =>
       spawnSync(process.execPath, [path.join(ROOT, 'dist/scripts/bench.js'), name, ...args].filter(Boolean), {
         encoding: 'utf8',

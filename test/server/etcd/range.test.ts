@@ -42,7 +42,7 @@ async function range(request: Message<'RangeRequest'>, beforePage?: (query: List
     return service.list(query, consistency);
   };
   const call = new Call(
-    new Proxy(service, { get: (_, name) => (name === 'list' ? list : Reflect.get(service, name)) }),
+    new Proxy(service, { get: (_, name): unknown => (name === 'list' ? list : Reflect.get(service, name)) }),
   );
   const received = decode('RangeRequest', encode('RangeRequest', request)) as Received<'RangeRequest'>;
   const answer = Promise.resolve(kvHandlers(service)['etcdserverpb.KV/Range']!(received, call));

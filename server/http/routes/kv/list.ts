@@ -5,9 +5,10 @@ import { LIST_LIMIT_MAX, keyError } from '../../../../api/limits.js';
 import { PATHS } from '../../../../api/paths.js';
 import type { ListResponse } from '../../../../api/types.js';
 import type { ListQuery } from '../../../service/service.js';
-import { answerValues, wireEntry, wireMetadata } from '../../answer.js';
+import { answerBody, answerValues, wireEntry, wireMetadata } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
+import { inTurnIfLarge, isLarge } from '../../turns.js';
 import { READ_ERRORS, route } from '../route.js';
 
 /** A page ends early at this size, since it is held in memory several times until it is sent. */
@@ -58,9 +59,11 @@ export const listRoute = route('get', PATHS.kv, 'List keys in byte order, a page
       revision: String(revision),
     });
     const entryBytes = entries.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-    const folderBytes = folders?.reduce((sum, { prefix }) => sum + prefix.length, 0) ?? 0;
+    const bytes = folders?.reduce((sum, { prefix }) => sum + prefix.length, entryBytes) ?? entryBytes;
     ctx.state.revision = revision;
-    await answerValues(ctx, entryBytes + folderBytes, body);
+    // Only a long value takes a page beyond what one step can serialize, which is much faster.
+    if (entries.some(({ value }) => isLarge(value.length))) await answerValues(ctx, bytes, body);
+    else answerBody(ctx, 200, await inTurnIfLarge(bytes, () => Buffer.from(JSON.stringify(body()))));
   },
 });
 
