@@ -79,7 +79,9 @@ const defaults = {
   sessions: { ttlMs: 600_000, max: 10_000 },
   snapshots: { bytesPerSecond: 64 * MIB, chunkBytes: MIB / 4 },
   watch: {
-    historyBytes: 64 * MIB,
+    historyTimeMs: 600_000,
+    historyRevisions: 10_000,
+    historyBytes: 'auto' as number | 'auto',
     previousValues: false,
     max: 100_000,
     maxPerClient: 50_000,

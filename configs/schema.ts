@@ -4,6 +4,7 @@ import { z } from 'zod';
 import * as field from './checks/fields.js';
 import { show } from './problem.js';
 
+const RETENTION_MS_MAX = 365 * 24 * 3_600_000;
 const MIB = 1024 * 1024;
 
 /** All keys by section; `''` is the top level, which comes first. */
@@ -133,7 +134,9 @@ export const FILE_SCHEMA = strict('', {
     chunkBytes: field.sizeBytes(1024, 8 * MIB),
   }),
   watch: section('watch', {
-    historyBytes: field.sizeBytes(),
+    historyTime: field.durationMs('ms', 0, RETENTION_MS_MAX),
+    historyRevisions: field.count(0, 1_000_000_000),
+    historyBytes: field.sizeBytesOrAuto(),
     previousValues: field.booleanOrAuto(),
     max: field.count(1, 10_000_000),
     maxPerClient: field.count(1, 10_000_000),

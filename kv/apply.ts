@@ -7,8 +7,9 @@
 import type { Command, CommandResult } from './command.js';
 import { definitionOf } from './commands/table.js';
 import { CHAIN_ROW, decodeChain, encodeChain } from './hash-chain.js';
+import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from './history/floor.js';
+import { WALL_CLOCK_ROW, appendHistory } from './history/history.js';
 import { REVISION_ROW, encodePosition } from './keys/etcd-revision.js';
-import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW, appendHistory } from './keys/history.js';
 import { QUOTAS_ROW } from './keys/quotas.js';
 import { fetchRows, leaseCountRows, needsWholeRecords, readRows, type Reading } from './reads.js';
 import {
@@ -78,6 +79,7 @@ const ALWAYS_READ: readonly Row[] = [
   FORMAT_ROW,
   QUOTAS_ROW,
   PREVIOUS_SINCE_ROW,
+  WALL_CLOCK_ROW,
 ];
 
 /** The rows that the commands name, without duplicates. They are read together, beforehand. */

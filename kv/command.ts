@@ -81,7 +81,7 @@ export interface ExpireKeysCommand {
   readonly keys: readonly Check[];
 }
 
-/** Removes the oldest revisions from the history; they are listed in order. */
+/** Before format 5, removes the oldest revisions from the history; they are listed in order. */
 export interface TrimHistoryCommand {
   readonly op: 'trim-history';
   readonly revisions: readonly number[];
@@ -102,6 +102,17 @@ export interface AttestCommand {
   readonly chain: ChainHash;
 }
 
+/**
+ * Upgrades the state to the next format (`state-format.ts`), which every member must support. There
+ * is no downgrade.
+ */
+export interface UpgradeCommand {
+  readonly op: 'upgrade';
+  readonly format: number;
+  /** From format 5 on; as in `wall-clock`, so that even the first write has a time. */
+  readonly wallClockOffsetMs?: number;
+}
+
 export type Command =
   | Update
   /** Opens a session. The command carries the limits, so that all nodes use the same ones. */
@@ -119,11 +130,11 @@ export type Command =
   /** Asks every node for its state hash (`hash-chain.ts`) at this entry. Changes nothing. */
   | { readonly op: 'mark' }
   | AttestCommand
-  /**
-   * Upgrades the state to the next format (`state-format.ts`), which every member must support.
-   * There is no downgrade.
-   */
-  | { readonly op: 'upgrade'; readonly format: number }
+  | UpgradeCommand
+  /** Drops the history before this etcd revision, on every node. */
+  | { readonly op: 'compact'; readonly etcdRevision: number }
+  /** Sets the difference between the leader's wall clock and log time, for later revisions. */
+  | { readonly op: 'wall-clock'; readonly offsetMs: number }
   /** From the next entry on, the history includes previous values. This can't be undone. */
   | { readonly op: 'keep-previous' }
   | AuthCommand
@@ -188,6 +199,9 @@ export type CommandResult =
   | { readonly status: 'kept-alive'; readonly ttlMs: number }
   | { readonly status: 'lease-ended'; readonly revision: number; readonly deleted: number }
   | { readonly status: 'attested'; readonly node: string; readonly index: number; readonly chain: ChainHash }
+  /** `isRaised` is false if the history was compacted that far already. */
+  | { readonly status: 'compacted'; readonly isRaised: boolean }
+  | { readonly status: 'clock-set' }
   /** The number of sessions, keys or revisions that were removed. */
   | { readonly status: 'expired'; readonly count: number };
 

@@ -1,26 +1,18 @@
 /** Selects the rows of a backup that a new cluster starts with. */
 
 import { REVISION_ROW, encodePosition } from './keys/etcd-revision.js';
-import {
-  HISTORY_BYTES_ROW,
-  HISTORY_COUNT_ROW,
-  HISTORY_ROWS,
-  revisionOfHistoryRow,
-  blobsOf,
-} from './keys/history.js';
+import { HISTORY_ROWS, isFormat5, revisionOfHistoryRow } from './history/change-rows.js';
+import { EXTENT_ROWS } from './history/floor.js';
+import { blobsOf } from './history/format-4.js';
+import { isHistoryRow } from './history/history.js';
+import { VERSION_ROWS, decodeVersion } from './history/version-rows.js';
 import { decodeHeader, blobRowOf } from './keys/records.js';
 import { HISTORY_TRIMMED_ROW, encodeCount, isKeyRow, isBlobRow, blobRowAt, type Row } from './rows.js';
 import { SESSION_COUNT_ROW, SESSION_ROWS, isResultsRow } from './sessions/session-rows.js';
 
 type RowWithRecord = readonly [row: Row, record: Buffer];
 
-const DROPPED_ROWS = [
-  SESSION_COUNT_ROW,
-  HISTORY_COUNT_ROW,
-  HISTORY_BYTES_ROW,
-  HISTORY_TRIMMED_ROW,
-  REVISION_ROW,
-];
+const DROPPED_ROWS = [SESSION_COUNT_ROW, ...EXTENT_ROWS];
 
 /**
  * A backup misses the last writes that its cluster acknowledged. Sessions are dropped, since their
@@ -28,11 +20,11 @@ const DROPPED_ROWS = [
  * cluster (`session-expired`). The history is dropped, since it would look complete to a watcher,
  * and so are the blobs that no key refers to.
  *
- * The returned filter must see every row, in order: the history sorts before the keys, and blobs
- * after both.
+ * The returned filter must see every row, in the order of the backup: a blob comes after the
+ * rows that refer to it.
  */
 export function restoreFilter(): (pair: RowWithRecord) => boolean {
-  /** Blobs that only the history refers to. Limited by `watch.historyBytes`. */
+  /** Blobs that only the history refers to. Limited by the history in the backup. */
   const orphans = new Set<Row>();
   return ([row, record]) => {
     if (isKeyRow(row)) {
@@ -41,13 +33,21 @@ export function restoreFilter(): (pair: RowWithRecord) => boolean {
       return true;
     }
     if (isBlobRow(row)) return !orphans.has(row);
-    if (row.startsWith(HISTORY_ROWS.gte)) {
-      for (const { revision, changeIndex } of blobsOf(revisionOfHistoryRow(row), record))
-        orphans.add(blobRowAt(revision, changeIndex));
+    if (isHistoryRow(row)) {
+      for (const blobRow of listBlobRows(row, record)) orphans.add(blobRow);
       return false;
     }
     return !row.startsWith(SESSION_ROWS.gte) && !isResultsRow(row) && !DROPPED_ROWS.includes(row);
   };
+}
+
+function listBlobRows(row: Row, record: Buffer): Row[] {
+  if (row.startsWith(VERSION_ROWS.gte))
+    return [blobRowOf(decodeHeader(decodeVersion(record).record)) ?? []].flat();
+  if (!row.startsWith(HISTORY_ROWS.gte) || isFormat5(record)) return [];
+  return blobsOf(revisionOfHistoryRow(row), record).map(({ revision, changeIndex }) =>
+    blobRowAt(revision, changeIndex),
+  );
 }
 
 /** The rows to add, which mark the history as trimmed up to `revision`. */

@@ -78,6 +78,7 @@ export class WorkingSet {
   /** Callbacks that write back what the current entry has changed in these three maps. */
   #writeBacks: (() => void)[] = [];
   #keyChanges: KeyChange[] = [];
+  #putCount = 0;
   #chain: ChainState | undefined;
   #format: number | undefined;
   #previousSince: number | undefined;
@@ -137,6 +138,11 @@ export class WorkingSet {
   /** Like `put`, for a record that is derived from others and so left out of the hash chain. */
   putUnchained(row: Row, record: Buffer): void {
     this.#write(row, record);
+  }
+
+  /** Like `putUnchained`, for a row that no command reads or changes. */
+  append(row: Row, record: Buffer): void {
+    this.#changed.push({ row, record, isNew: false, isChanged: true });
   }
 
   delete(row: Row): void {
@@ -228,6 +234,7 @@ export class WorkingSet {
   /** Records a change for the history. */
   addKeyChange(change: KeyChange): void {
     this.#keyChanges.push(change);
+    if (change.kind === 'put') this.#putCount += 1;
   }
 
   /**
@@ -238,11 +245,17 @@ export class WorkingSet {
     return this.#keyChanges.length;
   }
 
+  /** How many of those are puts. */
+  get putCount(): number {
+    return this.#putCount;
+  }
+
   /** Returns and clears the recorded changes. */
   takeKeyChanges(): readonly KeyChange[] {
     const changes = this.#keyChanges;
     if (changes.length === 0) return changes;
     this.#keyChanges = [];
+    this.#putCount = 0;
     this.entryChanges.push({ revision: this.revision, changes });
     return changes;
   }

@@ -71,6 +71,8 @@ export interface Scan {
   readonly applied: Position;
 }
 
+export type SkippedRange = Required<Pick<Range, 'gte' | 'lt'>>;
+
 /** A row returned by a scan or a view, or passed to a restore. */
 export type StateRow = readonly [key: RowKey, value: Buffer];
 
@@ -145,8 +147,12 @@ export interface StateStore {
   /** Reads from one consistent view, unaffected by writes meanwhile. Any number may run at once. */
   scan(range: Range, done: (scan: Scan) => void): void;
 
-  /** Throws when `VIEWS_MAX` are open. */
-  openView(done: (view: StateView) => void): void;
+  /**
+   * Throws when `VIEWS_MAX` are open.
+   *
+   * @param skipped disjoint ranges, in order, which the view leaves out without reading them
+   */
+  openView(done: (view: StateView) => void, skipped?: readonly SkippedRange[]): void;
 
   /**
    * Makes earlier writes durable. `done` gets the position of the last write that was done at the

@@ -4,6 +4,7 @@
  */
 
 import path from 'node:path';
+import { isHistoryRow } from '../kv/history/history.js';
 import { isKeyRow } from '../kv/rows.js';
 import { checkLog, latestHardState, type LogCheck } from './log/check-log.js';
 import type { Claim } from './directory/claim.js';
@@ -88,6 +89,7 @@ const BUFFER = Object.freeze({
   flushRows: 4096,
   flushBlobBytes: 8 * 1024 * 1024,
   isLikelyRead: isKeyRow,
+  isRarelyRead: isHistoryRow,
 });
 
 /** Releases that can't read blobs refuse a directory of this format. */

@@ -3,15 +3,18 @@
 import { FORMAT_ROW, decodeFormat } from '../kv/state-format.js';
 import type { StateRow, StateStore, StateView } from '../persistence/state-store.js';
 import type { Codec } from './codec.js';
+import { readBlocks, skippedTables, type ContentSource } from './content/content.js';
 import { SnapshotError, snapshotErrorOf } from './errors.js';
 import { BLOCK_BYTES, SnapshotEncoder, encodeRows } from './format.js';
 import type { SnapshotFile } from './snapshot-id.js';
 import type { SnapshotStore, SnapshotWriter } from './store.js';
 
 export interface CreateOptions {
-  readonly state: Pick<StateStore, 'openView' | 'getMany'>;
+  readonly state: Pick<StateStore, 'openView' | 'getMany' | 'scan'>;
   readonly store: Pick<SnapshotStore, 'create'>;
   readonly codec: Codec;
+  /** A format that the state has at least. From 5 on, old history is left out. */
+  readonly stateFormat?: number;
   readonly clusterId: string;
   readonly nodeId: string;
   /** The wall clock, for information. */
@@ -43,10 +46,13 @@ export interface CreationProgress {
  * leaves no file.
  */
 export async function createSnapshot(options: CreateOptions): Promise<SnapshotFile> {
-  const view = await readUnlessCancelled<StateView>(options, (done) => options.state.openView(done));
+  const { stateFormat: format = 1 } = options;
+  const view = await readUnlessCancelled<StateView>(options, (done) =>
+    options.state.openView(done, skippedTables(format)),
+  );
   const writer = options.store.create();
   try {
-    return await write(options, view, writer);
+    return await write(options, view, format, writer);
   } catch (error) {
     await writer.abandon().catch(snapshotErrorOf);
     throw error;
@@ -63,29 +69,57 @@ function readUnlessCancelled<T>(
   return Promise.reject(new SnapshotError('cancelled', 'the snapshot was cancelled'));
 }
 
-async function write(options: CreateOptions, view: StateView, writer: SnapshotWriter): Promise<SnapshotFile> {
-  const { state, codec, clusterId, nodeId, createdAtMs, checkSpace, pause, progress } = options;
+function getMany(options: CreateOptions, rows: readonly string[]): Promise<readonly (Buffer | undefined)[]> {
+  return readUnlessCancelled(options, (done) => options.state.getMany(rows, done));
+}
+
+async function readFormat(options: CreateOptions): Promise<number> {
+  const [format] = await getMany(options, [FORMAT_ROW]);
+  return decodeFormat(format);
+}
+
+function createSource(options: CreateOptions, view: StateView): ContentSource {
+  return {
+    applied: view.applied.index,
+    next: () => readUnlessCancelled(options, (done) => view.next(BLOCK_BYTES, done)),
+    scan: (range) => readUnlessCancelled(options, (done) => options.state.scan(range, done)),
+    getOne: async (row) => (await getMany(options, [row]))[0],
+    async getAll(rows) {
+      const records = await getMany(options, rows);
+      return rows.map((row, at): StateRow => {
+        const record = records[at];
+        if (record !== undefined) return [row, record];
+        throw new SnapshotError('cancelled', 'the state no longer has a row that the snapshot refers to');
+      });
+    },
+  };
+}
+
+/** @param formatBefore the format of the state before the view was opened */
+async function write(
+  options: CreateOptions,
+  view: StateView,
+  formatBefore: number,
+  writer: SnapshotWriter,
+): Promise<SnapshotFile> {
+  const { codec, clusterId, nodeId, createdAtMs, checkSpace, pause, progress } = options;
   const { applied } = view;
   // Read after the view was opened, so the format is at least that of the view.
-  const [format] = await readUnlessCancelled<readonly (Buffer | undefined)[]>(options, (done) =>
-    state.getMany([FORMAT_ROW], done),
-  );
-  const encoder = new SnapshotEncoder(decodeFormat(format));
+  const encoder = new SnapshotEncoder(await readFormat(options));
   await checkSpace?.();
   await writer.append(encoder.header({ clusterId, nodeId, createdAtMs, applied, codec: codec.id }));
   let stateBytes = 0;
   let checkedBytes = 0;
+  const blocks = readBlocks(createSource(options, view), formatBefore);
   for (;;) {
     if (writer.bytes >= checkedBytes + SPACE_CHECK_BYTES) {
       checkedBytes = writer.bytes;
       await checkSpace?.();
     }
     progress?.({ stateBytes, fileBytes: writer.bytes });
-    const rows = await readUnlessCancelled<readonly StateRow[]>(options, (done) =>
-      view.next(BLOCK_BYTES, done),
-    );
-    if (rows.length === 0) break;
-    const block = encodeRows(rows);
+    const next = await blocks.next();
+    if (next.done === true) break;
+    const block = encodeRows(next.value);
     await writer.append(encoder.block(block, await codec.compress(block.raw)));
     stateBytes += block.bytes;
     await pause?.();

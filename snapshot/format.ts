@@ -3,8 +3,8 @@
  *
  * Header, blocks and footer are frames: `[kind: 1][raw length: 4][stored length: 4][crc32 of these:
  * 4][crc32 of the payload: 4][payload]`, so that a damaged length is detected before it is used.
- * Rows are sorted by key, in blocks that may be compressed individually. The digest is the SHA-256
- * of everything before it. Numbers are big-endian.
+ * Rows other than blobs are sorted by key, in blocks that may be compressed individually. The
+ * digest is the SHA-256 of everything before it. Numbers are big-endian.
  *
  * This file encodes, `decoder.ts` decodes; both are pure.
  */

@@ -1,5 +1,6 @@
 /** Reads and verifies a whole snapshot, with limited memory. */
 
+import { isBlobRow } from '../kv/rows.js';
 import type { StateRow } from '../persistence/state-store.js';
 import type { Codec } from './codec.js';
 import { SnapshotDecoder, damagedAt, decodeRows, type Block, type SnapshotSource } from './decoder.js';
@@ -34,7 +35,7 @@ export interface ReadSnapshot {
 }
 
 /**
- * If it succeeds, all checksums have matched, the rows were strictly ordered and as many as in the
+ * If it succeeds, all checksums have matched, the rows were in order and as many as in the
  * footer, and nothing is missing or added. Rejects with a SnapshotError.
  */
 export async function readSnapshot(options: ReadOptions): Promise<ReadSnapshot> {
@@ -52,9 +53,11 @@ export async function readSnapshot(options: ReadOptions): Promise<ReadSnapshot> 
     const { offset } = frame;
     const rows = decodeRows(await decompress(frame, codec), offset);
     for (const [key, value] of rows) {
-      if (previous !== undefined && previous >= key)
+      // Blobs follow the records that refer to them (`content/content.ts`).
+      const isOrdered = !isBlobRow(key);
+      if (isOrdered && previous !== undefined && previous >= key)
         throw damagedAt(offset, `its rows are out of order at ${Buffer.from(key, 'latin1').toString('hex')}`);
-      previous = key;
+      if (isOrdered) previous = key;
       found.rows += 1;
       found.bytes += key.length + value.length;
     }

@@ -41,12 +41,21 @@ export function emptyOr(read: (value: unknown) => ParseResult<string>) {
 }
 
 /** A duration in milliseconds; a number without unit is in `unit`. */
-export function durationMs(unit: DurationUnit = 'ms', min = 1) {
-  return field((value) => readDurationMs(unquoteNumber(value), unit, { min, max: DURATION_MS_MAX }));
+export function durationMs(unit: DurationUnit = 'ms', min = 1, max = DURATION_MS_MAX) {
+  return field((value) => readDurationMs(unquoteNumber(value), unit, { min, max }));
 }
 
 export function sizeBytes(min = 1, max = SIZE_BYTES_MAX) {
   return field((value) => readSizeBytes(unquoteNumber(value), { min, max }));
+}
+
+/** A size, or `auto` if that depends on more than the configuration. */
+export function sizeBytesOrAuto() {
+  return field((value): ParseResult<number | 'auto'> =>
+    normalizeWord(value) === 'auto'
+      ? good('auto')
+      : readSizeBytes(unquoteNumber(value), { min: 1, max: SIZE_BYTES_MAX }),
+  );
 }
 
 /** A size, or `auto`. */

@@ -1,6 +1,6 @@
 /** Fields that only the bodies of commands have (`commands/table.ts`). */
 
-import type { Check, TxnOp } from '../command.js';
+import type { Check, TxnOp, UpgradeCommand } from '../command.js';
 import { STATE_FORMAT } from '../state-format.js';
 import { CommandFormatError } from './cursor.js';
 import { INTEGER, KEY, LEASE_ID, TTL_MS, VALUE, struct, variants, type Field } from './fields.js';
@@ -23,11 +23,25 @@ export const CHAIN: Field<string> = {
   read: (cursor) => cursor.bytes(8).toString('hex'),
 };
 
-export const FORMAT: Field<number> = {
+const FORMAT: Field<number> = {
   ...INTEGER,
   read(cursor) {
     const format = cursor.integer();
     if (format >= 2 && format <= STATE_FORMAT) return format;
     throw new CommandFormatError(`unknown state format ${format}`);
+  },
+};
+
+/** The offset has no flag, since the command is older than it. */
+export const UPGRADE: Field<Omit<UpgradeCommand, 'op'>> = {
+  write({ format, wallClockOffsetMs }, out) {
+    FORMAT.write(format, out);
+    if (wallClockOffsetMs !== undefined) INTEGER.write(wallClockOffsetMs, out);
+  },
+  read(cursor) {
+    const format = FORMAT.read(cursor);
+    return format < 5 || cursor.remaining === 0
+      ? { format }
+      : { format, wallClockOffsetMs: cursor.integer() };
   },
 };

@@ -118,6 +118,8 @@ const RESULT: Field<CommandResult> = variants('status', {
   'kept-alive': struct({ ttlMs: INTEGER }),
   'lease-ended': struct({ revision: INTEGER, deleted: INTEGER }),
   expired: struct({ count: INTEGER }),
+  compacted: struct({ isRaised: BOOLEAN }),
+  'clock-set': NOTHING,
 });
 
 export const encodeResult = (result: CommandResult): Buffer => encode(RESULT, result);

@@ -1,7 +1,7 @@
 /** The commands of the state machine, one row each. Their types are in `../command.ts`. */
 
 import { AUTH, applyAuth, authRow } from '../auth.js';
-import { CHAIN, CHECK, FORMAT, TXN_OP } from '../codec/bodies.js';
+import { CHAIN, CHECK, TXN_OP, UPGRADE } from '../codec/bodies.js';
 import {
   BOOLEAN,
   INTEGER,
@@ -22,8 +22,10 @@ import { applyCompareTxn, readsValues } from '../compare-txn/apply.js';
 import { COMPARE_TXN } from '../compare-txn/codec.js';
 import { partsOf, type CompareTxnOp } from '../compare-txn/command.js';
 import { chainToHex } from '../hash-chain.js';
+import { COMPACTED_ROW } from '../history/floor.js';
+import { trimHistory } from '../history/format-4.js';
+import { VERSIONS_FORMAT, beginVersions, compactHistory, setWallClock } from '../history/history.js';
 import { REVISION_ROW } from '../keys/etcd-revision.js';
-import { trimHistory } from '../keys/history.js';
 import { LEASE_COUNT_ROW, grantLease, keepAlive, leaseKeysRow, leaseRow } from '../keys/leases.js';
 import { applyQuota } from '../keys/quotas.js';
 import type { Reading } from '../reads.js';
@@ -142,15 +144,20 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
       values: rest(struct({ changeIndex: UINT32, revision: INTEGER, key: KEY })),
     }),
     keys: ({ values }) => values.map(keyOf),
-    apply: (set, command) => ({ status: 'expired', count: trimHistory(set, command) }),
+    apply: (set, command) => ({
+      status: 'expired',
+      count: set.format < VERSIONS_FORMAT ? trimHistory(set, command) : 0,
+    }),
   },
   upgrade: {
     code: 14,
     format: 2,
-    codec: struct({ format: FORMAT }),
+    codec: UPGRADE,
+    rows: () => [REVISION_ROW],
     isAlone: always,
-    apply(set, { format }) {
+    apply(set, { format, wallClockOffsetMs }) {
       const { order } = set;
+      if (set.format < VERSIONS_FORMAT && format >= VERSIONS_FORMAT) beginVersions(set, wallClockOffsetMs);
       set.raiseFormat(format);
       if (set.order !== order && set.getCounter(KEY_COUNT_ROW) > 0) set.tasks.push(...KEY_MIGRATION);
       return { status: 'upgraded', format: set.format };
@@ -212,6 +219,22 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
     apply(set) {
       set.keepPrevious();
       return { status: 'upgraded', format: set.format };
+    },
+  },
+  compact: {
+    code: 24,
+    format: 5,
+    codec: struct({ etcdRevision: INTEGER }),
+    rows: () => [COMPACTED_ROW],
+    apply: (set, { etcdRevision }) => ({ status: 'compacted', isRaised: compactHistory(set, etcdRevision) }),
+  },
+  'wall-clock': {
+    code: 25,
+    format: 5,
+    codec: struct({ offsetMs: INTEGER }),
+    apply(set, { offsetMs }) {
+      setWallClock(set, offsetMs);
+      return { status: 'clock-set' };
     },
   },
 };

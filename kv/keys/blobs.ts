@@ -1,10 +1,15 @@
 /**
- * Deletes blobs when neither their key nor the history refers to them any more.
+ * Up to state format 4, a key and the history share a blob, which is deleted when neither refers to
+ * it any more. (From format 5 on, a blob belongs to one record, and none of this is needed.)
  *
- * The history refers to a blob from the change that wrote it. After `keep-previous`, the change
- * that replaces the blob takes over the reference, so the blob stays until that change is trimmed.
- * The exception is a blob from before `keep-previous` whose change is still in the history when it
- * is replaced: it follows the first rule, and the previous value is unknown.
+ * Say that a key gets the blob A at revision 10, and the blob B at revision 20.
+ *
+ * - Without previous values, the history refers to A from revision 10, which wrote it. A is deleted
+ *   by the overwrite or by the trimming of 10, whichever comes later.
+ * - With `keep-previous` before 10, revision 20 refers to A as its previous value. A is deleted
+ *   when 20 is trimmed.
+ * - With `keep-previous` at 15, the second rule applies if 10 was trimmed before the overwrite.
+ *   Otherwise the first one does, and the previous value of revision 20 is unknown.
  */
 
 import { blobRowOf, type RecordHeader, type BlobRef } from './records.js';

@@ -26,6 +26,11 @@ export function etcdRevisionOf({ revision, commandIndex }: CommandPosition): num
   return revision * COMMANDS_MAX + commandIndex;
 }
 
+/** The etcd revision at which all commands of that entry are applied. */
+export function lastEtcdRevisionOf(revision: number): number {
+  return (revision + 1) * COMMANDS_MAX - 1;
+}
+
 export function positionOfRevision(etcdRevision: number): CommandPosition {
   return { revision: indexOfRevision(etcdRevision), commandIndex: etcdRevision % COMMANDS_MAX };
 }

@@ -49,7 +49,8 @@ export function putKey(set: WorkingSet, found: KeyState, { value, ttlMs, lease =
   const { key, row, header: before, record: recordBefore } = found;
   const previous = releasePrevious(set, found);
   moveLease(set, key, recordBefore, lease);
-  const changeIndex = set.keyChangeCount;
+  // A record has 16 bits for it, and an entry of format 5 may delete any number of keys.
+  const changeIndex = set.format >= 5 ? set.putCount : set.keyChangeCount;
   const { revision, logTimeMs, commandIndex } = set;
   const deadlineMs = ttlMs === undefined ? 0 : logTimeMs + ttlMs;
   const metadata = set.format < 2 ? undefined : { commandIndex, lease, before: recordBefore };
@@ -81,13 +82,13 @@ export function removeKey(set: WorkingSet, found: KeyState, kind: 'delete' | 'ex
 }
 
 /**
- * Deletes the expiry row of the previous record, and its blob unless the history refers to it.
+ * Deletes the expiry row of the previous record, and before format 5 perhaps its blob.
  * Returns the value for `Change.previous`.
  */
 function releasePrevious(set: WorkingSet, { key, header, record }: KeyState): Buffer | undefined {
   if (header === undefined || record === undefined) return NO_RECORD;
   if (header.deadlineMs > 0) set.delete(expiryRow(header.deadlineMs, key, set.order));
-  if (!releaseFromKey(set, header)) return undefined;
+  if (set.format < 5 && !releaseFromKey(set, header)) return undefined;
   invariant(isComplete(record), 'the history needs a record that was fetched without its value');
   return record;
 }

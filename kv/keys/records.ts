@@ -1,11 +1,10 @@
 /**
  * The record of a key: a header, and its value. A value above `INLINE_BYTES_MAX` is a blob: it has
- * its own row, named after the change that wrote it, to which both the record and the history
- * refer. So it is stored once, and reads of the header skip it. `blobs.ts` decides when it is
- * deleted.
+ * its own row, named after the change that wrote it. So reads of the header skip it, and it stays
+ * in place when the record moves to the history, with which it is deleted.
  */
 
-import { readPosition, writePosition, type CommandPosition } from './etcd-revision.js';
+import { etcdRevisionOf, readPosition, writePosition, type CommandPosition } from './etcd-revision.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from '../codec/integers.js';
 import { RECORD_HEADER_BYTES_MAX, blobRowAt, type Row } from '../rows.js';
 
@@ -36,6 +35,11 @@ export interface BlobRef {
   readonly changeIndex: number;
 }
 
+/** Tells the records of one key apart, and says how large the value is. */
+export interface RecordId extends Pick<RecordHeader, 'changeIndex' | 'valueBytes'> {
+  readonly etcdRevision: number;
+}
+
 /** The metadata that state format 2 adds to a record. */
 export interface KeyMetadata {
   /** The position of the command that wrote the record, within its entry. */
@@ -57,7 +61,7 @@ interface NewMetadata extends Pick<KeyMetadata, 'commandIndex' | 'lease'> {
 export interface RecordHeader {
   /** The log index of the write. */
   readonly revision: number;
-  /** The index of the change within that entry, from 0. */
+  /** The index of the change within that entry, from 0. From format 5 on, only puts count. */
   readonly changeIndex: number;
   /** The log time at which the key expires; 0 if it never does. */
   readonly deadlineMs: number;
@@ -135,6 +139,12 @@ export function decodeHeader(record: Buffer): RecordHeader {
     deadlineMs: record.readDoubleBE(INTEGER_BYTES),
     valueBytes: length & LENGTH_MASK,
   };
+}
+
+export function identifyRecord(record: Buffer): RecordId {
+  const { revision, changeIndex, valueBytes } = decodeHeader(record);
+  const etcdRevision = etcdRevisionOf({ revision, commandIndex: commandIndexOf(record) });
+  return { etcdRevision, changeIndex, valueBytes };
 }
 
 /** Accepts records of every format. */

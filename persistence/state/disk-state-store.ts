@@ -199,13 +199,15 @@ class DiskStateStore implements StateStore {
     );
   };
 
-  readonly openView: StateStore['openView'] = (done) => {
+  readonly openView: StateStore['openView'] = (done, skipped = []) => {
     if (this.#views.size >= VIEWS_MAX) throw new Error(`${VIEWS_MAX} views of the state are open already`);
     const generation = this.#current;
     this.#lifecycle.run(
       async () => {
         generation.uses += 1;
-        const view = viewOf(generation.database);
+        // The parts between the skipped ranges must not be opened during a write; see `scan`.
+        if (skipped.length > 0 && this.#writing !== undefined) await this.#writing;
+        const view = viewOf(generation.database, skipped);
         this.#views.add(view);
         return { view, applied: await appliedIn(view) };
       },

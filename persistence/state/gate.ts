@@ -54,7 +54,7 @@ export function withGate(store: StateStore): { readonly store: StateStore; reado
       getMany: (rows, done) => read(rows, (found) => store.getMany(rows, found), done),
       getHeads: (rows, bytes, done) => read(rows, (found) => store.getHeads(rows, bytes, found), done),
       scan: (range, done) => read(undefined, (found) => store.scan(range, found), done),
-      openView: (done) => read(undefined, (opened) => store.openView(opened), done),
+      openView: (done, skipped) => read(undefined, (opened) => store.openView(opened, skipped), done),
     },
     gate: {
       bypass: store,

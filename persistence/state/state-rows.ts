@@ -7,7 +7,7 @@ import { isBlobRow } from '../../kv/rows.js';
 import { ScanPage, boundsOf } from './range.js';
 import { damaged } from '../errors.js';
 import { decodeApplied, encodeApplied, withChecksum, checksumOf, verifyChecksum } from '../records.js';
-import type { Applied, Range, RowKey, Scan, StateBatch, StateRow } from '../state-store.js';
+import type { Applied, Range, RowKey, Scan, SkippedRange, StateBatch, StateRow } from '../state-store.js';
 import { NOTHING_APPLIED } from '../state-store.js';
 import type { Cursor, Database } from '../engine/database.js';
 import type { EngineRow, Operation, RowRange } from '../engine/engine.js';
@@ -69,10 +69,27 @@ function toEngineRange(range: Range): RowRange {
   };
 }
 
-/** Opens a view of everything: the applied position, which sorts first, then the rows. */
-export function viewOf(database: Database): Cursor {
-  const readAheadBytes = READ_AHEAD_BYTES;
-  return database.rows({ gte: APPLIED_KEY, lt: ROWS_END, reverse: false, limit: -1, readAheadBytes });
+/** Opens a view: the applied position, which sorts first, then the rows that are not skipped. */
+export function viewOf(database: Database, skipped: readonly SkippedRange[] = []): Cursor {
+  const starts = [APPLIED_KEY, ...skipped.map(({ lt }) => rowKey(lt))];
+  const parts = starts.map((gte, at) => {
+    const next = skipped[at];
+    const lt = next === undefined ? ROWS_END : rowKey(next.gte);
+    return database.rows({ gte, lt, reverse: false, limit: -1, readAheadBytes: READ_AHEAD_BYTES });
+  });
+  let current = 0;
+  return {
+    async next() {
+      for (; current < parts.length; current += 1) {
+        const row = await parts[current]?.next();
+        if (row !== undefined) return row;
+      }
+      return undefined;
+    },
+    async end() {
+      await Promise.all(parts.map((part) => part.end()));
+    },
+  };
 }
 
 /** The first record of a view. */

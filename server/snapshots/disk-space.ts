@@ -3,9 +3,12 @@
  * the node.
  */
 
-import { HISTORY_BYTES_ROW } from '../../kv/keys/history.js';
-import { DATA_BYTES_ROW, KEY_COUNT_ROW, decodeCount } from '../../kv/rows.js';
+import { EXTENT_ROWS, decodeExtent } from '../../kv/history/floor.js';
+import { VERSIONS_FORMAT } from '../../kv/history/history.js';
+import { DATA_BYTES_ROW, KEY_COUNT_ROW, decodeCount, type Row } from '../../kv/rows.js';
+import { FORMAT_ROW, decodeFormat } from '../../kv/state-format.js';
 import type { StateStore } from '../../persistence/state-store.js';
+import { HISTORY_TAIL_BYTES } from '../../snapshot/content/history-tail.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import { snapshotsToRemove } from '../../snapshot/policy.js';
 import type { ReadSnapshot } from '../../snapshot/read.js';
@@ -21,13 +24,20 @@ export const LOW_DISK_SHARE = 1 / 8;
 /** About what the record of a key takes beside key and value. */
 const RECORD_BYTES = 32;
 
-/** The size of keys, values and history by the state's counters; shared values count twice. */
+/** The size of a snapshot by the state's counters; shared values count twice. */
 export function estimateStateBytes(state: Pick<StateStore, 'getMany'>): Promise<number> {
+  const rows = [DATA_BYTES_ROW, KEY_COUNT_ROW, FORMAT_ROW, ...EXTENT_ROWS];
   return new Promise((resolve) =>
-    state.getMany([DATA_BYTES_ROW, HISTORY_BYTES_ROW, KEY_COUNT_ROW], ([data, history, keys]) =>
-      resolve(decodeCount(data) + decodeCount(history) + RECORD_BYTES * decodeCount(keys)),
-    ),
+    state.getMany(rows, ([data, keys, format, ...extent]) => {
+      const historyBytesMax = decodeFormat(format) < VERSIONS_FORMAT ? Infinity : HISTORY_TAIL_BYTES;
+      const historyBytes = Math.min(decodeExtent(extent).bytes, historyBytesMax);
+      resolve(decodeCount(data) + historyBytes + RECORD_BYTES * decodeCount(keys));
+    }),
   );
+}
+
+export function readCount(state: Pick<StateStore, 'getMany'>, row: Row): Promise<number> {
+  return new Promise((resolve) => state.getMany([row], ([count]) => resolve(decodeCount(count))));
 }
 
 /** More than a snapshot grows between two checks. */

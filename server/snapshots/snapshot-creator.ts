@@ -1,5 +1,7 @@
 /** Creates snapshots when they are due, and truncates the log after them. */
 
+import { PRUNED_BYTES_ROW } from '../../kv/history/floor.js';
+import { FORMAT_ROW } from '../../kv/state-format.js';
 import type { Index, Position } from '../../raft/entry.js';
 import { isInactive } from '../../raft/reads.js';
 import { createSnapshot, type CreationProgress } from '../../snapshot/create.js';
@@ -13,7 +15,7 @@ import {
   trailingBytesWithin,
 } from '../../snapshot/policy.js';
 import { readSnapshot, sourceOf } from '../../snapshot/read.js';
-import { LOW_DISK_SHARE, estimateStateBytes, freeUpSpace, spaceCheck } from './disk-space.js';
+import { LOW_DISK_SHARE, estimateStateBytes, freeUpSpace, readCount, spaceCheck } from './disk-space.js';
 import { LogSizes } from './log-sizes.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
@@ -55,6 +57,7 @@ export class SnapshotCreator {
   #isChecking = false;
   #nextWatchMs = -Infinity;
   #watchedIndex = 0;
+  #prunedBytes = 0;
   #syncsLeft = 0;
   #compacting = false;
   #stopped = false;
@@ -116,8 +119,13 @@ export class SnapshotCreator {
     const hasChanged = applied !== this.#watchedIndex;
     if (!isRegular && !hasChanged && this.#spareBytes >= 0) return false;
     this.#watchedIndex = applied;
-    if (hasChanged) this.#syncsLeft = SYNCS_AFTER_CHANGE;
-    const estimate = await estimateStateBytes(stateStore);
+    // Pruning the history changes the state without an entry.
+    const [prunedBytes, estimate] = await Promise.all([
+      readCount(stateStore, PRUNED_BYTES_ROW),
+      estimateStateBytes(stateStore),
+    ]);
+    if (hasChanged || prunedBytes !== this.#prunedBytes) this.#syncsLeft = SYNCS_AFTER_CHANGE;
+    this.#prunedBytes = prunedBytes;
     const lastBytes = this.newest()?.bytes ?? 0;
     const expectedBytes = this.#last ? (lastBytes * (estimate + 1)) / (this.#last.estimate + 1) : estimate;
     if (this.#stopped) return false;
@@ -180,12 +188,16 @@ export class SnapshotCreator {
     const createdAtMs = wallMs();
     const { id: nodeId, configuration } = this.#host.state;
     const logBytes = this.#sizes.totalBytes;
-    const estimate = freeBytes > 0 ? await estimateStateBytes(state) : 0;
+    const [stateFormat, estimate] = await Promise.all([
+      readCount(state, FORMAT_ROW),
+      freeBytes > 0 ? estimateStateBytes(state) : 0,
+    ]);
     try {
       const file = await createSnapshot({
         state,
         store,
         codec,
+        stateFormat,
         clusterId: configuration.clusterId,
         nodeId,
         createdAtMs,

@@ -105,7 +105,7 @@ auth:
 tls: { certFile: c.pem, keyFile: k.pem, caFile: ca.pem }
 sessions: { ttl: "1min", max: 10 }
 snapshots: { bytesPerSecond: "1MiB", chunkBytes: 2048 }
-watch: { historyBytes: "1MiB" }
+watch: { historyBytes: "1MiB", historyTime: 1h }
 storage: { engine: classic-level }
 `,
   );
@@ -144,6 +144,8 @@ storage: { engine: classic-level }
     sessions: { ttlMs: 60_000, max: 10 },
     snapshots: { bytesPerSecond: 1024 * 1024, chunkBytes: 2048 },
     watch: {
+      historyTimeMs: 3_600_000,
+      historyRevisions: 10_000,
       historyBytes: 1024 * 1024,
       previousValues: false,
       max: 100_000,

@@ -177,6 +177,7 @@ test('each row is read once, including the counters and the clock', (t) => {
     'mformat',
     'mquotas',
     'mprevious',
+    'mwallclock',
     'ka',
     'kb',
     'kc',

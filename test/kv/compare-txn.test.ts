@@ -12,8 +12,8 @@ import type {
 } from '../../kv/compare-txn/command.js';
 import { COMPARE_TXN_READ_BYTES_MAX } from '../../kv/compare-txn/command.js';
 import { decodeCompareTxnResult, encodeCompareTxnResult } from '../../kv/codec/results.js';
-import { decodeChanges, historyRow } from '../../kv/keys/history.js';
 import { compareTxns } from './arbitraries.js';
+import { changesAt } from './history-rows.js';
 import { Machine } from './machine.js';
 
 interface Known {
@@ -195,7 +195,7 @@ test('the newest change is that of the transaction, or the last one before it', 
     revision: 6,
     commandIndex: 0,
   });
-  const changes = decodeChanges(6, machine.rows.get(historyRow(6))!);
+  const changes = changesAt(machine.rows, 6);
   t.like(changes, [{ kind: 'delete', key: 'c', commandIndex: 0 }]);
 });
 

@@ -3,15 +3,9 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Command } from '../../kv/command.js';
 import { TTL_MS_MAX } from '../../kv/codec/cursor.js';
-import type { HistoryChange } from '../../kv/keys/history.js';
-import {
-  HISTORY_BYTES_ROW,
-  HISTORY_COUNT_ROW,
-  historyBytesOf,
-  revisionOfHistoryRow,
-  blobsOf,
-  decodeChanges,
-} from '../../kv/keys/history.js';
+import { historyBytesOf, revisionOfHistoryRow } from '../../kv/history/change-rows.js';
+import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from '../../kv/history/floor.js';
+import { blobsOf, decodeChanges, type HistoryChange } from '../../kv/history/format-4.js';
 import { INLINE_BYTES_MAX, decodeHeader, blobRowOf, inlineValue } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
 import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW } from '../../kv/rows.js';
@@ -159,12 +153,12 @@ function checkPrevious(t: ExecutionContext, machine: Machine, entries: Entries, 
 type Entries = ReturnType<Machine['entries']>;
 const isBlob = (hex: string): boolean => hex.length > 2 * INLINE_BYTES_MAX;
 
-test('after any sequence of commands, the history has correct counters and previous values, and exactly the blobs it refers to', (t) => {
+test('after any sequence of commands, a history of format 4 has correct counters and previous values, and exactly the blobs it refers to', (t) => {
   let most = 0;
   let known = 0;
   fc.assert(
     fc.property(fc.array(act, { maxLength: 40 }), (acts) => {
-      const machine = new Machine();
+      const machine = new Machine(4);
       const seen: Found[] = [];
       for (const each of acts) {
         const entries = machine.entries();

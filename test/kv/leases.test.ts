@@ -2,9 +2,9 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { Command } from '../../kv/command.js';
 import { LEASE_COUNT_ROW, LEASE_KEYS_MAX, leaseKeysRow } from '../../kv/keys/leases.js';
-import { decodeChanges, historyRow } from '../../kv/keys/history.js';
 import { QUOTAS_ROW, decodeQuotas } from '../../kv/keys/quotas.js';
 import { restoreFilter } from '../../kv/restore.js';
+import { changesAt } from './history-rows.js';
 import { Machine } from './machine.js';
 
 const value = Buffer.from('v');
@@ -37,7 +37,7 @@ test('the keys of a lease expire at one revision, never early, and not after a k
   t.deepEqual(machine.apply(199, end(1, true)), [{ status: 'lease-ended', revision: 11, deleted: 2 }]);
   t.deepEqual(keysOf(machine), ['c']);
   t.like(decodeQuotas(machine.rows.get(QUOTAS_ROW))[0], { keys: 0, bytes: 0 });
-  const changes = decodeChanges(11, machine.rows.get(historyRow(11))!);
+  const changes = changesAt(machine.rows, 11);
   t.deepEqual(
     changes.map(({ kind, key }) => [kind, key]),
     [

@@ -1,9 +1,11 @@
 import test from 'ava';
+import { historyRow } from '../../kv/history/change-rows.js';
+import { decodeChanges } from '../../kv/history/format-4.js';
 import { REVISION_ROW, readPosition } from '../../kv/keys/etcd-revision.js';
-import { decodeChanges, historyRow } from '../../kv/keys/history.js';
 import { decodeHeader, decodeMetadata } from '../../kv/keys/records.js';
 import { keyRow } from '../../kv/rows.js';
 import type { Command } from '../../kv/command.js';
+import { changesAt } from './history-rows.js';
 import { Machine } from './machine.js';
 
 const set = (key: string): Command => ({ op: 'set', key, value: Buffer.from('v') });
@@ -39,7 +41,7 @@ test('versions and creations of keys, written before and after the upgrade', (t)
     created: { revision: 4, commandIndex: 0 },
   });
   t.deepEqual(readPosition(machine.rows.get(REVISION_ROW)!, 0), { revision: 6, commandIndex: 0 });
-  const changes = decodeChanges(5, machine.rows.get(historyRow(5))!);
+  const changes = changesAt(machine.rows, 5);
   t.deepEqual(
     changes.map(({ kind, key, commandIndex }) => [kind, key, commandIndex]),
     [
@@ -47,5 +49,5 @@ test('versions and creations of keys, written before and after the upgrade', (t)
       ['put', 'c', 1],
     ],
   );
-  t.is(decodeMetadata(changes[1]!.record!).version, 2);
+  t.is(decodeMetadata(decodeChanges(5, machine.rows.get(historyRow(5))!)[1]!.record!).version, 2);
 });

@@ -77,9 +77,10 @@ export function openMemoryStateStore(options: MemoryStateStoreOptions): StateSto
       const found = scan(disk, range);
       gate.run(() => done(found));
     },
-    openView(done) {
+    openView(done, skipped = []) {
       if (views >= VIEWS_MAX) throw new Error(`${VIEWS_MAX} views of the state are open already`);
-      const view = viewOf(disk, gate, () => (views -= 1));
+      const rows = disk.rows.filter(([key]) => !skipped.some(({ gte, lt }) => key >= gte && key < lt));
+      const view = viewOf({ rows, applied: disk.applied }, gate, () => (views -= 1));
       gate.run(() => done(view));
       views += 1;
     },

@@ -5,6 +5,8 @@
 
 import test from 'ava';
 import { TXN_WRITE_BYTES_MAX } from '../../kv/command.js';
+import { historyRow } from '../../kv/history/change-rows.js';
+import { listOwnedRows } from '../../kv/history/history.js';
 import { restoreFilter, rowsAddedOnRestore } from '../../kv/restore.js';
 import { decodeHeader, encodeRecord, INLINE_BYTES_MAX, blobRowOf } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
@@ -146,12 +148,10 @@ test('a page of the history is limited in bytes, large values included, but has 
   const seen: string[] = [];
   let through = 0;
   for (let page = 1; page <= 4; page += 1) {
-    const found = await readHistory(new StateReads(store, NODE), through);
+    const found = await readHistory(new StateReads(store, NODE), { after: through });
     if (found.status !== 'complete') throw new Error('it is compacted');
-    t.is(found.revisions.length, 1);
-    seen.push(
-      ...found.revisions.flatMap(({ changes }) => changes.map(({ value }) => String(value).slice(0, 2))),
-    );
+    t.is(found.events.length, 1);
+    seen.push(...found.events.map(({ change }) => String(change.value).slice(0, 2)));
     ({ through } = found);
   }
   t.deepEqual(seen, ['v1', 'v2', 'v3', 'v4']);
@@ -162,13 +162,13 @@ test('a page of the history whose values are deleted during the read is compacte
   const machine = machineWith(2);
   machine.rows.delete(blobRowAt(1, 0));
   const rows = [...machine.rows];
-  await t.throwsAsync(readHistory(new StateReads(storeOf(diskOf(rows)), NODE), 0), {
+  await t.throwsAsync(readHistory(new StateReads(storeOf(diskOf(rows)), NODE), { after: 0 }), {
     message: 'the history refers to a value that is gone',
   });
   const lost = rows.filter(([row]) => row !== HISTORY_TRIMMED_ROW);
   const disk = diskOf([...lost, [HISTORY_TRIMMED_ROW, encodeCount(1)]]);
-  const page = await readHistory(new StateReads(storeOf(disk), NODE), 0);
-  t.deepEqual(page, { status: 'compacted', oldest: 2 });
+  const page = await readHistory(new StateReads(storeOf(disk), NODE), { after: 0 });
+  t.deepEqual(page, { status: 'compacted', oldest: 2, oldestEtcdRevision: 2048 });
 });
 
 test('transactions, watches and reads treat large values like small ones, on every node', async (t) => {
@@ -219,11 +219,14 @@ test('a backup includes the values of its keys, and none that only the history r
   t.deepEqual(kept.map(([row]) => row).filter(isBlobRow), [
     blobRowOf(decodeHeader(machine.rows.get(keyRow('odd'))!))!,
   ]);
-  // In the new cluster, it goes with its key.
+  // In the new cluster, it goes with its key, once the history has dropped that.
   machine.rows.clear();
   for (const [row, record] of [...kept, ...rowsAddedOnRestore(machine.index)]) machine.rows.set(row, record);
   machine.apply(0, { op: 'set', key: 'odd', value: Buffer.from('short') });
-  t.deepEqual(machine.rowsOf('v'), []);
+  t.deepEqual(
+    listOwnedRows(historyRow(machine.index), machine.rows.get(historyRow(machine.index))!).filter(isBlobRow),
+    machine.rowsOf('v'),
+  );
 });
 
 test('a transaction that fits into no message to a follower is refused, and has no effect', async (t) => {

@@ -49,7 +49,9 @@ import { StatusReport } from '../../server/service/status.js';
 import { StoreService } from '../../server/service/store-service.js';
 import { keepLogTime } from '../../server/node/maintenance/log-time.js';
 import { upgradeState } from '../../server/node/maintenance/state-upgrade.js';
-import { sweep } from '../../server/node/maintenance/sweeper.js';
+import { withLocalWrites } from '../../server/node/history/local-writes.js';
+import { pruneHistory, type Retention } from '../../server/node/history/pruner.js';
+import { HISTORY_REVISIONS, sweep } from '../../server/node/maintenance/sweeper.js';
 import { Verification } from '../../server/node/maintenance/verification.js';
 import { Network, raftOptions } from './network.js';
 import { spaceOf } from './space.js';
@@ -99,6 +101,8 @@ export interface ClusterOptions {
   readonly stateDelaysMs?: Map<NodeId, number>;
   /** What is over is looked for, as a server does. */
   readonly sweeping?: boolean;
+  /** With `sweeping`; by default 10,000 revisions. */
+  readonly retention?: Retention;
   /** A member runs a release that knows log time from entries alone. */
   readonly hasOldMember?: boolean;
   /**
@@ -262,7 +266,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
   const { store: logStore, recovered } = openMemoryLogStore({ disk: logDisk, tailBytesMax: 65_536, defer });
   const users = new Users({ error: () => undefined });
   const { store, gate: stateGate } = withGate(openMemoryStateStore({ disk: stateDisk, defer: deferState }));
-  const stateStore = users.track(store);
+  const stateStore = withLocalWrites(users.track(store));
   if (isFresh(recovered, stateStore.recovered)) throw new Error('the disk is empty');
   const snapshots = await clock.until(
     openMemorySnapshots(on.snapshotDisk, defer),
@@ -389,6 +393,11 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
   await clock.until(new Promise<void>((resolve) => node.start(resolve)), `${id} starts`);
   if (options.sweeping === true) {
     sweep(node, stateStore);
+    pruneHistory(
+      node,
+      stateStore,
+      options.retention ?? { timeMs: 0, revisions: HISTORY_REVISIONS, bytes: () => Infinity },
+    );
     keepLogTime({
       ...{ node, store: stateStore, needsStamps: () => options.hasOldMember ?? false },
       save: (time) => void (on.logTime = time),

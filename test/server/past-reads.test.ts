@@ -1,10 +1,14 @@
-/** What was there before: reads at an earlier revision, and previous values in events. */
+/**
+ * Reads at an earlier revision, and previous values in events, while the state has format 4. For
+ * format 5, see `history/`.
+ */
 
 import test from 'ava';
 import fc from 'fast-check';
 import { encodeCommand } from '../../kv/codec/commands.js';
 import type { TxnOp } from '../../kv/command.js';
-import { blobsOf, historyBytesOf, historyRow } from '../../kv/keys/history.js';
+import { historyBytesOf, historyRow } from '../../kv/history/change-rows.js';
+import { blobsOf } from '../../kv/history/format-4.js';
 import { kvHandlers } from '../../server/etcd/kv/handlers.js';
 import { Call } from '../../server/etcd/protocol/call.js';
 import { decode, encode } from '../../server/etcd/protocol/codec.js';
@@ -23,9 +27,10 @@ let stateDisk: TestNode['stateDisk'];
 let call: Call;
 
 test.before(async () => {
-  cluster = await startCluster({ size: 1 });
+  cluster = await startCluster({ size: 1, formats: new Map([['n1', 4]]) });
   ({ clock } = cluster);
   ({ service, node, stateDisk } = await cluster.leader());
+  await clock.until(node.propose(encodeCommand({ op: 'upgrade', format: 4 })), 'format 4');
   call = new Call(service);
 });
 

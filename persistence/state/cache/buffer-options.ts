@@ -28,6 +28,8 @@ export interface BufferOptions {
    * Whether a written row is likely to be read: it is then cached even if it was never read before.
    */
   readonly isLikelyRead: (key: RowKey) => boolean;
+  /** Whether a row is never cached, since it would only displace others. */
+  readonly isRarelyRead?: (key: RowKey) => boolean;
   /** Aborted when the underlying store has failed; it calls nothing back from then on. */
   readonly failed?: AbortSignal;
   /** Default: those of Node.js. */

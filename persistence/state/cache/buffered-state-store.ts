@@ -146,7 +146,8 @@ export class BufferedStateStore implements StateStore, RowCounter {
       // cached.
       if (version === this.#storeVersion && !this.#replacing) {
         for (const [at, key] of missing.entries())
-          if (this.#unwrittenRow(key) === undefined) this.#cache.keep(key, found[at] ?? null);
+          if (this.#unwrittenRow(key) === undefined && this.#options.isRarelyRead?.(key) !== true)
+            this.#cache.keep(key, found[at] ?? null);
       }
       done(values);
     });
@@ -177,9 +178,13 @@ export class BufferedStateStore implements StateStore, RowCounter {
     this.#rowsUsed += puts.length + deletes.length;
     for (const key of deletes) {
       pending.delete(key, this.#isMissing);
-      this.#cache.update(key, null);
+      if (this.#options.isRarelyRead?.(key) !== true) this.#cache.update(key, null);
     }
     for (const [key, value, isNew = false] of puts) {
+      if (this.#options.isRarelyRead?.(key) === true) {
+        pending.put(key, value, isNew);
+        continue;
+      }
       const isLikelyRead = this.#options.isLikelyRead(key);
       const wasMissing = isLikelyRead ? this.#cache.keep(key, value) : this.#cache.update(key, value);
       pending.put(key, value, isNew || wasMissing);
@@ -300,11 +305,11 @@ export class BufferedStateStore implements StateStore, RowCounter {
     });
   };
 
-  readonly openView: StateStore['openView'] = (done) => {
+  readonly openView: StateStore['openView'] = (done, skipped) => {
     this.#checkOpen();
     if (this.#views >= VIEWS_MAX) throw new Error(`${VIEWS_MAX} views of the state are open already`);
     this.#views += 1;
-    this.#whenWritten(() => this.#store.openView((view) => done(this.#trackView(view))));
+    this.#whenWritten(() => this.#store.openView((view) => done(this.#trackView(view)), skipped));
   };
 
   #trackView(view: StateView): StateView {

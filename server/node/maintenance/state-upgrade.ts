@@ -7,6 +7,7 @@ import { encodeCommand } from '../../../kv/codec/commands.js';
 import { STATE_FORMAT } from '../../../kv/state-format.js';
 import type { NodeId } from '../../../membership/configuration.js';
 import { isInactive } from '../../../raft/reads.js';
+import { measureOffsetMs } from '../history/wall-clock.js';
 import type { Node } from '../node.js';
 
 const EVERY_MS = 50;
@@ -17,7 +18,7 @@ const FIRST_ELECTION_MS = 60_000;
 export type FormatOf = (id: NodeId) => number | undefined;
 
 /** Runs until the state has the newest format, or the node stops. */
-export function upgradeState(node: Node, formatOf: FormatOf): void {
+export function upgradeState(node: Node, formatOf: FormatOf, wallMs?: () => number): void {
   let isProposed = false;
   const check = (): void => {
     if (node.isStopped || node.stateFormat >= STATE_FORMAT) {
@@ -27,7 +28,8 @@ export function upgradeState(node: Node, formatOf: FormatOf): void {
     }
     if (isProposed || !canAllApply(node, formatOf)) return;
     isProposed = true;
-    const command = encodeCommand({ op: 'upgrade', format: STATE_FORMAT });
+    const offset = wallMs && { wallClockOffsetMs: measureOffsetMs(node, wallMs) };
+    const command = encodeCommand({ op: 'upgrade', format: STATE_FORMAT, ...offset });
     void node.propose(command).finally(() => (isProposed = false));
   };
   const stop = node.every(EVERY_MS, check);

@@ -8,14 +8,14 @@ import { KEY_BYTES_MAX } from '../../../kv/codec/cursor.js';
 import { EXPIRE_KEYS_MAX, TRIM_REVISIONS_MAX } from '../../../kv/command.js';
 import type { Check, Command } from '../../../kv/command.js';
 import {
-  HISTORY_BYTES_ROW,
-  HISTORY_COUNT_ROW,
   HISTORY_ROWS,
   historyBytesOf,
   historyRow,
   revisionOfHistoryRow,
-  blobsOf,
-} from '../../../kv/keys/history.js';
+} from '../../../kv/history/change-rows.js';
+import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from '../../../kv/history/floor.js';
+import { blobsOf } from '../../../kv/history/format-4.js';
+import { VERSIONS_FORMAT } from '../../../kv/history/history.js';
 import { dueLeaseRows, idOfDeadlineRow } from '../../../kv/keys/leases.js';
 import {
   HISTORY_TRIMMED_ROW,
@@ -32,7 +32,7 @@ import type { Scan, StateStore } from '../../../persistence/state-store.js';
 import type { Node } from '../node.js';
 
 export interface SweeperOptions {
-  /** The current size limit of the history. */
+  /** The current size limit of a history of format 4. */
   readonly historyBytes: () => number;
   readonly sessionsEveryMs: number;
 }
@@ -127,8 +127,12 @@ function inBatches(keys: readonly Check[]): Check[][] {
   return batches;
 }
 
-/** Trims the history to a number of revisions, or fewer if they are too large. */
+/**
+ * Before format 5, trims the history to a number of revisions, or fewer if they are too large.
+ * Later, each node prunes its own (`../history/pruner.ts`).
+ */
 async function sweepHistory({ node, store, propose }: Parts, bytesMax: number): Promise<boolean> {
+  if (node.stateFormat >= VERSIONS_FORMAT) return false;
   const [count, bytes, lost] = await counters(store, [
     HISTORY_COUNT_ROW,
     HISTORY_BYTES_ROW,

@@ -1,24 +1,21 @@
 /**
- * Reads keys as they were at an earlier revision. From `keep-previous` on, the history keeps the
- * previous value of each change. A key's value at that revision is the previous value of its first
- * change since then or, without a change, its current one.
+ * Reads keys as they were at an earlier revision, from their current records and their versions
+ * (`docs/state-machine.md`). A record only ever moves from `k` to the history, where it never
+ * changes. So reading `k` first, then the history, and the floor last, needs no common view.
  */
 
-import {
-  REVISION_ROW,
-  readPosition,
-  etcdRevisionOf,
-  type CommandPosition,
-} from '../../../kv/keys/etcd-revision.js';
-import type { HistoryChange } from '../../../kv/keys/history.js';
-import { HISTORY_ROWS, decodeChanges, historyRow, revisionOfHistoryRow } from '../../../kv/keys/history.js';
-import { decodeHeader } from '../../../kv/keys/records.js';
-import type { Row } from '../../../kv/rows.js';
-import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW, decodeCount, keyRow } from '../../../kv/rows.js';
+import { EXTENT_ROWS, decodeExtent, isCurrent, type HistoryExtent } from '../../../kv/history/floor.js';
+import { VERSIONS_FORMAT } from '../../../kv/history/history.js';
+import { etcdRevisionOf, indexOfRevision, lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
+import { decodeMetadata, identifyRecord } from '../../../kv/keys/records.js';
+import { keyRow, type Row, type RowBounds } from '../../../kv/rows.js';
+import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
+import { boundsOf } from '../../../persistence/state/range.js';
 import type { Range, Scan, StateRow } from '../../../persistence/state-store.js';
-import type { Index } from '../../../raft/entry.js';
-import type { Moment, ReadResult, StoredEntry } from '../service.js';
-import { ServiceError } from '../service.js';
+import { ServiceError, type Moment, type ReadResult, type StoredEntry } from '../service.js';
+import { decodeEntry } from './entries.js';
+import { scanFormat4At } from './history/format-4-reads.js';
+import { findDeletedKeys, findVersions, splitAfter } from './history/versions.js';
 import type { Reader, ReaderNode } from './reader.js';
 import type { StateReads } from './state-reads.js';
 
@@ -27,142 +24,136 @@ interface PastReadParts {
   readonly reader: Reader;
 }
 
-/** A page of the history or of the current keys, which is decoded in one turn. */
-const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
+type Rows = Pick<Scan, 'entries' | 'more'>;
 
-/**
- * The rows of keys as they were at that moment, which must be applied here. Rejects with
- * `revision-compacted` if the history lacks them.
- */
-export async function scanAt(
-  state: StateReads,
-  range: Range,
-  at: Moment,
-): Promise<Pick<Scan, 'entries' | 'more'>> {
-  const replaced = new PreviousRecords(range, at, state);
-  const { rows, more } = await replaced.page();
-  // Read after everything else, to detect changes that were trimmed in the meantime.
-  const [lost, newest, since] = await state.get([HISTORY_TRIMMED_ROW, REVISION_ROW, PREVIOUS_SINCE_ROW]);
-  const hasChanged = newest !== undefined && isAfter(at, readPosition(newest, 0));
-  const isTrimmed = hasChanged && decodeCount(lost) > lastCompleteIndex(at);
-  if (isTrimmed || replaced.isUnknown) throw compactedError(decodeCount(lost), decodeCount(since));
-  return { entries: rows, more };
+/** Keys that are scanned at a time, once the first ones were all too new. */
+const STEP_ROWS = 1000;
+
+export async function readExtent(state: StateReads): Promise<HistoryExtent> {
+  return decodeExtent(await state.get(EXTENT_ROWS));
 }
 
+/**
+ * The first rows of a range of keys as they were at that moment, which must be applied here: at
+ * least one if there is any, and `limit` at most. Rejects with `revision-compacted` if the history
+ * lacks them.
+ */
+export async function scanAt(state: StateReads, range: Range, moment: Moment): Promise<Rows> {
+  const [format] = await state.get([FORMAT_ROW]);
+  if (decodeFormat(format) < VERSIONS_FORMAT) return scanFormat4At(state, range, moment);
+  const at = toEtcdRevision(moment);
+  const { from, end = '' } = boundsOf(range);
+  const { reverse = false, bytesMax } = range;
+  let rest: RowBounds | undefined = { gte: from, lt: end };
+  for (let { limit } = range; rest !== undefined; limit = STEP_ROWS) {
+    const current = await state.scan({ ...rest, reverse, limit, bytesMax });
+    const isUnchanged = isCurrent(await checkKept(state, at), at);
+    const last = current.more ? current.entries.at(-1)?.[0] : undefined;
+    let { entries } = current;
+    let through = last;
+    if (!isUnchanged) {
+      const scanned = last === undefined ? rest : splitAfter(rest, last, reverse).passed;
+      const deleted = await findDeletedKeys(state, scanned, { at, reverse, limit });
+      const covered =
+        deleted.through === undefined ? scanned : splitAfter(scanned, deleted.through, reverse).passed;
+      const within = entries.filter(([row]) => row >= covered.gte && row < covered.lt);
+      const found = await rewind(state, within, deleted.keyRows, at);
+      entries = reverse ? found.reverse() : found;
+      through = deleted.through ?? last;
+    }
+    rest = through === undefined ? undefined : splitAfter(rest, through, reverse).rest;
+    if (entries.length > 0)
+      return {
+        entries: entries.slice(0, range.limit),
+        more: rest !== undefined || entries.length > range.limit,
+      };
+  }
+  return { entries: [], more: false };
+}
+
+/** The rows at `at`, in ascending order, given the current ones and the keys deleted since. */
+async function rewind(
+  state: StateReads,
+  current: readonly StateRow[],
+  deleted: readonly Row[],
+  at: number,
+): Promise<StateRow[]> {
+  const unchanged: StateRow[] = [];
+  const changed = new Set(deleted);
+  for (const entry of current) {
+    const [row, record] = entry;
+    if (identifyRecord(record).etcdRevision <= at) {
+      unchanged.push(entry);
+      // It may have been deleted after it was read.
+      changed.delete(row);
+    } else if (etcdRevisionOf(decodeMetadata(record).created) <= at) changed.add(row);
+  }
+  const versions = await findVersions(state, [...changed], at);
+  await checkKept(state, at);
+  return [...unchanged, ...versions].sort(([one], [other]) => (one < other ? -1 : 1));
+}
+
+/** Rejects with `revision-compacted` if the history lacks that moment. */
 export async function readPast(
   parts: PastReadParts,
   keys: readonly string[],
-  at: Moment,
+  moment: Moment,
 ): Promise<ReadResult> {
+  const { node, reader } = parts;
+  const { revision } = moment;
+  if (revision > node.appliedIndex) throw futureRevisionError(revision, node.appliedIndex);
+  const entries =
+    node.stateFormat < VERSIONS_FORMAT
+      ? await listEach(reader, keys, moment)
+      : await getAt(reader.state, keys, toEtcdRevision(moment));
+  return { entries, revision, etcdRevision: etcdRevisionOf(node.newestChange) };
+}
+
+async function getAt(state: StateReads, keys: readonly string[], at: number): Promise<ReadResult['entries']> {
+  const rows = keys.map(keyRow);
+  const current = (await state.get(rows)).map((record) =>
+    record !== undefined && identifyRecord(record).etcdRevision <= at ? record : undefined,
+  );
+  const versions = await findVersions(
+    state,
+    rows.filter((_, index) => current[index] === undefined),
+    at,
+  );
+  const records = rows.map((row, index) => current[index] ?? versions.get(row));
+  const blobs = await state.blobs(records);
+  await checkKept(state, at);
+  return keys.map((key, index) => {
+    const record = records[index];
+    const entry = record && decodeEntry(key, record, blobs);
+    if (entry !== undefined && 'missingBlob' in entry)
+      throw new Error('the history refers to a value that is gone');
+    return entry;
+  });
+}
+
+async function listEach(reader: Reader, keys: readonly string[], at: Moment): Promise<ReadResult['entries']> {
   const one = { limit: 1, bytesMax: Infinity, reverse: false, keysOnly: false, at };
   const entries: (StoredEntry | undefined)[] = [];
-  for (const key of keys) {
-    const found = await parts.reader.list({ ...one, start: key, end: `${key}\0` });
-    entries.push(found.entries[0]);
-  }
-  const etcdRevision = etcdRevisionOf(parts.node.newestChange);
-  return { entries, revision: at.revision, etcdRevision };
+  for (const key of keys)
+    entries.push((await reader.list({ ...one, start: key, end: `${key}\0` })).entries[0]);
+  return entries;
 }
 
-function isAfter({ revision, commandIndex = Infinity }: Moment, command: CommandPosition): boolean {
-  return (
-    command.revision > revision || (command.revision === revision && command.commandIndex > commandIndex)
-  );
+function toEtcdRevision({ revision, commandIndex }: Moment): number {
+  return commandIndex === undefined
+    ? lastEtcdRevisionOf(revision)
+    : etcdRevisionOf({ revision, commandIndex });
 }
 
-/** The last entry that was completely applied at that moment. */
-function lastCompleteIndex({ revision, commandIndex }: Moment): Index {
-  return commandIndex === undefined ? revision : Math.max(0, revision - 1);
-}
-
-function compactedError(lost: number, since: number): ServiceError {
-  if (since === 0)
-    return new ServiceError(
-      'revision-compacted',
-      'this cluster does not keep the values of earlier revisions; watch.previousValues: true changes that from then on',
-    );
-  const oldestRevision = Math.max(lost, since) + 1;
+/** Everything that was read before this call is complete, unless it rejects. */
+async function checkKept(state: StateReads, at: number): Promise<HistoryExtent> {
+  const extent = await readExtent(state);
+  if (at >= extent.oldestReadable || isCurrent(extent, at)) return extent;
+  const oldestRevision = indexOfRevision(extent.oldestReadable);
   const message = `values are kept from revision ${oldestRevision} on`;
-  return new ServiceError('revision-compacted', message, { oldestRevision });
+  throw new ServiceError('revision-compacted', message, { oldestRevision });
 }
 
-/** The records of a range that were replaced since a moment, as far as the history was read. */
-class PreviousRecords {
-  /** Whether the history lacks one of these records. */
-  isUnknown = false;
-  readonly #range: Range;
-  readonly #at: Moment;
-  readonly #state: StateReads;
-  /** By the row of the key; empty: there was no such key. */
-  readonly #records = new Map<Row, Buffer>();
-  #seen: Index;
-
-  constructor(range: Range, at: Moment, state: StateReads) {
-    this.#range = range;
-    this.#at = at;
-    this.#state = state;
-    this.#seen = lastCompleteIndex(at);
-  }
-
-  /** The keys that existed then, in the order of the query, up to its limits. */
-  async page(): Promise<{ readonly rows: readonly StateRow[]; readonly more: boolean }> {
-    const { limit, bytesMax, reverse } = this.#range;
-    const rows: StateRow[] = [];
-    let bytes = 0;
-    let range: Range = { ...this.#range, limit: Math.max(limit, PAGE.limit) };
-    for (;;) {
-      const { entries, more, applied } = await this.#state.scan(range);
-      await this.#readTo(applied.index);
-      const last = more ? entries.at(-1)?.[0] : undefined;
-      const part = last === undefined ? range : { ...range, ...(reverse ? { gte: last } : { lte: last }) };
-      for (const row of this.#merge(entries, part)) {
-        if (rows.length === limit || bytes >= bytesMax) return { rows, more: true };
-        rows.push(row);
-        bytes += row[0].length + decodeHeader(row[1]).valueBytes;
-      }
-      if (last === undefined) return { rows, more: false };
-      range = { ...range, ...(reverse ? { lt: last } : { gt: last }) };
-    }
-  }
-
-  /** The earlier rows of a part of the range, given its current rows. */
-  #merge(entries: readonly StateRow[], part: Range): readonly StateRow[] {
-    const same = entries.filter(([row]) => !this.#records.has(row));
-    const others = [...this.#records].filter(([row, record]) => record.length > 0 && isWithin(part, row));
-    if (others.length === 0) return same;
-    const sorted = [...same, ...others].sort(([one], [other]) => (one < other ? -1 : 1));
-    return this.#range.reverse ? sorted.reverse() : sorted;
-  }
-
-  /** Reads the history up to this entry at least. */
-  async #readTo(index: Index): Promise<void> {
-    while (this.#seen < index) {
-      const range = { gt: historyRow(this.#seen), lt: HISTORY_ROWS.lt, ...PAGE };
-      const { entries, more, applied } = await this.#state.scan(range);
-      for (const [row, record] of entries) {
-        this.#seen = revisionOfHistoryRow(row);
-        for (const change of decodeChanges(this.#seen, record)) this.#take(this.#seen, change);
-      }
-      if (!more) this.#seen = Math.max(this.#seen, applied.index);
-    }
-  }
-
-  /** Only the first change of a key counts. */
-  #take(revision: Index, { key, commandIndex = 0, previous }: HistoryChange): void {
-    const row = keyRow(key);
-    if (this.#records.has(row) || !isWithin(this.#range, row)) return;
-    if (!isAfter(this.#at, { revision, commandIndex })) return;
-    if (previous === undefined) this.isUnknown = true;
-    // A copy, so that it does not keep all of the entry's changes in memory.
-    else this.#records.set(row, Buffer.from(previous));
-  }
-}
-
-function isWithin({ gte = '', gt, lt, lte }: Range, row: Row): boolean {
-  return (
-    row >= gte &&
-    (gt === undefined || row > gt) &&
-    (lt === undefined || row < lt) &&
-    (lte === undefined || row <= lte)
-  );
+export function futureRevisionError(revision: number, newest: number): ServiceError {
+  return new ServiceError('bad-request', `there is no revision ${revision} yet; the newest is ${newest}`);
 }

@@ -124,13 +124,12 @@ export async function readEventPage(
   from: WatchPosition,
   withPrevious: boolean,
 ): Promise<EventPage> {
-  const page = await readHistory(state, from.seen, withPrevious);
+  const page = await readHistory(state, { after: from.seen, n: from.n, withPrevious });
   if (page.status === 'compacted') return page;
-  const events = page.revisions.flatMap(({ revision, changes }) =>
-    changes.map((change, at) => ({
-      encodedKey: encodeKey(change.key),
-      event: { type: 'event', change, revision, n: at + 1, of: changes.length } as const,
-    })),
-  );
-  return { status: 'complete', events, end: { seen: page.through } };
+  const events = page.events.map((event) => ({
+    encodedKey: encodeKey(event.change.key),
+    event: { type: 'event', ...event } as const,
+  }));
+  const { through: seen, n } = page;
+  return { status: 'complete', events, end: n === 0 ? { seen } : { seen, n } };
 }

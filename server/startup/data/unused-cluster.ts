@@ -46,6 +46,7 @@ const MAINTENANCE_OPS: ReadonlySet<Command['op']> = new Set([
   'expire-sessions',
   'upgrade',
   'keep-previous',
+  'wall-clock',
 ]);
 
 function isClientCommand({ type, data }: Entry): boolean {

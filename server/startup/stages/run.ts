@@ -10,6 +10,10 @@ import { TICK_MS, raftOptions } from '../../node/raft-options.js';
 import { fileTrace } from '../../node/trace-file.js';
 import { announceAddress } from '../../members/announce-address.js';
 import { promoteLearners } from '../../members/join.js';
+import { boundHistory } from '../../node/history/bound.js';
+import { withLocalWrites, type LocallyWritableStore } from '../../node/history/local-writes.js';
+import { pruneHistory } from '../../node/history/pruner.js';
+import { keepWallClock } from '../../node/history/wall-clock.js';
 import { Node } from '../../node/node.js';
 import { connectSnapshots } from '../../snapshots/open.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
@@ -56,7 +60,7 @@ export async function run(
   const { config, logger } = options;
   const { storage } = data;
   const logTime = await openLogTimeFile(config.raft.dataDir, storage.identity.incarnation, logger);
-  const state = users.track(metrics.stores.state(storage.state));
+  const state = withLocalWrites(users.track(metrics.stores.state(storage.state)));
   const { node, snapshots } = createNode(context, recovered, state, {
     logTime: logTime.saved,
     applied: (applied) => verification.applied(applied),
@@ -160,12 +164,22 @@ const CERTIFICATE_CHECK_INTERVAL_MS = 24 * 60 * 60 * 1000;
 function startMaintenance(
   { options, settings, data, addressBook }: NodeContext,
   { node, service, space }: Services,
-  state: StateStore,
+  state: LocallyWritableStore,
   logTime: LogTimeFile,
 ): void {
   const { config } = options;
   node.every(CERTIFICATE_CHECK_INTERVAL_MS, () => settings.checkCertificateExpiry());
-  sweep(node, state, { historyBytes: () => space.shareOf(config.watch.historyBytes) });
+  const bound = boundHistory({
+    node,
+    configured: config.watch.historyBytes,
+    isEncrypted: Object.values(config.storage.encryption).some((source) => source !== ''),
+    freeBytes: () => data.snapshots.freeBytes(),
+    shareOf: (bytes) => space.shareOf(bytes),
+  });
+  const { historyTimeMs: timeMs, historyRevisions: revisions } = config.watch;
+  pruneHistory(node, state, { timeMs, revisions, bytes: bound.bytes });
+  keepWallClock(node, state, Date.now);
+  sweep(node, state, { historyBytes: bound.format4Bytes });
   keepLogTime({
     node,
     store: state,
@@ -173,7 +187,7 @@ function startMaintenance(
     stamp: () => service.maintain({ op: 'expire-keys', keys: [] }),
     needsStamps: () => !addressBook.haveFeature('log-time'),
   });
-  upgradeState(node, (id) => addressBook.formatOf(id));
+  upgradeState(node, (id) => addressBook.formatOf(id), Date.now);
   if (config.watch.previousValues) keepPrevious(node, () => service.maintain({ op: 'keep-previous' }));
   promoteLearners(node, config.raft.heartbeatIntervalMs);
   freeIdleMemory({ rows: data.storage.rows, node });

@@ -6,6 +6,8 @@ import type { ProposalOutcome } from '../../../server/node/proposals/waiters.js'
 /** One of each: a new kind of result needs one here. */
 const RESULTS: { readonly [S in CommandResult['status']]: Extract<CommandResult, { status: S }> } = {
   set: { status: 'set', revision: 1 },
+  compacted: { status: 'compacted', isRaised: true },
+  'clock-set': { status: 'clock-set' },
   upgraded: { status: 'upgraded', format: 2 },
   granted: { status: 'granted', id: 7, ttlMs: 5 },
   'lease-exists': { status: 'lease-exists' },

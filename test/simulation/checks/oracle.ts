@@ -6,6 +6,10 @@
 
 import { STAMP_BYTES } from '../../../kv/codec/commands.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
+import { VERSIONS_FORMAT } from '../../../kv/history/history.js';
+import { HISTORY_TRIMMED_ROW, decodeCount } from '../../../kv/rows.js';
+import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
+import { LOCAL_ROWS, withoutHistoryThrough } from '../../kv/history-rows.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { MemoryStateDisk } from '../../memory/state-store.js';
 import type { Entry, Index, Term } from '../../../raft/entry.js';
@@ -254,7 +258,15 @@ export function watchProposals(node: Node, fail: (error: unknown) => void): void
 function checkReplay(id: string, { rows, applied }: MemoryStateDisk, entryAt: (index: Index) => Entry): void {
   const replayed: Rows = new Map();
   for (let index = 1; index <= applied.index; index += 1) applyEntry(replayed, entryAt(index));
+  const found = new Map(rows);
+  let expected = replayed;
+  if (decodeFormat(found.get(FORMAT_ROW)) >= VERSIONS_FORMAT) {
+    // Each node drops old history by itself.
+    expected = withoutHistoryThrough(replayed, decodeCount(found.get(HISTORY_TRIMMED_ROW)));
+    for (const row of LOCAL_ROWS) found.delete(row);
+  }
   const same =
-    rows.length === replayed.size && rows.every(([row, value]) => replayed.get(row)?.equals(value) === true);
+    found.size === expected.size &&
+    [...found].every(([row, value]) => expected.get(row)?.equals(value) === true);
   invariant(same, () => `the disk of ${id} has a state that differs from its log at ${applied.index}`);
 }

@@ -7,7 +7,6 @@ import { isDeepStrictEqual } from 'node:util';
 import { STAMP_BYTES, encodeCommand, readStamp } from '../../../kv/codec/commands.js';
 import type { Command, CommandResult, TxnCommand } from '../../../kv/command.js';
 import { encodeCompareTxnResult } from '../../../kv/codec/results.js';
-import { decodeChanges, historyRow } from '../../../kv/keys/history.js';
 import type { Row } from '../../../kv/rows.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
 import type { KeyChange } from '../../../kv/working-set.js';
@@ -21,19 +20,26 @@ export type Rows = Map<Row, Buffer>;
 /** The fastest clock rate of a run, with a margin for rounding. */
 const CLOCK_RATE_MAX = 1.0451;
 
-/** Applies one entry to `rows`: its commands, and the result of each. */
+interface AppliedCommand {
+  readonly command: Command;
+  readonly result: CommandResult;
+}
+
+/** Applies one entry to `rows`: its commands, the result of each, and its changes. */
 export function applyEntry(
   rows: Rows,
   { index, type, data }: Entry,
-): { readonly command: Command; readonly result: CommandResult }[] {
-  if (type !== 'command') return [];
+): { readonly applied: readonly AppliedCommand[]; readonly changes: readonly KeyChange[] } {
+  if (type !== 'command') return { applied: [], changes: [] };
   const commands = commandsOf(data);
-  const [entryResults = []] = applyToRows(rows, [{ commands, index, stampMs: readStamp(data) }]).results;
+  const { set, results } = applyToRows(rows, [{ commands, index, stampMs: readStamp(data) }]);
+  const [entryResults = []] = results;
   invariant(entryResults.length === commands.length, () => `entry ${index} has as many results as commands`);
-  return entryResults.flatMap((result, at) => {
+  const applied = entryResults.flatMap((result, at) => {
     const done = commands[at];
     return done === undefined ? [] : [{ command: done, result }];
   });
+  return { applied, changes: set.entryChanges.flatMap(({ changes }) => changes) };
 }
 
 interface Version {
@@ -85,7 +91,7 @@ export class Replay {
   /** Replays the next committed entry. */
   apply(entry: Entry, nowMs: number): void {
     this.index = entry.index;
-    const applied = applyEntry(this.#rows, entry);
+    const { applied, changes } = applyEntry(this.#rows, entry);
     for (const { command, result } of applied) {
       const id = idOf(encodeCommand(command));
       this.#answers.set(id, [...(this.#answers.get(id) ?? []), result]);
@@ -94,13 +100,8 @@ export class Replay {
         () => `entry ${entry.index} was reported as not applied`,
       );
     }
-    const record = this.#rows.get(historyRow(entry.index));
-    const held = record === undefined ? [] : decodeChanges(entry.index, record);
-    for (const { command, result } of applied) this.#checkCompared(command, result, entry.index, held.length);
-    const changes = held.map(({ blobRow, ...change }): KeyChange => {
-      const value = blobRow === undefined ? undefined : this.#rows.get(blobRow);
-      return value === undefined ? change : { ...change, value };
-    });
+    for (const { command, result } of applied)
+      this.#checkCompared(command, result, entry.index, changes.length);
     changes.forEach((change, at) => {
       if (change.kind === 'expired') this.#checkExpired(change, nowMs);
       const { key } = change;

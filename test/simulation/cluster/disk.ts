@@ -13,6 +13,9 @@ import type { MemoryWatermarkDisk } from '../../memory/watermark.js';
 import { memoryWatermarkDisk } from '../../memory/watermark.js';
 import type { MemoryLogDisk } from '../../memory/log-store.js';
 import { memoryLogDisk } from '../../memory/log-store.js';
+import { VERSIONS_FORMAT } from '../../../kv/history/history.js';
+import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
+import { withoutHistoryThrough } from '../../kv/history-rows.js';
 import type { MemoryStateDisk } from '../../memory/state-store.js';
 import { memoryStateDisk } from '../../memory/state-store.js';
 import type { StateBatch, StateStore } from '../../../persistence/state-store.js';
@@ -239,7 +242,11 @@ export class Disk implements Durable {
 
   /** Equal for equal states. */
   fingerprint(): string {
-    const rows = this.state.rows.map(([key, value]) => `${key}=${value.toString('hex')}`);
+    const all = new Map(this.state.rows);
+    // From format 5 on, nodes keep different parts of the history, which `checkState` verifies.
+    const shared =
+      decodeFormat(all.get(FORMAT_ROW)) < VERSIONS_FORMAT ? all : withoutHistoryThrough(all, Infinity);
+    const rows = [...shared].map(([key, value]) => `${key}=${value.toString('hex')}`);
     return `${this.state.applied.index}: ${rows.join(' ')}`;
   }
 

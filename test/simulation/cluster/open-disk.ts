@@ -11,7 +11,7 @@ import { openMemoryLogStore } from '../../memory/log-store.js';
 import { openMemoryStateStore } from '../../memory/state-store.js';
 import { openMemoryWatermark } from '../../memory/watermark.js';
 import { withGate, type StateGate } from '../../../persistence/state/gate.js';
-import type { StateStore } from '../../../persistence/state-store.js';
+import { withLocalWrites, type LocallyWritableStore } from '../../../server/node/history/local-writes.js';
 import type { LogTime } from '../../../server/node/log-clock.js';
 import type { Recovered } from '../../../server/node/options.js';
 import {
@@ -43,7 +43,7 @@ type Task = () => void;
 
 export interface OpenStores {
   readonly logStore: LogStore;
-  readonly state: StateStore;
+  readonly state: LocallyWritableStore;
   readonly stateGate: StateGate;
   readonly saveLogTime: (logTime: LogTime) => void;
   /** What the core starts from. */
@@ -89,7 +89,8 @@ export async function openDisk(
   const logStore = withWatermark(log.store, log.recovered, mark.watermark, mark.recovered);
   const defer = deferTo((task) => disk.deferState(task));
   const written = disk.guard(openMemoryStateStore({ disk: disk.state, defer }));
-  const { store: state, gate: stateGate } = withGate(new BufferedStateStore(written, { ...BUFFER, timers }));
+  const { store: gated, gate: stateGate } = withGate(new BufferedStateStore(written, { ...BUFFER, timers }));
+  const state = withLocalWrites(gated);
   const snapshots = await openMemorySnapshots(
     disk.snapshots,
     deferTo((task) => disk.deferSnapshot(task)),

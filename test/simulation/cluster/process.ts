@@ -24,6 +24,7 @@ import { StoreService } from '../../../server/service/store-service.js';
 import { keepLogTime } from '../../../server/node/maintenance/log-time.js';
 import type { FormatOf } from '../../../server/node/maintenance/state-upgrade.js';
 import { keepPrevious, upgradeState } from '../../../server/node/maintenance/state-upgrade.js';
+import { pruneHistory } from '../../../server/node/history/pruner.js';
 import { sweep } from '../../../server/node/maintenance/sweeper.js';
 import type { ControlPlane } from './control-plane.js';
 import { CLUSTER_NAME, addressesOf } from './control-plane.js';
@@ -86,6 +87,7 @@ export function assemble(parts: ProcessParts): Process {
     sessions,
   });
   sweep(node, state, { sessionsEveryMs: 700, historyBytes: () => parts.values.historyBytes });
+  pruneHistory(node, state, { timeMs: 600_000, revisions: 10_000, bytes: () => parts.values.historyBytes });
   const stamp = (): Promise<boolean> => service.maintain({ op: 'expire-keys', keys: [] });
   keepLogTime({ node, store: state, save, stamp, needsStamps: () => false });
   promoteLearners(node, PROMOTE_EVERY_MS);

@@ -104,7 +104,8 @@ export class ModelNode {
   #page({ seen, n = 0 }: WatchPosition, withPrevious: boolean): EventPage {
     this.pageReads += 1;
     if (this.#isInstalling) return { status: 'complete', events: [], end: { seen: this.appliedIndex } };
-    if (seen < this.floor) return { status: 'compacted', oldest: this.floor + 1 };
+    if (seen < this.floor)
+      return { status: 'compacted', oldest: this.floor + 1, oldestEtcdRevision: (this.floor + 1) * 1024 };
     const later = this.events.filter(
       (event) => event.revision > seen + 1 || (event.revision > seen && event.n > n),
     );

@@ -1,34 +1,26 @@
 /**
- * The latest changes by revision. They are part of the state, so that all nodes have the same ones,
- * and snapshots include them. A row (`h` + revision) contains all changes of one entry, in order;
- * it refers to blobs (`records.ts`).
- *
- * The leader limits the history by proposing `trim-history`, since the limit is a setting of nodes.
+ * The history up to state format 4, which a cluster writes until all of its nodes are upgraded. It
+ * has only `h` rows (`change-rows.ts`), one for each entry, and they contain the values. It is the
+ * same on every node: the leader limits it by proposing `trim-history`.
  */
 
-import type { TrimHistoryCommand } from '../command.js';
 import { Cursor } from '../codec/cursor.js';
-import { findKey } from './keys.js';
-import {
-  INTEGER_BYTES,
-  integerFromLatin1,
-  integerToLatin1,
-  readInteger,
-  writeInteger,
-} from '../codec/integers.js';
-import { decodeHeader, inlineValue, isBlob, blobRowOf, type BlobRef } from './records.js';
-import type { Row, RowBounds } from '../rows.js';
-import { HISTORY_TRIMMED_ROW, decodeCount, encodeCount, rowsUnder, blobRowAt } from '../rows.js';
-import { releaseFromHistory } from './blobs.js';
+import { writeInteger } from '../codec/integers.js';
+import type { TrimHistoryCommand } from '../command.js';
+import { releaseFromHistory } from '../keys/blobs.js';
+import { findKey } from '../keys/keys.js';
+import { decodeHeader, inlineValue, isBlob, blobRowOf, type BlobRef } from '../keys/records.js';
+import { HISTORY_TRIMMED_ROW, decodeCount, encodeCount, blobRowAt, type Row } from '../rows.js';
 import type { KeyChange, WorkingSet } from '../working-set.js';
+import { FLAGS_AT, historyBytesOf, historyRow } from './change-rows.js';
+import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from './floor.js';
+import { CHANGE_KINDS, decodeKind } from './version-rows.js';
 
-const HISTORY_PREFIX = 'h';
+const HEADER_BYTES = FLAGS_AT + 4;
 /**
- * Layout of a row: its size including blobs (8), the number of changes (4), then for each change:
- * kind (1), key length (2), key, value length (4), and the value unless it is a blob.
+ * In format 1, a change is: kind (1), key length (2), key, value length (4), and the value unless
+ * it is a blob. This is its size without key and value.
  */
-const HEADER_BYTES = INTEGER_BYTES + 4;
-/** The size of a change without its key and value. */
 const CHANGE_BYTES = 7;
 /**
  * Set in the number of changes from state format 2 on. Each change is then: kind (1), command index
@@ -43,33 +35,11 @@ const CHANGE_BYTES_2 = 9;
 const FLAG_PREVIOUS = 0x4000_0000;
 /** The length of a previous record that is unknown (`blobs.ts`). */
 const UNKNOWN = 0xffff_ffff;
-const KINDS = ['put', 'delete', 'expired'] as const;
 const EMPTY = Buffer.alloc(0);
 
-/** Hold the number of revisions in the history, and their total size. */
-export const HISTORY_COUNT_ROW: Row = 'mhistory';
-export const HISTORY_BYTES_ROW: Row = 'mhistorybytes';
-
-export const HISTORY_ROWS: RowBounds = rowsUnder(HISTORY_PREFIX);
-
-export function historyRow(revision: number): Row {
-  return HISTORY_PREFIX + integerToLatin1(revision);
-}
-
-export function revisionOfHistoryRow(row: Row): number {
-  return integerFromLatin1(row, 1);
-}
-
-/** Appends the changes of the current entry to the history. */
-export function appendHistory(set: WorkingSet): void {
-  const changes = set.takeKeyChanges();
-  if (changes.length === 0) return;
+export function appendFormat4(set: WorkingSet, changes: readonly KeyChange[]): void {
   const isFormat2 = set.format >= 2;
   const record = encodeChanges(changes, isFormat2, isFormat2 && set.previousSince > 0);
-  if (isFormat2) {
-    set.newestChange.revision = set.revision;
-    set.newestChange.commandIndex = changes.at(-1)?.commandIndex ?? 0;
-  }
   // The hash chain already covers these changes.
   set.putUnchained(historyRow(set.revision), record);
   set.count(HISTORY_COUNT_ROW, 1);
@@ -94,11 +64,6 @@ export function trimHistory(set: WorkingSet, { revisions, bytes, values }: TrimH
   return revisions.length;
 }
 
-/** The size of a history record including its blobs. */
-export function historyBytesOf(record: Buffer): number {
-  return readInteger(record, 0);
-}
-
 function encodeChanges(changes: readonly KeyChange[], isFormat2: boolean, hasPrevious: boolean): Buffer {
   let bytes = HEADER_BYTES;
   let blobBytes = 0;
@@ -114,7 +79,7 @@ function encodeChanges(changes: readonly KeyChange[], isFormat2: boolean, hasPre
   const flags = (isFormat2 ? FLAG_FORMAT_2 : 0) + (hasPrevious ? FLAG_PREVIOUS : 0);
   let at = out.writeUInt32BE(changes.length + flags, writeInteger(out, bytes + blobBytes, 0));
   for (const { kind, key, value = EMPTY, record, commandIndex = 0, previous } of changes) {
-    at = out.writeUInt8(KINDS.indexOf(kind), at);
+    at = out.writeUInt8(CHANGE_KINDS.indexOf(kind), at);
     if (isFormat2) at = out.writeUInt16BE(commandIndex, at);
     const keyBytes = out.write(key, at + 2, 'utf8');
     at = out.writeUInt16BE(keyBytes, at) + keyBytes;
@@ -151,14 +116,13 @@ export interface HistoryChange extends KeyChange {
 
 /** The changes of a revision's record, in order. Values share memory with it. */
 export function decodeChanges(revision: number, record: Buffer): HistoryChange[] {
-  const cursor = new Cursor(record, INTEGER_BYTES);
+  const cursor = new Cursor(record, FLAGS_AT);
   const flags = cursor.uint32();
-  const isFormat2 = flags >= FLAG_FORMAT_2;
-  const hasPrevious = flags >= FLAG_FORMAT_2 + FLAG_PREVIOUS;
+  const isFormat2 = (flags & FLAG_FORMAT_2) !== 0;
+  const hasPrevious = (flags & FLAG_PREVIOUS) !== 0;
   const changes: HistoryChange[] = [];
   while (cursor.remaining > 0) {
-    const kind = KINDS[cursor.uint8()];
-    if (kind === undefined) throw new Error('unknown kind of change in the history');
+    const kind = decodeKind(cursor.uint8());
     const position = isFormat2 ? { commandIndex: cursor.uint16() } : {};
     const key = cursor.text(cursor.uint16());
     const content = isFormat2
@@ -190,7 +154,7 @@ export function blobsOf(revision: number, record: Buffer): BlobRef[] {
   // Usually there are none, and nothing needs to be decoded.
   if (historyBytesOf(record) === record.length) return [];
   const changes = decodeChanges(revision, record);
-  if (record.readUInt32BE(INTEGER_BYTES) >= FLAG_FORMAT_2 + FLAG_PREVIOUS)
+  if ((record.readUInt32BE(FLAGS_AT) & FLAG_PREVIOUS) !== 0)
     return changes.flatMap(({ key, previous = EMPTY }) => {
       if (blobBytesOf(previous) === 0) return [];
       const header = decodeHeader(previous);

@@ -1,0 +1,126 @@
+/** What applying an entry does to the history (`docs/state-machine.md`). */
+
+import { REVISION_ROW, etcdRevisionOf, readPosition } from '../keys/etcd-revision.js';
+import {
+  HISTORY_TRIMMED_ROW,
+  KEY_COUNT_ROW,
+  decodeCount,
+  decodeTime,
+  encodeCount,
+  encodeTime,
+  keyRow,
+  type Row,
+  type RowBounds,
+} from '../rows.js';
+import type { KeyChange, WorkingSet } from '../working-set.js';
+import {
+  CHANGES_PER_ROW,
+  HISTORY_ROWS,
+  blobRowOfId,
+  decodeChangeRow,
+  encodeChangeRow,
+  historyBytesOf,
+  historyRow,
+  revisionOfHistoryRow,
+  toStoredChange,
+  type StoredChange,
+} from './change-rows.js';
+import { COMPACTED_ROW, HISTORY_BYTES_ROW, HISTORY_COUNT_ROW, VERSIONS_SINCE_ROW } from './floor.js';
+import { appendFormat4 } from './format-4.js';
+import { DELETION_ROWS, VERSION_ROWS, deletionRow, encodeVersion, versionRow } from './version-rows.js';
+
+/** The first format of the state with version rows. */
+export const VERSIONS_FORMAT = 5;
+
+/** Holds wall-clock time minus log time, in ms; absent if no leader has reported it. */
+export const WALL_CLOCK_ROW: Row = 'mwallclock';
+
+/** In the order of their rows. */
+export const HISTORY_TABLES: readonly RowBounds[] = [DELETION_ROWS, HISTORY_ROWS, VERSION_ROWS];
+
+const TABLE_LETTERS = HISTORY_TABLES.map(({ gte }) => gte);
+const MARK = Buffer.alloc(0);
+
+export function isHistoryRow(row: Row): boolean {
+  return TABLE_LETTERS.includes(row.charAt(0));
+}
+
+/** Appends the changes of the current entry, or of its current step, to the history. */
+export function appendHistory(set: WorkingSet): void {
+  const changes = set.takeKeyChanges();
+  if (changes.length === 0) return;
+  if (set.format >= 2) {
+    set.newestChange.revision = set.revision;
+    set.newestChange.commandIndex = changes.at(-1)?.commandIndex ?? 0;
+  }
+  if (set.format < VERSIONS_FORMAT) {
+    appendFormat4(set, changes);
+    return;
+  }
+  const { revision, logTimeMs, firstChangeIndex } = set;
+  const offset = set.get(WALL_CLOCK_ROW);
+  const times = { logTimeMs, wallTimeMs: offset === undefined ? 0 : logTimeMs + decodeTime(offset) };
+  const stored = changes.map((change) => keepVersion(set, change));
+  for (let from = 0; from < stored.length; from += CHANGES_PER_ROW) {
+    const record = encodeChangeRow(stored.slice(from, from + CHANGES_PER_ROW), times);
+    set.append(historyRow(revision, firstChangeIndex + from), record);
+    addUnchained(set, HISTORY_BYTES_ROW, historyBytesOf(record));
+  }
+  if (firstChangeIndex === 0) addUnchained(set, HISTORY_COUNT_ROW, 1);
+}
+
+/** Writes the record that the change has replaced, if any, to a version row. */
+function keepVersion(set: WorkingSet, change: KeyChange): StoredChange {
+  const stored = toStoredChange(keyRow(change.key), change);
+  const { kind, commandIndex, replaced } = stored;
+  if (replaced === undefined || change.previous === undefined) return stored;
+  const endedAt = etcdRevisionOf({ revision: set.revision, commandIndex });
+  set.append(versionRow(stored.keyRow, replaced), encodeVersion(change.previous, endedAt, kind));
+  if (kind !== 'put') set.append(deletionRow(stored.keyRow, endedAt), MARK);
+  return stored;
+}
+
+function addUnchained(set: WorkingSet, row: Row, amount: number): void {
+  set.putUnchained(row, encodeCount(decodeCount(set.get(row)) + amount));
+}
+
+/** The versions, blobs and deletion marks that live as long as this `h` row of format 5. */
+export function listOwnedRows(row: Row, record: Buffer): Row[] {
+  const revision = revisionOfHistoryRow(row);
+  const rows: Row[] = [];
+  for (const { kind, keyRow: ofKey, commandIndex, replaced } of decodeChangeRow(record)) {
+    if (replaced === undefined) continue;
+    rows.push(versionRow(ofKey, replaced));
+    const blobRow = blobRowOfId(replaced);
+    if (blobRow !== undefined) rows.push(blobRow);
+    if (kind !== 'put') rows.push(deletionRow(ofKey, etcdRevisionOf({ revision, commandIndex })));
+  }
+  return rows;
+}
+
+/** Part of the upgrade to `VERSIONS_FORMAT`. Needs `REVISION_ROW`. */
+export function beginVersions(set: WorkingSet, wallClockOffsetMs: number | undefined): void {
+  if (wallClockOffsetMs !== undefined) setWallClock(set, wallClockOffsetMs);
+  set.keepPrevious();
+  const newest = set.get(REVISION_ROW);
+  const isUnused = [KEY_COUNT_ROW, HISTORY_COUNT_ROW, HISTORY_TRIMMED_ROW].every(
+    (row) => set.get(row) === undefined,
+  );
+  if (isUnused) return;
+  // A state of format 1 has not recorded its newest change.
+  const since = newest === undefined ? { revision: set.revision, commandIndex: 0 } : readPosition(newest, 0);
+  set.putUnchained(VERSIONS_SINCE_ROW, encodeCount(etcdRevisionOf(since)));
+}
+
+/** Raises the floor of every node; false if it was that high already. Needs `COMPACTED_ROW`. */
+export function compactHistory(set: WorkingSet, etcdRevision: number): boolean {
+  const floor = Math.min(etcdRevision, etcdRevisionOf({ revision: set.revision, commandIndex: 0 }));
+  if (floor <= decodeCount(set.get(COMPACTED_ROW))) return false;
+  set.put(COMPACTED_ROW, encodeCount(floor));
+  return true;
+}
+
+export function setWallClock(set: WorkingSet, offsetMs: number): void {
+  // Not in the chain, like the format: a state that has only this counts as unused.
+  set.putUnchained(WALL_CLOCK_ROW, encodeTime(offsetMs));
+}

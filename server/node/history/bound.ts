@@ -1,0 +1,54 @@
+/** The most bytes that the history of this node may take: `watch.historyBytes`, and the disk. */
+
+import type { Node } from '../node.js';
+
+const MIB = 1024 * 1024;
+/** With `auto`, the history may take this share of the space that is available to it. */
+const AUTO_SHARE = 1 / 10;
+const AUTO_BYTES_MIN = 64 * MIB;
+const AUTO_BYTES_MAX = 8 * 1024 * MIB;
+const CHECK_EVERY_MS = 1000;
+
+export interface BoundOptions {
+  readonly node: Pick<Node, 'every'>;
+  readonly configured: number | 'auto';
+  /** An encrypted state has the name of every row in memory, so its history must stay short. */
+  readonly isEncrypted: boolean;
+  /** Rejects if the free space of the disk is unknown. */
+  readonly freeBytes: () => Promise<number | undefined>;
+  /** Scales down a size while the disk is short of space. */
+  readonly shareOf: (bytes: number) => number;
+}
+
+export interface HistoryBound {
+  readonly bytes: (usedBytes: number) => number;
+  /** A history of format 4 is part of every snapshot, so `auto` does not let it grow. */
+  readonly format4Bytes: () => number;
+}
+
+export function boundHistory({
+  node,
+  configured,
+  isEncrypted,
+  freeBytes,
+  shareOf,
+}: BoundOptions): HistoryBound {
+  const fixed = configured === 'auto' ? AUTO_BYTES_MIN : configured;
+  /** Undefined until the first check, before which a long history must not be cut. */
+  let free: number | undefined;
+  const followsDisk = configured === 'auto' && !isEncrypted;
+  if (followsDisk)
+    node.every(CHECK_EVERY_MS, async () => {
+      free = (await freeBytes().catch(() => undefined)) ?? free ?? 0;
+    });
+  return {
+    bytes(usedBytes) {
+      const small = Math.min(fixed, AUTO_BYTES_MIN);
+      if (shareOf(small) < small) return shareOf(small);
+      if (!followsDisk) return fixed;
+      const share = Math.floor(((free ?? Infinity) + usedBytes) * AUTO_SHARE);
+      return Math.min(Math.max(share, AUTO_BYTES_MIN), AUTO_BYTES_MAX);
+    },
+    format4Bytes: () => shareOf(fixed),
+  };
+}

@@ -1,0 +1,58 @@
+/**
+ * On the leader: keeps the state's difference between wall clock and log time up to date, from
+ * which the history gets its times (`docs/state-machine.md`).
+ */
+
+import { encodeCommand } from '../../../kv/codec/commands.js';
+import { VERSIONS_FORMAT, WALL_CLOCK_ROW } from '../../../kv/history/history.js';
+import { decodeTime } from '../../../kv/rows.js';
+import type { StateStore } from '../../../persistence/state-store.js';
+import type { Node } from '../node.js';
+
+const EVERY_MS = 100;
+/** Above the differences between synchronized clocks, so that an election needs no entry. */
+const DRIFT_MS_MAX = 1000;
+
+export function measureOffsetMs(node: Pick<Node, 'logTimeMs'>, wallMs: () => number): number {
+  return Math.max(0, Math.round(wallMs() - node.logTimeMs()));
+}
+
+/** Runs until the node stops. */
+export function keepWallClock(node: Node, store: Pick<StateStore, 'getMany'>, wallMs: () => number): void {
+  /** As of the last check, on a follower too. */
+  let recordedMs: number | undefined;
+  let isProposed = false;
+  const correct = (): void => {
+    const isLeading = !node.isStopped && node.raftStatus.role === 'leader';
+    if (!isLeading || isProposed || recordedMs === undefined || node.stateFormat < VERSIONS_FORMAT) return;
+    const offsetMs = measureOffsetMs(node, wallMs);
+    if (Math.abs(offsetMs - recordedMs) <= DRIFT_MS_MAX) return;
+    isProposed = true;
+    void node.propose(encodeCommand({ op: 'wall-clock', offsetMs })).then(({ status }) => {
+      isProposed = false;
+      if (status === 'applied') recordedMs = offsetMs;
+    });
+  };
+  const check = async (): Promise<void> => {
+    if (node.stateFormat < VERSIONS_FORMAT) return;
+    const [record] = await new Promise<readonly (Buffer | undefined)[]>((done) =>
+      store.getMany([WALL_CLOCK_ROW], done),
+    );
+    recordedMs = decodeTime(record);
+    correct();
+  };
+  void check();
+  node.every(EVERY_MS, check);
+  // Log time stands still without a leader, so the correction must precede the writes that wait.
+  void onEachElection(node, correct);
+}
+
+async function onEachElection(node: Node, task: () => void): Promise<void> {
+  let term = 0;
+  const isElected = (status: Node['raftStatus']): boolean => status.role === 'leader' && status.term > term;
+  while (!node.isStopped && !node.isAbandoned) {
+    if (!(await node.watchRaftStatus(isElected, 3_600_000).reached)) continue;
+    ({ term } = node.raftStatus);
+    task();
+  }
+}

@@ -1,0 +1,99 @@
+/**
+ * Which rows a snapshot holds. Up to state format 4, all of them. From format 5 on, the history can
+ * be far larger than the keys, so the view skips it, and the table of blobs with it. The tail of
+ * the history and the blobs of the included records are read beside the view: those rows never
+ * change, and none is deleted while a view is open (`server/node/history/local-writes.ts`).
+ */
+
+import {
+  HISTORY_BYTES_ROW,
+  HISTORY_COUNT_ROW,
+  PRUNED_BYTES_ROW,
+  PRUNED_COUNT_ROW,
+} from '../../kv/history/floor.js';
+import { HISTORY_TABLES, VERSIONS_FORMAT } from '../../kv/history/history.js';
+import { VERSION_ROWS, decodeVersion } from '../../kv/history/version-rows.js';
+import { blobRowOf, decodeHeader } from '../../kv/keys/records.js';
+import {
+  HISTORY_TRIMMED_ROW,
+  blobRowAt,
+  isKeyRow,
+  rowsUnder,
+  type Row,
+  type RowBounds,
+} from '../../kv/rows.js';
+import type { StateRow } from '../../persistence/state-store.js';
+import type { Index } from '../../raft/entry.js';
+import { BLOCK_BYTES } from '../format.js';
+import { readHistoryTail, type SideReads } from './history-tail.js';
+
+/** The tail brings its own. */
+const REPLACED_ROWS: ReadonlySet<Row> = new Set([
+  HISTORY_TRIMMED_ROW,
+  HISTORY_COUNT_ROW,
+  HISTORY_BYTES_ROW,
+  PRUNED_COUNT_ROW,
+  PRUNED_BYTES_ROW,
+]);
+
+export interface ContentSource extends SideReads {
+  readonly applied: Index;
+  /** The next rows of the view; none at its end. */
+  readonly next: () => Promise<readonly StateRow[]>;
+}
+
+/** What the view leaves out. */
+export function skippedTables(format: number): readonly RowBounds[] {
+  return format < VERSIONS_FORMAT ? [] : [...HISTORY_TABLES, rowsUnder(blobRowAt(0, 0).charAt(0))];
+}
+
+/** The rows of each block: in order, except that blobs follow the block that refers to them. */
+export async function* readBlocks(
+  source: ContentSource,
+  format: number,
+): AsyncGenerator<readonly StateRow[]> {
+  if (format < VERSIONS_FORMAT) {
+    for (let rows = await source.next(); rows.length > 0; rows = await source.next()) yield rows;
+    return;
+  }
+  for await (const rows of mergeWithTail(source)) {
+    for (const block of inBlocks(rows, ([row, record]) => row.length + record.length)) yield block;
+    for (const blobs of inBlocks(rows.flatMap(findBlob), ({ bytes }) => bytes))
+      yield await source.getAll(blobs.map(({ row }) => row));
+  }
+}
+
+async function* mergeWithTail(source: ContentSource): AsyncGenerator<readonly StateRow[]> {
+  const tail = await readHistoryTail(source, source.applied);
+  for (let rows = await source.next(); rows.length > 0; rows = await source.next()) {
+    const last = rows.at(-1)?.[0] ?? '';
+    const beyond = tail.findIndex(([row]) => row > last);
+    const due = tail.splice(0, beyond < 0 ? tail.length : beyond);
+    const kept = rows.filter(([row]) => !REPLACED_ROWS.has(row));
+    yield due.length === 0 ? kept : [...due, ...kept].sort(([one], [other]) => (one < other ? -1 : 1));
+  }
+  yield tail;
+}
+
+function findBlob([row, stored]: StateRow): { readonly row: Row; readonly bytes: number }[] {
+  const isVersion = row.startsWith(VERSION_ROWS.gte);
+  if (!isVersion && !isKeyRow(row)) return [];
+  const header = decodeHeader(isVersion ? decodeVersion(stored).record : stored);
+  const blobRow = blobRowOf(header);
+  return blobRow === undefined ? [] : [{ row: blobRow, bytes: header.valueBytes }];
+}
+
+/** Each block ends with the item by which it reaches `BLOCK_BYTES`. */
+function* inBlocks<T>(items: readonly T[], bytesOf: (item: T) => number): Generator<readonly T[]> {
+  let block: T[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    block.push(item);
+    bytes += bytesOf(item);
+    if (bytes < BLOCK_BYTES) continue;
+    yield block;
+    block = [];
+    bytes = 0;
+  }
+  if (block.length > 0) yield block;
+}

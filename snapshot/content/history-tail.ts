@@ -1,0 +1,72 @@
+/**
+ * The newest part of the history, which is all of it that a snapshot holds. It lets a watch that
+ * was nearly up to date continue on a node that starts from the snapshot.
+ */
+
+import {
+  countChangesBefore,
+  historyBytesOf,
+  historyRow,
+  isFormat5,
+  revisionOfHistoryRow,
+} from '../../kv/history/change-rows.js';
+import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from '../../kv/history/floor.js';
+import { listOwnedRows } from '../../kv/history/history.js';
+import { HISTORY_TRIMMED_ROW, decodeCount, encodeCount, isBlobRow, type Row } from '../../kv/rows.js';
+import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
+import type { Index } from '../../raft/entry.js';
+
+/** With the versions and their blobs. */
+export const HISTORY_TAIL_BYTES = 2 * 1024 * 1024;
+const ROWS_PER_READ = 1000;
+
+/** Reads of rows that don't change, beside the view of a snapshot. */
+export interface SideReads {
+  /** Rejects if a row is missing. */
+  readonly getAll: (rows: readonly Row[]) => Promise<StateRow[]>;
+  readonly getOne: (row: Row) => Promise<Buffer | undefined>;
+  readonly scan: (range: Range) => Promise<Scan>;
+}
+
+/** The rows of the tail up to `applied`, without blobs, and its floor and counters; in order. */
+export async function readHistoryTail(reads: SideReads, applied: Index): Promise<StateRow[]> {
+  const trimmed = decodeCount(await reads.getOne(HISTORY_TRIMMED_ROW));
+  const { rows, lost } = await readNewestRows(reads, trimmed, applied);
+  const tail = [...rows];
+  // A transaction may delete a key twice, which leaves one mark.
+  const owned = [...new Set(rows.flatMap(([row, record]) => listOwnedRows(row, record)))].filter(
+    (row) => !isBlobRow(row),
+  );
+  for (let from = 0; from < owned.length; from += ROWS_PER_READ)
+    tail.push(...(await reads.getAll(owned.slice(from, from + ROWS_PER_READ))));
+  const counts = [
+    [HISTORY_TRIMMED_ROW, lost],
+    [HISTORY_COUNT_ROW, rows.filter(([row]) => countChangesBefore(row) === 0).length],
+    [HISTORY_BYTES_ROW, rows.reduce((sum, [, record]) => sum + historyBytesOf(record), 0)],
+  ] as const;
+  for (const [row, count] of counts) if (count > 0) tail.push([row, encodeCount(count)]);
+  return tail.sort(([one], [other]) => (one < other ? -1 : 1));
+}
+
+/** The `h` rows of whole revisions, and the newest revision that is left out. */
+async function readNewestRows(
+  reads: SideReads,
+  trimmed: Index,
+  applied: Index,
+): Promise<{ readonly rows: readonly StateRow[]; readonly lost: Index }> {
+  const rows: StateRow[] = [];
+  const page = { gte: historyRow(trimmed + 1), reverse: true, limit: ROWS_PER_READ, bytesMax: 256 * 1024 };
+  let bytes = 0;
+  for (;;) {
+    const { entries, more } = await reads.scan({ ...page, lt: rows.at(-1)?.[0] ?? historyRow(applied + 1) });
+    for (const [row, record] of entries) {
+      bytes += historyBytesOf(record);
+      if (bytes > HISTORY_TAIL_BYTES || !isFormat5(record)) {
+        const lost = revisionOfHistoryRow(row);
+        return { rows: rows.filter(([kept]) => revisionOfHistoryRow(kept) > lost), lost };
+      }
+      rows.push([row, record]);
+    }
+    if (!more) return { rows, lost: trimmed };
+  }
+}
