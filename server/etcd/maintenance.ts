@@ -10,8 +10,11 @@ import { ENUMS } from './protocol/messages.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
 
-/** The supported version of etcd's API, not that of this product. */
-export const ETCD_VERSION = '3.4.0';
+/**
+ * The supported version of etcd's API, not that of this product. From 3.5.13 on, Kubernetes relies
+ * on progress responses for consistent lists from its cache.
+ */
+export const ETCD_VERSION = '3.5.16';
 const SHA256_BYTES = 32;
 
 export function maintenanceHandlers(

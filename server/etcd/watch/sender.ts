@@ -105,8 +105,8 @@ export class Sender {
 
   /**
    * Sends all events up to the newest revision of this node, and then that revision. Later events
-   * wait, since clients resume after the last revision that they were told. As in etcd, there is no
-   * response without a watch, or while one of them starts after that revision.
+   * wait, since clients resume after the last revision that they were told. There is no response
+   * without a watch, or if it would set one back to before its start.
    */
   reportProgress(): Promise<void> {
     return this.#run(async () => {
@@ -115,7 +115,7 @@ export class Sender {
         for (const subscription of behind) await this.#deliver(subscription, index);
         behind = behind.filter(({ id, watch }) => this.#open.has(id) && watch.position.seen < index);
       }
-      for (const { start } of this.#open.values()) if (start > revision) return;
+      for (const { start } of this.#open.values()) if (start > revision + 1) return;
       if (this.#open.size > 0) await this.#options.send({ header: { revision }, watch_id: NO_WATCH });
     });
   }
@@ -185,7 +185,7 @@ export class Sender {
       if (!wantsProgress) continue;
       subscription.hadEvents = false;
       const revision = this.#newestRevision();
-      if (hadEvents || watch.isReadable || start > revision) continue;
+      if (hadEvents || watch.isReadable || start > revision + 1) continue;
       await this.#options.send({ header: { revision }, watch_id: id });
       if (this.#isTurnOver()) await nextTurn();
     }

@@ -95,8 +95,8 @@ test('the same answer by gRPC and as JSON', async (t) => {
   const answer = await post(address, '/v3/maintenance/status', '{}');
   t.is(answer.status, 200);
   t.deepEqual(await answer.json(), json);
-  t.like(json, { version: '3.4.0' });
-  t.like(await (await fetch(`http://${address}/version`)).json(), { etcdserver: '3.4.0' });
+  t.like(json, { version: '3.5.16' });
+  t.like(await (await fetch(`http://${address}/version`)).json(), { etcdserver: '3.5.16' });
   t.deepEqual(await (await fetch(`http://${address}/health`)).json(), { health: 'true', reason: '' });
 });
 
@@ -236,7 +236,7 @@ test('both protocols work over TLS', async (t) => {
   const tls = { cert: readFileSync(certFile), key: readFileSync(keyFile), ca: undefined };
   const address = await listen(t, {}, tls);
   const secure = credentials.createSsl(Buffer.from(ca), null, null, { checkServerIdentity: () => undefined });
-  t.like((await call(t, address, STATUS, status, { secure })).json, { version: '3.4.0' });
+  t.like((await call(t, address, STATUS, status, { secure })).json, { version: '3.5.16' });
 });
 
 test('a connection whose first bytes arrive one by one, and a silent one', async (t) => {

@@ -119,7 +119,7 @@ test('no progress names a revision before the start of a watch', async (t) => {
   const leader = await cluster.leader();
   const newest = await put(cluster, leader);
   const stream = openStream(t, cluster, leader, 1);
-  await stream.create({ key, start_revision: newest + 1, progress_notify: true, watch_id: 1 });
+  await stream.create({ key, start_revision: newest + 2, progress_notify: true, watch_id: 1 });
   stream.request(PROGRESS);
   stream.request({ create_request: { key, progress_notify: true, watch_id: 2 } });
   await cluster.clock.when(() => stream.sent.length > 0, 'the second watch');
