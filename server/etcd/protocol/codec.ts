@@ -92,9 +92,19 @@ function typeOf(name: MessageName): protobuf.Type {
   return types.get(name) ?? root.lookupType(name);
 }
 
+/** A new writer would copy a message each time that it doubles its buffer, so one is kept. */
+let spareWriter: Writer | undefined;
+const SPARE_BYTES_MAX = 2 * 1024 * 1024;
+
 /** @param message a `Message` of this name */
 export function encode(name: MessageName, message: object): Uint8Array {
-  return typeOf(name).encode(message, new Writer()).finish();
+  const writer = spareWriter ?? new Writer();
+  // If encoding throws, the writer is left in the middle of a message.
+  spareWriter = undefined;
+  const bytes = typeOf(name).encode(message, writer).finish();
+  writer.reset();
+  if (bytes.length <= SPARE_BYTES_MAX) spareWriter = writer;
+  return bytes;
 }
 
 /** Like `encode`, but leaves the pieces of the message as they are, instead of copying them. */

@@ -123,7 +123,7 @@ class FastConnection implements Http2Connection {
         break;
       case TYPE.PING:
         // Copied, or each unsent reply could keep a whole chunk in memory.
-        if (!(flags & FLAG.ACK)) this.#sender.sendControl(TYPE.PING, FLAG.ACK, 0, Buffer.from(payload));
+        if (!(flags & FLAG.ACK)) this.#sender.answerPing(Buffer.from(payload));
         break;
       case TYPE.SETTINGS:
         if (!(flags & FLAG.ACK)) this.#onSettings(decodeSettings(payload));

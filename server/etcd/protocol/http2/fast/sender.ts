@@ -20,6 +20,9 @@ export const WRITE_BYTES_MAX = 256 * 1024;
 /** Replies that wait for a client which sends, but does not read (RFC 9113 §10.5). */
 export const CONTROL_FRAMES_MAX = 100_000;
 
+/** How long the answer to a ping waits for other frames. */
+const PING_DELAY_MS = 5;
+
 /** What a stream waits for after its turn: more to send, another turn, or a window (§5.2). */
 export type Awaited = 'data' | 'turn' | 'stream-window' | 'connection-window';
 
@@ -34,6 +37,7 @@ export class Sender {
   #byteCount = 0;
   #controlFrameCount = 0;
   #isFlushScheduled = false;
+  #pingTimer: NodeJS.Timeout | undefined;
   #owesTableSizeUpdate = false;
   #windowBytes = DEFAULT_WINDOW_BYTES;
   #initialWindowBytes = DEFAULT_WINDOW_BYTES;
@@ -100,6 +104,19 @@ export class Sender {
     this.#controlFrameCount += 1;
     this.#add(type, flags, streamId, [payload], payload.length);
     this.#scheduleFlush();
+  }
+
+  /**
+   * Go's client pings after every response, to estimate the bandwidth. An answer in a write of its
+   * own would double the system calls on both sides, so it waits briefly for the next response.
+   */
+  answerPing(payload: Uint8Array): void {
+    this.#controlFrameCount += 1;
+    this.#add(TYPE.PING, FLAG.ACK, 0, [payload], payload.length);
+    this.#pingTimer ??= setTimeout(() => {
+      this.#pingTimer = undefined;
+      this.#scheduleFlush();
+    }, PING_DELAY_MS);
   }
 
   /** For a stream during its turn. */
