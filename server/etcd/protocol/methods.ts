@@ -138,10 +138,9 @@ export function methodsOf(
   headerOf: (given?: Message<'ResponseHeader'>) => object,
   valueBytesMax: () => number,
 ): readonly Method[] {
-  const withHeader = (answer: WithHeader | undefined): object => ({
-    ...answer,
-    header: headerOf(answer?.header),
-  });
+  // Not a spread: one that adds a field takes Node.js 20 longer than encoding the response.
+  const withHeader = (answer: WithHeader | undefined): object =>
+    Object.assign({}, answer, { header: headerOf(answer?.header) });
   return METHOD_TYPES.map(({ isStream, ...method }) => {
     const found = handlers[method.name] ?? (() => Promise.reject(unimplemented(method.name)));
     const unary = found as UnaryHandler<object, WithHeader | Promise<WithHeader | undefined>>;
