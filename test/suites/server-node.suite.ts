@@ -27,6 +27,7 @@ import '../server/rpc/raft-wire.test.js';
 import '../server/service/fresh-reads.test.js';
 import '../server/service/large-request-queue.test.js';
 import '../server/service/log-summary.test.js';
+import '../server/service/range-reader.test.js';
 import '../server/service/read-indexes.test.js';
 import '../server/service/reader.test.js';
 import '../server/service/service-error.test.js';

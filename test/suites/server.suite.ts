@@ -27,6 +27,7 @@ import '../server/startup/find-peers.test.js';
 import '../server/startup/first-configuration.test.js';
 import '../server/startup/listeners.test.js';
 import '../server/startup/memory.test.js';
+import '../server/startup/listing.test.js';
 import '../server/startup/monitoring.test.js';
 import '../server/startup/open-data.test.js';
 import '../server/startup/quotas.test.js';

@@ -34,8 +34,8 @@ export function decodeEntry(
     value = blob;
   }
   const ttlMs = logTimeMs === undefined ? undefined : ttlLeftMs(deadlineMs, logTimeMs);
-  const entry = { key, value, revision, version: versionOfRecord(revision, record) };
-  return ttlMs === undefined ? entry : { ...entry, ttlMs };
+  const version = versionOfRecord(revision, record);
+  return ttlMs === undefined ? { key, value, revision, version } : { key, value, revision, version, ttlMs };
 }
 
 /** `decodeEntry` for each of the rows. */

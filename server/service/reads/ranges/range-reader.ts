@@ -73,8 +73,11 @@ export class RangeReader {
     const order = keyOrderOf(stateFormat);
     const ranges = rowRangesOf(query, order);
     const page = new Page(query, order);
-    const memoId = (moment: Moment): string => memoIdOf(moment, stateFormat, ranges, query.reverse);
-    const counter = query.count === true ? new RowCounter(at && this.#counts.get(memoId(at))) : undefined;
+    // Several current ranges are of no one revision, and a state of format 1 has no newest change.
+    const moment = at ?? (ranges.length === 1 && newestChange.revision > 0 ? newestChange : undefined);
+    const memoId = moment && memoIdOf(moment, stateFormat, ranges, query.reverse);
+    const known = memoId === undefined ? undefined : this.#counts.get(memoId);
+    const counter = query.count === true ? new RowCounter(known) : undefined;
     const visit = (row: StateRow): boolean => {
       page.add(row);
       counter?.add(row[0]);
@@ -86,9 +89,8 @@ export class RangeReader {
     // A count promises its revision to later pages, so the newest change must be the one it saw.
     if (counter !== undefined && at === undefined && revision > appliedIndex && newestChange.revision > 0)
       return this.list({ ...query, preferredRevision: this.#node.appliedIndex });
-    const isPaged = page.more && query.limit > 0 && (at !== undefined || ranges.length === 1);
-    const marks = isPaged ? counter?.marks() : undefined;
-    if (marks !== undefined && marks.size > 1) this.#counts.set(memoId(at ?? newestChange), marks);
+    const marks = page.more && query.limit > 0 ? counter?.marks() : undefined;
+    if (memoId !== undefined && marks !== undefined && marks.size > 1) this.#counts.set(memoId, marks);
 
     const { rows, more, lastKey } = page;
     const blobs = query.keysOnly ? undefined : await this.#state.blobs(rows.map(([, record]) => record));

@@ -1,0 +1,178 @@
+/** Folders, counts and parts of a range against a plain model, and how many rows they read. */
+
+import test from 'ava';
+import fc from 'fast-check';
+import { REVISION_ROW, encodePosition } from '../../../kv/keys/etcd-revision.js';
+import { encodeRecord } from '../../../kv/keys/records.js';
+import { compareKeys, encodeCount, isKeyRow, keyRow, rangeContains } from '../../../kv/rows.js';
+import { FORMAT_ROW, STATE_FORMAT } from '../../../kv/state-format.js';
+import type { StateRow, StateStore } from '../../../persistence/state-store.js';
+import { systemClock } from '../../../server/common/clock.js';
+import { RowCounter } from '../../../server/service/reads/ranges/count-memo.js';
+import { Reader } from '../../../server/service/reads/reader.js';
+import type { ListQuery, ListResult } from '../../../server/service/service.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../memory/state-store.js';
+
+const NOW = { revision: 7, commandIndex: 0 };
+const ALL: ListQuery = { limit: 1000, bytesMax: Infinity, reverse: false, keysOnly: false };
+
+/** A reader of these keys, each its own value, and the number of their rows that it has read. */
+function openReader(keys: readonly string[]) {
+  const disk = memoryStateDisk();
+  const header = { revision: NOW.revision, changeIndex: 0, deadlineMs: 0 };
+  const rows: StateRow[] = keys.map((key) => [keyRow(key), encodeRecord(header, Buffer.from(key))]);
+  rows.push([FORMAT_ROW, encodeCount(STATE_FORMAT)], [REVISION_ROW, encodePosition(NOW.revision, 0)]);
+  disk.rows.push(...rows.sort(([one], [other]) => (one < other ? -1 : 1)));
+  disk.applied = { ...disk.applied, index: NOW.revision, term: 1 };
+  const store = openMemoryStateStore({ disk, defer: queueMicrotask });
+  let rowsRead = 0;
+  const scan: StateStore['scan'] = (range, done) => {
+    const entries: StateRow[] = [];
+    const visit = (row: StateRow): boolean => {
+      if (isKeyRow(row[0])) rowsRead += 1;
+      return range.visit?.(row) ?? entries.push(row) > 0;
+    };
+    store.scan({ ...range, visit }, (found) => done({ ...found, entries }));
+  };
+  const node = { appliedIndex: NOW.revision, newestChange: NOW, stateFormat: STATE_FORMAT };
+  const reader = new Reader({ ...store, scan }, systemClock, {
+    ...node,
+    isStopped: false,
+    logTimeMs: () => 0,
+  });
+  return { reader, rowsRead: () => rowsRead };
+}
+
+async function listAll(reader: Reader, query: ListQuery): Promise<ListResult[]> {
+  const pages: ListResult[] = [];
+  do pages.push(await reader.list({ ...query, after: pages.at(-1)?.lastKey }));
+  while (pages.at(-1)!.more);
+  return pages;
+}
+
+const text = (maxLength: number) =>
+  fc.string({ unit: fc.constantFrom('a', 'é', '/'), minLength: 1, maxLength });
+const someKeys = fc.uniqueArray(text(5), { maxLength: 40, size: 'max' });
+const parts = fc
+  .uniqueArray(text(3), { minLength: 4, maxLength: 4 })
+  .map((bounds) => bounds.sort(compareKeys))
+  .map(([start, end, nextStart, nextEnd]) => [
+    { start, end },
+    { start: nextStart, end: nextEnd },
+  ]);
+const queries = fc.record(
+  {
+    limit: fc.integer({ min: 1, max: 5 }),
+    reverse: fc.boolean(),
+    prefix: text(2),
+    within: parts,
+    at: fc.constant(NOW),
+  },
+  { requiredKeys: ['limit', 'reverse'] },
+);
+
+function select(
+  keys: readonly string[],
+  { prefix = '', within = [{}], reverse }: Partial<ListQuery>,
+): string[] {
+  const found = keys.filter(
+    (key) => key.startsWith(prefix) && within.some((part) => rangeContains(part, key)),
+  );
+  return reverse === true ? found.sort(compareKeys).reverse() : found.sort(compareKeys);
+}
+
+test('each folder comes once, with the number and size of the keys that may be read', async (t) => {
+  await fc.assert(
+    fc.asyncProperty(someKeys, queries, text(2), async (keys, query, delimiter) => {
+      const pages = await listAll(openReader(keys).reader, { ...ALL, ...query, delimiter });
+      const entries: string[] = [];
+      const folders = new Map<string, { prefix: string; count: number; bytes: number }>();
+      for (const key of select(keys, query)) {
+        const at = key.indexOf(delimiter, query.prefix?.length);
+        const prefix = key.slice(0, at + delimiter.length);
+        const { count = 0, bytes = 0 } = folders.get(prefix) ?? {};
+        if (at < 0) entries.push(key);
+        else folders.set(prefix, { prefix, count: count + 1, bytes: bytes + 2 * Buffer.byteLength(key) });
+      }
+      t.deepEqual(
+        pages.flatMap((page) => page.entries.map(({ key }) => key)),
+        entries,
+      );
+      t.deepEqual(
+        pages.flatMap((page) => page.folders),
+        [...folders.values()],
+      );
+      t.is(pages.length, Math.max(1, Math.ceil((entries.length + folders.size) / query.limit)));
+    }),
+    { seed: 42, numRuns: 300 },
+  );
+});
+
+test('each page counts the keys from its start to the end of the range', async (t) => {
+  await fc.assert(
+    fc.asyncProperty(someKeys, queries, async (keys, query) => {
+      const pages = await listAll(openReader(keys).reader, { ...ALL, ...query, count: true });
+      const { length } = select(keys, query);
+      t.deepEqual(
+        pages.map(({ count }) => count),
+        pages.map((_, at) => length - at * query.limit),
+      );
+    }),
+    { seed: 42, numRuns: 200 },
+  );
+});
+
+const MANY = Array.from({ length: 10_000 }, (_, at) => `k${10_000 + at}`);
+
+for (const reverse of [false, true])
+  test(`paging ${reverse ? 'backwards' : 'forwards'} with counts is linear, also when nodes take turns`, async (t) => {
+    const nodes = [openReader(MANY), openReader(MANY)];
+    let after: string | undefined;
+    for (let seen = 0, turn = 0; seen < MANY.length; turn += 1) {
+      const query = {
+        ...ALL,
+        limit: 200 + turn,
+        count: true,
+        reverse,
+        after,
+        at: turn > 0 ? NOW : undefined,
+      };
+      const page = await nodes[turn % 2]!.reader.list(query);
+      t.is(page.count, MANY.length - seen);
+      seen += page.entries.length;
+      after = page.lastKey;
+    }
+    // Each node counts once, and reads its half of the pages.
+    for (const { rowsRead } of nodes) t.true(rowsRead() < 1.6 * MANY.length, `${rowsRead()} rows`);
+  });
+
+test('a page reads its own rows and one more, and a count returns none', async (t) => {
+  const { reader, rowsRead } = openReader(MANY);
+  for (const at of [undefined, NOW]) await reader.list({ ...ALL, limit: 10, start: 'k15000', at });
+  t.true(rowsRead() <= 2 * 11);
+  t.like(await reader.list({ ...ALL, limit: 0, count: true, start: 'k15000' }), {
+    count: 5000,
+    lastKey: undefined,
+  });
+});
+
+test('a count ends when its client has left', async (t) => {
+  const { reader, rowsRead } = openReader(MANY);
+  const signal = {
+    get aborted() {
+      return rowsRead() >= 100;
+    },
+  };
+  await t.throwsAsync(reader.list({ ...ALL, limit: 0, count: true, signal }), { code: 'timeout' });
+  t.is(rowsRead(), 100);
+});
+
+test('the marks of a long range are thinned out, and stay right', (t) => {
+  const rows = 200_000;
+  const padding = 'x'.repeat(4000);
+  const counter = new RowCounter();
+  for (let at = 0; at < rows; at += 1) counter.add(`${at} ${padding}`);
+  const marks = [...counter.marks()!];
+  t.true(marks.length > 100 && marks.length * padding.length < 1024 * 1024);
+  for (const [row, remaining] of marks) t.is(remaining, rows - Number.parseInt(row, 10));
+});

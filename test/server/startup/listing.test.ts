@@ -1,0 +1,69 @@
+/** Listings of a real node, through HTTP, the SDK and `kv`. */
+
+import test, { type ExecutionContext } from 'ava';
+import { KVClient } from 'quorumkv-client';
+import type { ListResponse } from '../../../api/types.js';
+import { STATE_FORMAT } from '../../../kv/state-format.js';
+import { kv } from '../../cli/kv.js';
+import { testNodes } from './nodes.js';
+
+const KEYS = ['a/1', 'a/b/2', 'a/b/c/3', 'a/d/4', 'a/e', 'z'];
+
+async function startFilled(t: ExecutionContext) {
+  t.timeout(120_000);
+  const node = (await testNodes(t, 1))[0]!;
+  node.start();
+  await node.waitForResponse('/status', ({ text }) => text.includes(`"stateFormat":${STATE_FORMAT}`));
+  const url = `http://${node.address}`;
+  const client = new KVClient(url);
+  t.teardown(() => client.close());
+  for (const key of KEYS) await client.set(key, 'v', { ttlMs: 3_600_000 });
+  const list = async (query: string): Promise<ListResponse> =>
+    JSON.parse((await node.request(`/kv?${query}`)).text) as ListResponse;
+  return { node, url, client, list };
+}
+
+const keysOf = ({ entries }: Pick<ListResponse, 'entries'>): string[] => entries.map(({ key }) => key);
+
+test('a cursor stays at its revision; one without a known revision goes on at the current one', async (t) => {
+  const { client, list } = await startFilled(t);
+  const first = await list('limit=2');
+  await client.delete('a/e');
+  await client.set('b', 'new');
+  const second = await list(`cursor=${first.cursor}`);
+  t.deepEqual(keysOf(second), KEYS.slice(2));
+  t.is(second.revision, first.revision);
+  t.true(second.entries.every(({ ttlMs = 0 }) => ttlMs > 0));
+  t.is(await client.count({ revision: first.revision, start: 'a/e', end: 'b' }), 1);
+
+  const current = ['a/b/c/3', 'a/d/4', 'b', 'z'];
+  const cursorOf = (text: string): string => Buffer.from(text).toString('base64url');
+  t.deepEqual(keysOf(await list(`cursor=${cursorOf('>a/b/2')}`)), current, 'one without a revision');
+  t.deepEqual(keysOf(await list(`cursor=${cursorOf('999999>a/b/2')}`)), current, 'one of another cluster');
+});
+
+test('the SDK and kv list folders and count keys', async (t) => {
+  const { node, url, client } = await startFilled(t);
+  const pages = [];
+  for await (const page of client.namespace('a/').listPages({ delimiter: '/', pageSize: 2 }))
+    pages.push(page);
+  t.deepEqual(
+    pages.map((page) => [keysOf(page), page.folders]),
+    [
+      [['1'], [{ prefix: 'b/', count: 2, bytes: 14 }]],
+      [['e'], [{ prefix: 'd/', count: 1, bytes: 6 }]],
+    ],
+  );
+  t.is(pages[0]!.revision, pages[1]!.revision);
+  t.deepEqual([await client.count(), await client.namespace('a/').count({ prefix: 'b/' })], [6, 2]);
+  t.regex((await node.request('/kv?countOnly&delimiter=/')).text, /"field":"delimiter"/);
+  t.is((await node.request('/kv?delimiter=')).status, 400);
+
+  const print = async (...args: string[]): Promise<string> =>
+    String((await kv(t, url, ['list', ...args])).stdout);
+  t.is(await print('a/', '--count'), '5\n');
+  t.regex(
+    await print('a/', '--delimiter', '/', '--reverse'),
+    /^a\/e\tv\t\d+\na\/d\/\t\(1 key, 6 bytes\)\t\na\/b\/\t\(2 keys, 14 bytes\)\t\na\/1\tv\t\d+\n$/,
+  );
+});
