@@ -325,10 +325,16 @@ export interface Leadership extends AsyncDisposable {
 
 /** Low-level lease operations. `KVClient.lease` creates a lease and also keeps it alive. */
 export interface Leases {
-  /** Creates a lease, and resolves with its id. */
-  grant(ttlMs: number, options?: CallOptions): Promise<string>;
-  /** Renews a lease once, and resolves with its time to live in milliseconds. */
-  keepAlive(id: string, options?: CallOptions): Promise<number>;
+  /**
+   * Creates a lease, and resolves with its id. With an `id` of your own, it rejects if that lease
+   * exists, even if only a retry of this call has found it.
+   */
+  grant(ttlMs: number, options?: CallOptions & { id?: string | undefined }): Promise<string>;
+  /**
+   * Renews a lease once, and resolves with its time to live in milliseconds. With `ttlLeftMs`, it
+   * ends after that time instead; later renewals give it its whole time to live again.
+   */
+  keepAlive(id: string, options?: CallOptions & { ttlLeftMs?: number | undefined }): Promise<number>;
   /** Deletes the lease and its keys; resolves with the number of deleted keys. */
   revoke(id: string, options?: CallOptions): Promise<number>;
   /** All leases. */

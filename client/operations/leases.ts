@@ -6,7 +6,7 @@ import type { Operation } from '../calls/operation.js';
 import { invalidArgument, KVError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions, LeaseOptions } from '../options.js';
-import { checkOptions } from '../settings.js';
+import { checkCount, checkOptions } from '../settings.js';
 import type { Lease, Leases } from '../types.js';
 import { bodyWith, fieldOf } from '../transport/response.js';
 import { Renewer, ignoreKVError, ttlMsOf } from './renewer.js';
@@ -23,13 +23,16 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
   ): Promise<T> =>
     namespace.request({ method, path, read, isWrite: false, isIdempotent: true, ...overrides }, options);
   return Object.freeze<Leases>({
-    grant: async (ttlMs, options) =>
+    grant: async (ttlMs, { id, ...options } = {}) =>
       send('POST', PATHS.leases, fieldOf<LeaseResponse, 'id'>('id'), options, {
-        body: { ttlMs },
+        body: { ttlMs, id },
         statuses: [201],
       }),
-    keepAlive: async (id, options) =>
-      send('POST', `${pathOf(id)}/keep-alive`, fieldOf<LeaseResponse, 'ttlMs'>('ttlMs'), options),
+    keepAlive: async (id, { ttlLeftMs, ...options } = {}) => {
+      const read = fieldOf<LeaseResponse, 'ttlMs'>('ttlMs');
+      const query = checkCount('ttlLeftMs', ttlLeftMs) === undefined ? '' : `?ttlLeftMs=${ttlLeftMs}`;
+      return send('POST', `${pathOf(id)}/keep-alive${query}`, read, options);
+    },
     revoke: async (id, options) => {
       const read = fieldOf<DeletePrefixResponse, 'deleted'>('deleted');
       return send('DELETE', pathOf(id), read, options, { isWrite: true });
@@ -43,7 +46,7 @@ export function createLeases(namespace: Namespace<unknown>): Leases {
 }
 
 function pathOf(id: unknown): string {
-  if (typeof id !== 'string' || !/^[1-9][0-9]*$/.test(id))
+  if (typeof id !== 'string' || !/^-?[1-9][0-9]*$/.test(id))
     throw invalidArgument('id', 'id must be the id of a lease: a string of decimal digits');
   return `${PATHS.leases}/${id}`;
 }

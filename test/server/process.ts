@@ -8,9 +8,9 @@ import type { Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ExecutionContext } from 'ava';
 import { freeAddresses } from '../../bench/systems/loopback.js';
 import { SHORT_LIVED_NODE_FLAGS } from '../integration/server-process.js';
+import type { Scope } from '../integration/shared-fixture.js';
 
 const MAIN = path.resolve('bin/kv-server.js');
 const READY_MS = 60_000;
@@ -32,7 +32,7 @@ export interface Child {
 
 /** @param outputFile takes its standard output; absent: it is read */
 export function kvServer(
-  t: ExecutionContext,
+  t: Scope,
   args: readonly string[],
   env: NodeJS.ProcessEnv = {},
   outputFile?: string,
@@ -71,7 +71,7 @@ export function kvServer(
   };
 }
 
-export function temporaryDirectory(t: ExecutionContext): string {
+export function temporaryDirectory(t: Scope): string {
   const directory = mkdtempSync(path.join(tmpdir(), 'quorumkv-server-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
   return directory;
