@@ -18,19 +18,23 @@ export function numericId(name: string): number {
 
 /** Returns a function that completes a response header, by default with the applied revision. */
 export function headerFactory(service: NodeStatusSource): (given?: Message<'ResponseHeader'>) => object {
-  let ids: object | undefined;
-  const idsNow = (): object => {
+  let known: { readonly cluster: number; readonly member: number } | undefined;
+  const findIds = () => {
     const { id, clusterId } = service.status();
-    const found = { cluster_id: numericId(clusterId ?? ''), member_id: numericId(id) };
-    if (clusterId !== null) ids = found;
+    const found = { cluster: numericId(clusterId ?? ''), member: numericId(id) };
+    if (clusterId !== null) known = found;
     return found;
   };
-  return ({ revision = service.etcdRevision() } = {}) => ({
-    ...(ids ?? idsNow()),
+  return ({ revision = service.etcdRevision() } = {}) => {
+    const { cluster, member } = known ?? findIds();
     // An empty store reports 1, since clients expect the field and JSON omits a zero.
-    revision: Math.max(1, revision),
-    raft_term: service.term(),
-  });
+    return {
+      cluster_id: cluster,
+      member_id: member,
+      revision: Math.max(1, revision),
+      raft_term: service.term(),
+    };
+  };
 }
 
 /** @param scheme `http` or `https` */
