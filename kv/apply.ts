@@ -182,12 +182,10 @@ function* applyCommands(set: WorkingSet, commands: readonly Command[]): Reading<
     set.commandIndex = results.length;
     const tag = 'session' in command ? command.session : undefined;
     const fingerprint = 'session' in command ? fingerprintOf(command) : 0;
-    let result = tag && findAnswer(set, tag, fingerprint);
-    if (result === undefined) {
-      const applying = definitionOf(command).apply(set, command);
-      result = 'status' in applying ? applying : yield* applying;
-      if (tag !== undefined) recordResult(set, tag, fingerprint, result);
-    }
+    const answer = tag && findAnswer(set, tag, fingerprint);
+    const outcome = answer ?? definitionOf(command).apply(set, command);
+    const result = 'status' in outcome ? outcome : yield* outcome;
+    if (tag !== undefined && answer === undefined) recordResult(set, tag, fingerprint, result);
     results.push(result);
   }
   return results;

@@ -1,5 +1,6 @@
 /** The commands of the state machine, their results, and their limits. */
 
+import type { LeaseId } from './codec/integers.js';
 import type { AuthCommand, AuthResult } from './auth.js';
 import type { ChainHash } from './hash-chain.js';
 import type { CompareTxnCommand, CompareTxnResult } from './compare-txn/command.js';
@@ -15,7 +16,7 @@ export interface SetCommand {
   /** The time to live in log time, 1 to `TTL_MS_MAX`. If absent, the key never expires. */
   readonly ttlMs?: number;
   /** The key is attached to this lease (`leases.ts`). */
-  readonly lease?: number;
+  readonly lease?: LeaseId;
   /** Condition: the key is at this revision. */
   readonly ifRevision?: number;
   /** Condition: the key does not exist. */
@@ -113,6 +114,13 @@ export interface UpgradeCommand {
   readonly wallClockOffsetMs?: number;
 }
 
+/** Restarts the time to live of a lease. */
+export interface Renewal {
+  readonly id: LeaseId;
+  /** The lease has only this long from now on, if that is less than its time to live. */
+  readonly ttlLeftMs?: number;
+}
+
 export type Command =
   | Update
   /** Opens a session. The command carries the limits, so that all nodes use the same ones. */
@@ -140,11 +148,13 @@ export type Command =
   | AuthCommand
   | QuotaCommand
   /** Creates a lease (`leases.ts`). */
-  | { readonly op: 'grant-lease'; readonly id: number; readonly ttlMs: number }
+  | { readonly op: 'grant-lease'; readonly id: LeaseId; readonly ttlMs: number }
   /** Restarts the time to live of a lease. */
-  | { readonly op: 'keep-alive'; readonly id: number }
+  | { readonly op: 'keep-alive'; readonly id: LeaseId }
+  /** The keep-alives of many leases, `RENEWALS_MAX` at most. */
+  | { readonly op: 'renew-leases'; readonly renewals: readonly Renewal[] }
   /** Deletes a lease and its keys; with `isExpired`, only if the lease has expired. */
-  | { readonly op: 'end-lease'; readonly id: number; readonly isExpired: boolean };
+  | { readonly op: 'end-lease'; readonly id: LeaseId; readonly isExpired: boolean };
 
 /**
  * The result of a write. It depends only on the state and the entry, so all nodes compute the same
@@ -193,10 +203,12 @@ export type CommandResult =
   | { readonly status: 'marked'; readonly chain: ChainHash }
   /** The format of the state from now on. */
   | { readonly status: 'upgraded'; readonly format: number }
-  | { readonly status: 'granted'; readonly id: number; readonly ttlMs: number }
+  | { readonly status: 'granted'; readonly id: LeaseId; readonly ttlMs: number }
   | { readonly status: 'lease-exists' }
   | { readonly status: 'leases-full' }
   | { readonly status: 'kept-alive'; readonly ttlMs: number }
+  /** The time to live of each lease; 0 if there is none. */
+  | { readonly status: 'renewed'; readonly ttlsMs: readonly number[] }
   | { readonly status: 'lease-ended'; readonly revision: number; readonly deleted: number }
   | { readonly status: 'attested'; readonly node: string; readonly index: number; readonly chain: ChainHash }
   /** `isRaised` is false if the history was compacted that far already. */
@@ -220,7 +232,7 @@ export const TXN_READ_BYTES_MAX = 1024 * 1024;
  */
 export const TXN_WRITE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** The read limit within a session, which stores the result. */
+/** The read limit within a session, which stores the result, before state format 5. */
 export const TXN_SESSION_READ_BYTES_MAX = 16 * 1024;
 
 /**
@@ -236,3 +248,6 @@ export const TRIM_REVISIONS_MAX = 256;
 
 /** The most keys that one entry may expire. */
 export const EXPIRE_KEYS_MAX = 256;
+
+/** The most leases that one entry may renew. */
+export const RENEWALS_MAX = 1024;

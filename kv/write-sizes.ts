@@ -2,10 +2,10 @@
 
 import type { Command } from './command.js';
 import { definitionOf } from './commands/table.js';
-import type { CompareTxnOp } from './compare-txn/command.js';
+import type { PlannedOp } from './compare-txn/command.js';
 
 /** The operations of a command that sets keys, by branch; only one branch is executed. */
-export function branchesOf(command: Command): readonly (readonly CompareTxnOp[])[] {
+export function branchesOf(command: Command): readonly (readonly PlannedOp[])[] {
   return definitionOf(command).branches?.(command) ?? [];
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { isUtf8 } from 'node:buffer';
-import { INTEGER_BYTES, readInteger } from './integers.js';
+import { INTEGER_BYTES, readInt64, readInteger, type Int64, type LeaseId } from './integers.js';
 
 /** A key has 1 to this many bytes in UTF-8. */
 export const KEY_BYTES_MAX = 4096;
@@ -68,8 +68,13 @@ export class Cursor {
     return ttlMs;
   }
 
-  leaseId(): number {
-    const id = this.integer();
+  int64(): Int64 {
+    if (this.remaining < INTEGER_BYTES) throw new CommandFormatError('a command ends within a number');
+    return readInt64(this.#input, this.#skip(INTEGER_BYTES));
+  }
+
+  leaseId(): LeaseId {
+    const id = this.int64();
     if (id === 0) throw new CommandFormatError('invalid lease id 0');
     return id;
   }

@@ -5,7 +5,7 @@
 
 import { CommandFormatError, Cursor, KEY_BYTES_MAX } from './cursor.js';
 import { encodePosition, readPosition, type CommandPosition } from '../keys/etcd-revision.js';
-import { INTEGER_BYTES, writeInteger } from './integers.js';
+import { INTEGER_BYTES, writeInt64, writeInteger, type Int64, type LeaseId } from './integers.js';
 
 /** Both methods throw `CommandFormatError` for invalid data. */
 export interface Field<T> {
@@ -28,11 +28,11 @@ export function decode<T>(field: Field<T>, bytes: Buffer): T {
   return value;
 }
 
-function numberField(
+function numberField<T extends Int64 = number>(
   bytes: number,
-  write: (out: Buffer, value: number, at: number) => void,
-  read: (cursor: Cursor) => number,
-): Field<number> {
+  write: (out: Buffer, value: NoInfer<T>, at: number) => void,
+  read: (cursor: Cursor) => T,
+): Field<T> {
   return {
     write(value, out) {
       const buffer = Buffer.allocUnsafe(bytes);
@@ -61,7 +61,8 @@ export const UINT32 = numberField(
 /** Eight bytes. */
 export const INTEGER = numberField(INTEGER_BYTES, writeInteger, (cursor) => cursor.integer());
 export const TTL_MS: Field<number> = { ...INTEGER, read: (cursor) => cursor.ttlMs() };
-export const LEASE_ID: Field<number> = { ...INTEGER, read: (cursor) => cursor.leaseId() };
+export const INT64 = numberField(INTEGER_BYTES, writeInt64, (cursor) => cursor.int64());
+export const LEASE_ID: Field<LeaseId> = { ...INT64, read: (cursor) => cursor.leaseId() };
 
 export const BOOLEAN: Field<boolean> = {
   write: (value, out) => void out.push(Buffer.of(Number(value))),

@@ -36,3 +36,42 @@ export function integerFromLatin1(text: string, at: number): number {
   for (let i = at; i < at + INTEGER_BYTES; i += 1) value = value * 256 + text.charCodeAt(i);
   return value;
 }
+
+/** A signed integer of 64 bits. It is a bigint only if it is not a safe integer, so `===` works. */
+export type Int64 = number | bigint;
+
+/** Any `Int64` but 0, which stands for no lease. */
+export type LeaseId = Int64;
+
+export function toInt64(value: bigint): Int64 {
+  return Number.isSafeInteger(Number(value)) ? Number(value) : value;
+}
+
+/** Whether `writeInteger` can write it. Commands have other integers only from state format 5 on. */
+export function isPlainInteger(value: Int64): boolean {
+  return typeof value === 'number' && value >= 0;
+}
+
+/** In two's complement, which is the layout of `writeInteger` for the values of that. */
+export function writeInt64(out: Buffer, value: Int64, at: number): number {
+  return isPlainInteger(value)
+    ? writeInteger(out, Number(value), at)
+    : out.writeBigInt64BE(BigInt(value), at);
+}
+
+export function readInt64(bytes: Buffer, at: number): Int64 {
+  const value = readInteger(bytes, at);
+  return Number.isSafeInteger(value) ? value : toInt64(bytes.readBigInt64BE(at));
+}
+
+export function int64ToLatin1(value: Int64): string {
+  if (isPlainInteger(value)) return integerToLatin1(Number(value));
+  const bytes = Buffer.allocUnsafe(INTEGER_BYTES);
+  writeInt64(bytes, value, 0);
+  return bytes.toString('latin1');
+}
+
+export function int64FromLatin1(text: string, at: number): Int64 {
+  const value = integerFromLatin1(text, at);
+  return Number.isSafeInteger(value) ? value : readInt64(Buffer.from(text, 'latin1'), at);
+}

@@ -5,6 +5,7 @@ import type { CompareTxnResult, TxnEntry } from '../compare-txn/command.js';
 import { CHAIN } from './bodies.js';
 import {
   BOOLEAN,
+  INT64,
   INTEGER,
   KEY,
   LEASE_ID,
@@ -63,7 +64,7 @@ const ENTRY: Field<TxnEntry> = concat(
       commandIndex: UINT16,
       created: POSITION,
       version: INTEGER,
-      lease: INTEGER,
+      lease: INT64,
     }),
     ENTRY_TTL,
   ),
@@ -120,6 +121,8 @@ const RESULT: Field<CommandResult> = variants('status', {
   expired: struct({ count: INTEGER }),
   compacted: struct({ isRaised: BOOLEAN }),
   'clock-set': NOTHING,
+  renewed: struct({ ttlsMs: rest(INTEGER) }),
+  aborted: struct({ failureId: UINT16 }),
 });
 
 export const encodeResult = (result: CommandResult): Buffer => encode(RESULT, result);

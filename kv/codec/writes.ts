@@ -8,7 +8,7 @@ import type { DeleteCommand, SetCommand, Write } from '../command.js';
 import type { SessionTag } from '../sessions/session-rows.js';
 import { CommandFormatError, type Cursor } from './cursor.js';
 import { INTEGER, LENGTH_BYTES, keyBytesOf, struct, type Field } from './fields.js';
-import { INTEGER_BYTES, writeInteger } from './integers.js';
+import { INTEGER_BYTES, writeInt64 } from './integers.js';
 
 const FLAG_IF_REVISION = 1;
 const FLAG_IF_ABSENT = 2;
@@ -48,7 +48,7 @@ function encodeWrite(write: WriteHead, out: Uint8Array[]): void {
   const head = Buffer.allocUnsafe(keyAt + LENGTH_BYTES + keyBytes);
   let at = head.writeUInt8(flags, 0);
   for (const number of [ifRevision, ttlMs, lease, ...numbersOf(session)])
-    if (number !== undefined) at = writeInteger(head, number, at);
+    if (number !== undefined) at = writeInt64(head, number, at);
   head.write(key, head.writeUInt16BE(keyBytes, at), 'utf8');
   out.push(head);
 }

@@ -1,5 +1,6 @@
 /** The commands that remove several keys, and the bounds of what one entry reads of ranges. */
 
+import type { LeaseId } from '../codec/integers.js';
 import type { CommandResult, DeletePrefixResult, ExpireKeysCommand } from '../command.js';
 import { PREFIX_KEYS_MAX, PREFIX_KEY_BYTES_MAX, PREFIX_VALUE_BYTES_MAX } from '../command.js';
 import { findKey, removeKey } from '../keys/keys.js';
@@ -69,7 +70,7 @@ export function* measurePrefix(
   return budget.isExceeded ? undefined : usage;
 }
 
-export function* endLeaseWithKeys(set: WorkingSet, id: number, isExpired: boolean): Reading<CommandResult> {
+export function* endLeaseWithKeys(set: WorkingSet, id: LeaseId, isExpired: boolean): Reading<CommandResult> {
   const rows: Row[] = [];
   yield* scanRows(attachedRows(id), (row) => rows.push(keyRowOfAttached(row)) > 0);
   yield* fetchKeys(set, rows);

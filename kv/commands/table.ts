@@ -1,5 +1,6 @@
 /** The commands of the state machine, one row each. Their types are in `../command.ts`. */
 
+import { isPlainInteger, type LeaseId } from '../codec/integers.js';
 import { AUTH, applyAuth, authRow } from '../auth.js';
 import { CHAIN, CHECK, TXN_OP, UPGRADE } from '../codec/bodies.js';
 import {
@@ -17,16 +18,23 @@ import {
 } from '../codec/fields.js';
 import { DELETE, FLAG_SESSION, SESSION, SET } from '../codec/writes.js';
 import type { Command, CommandResult } from '../command.js';
-import { EXPIRE_KEYS_MAX, TRIM_REVISIONS_MAX, TXN_CHECKS_MAX, TXN_OPS_MAX } from '../command.js';
+import {
+  EXPIRE_KEYS_MAX,
+  RENEWALS_MAX,
+  TRIM_REVISIONS_MAX,
+  TXN_CHECKS_MAX,
+  TXN_OPS_MAX,
+} from '../command.js';
 import { applyCompareTxn, readsValues } from '../compare-txn/apply.js';
 import { COMPARE_TXN } from '../compare-txn/codec.js';
-import { partsOf, type CompareTxnOp } from '../compare-txn/command.js';
+import { comparesOf, opsOf, partsOf } from '../compare-txn/command.js';
+import type { Branches, CompareTxnOp, PlannedOp, TxnPart } from '../compare-txn/command.js';
 import { chainToHex } from '../hash-chain.js';
 import { COMPACTED_ROW } from '../history/floor.js';
 import { trimHistory } from '../history/format-4.js';
 import { VERSIONS_FORMAT, beginVersions, compactHistory, setWallClock } from '../history/history.js';
 import { REVISION_ROW } from '../keys/etcd-revision.js';
-import { LEASE_COUNT_ROW, grantLease, keepAlive, leaseKeysRow, leaseRow } from '../keys/leases.js';
+import { LEASE_COUNT_ROW, grantLease, leaseKeysRow, leaseRow, renewLease } from '../keys/leases.js';
 import { applyQuota } from '../keys/quotas.js';
 import type { Reading } from '../reads.js';
 import { KEY_COUNT_ROW, type Row } from '../rows.js';
@@ -52,7 +60,7 @@ export interface CommandDefinition<C extends Command> {
   /** Further rows to fetch beforehand. Before format 5, only their first bytes may be fetched. */
   rows?(command: C): readonly Row[];
   /** If it sets keys: its writes, for limits and quotas. Only one of the branches is executed. */
-  branches?(command: C): readonly (readonly CompareTxnOp[])[];
+  branches?(command: C): readonly (readonly PlannedOp[])[];
   /** It needs a batch of its own: it scans, stores a large result, or changes how rows are read. */
   isAlone?(command: C): boolean;
   /** What it does. If it reads more than `keys` and `rows`, it is a generator (`reads.ts`). */
@@ -61,18 +69,35 @@ export interface CommandDefinition<C extends Command> {
 
 const always = (): boolean => true;
 const keyOf = ({ key }: { readonly key: string }): string => key;
-const leaseRows = (id: number): Row[] => [leaseRow(id), leaseKeysRow(id)];
+const leaseRows = (id: LeaseId): Row[] => [leaseRow(id), leaseKeysRow(id)];
 
 /** The leases to which the operations attach keys. */
-function leasesOf(ops: readonly CompareTxnOp[]): number[] {
+function leasesOf(ops: readonly CompareTxnOp[]): LeaseId[] {
   return ops.flatMap((op) => (op.op === 'set' && op.lease !== 'kept' ? (op.lease ?? []) : []));
+}
+
+function formatOfLeases(ids: readonly LeaseId[]): number {
+  if (ids.length === 0) return 1;
+  return ids.every(isPlainInteger) ? 2 : 5;
+}
+
+const formatOfLease = ({ id }: { readonly id: LeaseId }): number => formatOfLeases([id]);
+
+function formatOfPart(part: TxnPart): number {
+  if (!('op' in part)) return part.target === 'value' || isPlainInteger(part.operand) ? 3 : 5;
+  if (part.op === 'get') return part.isExternal === true || part.failureId !== undefined ? 5 : 1;
+  return part.op === 'txn' ? 5 : formatOfLeases(leasesOf([part]));
+}
+
+function planBranch(ops: Branches['then']): readonly PlannedOp[] {
+  return ops.flatMap((op) => (op.op === 'txn' ? opsOf(op).map((one) => ({ ...one, isOptional: true })) : op));
 }
 
 export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C> } = {
   set: {
     code: 1,
     format: 1,
-    formatOfOptions: ({ lease }) => (lease === undefined ? 1 : 2),
+    formatOfOptions: (write) => formatOfLeases(leasesOf([write])),
     codec: SET,
     keys: ({ key }) => [key],
     rows: ({ lease }) => (lease === undefined ? [] : leaseRows(lease)),
@@ -104,7 +129,7 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
   txn: {
     code: 6,
     format: 1,
-    formatOfOptions: ({ ops }) => (leasesOf(ops).length === 0 ? 1 : 2),
+    formatOfOptions: ({ ops }) => formatOfLeases(leasesOf(ops)),
     codec: struct({
       session: [FLAG_SESSION, SESSION],
       checks: list(CHECK, TXN_CHECKS_MAX),
@@ -166,6 +191,7 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
   'grant-lease': {
     code: 15,
     format: 2,
+    formatOfOptions: formatOfLease,
     codec: struct({ id: LEASE_ID, ttlMs: TTL_MS }),
     rows: ({ id }) => [LEASE_COUNT_ROW, leaseRow(id)],
     apply: (set, { id, ttlMs }) => grantLease(set, id, ttlMs),
@@ -173,13 +199,18 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
   'keep-alive': {
     code: 16,
     format: 2,
+    formatOfOptions: formatOfLease,
     codec: struct({ id: LEASE_ID }),
     rows: ({ id }) => [leaseRow(id)],
-    apply: (set, { id }) => keepAlive(set, id),
+    apply(set, renewal) {
+      const ttlMs = renewLease(set, renewal);
+      return ttlMs === 0 ? { status: 'no-lease' } : { status: 'kept-alive', ttlMs };
+    },
   },
   'end-lease': {
     code: 17,
     format: 2,
+    formatOfOptions: formatOfLease,
     codec: struct({ id: LEASE_ID, isExpired: BOOLEAN }),
     rows: ({ id }) => [LEASE_COUNT_ROW, ...leaseRows(id)],
     isAlone: always,
@@ -198,17 +229,17 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
   'compare-txn': {
     code: 22,
     format: 3,
+    formatOfOptions: (txn) => Math.max(...partsOf(txn).map(formatOfPart)),
     codec: concat(
       struct<{ readonly session?: SessionTag }>({ session: [FLAG_SESSION, SESSION] }),
       COMPARE_TXN,
     ),
     keys: (txn) => partsOf(txn).flatMap((part) => ('key' in part ? part.key : [])),
-    rows: (txn) => [REVISION_ROW, ...leasesOf([...txn.then, ...txn.else]).flatMap(leaseRows)],
-    branches: (txn) => [txn.then, txn.else],
+    rows: (txn) => [REVISION_ROW, ...leasesOf(opsOf(txn)).flatMap(leaseRows)],
+    branches: (txn) => [txn.then, txn.else].map(planBranch),
     isAlone: (txn) =>
-      partsOf(txn).some(
-        (part) => !('key' in part) || ('session' in txn && 'op' in part && readsValues(part)),
-      ),
+      comparesOf(txn).some((compare) => !('key' in compare)) ||
+      opsOf(txn).some((op) => !('key' in op) || ('session' in txn && readsValues(op))),
     apply: applyCompareTxn,
   },
   'keep-previous': {
@@ -236,6 +267,16 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
       setWallClock(set, offsetMs);
       return { status: 'clock-set' };
     },
+  },
+  'renew-leases': {
+    code: 30,
+    format: 5,
+    codec: struct({ renewals: rest(struct({ id: LEASE_ID, ttlLeftMs: [1, TTL_MS] }), RENEWALS_MAX) }),
+    rows: ({ renewals }) => renewals.map(({ id }) => leaseRow(id)),
+    apply: (set, { renewals }) => ({
+      status: 'renewed',
+      ttlsMs: renewals.map((one) => renewLease(set, one)),
+    }),
   },
 };
 

@@ -18,13 +18,17 @@ export function* applyTxn(set: WorkingSet, txn: TxnCommand): Reading<TxnResult |
     (findKey(set, key).header?.revision ?? 0) === revision ? [] : [at],
   );
   if (failed.length > 0) return { status: 'check-failed', failed };
-  const bytesMax = txn.session === undefined ? TXN_READ_BYTES_MAX : TXN_SESSION_READ_BYTES_MAX;
+  const bytesMax =
+    txn.session === undefined || set.format >= 5 ? TXN_READ_BYTES_MAX : TXN_SESSION_READ_BYTES_MAX;
   const outcome = yield* executeOps(new TxnView(set, { bytesMax, countsKeys: false }), txn.ops);
   if (outcome.status === 'executed') {
     const results = txn.ops.map((op, at) => opResultOf(op, outcome.results[at]));
     return { status: 'txn', revision: set.revision, results };
   }
-  invariant(outcome.status !== 'key-missing', 'a transaction with checks keeps no values');
+  invariant(
+    outcome.status !== 'key-missing' && outcome.status !== 'aborted',
+    'a transaction with checks has an operation of one with compares',
+  );
   return outcome;
 }
 

@@ -19,7 +19,7 @@ import type {
   TxnEntry,
 } from './command.js';
 import { COMPARE_TXN_READ_BYTES_MAX, LARGE_TXN_READ_BYTES_MAX } from './command.js';
-import { evaluateCompares } from './compares.js';
+import { choosePath } from './compares.js';
 import { TxnView, type FoundKeys } from './txn-view.js';
 
 type SetOp = CompareTxnOp & { readonly op: 'set' };
@@ -32,16 +32,23 @@ export function* applyCompareTxn(
 ): Reading<CompareTxnResult | LeaseFailure> {
   const readBytesMax = set.format < 5 ? COMPARE_TXN_READ_BYTES_MAX : LARGE_TXN_READ_BYTES_MAX;
   // The limit is lower within a session, which stores the result.
-  const bytesMax = txn.session === undefined ? readBytesMax : TXN_SESSION_READ_BYTES_MAX;
+  const sessionBytesMax = set.format < 5 ? TXN_SESSION_READ_BYTES_MAX : COMPARE_TXN_READ_BYTES_MAX;
+  const bytesMax = txn.session === undefined ? readBytesMax : sessionBytesMax;
   const view = new TxnView(set, { bytesMax, countsKeys: true });
-  const succeeded = yield* evaluateCompares(view, txn.compares, readBytesMax);
-  if (succeeded === undefined) return { status: 'too-large' };
-  const outcome = yield* executeOps(view, succeeded ? txn.then : txn.else);
+  const chosen = yield* choosePath(view, txn, { bytes: readBytesMax });
+  if (chosen === undefined) return { status: 'too-large' };
+  const { succeeded, path } = chosen;
+  const ops = path.filter((op) => typeof op !== 'boolean');
+  const outcome = yield* executeOps(view, ops);
   if (outcome.status !== 'executed') return outcome;
   // A transaction is always alone in its entry.
   const { revision, keyChangeCount } = set;
   const newest = keyChangeCount > 0 ? { revision, commandIndex: 0 } : newestBefore(set);
-  return { status: 'compared', succeeded, revision, newest, results: outcome.results };
+  let next = 0;
+  const results = path.flatMap((op) =>
+    typeof op === 'boolean' ? { count: Number(op), entries: [] } : (outcome.results[next++] ?? []),
+  );
+  return { status: 'compared', succeeded, revision, newest, results };
 }
 
 type Outcome =
@@ -61,9 +68,8 @@ export function* executeOps(view: TxnView, ops: readonly CompareTxnOp[]): Readin
   /** The keys whose values come from the state rather than from earlier operations. */
   const stored: Row[] = [];
   for (const op of ops) {
-    const found = yield* op.op === 'get'
-      ? view.findFirst(op, op.limit)
-      : view.findAll(op, op.previous === true);
+    if (op.op === 'get' && op.failureId !== undefined) return { status: 'aborted', failureId: op.failureId };
+    const found = yield* findKeysOf(view, op);
     if (readsValues(op)) {
       view.chargeReturned(found.rows);
       for (const row of found.rows) if (view.writtenValue(row) === undefined) stored.push(row);
@@ -81,6 +87,11 @@ export function* executeOps(view: TxnView, ops: readonly CompareTxnOp[]): Readin
   for (const { op, rows } of steps) if (op.op === 'delete' && !('key' in op)) yield* fetchKeys(set, rows);
   view.deferred.schedule();
   return { status: 'executed', results: steps.map((step) => executeStep(set, step)) };
+}
+
+function* findKeysOf(view: TxnView, op: CompareTxnOp): Reading<FoundKeys> {
+  if (op.op !== 'get') return yield* view.findAll(op, returnsEntries(op));
+  return op.isExternal === true ? { count: 0, rows: [] } : yield* view.findFirst(op, op.limit);
 }
 
 function returnsEntries(op: CompareTxnOp): boolean {
@@ -122,7 +133,8 @@ function applySet(set: WorkingSet, { key, value, ttlMs, lease }: SetOp): void {
   });
 }
 
-function newestBefore(set: WorkingSet): CommandPosition {
+/** The newest change that the working set reflects. */
+export function newestBefore(set: WorkingSet): CommandPosition {
   const { revision, commandIndex } = set.newestChange;
   if (revision > 0) return { revision, commandIndex };
   const record = set.get(REVISION_ROW);

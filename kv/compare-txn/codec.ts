@@ -1,9 +1,11 @@
 /** The binary encoding of a transaction with compares. */
 
+import type { LeaseId } from '../codec/integers.js';
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../command.js';
 import { CommandFormatError } from '../codec/cursor.js';
 import {
   BOUND,
+  INT64,
   INTEGER,
   KEY,
   LEASE_ID,
@@ -17,8 +19,8 @@ import {
   variants,
   type Field,
 } from '../codec/fields.js';
-import type { Compare, CompareTxnCommand, CompareTxnOp, KeyOrRange } from './command.js';
-import { NUMBER_TARGETS, OPERATORS } from './command.js';
+import type { Branches, Compare, CompareTxnOp, GetOptions, KeyOrRange, NestedTxn } from './command.js';
+import { NUMBER_TARGETS, OPERATORS, TXN_DEPTH_MAX, TXN_PARTS_MAX, partsOf } from './command.js';
 
 /**
  * A kind byte, then a key (kind 0) or the bounds of a range (kind 1, plus 1 if it has a start, plus
@@ -63,18 +65,18 @@ const COMPARE: Field<Compare> = {
   write(compare, out) {
     COMPARE_HEAD.write(compare, out);
     if (compare.target === 'value') VALUE.write(compare.operand, out);
-    else INTEGER.write(compare.operand, out);
+    else INT64.write(compare.operand, out);
   },
   read(cursor) {
     const { target, ...compared } = COMPARE_HEAD.read(cursor);
     if (target === 'value') return { ...compared, target, operand: VALUE.read(cursor) };
-    return { ...compared, target, operand: INTEGER.read(cursor) };
+    return { ...compared, target, operand: INT64.read(cursor) };
   },
 };
 
 type SetOp = Omit<CompareTxnOp & { readonly op: 'set' }, 'op'>;
 interface StoredSet extends Omit<SetOp, 'lease'> {
-  readonly lease?: number;
+  readonly lease?: LeaseId;
   readonly keepsLease?: boolean;
 }
 
@@ -100,28 +102,45 @@ const SET: Field<SetOp> = {
   },
 };
 
-const OP: Field<CompareTxnOp> = variants('op', {
-  get: concat(struct<{ readonly limit?: number }>({ limit: [1, INTEGER] }), KEYS),
-  set: SET,
-  delete: concat(struct<{ readonly previous?: boolean }>({ previous: [2, PRESENT] }), KEYS),
-});
+const GET = concat(
+  struct<GetOptions>({ limit: [1, INTEGER], isExternal: [2, PRESENT], failureId: [4, UINT16] }),
+  KEYS,
+);
+const DELETE = concat(struct<{ readonly previous?: boolean }>({ previous: [2, PRESENT] }), KEYS);
+
+function refuseDepth(): never {
+  throw new CommandFormatError(`transactions are nested more than ${TXN_DEPTH_MAX} deep`);
+}
 
 /** The lengths of the three lists (2 each), then all of their elements. */
-export const COMPARE_TXN: Field<Pick<CompareTxnCommand, 'compares' | 'then' | 'else'>> = {
-  write({ compares, then, else: otherwise }, out) {
-    for (const { length } of [compares, then, otherwise]) UINT16.write(length, out);
-    for (const compare of compares) COMPARE.write(compare, out);
-    for (const op of [...then, ...otherwise]) OP.write(op, out);
-  },
-  read(cursor) {
-    const lengths = [cursor.uint16(), cursor.uint16(), cursor.uint16()] as const;
-    const [compares, then, otherwise] = lengths;
-    if (compares > TXN_CHECKS_MAX || Math.max(then, otherwise) > TXN_OPS_MAX)
-      throw new CommandFormatError(`a transaction has too many parts: ${lengths.join(', ')}`);
-    return {
-      compares: Array.from({ length: compares }, () => COMPARE.read(cursor)),
-      then: Array.from({ length: then }, () => OP.read(cursor)),
-      else: Array.from({ length: otherwise }, () => OP.read(cursor)),
-    };
-  },
-};
+function branches(depth: number): Field<Branches> {
+  const op: Field<CompareTxnOp | NestedTxn> = variants('op', {
+    get: GET,
+    set: SET,
+    delete: DELETE,
+    txn: depth < TXN_DEPTH_MAX ? branches(depth + 1) : { write: refuseDepth, read: refuseDepth },
+  });
+  return {
+    write({ compares, then, else: otherwise }, out) {
+      for (const { length } of [compares, then, otherwise]) UINT16.write(length, out);
+      for (const compare of compares) COMPARE.write(compare, out);
+      for (const one of [...then, ...otherwise]) op.write(one, out);
+    },
+    read(cursor) {
+      const lengths = [cursor.uint16(), cursor.uint16(), cursor.uint16()] as const;
+      const [compares, then, otherwise] = lengths;
+      if (compares > TXN_CHECKS_MAX || Math.max(then, otherwise) > TXN_OPS_MAX)
+        throw new CommandFormatError(`a transaction has too many parts: ${lengths.join(', ')}`);
+      const txn = {
+        compares: Array.from({ length: compares }, () => COMPARE.read(cursor)),
+        then: Array.from({ length: then }, () => op.read(cursor)),
+        else: Array.from({ length: otherwise }, () => op.read(cursor)),
+      };
+      if (depth === 0 && partsOf(txn).length > TXN_PARTS_MAX)
+        throw new CommandFormatError(`a transaction has more than ${TXN_PARTS_MAX} compares and operations`);
+      return txn;
+    },
+  };
+}
+
+export const COMPARE_TXN = branches(0);

@@ -1,36 +1,60 @@
 /** Evaluates the compares of a transaction, on the state before its first operation. */
 
+import type { Int64 } from '../codec/integers.js';
 import { etcdRevisionOf } from '../keys/etcd-revision.js';
 import { recordOf, valueOf } from '../keys/keys.js';
 import { decodeHeader, decodeMetadata } from '../keys/records.js';
 import { fetchValues, type Reading } from '../reads.js';
 import type { Row } from '../rows.js';
-import type { Compare, NumberTarget, Operator } from './command.js';
+import type { Branches, Compare, CompareTxnOp, NumberTarget, Operator } from './command.js';
 import type { TxnView } from './txn-view.js';
 
 type NumberCompare = Compare & { readonly target: NumberTarget };
 
+/** The operations that a transaction executes, and for each nested one whether its compares held. */
+export type Path = (CompareTxnOp | boolean)[];
+
 /**
- * Whether all compares hold; undefined if they read too much to tell.
+ * Chooses the branch, and those of the transactions in it. Returns undefined if the compares
+ * read too much to tell.
  *
- * @param bytesMax the total size of the values that they may read
+ * @param budget the total size of the values that compares may still read
  */
-export function* evaluateCompares(
+export function* choosePath(
+  view: TxnView,
+  txn: Branches,
+  budget: { bytes: number },
+): Reading<{ readonly succeeded: boolean; readonly path: Path } | undefined> {
+  const succeeded = yield* evaluateCompares(view, txn.compares, budget);
+  if (succeeded === undefined) return undefined;
+  const path: Path = [];
+  for (const op of succeeded ? txn.then : txn.else) {
+    if (op.op !== 'txn') {
+      path.push(op);
+      continue;
+    }
+    const nested = yield* choosePath(view, op, budget);
+    if (nested === undefined) return undefined;
+    path.push(nested.succeeded, ...nested.path);
+  }
+  return { succeeded, path };
+}
+
+function* evaluateCompares(
   view: TxnView,
   compares: readonly Compare[],
-  bytesMax: number,
+  budget: { bytes: number },
 ): Reading<boolean | undefined> {
   const { set } = view;
   let allHold = true;
-  let bytes = 0;
   for (const compare of compares) {
     if (compare.target !== 'value') {
       allHold = (yield* holdsForNumbers(view, compare)) && allHold;
       continue;
     }
     const { rows } = yield* view.findFirst(compare);
-    for (const row of rows) bytes += decodeHeader(recordOf(set, row)).valueBytes;
-    if (bytes > bytesMax || view.isTooLarge) return undefined;
+    for (const row of rows) budget.bytes -= decodeHeader(recordOf(set, row)).valueBytes;
+    if (budget.bytes < 0 || view.isTooLarge) return undefined;
     yield* fetchValues(set, rows);
     const holdsFor = (row: Row): boolean =>
       OPERATIONS[compare.operator](Buffer.compare(valueOf(set, row), compare.operand), 0);
@@ -50,10 +74,10 @@ function* holdsForNumbers(view: TxnView, compare: NumberCompare): Reading<boolea
   return holds ?? isTrue(0, compare.operand);
 }
 
-function numberOf(record: Buffer, target: NumberTarget): number {
+function numberOf(record: Buffer, target: NumberTarget): Int64 {
   const { revision } = decodeHeader(record);
   const { version, lease, created, commandIndex } = decodeMetadata(record);
-  const numbers: Record<NumberTarget, number> = {
+  const numbers: Record<NumberTarget, Int64> = {
     version,
     lease,
     revision,
@@ -64,7 +88,7 @@ function numberOf(record: Buffer, target: NumberTarget): number {
   return numbers[target];
 }
 
-const OPERATIONS: Readonly<Record<Operator, (actual: number, operand: number) => boolean>> = {
+const OPERATIONS: Readonly<Record<Operator, (actual: Int64, operand: Int64) => boolean>> = {
   '=': (actual, operand) => actual === operand,
   '!=': (actual, operand) => actual !== operand,
   '<': (actual, operand) => actual < operand,

@@ -2,6 +2,7 @@
  * Every change of a key goes through here, to keep its deadline, lease, blob and counters in step.
  */
 
+import type { LeaseId } from '../codec/integers.js';
 import { asBuffer } from '../codec/cursor.js';
 import { addQuotaUsage } from './quotas.js';
 import {
@@ -41,7 +42,7 @@ interface NewValue {
   readonly value: Uint8Array;
   readonly ttlMs?: number | undefined;
   /** Absent or 0 for no lease. */
-  readonly lease?: number | undefined;
+  readonly lease?: LeaseId | undefined;
 }
 
 /** Replaces any deadline that the key had. */
@@ -95,11 +96,11 @@ function releasePrevious(set: WorkingSet, { key, header, record }: KeyState): Bu
 const NO_RECORD = Buffer.alloc(0);
 
 /** Moves a key from its current lease, if any, to the lease `to`; 0 for none. */
-function moveLease(set: WorkingSet, key: string, record: Buffer | undefined, to: number): void {
+function moveLease(set: WorkingSet, key: string, record: Buffer | undefined, to: LeaseId): void {
   const from = record === undefined ? 0 : leaseOf(record);
   if (from === to) return;
-  if (from > 0) detach(set, from, key);
-  if (to > 0) attach(set, to, key);
+  if (from !== 0) detach(set, from, key);
+  if (to !== 0) attach(set, to, key);
 }
 
 /**

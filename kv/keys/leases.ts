@@ -6,8 +6,8 @@
  * orders leases by deadline.
  */
 
-import type { CommandResult, LeaseFailure } from '../command.js';
-import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
+import type { CommandResult, LeaseFailure, Renewal } from '../command.js';
+import { INTEGER_BYTES, int64FromLatin1, int64ToLatin1, type LeaseId } from '../codec/integers.js';
 import { leaseOf } from './records.js';
 import {
   BYTE_ORDER,
@@ -44,27 +44,27 @@ interface Lease {
   readonly deadlineMs: number;
 }
 
-export function leaseRow(id: number): Row {
-  return LEASE_PREFIX + integerToLatin1(id);
+export function leaseRow(id: LeaseId): Row {
+  return LEASE_PREFIX + int64ToLatin1(id);
 }
 
 /** Also for an `a` row. */
-export function idOfLeaseRow(row: Row): number {
-  return integerFromLatin1(row, 1);
+export function idOfLeaseRow(row: Row): LeaseId {
+  return int64FromLatin1(row, 1);
 }
 
 const LEASE_KEYS_PREFIX = 'mleasekeys';
 
 /** Holds the number of keys that are attached to the lease; absent if there are none. */
-export function leaseKeysRow(id: number): Row {
-  return LEASE_KEYS_PREFIX + integerToLatin1(id);
+export function leaseKeysRow(id: LeaseId): Row {
+  return LEASE_KEYS_PREFIX + int64ToLatin1(id);
 }
 
-export function attachedRow(id: number, key: string, order: KeyOrder): Row {
-  return ATTACHED_PREFIX + integerToLatin1(id) + order.encodeKey(key);
+export function attachedRow(id: LeaseId, key: string, order: KeyOrder): Row {
+  return ATTACHED_PREFIX + int64ToLatin1(id) + order.encodeKey(key);
 }
 
-export function attachedRows(id: number, { start = '', end }: KeyRange = {}, order = BYTE_ORDER): RowBounds {
+export function attachedRows(id: LeaseId, { start = '', end }: KeyRange = {}, order = BYTE_ORDER): RowBounds {
   const lt = end === undefined ? rowsUnder(attachedRow(id, '', order)).lt : attachedRow(id, end, order);
   return { gte: attachedRow(id, start, order), lt };
 }
@@ -74,17 +74,17 @@ export function keyRowOfAttached(row: Row): Row {
   return keyRow('') + row.slice(1 + INTEGER_BYTES);
 }
 
-function deadlineRow(deadlineMs: number, id: number): Row {
-  return DEADLINE_PREFIX + encodeTime(deadlineMs).toString('latin1') + integerToLatin1(id);
+function deadlineRow(deadlineMs: number, id: LeaseId): Row {
+  return DEADLINE_PREFIX + encodeTime(deadlineMs).toString('latin1') + int64ToLatin1(id);
 }
 
-/** The deadline rows of the leases that have expired at `logTimeMs`. */
+/** The deadline rows of the leases that have expired at `logTimeMs`. The id -1 sorts last. */
 export function dueLeaseRows(logTimeMs: number): RowBounds {
-  return { gte: LEASE_DEADLINE_ROWS.gte, lt: deadlineRow(logTimeMs, Number.MAX_SAFE_INTEGER) };
+  return { gte: LEASE_DEADLINE_ROWS.gte, lt: rowsUnder(deadlineRow(logTimeMs, -1)).lt };
 }
 
-export function idOfDeadlineRow(row: Row): number {
-  return integerFromLatin1(row, 1 + INTEGER_BYTES);
+export function idOfDeadlineRow(row: Row): LeaseId {
+  return int64FromLatin1(row, 1 + INTEGER_BYTES);
 }
 
 function encodeLease({ ttlMs, deadlineMs }: Lease): Buffer {
@@ -96,7 +96,7 @@ export function decodeLease(record: Buffer): Lease {
 }
 
 /** An expired lease counts as missing, even if its keys have not been deleted yet. */
-function liveLease(set: WorkingSet, id: number): Lease | undefined {
+function liveLease(set: WorkingSet, id: LeaseId): Lease | undefined {
   const record = set.get(leaseRow(id));
   const lease = record && decodeLease(record);
   return lease !== undefined && set.logTimeMs < lease.deadlineMs ? lease : undefined;
@@ -109,7 +109,7 @@ function liveLease(set: WorkingSet, id: number): Lease | undefined {
  */
 export function checkAttach(
   set: WorkingSet,
-  id: number,
+  id: LeaseId,
   record: Buffer | undefined,
 ): LeaseFailure | undefined {
   if (liveLease(set, id) === undefined) return { status: 'no-lease' };
@@ -117,12 +117,12 @@ export function checkAttach(
   return set.getCounter(leaseKeysRow(id)) < LEASE_KEYS_MAX ? undefined : { status: 'lease-full' };
 }
 
-export function attach(set: WorkingSet, id: number, key: string): void {
+export function attach(set: WorkingSet, id: LeaseId, key: string): void {
   set.put(attachedRow(id, key, set.order), encodeCount(0));
   set.count(leaseKeysRow(id), 1, encodeKeyCount);
 }
 
-export function detach(set: WorkingSet, id: number, key: string): void {
+export function detach(set: WorkingSet, id: LeaseId, key: string): void {
   set.delete(attachedRow(id, key, set.order));
   set.count(leaseKeysRow(id), -1, encodeKeyCount);
 }
@@ -131,7 +131,7 @@ function encodeKeyCount(count: number): Buffer | undefined {
   return count === 0 ? undefined : encodeCount(count);
 }
 
-export function grantLease(set: WorkingSet, id: number, ttlMs: number): CommandResult {
+export function grantLease(set: WorkingSet, id: LeaseId, ttlMs: number): CommandResult {
   if (set.get(leaseRow(id)) !== undefined) return { status: 'lease-exists' };
   if (set.getCounter(LEASE_COUNT_ROW) >= LEASES_MAX) return { status: 'leases-full' };
   putLease(set, id, ttlMs);
@@ -139,17 +139,18 @@ export function grantLease(set: WorkingSet, id: number, ttlMs: number): CommandR
   return { status: 'granted', id, ttlMs };
 }
 
-export function keepAlive(set: WorkingSet, id: number): CommandResult {
+/** Returns the time to live of the lease; 0 if there is none. */
+export function renewLease(set: WorkingSet, { id, ttlLeftMs = Infinity }: Renewal): number {
   const lease = liveLease(set, id);
-  if (lease === undefined) return { status: 'no-lease' };
+  if (lease === undefined) return 0;
   const { ttlMs, deadlineMs } = lease;
   set.delete(deadlineRow(deadlineMs, id));
-  putLease(set, id, ttlMs);
-  return { status: 'kept-alive', ttlMs };
+  putLease(set, id, ttlMs, Math.min(ttlMs, ttlLeftMs));
+  return ttlMs;
 }
 
-function putLease(set: WorkingSet, id: number, ttlMs: number): void {
-  const deadlineMs = set.logTimeMs + ttlMs;
+function putLease(set: WorkingSet, id: LeaseId, ttlMs: number, ttlLeftMs = ttlMs): void {
+  const deadlineMs = set.logTimeMs + ttlLeftMs;
   set.put(leaseRow(id), encodeLease({ ttlMs, deadlineMs }));
   set.put(deadlineRow(deadlineMs, id), encodeCount(0));
 }
@@ -160,7 +161,7 @@ function putLease(set: WorkingSet, id: number, ttlMs: number): void {
  */
 export function endLease(
   set: WorkingSet,
-  id: number,
+  id: LeaseId,
   isExpired: boolean,
   removeKeys: () => number,
 ): CommandResult {

@@ -5,7 +5,14 @@
  */
 
 import { etcdRevisionOf, readPosition, writePosition, type CommandPosition } from './etcd-revision.js';
-import { INTEGER_BYTES, readInteger, writeInteger } from '../codec/integers.js';
+import {
+  INTEGER_BYTES,
+  readInt64,
+  readInteger,
+  writeInt64,
+  writeInteger,
+  type LeaseId,
+} from '../codec/integers.js';
 import { RECORD_HEADER_BYTES_MAX, blobRowAt, type Row } from '../rows.js';
 
 /** Part of the format, the same on every node. Below it, a second row costs more than it saves. */
@@ -48,7 +55,7 @@ export interface KeyMetadata {
   /** The number of writes since the key was created; 1 for a new key. */
   readonly version: number;
   /** The lease that the key is attached to; 0 if there is none. */
-  readonly lease: number;
+  readonly lease: LeaseId;
 }
 
 /** The input for the metadata of a new record. */
@@ -93,8 +100,8 @@ export function encodeRecord(
   record.writeUInt32BE(value.length + flags, LENGTH_AT);
   record.writeUInt32BE(changeIndex + (metadata?.commandIndex ?? 0) * CHANGES_MAX, INDEXES_AT);
   if (metadata?.before !== undefined) writeCreation(record, metadata.before);
-  if (metadata !== undefined && metadata.lease > 0)
-    writeInteger(record, metadata.lease, valueAt - INTEGER_BYTES);
+  if (metadata !== undefined && metadata.lease !== 0)
+    writeInt64(record, metadata.lease, valueAt - INTEGER_BYTES);
   if (inline > 0) record.set(value, valueAt);
   return record;
 }
@@ -163,9 +170,9 @@ export function decodeMetadata(record: Buffer): KeyMetadata {
 }
 
 /** 0 if the key has no lease. */
-export function leaseOf(record: Buffer): number {
+export function leaseOf(record: Buffer): LeaseId {
   const length = record.readUInt32BE(LENGTH_AT);
-  return (length & FLAG_LEASE) === 0 ? 0 : readInteger(record, valueOffset(length) - INTEGER_BYTES);
+  return (length & FLAG_LEASE) === 0 ? 0 : readInt64(record, valueOffset(length) - INTEGER_BYTES);
 }
 
 /** The inline value of a complete record, with which it shares memory. */

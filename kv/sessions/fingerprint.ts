@@ -33,7 +33,8 @@ function hashWrite(hash: ChainState, write: Write): void {
   hashNumber(hash, fields);
   if (ifRevision !== undefined) hashNumber(hash, ifRevision);
   if (ttlMs !== undefined) hashNumber(hash, ttlMs);
-  if (lease !== undefined) hashNumber(hash, lease);
+  if (typeof lease === 'number') hashNumber(hash, lease);
+  if (typeof lease === 'bigint') hashString(hash, String(lease));
   hashString(hash, key);
   if (write.op === 'set') hashBytes(hash, write.value);
 }

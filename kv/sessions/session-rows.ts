@@ -4,7 +4,8 @@
  * Results are grouped into buckets of `RESULTS_PER_ROW` sequence numbers, one row each, since a
  * client with many writes in flight has them applied, stored and dropped many at a time. Layout of
  * a result: its index in the bucket (1), the fingerprint of its update (8), its length (4), and the
- * result itself (`codec/results.ts`).
+ * result itself (`codec/results.ts`). From state format 5 on, a large result has a row of its own,
+ * and the length 0 in its bucket, which is rewritten with every further result.
  */
 
 import { INTEGER_BYTES, integerFromLatin1, integerToLatin1 } from '../codec/integers.js';
@@ -45,6 +46,8 @@ export interface Session {
    * Invariant: below `lowestPending + SESSION_WINDOW`.
    */
   readonly highest: number;
+  /** The sequence numbers whose results have rows of their own. */
+  readonly largeResults?: readonly number[];
 }
 
 export function sessionRow(clientId: number): Row {
@@ -68,21 +71,33 @@ export function resultsRow(clientId: number, bucket: number): Row {
   return RESULT_PREFIX + integerToLatin1(clientId) + integerToLatin1(bucket);
 }
 
-export function encodeSession({ ttlMs, lastActiveMs, lowestPending, highest }: Session): Buffer {
-  const record = Buffer.allocUnsafe(4 * INTEGER_BYTES);
+export function largeResultRow(clientId: number, seq: number): Row {
+  return resultsRow(clientId, resultBucketOf(seq)) + String.fromCharCode(seq % RESULTS_PER_ROW);
+}
+
+const SESSION_BYTES = 4 * INTEGER_BYTES;
+
+export function encodeSession(session: Session): Buffer {
+  const { ttlMs, lastActiveMs, lowestPending, highest, largeResults = [] } = session;
+  const record = Buffer.allocUnsafe(SESSION_BYTES + largeResults.length * INTEGER_BYTES);
   record.writeDoubleBE(ttlMs, 0);
   record.writeDoubleBE(lastActiveMs, INTEGER_BYTES);
   record.writeDoubleBE(lowestPending, 2 * INTEGER_BYTES);
   record.writeDoubleBE(highest, 3 * INTEGER_BYTES);
+  largeResults.forEach((seq, at) => record.writeDoubleBE(seq, SESSION_BYTES + at * INTEGER_BYTES));
   return record;
 }
 
 export function decodeSession(record: Buffer): Session {
+  const largeResults: number[] = [];
+  for (let at = SESSION_BYTES; at < record.length; at += INTEGER_BYTES)
+    largeResults.push(record.readDoubleBE(at));
   return {
     ttlMs: record.readDoubleBE(0),
     lastActiveMs: record.readDoubleBE(INTEGER_BYTES),
     lowestPending: record.readDoubleBE(2 * INTEGER_BYTES),
     highest: record.readDoubleBE(3 * INTEGER_BYTES),
+    ...(largeResults.length > 0 && { largeResults }),
   };
 }
 

@@ -8,14 +8,19 @@
 import { decodeResult, encodeResult } from '../codec/results.js';
 import { SESSION_WINDOW, type CommandResult } from '../command.js';
 import { invariant } from '../invariant.js';
+import { fetchRows, type Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
 import {
   SESSION_COUNT_ROW,
+  largeResultRow,
   resultBucketOf,
   resultsRow,
   type Session,
   type SessionTag,
 } from './session-rows.js';
+
+/** Longer results have rows of their own. Part of the format. */
+const BUCKET_RESULT_BYTES_MAX = 4096;
 
 export function hasExpired(session: Session, logTimeMs: number): boolean {
   return logTimeMs - session.lastActiveMs > session.ttlMs;
@@ -32,7 +37,11 @@ export function openSession(set: WorkingSet, ttlMs: number, sessionsMax: number)
  * The answer to a tagged update that must not be applied: its first result, or why the session
  * refuses it. Undefined for a new update, whose result is then passed to `recordResult`.
  */
-export function findAnswer(set: WorkingSet, tag: SessionTag, fingerprint: number): CommandResult | undefined {
+export function findAnswer(
+  set: WorkingSet,
+  tag: SessionTag,
+  fingerprint: number,
+): CommandResult | Reading<CommandResult> | undefined {
   const { clientId, seq } = tag;
   const session = set.session(clientId);
   if (session === undefined || hasExpired(session, set.logTimeMs)) return { status: 'session-expired' };
@@ -41,7 +50,16 @@ export function findAnswer(set: WorkingSet, tag: SessionTag, fingerprint: number
   if (seq >= lowestPending + SESSION_WINDOW) return { status: 'session-conflict' };
   const stored = set.getResult(clientId, seq);
   if (stored === undefined) return undefined;
-  return stored.fingerprint === fingerprint ? decodeResult(stored.result) : { status: 'session-conflict' };
+  if (stored.fingerprint !== fingerprint) return { status: 'session-conflict' };
+  return stored.result.length > 0 ? decodeResult(stored.result) : readLargeResult(set, tag);
+}
+
+function* readLargeResult(set: WorkingSet, { clientId, seq }: SessionTag): Reading<CommandResult> {
+  const row = largeResultRow(clientId, seq);
+  yield* fetchRows(set, [row]);
+  const record = set.get(row);
+  invariant(record !== undefined, 'a result of a session is missing');
+  return decodeResult(record);
 }
 
 /** Results below `lowestPending` are dropped, since the client has them. */
@@ -58,11 +76,28 @@ export function recordResult(
   if (lowestPending > session.lowestPending)
     deleteBuckets(set, clientId, session, resultBucketOf(lowestPending) - 1);
   const isWrite = applied.status === 'set' || applied.status === 'deleted';
-  const result = encodeResult(isWrite ? { status: applied.status, revision: applied.revision } : applied);
+  const encoded = encodeResult(isWrite ? { status: applied.status, revision: applied.revision } : applied);
+  const largeResults = dropLargeResults(set, clientId, session, lowestPending);
+  const isLarge = set.format >= 5 && encoded.length > BUCKET_RESULT_BYTES_MAX;
+  if (isLarge) {
+    set.put(largeResultRow(clientId, seq), encoded);
+    largeResults.push(seq);
+  }
+  const result = isLarge ? Buffer.alloc(0) : encoded;
   set.putResult(clientId, seq, { fingerprint, result });
   const highest = Math.max(session.highest, seq);
   const lastActiveMs = Math.max(session.lastActiveMs, set.logTimeMs);
-  set.putSession(clientId, { ttlMs: session.ttlMs, lastActiveMs, lowestPending, highest });
+  set.putSession(clientId, { ttlMs: session.ttlMs, lastActiveMs, lowestPending, highest, largeResults });
+}
+
+/** Deletes the large results below `lowest`, and returns the numbers of the others. */
+function dropLargeResults(set: WorkingSet, clientId: number, session: Session, lowest: number): number[] {
+  const kept: number[] = [];
+  for (const seq of session.largeResults ?? []) {
+    if (seq < lowest) set.delete(largeResultRow(clientId, seq));
+    else kept.push(seq);
+  }
+  return kept;
 }
 
 /** Deletes those of the sessions that have expired. */
@@ -72,6 +107,7 @@ export function expireSessions(set: WorkingSet, clientIds: readonly number[]): C
     const session = set.session(clientId);
     if (session === undefined || !hasExpired(session, set.logTimeMs)) continue;
     deleteBuckets(set, clientId, session, Infinity);
+    dropLargeResults(set, clientId, session, Infinity);
     set.putSession(clientId, undefined);
     count += 1;
   }

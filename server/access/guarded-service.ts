@@ -4,8 +4,10 @@
  * check here.
  */
 
+import type { LeaseId } from '../../kv/codec/integers.js';
 import type { Consistency } from '../../api/types.js';
 import type { DeletePrefixCommand, TxnCommand, Write } from '../../kv/command.js';
+import { comparesOf, opsOf } from '../../kv/compare-txn/command.js';
 import type { CompareTxnCommand, CompareTxnOp, KeyOrRange } from '../../kv/compare-txn/command.js';
 import { BYTE_ORDER, rangeOfPrefix, type KeyRange } from '../../kv/rows.js';
 import {
@@ -56,12 +58,12 @@ export class GuardedService implements ClientService {
     return this.#service.transact(txn);
   }
 
-  async compareTxn(txn: CompareTxnCommand) {
-    const ops = [...txn.then, ...txn.else];
-    for (const compare of txn.compares) this.#checkKeys('read', compare);
+  async compareTxn(txn: CompareTxnCommand, consistency?: Consistency) {
+    const ops = opsOf(txn);
+    for (const compare of comparesOf(txn)) this.#checkKeys('read', compare);
     for (const op of ops) this.#checkKeys(op.op === 'get' ? 'read' : 'write', op);
     await this.#checkLeases(leasesOf(ops));
-    return this.#service.compareTxn(txn);
+    return this.#service.compareTxn(txn, consistency);
   }
 
   async deletePrefix(command: DeletePrefixCommand) {
@@ -131,18 +133,18 @@ export class GuardedService implements ClientService {
     return this.#service.openSession();
   }
 
-  async grantLease(ttlMs: number, id?: number) {
+  async grantLease(ttlMs: number, id?: LeaseId) {
     this.#checkWriter();
     return this.#service.grantLease(ttlMs, id);
   }
 
-  async keepAlive(id: number) {
+  async keepAlive(id: LeaseId, ttlLeftMs?: number) {
     this.#checkWriter();
     await this.#checkLeases([id]);
-    return this.#service.keepAlive(id);
+    return this.#service.keepAlive(id, ttlLeftMs);
   }
 
-  async revokeLease(id: number) {
+  async revokeLease(id: LeaseId) {
     this.#checkWriter();
     await this.#checkLeases([id]);
     return this.#service.revokeLease(id);
@@ -155,7 +157,7 @@ export class GuardedService implements ClientService {
     return this.#service.leases(keys.allows('read', EVERY_KEY) ? undefined : (key) => keys.mayRead(key));
   }
 
-  async lease(id: number) {
+  async lease(id: LeaseId) {
     this.#checkReader();
     const found = await this.#service.lease(id);
     const keys = found.keys.filter((key) => this.#principal.keys.mayRead(key));
@@ -219,7 +221,7 @@ export class GuardedService implements ClientService {
   }
 
   /** A lease has no owner, so using one requires the right to write all of its keys. */
-  async #checkLeases(ids: readonly number[]): Promise<void> {
+  async #checkLeases(ids: readonly LeaseId[]): Promise<void> {
     if (ids.length > 0 && (await this.#foreignLeases(ids)).size > 0) throw this.#leaseRefusal();
   }
 
@@ -229,12 +231,12 @@ export class GuardedService implements ClientService {
   }
 
   /** Those of the leases that have a key which the principal may not write. */
-  async #foreignLeases(ids: readonly number[]): Promise<ReadonlySet<number>> {
+  async #foreignLeases(ids: readonly LeaseId[]): Promise<ReadonlySet<LeaseId>> {
     const { keys } = this.#principal;
-    const foreign = new Set<number>();
+    const foreign = new Set<LeaseId>();
     const unwritable = ids.length === 0 ? [] : keys.unwritableParts();
     if (unwritable.length === 0) return foreign;
-    const inspect = async (id: number): Promise<void> => {
+    const inspect = async (id: LeaseId): Promise<void> => {
       try {
         const lease = await this.#service.lease(id, unwritable);
         if (lease.keys.some((key) => !keys.mayWrite(key))) foreign.add(id);
@@ -249,8 +251,8 @@ export class GuardedService implements ClientService {
 }
 
 /** The leases to which these operations attach keys. */
-function leasesOf(ops: readonly (PipelineOp | CompareTxnOp)[]): readonly number[] {
-  return ops.flatMap((op) => (op.op === 'set' && typeof op.lease === 'number' ? [op.lease] : []));
+function leasesOf(ops: readonly (PipelineOp | CompareTxnOp)[]): readonly LeaseId[] {
+  return ops.flatMap((op) => (op.op === 'set' && op.lease !== 'kept' ? (op.lease ?? []) : []));
 }
 
 function withPrefix(prefix: string): string {

@@ -4,12 +4,13 @@
  * holds the lock, or leads.
  */
 
+import type { LeaseId } from '../../kv/codec/integers.js';
 import { bytesOfKey } from '../../api/byte-keys.js';
 import type { Compare } from '../../kv/compare-txn/command.js';
 import { ServiceError, type ListResult, type StoredEntry, type WatchQuery } from '../service/service.js';
 import { bufferOf, keyOf } from './keys.js';
 import { keyValueOf, revisionOfWrite, versionOf } from './kv/entries.js';
-import { runTxn } from './kv/txn.js';
+import { execute } from './kv/txn.js';
 import type { Call } from './protocol/call.js';
 import { decode, encode } from './protocol/codec.js';
 import { ENUMS, type Message, type Received } from './protocol/messages.js';
@@ -82,7 +83,7 @@ interface Place {
 }
 
 /** Resolves once the caller is first in line. Leaves the line if it disconnects before. */
-async function acquire(call: Call, name: string, given: number, value: Buffer) {
+async function acquire(call: Call, name: string, given: LeaseId, value: Buffer) {
   const { service } = call;
   const lease = given === 0 ? (await service.grantLease(LEASE_TTL_MS)).id : given;
   let place: Place | undefined;
@@ -101,7 +102,7 @@ async function acquire(call: Call, name: string, given: number, value: Buffer) {
  * Writes the key even if it exists, which stops the call that created it from deleting it. The
  * write is conditional: delayed beyond the end of its call, it must not overwrite a later one.
  */
-async function joinLine(call: Call, name: string, lease: number, value: Buffer): Promise<Place> {
+async function joinLine(call: Call, name: string, lease: LeaseId, value: Buffer): Promise<Place> {
   const key = `${name}/${lease.toString(16)}`;
   let existing: StoredEntry | undefined;
   while (!call.signal.aborted) {
@@ -219,10 +220,10 @@ async function changeAsLeader(
   { service }: Call,
   leader: Received<'LeaderKey'> | null,
   changeOf: (key: Uint8Array) => Message<'RequestOp'>,
-): ReturnType<typeof runTxn> {
+): ReturnType<typeof execute> {
   if (leader === null) throw new EtcdError('UNKNOWN', '"leader" field must be provided');
   const { key, rev } = leader;
   const compare = [{ key, target: ENUMS.CompareTarget.CREATE, create_revision: rev }];
   const request = decode('TxnRequest', encode('TxnRequest', { compare, success: [changeOf(key)] }));
-  return runTxn(service, request as Received<'TxnRequest'>);
+  return execute(service, request as Received<'TxnRequest'>);
 }

@@ -10,6 +10,8 @@ import { EtcdError } from './protocol/status.js';
 /** In seconds, as in etcd. */
 const TTL_MAX = 9_000_000_000;
 const SECOND_MS = 1000;
+/** With this many unanswered keep-alives, a stream is not read until they are answered. */
+const STREAM_PENDING_MAX = 1024;
 
 export const leaseHandlers: Handlers = {
   async 'etcdserverpb.Lease/LeaseGrant'({ TTL, ID }, { service }) {
@@ -22,13 +24,15 @@ export const leaseHandlers: Handlers = {
     const { revision, deleted } = await service.revokeLease(ID);
     return deleted > 0 ? { header: { revision: etcdRevisionOf({ revision, commandIndex: 0 }) } } : {};
   },
-  /** The time to live of an unknown lease is 0. */
-  async 'etcdserverpb.Lease/LeaseKeepAlive'(requests, send, { service }) {
-    for await (const { ID } of requests) {
+  /**
+   * The keep-alives of a stream run in parallel, since a client sends those of all its leases on
+   * one. They are answered in order, as by etcd. The time to live of an unknown lease is 0.
+   */
+  'etcdserverpb.Lease/LeaseKeepAlive': (requests, send, { service }) =>
+    answerInOrder(requests, send, async ({ ID }) => {
       const lease = await unlessUnknown(service.keepAlive(ID));
-      await send({ ID, TTL: secondsOf(lease?.ttlMs ?? 0) });
-    }
-  },
+      return { ID, TTL: secondsOf(lease?.ttlMs ?? 0) };
+    }),
   async 'etcdserverpb.Lease/LeaseTimeToLive'({ ID, keys: wantsKeys }, { service }) {
     const lease = await unlessUnknown(service.lease(ID));
     if (lease === undefined) return { ID, TTL: -1 };
@@ -45,6 +49,34 @@ export const leaseHandlers: Handlers = {
     return { leases: leases.map(({ id }) => ({ ID: id })) };
   },
 };
+
+/** Rejects with the first failure, without waiting for a further request. */
+function answerInOrder<Request, Answer>(
+  requests: AsyncIterable<Request>,
+  send: (answer: Answer) => Promise<void>,
+  answerOf: (request: Request) => Promise<Answer>,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let lastSent = Promise.resolve();
+    let pending = 0;
+    const readAll = async (): Promise<void> => {
+      for await (const request of requests) {
+        const answer = answerOf(request);
+        // Its failure is reported in its turn.
+        answer.catch(() => undefined);
+        pending += 1;
+        lastSent = lastSent.then(async () => {
+          await send(await answer);
+          pending -= 1;
+        });
+        lastSent.catch(reject);
+        if (pending >= STREAM_PENDING_MAX) await lastSent;
+      }
+      await lastSent;
+    };
+    readAll().then(resolve, reject);
+  });
+}
 
 function secondsOf(ms: number): number {
   return Math.floor(ms / SECOND_MS);

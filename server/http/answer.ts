@@ -74,6 +74,6 @@ export function wireMetadata(
     ...facts,
     createRevision: String(indexOfRevision(etcdCreateRevision)),
     version: version.version,
-    ...(lease > 0 && { lease: String(lease) }),
+    ...(lease !== 0 && { lease: String(lease) }),
   };
 }

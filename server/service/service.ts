@@ -1,6 +1,7 @@
 /** The interface of the store for all requests, from clients over HTTP or from other nodes. */
 
 import type { Readable } from 'node:stream';
+import type { LeaseId } from '../../kv/codec/integers.js';
 import { ERRORS, type ErrorCode, type LeaderHint, type Outcome } from '../../api/errors.js';
 import type {
   ClusterStatusResponse,
@@ -45,11 +46,11 @@ export interface KeyVersion {
   /** The writes of the key since it was created, 1 for a new key. */
   readonly version: number;
   /** The lease that the key is attached to; 0: none. */
-  readonly lease: number;
+  readonly lease: LeaseId;
 }
 
 export interface LeaseInfo {
-  readonly id: number;
+  readonly id: LeaseId;
   readonly ttlMs: number;
   /** In log time; 0: its keys are about to be deleted. */
   readonly ttlLeftMs: number;
@@ -230,6 +231,8 @@ export interface NodeStatusSource {
   revision(): number;
   /** The etcd revision of the newest change that is applied here. */
   etcdRevision(): number;
+  /** The format of the state that is applied here (`kv/state-format.ts`). */
+  stateFormat(): number;
 }
 
 /** Promises reject with a `ServiceError`, within the request timeout. */
@@ -238,8 +241,11 @@ export interface Service extends NodeStatusSource {
   write(write: Write): Promise<WriteResult>;
   /** As `write`; `too-large` if the values read are larger than a result may be. */
   transact(txn: TxnCommand): Promise<Exclude<TxnResult, { status: 'too-large' }>>;
-  /** As `transact`; `key-not-found` if a key that is to keep its value or lease is missing. */
-  compareTxn(txn: CompareTxnCommand): Promise<CompareOutcome>;
+  /**
+   * As `transact`; `key-not-found` if a key that is to keep its value or lease is missing. With a
+   * `consistency`, a transaction that only reads is answered like a read, without the log.
+   */
+  compareTxn(txn: CompareTxnCommand, consistency?: Consistency): Promise<CompareOutcome>;
   /** As `write`; `too-large` for more keys than one entry may delete. */
   deletePrefix(command: DeletePrefixCommand): Promise<Exclude<DeletePrefixResult, { status: 'too-large' }>>;
   /**
@@ -279,15 +285,15 @@ export interface Service extends NodeStatusSource {
   /** Opens a session, and resolves with its client id. */
   openSession(): Promise<number>;
   /** Creates a lease; without an `id`, a new one is chosen. */
-  grantLease(ttlMs: number, id?: number): Promise<{ readonly id: number; readonly ttlMs: number }>;
-  /** Renews the lease. */
-  keepAlive(id: number): Promise<{ readonly ttlMs: number }>;
+  grantLease(ttlMs: number, id?: LeaseId): Promise<{ readonly id: LeaseId; readonly ttlMs: number }>;
+  /** Renews the lease; with `ttlLeftMs`, for that long only, as when it comes from another store. */
+  keepAlive(id: LeaseId, ttlLeftMs?: number): Promise<{ readonly ttlMs: number }>;
   /** Deletes the lease and its keys. */
-  revokeLease(id: number): Promise<{ readonly revision: number; readonly deleted: number }>;
+  revokeLease(id: LeaseId): Promise<{ readonly revision: number; readonly deleted: number }>;
   /** With `isVisible`, only such keys are counted, and leases without one are left out. */
   leases(isVisible?: (key: string) => boolean): Promise<readonly LeaseInfo[]>;
   /** With `probed`, `keys` may be incomplete, but has one of each range in which there are any. */
-  lease(id: number, probed?: readonly KeyRange[]): Promise<LeaseInfo & { readonly keys: readonly string[] }>;
+  lease(id: LeaseId, probed?: readonly KeyRange[]): Promise<LeaseInfo & { readonly keys: readonly string[] }>;
   /** @param at see `ListQuery` */
   read(keys: readonly string[], consistency: Consistency, at?: Moment): Promise<ReadResult>;
   list(query: ListQuery, consistency: Consistency): Promise<ListResult>;

@@ -5,7 +5,7 @@ import type { LeaderHint } from '../../api/errors.js';
 import type { Consistency } from '../../api/types.js';
 import type { Command, CommandResult, TxnCommand, TxnOp } from '../../kv/command.js';
 import { formatOf } from '../../kv/commands/table.js';
-import type { CompareTxnCommand, CompareTxnOp } from '../../kv/compare-txn/command.js';
+import { opsOf, type CompareTxnCommand, type CompareTxnOp } from '../../kv/compare-txn/command.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { LogStore } from '../../persistence/log-store.js';
@@ -21,8 +21,10 @@ import { readPast } from './reads/past-reads.js';
 import { Pipeline } from './pipeline.js';
 import { deadlineFor, propose, type ProposerParts } from './writes/proposer.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
+import { isReadOnly, readTxn } from './reads/read-txn.js';
 import type { Reader } from './reads/reader.js';
-import { WRITE_RESULTS, checkTxnSize, resultOf, type ResultWith } from './writes/results.js';
+import { KeepAlives } from './writes/keep-alives.js';
+import { WRITE_RESULTS, checkTxnSize, refusalOf, resultOf, type ResultWith } from './writes/results.js';
 import { ServiceError, type Service } from './service.js';
 import { SnapshotsOnDemand, type SnapshotsOnDemandParts } from './snapshots-on-demand.js';
 import { type StatusReport, membersOfLeader } from './status.js';
@@ -62,6 +64,7 @@ export class StoreService implements Service {
   readonly #freshReads: FreshReads;
   readonly #watches: Dispatcher;
   readonly #largeRequests: LargeRequestQueue;
+  readonly #keepAlives: KeepAlives;
   /** Reads of earlier revisions run one at a time, since each may read all of the history. */
   readonly #pastReads: LargeRequestQueue;
   readonly #onDemand: SnapshotsOnDemand | undefined;
@@ -73,6 +76,10 @@ export class StoreService implements Service {
     const { node, clock, reader, snapshots } = parts;
     this.#freshReads = new FreshReads(parts);
     this.#largeRequests = new LargeRequestQueue(clock);
+    this.#keepAlives = new KeepAlives(clock, async (renewals) => {
+      const { ttlsMs } = await this.#decide({ op: 'renew-leases', renewals }, ['renewed']);
+      return ttlsMs;
+    });
     this.#pastReads = new LargeRequestQueue(clock);
     this.#onDemand = snapshots && new SnapshotsOnDemand(snapshots, node.state);
     this.#watches = new Dispatcher({
@@ -145,8 +152,14 @@ export class StoreService implements Service {
 
   readonly transact: Service['transact'] = (txn) => this.#transact(txn, txn.ops, ['txn', 'check-failed']);
 
-  readonly compareTxn: Service['compareTxn'] = (txn) =>
-    this.#transact(txn, [...txn.then, ...txn.else], ['compared']);
+  readonly compareTxn: Service['compareTxn'] = async (txn, consistency) => {
+    if (consistency !== undefined && this.#parts.node.stateFormat >= 5 && isReadOnly(txn)) {
+      await this.#fresh(consistency);
+      const result = await readTxn(this.#parts, txn);
+      if (result !== undefined) return resultOf(txn, result, ['compared']);
+    }
+    return this.#transact(txn, opsOf(txn), ['compared']);
+  };
 
   async #transact<Status extends CommandResult['status']>(
     txn: TxnCommand | CompareTxnCommand,
@@ -205,8 +218,16 @@ export class StoreService implements Service {
   readonly grantLease: Service['grantLease'] = (ttlMs, id = randomInt(1, LEASE_IDS_MAX)) =>
     this.#decide({ op: 'grant-lease', id, ttlMs }, ['granted']);
 
-  readonly keepAlive: Service['keepAlive'] = async (id) => {
-    const { ttlMs } = await this.#decide({ op: 'keep-alive', id }, ['kept-alive']);
+  readonly keepAlive: Service['keepAlive'] = async (id, ttlLeftMs) => {
+    if (ttlLeftMs !== undefined) await this.requireFormat(5);
+    if (this.#parts.node.stateFormat < 5) {
+      const { ttlMs } = await this.#decide({ op: 'keep-alive', id }, ['kept-alive']);
+      return { ttlMs };
+    }
+    // The id 0 can't be encoded, which would fail the keep-alives of other clients too.
+    const ttlMs =
+      id === 0 ? 0 : await this.#keepAlives.add(ttlLeftMs === undefined ? { id } : { id, ttlLeftMs });
+    if (ttlMs === 0) throw refusalOf('no-lease');
     return { ttlMs };
   };
 
@@ -282,5 +303,6 @@ export class StoreService implements Service {
   readonly isLeader: Service['isLeader'] = () => this.#parts.node.raftStatus.role === 'leader';
   readonly term: Service['term'] = () => this.#parts.node.state.term;
   readonly etcdRevision: Service['etcdRevision'] = () => etcdRevisionOf(this.#parts.node.newestChange);
+  readonly stateFormat: Service['stateFormat'] = () => this.#parts.node.stateFormat;
   readonly revision: Service['revision'] = () => this.#parts.node.appliedIndex;
 }

@@ -112,6 +112,7 @@ function delegateStatus(stage: Readonly<Stage>, { config, version }: StartOption
     term: () => stage.serving?.term() ?? 0,
     revision: () => stage.serving?.revision() ?? 0,
     etcdRevision: () => stage.serving?.etcdRevision() ?? 0,
+    stateFormat: () => stage.serving?.stateFormat() ?? 1,
   };
 }
 

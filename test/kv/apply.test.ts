@@ -216,7 +216,7 @@ test('a key that was rewritten, with or without a TTL, survives an outdated expi
 });
 
 test('a transaction that would read too much does nothing; reads of its own writes count too', (t) => {
-  const machine = new Machine();
+  const machine = new Machine(4);
   const long = Buffer.alloc(TXN_READ_BYTES_MAX / 2);
   const [a, b, c] = ['a', 'b', 'c'].map((key) => ({ op: 'get', key }) as const);
   const set = { op: 'set', key: 'c', value } as const;

@@ -1,4 +1,5 @@
 import fc from 'fast-check';
+import { toInt64 } from '../../kv/codec/integers.js';
 import type { AuthCommand } from '../../kv/auth.js';
 import type { Command, TxnOp, Update, Write } from '../../kv/command.js';
 import type { Compare, CompareTxnCommand, CompareTxnOp, KeyOrRange } from '../../kv/compare-txn/command.js';
@@ -126,15 +127,16 @@ export function compareTxns(
       { requiredKeys: ['op', 'key'] },
     ),
   );
-  return fc.record({
-    op: fc.constant('compare-txn' as const),
-    compares: fc.array(
-      fc.tuple(named, compare).map(([keys, one]): Compare => ({ ...keys, ...one })),
-      { maxLength: 2 },
-    ),
-    then: fc.array(op, { maxLength: 4 }),
-    else: fc.array(op, { maxLength: 4 }),
+  const compares = fc.array(
+    fc.tuple(named, compare).map(([keys, one]): Compare => ({ ...keys, ...one })),
+    { maxLength: 2 },
+  );
+  const inner = fc.array(op, { maxLength: 2 });
+  const nested = fc.record({ op: fc.constant('txn' as const), compares, then: inner, else: inner });
+  const branch = fc.array(fc.oneof({ weight: 6, arbitrary: op }, { weight: 1, arbitrary: nested }), {
+    maxLength: 4,
   });
+  return fc.record({ op: fc.constant('compare-txn' as const), compares, then: branch, else: branch });
 }
 
 /** All commands that change keys: those of clients, and expiry. */
@@ -157,6 +159,8 @@ export function updates(
   );
 }
 
+const wideLeases = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }).map((id) => toInt64(id || 1n));
+
 /** Every kind of command, those of clients with and without a session. */
 export function allCommands(key: fc.Arbitrary<string>): fc.Arbitrary<Command> {
   const number = fc.maxSafeNat();
@@ -177,10 +181,14 @@ export function allCommands(key: fc.Arbitrary<string>): fc.Arbitrary<Command> {
     fc.record({ op: fc.constant('compact' as const), etcdRevision: number }),
     fc.record({ op: fc.constant('wall-clock' as const), offsetMs: number }),
     fc.constant<Command>({ op: 'keep-previous' }),
-    fc.record({ op: fc.constant('set' as const), key, value: values, lease: fc.integer({ min: 1 }) }),
-    fc.record({ op: fc.constant('grant-lease' as const), id: fc.integer({ min: 1 }), ttlMs: ttls }),
-    fc.record({ op: fc.constant('keep-alive' as const), id: fc.integer({ min: 1 }) }),
-    fc.record({ op: fc.constant('end-lease' as const), id: fc.integer({ min: 1 }), isExpired: fc.boolean() }),
+    fc.record({ op: fc.constant('set' as const), key, value: values, lease: wideLeases }),
+    fc.record({ op: fc.constant('grant-lease' as const), id: wideLeases, ttlMs: ttls }),
+    fc.record({
+      op: fc.constant('renew-leases' as const),
+      renewals: fc.array(fc.record({ id: wideLeases, ttlLeftMs: ttls }, { requiredKeys: ['id'] })),
+    }),
+    fc.record({ op: fc.constant('keep-alive' as const), id: wideLeases }),
+    fc.record({ op: fc.constant('end-lease' as const), id: wideLeases, isExpired: fc.boolean() }),
     fc.record({
       op: fc.constant('attest' as const),
       node: key,

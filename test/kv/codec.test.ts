@@ -10,6 +10,7 @@ import { allCommands, commands, keys } from './arbitraries.js';
 function comparable(command: Command): unknown {
   return JSON.parse(
     JSON.stringify(command, (_, value: unknown) => {
+      if (typeof value === 'bigint') return `${value}n`;
       if (value instanceof Uint8Array) return Buffer.from(value).toString('hex');
       const isBuffer = typeof value === 'object' && value !== null && 'data' in value;
       return isBuffer ? Buffer.from(value.data as number[]).toString('hex') : value;

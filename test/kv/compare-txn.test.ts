@@ -4,6 +4,7 @@ import { decodeCommand, encodeCommand } from '../../kv/codec/commands.js';
 import type { Command } from '../../kv/command.js';
 import { TXN_SESSION_READ_BYTES_MAX } from '../../kv/command.js';
 import type {
+  Branches,
   Compare,
   CompareTxnCommand,
   CompareTxnOp,
@@ -51,18 +52,31 @@ class Model {
       const difference =
         target === 'value'
           ? Buffer.compare(one.value, compare.operand)
-          : numberOf(one, target) - compare.operand;
+          : numberOf(one, target) - Number(compare.operand);
       return { '=': difference === 0, '!=': difference !== 0, '<': difference < 0, '>': difference > 0 }[
         operator
       ];
     });
   }
 
-  apply(txn: CompareTxnCommand, index: number): object {
+  /** Whether the compares hold, then the operations, with the same for nested transactions. */
+  #choose(txn: Branches): readonly (boolean | CompareTxnOp)[] {
     const succeeded = txn.compares.every((compare) => this.#holds(compare));
+    return [
+      succeeded,
+      ...(succeeded ? txn.then : txn.else).flatMap((op) => (op.op === 'txn' ? this.#choose(op) : op)),
+    ];
+  }
+
+  apply(txn: CompareTxnCommand, index: number): object {
+    const [succeeded, ...ops] = this.#choose(txn);
     const before = new Map(this.known);
     const results: object[] = [];
-    for (const op of succeeded ? txn.then : txn.else) {
+    for (const op of ops) {
+      if (typeof op === 'boolean') {
+        results.push({ count: Number(op), entries: [] });
+        continue;
+      }
       const found = this.#find(op);
       const entries = found.map((key) => ({ key, ...this.known.get(key) }));
       const isKept = op.op === 'set' && (op.value === undefined || op.lease === 'kept');
@@ -74,7 +88,7 @@ class Model {
       if (op.op === 'delete') for (const key of found) this.known.delete(key);
       if (op.op === 'set') {
         const { value = MISSING.value, lease = 0 } = this.known.get(op.key) ?? {};
-        this.put(op.key, op.value ?? value, index, op.lease === 'kept' ? lease : op.lease);
+        this.put(op.key, op.value ?? value, index, op.lease === 'kept' ? lease : Number(op.lease ?? 0));
       }
       results.push({ count: found.length, entries: returned(op, entries) });
     }

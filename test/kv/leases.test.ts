@@ -1,5 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
+import type { LeaseId } from '../../kv/codec/integers.js';
 import type { Command } from '../../kv/command.js';
 import { LEASE_COUNT_ROW, LEASE_KEYS_MAX, leaseKeysRow } from '../../kv/keys/leases.js';
 import { QUOTAS_ROW, decodeQuotas } from '../../kv/keys/quotas.js';
@@ -76,8 +77,8 @@ test('a lease tracks its keys through any commands, however entries are batched'
   fc.assert(
     fc.property(fc.array(act, { maxLength: 30 }), (acts) => {
       const [machine, together] = [new Machine(), new Machine()];
-      const leases = new Set<number>();
-      const known = new Map<string, number | undefined>();
+      const leases = new Set<LeaseId>();
+      const known = new Map<string, LeaseId | undefined>();
       for (const command of acts) {
         const [result] = machine.apply(0, command);
         if (command.op === 'grant-lease') leases.add(command.id);

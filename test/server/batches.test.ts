@@ -89,7 +89,7 @@ test('a command that no node could apply is refused before it is in the log', as
   const long = 'k'.repeat(KEY_BYTES_MAX + 1);
   const requests: readonly (() => Promise<unknown>)[] = [
     () => service.write({ op: 'delete', key: long }),
-    () => service.write({ op: 'set', key: 'a', value, lease: 2 ** 60 }),
+    () => service.write({ op: 'set', key: 'a', value, lease: 0 }),
     () => service.transact({ op: 'txn', checks: [], ops: Array(TXN_OPS_MAX + 1).fill(get) }),
     () =>
       service.compareTxn({ op: 'compare-txn', compares: [], then: [{ op: 'delete', key: long }], else: [] }),

@@ -48,7 +48,10 @@ test('a generated lease id does not collide with ids that clients chose', async 
   const known = await ask(cluster, service.leases());
   t.deepEqual(
     known.map((lease) => [lease.id, lease.ttlMs]),
-    [[id, 1000], ...others.map((lease) => [lease.id, 2000]).toSorted(([a = 0], [b = 0]) => a - b)],
+    [
+      [id, 1000],
+      ...others.map((lease) => [lease.id, 2000]).toSorted(([a = 0], [b = 0]) => Number(a) - Number(b)),
+    ],
   );
 });
 

@@ -13,6 +13,7 @@ import '../kv/rows.test.js';
 import '../kv/sessions.test.js';
 import '../kv/state-format.test.js';
 import '../kv/steps.test.js';
+import '../kv/txn-reads.test.js';
 import '../kv/working-set.test.js';
 import '../linearizability/checker.test.js';
 import '../membership/change.test.js';

@@ -1,12 +1,14 @@
 import './one-at-a-time.js';
 import '../server/etcd/client-certificates.test.js';
 import '../server/etcd/codec.test.js';
+import '../server/etcd/lease.test.js';
 import '../server/etcd/listener.test.js';
 import '../server/etcd/operations.test.js';
 import '../server/etcd/protocol.test.js';
 import '../server/etcd/transport/fast-path.test.js';
 import '../server/etcd/transport/gateway.test.js';
 import '../server/etcd/transport/grpc.test.js';
+import '../server/etcd/txn.test.js';
 import '../server/etcd/watch.test.js';
 import '../server/http/access-table.test.js';
 import '../server/http/access.test.js';

@@ -1,24 +1,32 @@
 /** The `KV` service. */
 
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
+import { keyOrderOf, type KeyOrder } from '../../../kv/rows.js';
 import type { NodeStatusSource } from '../../service/service.js';
 import { bufferOf, keyOf, keysOf, prefixOf } from '../keys.js';
+import type { Call } from '../protocol/call.js';
 import type { Handlers } from '../protocol/methods.js';
 import { revisionOfWrite } from './entries.js';
 import { futureRevision, readRange } from './range.js';
 import { ResponseBudget } from './range/response-budget.js';
-import { runOne, runTxn } from './txn.js';
+import { runOne, runTxn, type TxnCall } from './txn.js';
 
 export function kvHandlers(service: NodeStatusSource): Handlers {
   const budget = new ResponseBudget();
+  const order = (): KeyOrder => keyOrderOf(service.stateFormat());
+  const txnCallOf = (call: Call): TxnCall => ({
+    service: call.service,
+    node: service,
+    readRange: async (request) => (await readRange(call, budget, request, order())).found,
+  });
   return {
     async 'etcdserverpb.KV/Range'(request, call) {
-      const { revision, found } = await readRange(call, budget, request);
+      const { revision, found } = await readRange(call, budget, request, order());
       return { header: { revision }, ...found };
     },
     async 'etcdserverpb.KV/Put'(request, call) {
       if (request.prev_kv || request.ignore_value || request.ignore_lease) {
-        const { revision, responses } = await runOne(call.service, { request_put: request });
+        const { revision, responses } = await runOne(txnCallOf(call), { request_put: request });
         return { ...responses[0]?.response_put, header: { revision } };
       }
       const { lease } = request;
@@ -27,7 +35,7 @@ export function kvHandlers(service: NodeStatusSource): Handlers {
       return { header: { revision: revisionOfWrite(result) } };
     },
     async 'etcdserverpb.KV/DeleteRange'(request, call) {
-      const keys = keysOf(request.key, request.range_end);
+      const keys = keysOf(request.key, request.range_end, order());
       if (keys === 'none') return {};
       if ('key' in keys && !request.prev_kv) {
         const result = await call.service.write({ op: 'delete', key: keys.key });
@@ -36,7 +44,7 @@ export function kvHandlers(service: NodeStatusSource): Handlers {
       }
       const prefix = request.prev_kv ? undefined : prefixOf(request.key, request.range_end);
       if (prefix === undefined) {
-        const { revision, responses } = await runOne(call.service, { request_delete_range: request });
+        const { revision, responses } = await runOne(txnCallOf(call), { request_delete_range: request });
         return { ...responses[0]?.response_delete_range, header: { revision } };
       }
       const { revision, deleted } = await call.service.deletePrefix({ op: 'delete-prefix', prefix });
@@ -49,7 +57,7 @@ export function kvHandlers(service: NodeStatusSource): Handlers {
       return {};
     },
     async 'etcdserverpb.KV/Txn'(request, call) {
-      const { revision, succeeded, responses } = await runTxn(call.service, request);
+      const { revision, succeeded, responses } = await runTxn(txnCallOf(call), request);
       return { header: { revision }, succeeded, responses };
     },
   };

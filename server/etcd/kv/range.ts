@@ -2,6 +2,7 @@
 
 import type { Consistency } from '../../../api/types.js';
 import { positionOfRevision } from '../../../kv/keys/etcd-revision.js';
+import type { KeyOrder } from '../../../kv/rows.js';
 import type { StoredEntry } from '../../service/service.js';
 import { keysOf } from '../keys.js';
 import type { Call } from '../protocol/call.js';
@@ -16,10 +17,11 @@ export async function readRange(
   call: Call,
   budget: ResponseBudget,
   request: RangeRequest,
+  order: KeyOrder,
 ): Promise<RangeResult> {
   checkOptions(request);
   const { service } = call;
-  const keys = keysOf(request.key, request.range_end);
+  const keys = keysOf(request.key, request.range_end, order);
   let consistency: Consistency = request.serializable ? 'stale' : 'linearizable';
   if (keys === 'none' || request.revision > 0) {
     const { etcdRevision } = await service.read([], consistency);

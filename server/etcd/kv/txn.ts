@@ -1,150 +1,174 @@
-/** `Txn`, and other calls that need previous values or ranges, as one transaction with compares. */
+/**
+ * `Txn`, and other calls that need previous values or ranges, as one transaction with compares.
+ *
+ * No result of a log entry may depend on the history, which differs between nodes. So ranges at an
+ * earlier revision are read outside of the transaction, like a `Range` call.
+ */
 
-import type {
-  Compare,
-  CompareTxnCommand,
-  CompareTxnOp,
-  CompareTxnOpResult,
-  KeyOrRange,
-  NumberTarget,
-  Operator,
-  TxnEntry,
-} from '../../../kv/compare-txn/command.js';
-import type { ClientService, StoredEntry } from '../../service/service.js';
+import type { Consistency } from '../../../api/types.js';
+import type { CompareTxnOpResult, GetOptions, TxnEntry } from '../../../kv/compare-txn/command.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import { countBelow, keyRow, rangeRows, type KeyRange, type Row } from '../../../kv/rows.js';
-import { bufferOf, keyOf, keysOf } from '../keys.js';
-import { ENUMS, type Message, type Received } from '../protocol/messages.js';
-import { EtcdError, unimplemented } from '../protocol/status.js';
+import { BYTE_ORDER, keyOrderOf, type KeyOrder } from '../../../kv/rows.js';
+import type { ClientService, NodeStatusSource, StoredEntry } from '../../service/service.js';
+import { TxnAbortedError } from '../../service/writes/results.js';
+import type { Message } from '../protocol/messages.js';
+import { etcdErrorOf } from '../protocol/status.js';
 import { keyValueOf } from './entries.js';
-import { checkOptions, rangeResponse } from './range.js';
+import { checkOptions, futureRevision, rangeResponse } from './range.js';
+import type { RangeRequest } from './range/options.js';
+import { branchesOf, checkDuplicates, flattenOps, type RequestOp, type TxnRequest } from './txn/command.js';
 
-type RequestOp = Received<'RequestOp'>;
+type RangeResponse = Message<'RangeResponse'>;
 
-export async function runTxn(service: ClientService, request: Received<'TxnRequest'>) {
-  const { compare, success, failure } = request;
-  for (const branch of [success, failure]) checkBranch(branch);
-  const txn: CompareTxnCommand = {
-    op: 'compare-txn',
-    compares: compare.map(compareOf),
-    then: success.map(opOf),
-    else: failure.map(opOf),
-  };
-  const { succeeded, newest, results } = await service.compareTxn(txn);
-  const revision = etcdRevisionOf(newest);
-  const responses = (succeeded ? success : failure).map((op, at) =>
-    responseOf(op, results[at] ?? { count: 0, entries: [] }, revision),
-  );
-  return { revision, succeeded, responses };
+export interface TxnOutcome {
+  readonly revision: number;
+  readonly succeeded: boolean;
+  readonly responses: readonly Message<'ResponseOp'>[];
+}
+
+export interface TxnCall {
+  readonly service: ClientService;
+  readonly node: Pick<NodeStatusSource, 'stateFormat' | 'etcdRevision'>;
+  readonly readRange: (request: RangeRequest) => Promise<RangeResponse>;
+}
+
+export async function runTxn(call: TxnCall, request: TxnRequest): Promise<TxnOutcome> {
+  const ops = flattenOps(request);
+  const ranges = ops.flatMap(({ request_range: range }) => range ?? []);
+  for (const range of ranges) checkOptions(range);
+  if (ranges.length < ops.length || call.node.stateFormat() < 5) return writeTxn(call, request, ranges);
+  const isSerializable = ranges.length > 0 && ranges.every(({ serializable }) => serializable);
+  const consistency = isSerializable ? 'stale' : 'linearizable';
+  const named = ranges.filter(({ revision }) => revision > 0);
+  // Ranges of many keys are read page by page, at the revision of the compares.
+  const paged = ranges.filter(({ revision, range_end: end }) => revision <= 0 && end.length > 0);
+  const outcome = await readTxn(call, request, [...named, ...paged], consistency).catch((error: unknown) => {
+    if (paged.length === 0 || !isOutOfRange(error)) throw error;
+  });
+  // Otherwise the history lacks that revision, of which the client must not hear.
+  return outcome ?? readTxn(call, request, named, consistency);
+}
+
+/** Reads the `external` ranges of the branch that was taken, after the transaction. */
+function readTxn(
+  call: TxnCall,
+  request: TxnRequest,
+  external: readonly RangeRequest[],
+  consistency: Consistency,
+): Promise<TxnOutcome> {
+  return execute(call.service, request, {
+    consistency,
+    external: new Map(external.map((range) => [range, { isExternal: true }])),
+    readExternal(range, newest) {
+      const revision = range.revision > 0 ? range.revision : newest;
+      // To `readRange`, the revision 0 would mean the current one.
+      if (revision > newest || revision === 0) throw futureRevision();
+      return call.readRange(
+        withOptions(range, { revision, serializable: call.node.etcdRevision() >= revision }),
+      );
+    },
+  });
+}
+
+/** Reads earlier revisions beforehand: if one is missing, its branch must change nothing. */
+async function writeTxn(
+  call: TxnCall,
+  request: TxnRequest,
+  ranges: readonly RangeRequest[],
+): Promise<TxnOutcome> {
+  const external = new Map<RangeRequest, GetOptions>();
+  const found = new Map<RangeRequest, RangeResponse>();
+  const failures: unknown[] = [];
+  for (const range of ranges.filter(({ revision }) => revision > 0)) {
+    try {
+      found.set(range, await call.readRange(withOptions(range, { serializable: false })));
+      external.set(range, { isExternal: true });
+    } catch (error) {
+      if (!isOutOfRange(error)) throw error;
+      external.set(range, { isExternal: true, failureId: failures.push(error) - 1 });
+    }
+  }
+  const order = keyOrderOf(call.node.stateFormat());
+  try {
+    return await execute(call.service, request, {
+      order,
+      external,
+      readExternal: (range) => found.get(range) ?? {},
+    });
+  } catch (error) {
+    throw error instanceof TxnAbortedError ? failures[error.failureId] : error;
+  }
+}
+
+/** A received message inherits its defaults, which spreading it would lose. */
+function withOptions(range: RangeRequest, options: Partial<RangeRequest>): RangeRequest {
+  return Object.assign(Object.create(range) as RangeRequest, options);
+}
+
+/** Whether a read has failed because its revision is compacted, or in the future. */
+function isOutOfRange(error: unknown): boolean {
+  return etcdErrorOf(error)?.code === futureRevision().code;
 }
 
 /** One operation without compares. */
-export function runOne(service: ClientService, op: Partial<RequestOp>): ReturnType<typeof runTxn> {
+export function runOne(call: TxnCall, op: Partial<RequestOp>): Promise<TxnOutcome> {
   const none = { request_range: null, request_put: null, request_delete_range: null, request_txn: null };
-  return runTxn(service, { compare: [], success: [{ ...none, ...op }], failure: [] });
+  return runTxn(call, { compare: [], success: [{ ...none, ...op }], failure: [] });
 }
 
-const NO_KEYS: KeyOrRange = { start: '', end: '' };
-
-function keysOfRequest({
-  key,
-  range_end: rangeEnd,
-}: Pick<Received<'Compare'>, 'key' | 'range_end'>): KeyOrRange {
-  const keys = keysOf(key, rangeEnd);
-  return keys === 'none' ? NO_KEYS : keys;
+interface ExecuteOptions {
+  /** If given, a transaction that only reads needs no log entry. */
+  readonly consistency?: Consistency;
+  readonly order?: KeyOrder;
+  readonly external?: ReadonlyMap<RangeRequest, GetOptions>;
+  /** @param newest the etcd revision of the transaction */
+  readonly readExternal?: (range: RangeRequest, newest: number) => RangeResponse | Promise<RangeResponse>;
 }
 
-const OPERATORS: Readonly<Record<number, Operator>> = {
-  [ENUMS.CompareResult.EQUAL]: '=',
-  [ENUMS.CompareResult.NOT_EQUAL]: '!=',
-  [ENUMS.CompareResult.GREATER]: '>',
-  [ENUMS.CompareResult.LESS]: '<',
-};
-
-/** The numeric targets of a compare, each with the request field that holds the operand. */
-const NUMBERS: Readonly<Record<number, readonly [NumberTarget, keyof Received<'Compare'>]>> = {
-  [ENUMS.CompareTarget.VERSION]: ['version', 'version'],
-  [ENUMS.CompareTarget.CREATE]: ['etcdCreateRevision', 'create_revision'],
-  [ENUMS.CompareTarget.MOD]: ['etcdRevision', 'mod_revision'],
-  [ENUMS.CompareTarget.LEASE]: ['lease', 'lease'],
-};
-
-function compareOf(compare: Received<'Compare'>): Compare {
-  const operator = OPERATORS[compare.result];
-  if (operator === undefined)
-    throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown result of a compare');
-  const base = { ...keysOfRequest(compare), operator };
-  if (compare.target === ENUMS.CompareTarget.VALUE)
-    return { ...base, target: 'value', operand: bufferOf(compare.value) };
-  const [target, field] = NUMBERS[compare.target] ?? [];
-  if (target === undefined || field === undefined)
-    throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown target of a compare');
-  const number = Number(compare[field]);
-  if (number < 0) throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: a compare with a negative number');
-  // Larger numbers are not exact, and no stored number is that high.
-  return { ...base, target, operand: Math.min(number, Number.MAX_SAFE_INTEGER) };
-}
-
-function opOf({
-  request_range: range,
-  request_put: put,
-  request_delete_range: deletion,
-}: RequestOp): CompareTxnOp {
-  if (range !== null) {
-    checkOptions(range);
-    if (range.revision > 0) throw unimplemented('a read at an earlier revision in a transaction');
-    // `rangeResponse` sorts and filters, so it needs all entries.
-    return { op: 'get', ...keysOfRequest(range), ...(range.count_only && { limit: 0 }) };
-  }
-  if (deletion !== null)
-    return { op: 'delete', ...keysOfRequest(deletion), ...(deletion.prev_kv && { previous: true }) };
-  if (put === null) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: key not found');
-  const { ignore_value: keepsValue, ignore_lease: keepsLease } = put;
-  if (keepsValue && put.value.length > 0)
-    throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: value is provided');
-  if (keepsLease && put.lease !== 0) throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: lease is provided');
-  return {
-    op: 'set',
-    key: keyOf(put.key),
-    ...(!keepsValue && { value: bufferOf(put.value) }),
-    ...(keepsLease ? { lease: 'kept' } : put.lease !== 0 && { lease: put.lease }),
-    ...(put.prev_kv && { previous: true }),
+export async function execute(
+  service: ClientService,
+  request: TxnRequest,
+  { consistency, order = BYTE_ORDER, external = new Map(), readExternal }: ExecuteOptions = {},
+): Promise<TxnOutcome> {
+  const txn = { op: 'compare-txn', ...branchesOf(request, { order, external }) } as const;
+  checkDuplicates(request);
+  const { succeeded, newest, results } = await service.compareTxn(txn, consistency);
+  const revision = etcdRevisionOf(newest);
+  let next = 0;
+  /** As in etcd, the operations before the first change report a revision before it. */
+  const early = { revision };
+  let header = early;
+  const respond = async (
+    { success, failure }: TxnRequest,
+    held: boolean,
+  ): Promise<TxnOutcome['responses']> => {
+    const responses: Message<'ResponseOp'>[] = [];
+    for (const op of held ? success : failure) {
+      const result = results[next++] ?? { count: 0, entries: [] };
+      const { request_txn: nested, request_range: range } = op;
+      if (op.request_put !== null || (op.request_delete_range !== null && result.count > 0)) {
+        early.revision = revision - 1;
+        header = { revision };
+      }
+      if (nested !== null) {
+        const inner = result.count > 0;
+        responses.push({
+          response_txn: { header: {}, succeeded: inner, responses: await respond(nested, inner) },
+        });
+      } else if (range !== null && external.has(range))
+        responses.push({ response_range: { header, ...(await readExternal?.(range, revision)) } });
+      else responses.push(responseOf(op, result, header));
+    }
+    return responses;
   };
-}
-
-/** Like etcd, refuses a branch that would write a key twice. */
-function checkBranch(branch: readonly RequestOp[]): void {
-  const written = new Set<string>();
-  const refuse = (): never => {
-    throw new EtcdError('INVALID_ARGUMENT', 'etcdserver: duplicate key given in txn request');
-  };
-  for (const { request_put: put, request_txn: inner } of branch) {
-    if (inner !== null) throw unimplemented('a transaction in a transaction');
-    if (put === null) continue;
-    const key = keyOf(put.key);
-    if (written.has(key)) refuse();
-    written.add(key);
-  }
-  const rows = [...written].map(keyRow).toSorted();
-  for (const { request_delete_range: deletion } of branch) {
-    if (deletion === null) continue;
-    const keys = keysOfRequest(deletion);
-    if ('key' in keys ? written.has(keys.key) : includesAny(keys, rows)) refuse();
-  }
-}
-
-/** As in etcd, a range without an end includes nothing. */
-function includesAny(range: KeyRange, sorted: readonly Row[]): boolean {
-  const { gte, lt } = rangeRows(range);
-  return range.end !== undefined && countBelow(sorted, gte) < countBelow(sorted, lt);
+  return { revision, succeeded, responses: await respond(request, succeeded) };
 }
 
 function responseOf(
   { request_range: range, request_delete_range: deletion }: RequestOp,
   { count, entries }: CompareTxnOpResult,
-  revision: number,
+  header: Message<'ResponseHeader'>,
 ): Message<'ResponseOp'> {
-  const header = { revision };
   if (range !== null)
     return { response_range: { header, ...rangeResponse(range, entries.map(storedEntryOf), count) } };
   const previous = entries.map((entry) => keyValueOf(storedEntryOf(entry)));

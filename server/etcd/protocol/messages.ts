@@ -15,7 +15,7 @@ export const ENUMS = {
 
 const HEADER = { header: 'ResponseHeader 1' } as const;
 const RANGE = { key: 'bytes 1', range_end: 'bytes 2' } as const;
-const LEASE = { ...HEADER, ID: 'int64 2', TTL: 'int64 3' } as const;
+const LEASE = { ...HEADER, ID: 'id64 2', TTL: 'int64 3' } as const;
 
 export const MESSAGES = {
   KeyValue: {
@@ -24,7 +24,7 @@ export const MESSAGES = {
     mod_revision: 'int64 3',
     version: 'int64 4',
     value: 'bytes 5',
-    lease: 'int64 6',
+    lease: 'id64 6',
   },
   Event: { type: 'EventType 1', kv: 'KeyValue 2', prev_kv: 'KeyValue 3' },
   ResponseHeader: {
@@ -54,7 +54,7 @@ export const MESSAGES = {
   PutRequest: {
     key: 'bytes 1',
     value: 'bytes 2',
-    lease: 'int64 3',
+    lease: 'id64 3',
     prev_kv: 'bool 4',
     ignore_value: 'bool 5',
     ignore_lease: 'bool 6',
@@ -82,7 +82,7 @@ export const MESSAGES = {
     create_revision: 'int64 5',
     mod_revision: 'int64 6',
     value: 'bytes 7',
-    lease: 'int64 8',
+    lease: 'id64 8',
     range_end: 'bytes 64',
   },
   TxnRequest: {
@@ -119,11 +119,11 @@ export const MESSAGES = {
     events: 'repeated Event 11',
   },
 
-  LeaseGrantRequest: { TTL: 'int64 1', ID: 'int64 2' },
+  LeaseGrantRequest: { TTL: 'int64 1', ID: 'id64 2' },
   LeaseGrantResponse: { ...LEASE, error: 'string 4' },
-  LeaseRequest: { ID: 'int64 1' },
+  LeaseRequest: { ID: 'id64 1' },
   LeaseKeepAliveResponse: LEASE,
-  LeaseTimeToLiveRequest: { ID: 'int64 1', keys: 'bool 2' },
+  LeaseTimeToLiveRequest: { ID: 'id64 1', keys: 'bool 2' },
   LeaseTimeToLiveResponse: { ...LEASE, grantedTTL: 'int64 4', keys: 'repeated bytes 5' },
   LeaseLeasesResponse: { ...HEADER, leases: 'repeated LeaseRequest 2' },
 
@@ -178,11 +178,11 @@ export const MESSAGES = {
   AuthUserListResponse: { ...HEADER, users: 'repeated string 2' },
   AuthRoleGetResponse: { ...HEADER, perm: 'repeated Permission 2' },
 
-  LockRequest: { name: 'bytes 1', lease: 'int64 2' },
+  LockRequest: { name: 'bytes 1', lease: 'id64 2' },
   LockResponse: { ...HEADER, key: 'bytes 2' },
   UnlockRequest: { key: 'bytes 1' },
-  LeaderKey: { name: 'bytes 1', key: 'bytes 2', rev: 'int64 3', lease: 'int64 4' },
-  CampaignRequest: { name: 'bytes 1', lease: 'int64 2', value: 'bytes 3' },
+  LeaderKey: { name: 'bytes 1', key: 'bytes 2', rev: 'int64 3', lease: 'id64 4' },
+  CampaignRequest: { name: 'bytes 1', lease: 'id64 2', value: 'bytes 3' },
   CampaignResponse: { ...HEADER, leader: 'LeaderKey 2' },
   LeaderRequest: { name: 'bytes 1' },
   LeaderResponse: { ...HEADER, kv: 'KeyValue 2' },

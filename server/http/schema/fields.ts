@@ -6,6 +6,7 @@
 import { z } from 'zod';
 import { KEY_BYTES_MAX, TTL_MS_MAX, keyError, ttlError } from '../../../api/limits.js';
 import { CONSISTENCIES } from '../../../api/types.js';
+import { toInt64 } from '../../../kv/codec/integers.js';
 
 const REVISION = /^[1-9][0-9]{0,18}$/;
 
@@ -62,10 +63,17 @@ export const revisionField = customField<string>(revisionError)
   })
   .transform(Number);
 
-const LEASE_ERROR = 'must be the id of a lease: a string of decimal digits, from "1" up';
-export const leaseField = customField<string>((id) => revisionError(id) && LEASE_ERROR)
-  .meta({ description: 'The id of a lease', type: 'string', pattern: REVISION.source })
-  .transform(Number);
+const LEASE_ID = /^-?[1-9][0-9]{0,18}$/;
+
+function leaseError(id: unknown): string | undefined {
+  if (typeof id === 'string' && LEASE_ID.test(id) && BigInt.asIntN(64, BigInt(id)) === BigInt(id))
+    return undefined;
+  return 'must be the id of a lease: a string with a signed decimal integer of 64 bits, other than 0';
+}
+
+export const leaseField = customField<string>(leaseError)
+  .meta({ description: 'The id of a lease', type: 'string', pattern: LEASE_ID.source })
+  .transform((id) => toInt64(BigInt(id)));
 
 /** In answers, where 0 means before the first write. */
 export const anyRevision = z.string().regex(/^(0|[1-9][0-9]*)$/);

@@ -225,6 +225,9 @@ export const params = {
     verbose,
     revision,
   }),
+  keepAlive: object({
+    ttlLeftMs: ttlParam.meta({ description: 'Renew it for this many milliseconds only' }).optional(),
+  }),
   deletePrefix: object({ prefix: keyField }),
   pipeline: object({ consistency, redirect }),
   watch: object({

@@ -56,20 +56,32 @@ export class QuotaLedger {
 /** What a branch adds with one key; negative if it deletes the key or shortens its value. */
 interface Change extends Readonly<Usage> {
   readonly key: string;
+  /** It may not happen, so it makes no room. */
+  readonly isOptional: boolean;
 }
 
 /** The changes of each branch. Deleting a range is left out, since its keys are unknown. */
 function changesOf(command: Command, sizes: KeySizes): readonly (readonly Change[])[] {
   return branchesOf(command).map((ops) => {
-    const after = new Map<string, number>();
-    for (const op of ops) {
-      if (op.op === 'delete' && 'key' in op) after.set(op.key, 0);
-      if (op.op === 'set' && op.value !== undefined) after.set(op.key, sizeOf(op.key, op.value.length));
-    }
-    return [...after].map(([key, bytes]) => {
+    const changeOf = (key: string, bytes: number, isOptional: boolean): Change => {
       const before = sizes.get(key) ?? 0;
-      return { key, keys: Math.sign(bytes) - Math.sign(before), bytes: bytes - before };
-    });
+      return { key, keys: Math.sign(bytes) - Math.sign(before), bytes: bytes - before, isOptional };
+    };
+    const after = new Map<string, number>();
+    const optional: Change[] = [];
+    for (const op of ops) {
+      if (!('key' in op) || op.op === 'get' || (op.op === 'set' && op.value === undefined)) continue;
+      const bytes = op.op === 'set' ? sizeOf(op.key, op.value?.length ?? 0) : 0;
+      if (op.isOptional === true) optional.push(changeOf(op.key, bytes, true));
+      else after.set(op.key, bytes);
+    }
+    const certain = [...after].map(([key, bytes]) => changeOf(key, bytes, false));
+    // An optional write may undo a delete of its key.
+    const rewritten = new Set(optional.map(({ key }) => key));
+    return [
+      ...certain.map((one) => (rewritten.has(one.key) ? { ...one, isOptional: true } : one)),
+      ...optional,
+    ];
   });
 }
 
@@ -93,7 +105,10 @@ function growthUnder(prefix: string, branches: readonly (readonly Change[])[]): 
   for (const changes of branches) {
     const covered = changes.filter(({ key }) => hasPrefix(key, prefix));
     for (const unit of ['keys', 'bytes'] as const) {
-      const sum = covered.reduce((total, change) => total + change[unit], 0);
+      const sum = covered.reduce(
+        (total, change) => total + (change.isOptional ? Math.max(0, change[unit]) : change[unit]),
+        0,
+      );
       most[unit] = Math.max(most[unit], sum);
     }
   }

@@ -1,5 +1,6 @@
 /** Reads keys and everything else from the state machine. */
 
+import type { LeaseId } from '../../../kv/codec/integers.js';
 import { ttlLeftMs } from '../../../kv/keys/keys.js';
 import {
   ATTACHED_ROWS,
@@ -108,7 +109,7 @@ export class Reader {
     const all = rows.map(([row, record], at) => this.#leaseOf(idOfLeaseRow(row), record, counts[at]));
     if (isVisible === undefined) return all;
     const { keyOfRow } = keyOrderOf(this.#node.stateFormat);
-    const visible = new Map<number, number>();
+    const visible = new Map<LeaseId, number>();
     await this.state.forEach(ATTACHED_ROWS, ([row]) => {
       const id = idOfLeaseRow(row);
       if (isVisible(keyOfRow(keyRowOfAttached(row)))) visible.set(id, (visible.get(id) ?? 0) + 1);
@@ -120,7 +121,7 @@ export class Reader {
 
   /** With its keys, in order; undefined if there is no such lease. See `Service.lease`. */
   async lease(
-    id: number,
+    id: LeaseId,
     probed?: readonly KeyRange[],
   ): Promise<(LeaseInfo & { readonly keys: readonly string[] }) | undefined> {
     const [record, count] = await this.state.get([leaseRow(id), leaseKeysRow(id)]);
@@ -136,7 +137,7 @@ export class Reader {
     return { ...lease, keys: attached.map(([row]) => keyOfRow(keyRowOfAttached(row))) };
   }
 
-  #leaseOf(id: number, record: Buffer, count: Buffer | undefined): LeaseInfo {
+  #leaseOf(id: LeaseId, record: Buffer, count: Buffer | undefined): LeaseInfo {
     const { ttlMs, deadlineMs } = decodeLease(record);
     const left = ttlLeftMs(deadlineMs, this.#node.logTimeMs()) ?? 0;
     return { id, ttlMs, ttlLeftMs: left, keyCount: decodeCount(count) };

@@ -12,7 +12,11 @@ import {
   type CommandResult,
   type TxnOp,
 } from '../../../kv/command.js';
-import { LARGE_TXN_READ_BYTES_MAX, type CompareTxnOp } from '../../../kv/compare-txn/command.js';
+import {
+  COMPARE_TXN_READ_BYTES_MAX,
+  LARGE_TXN_READ_BYTES_MAX,
+  type CompareTxnOp,
+} from '../../../kv/compare-txn/command.js';
 import { LEASES_MAX, LEASE_KEYS_MAX } from '../../../kv/keys/leases.js';
 import { ServiceError } from '../service.js';
 
@@ -20,6 +24,16 @@ import { ServiceError } from '../service.js';
 export type Decision = CommandResult | ServiceError;
 
 export type ResultWith<Status extends CommandResult['status']> = CommandResult & { readonly status: Status };
+
+/** The branch of a transaction has a read that its caller had marked as failed. */
+export class TxnAbortedError extends ServiceError {
+  readonly failureId: number;
+
+  constructor(failureId: number) {
+    super('bad-request', 'a read of the transaction has failed');
+    this.failureId = failureId;
+  }
+}
 
 export const WRITE_RESULTS = ['set', 'deleted', 'not-found', 'revision-mismatch'] as const;
 
@@ -35,11 +49,16 @@ export function resultOf<Status extends CommandResult['status']>(
   if (decision instanceof ServiceError) throw decision;
   const { status } = decision;
   if (expected.some((one) => one === status)) return decision as ResultWith<Status>;
+  if (status === 'aborted') throw new TxnAbortedError(decision.failureId);
   const tooLarge = status === 'too-large' ? TOO_LARGE[op] : undefined;
   if (tooLarge !== undefined) throw new ServiceError('too-large', tooLarge);
+  throw refusalOf(status);
+}
+
+/** The error for a result that is a refusal. Any other result would be a bug of the state machine. */
+export function refusalOf(status: CommandResult['status']): Error {
   const refusal = REFUSALS[status];
-  // A result of another kind would be a bug of the state machine.
-  throw refusal === undefined
+  return refusal === undefined
     ? new Error(`a command was answered "${status}"`)
     : new ServiceError(...refusal);
 }
@@ -57,9 +76,11 @@ const REFUSALS: { readonly [Status in CommandResult['status']]?: readonly [Error
   'key-missing': ['key-not-found', 'a key that was to keep its value or lease is missing'],
 };
 
+const OLDER_LIMIT = `until every node is upgraded, ${TXN_SESSION_READ_BYTES_MAX} under a session`;
+
 const TOO_LARGE: { readonly [Op in Command['op']]?: string } = {
-  txn: `a transaction reads at most ${TXN_READ_BYTES_MAX} bytes of values, ${TXN_SESSION_READ_BYTES_MAX} under a session; read them separately`,
-  'compare-txn': `a transaction reads at most ${LARGE_TXN_READ_BYTES_MAX} bytes of entries, ${TXN_SESSION_READ_BYTES_MAX} under a session, and deletes at most ${PREFIX_KEYS_MAX} keys in ranges; divide it`,
+  txn: `a transaction reads at most ${TXN_READ_BYTES_MAX} bytes of values (${OLDER_LIMIT}); read them separately`,
+  'compare-txn': `a transaction reads at most ${LARGE_TXN_READ_BYTES_MAX} bytes of entries, ${COMPARE_TXN_READ_BYTES_MAX} under a session (${OLDER_LIMIT}), and deletes at most ${PREFIX_KEYS_MAX} keys in ranges; divide it`,
   'delete-prefix': `more than ${PREFIX_KEYS_MAX} keys (or ${PREFIX_KEY_BYTES_MAX} bytes of them), or more than ${PREFIX_VALUE_BYTES_MAX} bytes of values, begin with the prefix; delete them in parts, by longer prefixes`,
 };
 

@@ -1,6 +1,7 @@
 /** The `Lock` and `Election` services on a cluster in one process. */
 
 import test, { type ExecutionContext } from 'ava';
+import type { LeaseId } from '../../../kv/codec/integers.js';
 import { GuardedService } from '../../../server/access/guarded-service.js';
 import type { AccessRule } from '../../../api/types.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
@@ -34,12 +35,12 @@ function clientOf({ service }: TestNode, guarded: ClientService = service) {
     return { call, answer, isAnswered: () => done };
   };
   return {
-    lock: (lease = 0) => begin((call) => handlers['v3lockpb.Lock/Lock']!({ name, lease }, call)),
+    lock: (lease: LeaseId = 0) => begin((call) => handlers['v3lockpb.Lock/Lock']!({ name, lease }, call)),
     unlock: (key: Uint8Array) =>
       begin(async (call) => {
         await handlers['v3lockpb.Lock/Unlock']!({ key }, call);
       }),
-    campaign: (value: string, lease = 0) =>
+    campaign: (value: string, lease: LeaseId = 0) =>
       begin((call) =>
         handlers['v3electionpb.Election/Campaign']!({ name, lease, value: Buffer.from(value) }, call),
       ),
@@ -129,9 +130,9 @@ test.serial('a client that disconnects loses its position, unless it has retried
 });
 
 /** Three leases, which are revoked after the test. */
-async function grantLeases(t: ExecutionContext): Promise<[number, number, number]> {
+async function grantLeases(t: ExecutionContext): Promise<[LeaseId, LeaseId, LeaseId]> {
   const { service } = await cluster.leader();
-  const grant = async (): Promise<number> => {
+  const grant = async (): Promise<LeaseId> => {
     const { id } = await clock.until(service.grantLease(600_000), 'a lease');
     t.teardown(async () => {
       await clock.until(service.revokeLease(id), 'the end of the lease');

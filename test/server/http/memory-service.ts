@@ -220,6 +220,7 @@ export function memoryService(): MemoryService {
     term: () => 1,
     revision: () => index,
     etcdRevision: () => index * 1024,
+    stateFormat: () => 2,
   };
 
   function throwFailure(): void {

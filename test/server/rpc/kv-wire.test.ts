@@ -10,6 +10,8 @@ const RESULTS: { readonly [S in CommandResult['status']]: Extract<CommandResult,
   'clock-set': { status: 'clock-set' },
   upgraded: { status: 'upgraded', format: 2 },
   granted: { status: 'granted', id: 7, ttlMs: 5 },
+  renewed: { status: 'renewed', ttlsMs: [5, 0] },
+  aborted: { status: 'aborted', failureId: 1 },
   'lease-exists': { status: 'lease-exists' },
   'leases-full': { status: 'leases-full' },
   'kept-alive': { status: 'kept-alive', ttlMs: 5 },
@@ -55,13 +57,13 @@ const RESULTS: { readonly [S in CommandResult['status']]: Extract<CommandResult,
   'too-large': { status: 'too-large' },
 };
 
+const SINCE_FORMAT_5 = ['compacted', 'clock-set', 'renewed', 'aborted'];
+
 test('every result of a command is returned unchanged by the leader, whatever shares its call', (t) => {
-  const outcomes = Object.values(RESULTS).map((result): ProposalOutcome => ({
-    status: 'applied',
-    index: 1,
-    result,
-  }));
   for (const format of [4, 5]) {
+    const outcomes = Object.values(RESULTS)
+      .filter(({ status }) => format === 5 || !SINCE_FORMAT_5.includes(status))
+      .map((result): ProposalOutcome => ({ status: 'applied', index: 1, result }));
     const sent: unknown = JSON.parse(JSON.stringify(outcomes.map((one) => wireOutcome(one, format))));
     t.deepEqual(readProposalOutcomes(sent, outcomes.length), outcomes);
   }

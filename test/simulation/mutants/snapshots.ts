@@ -206,7 +206,7 @@ const KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'compares-ignored',
-    file: 'kv/compare-txn/apply.js',
+    file: 'kv/compare-txn/compares.js',
     breaks: 'a transaction takes the branch that its compares call for',
     original: 'const succeeded = yield* ',
     replacement: 'const succeeded = true; yield* ',
@@ -215,14 +215,12 @@ const KEY_MUTANTS: readonly Mutant[] = [
     name: 'compares-evaluated-before-the-log',
     file: 'server/service/store-service.js',
     breaks: 'compares are evaluated when the entry is applied, not when it is proposed',
-    original: "compareTxn = (txn) => this.#transact(txn, [...txn.then, ...txn.else], ['compared']);",
+    original: "return this.#transact(txn, opsOf(txn), ['compared']);",
     replacement:
-      'compareTxn = async (txn) => {\n' +
       "        const { entries } = await this.read(txn.compares.flatMap(({ key }) => key ?? []), 'stale');\n" +
       '        const isMet = txn.compares.every(({ operand }, at) => (entries[at]?.revision ?? 0) === operand);\n' +
       '        const branch = isMet ? txn.then : txn.else;\n' +
-      "        return this.#transact({ ...txn, compares: [], then: branch }, branch, ['compared']);\n" +
-      '    };',
+      "        return this.#transact({ ...txn, compares: [], then: branch }, branch, ['compared']);",
   },
   {
     name: 'else-executed-twice',
@@ -237,9 +235,8 @@ const KEY_MUTANTS: readonly Mutant[] = [
     name: 'lease-ends-though-kept-alive',
     file: 'kv/keys/leases.js',
     breaks: 'the keys of a lease stay as long as it is kept alive',
-    original: 'set.delete(deadlineRow(deadlineMs, id));\n    putLease(set, id, ttlMs);',
-    replacement:
-      'set.delete(deadlineRow(deadlineMs, id));\n    putLease(set, id, deadlineMs - set.logTimeMs);',
+    original: 'Math.min(ttlMs, ttlLeftMs)',
+    replacement: 'deadlineMs - set.logTimeMs',
   },
   {
     name: 'prefix-delete-among-others',

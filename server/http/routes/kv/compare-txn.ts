@@ -96,7 +96,7 @@ export function compareTxnResponse({ succeeded, revision, results }: CompareOutc
         ...(ttlMs !== undefined && { ttlMs }),
         createRevision: String(created.revision),
         version,
-        ...(lease > 0 && { lease: String(lease) }),
+        ...(lease !== 0 && { lease: String(lease) }),
       })),
     })),
   };

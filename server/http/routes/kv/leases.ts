@@ -1,10 +1,11 @@
 /** `/leases`: granting, renewing, listing and revoking leases. */
 
+import type { LeaseId } from '../../../../kv/codec/integers.js';
 import { PATHS } from '../../../../api/paths.js';
 import type { LeaseResponse } from '../../../../api/types.js';
 import type { LeaseInfo } from '../../../service/service.js';
 import type { Context } from '../../context.js';
-import { validate, leaseBody, leasePath } from '../../schema/requests.js';
+import { validate, leaseBody, leasePath, params } from '../../schema/requests.js';
 import { bodyOf, pathParam, refuseBody } from '../request.js';
 import { READ_ERRORS, type Route, WRITE_ERRORS, route } from '../route.js';
 
@@ -43,11 +44,12 @@ export const leaseRoutes: readonly Route[] = [
   }),
   route('post', `${ONE}/keep-alive`, 'Restart the time to live of a lease', {
     ...CHANGE,
+    query: params.keepAlive,
     answers: 'LeaseAnswer',
-    async answer(ctx) {
+    async answer(ctx, { ttlLeftMs }) {
       refuseBody(ctx);
       const id = idOfPath(ctx);
-      return { id: String(id), ...(await ctx.state.service.keepAlive(id)) };
+      return { id: String(id), ...(await ctx.state.service.keepAlive(id, ttlLeftMs)) };
     },
   }),
   route('delete', ONE, 'Delete a lease with all of its keys', {
@@ -65,6 +67,6 @@ function leaseOf({ id, ttlMs, ttlLeftMs, keyCount }: LeaseInfo): LeaseResponse {
   return { id: String(id), ttlMs, ttlLeftMs, keyCount };
 }
 
-function idOfPath(ctx: Context): number {
+function idOfPath(ctx: Context): LeaseId {
   return validate(leasePath, { id: pathParam(ctx, 'id') }).id;
 }

@@ -1,0 +1,66 @@
+/**
+ * Collects the keep-alives of all clients of a node into few log entries. Each one is still
+ * answered only when it is committed, so every later leader knows of it.
+ */
+
+import { RENEWALS_MAX, type Renewal } from '../../../kv/command.js';
+import type { Clock } from '../../common/ports.js';
+
+/** How long keep-alives wait for the entry before theirs, which may have gone to a lost leader. */
+const WAIT_MS_MAX = 10;
+
+/** Proposes the renewals as one entry; resolves with the time to live of each, 0 for no lease. */
+type Renew = (renewals: readonly Renewal[]) => Promise<readonly number[]>;
+
+interface Batch {
+  readonly renewals: Renewal[];
+  readonly ttlsMs: Promise<readonly number[]>;
+  /** Does nothing when it is called again. */
+  readonly send: () => void;
+}
+
+export class KeepAlives {
+  readonly #clock: Pick<Clock, 'soon' | 'after'>;
+  readonly #renew: Renew;
+  /** The batch that has not been sent yet. */
+  #open: Batch | undefined;
+  #pendingBatches = 0;
+
+  constructor(clock: Pick<Clock, 'soon' | 'after'>, renew: Renew) {
+    this.#clock = clock;
+    this.#renew = renew;
+  }
+
+  /** Resolves with the time to live of the lease; 0 if there is none. */
+  async add(renewal: Renewal): Promise<number> {
+    const batch = (this.#open ??= this.#openBatch());
+    const at = batch.renewals.push(renewal) - 1;
+    if (batch.renewals.length === RENEWALS_MAX) batch.send();
+    return (await batch.ttlsMs)[at] ?? 0;
+  }
+
+  #openBatch(): Batch {
+    const renewals: Renewal[] = [];
+    let settle: (ttlsMs: Promise<readonly number[]>) => void;
+    const ttlsMs = new Promise<readonly number[]>((resolve) => (settle = resolve));
+    const send = (): void => {
+      if (this.#open?.renewals !== renewals) return;
+      this.#open = undefined;
+      cancel?.();
+      settle(this.#propose(renewals));
+    };
+    const cancel = this.#pendingBatches > 0 ? this.#clock.after(WAIT_MS_MAX, send) : undefined;
+    if (cancel === undefined) this.#clock.soon(send);
+    return { renewals, ttlsMs, send };
+  }
+
+  async #propose(renewals: readonly Renewal[]): Promise<readonly number[]> {
+    this.#pendingBatches += 1;
+    try {
+      return await this.#renew(renewals);
+    } finally {
+      this.#pendingBatches -= 1;
+      this.#open?.send();
+    }
+  }
+}
