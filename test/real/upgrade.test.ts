@@ -1,16 +1,15 @@
 /** A cluster of the previous release is upgraded node by node, as docs/deploy.md says. */
 
 import { once } from 'node:events';
-import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import test from 'ava';
-import { quorumkv, ROOT, startProduct, type ClusterNode } from '../../bench/systems/cluster.js';
+import { keyFromBytes } from '../../api/byte-keys.js';
+import { quorumkv, startProduct, type ClusterNode } from '../../bench/systems/cluster.js';
 import { KVClient } from '../../client/index.js';
 import { shared } from '../integration/shared-fixture.js';
 import { messageOf, waitFor } from '../integration/wait-for.js';
-import { run, temporaryFolder } from './programs.js';
+import { temporaryFolder } from './programs.js';
+import { PREVIOUS_RELEASE, buildRelease, waitForFormat } from './releases.js';
 
-const PREVIOUS_RELEASE = '59b61c7';
 const WRITERS_PER_CLIENT = 16;
 /** Between two steps of the upgrade, so that every mix of releases serves requests. */
 const WRITES_PER_STEP = 3000;
@@ -18,14 +17,11 @@ const STEP_MS_MAX = 120_000;
 /** Every tenth value is a blob. */
 const valueFor = (count: number): string => String(count).padEnd(count % 10 === 0 ? 5000 : 100);
 
-const previousRelease = shared(async (scope) => {
-  const folder = temporaryFolder(scope);
-  await run(folder, ['git', 'clone', '--quiet', '--no-checkout', ROOT, '.']);
-  await run(folder, ['git', 'checkout', '--quiet', PREVIOUS_RELEASE]);
-  await run(folder, ['npm', 'ci', '--prefer-offline', '--ignore-scripts']);
-  await run(folder, ['npm', 'run', 'build']);
-  return folder;
-});
+/** Half of the keys are not UTF-8, so that the upgrade moves them. */
+const keyFor = (client: number, writer: number): string =>
+  keyFromBytes(Buffer.concat([Buffer.from(`counter/${client}/`), Buffer.of(0x78 + writer)]));
+
+const previousRelease = shared((scope) => buildRelease(scope, PREVIOUS_RELEASE));
 
 /**
  * Each writer counts up in its own key, on condition of the revision that it wrote last, and reads
@@ -45,7 +41,7 @@ function startWriters(clients: readonly KVClient[]) {
   }
   const writers = clients.flatMap((kv, client) =>
     Array.from({ length: WRITERS_PER_CLIENT }, (_, writer) =>
-      write(kv, `counter/${client}/${writer}`).catch((error: unknown) => failures.push(messageOf(error))),
+      write(kv, keyFor(client, writer)).catch((error: unknown) => failures.push(messageOf(error))),
     ),
   );
   const total = (): number => [...counts.values()].reduce((sum, count) => sum + count, 0);
@@ -63,10 +59,27 @@ function startWriters(clients: readonly KVClient[]) {
   };
 }
 
+/** Follows the counters, each of which must go up by one with every event. */
+function startWatch(kv: KVClient, fromRevision: string) {
+  const counts = new Map<string, number>();
+  const failures: string[] = [];
+  const stop = new AbortController();
+  async function follow(): Promise<void> {
+    for await (const event of kv.watch({ prefix: 'counter/' }, { fromRevision, signal: stop.signal })) {
+      const expected = (counts.get(event.key) ?? -1) + 1;
+      if (event.type !== 'put' || event.value !== valueFor(expected))
+        throw new Error(`the event ${expected} of ${event.key} is missing`);
+      counts.set(event.key, expected);
+    }
+  }
+  follow().catch((error: unknown) => stop.signal.aborted || failures.push(messageOf(error)));
+  return { counts, failures, stop: () => stop.abort() };
+}
+
 for (const order of ['last', 'first'])
   test.serial(`no request fails during an upgrade from ${PREVIOUS_RELEASE}, leader ${order}`, async (t) => {
     const previous = await previousRelease();
-    const [before, after] = [quorumkv([path.join(previous, 'bin/kv-server.js')]), quorumkv()];
+    const [before, after] = [quorumkv([previous.server]), quorumkv()];
     const upgraded = new Set<string>();
     const cluster = await startProduct(
       {
@@ -78,12 +91,12 @@ for (const order of ['last', 'first'])
     );
     t.teardown(() => cluster.stop());
     const endpoints = cluster.nodes.map(({ http }) => http);
-    const previousSdk = (await import(pathToFileURL(path.join(previous, 'client/dist/index.mjs')).href)) as {
-      readonly KVClient: typeof KVClient;
-    };
     const kv = new KVClient(endpoints);
-    const clients = [kv, new previousSdk.KVClient(endpoints)];
+    const clients = [kv, new previous.KVClient(endpoints)];
     for (const client of clients) t.teardown(() => client.close());
+    const { revision } = await kv.set('start', '');
+    const watches = clients.map((client) => startWatch(client, revision));
+    for (const watch of watches) t.teardown(watch.stop);
     const writers = startWriters(clients);
     t.teardown(() => writers.stop());
 
@@ -102,13 +115,21 @@ for (const order of ['last', 'first'])
       await upgrade(pending.find((node) => (node === leader) === (order === 'first')) ?? pending[0]!);
       await writers.progress();
     }
+    for (const node of cluster.nodes) await waitForFormat(node);
+    await writers.progress();
     await writers.stop();
 
     t.deepEqual(writers.failures, []);
     t.is(writers.counts.size, clients.length * WRITERS_PER_CLIENT);
+    for (const { counts, failures } of watches) {
+      const isComplete = (): boolean =>
+        [...writers.counts].every(([key, count]) => counts.get(key) === count);
+      await waitFor('the last events', () => failures.length > 0 || isComplete(), STEP_MS_MAX);
+      t.deepEqual(failures, []);
+    }
     for (const endpoint of endpoints)
       for (const [key, count] of writers.counts) {
-        const answer = await fetch(`http://${endpoint}/get?key=${key}`);
+        const answer = await fetch(`http://${endpoint}/get?key=${encodeURIComponent(key)}`);
         t.like(await answer.json(), { value: valueFor(count) }, `${key} at ${endpoint}`);
       }
   });

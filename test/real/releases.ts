@@ -1,0 +1,62 @@
+/** Earlier releases of quorumkv, built from the git history. */
+
+import { createRequire } from 'node:module';
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { ROOT, ask, type ClusterNode } from '../../bench/systems/cluster.js';
+import type { KVClient } from '../../client/index.js';
+import { STATE_FORMAT } from '../../kv/state-format.js';
+import type { Scope } from '../integration/shared-fixture.js';
+import { waitFor } from '../integration/wait-for.js';
+import { run, temporaryFolder } from './programs.js';
+
+/** Its state has format 4. */
+export const PREVIOUS_RELEASE = '59b61c7';
+/** Its state has format 1. */
+export const FIRST_RELEASE = '039239f';
+
+const UPGRADE_MS_MAX = 120_000;
+
+export interface Release {
+  /** The paths of `kv-server` and of `kv`. */
+  readonly server: string;
+  readonly cli: string;
+  readonly KVClient: typeof KVClient;
+}
+
+export async function buildRelease(scope: Scope, commit: string): Promise<Release> {
+  const folder = temporaryFolder(scope);
+  await run(folder, ['git', 'clone', '--quiet', '--no-checkout', ROOT, '.']);
+  await run(folder, ['git', 'checkout', '--quiet', commit]);
+  await run(folder, ['npm', 'ci', '--prefer-offline', '--ignore-scripts']);
+  await run(folder, ['npm', 'run', 'build']);
+  return releaseIn(folder);
+}
+
+async function releaseIn(folder: string): Promise<Release> {
+  const require = createRequire(path.join(folder, 'package.json'));
+  const { bin } = require('./package.json') as { readonly bin: Record<'kv' | 'kv-server', string> };
+  const sdk = (await import(pathToFileURL(require.resolve('quorumkv-client')).href)) as Pick<
+    Release,
+    'KVClient'
+  >;
+  return {
+    server: path.join(folder, bin['kv-server']),
+    cli: path.join(folder, bin.kv),
+    KVClient: sdk.KVClient,
+  };
+}
+
+/** The format of the node's state; 1 for a release that does not tell. */
+export async function stateFormatOf(node: ClusterNode): Promise<number> {
+  const { text } = await ask(node, '/status');
+  return (JSON.parse(text) as { readonly stateFormat?: number }).stateFormat ?? 1;
+}
+
+export async function waitForFormat(node: ClusterNode, format = STATE_FORMAT): Promise<void> {
+  await waitFor(
+    `format ${format} on ${node.id}`,
+    async () => (await stateFormatOf(node)) === format,
+    UPGRADE_MS_MAX,
+  );
+}

@@ -1,0 +1,184 @@
+/** Directories, snapshots and backups that earlier releases have written reach the newest format. */
+
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { bytesOfKey, keyFromBytes } from '../../api/byte-keys.js';
+import { ROOT, quorumkv, startProduct } from '../../bench/systems/cluster.js';
+import { KVClient } from '../../client/index.js';
+import { STATE_FORMAT } from '../../kv/state-format.js';
+import { shared } from '../integration/shared-fixture.js';
+import { waitFor } from '../integration/wait-for.js';
+import { run, temporaryFolder } from './programs.js';
+import {
+  FIRST_RELEASE,
+  PREVIOUS_RELEASE,
+  buildRelease,
+  stateFormatOf,
+  waitForFormat,
+  type Release,
+} from './releases.js';
+
+const DAY_MS = 86_400_000;
+const binary = (bytes: string): string => keyFromBytes(Buffer.from(bytes, 'latin1'));
+/** Big-endian numbers, most of which are not UTF-8. */
+const numbered = (at: number): string => keyFromBytes(Buffer.of(0x6e, at >> 16, (at >> 8) & 0xff, at & 0xff));
+const BLOB = binary('blob\xfe');
+const EXPIRING = binary('expiring\x80');
+const LEASED = binary('leased\xff');
+/** Through the etcd API, the second one used to look like the first. */
+const TWINS = ['é', '\u{10fec3}\u{10fea9}'];
+
+interface Origin {
+  readonly format: number;
+  readonly release: () => Promise<Release>;
+  readonly isEncrypted?: boolean;
+}
+
+/** Starts one node of the earlier release, and fills it. After `stop`, it restarts as this release. */
+async function startFilled(t: ExecutionContext, { format, release, isEncrypted }: Origin, keyCount: number) {
+  const earlier = await release();
+  const folder = temporaryFolder(t);
+  const keyFile = path.join(folder, 'storage.key');
+  writeFileSync(keyFile, randomBytes(32).toString('hex'), { mode: 0o600 });
+  const settings = {
+    storage: { engine: 'classic-level', ...(isEncrypted === true && { encryption: { keyFile } }) },
+  };
+  let product = quorumkv([earlier.server], settings);
+  const cluster = await startProduct(
+    { ...product, command: (...args) => product.command(...args) },
+    1,
+    folder,
+  );
+  t.teardown(() => cluster.stop());
+  const node = cluster.nodes[0]!;
+  await waitForFormat(node, format);
+  const old = new earlier.KVClient(`http://${node.http}`);
+  const written = await fill(old, keyCount);
+  const lease = format > 1 ? await addLeaseAndQuota(old) : undefined;
+  const entries = await entriesOf(old);
+  await old.cluster.snapshot();
+  await old.close();
+  const backup = path.join(folder, 'backup.snap');
+  await run(folder, [process.execPath, earlier.cli, '-e', node.http, 'backup', backup]);
+  const exited = once(node.process, 'exit');
+  node.process.kill('SIGTERM');
+  await exited;
+  product = quorumkv(undefined, settings);
+  return {
+    cluster,
+    node,
+    dataDir: path.join(cluster.directory, node.id),
+    backup,
+    keyCount,
+    entries,
+    lease,
+    ...written,
+  };
+}
+type Filled = Awaited<ReturnType<typeof startFilled>>;
+
+async function fill(kv: KVClient, keyCount: number): Promise<{ readonly firstRevision: string }> {
+  for (let from = 0; from < keyCount; from += 1000) {
+    const txn = kv.atomic();
+    for (let at = from; at < from + 1000; at += 1) txn.set(numbered(at), String(at).padEnd(100));
+    await txn.commit();
+  }
+  const { revision } = await kv.set(BLOB, 'first'.repeat(2000));
+  await kv.set(BLOB, 'second'.repeat(2000));
+  await kv.set(EXPIRING, 'soon', { ttlMs: DAY_MS });
+  for (const key of TWINS) await kv.set(key, key);
+  return { firstRevision: revision };
+}
+
+async function addLeaseAndQuota(kv: KVClient): Promise<string> {
+  const id = await kv.leases.grant(DAY_MS);
+  await kv.set(LEASED, 'held', { lease: id });
+  await kv.auth.setQuota('leased', { keysMax: 1 });
+  return id;
+}
+
+async function entriesOf(kv: KVClient) {
+  const entries = [];
+  for await (const { key, value, revision, ttlMs } of kv.list())
+    entries.push({ key, value, revision, expires: ttlMs !== undefined });
+  return entries;
+}
+
+/** Checks everything that was written, and that it can be changed. */
+async function checkUpgraded(t: ExecutionContext, filled: Filled, hasHistory: boolean): Promise<void> {
+  const { cluster, node, entries, lease, keyCount } = filled;
+  await cluster.restart(node);
+  await waitForFormat(node);
+  const kv = new KVClient({ endpoints: [node.http], timeoutMs: 60_000 });
+  t.teardown(() => kv.close());
+  const inByteOrder = entries.toSorted((one, other) => bytesOfKey(one.key).compare(bytesOfKey(other.key)));
+  t.notDeepEqual(
+    inByteOrder.map(({ key }) => key),
+    entries.map(({ key }) => key),
+  );
+  t.is(JSON.stringify(await entriesOf(kv)), JSON.stringify(inByteOrder));
+  if (hasHistory) {
+    const values = [];
+    for await (const event of kv.watch({ key: BLOB }, { fromRevision: filled.firstRevision }))
+      if (values.push(event.type === 'put' && event.value) === 2) break;
+    t.deepEqual(values, ['first'.repeat(2000), 'second'.repeat(2000)]);
+  }
+  if (lease !== undefined) {
+    await t.throwsAsync(kv.set('leased too', 'beyond the quota'), { message: /quota/ });
+    t.is(await kv.leases.revoke(lease), 1);
+    t.is(await kv.get(LEASED), undefined);
+    await kv.set('leased too', 'within the quota');
+  }
+  t.is(await kv.deletePrefix('n'), keyCount);
+}
+
+function bytesIn(folder: string): number {
+  const files = readdirSync(folder, { recursive: true, encoding: 'utf8' });
+  return files.reduce(
+    (sum, file) => sum + (statSync(path.join(folder, file), { throwIfNoEntry: false })?.size ?? 0),
+    0,
+  );
+}
+
+const firstRelease = shared((scope) => buildRelease(scope, FIRST_RELEASE));
+const previousRelease = shared((scope) => buildRelease(scope, PREVIOUS_RELEASE));
+const ORIGINS: readonly Origin[] = [
+  { format: 1, release: firstRelease },
+  { format: 4, release: previousRelease },
+  { format: 4, release: previousRelease, isEncrypted: true },
+];
+
+for (const origin of ORIGINS) {
+  const kind = `of format ${origin.format}${origin.isEncrypted === true ? ', encrypted,' : ''}`;
+
+  test.serial(`a directory ${kind} is upgraded whole, although the node is killed meanwhile`, async (t) => {
+    const filled = await startFilled(t, origin, 60_000);
+    const { cluster, node, dataDir } = filled;
+    const identity = (): string => readFileSync(path.join(dataDir, 'identity.json'), 'utf8');
+    const before = identity();
+    const starting = cluster.restart(node).catch(() => undefined);
+    await waitFor('the upgrade begins', () => identity() !== before, 60_000);
+    const bytes = bytesIn(path.join(dataDir, 'state'));
+    await waitFor('keys have moved', () => bytesIn(path.join(dataDir, 'state')) > bytes + 500_000, 60_000);
+    t.true((await stateFormatOf(node)) < STATE_FORMAT, 'the upgrade is not finished');
+    await cluster.kill(node);
+    await starting;
+    await checkUpgraded(t, filled, true);
+  });
+
+  test.serial(`a snapshot ${kind} replaces a lost state, and is upgraded whole`, async (t) => {
+    const filled = await startFilled(t, origin, 2000);
+    rmSync(path.join(filled.dataDir, 'state'), { recursive: true });
+    await checkUpgraded(t, filled, true);
+  });
+
+  test.serial(`a backup ${kind} is restored, and upgraded whole`, async (t) => {
+    const filled = await startFilled(t, origin, 2000);
+    rmSync(filled.dataDir, { recursive: true });
+    await run(ROOT, [process.execPath, 'bin/kv.js', 'restore', filled.backup, '--data-dir', filled.dataDir]);
+    await checkUpgraded(t, filled, false);
+  });
+}
