@@ -73,6 +73,7 @@ test('a prefix delete in steps leaves counters, leases and deadlines right, and 
       machine.rowsOf('x').map((row) => keyOfExpiryRow(row)),
       ['b'],
     );
+    machine.apply(3, { op: 'set', key: 'later', value });
     return chainOf(machine);
   });
   t.is(chains[0], chains[1]);

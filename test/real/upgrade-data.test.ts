@@ -26,7 +26,7 @@ const binary = (bytes: string): string => keyFromBytes(Buffer.from(bytes, 'latin
 /** Big-endian numbers, most of which are not UTF-8. */
 const numbered = (at: number): string => keyFromBytes(Buffer.of(0x6e, at >> 16, (at >> 8) & 0xff, at & 0xff));
 const BLOB = binary('blob\xfe');
-const EXPIRING = binary('expiring\x80');
+const EXPIRING = binary('\x80expiring');
 const LEASED = binary('leased\xff');
 /** Through the etcd API, the second one used to look like the first. */
 const TWINS = ['é', '\u{10fec3}\u{10fea9}'];
