@@ -6,12 +6,14 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { connect as connectTls } from 'node:tls';
 import { type ChannelCredentials, credentials, Client, Metadata, type ServiceError } from '@grpc/grpc-js';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { loadConfig } from '../../../configs/load.js';
 import { createEtcdListener } from '../../../server/etcd/listener.js';
 import { decode, encode, toJson } from '../../../server/etcd/protocol/codec.js';
+import { PREFACE, TYPE, encodeFrameHeader } from '../../../server/etcd/protocol/http2/fast/frames.js';
 import type { MessageName } from '../../../server/etcd/protocol/messages.js';
 import type { NodeTls } from '../../../server/common/credentials.js';
 import { certificates } from '../../integration/certificates.js';
@@ -234,9 +236,21 @@ test('permissions become rules for ranges, but stay prefixes until the state has
 test('both protocols work over TLS', async (t) => {
   const { ca, certFile, keyFile } = await certificates(t);
   const tls = { cert: readFileSync(certFile), key: readFileSync(keyFile), ca: undefined };
-  const address = await listen(t, {}, tls);
   const secure = credentials.createSsl(Buffer.from(ca), null, null, { checkServerIdentity: () => undefined });
-  t.like((await call(t, address, STATUS, status, { secure })).json, { version: '3.5.16' });
+  for (const fastPath of [true, false]) {
+    const address = await listen(t, { etcd: { fastPath } }, tls);
+    t.like((await call(t, address, STATUS, status, { secure })).json, { version: '3.5.16' });
+    // What curl and Prometheus offer; a gRPC client that does so is still served.
+    const port = Number(address.split(':')[1]);
+    const options = { ca, ALPNProtocols: ['h2', 'http/1.1'], checkServerIdentity: () => undefined };
+    const socket = connectTls(port, '127.0.0.1', options);
+    await once(socket, 'secureConnect');
+    t.is(socket.alpnProtocol, 'http/1.1');
+    socket.write(Buffer.concat([PREFACE, encodeFrameHeader(TYPE.SETTINGS, 0, 0, 0)]));
+    const [answer] = (await once(socket, 'data')) as [Buffer];
+    t.is(answer[3], TYPE.SETTINGS);
+    socket.destroy();
+  }
 });
 
 test('a connection whose first bytes arrive one by one, and a silent one', async (t) => {

@@ -7,7 +7,7 @@ import { EtcdError } from '../status.js';
 
 const { SERVING, SERVICE_UNKNOWN } = ENUMS.ServingStatus;
 
-/** As in etcd, only the server as a whole has a status, which is `SERVING` even without a leader. */
+/** As in etcd, only the whole server has a status, which is `SERVING` even without a leader. */
 export const grpcHealthHandlers: Handlers = {
   'grpc.health.v1.Health/Check'({ service }) {
     if (service !== '') throw new EtcdError('NOT_FOUND', 'unknown service');

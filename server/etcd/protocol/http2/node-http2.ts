@@ -40,12 +40,19 @@ export const serveWithNodeHttp2: ServeHttp2 = (socket, onStream) => {
   server.on('stream', (stream, headers) => {
     const listener = onStream(new NodeStream(stream), headers);
     stream.on('data', (chunk: Buffer) => listener.onData(chunk));
-    stream.on('end', () => listener.onEnd()).on('drain', () => listener.onDrain());
+    // A client that ends a stream after its responses may also cancel it, too late to be seen.
+    let mayBeCancelled = false;
+    stream.on('end', () => {
+      mayBeCancelled = stream.headersSent;
+      listener.onEnd();
+    });
+    stream.on('drain', () => listener.onDrain());
     // A broken stream also emits 'close', and there is nobody to report the error to.
     stream.on('error', () => undefined);
     stream.on('close', () => {
       listener.onClose();
-      if (stream.rstCode !== 0 && ++cancelledCount === CANCELLED_STREAMS_MAX) session?.close();
+      if ((stream.rstCode !== 0 || mayBeCancelled) && ++cancelledCount === CANCELLED_STREAMS_MAX)
+        session?.close();
     });
   });
   // The client has sent the preface, whatever it has negotiated; node:http2 would refuse it.

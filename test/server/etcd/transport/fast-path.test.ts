@@ -1,4 +1,4 @@
-/** The fast path of HTTP/2 frame by frame: RFC 9113's rules, flow control, bounds, and any input. */
+/** The fast path of HTTP/2 frame by frame: its rules, flow control, bounds, and any input. */
 
 import { randomBytes } from 'node:crypto';
 import test from 'ava';

@@ -86,7 +86,7 @@ class Decompressor extends hpack.decompressor {
 const compressor = new hpack.compressor({ table: { maxSize: 0 } });
 const blocks = new WeakMap<Fields, Buffer>();
 
-/** Sets the size of that table to 0, which satisfies any limit of a client (RFC 7541 §4.2, §6.3). */
+/** Sets the size of that table to 0, which satisfies any limit of a client (RFC 7541 §4.2). */
 export const TABLE_SIZE_UPDATE = Buffer.of(0x20);
 
 /** Encodes each object only once. */
