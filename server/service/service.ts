@@ -149,6 +149,8 @@ export type WatchQuery = WatchedKeys & {
   readonly previous?: boolean;
   /** Events of other keys are left out. */
   readonly isVisible?: (key: string) => boolean;
+  /** It must not be compacted; earlier events may be left out. */
+  readonly startEtcdRevision?: number;
   /** Whose share of the node's watches it takes (`watch.maxPerClient`). */
   readonly client?: string;
 };
@@ -178,6 +180,7 @@ export interface CutOff extends WatchPosition {
   readonly type: 'cut-off';
   readonly why: 'revision-compacted' | 'shutting-down' | 'no-leader';
   readonly oldest?: number;
+  readonly oldestEtcdRevision?: number;
 }
 
 /** `progress` comes first, and after a while without events. */

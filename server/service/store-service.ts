@@ -85,7 +85,7 @@ export class StoreService implements Service {
     this.#watches = new Dispatcher({
       node,
       limits: parts.watches,
-      readPage: (from, withPrevious) => readEventPage(reader.state, from, withPrevious),
+      readPage: (request) => readEventPage(reader.state, request),
       readBlobs: (records) => reader.state.blobs(records),
     });
     node.setChangeListener(this.#watches);

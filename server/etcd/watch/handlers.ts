@@ -4,12 +4,13 @@ import { once } from 'node:events';
 import { keyFromBytes } from '../../../api/byte-keys.js';
 import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
 import { ServiceError, type NodeStatusSource, type WatchedKeys } from '../../service/service.js';
+import { CompactedError } from '../../service/watches/dispatcher.js';
 import { bufferOf } from '../keys.js';
 import type { Call } from '../protocol/call.js';
 import type { Received } from '../protocol/messages.js';
 import type { Handlers } from '../protocol/methods.js';
 import { UNAVAILABLE, etcdErrorOf } from '../protocol/status.js';
-import { NO_WATCH, Sender, compactedAt } from './sender.js';
+import { NO_WATCH, Sender } from './sender.js';
 
 type CreateRequest = Received<'WatchCreateRequest'>;
 
@@ -74,7 +75,7 @@ class WatchStream {
       };
       return this.#sender.addEnded(this.#takeId(request), why);
     }
-    const query = { ...keys, previous: request.prev_kv };
+    const query = { ...keys, previous: request.prev_kv, startEtcdRevision: start };
     let watch;
     try {
       watch = await this.#call.service.openWatch(query, this.#positionOf(start));
@@ -121,9 +122,8 @@ class WatchStream {
   #reportFailure(request: CreateRequest, error: unknown): Promise<void> {
     // A cancelled watch ends for good, whereas clients resume a failed stream.
     if (!(error instanceof ServiceError) || etcdErrorOf(error)?.code === UNAVAILABLE) throw error;
-    const { oldestRevision } = error.details;
-    if (oldestRevision !== undefined)
-      return this.#sender.addEnded(this.#takeId(request), compactedAt(oldestRevision));
+    if (error instanceof CompactedError)
+      return this.#sender.addEnded(this.#takeId(request), { compact_revision: error.oldestEtcdRevision });
     return this.#refuse(error.code === 'forbidden' ? PERMISSION_DENIED : `quorumkv: ${error.message}`);
   }
 

@@ -5,7 +5,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { etcdRevisionOf, indexOfRevision } from '../../../kv/keys/etcd-revision.js';
+import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
 import {
   ServiceError,
   type ChangeEvent,
@@ -203,9 +203,9 @@ export class Sender {
   }
 
   /** Fails the stream if another node could continue the watch, since clients resume only those. */
-  #cutOff(id: number, { why, oldest = 0 }: CutOff): Promise<void> {
+  #cutOff(id: number, { why, oldestEtcdRevision = 1 }: CutOff): Promise<void> {
     if (why !== 'revision-compacted') throw new ServiceError(why, 'the watch ends here');
-    return this.#end(id, compactedAt(oldest));
+    return this.#end(id, { compact_revision: oldestEtcdRevision });
   }
 
   #end(id: number, why: Message<'WatchResponse'>): Promise<void> {
@@ -231,11 +231,6 @@ export class Sender {
 }
 
 const TOO_LARGE = `quorumkv: the events of one revision exceed ${REVISION_BYTES_MAX} bytes; watch with fragment`;
-
-/** Why a watch ends, if the history begins with this revision of the store. */
-export function compactedAt(oldest: number): Message<'WatchResponse'> {
-  return { compact_revision: etcdRevisionOf({ revision: oldest, commandIndex: 0 }) };
-}
 
 function isWanted({ start, filters }: Subscription, event: ChangeEvent): boolean {
   const { NOPUT, NODELETE } = ENUMS.FilterType;

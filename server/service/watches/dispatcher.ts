@@ -47,6 +47,17 @@ export interface WatchStats {
   readonly evictions: number;
 }
 
+/** The history begins after the start of a watch. */
+export class CompactedError extends ServiceError {
+  readonly oldestEtcdRevision: number;
+
+  constructor(oldestRevision: number, oldestEtcdRevision: number) {
+    const message = `changes are kept from revision ${oldestRevision} on; read the keys again and watch from there`;
+    super('revision-compacted', message, { oldestRevision });
+    this.oldestEtcdRevision = oldestEtcdRevision;
+  }
+}
+
 export class Dispatcher implements ChangeListener {
   readonly #node: DispatcherParts['node'];
   readonly #limits: WatchLimits;
@@ -83,7 +94,7 @@ export class Dispatcher implements ChangeListener {
    * `from`.
    */
   async open(query: WatchQuery, from: WatchPosition = { seen: this.#context.dispatched }): Promise<Watch> {
-    const { dispatched, store } = this.#context;
+    const { dispatched } = this.#context;
     if (this.#isStopped || this.#node.isStopped) throw shuttingDown();
     if (lastRevisionSeen(from) > dispatched)
       throw new ServiceError(
@@ -97,13 +108,9 @@ export class Dispatcher implements ChangeListener {
     this.#count(query, 1);
     if (!watcher.isLagging) return watcher;
     try {
-      const page = await store.page(from, query.previous === true, dispatched);
+      const page = await watcher.readPage(from, dispatched);
       if (page.status === 'complete') return watcher;
-      throw new ServiceError(
-        'revision-compacted',
-        `changes are kept from revision ${page.oldest} on; read the keys again and watch from there`,
-        { oldestRevision: page.oldest },
-      );
+      throw new CompactedError(page.oldest, page.oldestEtcdRevision);
     } catch (error) {
       watcher.close();
       throw error;

@@ -3,6 +3,7 @@
  * the results, so that each event is also encoded only once.
  */
 
+import { lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { encodeKey } from '../../../kv/rows.js';
 import type { Index } from '../../../raft/entry.js';
 import type { Node } from '../../node/node.js';
@@ -12,9 +13,12 @@ import { unreadableReason } from '../reads/fresh-reads.js';
 import { readHistory, type HistoryPage } from '../reads/history-reader.js';
 import type { StateReads } from '../reads/state-reads.js';
 import type { ChangeEvent, WatchPosition } from '../service.js';
+import { includes, type Group } from './watch-index.js';
 
 /** Pages that are kept for other watches at the same position. */
-const PAGES_MAX = 32;
+const PAGES_MAX = 16;
+/** Reads of one position that leave out the keys of other groups. */
+const OWN_PAGES_MAX = 4;
 /** Reads of the state in progress; further ones wait. */
 const READS_MAX = 8;
 /** How often a read checks whether a snapshot has been installed. */
@@ -28,17 +32,36 @@ export type EventPage =
     }
   | Extract<HistoryPage, { readonly status: 'compacted' }>;
 
+export interface PageRequest {
+  readonly from: WatchPosition;
+  readonly withPrevious: boolean;
+  /** See `WatchQuery`; 0: none. */
+  readonly startEtcdRevision: number;
+  /** The events of other keys may be left out. */
+  readonly group?: Group<unknown>;
+}
+
+interface KeptPage {
+  /** The applied index at which it was requested. */
+  readonly at: Index;
+  /** How many pages have been read at its position. */
+  readonly reads: number;
+  /** Undefined if it has the events of all keys. */
+  readonly group: Group<unknown> | undefined;
+  readonly page: Promise<EventPage>;
+}
+
 export interface EventStoreParts {
   readonly node: Pick<Node, 'appliedIndex' | 'whenApplied' | 'isStopped' | 'isAbandoned' | 'state'>;
-  readonly readPage: (from: WatchPosition, withPrevious: boolean) => Promise<EventPage>;
+  readonly readPage: (request: PageRequest) => Promise<EventPage>;
   readonly readBlobs: StateReads['blobs'];
 }
 
 /** Promises reject with `shutting-down` once the node has stopped. */
 export class EventStore {
   readonly #parts: EventStoreParts;
-  /** The oldest first, each with the applied index at which it was requested. */
-  readonly #pages = new Map<string, { readonly at: Index; readonly page: Promise<EventPage> }>();
+  /** By position; the oldest first. */
+  readonly #pages = new Map<string, KeptPage>();
   /** Undefined: the previous value has been compacted. */
   readonly #withPrevious = new WeakMap<ChangeEvent, Promise<ChangeEvent | undefined>>();
   readonly #waiting = new Set<() => void>();
@@ -49,16 +72,23 @@ export class EventStore {
   }
 
   /**
-   * The next events after a position that is before the applied index.
+   * The next events after a position that is before the applied index. The first few groups at a
+   * position each read only their own values; the others share a page with all of them.
    *
    * @param notBefore the page is read at this applied index or later, and so knows of a compaction
    */
-  page(from: WatchPosition, withPrevious: boolean, notBefore: Index = from.seen + 1): Promise<EventPage> {
-    const name = `${from.seen}.${from.n ?? 0} ${withPrevious}`;
+  page(request: Required<PageRequest>, notBefore: Index = request.from.seen + 1): Promise<EventPage> {
+    const { from, withPrevious, startEtcdRevision } = request;
+    const start = startEtcdRevision > lastEtcdRevisionOf(from.seen) ? startEtcdRevision : 0;
+    const name = `${from.seen}.${from.n ?? 0} ${start} ${withPrevious}`;
     const kept = this.#pages.get(name);
-    if (kept !== undefined && kept.at >= notBefore) return kept.page;
-    const page = this.#read(() => this.#parts.readPage(from, withPrevious));
-    this.#pages.set(name, { at: this.#parts.node.appliedIndex, page });
+    const isFresh = kept !== undefined && kept.at >= notBefore;
+    if (isFresh && (kept.group === undefined || kept.group === request.group)) return kept.page;
+    const reads = (kept?.reads ?? 0) + 1;
+    const group = reads <= OWN_PAGES_MAX ? request.group : undefined;
+    const query = { from, withPrevious, startEtcdRevision: start, ...(group && { group }) };
+    const page = this.#read(() => this.#parts.readPage(query));
+    this.#pages.set(name, { at: this.#parts.node.appliedIndex, reads, group, page });
     for (const oldest of this.#pages.keys()) if (this.#pages.size > PAGES_MAX) this.#pages.delete(oldest);
     return page;
   }
@@ -77,7 +107,7 @@ export class EventStore {
         const complete = blobs.then((found) => {
           const replaced = change.previous && decodeEntry(change.key, change.previous, found);
           if (replaced === undefined || 'missingBlob' in replaced) return undefined;
-          return { ...event, change: { ...change, replaced } };
+          return { ...event, change: { replaced, ...change } };
         });
         this.#withPrevious.set(event, complete);
       }
@@ -119,12 +149,15 @@ function hasPrevious({ change: { previous } }: ChangeEvent): boolean {
   return previous !== undefined && previous.length > 0;
 }
 
-export async function readEventPage(
-  state: StateReads,
-  from: WatchPosition,
-  withPrevious: boolean,
-): Promise<EventPage> {
-  const page = await readHistory(state, { after: from.seen, n: from.n, withPrevious });
+export async function readEventPage(state: StateReads, request: PageRequest): Promise<EventPage> {
+  const { from, withPrevious, startEtcdRevision, group } = request;
+  const page = await readHistory(state, {
+    after: from.seen,
+    n: from.n,
+    withPrevious,
+    ...(startEtcdRevision > 0 && { from: startEtcdRevision }),
+    ...(group && { isWanted: (key) => includes(group, encodeKey(key)) }),
+  });
   if (page.status === 'compacted') return page;
   const events = page.events.map((event) => ({
     encodedKey: encodeKey(event.change.key),

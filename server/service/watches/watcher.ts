@@ -14,7 +14,7 @@ import {
   type WatchQuery,
 } from '../service.js';
 import { eventBytes, type Backlog, type Chunk, type ChunkReader } from './backlog.js';
-import type { EventStore } from './event-store.js';
+import type { EventPage, EventStore } from './event-store.js';
 import { includes, type Group, type WatchIndex } from './watch-index.js';
 
 /** A read of the queue ends with the event that reaches this size. */
@@ -42,7 +42,7 @@ export class Watcher implements Watch, ChunkReader {
   #queue: Chunk[] = [];
   /** The events of the first chunk that have been read. */
   #offset = 0;
-  #end: Pick<CutOff, 'why' | 'oldest'> | undefined;
+  #end: Omit<CutOff, 'type' | keyof WatchPosition> | undefined;
 
   /** @param from not beyond `context.dispatched` */
   constructor(context: WatcherContext, query: WatchQuery, from: WatchPosition, etcdRevision: number) {
@@ -86,9 +86,9 @@ export class Watcher implements Watch, ChunkReader {
     this.onReadable?.();
   }
 
-  cutOff(why: CutOff['why'], oldest?: Index): void {
+  cutOff(why: CutOff['why'], kept?: Pick<CutOff, 'oldest' | 'oldestEtcdRevision'>): void {
     if (this.#end !== undefined) return;
-    this.#end = oldest === undefined ? { why } : { why, oldest };
+    this.#end = { why, ...kept };
     this.#context.index.delete(this.#group, this);
     this.#context.onEnd(this);
     // A gap that is never read keeps the position where it is.
@@ -118,6 +118,12 @@ export class Watcher implements Watch, ChunkReader {
     return events;
   }
 
+  /** See `EventStore.page`. */
+  readPage(from: WatchPosition, notBefore?: Index): Promise<EventPage> {
+    const { previous: withPrevious = false, startEtcdRevision = 0 } = this.query;
+    return this.#context.store.page({ from, withPrevious, startEtcdRevision, group: this.#group }, notBefore);
+  }
+
   /** Undefined if a previous value is gone. */
   #readQueue(through: Index): readonly ChangeEvent[] | Promise<readonly ChangeEvent[] | undefined> {
     const events: ChangeEvent[] = [];
@@ -140,8 +146,11 @@ export class Watcher implements Watch, ChunkReader {
 
   /** Undefined if the watch has ended. */
   async #readGap(from: WatchPosition, through: Index): Promise<readonly ChangeEvent[] | undefined> {
-    const page = await this.#context.store.page(from, this.query.previous === true);
-    if (page.status === 'compacted') this.cutOff('revision-compacted', page.oldest);
+    const page = await this.readPage(from);
+    if (page.status === 'compacted') {
+      const { oldest, oldestEtcdRevision } = page;
+      this.cutOff('revision-compacted', { oldest, oldestEtcdRevision });
+    }
     // The gap may have grown meanwhile.
     const gap = this.#gap;
     if (page.status === 'compacted' || this.#end !== undefined || gap === undefined) return undefined;

@@ -9,6 +9,7 @@ import type { Message } from '../../../server/etcd/protocol/messages.js';
 import { watchHandlers } from '../../../server/etcd/watch/handlers.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
+import { RARE_SNAPSHOTS } from '../memory-snapshots.js';
 import { setOf } from '../requests.js';
 
 type Response = Message<'WatchResponse'>;
@@ -190,4 +191,65 @@ test('a revision that the cluster never had cancels the watch; one that a follow
   const next = await put(cluster, leader);
   t.like(await stream.until(hasEvents), [{ watch_id: 0, events: [{ kv: { mod_revision: next } }] }]);
   t.is(follower!.service.watchStats().watches, 2);
+});
+
+test('a delete that is applied in steps arrives in one response, and spares other watches', async (t) => {
+  const cluster = await startCluster({ size: 1 });
+  const { clock } = cluster;
+  const leader = await cluster.leader();
+  const { service } = leader;
+  for (let first = 0; first < 3000; first += 1000) {
+    const ops = Array.from({ length: 1000 }, (_, at) => setOf(`a/${first + at}`, 'v'));
+    await clock.until(service.transact({ op: 'txn', checks: [], ops }), 'a transaction');
+  }
+  const stream = openStream(t, cluster, leader);
+  await stream.create({ key: Buffer.from('a/'), range_end: Buffer.from('a0') });
+  const other = await clock.until(service.openWatch({ key: 'b' }, undefined), 'another watch');
+  await clock.until(service.deletePrefix({ op: 'delete-prefix', prefix: 'a/' }), 'a delete');
+  t.false(other.isReadable);
+  const [deletes] = await stream.until(hasEvents);
+  t.is(new Set(deletes!.events!.map(({ kv }) => String(kv?.key))).size, 3000);
+  const next = await put(cluster, leader, 'a/next');
+  t.deepEqual(revisionsOf(await stream.until(hasEvents)), [next]);
+});
+
+test('a watch continues across an installed snapshot without a gap or a repeat', async (t) => {
+  const creator = { intervalMs: 50, thresholdBytes: 1500, filesMax: 2, trailingLogBytes: 0 };
+  const cluster = await startCluster({ snapshots: { ...RARE_SNAPSHOTS, creator } });
+  const leader = await cluster.leader();
+  const [away, other] = cluster.followers();
+  const stream = openStream(t, cluster, away!);
+  await stream.create({ key });
+  const written = [await put(cluster, leader)];
+  const before = await stream.until(hasEvents);
+  cluster.partition([leader, other!]);
+  for (let at = 0; at < 20; at += 1) written.push(await put(cluster, leader, 'k', 'v'.repeat(100)));
+  await cluster.clock.when(
+    () => leader.node.state.log.base.index > away!.node.state.log.lastIndex,
+    'a cut log',
+  );
+  cluster.heal();
+  await cluster.clock.when(() => away!.node.appliedIndex >= leader.node.appliedIndex, 'the snapshot');
+  written.push(await put(cluster, leader));
+  stream.request(PROGRESS);
+  t.deepEqual(revisionsOf([...before, ...(await stream.until(isProgress))]), written);
+});
+
+test('a watch starts at the revision of a compaction, but not just before it in the same entry', async (t) => {
+  const cluster = await startCluster({ size: 1 });
+  const leader = await cluster.leader();
+  const written = await Promise.all(['a', 'b', 'c', 'd'].map((name) => put(cluster, leader, name)));
+  const revision = written.at(-1)!;
+  t.is(written.at(-2), revision - 1);
+  await put(cluster, leader);
+  await cluster.clock.until(
+    leader.service.maintain({ op: 'compact', etcdRevision: revision }),
+    'a compaction',
+  );
+  const stream = openStream(t, cluster, leader);
+  stream.request({ create_request: { ...EVERY_KEY, start_revision: revision - 1 } });
+  stream.request({ create_request: { ...EVERY_KEY, start_revision: revision } });
+  const responses = await stream.until(hasEvents);
+  t.like(responses, [{ created: true }, { canceled: true, compact_revision: revision }, { created: true }]);
+  t.is(revisionsOf(responses)[0], revision);
 });

@@ -137,3 +137,19 @@ test('a watch ends when no leader is known for long: another node may have one',
   t.deepEqual(await readAfter(0), []);
   t.deepEqual(await readAfter(0), { type: 'cut-off', why: 'no-leader', seen: 1 });
 });
+
+test('many watches of different keys that lag together read the history only a few times', async (t) => {
+  const node = new ModelNode();
+  const keys = Array.from({ length: 100 }, (_, at) => `key${at}`);
+  const watches = await Promise.all(keys.map((key) => node.dispatcher.open({ key })));
+  node.skip(
+    {},
+    keys.map((key) => [key]),
+  );
+  const reads = (await Promise.all(watches.map((watch) => watch.read()))) as ChangeEvent[][];
+  t.deepEqual(
+    reads.flat().map(({ change }) => change.key),
+    keys,
+  );
+  t.is(node.pageReads, 5);
+});

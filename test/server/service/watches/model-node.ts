@@ -4,9 +4,10 @@ import { blobRowOf, decodeHeader, encodeRecord } from '../../../../kv/keys/recor
 import { encodeKey, type KeyRange, type Row } from '../../../../kv/rows.js';
 import type { EntryChanges, KeyChange } from '../../../../kv/working-set.js';
 import type { RaftState } from '../../../../raft/state.js';
-import type { ChangeEvent, WatchPosition } from '../../../../server/service/service.js';
+import type { ChangeEvent } from '../../../../server/service/service.js';
 import { Dispatcher, type WatchLimits } from '../../../../server/service/watches/dispatcher.js';
-import type { EventPage } from '../../../../server/service/watches/event-store.js';
+import type { EventPage, PageRequest } from '../../../../server/service/watches/event-store.js';
+import { includes } from '../../../../server/service/watches/watch-index.js';
 
 /** Without a value, a delete. */
 export type Write = readonly [key: string, value?: string];
@@ -38,7 +39,7 @@ export class ModelNode {
     this.dispatcher = new Dispatcher({
       node: this,
       limits: { max: 100_000, maxPerClient: 100_000, ...limits },
-      readPage: (from, withPrevious) => this.#read(() => this.#page(from, withPrevious)),
+      readPage: (request) => this.#read(() => this.#page(request)),
       readBlobs: (records) => this.#read(() => this.#blobs(records)),
     });
   }
@@ -101,7 +102,7 @@ export class ModelNode {
     return result;
   }
 
-  #page({ seen, n = 0 }: WatchPosition, withPrevious: boolean): EventPage {
+  #page({ from: { seen, n = 0 }, withPrevious, group }: PageRequest): EventPage {
     this.pageReads += 1;
     if (this.#isInstalling) return { status: 'complete', events: [], end: { seen: this.appliedIndex } };
     if (seen < this.floor)
@@ -111,10 +112,15 @@ export class ModelNode {
     );
     const page = later.slice(0, this.pageLength());
     const next = later[page.length];
-    const events = page.map((event) => {
-      const { replaced: _, ...plain } = event.change;
-      return { encodedKey: encodeKey(plain.key), event: withPrevious ? event : { ...event, change: plain } };
-    });
+    const events = page
+      .filter(({ change }) => group === undefined || includes(group, encodeKey(change.key)))
+      .map((event) => {
+        const { replaced: _, ...plain } = event.change;
+        return {
+          encodedKey: encodeKey(plain.key),
+          event: withPrevious ? event : { ...event, change: plain },
+        };
+      });
     const end = next === undefined ? { seen: this.appliedIndex } : { seen: next.revision - 1, n: next.n - 1 };
     return { status: 'complete', events, end };
   }
