@@ -8,7 +8,7 @@ import { attachedRows, endLease, keyRowOfAttached } from '../keys/leases.js';
 import { decodeHeader } from '../keys/records.js';
 import { fetchKeys, keepKey, scanRows, type Reading } from '../reads.js';
 import type { Row } from '../rows.js';
-import { DeferredDeletes, STEPS_FORMAT } from '../steps/deferred-deletes.js';
+import { DeferredDeletes, FIRST_KEYS_MAX, STEPS_FORMAT } from '../steps/deferred-deletes.js';
 import type { WorkingSet } from '../working-set.js';
 
 /** The running total of the keys that one entry has found in ranges. */
@@ -71,10 +71,17 @@ export function* measurePrefix(
 }
 
 export function* endLeaseWithKeys(set: WorkingSet, id: LeaseId, isExpired: boolean): Reading<CommandResult> {
-  const rows: Row[] = [];
-  yield* scanRows(attachedRows(id), (row) => rows.push(keyRowOfAttached(row)) > 0);
+  const attached: Row[] = [];
+  yield* scanRows(attachedRows(id), (row) => attached.push(row) > 0);
+  const later = set.format < STEPS_FORMAT ? [] : attached.splice(FIRST_KEYS_MAX);
+  const rows = attached.map(keyRowOfAttached);
   yield* fetchKeys(set, rows);
-  return endLease(set, id, isExpired, () => removeKeys(set, rows, isExpired ? 'expired' : 'delete'));
+  return endLease(set, id, isExpired, () => {
+    const [gte] = later;
+    const kind = isExpired ? 'expire-attached' : 'delete-attached';
+    if (gte !== undefined) set.tasks.push({ kind, gte, lt: `${later.at(-1) ?? gte}\0` });
+    return removeKeys(set, rows, isExpired ? 'expired' : 'delete') + later.length;
+  });
 }
 
 /** Returns how many of the keys existed. */

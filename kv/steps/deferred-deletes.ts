@@ -7,7 +7,7 @@ import type { WorkingSet } from '../working-set.js';
  * The keys that the first batch takes from ranges, and the size of their rows. Both are part of the
  * format, since they decide the order of the entry's changes.
  */
-const FIRST_KEYS_MAX = 1000;
+export const FIRST_KEYS_MAX = 1000;
 const FIRST_BYTES_MAX = 1024 * 1024;
 
 /** The first state format in which an entry may take several steps. */

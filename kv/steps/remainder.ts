@@ -11,7 +11,13 @@ import type { Row, RowBounds } from '../rows.js';
 export const REMAINDER_ROW: Row = 'mresume';
 
 /** Their order is part of the format. */
-const TASK_KINDS = ['delete-keys', 'stage-keys', 'unstage-keys'] as const;
+const TASK_KINDS = [
+  'delete-keys',
+  'stage-keys',
+  'unstage-keys',
+  'delete-attached',
+  'expire-attached',
+] as const;
 
 /** Something to do for each row of a range. */
 export interface Task extends RowBounds {

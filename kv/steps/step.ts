@@ -1,9 +1,10 @@
 /** One step of an entry that is too large for one batch: the next rows of its first task. */
 
 import { findKey, removeKey } from '../keys/keys.js';
+import { keyRowOfAttached } from '../keys/leases.js';
 import { decodeHeader } from '../keys/records.js';
 import { fetchKeys, keepKey, scanPage, type Reading, type RowWithRecord } from '../reads.js';
-import { keyOfRow } from '../rows.js';
+import { keyOfRow, type Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { stageKey, unstageKey } from './key-migration.js';
 import type { Task } from './remainder.js';
@@ -16,17 +17,38 @@ export function* runStep(set: WorkingSet, tasks: readonly Task[], rowsMax: numbe
   const [task, ...later] = tasks;
   if (task === undefined) return [];
   const { entries, more } = yield* scanPage(task, rowsMax);
-  if (task.kind === 'delete-keys') yield* deleteKeys(set, entries);
-  else for (const entry of entries) (task.kind === 'stage-keys' ? stageKey : unstageKey)(set, entry);
+  switch (task.kind) {
+    case 'delete-keys':
+      yield* deleteOlderKeys(set, entries);
+      break;
+    case 'delete-attached':
+    case 'expire-attached': {
+      const rows = entries.map(([row]) => keyRowOfAttached(row));
+      yield* removeKeys(set, rows, task.kind === 'expire-attached' ? 'expired' : 'delete');
+      break;
+    }
+    case 'stage-keys':
+      for (const entry of entries) stageKey(set, entry);
+      break;
+    case 'unstage-keys':
+      for (const entry of entries) unstageKey(set, entry);
+  }
   const last = entries.at(-1);
   return more && last !== undefined ? [{ ...task, gte: `${last[0]}\0` }, ...later] : later;
 }
 
-function* deleteKeys(set: WorkingSet, entries: readonly RowWithRecord[]): Reading {
+function* deleteOlderKeys(set: WorkingSet, entries: readonly RowWithRecord[]): Reading {
   // The others were set by the same transaction, after it had deleted the range.
   const older = entries.filter(([, record]) => decodeHeader(record).revision < set.revision);
   for (const [row, record] of older) keepKey(set, row, record);
-  const rows = older.map(([row]) => row);
+  yield* removeKeys(
+    set,
+    older.map(([row]) => row),
+    'delete',
+  );
+}
+
+function* removeKeys(set: WorkingSet, rows: readonly Row[], kind: 'delete' | 'expired'): Reading {
   yield* fetchKeys(set, rows);
-  for (const row of rows) removeKey(set, findKey(set, keyOfRow(row)));
+  for (const row of rows) removeKey(set, findKey(set, keyOfRow(row)), kind);
 }

@@ -79,6 +79,23 @@ test('a prefix delete in steps leaves counters, leases and deadlines right, and 
   t.is(chains[0], chains[1]);
 });
 
+test('a lease with many keys ends in steps, unless it was kept alive', (t) => {
+  const machine = machineWith([], ['p']);
+  machine.apply(1, ...MANY.map((key) => ({ op: 'set', key, value, lease: LEASE }) as const), {
+    op: 'set',
+    key: `${numbered(1200)}/free`,
+    value,
+  });
+  const expiry = { op: 'end-lease', id: LEASE, isExpired: true } as const;
+  t.deepEqual(machine.apply(2, expiry), [{ status: 'no-lease' }]);
+  t.is(machine.count(KEY_COUNT_ROW), MANY.length + 1);
+  t.like(machine.apply(2000, expiry)[0], { status: 'lease-ended', deleted: MANY.length });
+  t.deepEqual(keysOf(machine), [`${numbered(1200)}/free`]);
+  t.deepEqual(...usageOf(machine));
+  t.deepEqual(machine.rowsOf('a'), []);
+  t.false(machine.rows.has(leaseKeysRow(LEASE)));
+});
+
 test('a large delete that is repeated under its session gets its first result, and deletes nothing', (t) => {
   const machine = machineWith(MANY, []);
   const session = { clientId: machine.register(1, 1000), seq: 0, lowestPending: 0 };

@@ -1,5 +1,6 @@
 /** Which keys an entry may change that is applied in steps, judging by its first batch. */
 
+import { keyRowOfAttached } from '../../../kv/keys/leases.js';
 import {
   KEY_ROWS,
   isBlobRow,
@@ -9,6 +10,7 @@ import {
   type Row,
   type RowBounds,
 } from '../../../kv/rows.js';
+import type { Task } from '../../../kv/steps/remainder.js';
 import type { WorkingSet } from '../../../kv/working-set.js';
 
 export interface UnfinishedEntry {
@@ -19,13 +21,12 @@ export interface UnfinishedEntry {
 }
 
 export function describeUnfinished(set: WorkingSet): UnfinishedEntry {
-  const { tasks } = set;
-  if (tasks.some(({ kind }) => kind !== 'delete-keys'))
-    return { isUnchanged: () => false, changedKeys: undefined };
+  const ranges = set.tasks.flatMap(deletedRowsOf);
+  if (ranges.length === 0) return { isUnchanged: () => false, changedKeys: undefined };
   const { puts, deletes } = set.changes();
   const written = new Set([...puts.map(([row]) => row), ...deletes].filter(isKeyRow));
-  const isDeleted = (row: Row): boolean => tasks.some(({ gte, lt }) => row >= gte && row < lt);
-  const { gte, lt } = [...tasks, ...Array.from(written, (row) => ({ gte: row, lt: `${row}\0` }))].reduce(
+  const isDeleted = (row: Row): boolean => ranges.some(({ gte, lt }) => row >= gte && row < lt);
+  const { gte, lt } = [...ranges, ...Array.from(written, (row) => ({ gte: row, lt: `${row}\0` }))].reduce(
     cover,
   );
   return {
@@ -33,6 +34,12 @@ export function describeUnfinished(set: WorkingSet): UnfinishedEntry {
     isUnchanged: (row) => isBlobRow(row) || (isKeyRow(row) && !written.has(row) && !isDeleted(row)),
     changedKeys: { start: keyOfRow(gte), end: lt === KEY_ROWS.lt ? undefined : keyOfRow(lt) },
   };
+}
+
+/** The key rows among which the task deletes; none for the migration, which only moves rows. */
+function deletedRowsOf({ kind, gte, lt }: Task): RowBounds[] {
+  if (kind === 'stage-keys' || kind === 'unstage-keys') return [];
+  return [kind === 'delete-keys' ? { gte, lt } : { gte: keyRowOfAttached(gte), lt: keyRowOfAttached(lt) }];
 }
 
 function cover(one: RowBounds, other: RowBounds): RowBounds {
