@@ -9,7 +9,7 @@ import type { Consistency } from '../../api/types.js';
 import type { DeletePrefixCommand, TxnCommand, Write } from '../../kv/command.js';
 import { comparesOf, opsOf } from '../../kv/compare-txn/command.js';
 import type { CompareTxnCommand, CompareTxnOp, KeyOrRange } from '../../kv/compare-txn/command.js';
-import { BYTE_ORDER, rangeOfPrefix, type KeyRange } from '../../kv/rows.js';
+import { keyOrderOf, rangeOfPrefix, type KeyOrder, type KeyRange } from '../../kv/rows.js';
 import {
   ServiceError,
   type ClientService,
@@ -67,7 +67,7 @@ export class GuardedService implements ClientService {
   }
 
   async deletePrefix(command: DeletePrefixCommand) {
-    this.#checkAll('write', rangeOfPrefix(command.prefix), withPrefix(command.prefix));
+    this.#checkAll('write', this.#order.rangeOfPrefix(command.prefix), withPrefix(command.prefix));
     return this.#service.deletePrefix(command);
   }
 
@@ -100,10 +100,14 @@ export class GuardedService implements ClientService {
   /** Reads only the permitted parts of the range, so that no cursor reveals another key. */
   async list(query: ListQuery, consistency: Consistency): Promise<ListResult> {
     const { prefix = '', start, end } = query;
-    const range = intersection(BYTE_ORDER, rangeOfPrefix(prefix), { start, end });
+    const order = this.#order;
+    const keys = this.#principal.keys.inOrder(order);
+    const range = intersection(order, order.rangeOfPrefix(prefix), { start, end });
     if (query.requiresFullAccess === true) this.#checkAll('read', range, withPrefix(prefix));
-    this.#checkReader(range, prefix);
-    return this.#service.list({ ...query, within: this.#principal.keys.partsOf('read', range) }, consistency);
+    this.#checkReader(range, prefix, keys);
+    const page = await this.#service.list({ ...query, within: keys.partsOf('read', range) }, consistency);
+    // After an upgrade of the state, the same bounds may enclose other keys.
+    return this.#order === order ? page : this.list(query, consistency);
   }
 
   async openWatch(...[query, from]: Parameters<Service['openWatch']>) {
@@ -179,6 +183,11 @@ export class GuardedService implements ClientService {
   readonly takeSnapshot: Service['takeSnapshot'] = async () => this.#asAdmin().takeSnapshot();
   readonly backup: Service['backup'] = async (consistency) => this.#asAdmin().backup(consistency);
 
+  /** That of the state, which decides what a range contains. Watches always compare bytes. */
+  get #order(): KeyOrder {
+    return keyOrderOf(this.#service.stateFormat());
+  }
+
   #asAdmin(): Service {
     if (!this.#principal.isAdmin) throw this.#refusal('admin');
     return this.#service;
@@ -206,12 +215,13 @@ export class GuardedService implements ClientService {
 
   /** @param which continues "every key" in the error message */
   #checkAll(right: 'read' | 'write', range: KeyRange, which: string): void {
-    if (!this.#principal.keys.allows(right, range)) throw this.#refusal(right, `every key${which}`);
+    if (!this.#principal.keys.inOrder(this.#order).allows(right, range))
+      throw this.#refusal(right, `every key${which}`);
   }
 
   /** Requires the right to read at least one key of the range. */
-  #checkReader(range: KeyRange = EVERY_KEY, prefix = ''): void {
-    if (this.#principal.keys.partsOf('read', range).length === 0)
+  #checkReader(range: KeyRange = EVERY_KEY, prefix = '', keys = this.#principal.keys): void {
+    if (keys.partsOf('read', range).length === 0)
       throw this.#refusal('read', `at least one key with the prefix ${JSON.stringify(prefix)}`);
   }
 
@@ -234,7 +244,7 @@ export class GuardedService implements ClientService {
   async #foreignLeases(ids: readonly LeaseId[]): Promise<ReadonlySet<LeaseId>> {
     const { keys } = this.#principal;
     const foreign = new Set<LeaseId>();
-    const unwritable = ids.length === 0 ? [] : keys.unwritableParts();
+    const unwritable = ids.length === 0 ? [] : keys.inOrder(this.#order).unwritableParts();
     if (unwritable.length === 0) return foreign;
     const inspect = async (id: LeaseId): Promise<void> => {
       try {

@@ -3,11 +3,15 @@
 import test from 'ava';
 import { keyFromBytes } from '../../api/byte-keys.js';
 import { encodeCommand } from '../../kv/codec/commands.js';
+import type { LeaseId } from '../../kv/codec/integers.js';
 import { PREFIX_KEYS_MAX } from '../../kv/command.js';
 import { CHAIN_ROW } from '../../kv/hash-chain.js';
 import { isKeyRow } from '../../kv/rows.js';
 import { REMAINDER_ROW } from '../../kv/steps/remainder.js';
 import type { StateRow, StateView } from '../../persistence/state-store.js';
+import { GuardedService } from '../../server/access/guarded-service.js';
+import { KeyRights } from '../../server/access/key-rights.js';
+import { ServiceError } from '../../server/service/service.js';
 import { REQUEST_TIMEOUT_MS, startCluster, type Cluster, type TestNode } from './cluster.js';
 import { ended, read, setOf, write } from './requests.js';
 
@@ -16,10 +20,12 @@ const DELETE = { op: 'delete-prefix', prefix: 'p/' } as const;
 const numbered = (count: number): string[] =>
   Array.from({ length: count }, (_, at) => `p/${String(at).padStart(5, '0')}`);
 
-async function fill(cluster: Cluster, keys: readonly string[]): Promise<TestNode> {
+async function fill(cluster: Cluster, keys: readonly string[], lease?: LeaseId): Promise<TestNode> {
   const leader = await cluster.leader();
   for (let from = 0; from < keys.length; from += 1000) {
-    const ops = keys.slice(from, from + 1000).map((key) => setOf(key, 'v'));
+    const ops = keys
+      .slice(from, from + 1000)
+      .map((key) => ({ ...setOf(key, 'v'), ...(lease !== undefined && { lease }) }));
     await cluster.clock.until(leader.service.transact({ op: 'txn', checks: [], ops }), 'keys are written');
   }
   await caughtUp(cluster);
@@ -84,6 +90,52 @@ test('nobody sees a large delete half applied, and other keys are read meanwhile
     rows.filter((row) => isKeyRow(row) || row === REMAINDER_ROW),
     ['kother'],
   );
+});
+
+test('a watch gets every key of an entry in steps once, at one revision, and goes on', async (t) => {
+  const cluster = await startCluster({ size: 1 });
+  const { clock } = cluster;
+  const keys = numbered(KEY_COUNT);
+  const leader = await cluster.leader();
+  const { service } = leader;
+  const lease = await clock.until(service.grantLease(1_000_000), 'a lease');
+  const ends = [() => service.deletePrefix(DELETE), () => service.revokeLease(lease.id)];
+  for (const end of ends) {
+    await fill(cluster, keys, lease.id);
+    const items = await clock.until(service.watch({ prefix: 'p/' }, undefined), 'a watch');
+    const collect = async (): Promise<string[]> => {
+      const seen: string[] = [];
+      for await (const item of items) {
+        if (item.type !== 'event') continue;
+        if (item.change.kind === 'put') break;
+        seen.push(`${item.revision} ${item.change.key}`);
+      }
+      return seen;
+    };
+    const collecting = collect();
+    const { revision } = await clock.until<{ readonly revision: number }>(end(), 'the keys go');
+    await write(cluster, leader, keys[0]!, 'again');
+    t.deepEqual(
+      await clock.until(collecting, 'the events'),
+      keys.map((key) => `${revision} ${key}`),
+    );
+  }
+});
+
+test('a user lists exactly the keys of a prefix, in either order of the state', async (t) => {
+  for (const formats of [new Map([['n1', 1]]), new Map<string, number>()]) {
+    const cluster = await startCluster({ size: 1, formats });
+    const allowed = ['ÿ', 'ÿa', keyFromBytes(Buffer.of(0xc3, 0xbf, 0x81))];
+    const { service } = await fill(cluster, [...allowed, 'Ā', keyFromBytes(Buffer.of(0xc3, 0xc0))]);
+    const principal = { name: 'u', isAdmin: false, keys: new KeyRights([{ prefix: 'ÿ', right: 'read' }]) };
+    const guarded = new GuardedService(service, principal, () => new ServiceError('forbidden', 'no'));
+    const listing = guarded.list({ limit: 10, bytesMax: 1e6, reverse: false, keysOnly: true }, 'stale');
+    const { entries } = await cluster.clock.until(listing, 'the listing');
+    t.deepEqual(
+      entries.map(({ key }) => key),
+      allowed,
+    );
+  }
 });
 
 test('a delete that outlasts the request timeout is answered, also through a follower, and the leader stays', async (t) => {

@@ -127,8 +127,9 @@ export class Reader {
     const [record, count] = await this.state.get([leaseRow(id), leaseKeysRow(id)]);
     if (record === undefined) return undefined;
     const lease = this.#leaseOf(id, record, count);
+    const order = keyOrderOf(this.#node.stateFormat);
     const firstIn = async (range: KeyRange): Promise<Scan['entries']> =>
-      (await this.state.scan({ ...attachedRows(id, range), limit: 1, bytesMax: 1 })).entries;
+      (await this.state.scan({ ...attachedRows(id, range, order), limit: 1, bytesMax: 1 })).entries;
     const attached =
       probed === undefined || lease.keyCount <= probed.length
         ? await this.state.all(attachedRows(id))

@@ -8,7 +8,7 @@ import type {
   CompareTxnOp,
   KeyOrRange,
 } from '../../../../kv/compare-txn/command.js';
-import { BYTE_ORDER, rangeOfPrefix } from '../../../../kv/rows.js';
+import type { KeyOrder } from '../../../../kv/rows.js';
 import { intersection } from '../../../access/key-rights.js';
 import type { CompareOutcome } from '../../../service/service.js';
 import { wireValue } from '../../answer.js';
@@ -28,21 +28,23 @@ export function hasCompares(body: JsonObject): boolean {
   return Object.keys(compareTxnBody.shape).some((name) => Object.hasOwn(body, name));
 }
 
-export function compareTxnOf(body: JsonObject, valueBytesMax: number): CompareTxnCommand {
+export function compareTxnOf(body: JsonObject, valueBytesMax: number, order: KeyOrder): CompareTxnCommand {
   const { compares = [], then = [], else: otherwise = [] } = validate(compareTxnBody, body);
   const opsOf = (name: string, ops: typeof then): readonly CompareTxnOp[] =>
-    ops.map((op, at) => withinField(`${name}.${at}`, () => opOf(op, valueBytesMax)));
+    ops.map((op, at) => withinField(`${name}.${at}`, () => opOf(op, valueBytesMax, order)));
   return {
     op: 'compare-txn',
-    compares: compares.map((one, at) => withinField(`compares.${at}`, () => compareOf(one, valueBytesMax))),
+    compares: compares.map((one, at) =>
+      withinField(`compares.${at}`, () => compareOf(one, valueBytesMax, order)),
+    ),
     then: opsOf('then', then),
     else: opsOf('else', otherwise),
   };
 }
 
-function compareOf(fields: z.output<typeof compare>, valueBytesMax: number): Compare {
+function compareOf(fields: z.output<typeof compare>, valueBytesMax: number, order: KeyOrder): Compare {
   const { operator = '=', value, valueBase64 } = fields;
-  const base = { ...keysOf(fields), operator };
+  const base = { ...keysOf(fields, order), operator };
   const numbers = (['version', 'revision', 'createRevision', 'lease'] as const).flatMap((target) => {
     const operand = fields[target];
     return operand === undefined ? [] : [{ ...base, target, operand: operand ?? 0 }];
@@ -55,15 +57,15 @@ function compareOf(fields: z.output<typeof compare>, valueBytesMax: number): Com
   return { ...base, target: 'value', operand: valueOfBody(fields, valueBytesMax) };
 }
 
-function opOf(fields: z.output<typeof compareTxnOp>, valueBytesMax: number): CompareTxnOp {
+function opOf(fields: z.output<typeof compareTxnOp>, valueBytesMax: number, order: KeyOrder): CompareTxnOp {
   const previous = 'previous' in fields && fields.previous === true ? { previous: true as const } : {};
   switch (fields.op) {
     case 'get': {
       const { limit } = fields;
-      return { op: 'get', ...keysOf(fields), ...(limit !== undefined && { limit }) };
+      return { op: 'get', ...keysOf(fields, order), ...(limit !== undefined && { limit }) };
     }
     case 'delete': {
-      const keys = keysOf(fields);
+      const keys = keysOf(fields, order);
       if (!('key' in keys) && keys.start === undefined && keys.end === undefined)
         throw badField('prefix', 'must not be empty for a delete');
       return { op: 'delete', ...keys, ...previous };
@@ -75,12 +77,12 @@ function opOf(fields: z.output<typeof compareTxnOp>, valueBytesMax: number): Com
   }
 }
 
-function keysOf({ key, prefix, start, end }: KeysInBody): KeyOrRange {
+function keysOf({ key, prefix, start, end }: KeysInBody, order: KeyOrder): KeyOrRange {
   const isRange = prefix !== undefined || start !== undefined || end !== undefined;
   if ((key !== undefined) === isRange)
     throw badField('key', 'or a range (prefix, start, end) is needed, and only one of the two');
   if (key !== undefined) return { key };
-  return intersection(BYTE_ORDER, rangeOfPrefix(prefix ?? ''), { start, end: end === '' ? undefined : end });
+  return intersection(order, order.rangeOfPrefix(prefix ?? ''), { start, end: end === '' ? undefined : end });
 }
 
 export function compareTxnResponse({ succeeded, revision, results }: CompareOutcome): CompareTxnResponse {

@@ -4,6 +4,7 @@ import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { PATHS } from '../../../../api/paths.js';
 import type { TxnResponse } from '../../../../api/types.js';
 import type { TxnCommand, TxnOp, TxnOpResult } from '../../../../kv/command.js';
+import { keyOrderOf } from '../../../../kv/rows.js';
 import { ServiceError } from '../../../service/service.js';
 import { answerValues, wireEntry, wireWrite } from '../../answer.js';
 import type { JsonObject } from '../../body.js';
@@ -63,7 +64,8 @@ export const manyKeysRoutes: readonly Route[] = [
       const session = sessionOf(ctx.req.headers);
       const body = await readJson(ctx, options, batchBodyBytesMax(valueBytesMax));
       if (hasCompares(body)) {
-        const command = { ...(await inTurn(() => compareTxnOf(body, valueBytesMax))), ...session };
+        const order = keyOrderOf(options.service.stateFormat());
+        const command = { ...(await inTurn(() => compareTxnOf(body, valueBytesMax, order))), ...session };
         const compared = await ctx.state.service.compareTxn(command);
         const bytes = bytesOf(compared.results.flatMap(({ entries }) => entries));
         ctx.state.revision = compared.revision;
