@@ -62,7 +62,8 @@ export function clusterHandlers(service: Service, scheme: string): Handlers {
     'etcdserverpb.Cluster/MemberRemove': ({ ID }, call) => change(ID, call, (id) => ({ type: 'remove', id })),
     'etcdserverpb.Cluster/MemberPromote': ({ ID }, call) =>
       change(ID, call, (id) => ({ type: 'promote', id })),
-    'etcdserverpb.Cluster/MemberUpdate'({ ID, peerURLs }, call) {
+    async 'etcdserverpb.Cluster/MemberUpdate'({ ID, peerURLs }, call) {
+      await memberByNumber(service, ID);
       const [url, ...others] = peerURLs;
       const isOne = url !== undefined && others.length === 0 && URL.canParse(url);
       const raft = isOne ? new URL(url).host : '';

@@ -29,7 +29,7 @@ export const concurrencyHandlers: Handlers = {
   },
   async 'v3lockpb.Lock/Unlock'({ key }, { service }) {
     const deleted = await service.write({ op: 'delete', key: keyOf(key) });
-    return { header: { revision: revisionOfWrite(deleted) } };
+    return deleted.status === 'deleted' ? { header: { revision: revisionOfWrite(deleted) } } : {};
   },
   async 'v3electionpb.Election/Campaign'({ name, lease: given, value }, call) {
     const acquired = await acquire(call, keyOf(name), given, bufferOf(value));
