@@ -13,6 +13,7 @@ import { valueIn, type RowName } from './pages.js';
 const READ_AHEAD_BYTES_MAX = 4 * 1024 * 1024;
 /** Decrypted in one turn of the event loop, which takes less than a millisecond. */
 const PAGES_PER_TURN = 16;
+const ROWS_PER_TURN = 1000;
 
 type IndexEntry = readonly [name: RowName, page: Page];
 
@@ -30,7 +31,7 @@ export function rowIterator(view: TableView, range: RowRange, reader: PageReader
       bytesAhead = Math.max(bytesAhead, Math.min(2 * bytesAhead, READ_AHEAD_BYTES_MAX));
     } else await setImmediate();
     const batch: EngineRow[] = [];
-    for (let bytes = 0; bytes < range.readAheadBytes; at += 1) {
+    for (let bytes = 0; bytes < range.readAheadBytes && batch.length < ROWS_PER_TURN; at += 1) {
       const row = rows[at];
       if (row === undefined) break;
       batch.push(row);

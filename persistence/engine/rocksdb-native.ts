@@ -35,6 +35,8 @@ const BLOCK_CACHE_BYTES_MIN = 1024 * 1024;
 const FIRST_ROW_BYTES = 2048;
 /** The least size that it assumes later, which bounds a read if the next rows are larger. */
 const ROW_BYTES_MIN = 256;
+/** They are processed in one turn of the event loop, in about 3 ms. */
+const ROWS_PER_READ_MAX = 512;
 
 /** RocksDB's own names; all values are numbers. */
 const PROPERTIES = [
@@ -125,7 +127,7 @@ function iterate(database: RocksDB, range: RowRange): RowIterator {
   let rowsLeft = range.limit < 0 ? Infinity : range.limit;
   let rowBytes = FIRST_ROW_BYTES;
   const next = async (): Promise<readonly EngineRow[]> => {
-    const limit = Math.min(rowsLeft, Math.ceil(readAheadBytes / rowBytes));
+    const limit = Math.min(rowsLeft, ROWS_PER_READ_MAX, Math.ceil(readAheadBytes / rowBytes));
     if (limit === 0 || gte.compare(lt) >= 0) return [];
     const rows: EngineRow[] = [];
     let bytes = 0;

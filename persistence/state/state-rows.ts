@@ -3,7 +3,7 @@
  * which is part of every batch.
  */
 
-import { isBlobRow } from '../../kv/rows.js';
+import { isBlobRow, isKeyRow } from '../../kv/rows.js';
 import { ScanPage, boundsOf } from './range.js';
 import { damaged } from '../errors.js';
 import { decodeApplied, encodeApplied, withChecksum, checksumOf, verifyChecksum } from '../records.js';
@@ -14,8 +14,11 @@ import type { EngineRow, Operation, RowRange } from '../engine/engine.js';
 
 /** Rows read ahead are processed in one turn of the event loop, in less than a millisecond. */
 const READ_AHEAD_BYTES = 64 * 1024;
-/** A scan reads further ahead, since a client waits for each of its trips to the thread pool. */
-const SCAN_AHEAD_BYTES = 256 * 1024;
+/**
+ * Scans of keys read further ahead, so that a usual page takes one read of the engine. Their rows
+ * are small, since long values are blobs.
+ */
+const KEYS_AHEAD_BYTES = 1024 * 1024;
 const LIMIT_MAX = 2 ** 31 - 1;
 
 // The first byte of a key is the kind of record, the rest orders records of a kind. This layout is
@@ -67,7 +70,10 @@ function toEngineRange(range: Range): RowRange {
     reverse: range.reverse === true,
     // One more than the page takes, to detect whether there is more.
     limit: Math.min(range.limit + 1, LIMIT_MAX),
-    readAheadBytes: Math.max(1, Math.min(range.bytesMax, SCAN_AHEAD_BYTES)),
+    readAheadBytes: Math.max(
+      1,
+      Math.min(range.bytesMax, isKeyRow(from) ? KEYS_AHEAD_BYTES : READ_AHEAD_BYTES),
+    ),
   };
 }
 

@@ -77,3 +77,13 @@ test('invalid parameters of a listing are named', async (t) => {
     await assertProblem(t, await fetch(`${url}/kv?${query}`), 400, 'bad-request', field);
   }
 });
+
+test('a cursor carries its revision only once every member can read it', async (t) => {
+  const { url, service } = await startFilled(t);
+  const nextCursor = async (): Promise<string> =>
+    Buffer.from((await list(`${url}/kv?limit=1`)).cursor ?? '', 'base64url').toString();
+  service.stateFormat = () => 5;
+  t.is(await nextCursor(), '1>a');
+  service.stateFormat = () => 4;
+  t.is(await nextCursor(), '>a');
+});

@@ -12,6 +12,8 @@ import { RowCounter } from '../../../server/service/reads/ranges/count-memo.js';
 import { Reader } from '../../../server/service/reads/reader.js';
 import type { ListQuery, ListResult } from '../../../server/service/service.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../memory/state-store.js';
+import { startCluster } from '../cluster.js';
+import { write } from '../requests.js';
 
 const NOW = { revision: 7, commandIndex: 0 };
 const ALL: ListQuery = { limit: 1000, bytesMax: Infinity, reverse: false, keysOnly: false };
@@ -175,4 +177,19 @@ test('the marks of a long range are thinned out, and stay right', (t) => {
   const marks = [...counter.marks()!];
   t.true(marks.length > 100 && marks.length * padding.length < 1024 * 1024);
   for (const [row, remaining] of marks) t.is(remaining, rows - Number.parseInt(row, 10));
+});
+
+test('a listing that outlives the history goes on at the current revision, unless it named one', async (t) => {
+  const retention = { timeMs: 0, revisions: 1, bytes: () => 0 };
+  const cluster = await startCluster({ size: 1, sweeping: true, retention });
+  const leader = await cluster.leader();
+  const list = (query: Partial<ListQuery>): Promise<ListResult> =>
+    cluster.clock.until(leader.service.list({ ...ALL, ...query }, 'linearizable'), 'a listing');
+  await write(cluster, leader, 'a', 'old');
+  const { revision } = await list({});
+  for (const value of ['1', '2', 'new']) await write(cluster, leader, 'a', value);
+  await cluster.clock.run(5000);
+  await t.throwsAsync(list({ at: { revision } }), { code: 'revision-compacted' });
+  const page = await list({ preferredRevision: revision });
+  t.deepEqual([String(page.entries[0]?.value), page.revision], ['new', leader.node.appliedIndex]);
 });

@@ -48,7 +48,7 @@ export const listRoute = route('get', PATHS.kv, 'List keys in byte order, a page
       query,
       consistency,
     );
-    const carried = (service.status().stateFormat ?? 1) >= CURSOR_REVISION_FORMAT ? revision : undefined;
+    const carried = service.stateFormat() >= CURSOR_REVISION_FORMAT ? revision : undefined;
     const body = (): ListResponse => ({
       entries: entries.map((entry) =>
         keysOnly ? { key: entry.key, ...wireMetadata(entry, verbose) } : wireEntry(entry, verbose),
