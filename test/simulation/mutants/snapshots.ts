@@ -178,10 +178,10 @@ const KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-ahead-of-its-page',
-    file: 'server/service/reads/history-reader.js',
+    file: 'server/service/watches/watcher.js',
     breaks: 'a watch continues after the last change it has read, not after the newest one',
-    original: 'Math.max(after, last, applied.index)',
-    replacement: 'Math.max(after, last, applied.index + 1)',
+    original: 'if (from.seen < context.dispatched)',
+    replacement: 'if (false)',
   },
   {
     name: 'blob-deleted-with-its-key',

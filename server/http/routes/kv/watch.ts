@@ -71,7 +71,8 @@ async function* textOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<s
   for await (const item of items) {
     switch (item.type) {
       case 'event':
-        yield* await encodeOnce(item);
+        // Writing takes time too, for each of the watches that share the event.
+        yield* await inTurn(() => encodeOnce(item));
         break;
       case 'progress':
         // An id without data triggers no event, but sets where the client resumes.
