@@ -7,6 +7,8 @@ export const PATHS = Object.freeze({
   txn: '/txn',
   pipeline: '/pipeline',
   watch: '/watch',
+  history: '/history',
+  compact: '/compact',
   sessions: '/sessions',
   auth: '/auth',
   leases: '/leases',

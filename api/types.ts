@@ -82,6 +82,16 @@ export interface ListResponse {
   readonly revision: string;
 }
 
+/** The history of one node. */
+export interface HistoryStatus {
+  /** The first revision whose changes it has. */
+  readonly oldestRevision: number;
+  /** The revisions with changes that are on its disk, their size, and the limit of that. */
+  readonly revisions: number;
+  readonly bytes: number;
+  readonly bytesMax: number;
+}
+
 /** The answer to `DELETE /kv?prefix=`. */
 export interface DeletePrefixResponse {
   readonly deleted: number;
@@ -257,6 +267,8 @@ export interface StatusResponse {
   /** Configuration problems, such as peers unknown to the cluster; absent if there are none. */
   readonly warnings?: readonly string[];
   readonly space: SpaceStatus;
+  /** Absent while the node is starting. */
+  readonly history?: HistoryStatus;
 }
 
 /**

@@ -7,6 +7,7 @@ import { createCluster } from './operations/cluster.js';
 import type { Codec } from './codec.js';
 import { fieldOf, type ResponseBody } from './transport/response.js';
 import { countKeys, listEntries, listPages } from './operations/list.js';
+import { compact, listVersions } from './operations/history.js';
 import { createElection } from './operations/election.js';
 import { createLeases, acquireLease } from './operations/leases.js';
 import { acquireLock } from './operations/lock.js';
@@ -16,6 +17,7 @@ import type {
   CallOptions,
   DeleteOptions,
   EntryOptions,
+  HistoryOptions,
   KVClientOptions,
   LeaseOptions,
   CountOptions,
@@ -36,6 +38,7 @@ import type {
   Election,
   KVEntry,
   KVKey,
+  KVVersion,
   ListPage,
   Lease,
   Leases,
@@ -181,6 +184,19 @@ export class KVClient<V = string> implements AsyncDisposable {
   /** The number of keys in a range. The node reads all of them, so millions need a `timeoutMs`. */
   count(options: CountOptions = {}): Promise<number> {
     return countKeys(this.#namespace, options);
+  }
+
+  /** The writes and deletions of a key that the servers still keep, the newest first. */
+  history(key: string, options: HistoryOptions = {}): AsyncIterableIterator<KVVersion<V>> {
+    return listVersions(this.#namespace, key, options);
+  }
+
+  /**
+   * Drops the history before `revision`, of all keys and whatever the namespace. The state at that
+   * revision and the changes from it on stay readable. Needs the right `admin`.
+   */
+  compact(revision: string, options?: CallOptions): Promise<{ oldestRevision: string }> {
+    return compact(this.#namespace, revision, options);
   }
 
   /**

@@ -33,9 +33,15 @@ export interface ReadOptions extends CallOptions {
   consistency?: Consistency | undefined;
   /**
    * Read at this past revision. Rejects with a `CompactedError` if it is older than the servers'
-   * history (`watch.previousValues`). Default: the latest revision.
+   * history. Default: the latest revision.
    */
   revision?: string | undefined;
+}
+
+/** Options of `history`. */
+export interface HistoryOptions extends Omit<ReadOptions, 'revision'> {
+  /** The maximum number of versions. Default: all that are kept. */
+  limit?: number | undefined;
 }
 
 /** Options of `getEntry` and `list`. */

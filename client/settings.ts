@@ -96,6 +96,7 @@ const CALL_OPTIONS = Object.freeze({
   watch: ['signal', 'fromRevision', 'previous'],
   lock: [...CALL_NAMES, 'ttlMs', 'waitMs'],
   count: RANGE_NAMES,
+  history: [...CALL_NAMES, 'consistency', 'limit'],
   list: LIST_NAMES,
   listPages: [...LIST_NAMES, 'delimiter', 'pageSize'],
 });

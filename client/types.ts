@@ -244,6 +244,12 @@ export interface Auth {
   deleteRole(name: string, options?: CallOptions): Promise<void>;
 }
 
+/** A write or a deletion in the history of a key. */
+export type KVVersion<V = string> = {
+  /** By the leader's clock, within about a second; absent if the history no longer has it. */
+  readonly time?: Date;
+} & (({ readonly type: 'put' } & KVEntry<V>) | Pick<Deletion<V>, 'type' | 'key' | 'revision' | 'reason'>);
+
 /** A change of a key. */
 export type WatchEvent<V = string> = Put<V> | Deletion<V>;
 

@@ -4,13 +4,26 @@ import { Option } from 'commander';
 import type { KVCommand } from '../command.js';
 import { parseCount, parseTtl } from '../options.js';
 import * as entries from './entries.js';
+import { compact, history } from './history.js';
 import { addLeaseCommands } from './leases.js';
 import { list } from './list.js';
 
 export function addKeyCommands(program: KVCommand): void {
   addSingleKeys(program);
   addManyKeys(program);
+  addHistoryCommands(program);
   addLeaseCommands(program);
+}
+
+function addHistoryCommands(program: KVCommand): void {
+  program
+    .add('history <key>', 'Print the kept versions of a key with their times, the newest first.', history)
+    .examples(`
+  kv history greeting
+  kv history greeting --limit 10 --output json`)
+    .option('--limit <n>', 'the maximum number of versions', parseCount);
+  program.add('compact <revision>', 'Drop the history before a revision, on every node.', compact).examples(`
+  kv compact 17`);
 }
 
 function addSingleKeys(program: KVCommand): void {

@@ -101,7 +101,7 @@ async function removePrefix({ client, signal }: Context, prefix: string): Promis
   return deleted;
 }
 
-function notFound(key: string): number {
+export function notFound(key: string): number {
   warn(`key not found: ${key}`);
   return EXIT.notFound;
 }

@@ -48,7 +48,7 @@ function descending(etcdRevision: number): string {
   return integerToLatin1(Number.MAX_SAFE_INTEGER - etcdRevision);
 }
 
-export function versionRow(keyRow: Row, { etcdRevision, changeIndex }: RecordId): Row {
+export function versionRow(keyRow: Row, { etcdRevision, changeIndex }: Omit<RecordId, 'valueBytes'>): Row {
   const inverse = 0xffff - changeIndex;
   return versionsFrom(keyRow, etcdRevision) + String.fromCharCode(inverse >>> 8, inverse & 0xff);
 }

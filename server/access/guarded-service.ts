@@ -44,6 +44,11 @@ export class GuardedService implements ClientService {
     return this.#service.read(keys, consistency, at);
   }
 
+  async keyHistory(...[query, consistency]: Parameters<Service['keyHistory']>) {
+    this.#check('read', query.key);
+    return this.#service.keyHistory(query, consistency);
+  }
+
   async write(write: Write) {
     this.#check('write', write.key);
     await this.#checkLeases(leasesOf([write]));
@@ -180,6 +185,7 @@ export class GuardedService implements ClientService {
   readonly quotas: Service['quotas'] = async () => this.#asAdmin().quotas();
   readonly changeCluster: Service['changeCluster'] = async (request, by) =>
     this.#asAdmin().changeCluster(request, by);
+  readonly compact: Service['compact'] = async (...args) => this.#asAdmin().compact(...args);
   readonly takeSnapshot: Service['takeSnapshot'] = async () => this.#asAdmin().takeSnapshot();
   readonly backup: Service['backup'] = async (consistency) => this.#asAdmin().backup(consistency);
 

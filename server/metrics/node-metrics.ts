@@ -1,7 +1,7 @@
 /** Metrics of consensus, snapshots and storage, updated by events or at each scrape. */
 
 import { Counter, Gauge, type Registry } from 'prom-client';
-import type { SpaceStatus } from '../../api/types.js';
+import type { HistoryStatus, SpaceStatus } from '../../api/types.js';
 import type { EngineProperties } from '../../persistence/engine/engine-properties.js';
 import type { LogSize } from '../../persistence/log/files/log-files.js';
 import type { Progress } from '../../raft/replication/progress.js';
@@ -23,6 +23,7 @@ export interface NodeSources {
   readonly log: () => LogSize;
   /** The space for more data; undefined while the node is starting. */
   readonly space: () => SpaceStatus | undefined;
+  readonly history?: () => HistoryStatus | undefined;
   readonly watches?: () => WatchStats | undefined;
 }
 
@@ -129,8 +130,16 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
     'Bytes of all keys and values, where limits.dataBytes is set',
     () => space()?.dataBytes ?? null,
   );
+  for (const [name, help, field] of HISTORY_GAUGES) gauge(name, help, () => sources.history?.()?.[field]);
   labelledMetrics(registry, sources);
 }
+
+const HISTORY_GAUGES = [
+  ['kv_history_oldest_revision', 'The first revision whose changes this node has', 'oldestRevision'],
+  ['kv_history_revisions', 'Revisions with changes in the history', 'revisions'],
+  ['kv_history_bytes', 'Size of the history', 'bytes'],
+  ['kv_history_max_bytes', 'The size beyond which the history is cut, whatever its age', 'bytesMax'],
+] as const;
 
 function labelledMetrics(registry: Registry, { node, engine, space }: NodeSources): void {
   const gauge = (name: string, help: string, labelNames: readonly string[], read: () => Rows): Gauge =>

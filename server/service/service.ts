@@ -122,6 +122,41 @@ export interface ListResult extends Omit<ReadResult, 'entries'> {
   readonly count?: number | undefined;
 }
 
+export interface KeyHistoryQuery {
+  readonly key: string;
+  readonly limit: number;
+  /** The `next` of an earlier page. */
+  readonly from?: KeyHistoryCursor | undefined;
+}
+
+/** Names a version, and whether the page begins with its deletion. */
+export interface KeyHistoryCursor {
+  readonly etcdRevision: number;
+  readonly changeIndex: number;
+  readonly withDeletion: boolean;
+}
+
+export interface KeyHistoryItem extends Pick<KeyChange, 'kind'> {
+  readonly revision: number;
+  /** The wall-clock time, if the history still has that revision. */
+  readonly timeMs: number | undefined;
+  /** Only for a `put`. */
+  readonly entry: StoredEntry | undefined;
+}
+
+export interface KeyHistory {
+  readonly items: readonly KeyHistoryItem[];
+  /** Undefined on the last page. */
+  readonly next: KeyHistoryCursor | undefined;
+}
+
+export interface Compaction {
+  /** An earlier compaction went at least as far. */
+  readonly isRepeated: boolean;
+  /** The first revision whose changes this node has. */
+  readonly oldestRevision: number;
+}
+
 export type CompareOutcome = Extract<CompareTxnResult, { readonly status: 'compared' }>;
 
 export type PipelineOp = Write | { readonly op: 'get'; readonly key: string };
@@ -300,6 +335,13 @@ export interface Service extends NodeStatusSource {
   /** @param at see `ListQuery` */
   read(keys: readonly string[], consistency: Consistency, at?: Moment): Promise<ReadResult>;
   list(query: ListQuery, consistency: Consistency): Promise<ListResult>;
+  /** The kept writes and deletions of a key, the newest first. */
+  keyHistory(query: KeyHistoryQuery, consistency: Consistency): Promise<KeyHistory>;
+  /**
+   * Drops the history before this etcd revision, on every node. With `physical`, it resolves only
+   * once this node has deleted the rows. `bad-request`: there is no such revision yet.
+   */
+  compact(etcdRevision: number, physical?: boolean): Promise<Compaction>;
   /** Takes a snapshot now; undefined: that takes longer than the request may, and continues. */
   takeSnapshot(): Promise<SnapshotInfo | undefined>;
   /** Contains all acknowledged writes; `stale`: those applied here, even without a leader. */

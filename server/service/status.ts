@@ -4,6 +4,7 @@ import type { LeaderHint } from '../../api/errors.js';
 import type {
   ClusterStatusResponse,
   HealthResponse,
+  HistoryStatus,
   MemberStatus,
   MembersReport,
   SnapshotInfo,
@@ -43,6 +44,7 @@ export interface StatusOptions {
   readonly etcdOf?: (id: NodeId) => string | undefined;
   /** The space for more data; absent: not limited. */
   readonly space?: () => SpaceStatus;
+  readonly history?: () => HistoryStatus | undefined;
   readonly members: Pick<Members, 'pendingChange'>;
   /** Which peer refuses this node, and why. */
   readonly refusal?: () => string | undefined;
@@ -78,6 +80,7 @@ export class StatusReport {
     const { state, configuration, appliedIndex } = this.#node;
     const { role } = state.current;
     const leader = this.leader();
+    const history = this.#options.history?.();
     return {
       id: state.id,
       ...consensusOf(role, state.term, leader ?? null),
@@ -96,6 +99,7 @@ export class StatusReport {
       snapshot: this.#options.snapshots?.progress(undefined) ?? null,
       snapshots: (this.#options.snapshots?.list() ?? []).map(infoOf),
       space: this.space(),
+      ...(history !== undefined && { history }),
     };
   }
 

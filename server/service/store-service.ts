@@ -6,7 +6,8 @@ import type { Consistency } from '../../api/types.js';
 import type { Command, CommandResult, TxnCommand, TxnOp } from '../../kv/command.js';
 import { formatOf } from '../../kv/commands/table.js';
 import { opsOf, type CompareTxnCommand, type CompareTxnOp } from '../../kv/compare-txn/command.js';
-import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
+import { VERSIONS_FORMAT } from '../../kv/history/history.js';
+import { etcdRevisionOf, indexOfRevision } from '../../kv/keys/etcd-revision.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import type { Index } from '../../raft/entry.js';
@@ -17,7 +18,9 @@ import { FreshReads, checkReadable } from './reads/fresh-reads.js';
 import { shuttingDown } from './leadership.js';
 import { summarizeLog } from './log-summary.js';
 import { LargeRequestQueue } from './large-request-queue.js';
-import { readPast } from './reads/past-reads.js';
+import { readKeyHistory } from './reads/history/key-history.js';
+import { waitForPruning } from './reads/history/pruning.js';
+import { futureRevisionError, readExtent, readPast } from './reads/past-reads.js';
 import { Pipeline } from './pipeline.js';
 import { deadlineFor, propose, type ProposerParts } from './writes/proposer.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
@@ -65,7 +68,7 @@ export class StoreService implements Service {
   readonly #watches: Dispatcher;
   readonly #largeRequests: LargeRequestQueue;
   readonly #keepAlives: KeepAlives;
-  /** Reads of earlier revisions run one at a time, since each may read all of the history. */
+  /** Before format 5, a read at a revision may decode all of the history, so they take turns. */
   readonly #pastReads: LargeRequestQueue;
   readonly #onDemand: SnapshotsOnDemand | undefined;
   #successor: LeaderHint | undefined;
@@ -264,12 +267,32 @@ export class StoreService implements Service {
   readonly read: Service['read'] = async (keys, consistency, at) => {
     await this.#fresh(consistency);
     if (at === undefined) return this.#parts.reader.get(keys);
+    if (this.#parts.node.stateFormat >= VERSIONS_FORMAT) return readPast(this.#parts, keys, at);
     return this.#pastReads.runAlone(0, this.#begin(), () => readPast(this.#parts, keys, at));
   };
 
   readonly list: Service['list'] = async (query, consistency) => {
     await this.#fresh(consistency);
     return this.#parts.reader.list(query);
+  };
+
+  readonly keyHistory: Service['keyHistory'] = async (query, consistency) => {
+    await this.#fresh(consistency);
+    await this.requireFormat(VERSIONS_FORMAT);
+    return readKeyHistory(this.#parts.reader.state, query);
+  };
+
+  readonly compact: Service['compact'] = async (etcdRevision, physical = false) => {
+    const { node, reader, clock, requestTimeoutMs } = this.#parts;
+    await this.#fresh('linearizable');
+    const revision = indexOfRevision(etcdRevision);
+    if (revision > node.appliedIndex) throw futureRevisionError(revision, node.appliedIndex);
+    const { isRaised } = await this.#decide({ op: 'compact', etcdRevision }, ['compacted']);
+    // So that even a stale read of this node finds it compacted.
+    await this.#fresh('linearizable');
+    if (physical) await waitForPruning(reader.state, clock, requestTimeoutMs);
+    const { lost, compacted } = await readExtent(reader.state);
+    return { isRepeated: !isRaised && compacted > 0, oldestRevision: lost + 1 };
   };
 
   readonly takeSnapshot: Service['takeSnapshot'] = async () => this.#begin().race(this.#snapshots().take());

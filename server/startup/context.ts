@@ -66,6 +66,7 @@ export function createContext(options: StartOptions, settings: Settings, data: O
       engine: () => data.storage.properties(),
       log: () => data.storage.logSize(),
       space: () => local.running?.space.status,
+      history: () => local.running?.service.status().history,
       watches: () => local.running?.service.watchStats(),
     }),
     startup: createStartupService(options),

@@ -12,6 +12,8 @@ import type { Node } from '../node/node.js';
 import { ReadIndexes } from '../service/reads/read-indexes.js';
 import { Reader } from '../service/reads/reader.js';
 import { createLeaderLink } from '../rpc/leader-link.js';
+import { boundHistory } from '../node/history/bound.js';
+import { trackHistory } from '../node/history/status.js';
 import { SpaceGuard } from '../node/maintenance/space-guard.js';
 import { spaceHandover } from '../node/maintenance/space-handover.js';
 import { addressesOf, etcdAddressOf } from './options.js';
@@ -32,6 +34,13 @@ export function createServices(context: NodeContext, node: Node, snapshots: Snap
   const { requestTimeoutMs } = config.http;
   const clock = systemClock;
   const space = createSpaceGuard(context, node);
+  const historyBound = boundHistory({
+    node,
+    configured: config.watch.historyBytes,
+    isEncrypted: data.claim.encryption !== undefined,
+    freeBytes: () => data.snapshots.freeBytes(),
+    shareOf: (bytes) => space.shareOf(bytes),
+  });
   const maxElectionMs = config.raft.electionTimeoutMs[1];
   const leadership = new Leadership(node, {
     leaderWaitMs: Math.min(LEADER_WAIT_TIMEOUTS * maxElectionMs, requestTimeoutMs),
@@ -59,6 +68,7 @@ export function createServices(context: NodeContext, node: Node, snapshots: Snap
     refusal: () => transport.refusal(),
     snapshots,
     space: () => space.status,
+    history: trackHistory(node, data.storage.state, historyBound),
   });
   const service = new StoreService({
     node,
@@ -81,7 +91,7 @@ export function createServices(context: NodeContext, node: Node, snapshots: Snap
     sessions: config.sessions,
     watches: config.watch,
   });
-  return { node, space, service, members, readIndexes, report };
+  return { node, space, service, members, readIndexes, report, historyBound };
 }
 
 /** Refuses writes when the disk or a quota is full. */

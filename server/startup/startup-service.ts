@@ -72,6 +72,8 @@ function delegateRequests(stage: Readonly<Stage>, { logger }: StartOptions): Cli
     openSession: (...args) => stage.serving?.openSession(...args) ?? refuse(),
     changeAuth: (...args) => stage.serving?.changeAuth(...args) ?? refuse(),
     changeQuota: (...args) => stage.serving?.changeQuota(...args) ?? refuse(),
+    keyHistory: (...args) => stage.serving?.keyHistory(...args) ?? refuse(),
+    compact: (...args) => stage.serving?.compact(...args) ?? refuse(),
     quotas: (...args) => stage.serving?.quotas(...args) ?? refuse(),
     changeCluster: (request, by) =>
       logMembershipChange(info, request, by, stage.serving?.changeCluster(request) ?? refuse()),

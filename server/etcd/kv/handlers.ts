@@ -1,8 +1,9 @@
 /** The `KV` service. */
 
+import { VERSIONS_FORMAT } from '../../../kv/history/history.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { keyOrderOf, type KeyOrder } from '../../../kv/rows.js';
-import type { NodeStatusSource } from '../../service/service.js';
+import { ServiceError, type NodeStatusSource } from '../../service/service.js';
 import { bufferOf, keyOf, keysOf, prefixOf } from '../keys.js';
 import type { Call } from '../protocol/call.js';
 import type { Handlers } from '../protocol/methods.js';
@@ -51,9 +52,13 @@ export function kvHandlers(service: NodeStatusSource): Handlers {
       if (deleted === 0) return {};
       return { header: { revision: etcdRevisionOf({ revision, commandIndex: 0 }) }, deleted };
     },
-    /** Does nothing: the store compacts its history automatically. */
-    'etcdserverpb.KV/Compact'({ revision }) {
-      if (revision > service.etcdRevision()) throw futureRevision();
+    async 'etcdserverpb.KV/Compact'({ revision, physical }, call) {
+      const { etcdRevision } = await call.service.read([], 'linearizable');
+      if (revision > etcdRevision) throw futureRevision();
+      // Until the cluster is upgraded, it only trims its history by itself.
+      if ((service.status().stateFormat ?? 1) < VERSIONS_FORMAT) return {};
+      if (revision < 0 || (await call.service.compact(revision, physical)).isRepeated)
+        throw new ServiceError('revision-compacted', 'the history was compacted that far already');
       return {};
     },
     async 'etcdserverpb.KV/Txn'(request, call) {

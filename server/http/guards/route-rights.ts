@@ -15,7 +15,7 @@ const PUBLIC: ReadonlySet<string> = new Set([
 ]);
 
 /** A backup contains the data of all users. */
-const FOR_ADMINS: ReadonlySet<string> = new Set([PATHS.auth, PATHS.snapshot, '/debug']);
+const FOR_ADMINS: ReadonlySet<string> = new Set([PATHS.auth, PATHS.snapshot, PATHS.compact, '/debug']);
 
 const LEVELS: readonly Rights[] = ['read', 'write', 'admin'];
 
@@ -40,7 +40,7 @@ export function requiredRights(method: string, path: string): Rights | undefined
 /** Routes whose keys are checked one by one (`GuardedService`), with all paths below them. */
 const BY_KEY: ReadonlySet<string> = new Set([
   ...[PATHS.get, PATHS.set, PATHS.delete, PATHS.kv, PATHS.txn, PATHS.pipeline],
-  ...[PATHS.watch, PATHS.sessions, PATHS.leases],
+  ...[PATHS.watch, PATHS.history, PATHS.sessions, PATHS.leases],
 ]);
 
 /** Routes that describe the cluster, and reveal no keys. */

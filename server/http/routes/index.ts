@@ -7,6 +7,7 @@ import type { RequestState } from '../context.js';
 import { openApiDocument } from '../schema/openapi.js';
 import { addConsoleRoute } from './console.js';
 import { OLD_GET, deleteRoute, getRoute, keyRoutes, setRoute } from './kv/keys.js';
+import { historyRoutes } from './kv/history.js';
 import { leaseRoutes } from './kv/leases.js';
 import { listRoute } from './kv/list.js';
 import { manyKeysRoutes, sessionRoute } from './kv/many-keys.js';
@@ -29,6 +30,7 @@ export const OPERATIONS: readonly Route[] = [
   ...manyKeysRoutes,
   pipelineRoute,
   watchRoute,
+  ...historyRoutes,
   ...statusRoutes,
   ...observabilityRoutes,
   ...memberRoutes,

@@ -81,6 +81,7 @@ const statusShape = {
   snapshot: progress.nullable(),
   snapshots: z.array(z.strictObject(snapshotShape)),
   space: z.strictObject({ shortOf: shortage, freeBytes: uint.nullable(), dataBytes: uint.nullable() }),
+  history: z.strictObject(each(uint, 'oldestRevision', 'revisions', 'bytes', 'bytesMax')).optional(),
 };
 /** Loose, since the status may get further fields. */
 const status = z.looseObject(statusShape);
@@ -138,6 +139,20 @@ export const answers = {
   Entry: entry,
   SetAnswer: setAnswer,
   DeleteAnswer: deleteAnswer,
+  HistoryAnswer: z.strictObject({
+    versions: z.array(
+      entry.extend({
+        type: z.enum(['put', 'delete']),
+        reason: z.literal('expired').optional(),
+        time: z.iso
+          .datetime()
+          .meta({ description: "By the leader's clock, within about a second" })
+          .optional(),
+      }),
+    ),
+    cursor: text.nullable(),
+  }),
+  CompactAnswer: z.strictObject({ oldestRevision: anyRevision }),
   ListAnswer: z.strictObject({
     entries: z.array(entry),
     folders: z

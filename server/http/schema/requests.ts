@@ -201,7 +201,7 @@ const flag = flagField.optional();
 const verbose = flagField.meta({ description: 'With version, createRevision and lease' }).optional();
 export const redirect = flag;
 const revision = revisionField
-  .meta({ description: 'Read at this revision, as far back as the history goes (watch.previousValues)' })
+  .meta({ description: 'Read at this revision, as far back as the history goes' })
   .optional();
 
 /** Query parameters by route; others are refused. */
@@ -228,6 +228,13 @@ export const params = {
   keepAlive: object({
     ttlLeftMs: ttlParam.meta({ description: 'Renew it for this many milliseconds only' }).optional(),
   }),
+  history: object({
+    ...key,
+    limit: countParam(LIST_LIMIT_MAX, 'Maximum number of versions per page; 100 by default').optional(),
+    cursor: z.string().optional(),
+    consistency,
+  }),
+  compact: object({ revision: revisionField.meta({ description: 'The oldest revision to keep' }) }),
   deletePrefix: object({ prefix: keyField }),
   pipeline: object({ consistency, redirect }),
   watch: object({
@@ -236,7 +243,7 @@ export const params = {
     fromRevision: revisionField.optional(),
     previous: flagField
       .meta({
-        description: 'Include the entry that each change replaced, if it is known (watch.previousValues)',
+        description: 'Include the entry that each change replaced',
       })
       .optional(),
   }),

@@ -41,6 +41,8 @@ export interface Retention {
 type PrunerNode = Pick<Node, 'every' | 'isStopped' | 'stateFormat' | 'appliedIndex' | 'logTimeMs'>;
 
 const EVERY_MS = 100;
+/** Without new entries it looks less often, so that the node counts as idle (`idle-memory.ts`). */
+const IDLE_TICKS = 10;
 /** One step reads this much, and deletes the rows of about `STEP_CHANGES` changes. */
 const STEP = { limit: 512, bytesMax: 64 * 1024 };
 const STEP_CHANGES = 2000;
@@ -53,7 +55,11 @@ const SLACK_BYTES_MAX = 1024 * 1024;
 /** Runs until the node stops. */
 export function pruneHistory(node: PrunerNode, store: LocallyWritableStore, retention: Retention): void {
   const pruner = new Pruner(node, store, retention);
+  let checked = { index: 0, ticksAgo: 0 };
   node.every(EVERY_MS, async () => {
+    checked.ticksAgo += 1;
+    if (node.appliedIndex === checked.index && checked.ticksAgo < IDLE_TICKS) return;
+    checked = { index: node.appliedIndex, ticksAgo: 0 };
     let isMore = node.stateFormat >= VERSIONS_FORMAT;
     while (isMore) isMore = (await store.writeLocally(() => pruner.prepareStep())) && pruner.isBehind;
   });

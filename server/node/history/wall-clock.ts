@@ -21,6 +21,7 @@ export function measureOffsetMs(node: Pick<Node, 'logTimeMs'>, wallMs: () => num
 export function keepWallClock(node: Node, store: Pick<StateStore, 'getMany'>, wallMs: () => number): void {
   /** As of the last check, on a follower too. */
   let recordedMs: number | undefined;
+  let readAt = -1;
   let isProposed = false;
   const correct = (): void => {
     const isLeading = !node.isStopped && node.raftStatus.role === 'leader';
@@ -35,11 +36,15 @@ export function keepWallClock(node: Node, store: Pick<StateStore, 'getMany'>, wa
   };
   const check = async (): Promise<void> => {
     if (node.stateFormat < VERSIONS_FORMAT) return;
+    if (node.appliedIndex !== readAt) await read();
+    correct();
+  };
+  const read = async (): Promise<void> => {
+    readAt = node.appliedIndex;
     const [record] = await new Promise<readonly (Buffer | undefined)[]>((done) =>
       store.getMany([WALL_CLOCK_ROW], done),
     );
     recordedMs = decodeTime(record);
-    correct();
   };
   void check();
   node.every(EVERY_MS, check);

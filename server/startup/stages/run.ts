@@ -10,7 +10,6 @@ import { TICK_MS, raftOptions } from '../../node/raft-options.js';
 import { fileTrace } from '../../node/trace-file.js';
 import { announceAddress } from '../../members/announce-address.js';
 import { promoteLearners } from '../../members/join.js';
-import { boundHistory } from '../../node/history/bound.js';
 import { withLocalWrites, type LocallyWritableStore } from '../../node/history/local-writes.js';
 import { pruneHistory } from '../../node/history/pruner.js';
 import { keepWallClock } from '../../node/history/wall-clock.js';
@@ -163,23 +162,16 @@ const CERTIFICATE_CHECK_INTERVAL_MS = 24 * 60 * 60 * 1000;
 /** Starts the periodic tasks of a node, which end when it stops. */
 function startMaintenance(
   { options, settings, data, addressBook }: NodeContext,
-  { node, service, space }: Services,
+  { node, service, historyBound }: Services,
   state: LocallyWritableStore,
   logTime: LogTimeFile,
 ): void {
   const { config } = options;
   node.every(CERTIFICATE_CHECK_INTERVAL_MS, () => settings.checkCertificateExpiry());
-  const bound = boundHistory({
-    node,
-    configured: config.watch.historyBytes,
-    isEncrypted: Object.values(config.storage.encryption).some((source) => source !== ''),
-    freeBytes: () => data.snapshots.freeBytes(),
-    shareOf: (bytes) => space.shareOf(bytes),
-  });
   const { historyTimeMs: timeMs, historyRevisions: revisions } = config.watch;
-  pruneHistory(node, state, { timeMs, revisions, bytes: bound.bytes });
+  pruneHistory(node, state, { timeMs, revisions, bytes: historyBound.bytes });
   keepWallClock(node, state, Date.now);
-  sweep(node, state, { historyBytes: bound.format4Bytes });
+  sweep(node, state, { historyBytes: historyBound.format4Bytes });
   keepLogTime({
     node,
     store: state,

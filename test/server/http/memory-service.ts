@@ -127,6 +127,8 @@ export function memoryService(): MemoryService {
         return service.applyAuth(command);
       }),
     changeQuota: () => answer(() => ({ status: 'set', revision: ++index })),
+    keyHistory: () => answer(() => ({ items: [], next: undefined })),
+    compact: () => answer(() => ({ isRepeated: false, oldestRevision: 1 })),
     quotas: () => answer(() => [{ prefix: 'a', keysMax: 10, bytesMax: 0, keys: 1, bytes: 2 }]),
     applyAuth(command) {
       const { record } = command;

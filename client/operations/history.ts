@@ -1,0 +1,81 @@
+/** Lists the kept versions of a key page by page, and compacts the history. */
+
+import { LIST_LIMIT_MAX } from '../../api/limits.js';
+import { PATHS } from '../../api/paths.js';
+import type { CompactResponse } from '../../api/history.js';
+import { stopError } from '../calls/call.js';
+import type { Namespace } from '../namespace.js';
+import type { CallOptions, HistoryOptions } from '../options.js';
+import { checkCount, checkOptions } from '../settings.js';
+import { fieldOf, isRecord, type ResponseBody } from '../transport/response.js';
+import type { KVVersion } from '../types.js';
+import { checkRevision, consistencyQuery, entryOf, fullKey, keyOf, routeOf } from './encoding.js';
+
+interface HistoryPage<V> {
+  readonly versions: readonly KVVersion<V>[];
+  readonly cursor: string | null;
+}
+
+export async function* listVersions<V>(
+  namespace: Namespace<V>,
+  key: string,
+  options: HistoryOptions,
+): AsyncGenerator<KVVersion<V>, void> {
+  checkOptions('history', options);
+  const { signal } = options;
+  const consistency = namespace.consistencyFor(options);
+  const query = new URLSearchParams({
+    key: fullKey(namespace.prefix, key),
+    ...consistencyQuery(consistency),
+  });
+  let remaining = checkCount('limit', options.limit) ?? Infinity;
+  // Nodes may keep different amounts of history, so all pages come from one.
+  let preferred: string | undefined;
+  const read = (body: ResponseBody, origin: string): HistoryPage<V> => {
+    preferred = origin;
+    return decodePage(namespace, body);
+  };
+  while (remaining > 0) {
+    query.set('limit', String(Math.min(remaining, LIST_LIMIT_MAX)));
+    const path = `${PATHS.history}?${query.toString()}`;
+    const route = routeOf(consistency);
+    const page = await namespace.call(
+      { isWrite: false, method: 'GET', route, preferred, path, read },
+      options,
+    );
+    for (const version of page.versions) {
+      if (signal?.aborted === true) throw stopError({ signal, closed: [] });
+      yield version;
+    }
+    if (page.cursor === null) return;
+    query.set('cursor', page.cursor);
+    remaining -= page.versions.length;
+  }
+}
+
+function decodePage<V>(namespace: Namespace<V>, { versions, cursor }: ResponseBody): HistoryPage<V> {
+  if (!Array.isArray(versions)) throw new Error('the versions are missing');
+  if (cursor !== null && typeof cursor !== 'string') throw new Error('the cursor is missing');
+  return { versions: versions.map((version) => decodeVersion(namespace, version)), cursor };
+}
+
+function decodeVersion<V>(namespace: Namespace<V>, body: unknown): KVVersion<V> {
+  if (!isRecord(body)) throw new Error('a version is missing');
+  const { type, time, reason, ...entry } = body;
+  const when = typeof time === 'string' ? { time: new Date(time) } : {};
+  if (type === 'put') return { type, ...entryOf(namespace, entry), ...when };
+  const { key, revision } = keyOf(namespace.prefix, entry);
+  return { type: 'delete', key, revision, ...(reason === 'expired' && { reason }), ...when };
+}
+
+export async function compact<V>(
+  namespace: Namespace<V>,
+  revision: string,
+  options?: CallOptions,
+): Promise<{ oldestRevision: string }> {
+  checkRevision(revision, 'revision', true);
+  const path = `${PATHS.compact}?revision=${revision}`;
+  const read = fieldOf<CompactResponse, 'oldestRevision'>('oldestRevision');
+  // Repeating it has no effect, so it is retried like a read.
+  return { oldestRevision: await namespace.request({ method: 'POST', isWrite: false, path, read }, options) };
+}

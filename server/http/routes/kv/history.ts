@@ -1,0 +1,71 @@
+/** `GET /history`: the kept versions of a key. `POST /compact`: drops old history. */
+
+import { PATHS } from '../../../../api/paths.js';
+import type { CompactResponse, HistoryResponse, HistoryVersion } from '../../../../api/history.js';
+import { etcdRevisionOf } from '../../../../kv/keys/etcd-revision.js';
+import type { KeyHistoryCursor, KeyHistoryItem } from '../../../service/service.js';
+import { answerValues, wireEntry } from '../../answer.js';
+import { badField } from '../../errors.js';
+import { params } from '../../schema/requests.js';
+import { refuseBody } from '../request.js';
+import { READ_ERRORS, type Route, route } from '../route.js';
+
+const DEFAULT_LIMIT = 100;
+
+export const historyRoutes: readonly Route[] = [
+  route('get', PATHS.history, 'List the kept versions of a key, the newest first, a page at a time', {
+    query: params.history,
+    answers: 'HistoryAnswer',
+    errors: [...READ_ERRORS, 'upgrade-pending'],
+    async answer(ctx, { key, limit = DEFAULT_LIMIT, cursor = '', consistency }) {
+      const from = cursor === '' ? undefined : decodeCursor(cursor);
+      const { items, next } = await ctx.state.service.keyHistory({ key, limit, from }, consistency);
+      const bytes = items.reduce((sum, { entry }) => sum + key.length + (entry?.value.length ?? 0), 0);
+      await answerValues(ctx, bytes, (): HistoryResponse => ({
+        versions: items.map((item) => wireVersion(key, item)),
+        cursor: next === undefined ? null : encodeCursor(next),
+      }));
+    },
+  }),
+  route('post', PATHS.compact, 'Drop the history before a revision, on every node', {
+    details:
+      'The state at that revision and the changes from it on stay readable. Repeating it has no effect.',
+    query: params.compact,
+    answers: 'CompactAnswer',
+    errors: [...READ_ERRORS, 'upgrade-pending'],
+    async answer(ctx, { revision }): Promise<CompactResponse> {
+      refuseBody(ctx);
+      const { oldestRevision } = await ctx.state.service.compact(
+        etcdRevisionOf({ revision, commandIndex: 0 }),
+      );
+      return { oldestRevision: String(oldestRevision) };
+    },
+  }),
+];
+
+function wireVersion(key: string, { kind, revision, timeMs, entry }: KeyHistoryItem): HistoryVersion {
+  const time = timeMs === undefined ? {} : { time: new Date(timeMs).toISOString() };
+  if (entry !== undefined) return { type: 'put', ...wireEntry(entry, true), ...time };
+  return {
+    type: 'delete',
+    key,
+    revision: String(revision),
+    ...(kind === 'expired' && { reason: kind }),
+    ...time,
+  };
+}
+
+/** The etcd revision and change index of the next version, and `d` if its deletion comes first. */
+const CURSOR = /^(\d{1,16})\.(\d{1,5})(d?)$/;
+
+function encodeCursor({ etcdRevision, changeIndex, withDeletion }: KeyHistoryCursor): string {
+  return `${etcdRevision}.${changeIndex}${withDeletion ? 'd' : ''}`;
+}
+
+function decodeCursor(cursor: string): KeyHistoryCursor {
+  const [, revision, index, deletion] = CURSOR.exec(cursor) ?? [];
+  const [etcdRevision, changeIndex] = [Number(revision), Number(index)];
+  if (!Number.isSafeInteger(etcdRevision) || changeIndex > 0xffff)
+    throw badField('cursor', 'must be one that a page of the history returned');
+  return { etcdRevision, changeIndex, withDeletion: deletion === 'd' };
+}
