@@ -1,6 +1,7 @@
 /** `GET /watch`: changes as server-sent events (WHATWG HTML §9.2). */
 
 import { Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import type { z } from 'zod';
 import { PATHS } from '../../../../api/paths.js';
 import type { WatchCutOff, WatchEvent } from '../../../../api/types.js';
@@ -71,8 +72,10 @@ async function* textOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<s
   for await (const item of items) {
     switch (item.type) {
       case 'event':
-        // Writing takes time too, for each of the watches that share the event.
-        yield* await inTurn(() => encodeOnce(item));
+        for (const part of await encodeOnce(item)) {
+          await untilWritable(part.length);
+          yield part;
+        }
         break;
       case 'progress':
         // An id without data triggers no event, but sets where the client resumes.
@@ -87,6 +90,20 @@ async function* textOf(items: AsyncGenerator<WatchItem, void>): AsyncGenerator<s
       }
     }
   }
+}
+
+/** All watches together write this much in one turn of the event loop; each write counts extra. */
+const TURN_BYTES_MAX = 1024 * 1024;
+const WRITE_BYTES = 2048;
+let turnBytes = 0;
+let nextTurn: Promise<void> = Promise.resolve();
+
+/** The writes themselves happen later, so `inTurn` could not measure their time. */
+function untilWritable(bytes: number): Promise<void> | undefined {
+  if (turnBytes === 0) nextTurn = setImmediate().then(() => void (turnBytes = 0));
+  if (turnBytes >= TURN_BYTES_MAX) return nextTurn.then(() => untilWritable(bytes));
+  turnBytes += bytes + WRITE_BYTES;
+  return undefined;
 }
 
 /** Watches share their events. */
