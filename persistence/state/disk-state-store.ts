@@ -21,7 +21,7 @@ import {
   removeAll,
 } from './generations.js';
 import {
-  BLOB_BYTES_MIN,
+  BLOB_FILE_BYTES_MIN,
   appliedIn,
   operationsOf,
   putApplied,
@@ -279,7 +279,7 @@ class DiskStateStore implements StateStore {
       write: (rows, done) => {
         for (const [key, value] of rows) {
           operations.push(putRow([key, value]));
-          if (value.length < BLOB_BYTES_MIN) rowBytes += key.length + value.length;
+          if (value.length < BLOB_FILE_BYTES_MIN) rowBytes += key.length + value.length;
           else blobBytes += value.length;
         }
         this.#lifecycle.run(async () => {

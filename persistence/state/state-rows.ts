@@ -28,8 +28,8 @@ const ROW_PREFIX = 0x72; // 'r'
 /** The first key after all rows. */
 const ROWS_END = Buffer.of(ROW_PREFIX + 1);
 
-/** Values of at least this size may be stored as blobs; the engine is faster for smaller ones. */
-export const BLOB_BYTES_MIN = 4096;
+/** A blob (`kv/keys/records.ts`) of this size goes to a file; smaller ones are faster as rows. */
+export const BLOB_FILE_BYTES_MIN = 4096;
 
 /**
  * With `checksum`, the record is in two parts, so that a large value is not copied. Measured: a
@@ -137,7 +137,8 @@ export function operationsOf({ deletes, puts, applied }: StateBatch): RowOperati
   const operations = deletes.map((userKey): RowOperation => ({ type: 'del', key: rowKey(userKey) }));
   for (const [userKey, value] of puts) {
     const key = rowKey(userKey);
-    if (value.length < BLOB_BYTES_MIN) operations.push({ type: 'put', key, value: withChecksum(key, value) });
+    if (value.length < BLOB_FILE_BYTES_MIN)
+      operations.push({ type: 'put', key, value: withChecksum(key, value) });
     else operations.push({ type: 'put', key, value, checksum: checksumOf(key, value) });
   }
   operations.push(putApplied(applied));

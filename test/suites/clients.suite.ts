@@ -8,6 +8,7 @@ import '../cli/certificates.test.js';
 import '../cli/cluster.test.js';
 import '../cli/entries.test.js';
 import '../cli/import-export.test.js';
+import '../cli/history.test.js';
 import '../cli/leases.test.js';
 import '../cli/output-file.test.js';
 import '../cli/prompt.test.js';

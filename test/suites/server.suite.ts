@@ -18,6 +18,7 @@ import '../server/observability/alert-rules.test.js';
 import '../server/observability/call-log.test.js';
 import '../server/observability/event-log.test.js';
 import '../server/observability/vitals.test.js';
+import '../server/history/model.test.js';
 import '../server/past-reads.test.js';
 import '../server/sessions.test.js';
 import '../server/startup/certificate-alarm.test.js';

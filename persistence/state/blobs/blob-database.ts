@@ -14,7 +14,7 @@ import path from 'node:path';
 import type { Cursor, Database } from '../../engine/database.js';
 import type { Operation, RowRange } from '../../engine/engine.js';
 import { verifyChecksum } from '../../records.js';
-import { BLOB_BYTES_MIN, isValueKey, type RowOperation } from '../state-rows.js';
+import { BLOB_FILE_BYTES_MIN, isValueKey, type RowOperation } from '../state-rows.js';
 import { BlobFiles, decodeReference, encodeReference, type BlobLocation } from './blob-files.js';
 import { BlobGarbage } from './blob-garbage.js';
 
@@ -32,7 +32,7 @@ export interface BlobOptions {
   readonly isEnabled: () => boolean;
   /** Whether the row of this key may be stored as a blob. Default: `isValueKey`. */
   readonly isValue?: (key: Buffer) => boolean;
-  /** Default: `BLOB_BYTES_MIN`. */
+  /** Default: `BLOB_FILE_BYTES_MIN`. */
   readonly bytesMin?: number;
   /** Default: `SPARSE_FILES_MAX`. */
   readonly sparseFilesMax?: number;
@@ -86,7 +86,7 @@ class BlobDatabase implements Database {
   ) {
     this.#database = database;
     this.#files = files;
-    const defaults = { isValue: isValueKey, bytesMin: BLOB_BYTES_MIN, sparseFilesMax: SPARSE_FILES_MAX };
+    const defaults = { isValue: isValueKey, bytesMin: BLOB_FILE_BYTES_MIN, sparseFilesMax: SPARSE_FILES_MAX };
     this.#options = { ...defaults, ...options };
     this.#garbage = new BlobGarbage(numbers, this.#options.sparseFilesMax);
     this.#fail = fail;

@@ -4,7 +4,7 @@
  */
 
 import { boundsOf } from '../range.js';
-import { BLOB_BYTES_MIN } from '../state-rows.js';
+import { BLOB_FILE_BYTES_MIN } from '../state-rows.js';
 import type { Applied, Range, RowKey } from '../../state-store.js';
 
 /** Null for a deletion. */
@@ -57,7 +57,7 @@ export class PendingRows {
     if (value === undefined) return;
     const valueBytes = value?.length ?? 0;
     this.bytes += sign * (key.length + valueBytes);
-    if (valueBytes >= BLOB_BYTES_MIN) this.blobBytes += sign * (key.length + valueBytes);
+    if (valueBytes >= BLOB_FILE_BYTES_MIN) this.blobBytes += sign * (key.length + valueBytes);
   }
 
   /** The rows that are in the range, in no order. */
