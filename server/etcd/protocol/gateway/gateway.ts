@@ -5,7 +5,7 @@ import { parseJsonObject, readBody } from '../../../http/body.js';
 import type { AuthRequest } from '../../../access/authenticator.js';
 import type { CrossSiteCheck } from '../../../http/guards/cross-site.js';
 import { ClientGone } from '../../../http/errors.js';
-import { inTurn, inTurnIfLarge, isLarge } from '../../../http/turns.js';
+import { beginInTurn, inTurn, inTurnIfLarge, isLarge } from '../../../http/turns.js';
 import type { TransportOptions } from '../call-runner.js';
 import { decode, fromJson, toJson } from '../codec.js';
 import { parseMetadata, type Exchange } from '../exchange.js';
@@ -121,7 +121,7 @@ function exchangeOf(
       // Parsed one by one, and in turns: a body may hold millions.
       for (const json of splitJsonObjects(body)) {
         if (isOver(response)) return;
-        yield await inTurnIfLarge(body.length, () => parse(json));
+        yield await (isLarge(json.length) ? inTurn : beginInTurn)(() => parse(json));
       }
     },
     send: (message) => send(response, method, message),

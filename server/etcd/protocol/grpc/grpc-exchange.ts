@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import type { BodyBudget } from '../../../http/body.js';
 import { ClientGone } from '../../../http/errors.js';
-import { isLarge } from '../../../http/turns.js';
+import { beginInTurn, isLarge } from '../../../http/turns.js';
 import { encodeInPieces } from '../codec.js';
 import { isReadOnly, parseMetadata, type Exchange, type Metadata } from '../exchange.js';
 import { MessageReader, PREFIX_BYTES, encodePrefix } from '../frames.js';
@@ -116,8 +116,11 @@ export class GrpcExchange implements Exchange, StreamListener {
   async *requests(): AsyncGenerator<object, void> {
     for (;;) {
       const request = this.#takeRequest();
-      if (request !== undefined) yield request;
-      else if (this.#expectsRequests) await this.#nextData();
+      if (request !== undefined) {
+        yield request;
+        // A window holds 200,000 empty requests, which must not be handled in one turn.
+        await beginInTurn(() => undefined);
+      } else if (this.#expectsRequests) await this.#nextData();
       else return;
     }
   }

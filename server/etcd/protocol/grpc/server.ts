@@ -13,7 +13,10 @@ import { EtcdError } from '../status.js';
 import { GrpcExchange, type GrpcLimits } from './grpc-exchange.js';
 import { encodeRefusal, tooManyRequests } from './metadata.js';
 
-/** The calls of all connections. One counts until its handler is done and its stream is closed. */
+/**
+ * The calls of all connections. One counts until its handler is done and its stream is closed. A
+ * connection may have only as many as are still free, so that a leaking client leaves room.
+ */
 const CALLS_MAX = 65_536;
 /** The large responses to unary calls that clients have not read yet. */
 const UNSENT_BYTES_MAX = 1024 * 1024 * 1024;
@@ -32,6 +35,11 @@ export interface GrpcOptions extends TransportOptions {
   };
 }
 
+interface Client {
+  readonly socket: Socket;
+  callCount: number;
+}
+
 export function createGrpcServer(options: GrpcOptions) {
   const { methods, runner, serveHttp2, keepAliveTimeoutMs, bytesMax, bodies } = options;
   const {
@@ -43,17 +51,21 @@ export function createGrpcServer(options: GrpcOptions) {
   const limits: GrpcLimits = { bytesMax, bodies, unsent: bodyBudget(unsentBytesMax) };
   const connections = new Map<Socket, Http2Connection>();
   let callCount = 0;
-  const release = (): void => void (callCount -= 1);
 
-  function startCall(socket: Socket, stream: Http2Stream, headers: IncomingHttpHeaders): StreamListener {
+  function startCall(client: Client, stream: Http2Stream, headers: IncomingHttpHeaders): StreamListener {
     if (headers['content-type']?.startsWith('application/grpc') !== true) return refuse(stream, NOT_GRPC);
     const path = String(headers[':path']);
     const method = byPath.get(path);
     if (method === undefined)
       return refuse(stream, encodeRefusal(new EtcdError('UNIMPLEMENTED', `unknown method ${path}`)));
-    if (callCount >= callsMax) return refuse(stream, encodeRefusal(tooManyRequests()));
+    if (client.callCount >= callsMax - callCount) return refuse(stream, encodeRefusal(tooManyRequests()));
     callCount += 1;
-    const exchange = new GrpcExchange(socket, stream, headers, method, limits);
+    client.callCount += 1;
+    const release = (): void => {
+      callCount -= 1;
+      client.callCount -= 1;
+    };
+    const exchange = new GrpcExchange(client.socket, stream, headers, method, limits);
     void runner.run(method, exchange).then(() => exchange.releaseOnClose(release));
     return exchange;
   }
@@ -61,7 +73,8 @@ export function createGrpcServer(options: GrpcOptions) {
   return {
     /** Handles a connection that starts with the HTTP/2 preface. */
     accept(socket: Socket): void {
-      const connection = serveHttp2(socket, (stream, headers) => startCall(socket, stream, headers));
+      const client = { socket, callCount: 0 };
+      const connection = serveHttp2(socket, (stream, headers) => startCall(client, stream, headers));
       connections.set(socket, connection);
       // The port allows half-open connections for HTTP/1.1; HTTP/2 has no use for them.
       socket.once('end', () => socket.destroy()).once('close', () => connections.delete(socket));

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 
 /** Open streams of one connection. Above the bound on calls, so that no call waits at a client. */
-export const STREAMS_MAX = 131_072;
+export const STREAMS_MAX = 65_536;
 /** The header fields of a request, counted as in §6.5.2. */
 export const HEADER_LIST_BYTES_MAX = 16 * 1024;
 /** What a client may send on a stream that is paused. */

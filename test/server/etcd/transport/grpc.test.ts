@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { constants } from 'node:http2';
+import { connect as connectHttp2, constants } from 'node:http2';
 import { connect } from 'node:net';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
@@ -119,7 +119,7 @@ testBoth(
   async (t, serve) => {
     const [started, finish] = [gate(), gate()];
     const slow: Handlers = { [RANGE]: () => (started.open(), finish.opened.then(() => ({}))) };
-    const { open, call, codes } = await serve(slow, { bounds: { callsMax: 1 } });
+    const { open, call, codes } = await serve(slow, { bounds: { callsMax: 2 } });
     const range = open(RANGE).end(EMPTY);
     await started.opened;
     range.close(constants.NGHTTP2_CANCEL);
@@ -131,6 +131,16 @@ testBoth(
     t.deepEqual(codes, [1, 0]);
   },
 );
+
+testBoth('a connection that leaks streams leaves room for others', async (t, serve) => {
+  const { open, call, port } = await serve({}, { bounds: { callsMax: 8 } });
+  for (let count = 0; count < 8; count += 1) open(KEEP_ALIVE);
+  t.like(await call(PUT, EMPTY), { code: 8 });
+  const other = connectHttp2(`http://127.0.0.1:${port}`);
+  const put = other.request({ ':method': 'POST', ':path': `/${PUT}`, 'content-type': 'application/grpc' });
+  t.like(await readOutcome(put.end(EMPTY)), { code: 0 });
+  other.destroy();
+});
 
 testBoth('unread responses are bounded by refusing large reads, never writes', async (t, serve) => {
   const { open, call } = await serve({}, { bounds: { unsentBytesMax: MIB } });
