@@ -4,6 +4,7 @@
  */
 
 import type { Consistency } from '../../../../api/types.js';
+import { isBlob } from '../../../../kv/keys/records.js';
 import type { KeyRange } from '../../../../kv/rows.js';
 import { inTurnIfLarge } from '../../../http/turns.js';
 import { ServiceError, type ListQuery, type Moment, type StoredEntry } from '../../../service/service.js';
@@ -120,7 +121,7 @@ class Response {
     const entries = applyFilters(this.#request, page);
     if (this.#sorter === undefined)
       await this.#encode(entries.slice(0, Math.max(0, this.#limit - this.#matches)));
-    else await this.#sorter.add(entries);
+    else await this.#sorter.add(entries.map(copyEntry));
     this.#matches += entries.length;
     this.#matchedBytes += sumBytes(entries);
     if (!isLast) await this.#reserve(this.#encodedBytes + this.#estimateSorted());
@@ -154,6 +155,14 @@ class Response {
       at += kvs.length;
     }
   }
+}
+
+/**
+ * A value from the engine has memory of its own, with a finalizer. Freeing many thousands of them
+ * at once holds the event loop, whereas short copies share their memory.
+ */
+function copyEntry(entry: StoredEntry): StoredEntry {
+  return isBlob(entry.value.length) ? entry : { ...entry, value: Buffer.from(entry.value) };
 }
 
 function sumBytes(entries: readonly StoredEntry[]): number {
