@@ -5,6 +5,7 @@ import '../server/etcd/lease.test.js';
 import '../server/etcd/listener.test.js';
 import '../server/etcd/operations.test.js';
 import '../server/etcd/protocol.test.js';
+import '../server/etcd/range.test.js';
 import '../server/etcd/transport/fast-path.test.js';
 import '../server/etcd/transport/gateway.test.js';
 import '../server/etcd/transport/grpc.test.js';
