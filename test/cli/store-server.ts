@@ -170,6 +170,7 @@ export function createStore(): Store {
     const page = keys.slice(0, limit);
     return ok({
       entries: page.map((key) => document(key, entries.get(key)!)),
+      ...(query.has('countOnly') && { count: keys.length }),
       cursor: keys.length > limit ? page.at(-1) : null,
       revision: String(revision),
     });
