@@ -41,6 +41,8 @@ export const ERRORS = Object.freeze({
   'method-not-allowed': refused(405, 'This route does not accept this method'),
   'request-timeout': temporary(408, 'The request did not arrive in time'),
   'check-failed': refused(409, 'A check of the transaction failed'),
+  'not-an-integer': refused(409, 'The value of the key is not an integer'),
+  'out-of-bounds': refused(409, 'The counter would leave its bounds'),
   'session-expired': unrecoverable(409, 'The session is unknown or has expired'),
   'session-conflict': unrecoverable(409, 'The sequence number was used for another write'),
   'membership-conflict': refused(409, 'This membership change is not possible now'),

@@ -3,6 +3,7 @@ export const PATHS = Object.freeze({
   get: '/get',
   set: '/set',
   delete: '/delete',
+  increment: '/increment',
   kv: '/kv',
   txn: '/txn',
   pipeline: '/pipeline',

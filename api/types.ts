@@ -50,6 +50,12 @@ export interface SetResponse {
   readonly revision: string;
 }
 
+/** The answer to `POST /increment`. */
+export interface IncrementResponse extends SetResponse {
+  /** The new value of the counter. */
+  readonly counter: number;
+}
+
 export interface DeleteResponse {
   readonly success: true;
   readonly key: string;
@@ -106,7 +112,7 @@ export interface TxnResponse {
   readonly succeeded: true;
   readonly revision: string;
   /** One for each operation, in order; null if a get found no key. */
-  readonly results: readonly (SetResponse | DeleteResponse | GetResponse | null)[];
+  readonly results: readonly (SetResponse | IncrementResponse | DeleteResponse | GetResponse | null)[];
 }
 
 /** The answer to a transaction with `compares`, `then` and `else`. */

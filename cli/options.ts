@@ -82,3 +82,8 @@ export function withRemedy(message: string): string {
     '$1 A value with spaces goes in quotes.',
   );
 }
+
+export function parseInteger(text: string): number {
+  if (/^-?\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+  throw new InvalidArgumentError('Give a whole number.');
+}

@@ -11,12 +11,20 @@ import { compact, listVersions } from './operations/history.js';
 import { createElection } from './operations/election.js';
 import { createLeases, acquireLease } from './operations/leases.js';
 import { acquireLock } from './operations/lock.js';
-import { deleteOperation, entryIfFound, getOperation, isFound, setOperation } from './operations/keys.js';
+import {
+  deleteOperation,
+  entryIfFound,
+  getOperation,
+  increment,
+  isFound,
+  setOperation,
+} from './operations/keys.js';
 import { createAtomic, transact } from './operations/transaction.js';
 import type {
   CallOptions,
   DeleteOptions,
   EntryOptions,
+  IncrementOptions,
   HistoryOptions,
   KVClientOptions,
   LeaseOptions,
@@ -140,6 +148,17 @@ export class KVClient<V = string> implements AsyncDisposable {
   }
 
   /**
+   * Adds to a counter on the server, exactly once, and resolves with the new number. A counter is a
+   * key whose value is a decimal integer, whatever the codec; a missing key counts as 0.
+   *
+   * @throws {ConflictError} the value is no integer (code `not-an-integer`), or the result would be
+   * below `min` or above `max` (code `out-of-bounds`); nothing was changed.
+   */
+  async increment(key: string, by = 1, options: IncrementOptions = {}): Promise<number> {
+    return increment(this.#namespace, key, by, options);
+  }
+
+  /**
    * Deletes a key. Resolves with true if it existed.
    *
    * @throws {ConflictError} `ifRevision` does not hold; nothing was changed.
@@ -201,7 +220,7 @@ export class KVClient<V = string> implements AsyncDisposable {
 
   /**
    * Atomically compares keys, and runs the operations of `then` or `else`. A transaction may read
-   * up to 4 MiB of entries, or 16 KiB if it contains sets or deletes. These are applied only once,
+   * up to 32 MiB of entries, or 4 MiB if it contains any writes. These are applied only once,
    * even if the transaction is retried.
    */
   async transaction(transaction: Transaction<V>, options?: CallOptions): Promise<TransactionResult<V>> {

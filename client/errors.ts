@@ -59,8 +59,8 @@ export class KVError extends Error {
 }
 
 /**
- * A condition of the call does not hold: `ifAbsent`, `ifRevision`, or another change of the members
- * is in progress.
+ * A condition of the call does not hold: `ifAbsent`, `ifRevision`, the bounds of a counter, or
+ * another change of the members is in progress.
  */
 export class ConflictError extends KVError {
   override readonly name = 'ConflictError';
@@ -170,7 +170,7 @@ function all<Code extends KVErrorCode>(type: ErrorClass, codes: readonly Code[])
 
 const CLASSES: Readonly<Record<KVErrorCode, ErrorClass>> = {
   ...all(ConflictError, ['check-failed', 'revision-mismatch', 'membership-conflict', 'auth-conflict']),
-  ...all(ConflictError, ['lease-exists', 'lease-not-found']),
+  ...all(ConflictError, ['lease-exists', 'lease-not-found', 'not-an-integer', 'out-of-bounds']),
   ...all(TimeoutError, ['timeout', 'request-timeout']),
   ...all(NoLeaderError, ['no-leader', 'no-quorum']),
   ...all(UnavailableError, [

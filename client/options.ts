@@ -62,6 +62,19 @@ export interface SetOptions extends CallOptions {
   ifRevision?: string | undefined;
 }
 
+/** Options of `atomic().increment`. */
+export interface CounterOptions {
+  /** The lowest result that is allowed; below it, `ConflictError`. */
+  min?: number | undefined;
+  /** The highest result that is allowed; above it, `ConflictError`. */
+  max?: number | undefined;
+  /** Milliseconds until the key expires, unless it expires already. Default: never. */
+  ttlMs?: number | undefined;
+}
+
+/** Options of `increment`. */
+export interface IncrementOptions extends CounterOptions, CallOptions {}
+
 /** Options of `delete`. */
 export interface DeleteOptions extends CallOptions {
   /** Delete only if the key has this revision; otherwise `ConflictError`. */

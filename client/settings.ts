@@ -92,6 +92,8 @@ const CALL_OPTIONS = Object.freeze({
   set: [...CALL_NAMES, 'ttlMs', 'lease', 'ifAbsent', 'ifRevision'],
   lease: [...CALL_NAMES, 'ttlMs'],
   delete: [...CALL_NAMES, 'ifRevision'],
+  increment: [...CALL_NAMES, 'min', 'max', 'ttlMs'],
+  atomicIncrement: ['min', 'max', 'ttlMs'],
   atomicSet: ['ttlMs'],
   watch: ['signal', 'fromRevision', 'previous'],
   lock: [...CALL_NAMES, 'ttlMs', 'waitMs'],

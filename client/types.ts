@@ -16,7 +16,7 @@ import type {
   TokenResponse,
   UserChange,
 } from '../api/types.js';
-import type { CallOptions, CampaignOptions, SetOptions, WatchOptions } from './options.js';
+import type { CallOptions, CampaignOptions, SetOptions, WatchOptions, CounterOptions } from './options.js';
 
 /** A stored key. */
 export type KVKey = KeyMetadata;
@@ -64,6 +64,8 @@ export type Compare<V = string> = KeysOrRange & {
 
 /** An operation of a transaction. With `previous`, it returns the entries that it replaces. */
 export type TransactionOp<V = string> =
+  /** Returns the new entry. */
+  | (Readonly<CounterOptions> & { readonly op: 'increment'; readonly key: string; readonly by?: number })
   | (KeysOrRange & { readonly op: 'get'; readonly limit?: number })
   | (KeysOrRange & { readonly op: 'delete'; readonly previous?: boolean })
   | {
@@ -99,7 +101,12 @@ export interface TransactionResult<V = string> {
  * have the expected revision.
  */
 export type CommitResult =
-  | { readonly ok: true; readonly revision: string }
+  | {
+      readonly ok: true;
+      readonly revision: string;
+      /** The new numbers of its increments, in order; absent if it has none. */
+      readonly counters?: readonly number[];
+    }
   | { readonly ok: false; readonly failed: readonly string[] };
 
 /**
@@ -119,6 +126,13 @@ export interface Atomic<V = string> {
    * @throws {InvalidArgumentError} the key is invalid, or the codec refuses the value.
    */
   set(key: string, value: V, options?: { ttlMs?: number | undefined }): this;
+  /**
+   * Adds to a counter, like `KVClient.increment`. If the counter can't take it, `commit` rejects
+   * with a `ConflictError`, and nothing is changed.
+   *
+   * @throws {InvalidArgumentError} the key or a number is invalid.
+   */
+  increment(key: string, by?: number, options?: CounterOptions): this;
   /**
    * Deletes a key, if it exists.
    *

@@ -20,7 +20,13 @@ export interface RequestKind extends Pick<Operation<unknown>, 'isWrite' | 'isAtM
 }
 
 /** Writes on these paths and below `/kv/` support sessions (`KV-Session`). */
-const SESSION_PATHS: ReadonlySet<string> = new Set([PATHS.set, PATHS.delete, PATHS.kv, PATHS.txn]);
+const SESSION_PATHS: ReadonlySet<string> = new Set([
+  PATHS.set,
+  PATHS.delete,
+  PATHS.increment,
+  PATHS.kv,
+  PATHS.txn,
+]);
 const STREAM_PATHS: ReadonlySet<string> = new Set([PATHS.watch, PATHS.snapshot]);
 /** Every node answers these from its local state. */
 const LOCAL_PATHS: ReadonlySet<string> = new Set([PATHS.openapi, PATHS.readyz, PATHS.health, PATHS.status]);

@@ -3,7 +3,12 @@
 import type { LeaseId } from './codec/integers.js';
 import type { AuthCommand, AuthResult } from './auth.js';
 import type { ChainHash } from './hash-chain.js';
-import type { CompareTxnCommand, CompareTxnResult } from './compare-txn/command.js';
+import type {
+  CompareTxnCommand,
+  CompareTxnResult,
+  Increment,
+  IncrementFailure,
+} from './compare-txn/command.js';
 import type { QuotaCommand, QuotaResult } from './keys/quotas.js';
 import type { BlobRef } from './keys/records.js';
 import type { SessionTag } from './sessions/session-rows.js';
@@ -45,6 +50,7 @@ export interface Check {
 }
 
 export type TxnOp =
+  | Increment
   | Pick<SetCommand, 'op' | 'key' | 'value' | 'ttlMs' | 'lease'>
   | { readonly op: 'delete'; readonly key: string }
   /** Sees the effects of earlier operations of the transaction. */
@@ -70,8 +76,12 @@ export interface DeletePrefixCommand {
   readonly session?: SessionTag;
 }
 
+export interface IncrementCommand extends Increment {
+  readonly session?: SessionTag;
+}
+
 /** A command that a client sends to change keys, and may retry within a session. */
-export type Update = Write | TxnCommand | CompareTxnCommand | DeletePrefixCommand;
+export type Update = Write | IncrementCommand | TxnCommand | CompareTxnCommand | DeletePrefixCommand;
 
 /**
  * Deletes those of the given keys that have expired and are still at the given revision. Without
@@ -168,7 +178,14 @@ export type WriteResult =
   /** The condition did not hold; nothing changed. `currentRevision` is 0 for a missing key. */
   | { readonly status: 'revision-mismatch'; readonly currentRevision: number };
 
+export interface IncrementResult {
+  readonly status: 'incremented';
+  readonly revision: number;
+  readonly value: number;
+}
+
 export type TxnOpResult =
+  | { readonly status: 'incremented'; readonly value: number }
   | { readonly status: 'set' | 'deleted' | 'not-found' | 'missing' }
   | { readonly status: 'got'; readonly revision: number; readonly ttlMs?: number; readonly value: Buffer };
 
@@ -188,7 +205,14 @@ export type DeletePrefixResult =
 /** There is no such lease, or it has too many keys; nothing changed. */
 export type LeaseFailure = { readonly status: 'no-lease' } | { readonly status: 'lease-full' };
 
-export type UpdateResult = WriteResult | TxnResult | CompareTxnResult | DeletePrefixResult | LeaseFailure;
+export type UpdateResult =
+  | WriteResult
+  | IncrementResult
+  | IncrementFailure
+  | TxnResult
+  | CompareTxnResult
+  | DeletePrefixResult
+  | LeaseFailure;
 
 export type CommandResult =
   | UpdateResult

@@ -8,10 +8,12 @@ import type {
   CallOptions,
   CommitResult,
   DeleteOptions,
+  IncrementOptions,
   KVEntry,
   ReadOptions,
   SetOptions,
 } from 'quorumkv-client';
+import { encodeIncrement } from '../client/operations/keys.js';
 import { ERRORS, type Outcome } from '../api/errors.js';
 import { codecs } from '../client/codec.js';
 import { createError, SessionExpiredError, type KVErrorDetails } from '../client/errors.js';
@@ -89,6 +91,14 @@ export class SimulatedClient implements SimulatedKV {
     throw conflict(key, result);
   }
 
+  async increment(key: string, by = 1, options: IncrementOptions = {}): Promise<number> {
+    checkOptions('increment', options);
+    const result = await this.#update({ op: 'increment', ...encodeIncrement('', key, by, options) }, options);
+    if (result.status !== 'incremented')
+      throw new Error(`unexpected result of an increment: ${result.status}`);
+    return result.value;
+  }
+
   async delete(key: string, options: DeleteOptions = {}): Promise<boolean> {
     checkOptions('delete', options);
     fullKey('', key);
@@ -126,6 +136,11 @@ export class SimulatedClient implements SimulatedKV {
         ops.push({ op: 'set', key, value: encodeValue(value), ...(ttlMs !== undefined && { ttlMs }) });
         return atomic;
       },
+      increment: (key, by = 1, options = {}) => {
+        checkOptions('atomicIncrement', options);
+        ops.push({ op: 'increment', ...encodeIncrement('', key, by, options) });
+        return atomic;
+      },
       delete: (key) => {
         fullKey('', key);
         ops.push({ op: 'delete', key });
@@ -134,7 +149,10 @@ export class SimulatedClient implements SimulatedKV {
       commit: async (options = {}): Promise<CommitResult> => {
         checkOptions('plain', options);
         const result = await this.#update({ op: 'txn', checks: [...checks], ops: [...ops] }, options);
-        if (result.status === 'txn') return { ok: true, revision: String(result.revision) };
+        if (result.status === 'txn') {
+          const counters = result.results.flatMap((one) => (one.status === 'incremented' ? one.value : []));
+          return { ok: true, revision: String(result.revision), ...(counters.length > 0 && { counters }) };
+        }
         if (result.status !== 'check-failed')
           throw new Error(`unexpected result of a transaction: ${result.status}`);
         return { ok: false, failed: result.failed.map((at) => checks[at]?.key ?? '') };

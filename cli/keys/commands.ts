@@ -2,7 +2,7 @@
 
 import { Option } from 'commander';
 import type { KVCommand } from '../command.js';
-import { parseCount, parseTtl } from '../options.js';
+import { parseCount, parseInteger, parseTtl } from '../options.js';
 import * as entries from './entries.js';
 import { compact, history } from './history.js';
 import { addLeaseCommands } from './leases.js';
@@ -52,6 +52,20 @@ function addSingleKeys(program: KVCommand): void {
     .addOption(
       new Option('--if-revision <revision>', 'only if the key has this revision').conflicts('ifAbsent'),
     );
+  program
+    .add(
+      'incr <key>',
+      'Add to a counter, and print its new value. A missing key counts as 0.',
+      entries.increment,
+    )
+    .examples(`
+  kv incr visits
+  kv incr stock --by -3 --min 0        fails if fewer than 3 are left
+  kv incr calls/ann --max 100 --ttl 1m at most 100 a minute`)
+    .option('--by <n>', 'what to add; may be negative', parseInteger, 1)
+    .option('--min <n>', 'fail if the result would be lower', parseInteger)
+    .option('--max <n>', 'fail if the result would be higher', parseInteger)
+    .option('--ttl <duration>', 'time until it expires, unless it expires already', parseTtl);
   program
     .add('delete <key>', 'Delete a key. Exits with 2 if it does not exist.', entries.remove)
     .examples(`

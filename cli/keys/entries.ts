@@ -1,4 +1,4 @@
-/** `kv get`, `kv set`, `kv delete` and `kv watch`. */
+/** `kv get`, `kv set`, `kv incr`, `kv delete` and `kv watch`. */
 
 import { TooLargeError } from 'quorumkv-client';
 import type { EntryOptions, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
@@ -48,6 +48,15 @@ export async function set(
   const { revision } = await client.set(key, value, { ...conditions, ttlMs, signal });
   const text = `set ${printable(key)}, revision ${revision}`;
   await printLine(format, { success: true, key, revision }, revision, text);
+}
+
+export async function increment(
+  { client, format, signal }: Context,
+  key: string,
+  { by, ttl: ttlMs, ...bounds }: { by: number; min?: number; max?: number; ttl?: number },
+): Promise<void> {
+  const counter = await client.increment(key, by, { ...bounds, ttlMs, signal });
+  await printLine(format, { success: true, key, counter }, counter, `${printable(key)} is ${counter}`);
 }
 
 /** With `--prefix`, `key` is a prefix. */

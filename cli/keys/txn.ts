@@ -18,13 +18,26 @@ const set = z
     error: 'expected one of "value" and "valueBase64"',
   });
 
+const increment = z.strictObject({
+  op: z.literal('increment'),
+  key: z.string(),
+  by: z.number().optional(),
+  min: z.number().optional(),
+  max: z.number().optional(),
+  ttlMs: z.number().optional(),
+});
+
 const transaction = z.strictObject({
   checks: z.array(z.strictObject({ key: z.string(), revision: z.string().nullable() })).default([]),
   ops: z
     .array(
-      z.discriminatedUnion('op', [set, z.strictObject({ op: z.literal('delete'), key: z.string() })], {
-        error: 'expected an object whose "op" is "set" or "delete"',
-      }),
+      z.discriminatedUnion(
+        'op',
+        [set, increment, z.strictObject({ op: z.literal('delete'), key: z.string() })],
+        {
+          error: 'expected an object whose "op" is "set", "increment" or "delete"',
+        },
+      ),
     )
     .default([]),
 });
@@ -45,12 +58,14 @@ export async function txn(context: Context, argument: string): Promise<number> {
   for (const { key, revision } of checks) atomic.check(key, revision);
   for (const op of ops) {
     if (op.op === 'delete') atomic.delete(op.key);
+    else if (op.op === 'increment')
+      atomic.increment(op.key, op.by, { min: op.min, max: op.max, ttlMs: op.ttlMs });
     else atomic.set(op.key, op.value ?? Buffer.from(op.valueBase64 ?? '', 'base64'), { ttlMs: op.ttlMs });
   }
   const result = await atomic.commit({ signal });
   if (result.ok) {
-    const { revision } = result;
-    await printLine(format, { succeeded: true, revision }, revision, `done, revision ${revision}`);
+    const { revision, counters } = result;
+    await printLine(format, { succeeded: true, revision, counters }, revision, `done, revision ${revision}`);
     return EXIT.done;
   }
   const { failed } = result;

@@ -2,13 +2,21 @@
 
 import { OP_KINDS, type OpKind } from '../../api/pipeline-codec.js';
 import { PATHS } from '../../api/paths.js';
-import type { Consistency, SetRequest } from '../../api/types.js';
+import type { Consistency, IncrementResponse, SetRequest } from '../../api/types.js';
 import type { Operation, PipelineOperation } from '../calls/operation.js';
+import { invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
-import type { CallOptions, DeleteOptions, EntryOptions, SetOptions } from '../options.js';
-import { checkOptions } from '../settings.js';
+import type {
+  CallOptions,
+  CounterOptions,
+  DeleteOptions,
+  EntryOptions,
+  IncrementOptions,
+  SetOptions,
+} from '../options.js';
+import { checkCount, checkOptions } from '../settings.js';
 import type { Route } from '../transport/nodes.js';
-import { stringField, type ResponseBody } from '../transport/response.js';
+import { fieldOf, stringField, type ResponseBody } from '../transport/response.js';
 import type { KVEntry } from '../types.js';
 import {
   checkRevision,
@@ -97,6 +105,37 @@ export function deleteOperation(
   return new KeyOperation('delete', full, (body) => stringField(body, 'status') === 'deleted', isPipelined, {
     fields,
   });
+}
+
+export async function increment(
+  namespace: Namespace<unknown>,
+  key: string,
+  by: number,
+  options: IncrementOptions,
+): Promise<number> {
+  checkOptions('increment', options);
+  const body = encodeIncrement(namespace.prefix, key, by, options);
+  const read = fieldOf<IncrementResponse, 'counter'>('counter');
+  const request = { method: 'POST', path: PATHS.increment, body, read } as const;
+  return namespace.call({ ...request, route: 'leader', isWrite: true }, options);
+}
+
+/** The fields of an increment in a request. Throws an `InvalidArgumentError`. */
+export function encodeIncrement(prefix: string, key: string, by: number, options: CounterOptions) {
+  const { min, max } = options;
+  const full = fullKey(prefix, key);
+  const ttlMs = checkCount('ttlMs', options.ttlMs);
+  for (const [name, number] of Object.entries({ by, min, max }))
+    if (number !== undefined && !Number.isSafeInteger(number))
+      throw invalidArgument(name, `${name} must be a safe integer`);
+  if ((min ?? -Infinity) > (max ?? Infinity)) throw invalidArgument('max', 'max must not be less than min');
+  return {
+    key: full,
+    by,
+    ...(min !== undefined && { min }),
+    ...(max !== undefined && { max }),
+    ...(ttlMs !== undefined && { ttlMs }),
+  };
 }
 
 const METHODS = { get: 'GET', set: 'POST', delete: 'DELETE' } as const;

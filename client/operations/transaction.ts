@@ -8,6 +8,7 @@ import { checkOptions, checkCount, checkKnownOptions } from '../settings.js';
 import { isRecord, stringField, type ResponseBody } from '../transport/response.js';
 import type { Atomic, CommitResult, Transaction, TransactionResult } from '../types.js';
 import { checkRevision, encodeValue, entryOf, fullKey, innerKey, wireValue } from './encoding.js';
+import { encodeIncrement } from './keys.js';
 
 export function createAtomic<V>(namespace: Namespace<V>): Atomic<V> {
   const checks: { key: string; revision: string | null }[] = [];
@@ -26,6 +27,11 @@ export function createAtomic<V>(namespace: Namespace<V>): Atomic<V> {
       ops.push({ op: 'set', key: full, ...wireValue(encodeValue(namespace.codec, value)), ttlMs });
       return atomic;
     },
+    increment(key, by = 1, options = {}) {
+      checkOptions('atomicIncrement', options);
+      ops.push({ op: 'increment', ...encodeIncrement(namespace.prefix, key, by, options) });
+      return atomic;
+    },
     delete(key) {
       ops.push({ op: 'delete', key: fullKey(namespace.prefix, key) });
       return atomic;
@@ -36,13 +42,26 @@ export function createAtomic<V>(namespace: Namespace<V>): Atomic<V> {
       const body = { checks: [...checks], ops: [...ops] };
       const read = (response: ResponseBody): CommitResult => {
         const { failed } = response;
-        if (!Array.isArray(failed)) return { ok: true, revision: stringField(response, 'revision') };
-        return { ok: false, failed: failed.map((key) => innerKey(namespace.prefix, key)) };
+        if (Array.isArray(failed))
+          return { ok: false, failed: failed.map((key) => innerKey(namespace.prefix, key)) };
+        const counters = countersOf(response);
+        return {
+          ok: true,
+          revision: stringField(response, 'revision'),
+          ...(counters.length > 0 && { counters }),
+        };
       };
       return namespace.request({ method: 'POST', path: PATHS.txn, body, read }, options);
     },
   };
   return atomic;
+}
+
+function countersOf({ results }: ResponseBody): number[] {
+  if (!Array.isArray(results)) return [];
+  return results.flatMap((result: unknown) =>
+    isRecord(result) && typeof result['counter'] === 'number' ? result['counter'] : [],
+  );
 }
 
 export async function transact<V>(

@@ -1,12 +1,30 @@
 /** Fields that only the bodies of commands have (`commands/table.ts`). */
 
 import type { Check, TxnOp, UpgradeCommand } from '../command.js';
+import type { Increment } from '../compare-txn/command.js';
 import { STATE_FORMAT } from '../state-format.js';
 import { CommandFormatError } from './cursor.js';
-import { INTEGER, KEY, LEASE_ID, TTL_MS, VALUE, struct, variants, type Field } from './fields.js';
+import { INT64, INTEGER, KEY, LEASE_ID, TTL_MS, VALUE, struct, variants, type Field } from './fields.js';
 import { FLAG_LEASE, FLAG_TTL } from './writes.js';
 
 export const CHECK: Field<Check> = struct({ revision: INTEGER, key: KEY });
+
+export const SAFE_INTEGER: Field<number> = {
+  write: (value, out) => INT64.write(value, out),
+  read(cursor) {
+    const value = cursor.int64();
+    if (typeof value === 'bigint') throw new CommandFormatError(`${value} is beyond 2^53`);
+    return value;
+  },
+};
+
+export const INCREMENT: Field<Omit<Increment, 'op'>> = struct({
+  min: [1, SAFE_INTEGER],
+  max: [2, SAFE_INTEGER],
+  ttlMs: [4, TTL_MS],
+  by: SAFE_INTEGER,
+  key: KEY,
+});
 
 export const TXN_OP: Field<TxnOp> = variants(
   'op',
@@ -14,6 +32,7 @@ export const TXN_OP: Field<TxnOp> = variants(
     set: struct({ ttlMs: [FLAG_TTL, TTL_MS], lease: [FLAG_LEASE, LEASE_ID], key: KEY, value: VALUE }),
     delete: struct({ key: KEY }),
     get: struct({ key: KEY }),
+    increment: INCREMENT,
   },
   1,
 );

@@ -2,7 +2,7 @@
 
 import type { CommandResult, TxnOpResult } from '../command.js';
 import type { CompareTxnResult, TxnEntry } from '../compare-txn/command.js';
-import { CHAIN } from './bodies.js';
+import { CHAIN, SAFE_INTEGER } from './bodies.js';
 import {
   BOOLEAN,
   INT64,
@@ -46,6 +46,7 @@ const OP_RESULT: Field<TxnOpResult> = variants('status', {
   'not-found': NOTHING,
   missing: NOTHING,
   got: concat(concat(REVISION, TTL), struct<{ readonly value: Buffer }>({ value: VALUE })),
+  incremented: struct({ value: SAFE_INTEGER }),
 });
 
 /** The TTL plus one; 0 if there is none. */
@@ -123,6 +124,9 @@ const RESULT: Field<CommandResult> = variants('status', {
   'clock-set': NOTHING,
   renewed: struct({ ttlsMs: rest(INTEGER) }),
   aborted: struct({ failureId: UINT16 }),
+  incremented: struct({ revision: INTEGER, value: SAFE_INTEGER }),
+  'not-an-integer': struct({ key: KEY }),
+  'out-of-bounds': struct({ current: SAFE_INTEGER, key: KEY }),
 });
 
 export const encodeResult = (result: CommandResult): Buffer => encode(RESULT, result);

@@ -2,7 +2,7 @@
 
 import { isPlainInteger, type LeaseId } from '../codec/integers.js';
 import { AUTH, applyAuth, authRow } from '../auth.js';
-import { CHAIN, CHECK, TXN_OP, UPGRADE } from '../codec/bodies.js';
+import { CHAIN, CHECK, INCREMENT, TXN_OP, UPGRADE } from '../codec/bodies.js';
 import {
   BOOLEAN,
   INTEGER,
@@ -42,6 +42,7 @@ import { SESSION_COUNT_ROW, sessionRow, type SessionTag } from '../sessions/sess
 import { expireSessions, openSession } from '../sessions/sessions.js';
 import { KEY_MIGRATION } from '../steps/key-migration.js';
 import type { WorkingSet } from '../working-set.js';
+import { COUNTER_BYTES_MAX, applyIncrement } from './increment.js';
 import { deletePrefix, endLeaseWithKeys, expireKeys, measurePrefix } from './removals.js';
 import { applyTxn } from './txn.js';
 import { applyWrite } from './writes.js';
@@ -67,6 +68,8 @@ export interface CommandDefinition<C extends Command> {
   apply(set: WorkingSet, command: C): CommandResult | Reading<CommandResult>;
 }
 
+const TAGGED = struct<{ readonly session?: SessionTag }>({ session: [FLAG_SESSION, SESSION] });
+
 const always = (): boolean => true;
 const keyOf = ({ key }: { readonly key: string }): string => key;
 const leaseRows = (id: LeaseId): Row[] => [leaseRow(id), leaseKeysRow(id)];
@@ -86,11 +89,16 @@ const formatOfLease = ({ id }: { readonly id: LeaseId }): number => formatOfLeas
 function formatOfPart(part: TxnPart): number {
   if (!('op' in part)) return part.target === 'value' || isPlainInteger(part.operand) ? 3 : 5;
   if (part.op === 'get') return part.isExternal === true || part.failureId !== undefined ? 5 : 1;
-  return part.op === 'txn' ? 5 : formatOfLeases(leasesOf([part]));
+  return part.op === 'txn' || part.op === 'increment' ? 5 : formatOfLeases(leasesOf([part]));
 }
 
+const LONGEST_COUNTER = Buffer.alloc(COUNTER_BYTES_MAX);
+
 function planBranch(ops: Branches['then']): readonly PlannedOp[] {
-  return ops.flatMap((op) => (op.op === 'txn' ? opsOf(op).map((one) => ({ ...one, isOptional: true })) : op));
+  return ops.flatMap((op): PlannedOp | PlannedOp[] => {
+    if (op.op === 'increment') return { op: 'set', key: op.key, value: LONGEST_COUNTER, isOptional: true };
+    return op.op === 'txn' ? planBranch(opsOf(op)).map((one) => ({ ...one, isOptional: true })) : op;
+  });
 }
 
 export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C> } = {
@@ -129,7 +137,7 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
   txn: {
     code: 6,
     format: 1,
-    formatOfOptions: ({ ops }) => formatOfLeases(leasesOf(ops)),
+    formatOfOptions: ({ ops }) => Math.max(...ops.map(formatOfPart)),
     codec: struct({
       session: [FLAG_SESSION, SESSION],
       checks: list(CHECK, TXN_CHECKS_MAX),
@@ -137,7 +145,7 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
     }),
     keys: ({ checks, ops }) => [...checks, ...ops].map(keyOf),
     rows: ({ ops }) => leasesOf(ops).flatMap(leaseRows),
-    branches: ({ ops }) => [ops],
+    branches: ({ ops }) => [planBranch(ops)],
     isAlone: ({ ops }) => ops.some(readsValues),
     apply: applyTxn,
   },
@@ -230,10 +238,7 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
     code: 22,
     format: 3,
     formatOfOptions: (txn) => Math.max(...partsOf(txn).map(formatOfPart)),
-    codec: concat(
-      struct<{ readonly session?: SessionTag }>({ session: [FLAG_SESSION, SESSION] }),
-      COMPARE_TXN,
-    ),
+    codec: concat(TAGGED, COMPARE_TXN),
     keys: (txn) => partsOf(txn).flatMap((part) => ('key' in part ? part.key : [])),
     rows: (txn) => [REVISION_ROW, ...leasesOf(opsOf(txn)).flatMap(leaseRows)],
     branches: (txn) => [txn.then, txn.else].map(planBranch),
@@ -277,6 +282,14 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
       status: 'renewed',
       ttlsMs: renewals.map((one) => renewLease(set, one)),
     }),
+  },
+  increment: {
+    code: 31,
+    format: 5,
+    codec: concat(TAGGED, INCREMENT),
+    keys: ({ key }) => [key],
+    branches: (increment) => [planBranch([increment])],
+    apply: applyIncrement,
   },
 };
 

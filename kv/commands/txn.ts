@@ -6,14 +6,17 @@
 import type { LeaseFailure, TxnCommand, TxnOp, TxnOpResult, TxnResult } from '../command.js';
 import { TXN_READ_BYTES_MAX, TXN_SESSION_READ_BYTES_MAX } from '../command.js';
 import { executeOps } from '../compare-txn/apply.js';
-import type { CompareTxnOpResult } from '../compare-txn/command.js';
+import type { CompareTxnOpResult, IncrementFailure } from '../compare-txn/command.js';
 import { TxnView } from '../compare-txn/txn-view.js';
 import { invariant } from '../invariant.js';
 import { findKey } from '../keys/keys.js';
 import type { Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
 
-export function* applyTxn(set: WorkingSet, txn: TxnCommand): Reading<TxnResult | LeaseFailure> {
+export function* applyTxn(
+  set: WorkingSet,
+  txn: TxnCommand,
+): Reading<TxnResult | LeaseFailure | IncrementFailure> {
   const failed = txn.checks.flatMap(({ key, revision }, at) =>
     (findKey(set, key).header?.revision ?? 0) === revision ? [] : [at],
   );
@@ -38,5 +41,6 @@ function opResultOf({ op }: TxnOp, result: CompareTxnOpResult | undefined): TxnO
   const [entry] = result?.entries ?? [];
   if (entry === undefined) return { status: 'missing' };
   const { revision, value, ttlMs } = entry;
+  if (op === 'increment') return { status: 'incremented', value: Number(value.toString()) };
   return { status: 'got', revision, value, ...(ttlMs !== undefined && { ttlMs }) };
 }

@@ -4,6 +4,7 @@
  */
 
 import { TXN_SESSION_READ_BYTES_MAX, type LeaseFailure } from '../command.js';
+import { addToCounter, encodeCounter, putCounter, readCounter } from '../commands/increment.js';
 import { findKey, putKey, recordOf, removeKey, ttlLeftMs, valueOf } from '../keys/keys.js';
 import { REVISION_ROW, readPosition, type CommandPosition } from '../keys/etcd-revision.js';
 import { checkAttach } from '../keys/leases.js';
@@ -16,6 +17,8 @@ import type {
   CompareTxnOp,
   CompareTxnOpResult,
   CompareTxnResult,
+  Increment,
+  IncrementFailure,
   TxnEntry,
 } from './command.js';
 import { COMPARE_TXN_READ_BYTES_MAX, LARGE_TXN_READ_BYTES_MAX } from './command.js';
@@ -59,6 +62,8 @@ type Outcome =
 /** An operation, with the keys that it finds. */
 interface Step extends FoundKeys {
   readonly op: CompareTxnOp;
+  /** The result of an increment. */
+  readonly counter?: number;
 }
 
 /** Executes the operations in order, or none of them. */
@@ -69,6 +74,12 @@ export function* executeOps(view: TxnView, ops: readonly CompareTxnOp[]): Readin
   const stored: Row[] = [];
   for (const op of ops) {
     if (op.op === 'get' && op.failureId !== undefined) return { status: 'aborted', failureId: op.failureId };
+    if (op.op === 'increment') {
+      const step = planIncrement(view, op);
+      if ('status' in step) return step;
+      steps.push(step);
+      continue;
+    }
     const found = yield* findKeysOf(view, op);
     if (readsValues(op)) {
       view.chargeReturned(found.rows);
@@ -89,16 +100,27 @@ export function* executeOps(view: TxnView, ops: readonly CompareTxnOp[]): Readin
   return { status: 'executed', results: steps.map((step) => executeStep(set, step)) };
 }
 
+function planIncrement(view: TxnView, op: Increment): Step | IncrementFailure {
+  const row = view.set.order.keyRow(op.key);
+  const stored = view.exists(row) ? (view.writtenValue(row) ?? readCounter(view.set, op.key)) : undefined;
+  const counter = addToCounter(stored, op);
+  if (typeof counter !== 'number') return counter;
+  view.write(row, encodeCounter(counter));
+  return { op, counter, count: 1, rows: [row] };
+}
+
 function* findKeysOf(view: TxnView, op: CompareTxnOp): Reading<FoundKeys> {
   if (op.op !== 'get') return yield* view.findAll(op, returnsEntries(op));
   return op.isExternal === true ? { count: 0, rows: [] } : yield* view.findFirst(op, op.limit);
 }
 
 function returnsEntries(op: CompareTxnOp): boolean {
-  return op.op === 'get' || op.previous === true;
+  return op.op === 'get' || op.op === 'increment' || op.previous === true;
 }
 
+/** Whether it may read values of any size. */
 export function readsValues(op: CompareTxnOp): boolean {
+  if (op.op === 'increment') return false;
   return returnsEntries(op) || (op.op === 'set' && op.value === undefined);
 }
 
@@ -117,7 +139,8 @@ function checkLeases(set: WorkingSet, ops: readonly CompareTxnOp[]): LeaseFailur
   return undefined;
 }
 
-function executeStep(set: WorkingSet, { op, count, rows }: Step): CompareTxnOpResult {
+function executeStep(set: WorkingSet, { op, count, rows, counter = 0 }: Step): CompareTxnOpResult {
+  if (op.op === 'increment') putCounter(set, op, counter);
   const entries = returnsEntries(op) ? rows.map((row) => entryOf(set, row)) : [];
   if (op.op === 'delete') for (const row of rows) removeKey(set, findKey(set, set.order.keyOfRow(row)));
   if (op.op === 'set') applySet(set, op);

@@ -2,6 +2,7 @@
 
 import type { LeaseId } from '../codec/integers.js';
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../command.js';
+import { INCREMENT } from '../codec/bodies.js';
 import { CommandFormatError } from '../codec/cursor.js';
 import {
   BOUND,
@@ -119,6 +120,7 @@ function branches(depth: number): Field<Branches> {
     set: SET,
     delete: DELETE,
     txn: depth < TXN_DEPTH_MAX ? branches(depth + 1) : { write: refuseDepth, read: refuseDepth },
+    increment: INCREMENT,
   });
   return {
     write({ compares, then, else: otherwise }, out) {

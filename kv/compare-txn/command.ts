@@ -44,8 +44,27 @@ export interface GetOptions {
   readonly failureId?: number;
 }
 
+/** Adds to a counter. A missing key counts as 0. The key keeps its deadline and its lease. */
+export interface Increment {
+  readonly op: 'increment';
+  readonly key: string;
+  readonly by: number;
+  /** The bounds of the result, inclusive. */
+  readonly min?: number;
+  readonly max?: number;
+  /** Applies only if the key has no deadline yet, so that a count covers a fixed window. */
+  readonly ttlMs?: number;
+}
+
+/** Nothing changed. */
+export type IncrementFailure =
+  | { readonly status: 'not-an-integer'; readonly key: string }
+  | { readonly status: 'out-of-bounds'; readonly key: string; readonly current: number };
+
 /** Each operation sees the effects of earlier ones. `previous` returns the replaced entries. */
 export type CompareTxnOp =
+  /** Returns the new entry. */
+  | Increment
   | (KeyOrRange & GetOptions & { readonly op: 'get' })
   | (KeyOrRange & { readonly op: 'delete'; readonly previous?: boolean })
   | {
@@ -140,6 +159,7 @@ export type CompareTxnResult =
     }
   /** It reads or deletes more than one entry may; nothing changed. */
   | { readonly status: 'too-large' }
+  | IncrementFailure
   /** See `GetOptions.failureId`; nothing changed. */
   | { readonly status: 'aborted'; readonly failureId: number }
   /** A key that should keep its value or lease does not exist; nothing changed. */

@@ -6,7 +6,7 @@
 
 import type { LeaseId } from '../../kv/codec/integers.js';
 import type { Consistency } from '../../api/types.js';
-import type { DeletePrefixCommand, TxnCommand, Write } from '../../kv/command.js';
+import type { DeletePrefixCommand, IncrementCommand, TxnCommand, Write } from '../../kv/command.js';
 import { comparesOf, opsOf } from '../../kv/compare-txn/command.js';
 import type { CompareTxnCommand, CompareTxnOp, KeyOrRange } from '../../kv/compare-txn/command.js';
 import { keyOrderOf, rangeOfPrefix, type KeyOrder, type KeyRange } from '../../kv/rows.js';
@@ -55,10 +55,15 @@ export class GuardedService implements ClientService {
     return this.#service.write(write);
   }
 
+  async increment(command: IncrementCommand) {
+    this.#checkOp(command);
+    return this.#service.increment(command);
+  }
+
   async transact(txn: TxnCommand) {
     // The result of a check reveals the revision of its key.
     for (const { key } of txn.checks) this.#check('read', key);
-    for (const { op, key } of txn.ops) this.#check(op === 'get' ? 'read' : 'write', key);
+    for (const op of txn.ops) this.#checkOp(op);
     await this.#checkLeases(leasesOf(txn.ops));
     return this.#service.transact(txn);
   }
@@ -66,7 +71,7 @@ export class GuardedService implements ClientService {
   async compareTxn(txn: CompareTxnCommand, consistency?: Consistency) {
     const ops = opsOf(txn);
     for (const compare of comparesOf(txn)) this.#checkKeys('read', compare);
-    for (const op of ops) this.#checkKeys(op.op === 'get' ? 'read' : 'write', op);
+    for (const op of ops) this.#checkOp(op);
     await this.#checkLeases(leasesOf(ops));
     return this.#service.compareTxn(txn, consistency);
   }
@@ -208,6 +213,12 @@ export class GuardedService implements ClientService {
   #check(right: 'read' | 'write', key: string): void {
     const error = this.#errorFor(right, key);
     if (error !== undefined) throw error;
+  }
+
+  /** An increment returns the value. */
+  #checkOp(op: CompareTxnOp): void {
+    if (op.op !== 'get') this.#checkKeys('write', op);
+    if (op.op === 'get' || op.op === 'increment') this.#checkKeys('read', op);
   }
 
   #checkKeys(right: 'read' | 'write', keys: KeyOrRange): void {

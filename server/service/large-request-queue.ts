@@ -14,7 +14,7 @@ export const WAITING_BYTES_MAX = 256 * 1024 * 1024;
 
 /** Only written keys and values count. */
 interface Op {
-  readonly op: 'set' | 'delete' | 'get';
+  readonly op: string;
   /** Absent: a range. */
   readonly key?: string;
   readonly value?: Uint8Array;

@@ -18,6 +18,8 @@ import type { Quota, QuotaCommand, QuotaResult } from '../../kv/keys/quotas.js';
 import type {
   DeletePrefixCommand,
   DeletePrefixResult,
+  IncrementCommand,
+  IncrementResult,
   TxnCommand,
   TxnResult,
   Write,
@@ -277,6 +279,8 @@ export interface NodeStatusSource {
 export interface Service extends NodeStatusSource {
   /** Resolves when the write is committed and applied; with a session, it is applied only once. */
   write(write: Write): Promise<WriteResult>;
+  /** As `write`; `not-an-integer` or `out-of-bounds` if the counter can't take it. */
+  increment(command: IncrementCommand): Promise<IncrementResult>;
   /** As `write`; `too-large` if the values read are larger than a result may be. */
   transact(txn: TxnCommand): Promise<Exclude<TxnResult, { status: 'too-large' }>>;
   /**

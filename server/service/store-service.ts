@@ -26,6 +26,7 @@ import { deadlineFor, propose, type ProposerParts } from './writes/proposer.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
 import { isReadOnly, readTxn } from './reads/read-txn.js';
 import type { Reader } from './reads/reader.js';
+import { checkCounters } from './writes/counter-errors.js';
 import { KeepAlives } from './writes/keep-alives.js';
 import { WRITE_RESULTS, checkTxnSize, refusalOf, resultOf, type ResultWith } from './writes/results.js';
 import { ServiceError, type Service } from './service.js';
@@ -148,10 +149,13 @@ export class StoreService implements Service {
   ): Promise<ResultWith<Status>> {
     if (this.#parts.node.stateFormat < STATE_FORMAT) await this.requireFormat(formatOf(command));
     const [decision] = await propose(this.#parts, [command], this.#begin(command));
+    checkCounters(decision);
     return resultOf(command, decision, expected);
   }
 
   readonly write: Service['write'] = (write) => this.#decide(write, WRITE_RESULTS);
+
+  readonly increment: Service['increment'] = (command) => this.#decide(command, ['incremented']);
 
   readonly transact: Service['transact'] = (txn) => this.#transact(txn, txn.ops, ['txn', 'check-failed']);
 
@@ -175,6 +179,7 @@ export class StoreService implements Service {
     const [decision] = await this.#largeRequests.run(ops, deadline, () =>
       propose(this.#parts, [txn], deadline),
     );
+    checkCounters(decision);
     return resultOf(txn, decision, expected);
   }
 

@@ -13,7 +13,16 @@ import { askObserver } from '../rpc/methods/observe-methods.js';
 import type { NodeContext } from './context.js';
 
 /** The routes whose latency is part of the vitals. */
-const VITALS_ROUTES = new Set(['/get', '/set', '/delete', '/kv', '/kv/{key}', '/txn', '/pipeline']);
+const VITALS_ROUTES = new Set([
+  '/get',
+  '/set',
+  '/delete',
+  '/increment',
+  '/kv',
+  '/kv/{key}',
+  '/txn',
+  '/pipeline',
+]);
 const DISK_CHECK_INTERVAL_MS = 15_000;
 
 export interface Monitoring {

@@ -60,6 +60,7 @@ function delegateRequests(stage: Readonly<Stage>, { logger }: StartOptions): Cli
     backup: (...args) => stage.serving?.backup(...args) ?? refuse(),
     takeSnapshot: (...args) => stage.serving?.takeSnapshot(...args) ?? refuse(),
     write: (...args) => stage.serving?.write(...args) ?? refuse(),
+    increment: (...args) => stage.serving?.increment(...args) ?? refuse(),
     transact: (...args) => stage.serving?.transact(...args) ?? refuse(),
     compareTxn: (...args) => stage.serving?.compareTxn(...args) ?? refuse(),
     deletePrefix: (...args) => stage.serving?.deletePrefix(...args) ?? refuse(),

@@ -33,7 +33,8 @@ class Model {
         )
           return { status: 'revision-mismatch', currentRevision };
         const { status } = this.#change(command, index, nowMs);
-        if (status === 'got' || status === 'missing') throw new Error('a write reads');
+        if (status === 'got' || status === 'missing' || status === 'incremented')
+          throw new Error('a write reads');
         return { status, revision: index };
       }
       case 'txn': {
@@ -70,6 +71,7 @@ class Model {
   }
 
   #change(op: TxnOp, revision: number, nowMs: number): TxnOpResult {
+    if (op.op === 'increment') throw new Error('the model has no counters');
     const before = this.known.get(op.key);
     if (op.op === 'delete') return { status: this.known.delete(op.key) ? 'deleted' : 'not-found' };
     if (op.op === 'get') {

@@ -187,6 +187,13 @@ export function allCommands(key: fc.Arbitrary<string>): fc.Arbitrary<Command> {
       op: fc.constant('renew-leases' as const),
       renewals: fc.array(fc.record({ id: wideLeases, ttlLeftMs: ttls }, { requiredKeys: ['id'] })),
     }),
+    fc.record(
+      {
+        ...{ op: fc.constant('increment' as const), key, session, ttlMs: ttls },
+        ...{ by: fc.maxSafeInteger(), min: fc.maxSafeInteger(), max: fc.maxSafeInteger() },
+      },
+      { requiredKeys: ['op', 'key', 'by'] },
+    ),
     fc.record({ op: fc.constant('keep-alive' as const), id: wideLeases }),
     fc.record({ op: fc.constant('end-lease' as const), id: wideLeases, isExpired: fc.boolean() }),
     fc.record({

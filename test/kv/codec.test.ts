@@ -112,7 +112,7 @@ const MALFORMED: readonly [what: string, hex: string, message: RegExp][] = [
   ['a time to live of 0', '010108' + '0000000000000000' + '0001' + '6b', /invalid time to live 0/],
   ['a time to live above the limit', '010108' + hex8(TTL_MS_MAX + 1) + '0001' + '6b', /invalid time to live/],
   ['a time to live of a delete', '010208' + hex8(1) + '0001' + '6b', /unknown flags 8/],
-  ['an unknown operation of a transaction', '0106000000' + '04' + '0001' + '6b', /unknown op 4/],
+  ['an unknown operation of a transaction', '0106000000' + '05' + '0001' + '6b', /unknown op 5/],
   ['a value beyond the end', '0106000000' + '0100' + '0001' + '6b' + '00000002' + '76', /within its bytes/],
   [
     'a transaction with too many operations',

@@ -98,7 +98,7 @@ class Model {
 
 function returned<T>(op: CompareTxnOp, entries: readonly T[]): readonly T[] {
   if (op.op === 'get') return entries.slice(0, op.limit);
-  return op.previous === true ? entries : [];
+  return op.op === 'increment' || op.previous === true ? entries : [];
 }
 
 function numberOf(known: Known, target: Exclude<Compare['target'], 'value'>): number {

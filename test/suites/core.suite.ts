@@ -6,6 +6,7 @@ import '../kv/chain.test.js';
 import '../kv/codec.test.js';
 import '../kv/compare-txn.test.js';
 import '../kv/history.test.js';
+import '../kv/increment.test.js';
 import '../kv/key-order.test.js';
 import '../kv/leases.test.js';
 import '../kv/quotas.test.js';

@@ -12,7 +12,7 @@ import type { Agents, OutgoingRequest, Timeouts } from '../http.js';
 /** Calls on keys, those that a client makes to serve them, and the probes that scripts repeat. */
 const FAST_PATHS = [
   ...[PATHS.get, PATHS.set, PATHS.delete, PATHS.pipeline, PATHS.txn, PATHS.kv, PATHS.leases],
-  ...[PATHS.sessions, PATHS.members],
+  ...[PATHS.increment, PATHS.sessions, PATHS.members],
   ...[PATHS.status, PATHS.clusterStatus, PATHS.health, PATHS.livez, PATHS.readyz],
 ];
 

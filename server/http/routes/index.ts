@@ -6,6 +6,7 @@ import { bodyBudget } from '../body.js';
 import type { RequestState } from '../context.js';
 import { openApiDocument } from '../schema/openapi.js';
 import { addConsoleRoute } from './console.js';
+import { incrementRoute } from './kv/increment.js';
 import { OLD_GET, deleteRoute, getRoute, keyRoutes, setRoute } from './kv/keys.js';
 import { historyRoutes } from './kv/history.js';
 import { leaseRoutes } from './kv/leases.js';
@@ -25,6 +26,7 @@ let document: object | undefined;
 /** Every request that clients may send, as in `/openapi.json`. */
 export const OPERATIONS: readonly Route[] = [
   ...keyRoutes,
+  incrementRoute,
   ...leaseRoutes,
   listRoute,
   ...manyKeysRoutes,
@@ -59,10 +61,9 @@ export function clientRoutes(
   // The SDK also asks for a session and the members: any other request takes its connection off the
   // fast path for good.
   const fastRoutes = new Map(
-    [getRoute, setRoute, deleteRoute, pipelineRoute, sessionRoute, membersRoute].map((one) => [
-      `${one.method.toUpperCase()} ${one.path}`,
-      handlerOf(one, options),
-    ]),
+    [getRoute, setRoute, deleteRoute, incrementRoute, pipelineRoute, sessionRoute, membersRoute].map(
+      (one) => [`${one.method.toUpperCase()} ${one.path}`, handlerOf(one, options)],
+    ),
   );
   return { router, fastRoutes };
 }

@@ -26,6 +26,7 @@ const entry = z.strictObject({
   valueBase64: base64Field.optional(),
 });
 const setAnswer = z.strictObject({ success: z.literal(true), key: keyField, revision: anyRevision });
+const incrementAnswer = setAnswer.extend({ counter: z.int().meta({ description: 'The new value' }) });
 const deleteAnswer = z.strictObject({
   success: z.literal(true),
   key: keyField,
@@ -138,6 +139,7 @@ export const answers = {
   Problem: problem,
   Entry: entry,
   SetAnswer: setAnswer,
+  IncrementAnswer: incrementAnswer,
   DeleteAnswer: deleteAnswer,
   HistoryAnswer: z.strictObject({
     versions: z.array(
@@ -173,6 +175,7 @@ export const answers = {
     results: z.array(
       z.union([
         opAnswer.nullable(),
+        incrementAnswer,
         z.strictObject({ count: uint, entries: z.array(entry) }).meta({
           description:
             'For then and else: the number of keys that the operation found, and the entries it returns',

@@ -56,8 +56,9 @@ function list<Item extends z.ZodType>(item: Item, max: number) {
     .max(max, { error: `must not hold more than ${max}` });
 }
 
-const OP_ERROR: z.core.$ZodErrorMap = ({ code }) =>
-  code === 'invalid_union' ? 'must be set, delete or get' : 'must be an object';
+function opError(names: string): z.core.$ZodErrorMap {
+  return ({ code }) => (code === 'invalid_union' ? `must be ${names}` : 'must be an object');
+}
 
 const value = {
   value: optional(valueField),
@@ -80,6 +81,20 @@ export const setBody = object({ ...key, ...value, ...conditions });
 export const valueBody = object(value);
 export const leaseBody = object({ ttlMs: ttlField, id: leaseField.optional() });
 export const leasePath = object({ id: leaseField });
+const integer = z.int({ error: 'must be a whole number within ±(2^53 - 1)' });
+const increment = {
+  ...key,
+  by: integer.meta({ description: 'What to add; may be negative' }).default(1),
+  min: optional(integer.meta({ description: 'The lowest result that is allowed' })),
+  max: optional(integer.meta({ description: 'The highest result that is allowed' })),
+  ttlMs: optional(ttlField),
+};
+const ORDERED_BOUNDS = [
+  ({ min = -Infinity, max = Infinity }: { min?: number; max?: number }) => min <= max,
+  { error: 'must not be less than min', path: ['max'] as PropertyKey[] },
+] as const;
+export const incrementBody = object(increment).refine(...ORDERED_BOUNDS);
+const incrementOp = object({ op: z.literal('increment'), ...increment }).refine(...ORDERED_BOUNDS);
 export const keyBody = object(key);
 
 export const memberPath = object({ id: nodeIdField });
@@ -129,8 +144,13 @@ export const quotaBody = object({
 const get = object({ op: z.literal('get'), ...key });
 const txnOp = z.discriminatedUnion(
   'op',
-  [object({ op: z.literal('set'), ...key, ...value }), object({ op: z.literal('delete'), ...key }), get],
-  { error: OP_ERROR },
+  [
+    object({ op: z.literal('set'), ...key, ...value }),
+    object({ op: z.literal('delete'), ...key }),
+    get,
+    incrementOp,
+  ],
+  { error: opError('set, delete, get or increment') },
 );
 const check = object({
   ...key,
@@ -172,8 +192,9 @@ export const compareTxnOp = z.discriminatedUnion(
     object({ op: z.literal('set'), ...key, ...value, ...previous }),
     object({ op: z.literal('delete'), ...keys, ...previous }),
     object({ op: z.literal('get'), ...keys, limit: optional(number) }),
+    incrementOp,
   ],
-  { error: OP_ERROR },
+  { error: opError('set, delete, get or increment') },
 );
 const branch = list(compareTxnOp, TXN_OPS_MAX);
 export const compareTxnBody = object({
@@ -191,7 +212,7 @@ export const pipelineOp = z.discriminatedUnion(
     object({ op: z.literal('delete'), ...key, ifRevision: conditions.ifRevision, ...session }),
     get,
   ],
-  { error: OP_ERROR },
+  { error: opError('set, delete or get') },
 );
 export const pipelineBody = object({ ops: list(pipelineOp, PIPELINE_OPS_MAX) });
 /** `pipelineBody` with unchecked operations, since each of them fails on its own. */

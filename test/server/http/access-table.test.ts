@@ -48,6 +48,7 @@ const COLUMNS = [undefined, PEER, ...LEVELS.map(tokenOf), ...[...Object.keys(USE
 const ROUTES: Readonly<Record<string, string>> = {
   'GET /get': '.+ +++ -++-+',
   'POST /set': '.- -++ --+-+',
+  'POST /increment': '.- -++ --+-+',
   'DELETE /delete': '.- -++ --+-+',
   'GET /kv/{key}': '.+ +++ -++-+',
   'GET /kv/get': '.+ +++ -++-+',
@@ -105,6 +106,7 @@ const op = { op: 'set', key: 'app/k', value: 'v' };
 const SENT: Readonly<Record<string, { readonly query?: string; readonly body?: object }>> = {
   'GET /get': { query: 'key=app/k' },
   'POST /set': { body: { key: 'app/k', value: 'v' } },
+  'POST /increment': { body: { key: 'app/k' } },
   'GET /kv/get': { query: 'key=app/k' },
   'DELETE /delete': { query: 'key=app/k' },
   'PUT /kv/{key}': { body: { value: 'v' } },

@@ -10,6 +10,7 @@ const op = { op: 'set', key: 'b', value: 'v' };
 export const VALID_PARTS: Record<string, Partial<RequestParts>> = {
   'get /get': { query: { key: 'a', verbose: 'true' } },
   'post /set': { body: { key: 'a', value: 'w', ttlMs: 1000 } },
+  'post /increment': { body: { key: 'n', by: -2, min: -5, max: 5, ttlMs: 1000 } },
   'delete /delete': { query: { key: 'a' } },
   'get /kv/{key}': { query: { consistency: 'stale' } },
   'post /cluster/members': { body: { id: 'n9', raft: 'h:1', rpc: 'h:2', http: 'h:3' } },

@@ -78,6 +78,7 @@ export function memoryService(): MemoryService {
   const applyOp = (op: TxnOp, revision: number): TxnOpResult => {
     const entry = store.get(op.key);
     if (op.op === 'delete') return { status: store.delete(op.key) ? 'deleted' : 'not-found' };
+    if (op.op === 'increment') return { status: 'incremented', value: op.by };
     if (op.op === 'get') return entry === undefined ? { status: 'missing' } : { status: 'got', ...entry };
     put(op, revision);
     return { status: 'set' };
@@ -150,6 +151,11 @@ export function memoryService(): MemoryService {
       await service.gate;
       return apply(command);
     },
+    increment: (command) =>
+      answer(() => {
+        service.proposed.push(command);
+        return { status: 'incremented', revision: ++index, value: command.by };
+      }),
     async transact(txn) {
       throwFailure();
       service.proposed.push(txn);

@@ -12,6 +12,9 @@ const RESULTS: { readonly [S in CommandResult['status']]: Extract<CommandResult,
   granted: { status: 'granted', id: 7, ttlMs: 5 },
   renewed: { status: 'renewed', ttlsMs: [5, 0] },
   aborted: { status: 'aborted', failureId: 1 },
+  incremented: { status: 'incremented', revision: 1, value: -5 },
+  'not-an-integer': { status: 'not-an-integer', key: 'n' },
+  'out-of-bounds': { status: 'out-of-bounds', key: 'n', current: -5 },
   'lease-exists': { status: 'lease-exists' },
   'leases-full': { status: 'leases-full' },
   'kept-alive': { status: 'kept-alive', ttlMs: 5 },
@@ -57,7 +60,15 @@ const RESULTS: { readonly [S in CommandResult['status']]: Extract<CommandResult,
   'too-large': { status: 'too-large' },
 };
 
-const SINCE_FORMAT_5 = ['compacted', 'clock-set', 'renewed', 'aborted'];
+const SINCE_FORMAT_5 = [
+  'compacted',
+  'clock-set',
+  'renewed',
+  'aborted',
+  'incremented',
+  'not-an-integer',
+  'out-of-bounds',
+];
 
 test('every result of a command is returned unchanged by the leader, whatever shares its call', (t) => {
   for (const format of [4, 5]) {

@@ -123,6 +123,8 @@ export function perform(service: StoreService, update: Update): Promise<UpdateRe
     case 'set':
     case 'delete':
       return service.write(update);
+    case 'increment':
+      return service.increment(update);
     case 'txn':
       return service.transact(update);
     case 'compare-txn':

@@ -64,6 +64,8 @@ function opOf(fields: z.output<typeof compareTxnOp>, valueBytesMax: number, orde
       const { limit } = fields;
       return { op: 'get', ...keysOf(fields, order), ...(limit !== undefined && { limit }) };
     }
+    case 'increment':
+      return fields;
     case 'delete': {
       const keys = keysOf(fields, order);
       if (!('key' in keys) && keys.start === undefined && keys.end === undefined)

@@ -14,6 +14,7 @@ import { anyTxnBody, validate, params, txnBody } from '../../schema/requests.js'
 import { inTurn } from '../../turns.js';
 import { compareTxnResponse, compareTxnOf, hasCompares } from './compare-txn.js';
 import { refuseConditions } from './conditions.js';
+import { COUNTER_ERRORS, incrementResponse } from './increment.js';
 import { readJson, refuseBody, refuseOctetStream, sessionOf, withValue } from '../request.js';
 import { type Route, WRITE_ERRORS, route } from '../route.js';
 
@@ -56,7 +57,7 @@ export const manyKeysRoutes: readonly Route[] = [
     toLeader: true,
     body: anyTxnBody,
     answers: 'TxnAnswer',
-    errors: [...WRITE_ERRORS, 'check-failed', 'lease-not-found', 'upgrade-pending'],
+    errors: [...WRITE_ERRORS, ...COUNTER_ERRORS, 'check-failed', 'lease-not-found', 'upgrade-pending'],
     async answer(ctx, _, options) {
       const { valueBytesMax } = options;
       refuseOctetStream(ctx);
@@ -81,7 +82,9 @@ export const manyKeysRoutes: readonly Route[] = [
         revision: String(revision),
         results: txn.ops.map(({ key }, at) => resultBody(key, results[at], revision)),
       });
-      const read = txn.ops.map(({ key }, at) => ({ key, value: '', ...results[at] }));
+      const read = results.flatMap((one, at) =>
+        one.status === 'got' ? { key: txn.ops[at]?.key ?? '', value: one.value } : [],
+      );
       ctx.state.revision = revision;
       await answerValues(ctx, bytesOf(read), answer);
     },
@@ -124,6 +127,8 @@ function resultBody(
     case 'deleted':
     case 'not-found':
       return wireWrite(key, { status: result.status, revision });
+    case 'incremented':
+      return incrementResponse(key, result.value, revision);
     case 'missing':
       return null;
     case undefined:
