@@ -30,6 +30,8 @@ export const VALID_PARTS: Record<string, Partial<RequestParts>> = {
   'put /auth/users/{name}': { body: { roles: ['admin'], requestsPerSecond: 100 } },
   'put /auth/quotas': { body: { prefix: 'a/', keysMax: 10 } },
   'put /auth/roles/{name}': { body: { rules: [{ prefix: 'a', right: 'read' }] } },
+  'get /history': { query: { key: 'a' } },
+  'post /compact': { query: { revision: '1' } },
   'get /watch': { query: { prefix: '' } },
   'get /cluster/log': { query: { limit: '3' } },
   'get /readyz': { query: { verbose: '' } },

@@ -1,14 +1,14 @@
 /** Lists entries and folders page by page, and counts keys. */
 
-import { LIST_LIMIT_MAX } from '../../api/limits.js';
-import { PATHS } from '../../api/paths.js';
-import { stopError } from '../calls/call.js';
-import type { Namespace } from '../namespace.js';
-import type { CountOptions, ListOptions, PageOptions } from '../options.js';
-import { checkOptions, checkCount, checkFlag } from '../settings.js';
-import { isRecord, type ResponseBody } from '../transport/response.js';
-import type { KVFolder, KVKey, ListPage } from '../types.js';
-import { checkRevision, entryOf, fullKey, innerKey, keyOf, consistencyQuery, routeOf } from './encoding.js';
+import { LIST_LIMIT_MAX } from '../../../api/limits.js';
+import { PATHS } from '../../../api/paths.js';
+import { stopError } from '../../calls/call.js';
+import type { Namespace } from '../../namespace.js';
+import type { CountOptions, ListOptions, PageOptions } from '../../options.js';
+import { checkOptions, checkCount, checkFlag } from '../../settings.js';
+import { isRecord, type ResponseBody } from '../../transport/response.js';
+import type { KVFolder, KVKey, ListPage } from '../../types.js';
+import { checkRevision, entryOf, fullKey, innerKey, keyOf, consistencyQuery, routeOf } from '../encoding.js';
 
 type WithKeysOnly<Options> = Options & { readonly keysOnly?: boolean };
 

@@ -1,15 +1,15 @@
 /** Lists the kept versions of a key page by page, and compacts the history. */
 
-import { LIST_LIMIT_MAX } from '../../api/limits.js';
-import { PATHS } from '../../api/paths.js';
-import type { CompactResponse } from '../../api/history.js';
-import { stopError } from '../calls/call.js';
-import type { Namespace } from '../namespace.js';
-import type { CallOptions, HistoryOptions } from '../options.js';
-import { checkCount, checkOptions } from '../settings.js';
-import { fieldOf, isRecord, type ResponseBody } from '../transport/response.js';
-import type { KVVersion } from '../types.js';
-import { checkRevision, consistencyQuery, entryOf, fullKey, keyOf, routeOf } from './encoding.js';
+import { LIST_LIMIT_MAX } from '../../../api/limits.js';
+import { PATHS } from '../../../api/paths.js';
+import type { CompactResponse } from '../../../api/history.js';
+import { stopError } from '../../calls/call.js';
+import type { Namespace } from '../../namespace.js';
+import type { CallOptions, HistoryOptions } from '../../options.js';
+import { checkCount, checkOptions } from '../../settings.js';
+import { fieldOf, isRecord, type ResponseBody } from '../../transport/response.js';
+import type { KVVersion } from '../../types.js';
+import { checkRevision, consistencyQuery, entryOf, fullKey, keyOf, routeOf } from '../encoding.js';
 
 interface HistoryPage<V> {
   readonly versions: readonly KVVersion<V>[];
