@@ -80,8 +80,8 @@ const OLDER_LIMIT = `until every node is upgraded, ${TXN_SESSION_READ_BYTES_MAX}
 
 const TOO_LARGE: { readonly [Op in Command['op']]?: string } = {
   txn: `a transaction reads at most ${TXN_READ_BYTES_MAX} bytes of values (${OLDER_LIMIT}); read them separately`,
-  'compare-txn': `a transaction reads at most ${LARGE_TXN_READ_BYTES_MAX} bytes of entries, ${COMPARE_TXN_READ_BYTES_MAX} under a session (${OLDER_LIMIT}), and deletes at most ${PREFIX_KEYS_MAX} keys in ranges; divide it`,
-  'delete-prefix': `more than ${PREFIX_KEYS_MAX} keys (or ${PREFIX_KEY_BYTES_MAX} bytes of them), or more than ${PREFIX_VALUE_BYTES_MAX} bytes of values, begin with the prefix; delete them in parts, by longer prefixes`,
+  'compare-txn': `a transaction reads at most ${LARGE_TXN_READ_BYTES_MAX} bytes of entries, ${COMPARE_TXN_READ_BYTES_MAX} under a session (${OLDER_LIMIT}), and deletes at most ${PREFIX_KEYS_MAX} keys in ranges if it returns them, or until every node is upgraded; divide it`,
+  'delete-prefix': `more than ${PREFIX_KEYS_MAX} keys (or ${PREFIX_KEY_BYTES_MAX} bytes of them), or more than ${PREFIX_VALUE_BYTES_MAX} bytes of values, begin with the prefix; delete them in parts, by longer prefixes, or finish the upgrade of all nodes`,
 };
 
 export function checkTxnSize(ops: readonly (TxnOp | CompareTxnOp)[]): void {
