@@ -128,9 +128,9 @@ function accessOf({ token, ca, cert, key, fastPath = true }: GlobalOptions): Acc
   };
 }
 
-function pemOf(option: string, file: string): Buffer {
+export function pemOf(option: string, file: string): Buffer {
   try {
-    return option === '--ca' ? readCaCertificates(file) : readPem(file);
+    return option.endsWith('-ca') ? readCaCertificates(file) : readPem(file);
   } catch (error) {
     throw new Error(`${option}: ${messageOf(error)}`, { cause: error });
   }

@@ -29,8 +29,6 @@ export interface ImportFlags extends ReadOptions {
   /** Whether all entries are checked before the first write. */
   readonly check: boolean;
   readonly concurrency: number;
-  /** The URL of an etcd cluster to read instead of a file. */
-  readonly fromEtcd?: string;
 }
 
 export async function importFile(
@@ -38,25 +36,16 @@ export async function importFile(
   given: string | undefined,
   flags: ImportFlags,
 ): Promise<void> {
-  const { fromEtcd } = flags;
-  if (given !== undefined && fromEtcd !== undefined) throw new Error('give a file or --from-etcd, not both');
-  if (given === undefined && fromEtcd === undefined && process.stdin.isTTY)
-    throw new Error('name a file to import');
+  if (given === undefined && process.stdin.isTTY) throw new Error('name a file to import');
   const file = given ?? '-';
-  const name = fromEtcd !== undefined ? 'etcd' : file === '-' ? 'standard input' : printable(file);
+  const name = file === '-' ? 'standard input' : printable(file);
   const stats = file === '-' ? undefined : await stat(file);
   const started = performance.now();
   const tally = { entries: 0, bytes: 0 };
   const progress = createProgress(stats?.size ?? 0);
   const options = { ...flags, onIgnored: createIgnoredWarning(name) };
-  let source: Source = async function* (signal) {
-    // Loaded on demand, since it loads got.
-    if (fromEtcd !== undefined) yield* (await import('./etcd-source.js')).etcdEntries(fromEtcd, signal);
-    else
-      yield* file === '-'
-        ? openStdin({ ...context, signal })
-        : addAbortSignal(signal, createReadStream(file));
-  };
+  let source: Source = (signal) =>
+    file === '-' ? openStdin({ ...context, signal }) : addAbortSignal(signal, createReadStream(file));
   let copy: FileHandle | undefined;
   try {
     if (flags.check) {

@@ -1,0 +1,92 @@
+/** Reads a running cluster through the etcd API. */
+
+import { GRPC_CODES, hasCode, type Connection } from '../connection.js';
+import { EVERY_KEY, type Response } from '../messages.js';
+import type { Change, KeyValue, Lease, LiveSource } from '../stores.js';
+
+/** etcd limits a page by its number of keys only, so that follows the size of the last page. */
+const PAGE_KEYS_MIN = 16;
+const PAGE_KEYS_MAX = 1000;
+const PAGE_BYTES = 8 << 20;
+
+export class EtcdSource implements LiveSource {
+  readonly name: string;
+  readonly #connection: Connection;
+
+  constructor(name: string, connection: Connection) {
+    this.name = name;
+    this.#connection = connection;
+  }
+
+  async status(): Promise<{ revision: number; keys: number }> {
+    const { header, count } = await this.#connection.read('KV/Range', { ...EVERY_KEY, countOnly: true });
+    return { revision: header.revision, keys: count };
+  }
+
+  async *pages(revision: number): AsyncGenerator<readonly KeyValue[], void> {
+    let { key }: { key: Buffer } = EVERY_KEY;
+    for (let limit = PAGE_KEYS_MIN; ;) {
+      const { kvs, more } = await this.#readPage({ ...EVERY_KEY, key, revision, limit });
+      yield kvs;
+      const last = kvs.at(-1);
+      if (!more || last === undefined) return;
+      key = Buffer.concat([last.key, Buffer.of(0)]);
+      const bytes = kvs.reduce((sum, kv) => sum + kv.key.length + kv.value.length, 0);
+      limit = Math.min(Math.ceil((limit * PAGE_BYTES) / bytes), 2 * limit, PAGE_KEYS_MAX);
+    }
+  }
+
+  async *watch(after: number): AsyncGenerator<readonly Change[], void> {
+    for (let revision = after; ;) {
+      // Waits until the member is there, and renews the login.
+      await this.#connection.read('KV/Range', { key: EVERY_KEY.key });
+      const create = { ...EVERY_KEY, startRevision: revision + 1 };
+      try {
+        for await (const response of this.#connection.stream('Watch/Watch', { create })) {
+          if (response.compactRevision > 0) throw this.#compacted();
+          if (response.canceled) throw new Error(`${this.name} ended the watch: ${response.cancelReason}`);
+          revision = response.events.at(-1)?.kv.modRevision ?? revision;
+          yield response.events.map(({ isDelete, kv }) => (isDelete ? { ...kv, value: undefined } : kv));
+        }
+        throw new Error(`${this.name} ended the watch`);
+      } catch (error) {
+        if (!this.#connection.isTemporary(error)) throw error;
+      }
+    }
+  }
+
+  async has(key: string): Promise<boolean> {
+    return (await this.#connection.read('KV/Range', { key: Buffer.from(key) })).count > 0;
+  }
+
+  async leaseIds(): Promise<readonly string[]> {
+    const { leases } = await this.#connection.read('Lease/LeaseLeases', {});
+    return leases.map(({ id }) => id);
+  }
+
+  async lease(id: string): Promise<Lease | undefined> {
+    const { ttl, grantedTtl } = await this.#connection.read('Lease/LeaseTimeToLive', { id });
+    if (ttl < 0) return undefined;
+    // etcd rounds down, and a lease must not end before its holder expects it.
+    return { id, ttlMs: Math.max(grantedTtl, 1) * 1000, ttlLeftMs: (ttl + 1) * 1000 };
+  }
+
+  close(): Promise<void> {
+    this.#connection.close();
+    return Promise.resolve();
+  }
+
+  async #readPage(request: object): Promise<Response<'KV/Range'>> {
+    try {
+      return await this.#connection.read('KV/Range', request);
+    } catch (error) {
+      throw hasCode(error, GRPC_CODES.outOfRange) ? this.#compacted() : error;
+    }
+  }
+
+  #compacted(): Error {
+    return new Error(
+      `${this.name} has compacted revisions that were not copied yet; let it keep a longer history, in Kubernetes with --etcd-compaction-interval`,
+    );
+  }
+}

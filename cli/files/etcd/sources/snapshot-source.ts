@@ -1,0 +1,120 @@
+/** Reads a file of `etcdctl snapshot save`: a bbolt database with every version of every key. */
+
+import { createHash } from 'node:crypto';
+import { open, type FileHandle } from 'node:fs/promises';
+import { warn } from '../../../output.js';
+import { BoltFile, DamagedError, isBoltFile, type ReadBytes } from './bolt-file.js';
+import { decode, type Decoded } from '../messages.js';
+import type { KeyValue, Lease, Source } from '../stores.js';
+
+/** A snapshot is whole sectors, and then their SHA-256. */
+const SECTOR_BYTES = 512;
+const DIGEST_BYTES = 32;
+const READ_BYTES = 1 << 20;
+/** The key of a version: revision (8), `_`, index in the revision (8); then `t` for a deletion. */
+const VERSION_KEY_BYTES = 17;
+const PAGE_KEYS_MAX = 1000;
+const PAGE_BYTES_MAX = 8 << 20;
+
+/** Reads the whole file once, so that damage shows before anything is written. */
+export async function openSnapshot(file: string, signal: AbortSignal): Promise<Source> {
+  const handle = await open(file);
+  try {
+    const bolt = await openVerified(file, handle, signal);
+    const { revision, newest } = await findNewestVersions(bolt);
+    const leases = await readLeases(bolt);
+    return {
+      name: file,
+      status: () => Promise.resolve({ revision, keys: newest.size }),
+      pages: () => readPages(bolt, newest),
+      leaseIds: () => Promise.resolve([...leases.keys()]),
+      lease: (id) => Promise.resolve(leases.get(id)),
+      close: () => handle.close(),
+    };
+  } catch (error) {
+    await handle.close();
+    if (!(error instanceof DamagedError)) throw error;
+    throw new Error(`${file} is damaged: ${error.message}; save a new one with "etcdctl snapshot save"`, {
+      cause: error,
+    });
+  }
+}
+
+async function openVerified(file: string, handle: FileHandle, signal: AbortSignal): Promise<BoltFile> {
+  const read: ReadBytes = async (position, length) => {
+    signal.throwIfAborted();
+    const { buffer, bytesRead } = await handle.read({ buffer: Buffer.alloc(length), position });
+    return buffer.subarray(0, bytesRead);
+  };
+  const stats = await handle.stat();
+  if (!stats.isFile() || !isBoltFile(await read(0, SECTOR_BYTES)))
+    throw new Error(`${file} is not a snapshot of etcd; give a file that "etcdctl snapshot save" wrote`);
+  const bolt = await BoltFile.open(read, stats.size);
+  if (stats.size % SECTOR_BYTES === 0) {
+    warn(`${file} has no checksum; if it is from a data directory, it may lack the latest writes`);
+    return bolt;
+  }
+  const end = stats.size - DIGEST_BYTES;
+  const hash = createHash('sha256');
+  for (let at = 0; at < end; at += READ_BYTES) hash.update(await read(at, Math.min(READ_BYTES, end - at)));
+  if (!hash.digest().equals(await read(end, DIGEST_BYTES))) throw new DamagedError('its checksum is wrong');
+  return bolt;
+}
+
+/** `newest` has the version key of each key that exists; both are in latin1. */
+async function findNewestVersions(bolt: BoltFile) {
+  const newest = new Map<string, string>();
+  let revision = 1;
+  for await (const [version, record] of bolt.entries('key')) {
+    revision = Math.max(revision, decodeRevision(version));
+    const key = decodeRecord('KeyValue', record).key.toString('latin1');
+    if (version.length > VERSION_KEY_BYTES) newest.delete(key);
+    else newest.set(key, version.toString('latin1'));
+  }
+  // A compaction may have removed the newest revision, and a restore raises it only here.
+  for await (const [name, value] of bolt.entries('meta'))
+    if (name.toString().endsWith('CompactRev')) revision = Math.max(revision, decodeRevision(value));
+  return { revision, newest };
+}
+
+async function readLeases(bolt: BoltFile): Promise<ReadonlyMap<string, Lease>> {
+  const leases = new Map<string, Lease>();
+  for await (const [, record] of bolt.entries('lease')) {
+    const { id, ttl, remainingTtl } = decodeRecord('StoredLease', record);
+    // etcd stores the remaining time only if it runs with lease checkpoints.
+    leases.set(id, { id, ttlMs: ttl * 1000, ttlLeftMs: (remainingTtl > 0 ? remainingTtl : ttl) * 1000 });
+  }
+  return leases;
+}
+
+async function* readPages(
+  bolt: BoltFile,
+  newest: ReadonlyMap<string, string>,
+): AsyncGenerator<KeyValue[], void> {
+  let page: KeyValue[] = [];
+  let bytes = 0;
+  for await (const [version, record] of bolt.entries('key')) {
+    const kv = decodeRecord('KeyValue', record);
+    if (newest.get(kv.key.toString('latin1')) !== version.toString('latin1')) continue;
+    page.push(kv);
+    bytes += record.length;
+    if (page.length < PAGE_KEYS_MAX && bytes < PAGE_BYTES_MAX) continue;
+    yield page;
+    [page, bytes] = [[], 0];
+  }
+  yield page;
+}
+
+function decodeRevision(version: Buffer): number {
+  const revision = version.length < VERSION_KEY_BYTES ? NaN : Number(version.readBigUInt64BE(0));
+  if (!Number.isSafeInteger(revision)) throw new DamagedError('a revision is malformed');
+  return revision;
+}
+
+function decodeRecord<Name extends 'KeyValue' | 'StoredLease'>(name: Name, record: Buffer): Decoded<Name> {
+  try {
+    return decode(name, record);
+  } catch (cause) {
+    throw new DamagedError('a record is malformed', { cause });
+  }
+}

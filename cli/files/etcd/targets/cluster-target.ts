@@ -1,0 +1,154 @@
+/** Writes to quorumkv through the SDK, so the cluster needs no `etcd.addr` yet. */
+
+import { randomUUID } from 'node:crypto';
+import { KVError, type TransactionOp } from 'quorumkv-client';
+import { keyFromBytes } from '../../../../api/byte-keys.js';
+import type { Context } from '../../../context.js';
+import { warn } from '../../../output.js';
+import type { Value } from '../../../value.js';
+import { startBar } from '../../progress.js';
+import { runPooled } from '../pool.js';
+import type { EtcdSource } from '../sources/etcd-source.js';
+import { NO_LEASE, type Change, type Lease, type Target } from '../stores.js';
+
+/** A revision of the etcd API is this multiple of the index of its log entry, or a bit more. */
+const REVISIONS_PER_ENTRY = 1024;
+const EMPTY_WRITES_CONCURRENCY = 64;
+/** More take minutes. */
+const EMPTY_WRITES_WARNING = 300_000;
+/** The leases of an interrupted move expire after this time. */
+const HOLD_MS = 600_000;
+const DELETES_MAX = 128;
+
+export class ClusterTarget implements Target {
+  readonly name = 'the cluster';
+  readonly #client: Context['client'];
+  readonly #options: Pick<Context, 'signal'>;
+  /** A key that nobody else uses. */
+  readonly #scratchKey = `quorumkv/import/${randomUUID()}`;
+  /** Of the newest entry that this has written. */
+  #index = 0;
+
+  constructor({ client, signal }: Context) {
+    this.#client = client;
+    this.#options = { signal };
+  }
+
+  /** Why the cluster can't take leases and continue the revisions; undefined if it can. */
+  async findObstacle(): Promise<string | undefined> {
+    try {
+      // The first entry is never a change, so this discards nothing.
+      await this.#client.compact('1', this.#options);
+    } catch (error) {
+      if (!(error instanceof KVError)) throw error;
+      if (error.code === 'forbidden') return 'that needs the rights of an administrator';
+      if (error.code === 'upgrade-pending' || error.code === 'no-such-route')
+        return 'the cluster must finish its upgrade first';
+      if (error.code !== 'revision-compacted') throw error;
+    }
+    return undefined;
+  }
+
+  /** Whether the source is this very cluster: it then sees a key that is written here. */
+  async isSameAs(source: Pick<EtcdSource, 'has'>): Promise<boolean> {
+    return this.#withScratchKey(() => source.has(this.#scratchKey));
+  }
+
+  async isEmpty(): Promise<boolean> {
+    for await (const _ of this.#client.list({ keysOnly: true, ...this.#options })) return false;
+    return true;
+  }
+
+  async clear(): Promise<void> {
+    const deletes: TransactionOp<Value>[] = [];
+    for await (const { key } of this.#client.list({ keysOnly: true, ...this.#options }))
+      if (deletes.push({ op: 'delete', key }) === DELETES_MAX) await this.#transact(deletes.splice(0));
+    if (deletes.length > 0) await this.#transact(deletes);
+    for (const { id } of await this.#client.leases.list(this.#options)) await this.revokeLease(id);
+  }
+
+  /** Revisions derive from the log, so this fills it with writes that change nothing. */
+  async raiseRevision(revision: number): Promise<void> {
+    const index = Math.floor(revision / REVISIONS_PER_ENTRY);
+    const writeNothing = () => this.#transact([{ op: 'delete', key: this.#scratchKey }]);
+    if (this.#index < index) await writeNothing();
+    if (this.#index >= index) return;
+    const first = this.#index;
+    if (index - first > EMPTY_WRITES_WARNING)
+      warn(
+        `raising the revision takes ${index - first} writes; a new cluster gets there at once from a backup of this one, with "kv restore --bump-revision ${index}"`,
+      );
+    const bar = startBar('{bar} {percentage}% | raising the revision | {eta_formatted}', index - first);
+    try {
+      await runPooled(
+        repeatWhile(() => this.#index < index),
+        EMPTY_WRITES_CONCURRENCY,
+        async () => {
+          await writeNothing();
+          bar.update(this.#index - first);
+        },
+      );
+    } finally {
+      bar.stop();
+    }
+  }
+
+  write(changes: readonly Change[]): Promise<void> {
+    return this.#transact(changes.map(toOperation));
+  }
+
+  async grantLease({ id, ttlMs }: Lease): Promise<void> {
+    await this.#client.leases.grant(ttlMs, { id, ...this.#options }).catch(ignoreCode('lease-exists'));
+  }
+
+  async holdLease(lease: Lease): Promise<number> {
+    await this.releaseLease({ ...lease, ttlLeftMs: HOLD_MS });
+    return HOLD_MS;
+  }
+
+  async releaseLease({ id, ttlLeftMs }: Lease): Promise<void> {
+    await this.#client.leases.keepAlive(id, { ttlLeftMs, ...this.#options });
+  }
+
+  async revokeLease(id: string): Promise<void> {
+    await this.#client.leases.revoke(id, this.#options).catch(ignoreCode('lease-not-found'));
+  }
+
+  async compact(): Promise<number> {
+    // Clients of etcd see the revision of the newest change, so an empty copy must make one too.
+    await this.#withScratchKey(() => Promise.resolve());
+    await this.#client.compact(String(this.#index), this.#options);
+    return this.#index * REVISIONS_PER_ENTRY;
+  }
+
+  async #withScratchKey<T>(action: () => Promise<T>): Promise<T> {
+    await this.#transact([{ op: 'set', key: this.#scratchKey, value: '', ttlMs: HOLD_MS }]);
+    try {
+      return await action();
+    } finally {
+      await this.#transact([{ op: 'delete', key: this.#scratchKey }]);
+    }
+  }
+
+  async #transact(then: readonly TransactionOp<Value>[]): Promise<void> {
+    const { revision } = await this.#client.transaction({ then }, this.#options);
+    this.#index = Math.max(this.#index, Number(revision));
+  }
+}
+
+function toOperation(change: Change): TransactionOp<Value> {
+  const key = keyFromBytes(change.key);
+  if (change.value === undefined) return { op: 'delete', key };
+  const { value, lease } = change;
+  return { op: 'set', key, value, ...(lease !== NO_LEASE && { lease }) };
+}
+
+function* repeatWhile(holds: () => boolean): Generator<undefined, void> {
+  while (holds()) yield undefined;
+}
+
+function ignoreCode(code: KVError['code']): (error: unknown) => void {
+  return (error) => {
+    if (!(error instanceof KVError) || error.code !== code) throw error;
+  };
+}

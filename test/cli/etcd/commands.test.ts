@@ -1,0 +1,101 @@
+/** Moves between two real nodes, one of which stands for etcd. test/real/move.test.ts has etcd. */
+
+import test from 'ava';
+import { KVClient } from 'quorumkv-client';
+import { freeAddresses } from '../../../bench/systems/loopback.js';
+import { shared, type Scope } from '../../integration/shared-fixture.js';
+import { kvServer, ready, seedFile, temporaryDirectory } from '../../server/process.js';
+import { kv } from '../kv.js';
+
+const ADMIN = 'admin-0123456789abcdef';
+const WRITER = 'writer-0123456789abcdef';
+const LEASE = '9223372036854775807';
+
+async function startNode(t: Scope, settings: object) {
+  const [addr = ''] = await freeAddresses(1);
+  const yaml = Object.entries({ etcd: { addr }, ...settings }).map(
+    ([name, value]) => `${name}: ${JSON.stringify(value)}\n`,
+  );
+  const { file, url } = await seedFile(temporaryDirectory(t), yaml.join(''));
+  kvServer(t, ['--config', file]);
+  await ready(url);
+  const client = new KVClient({
+    endpoints: url,
+    timeoutMs: 30_000,
+    ...('auth' in settings && { auth: { token: ADMIN } }),
+  });
+  t.teardown(() => client.close());
+  return { url, etcdUrl: `http://${addr}`, client };
+}
+
+const nodes = shared(async (t) => {
+  const clients = [
+    { name: 'admin', token: ADMIN, rights: 'admin' },
+    { name: 'writer', token: WRITER, rights: 'write' },
+  ];
+  const settings = { auth: { clients, peerSecret: 'peers-0123456789' }, limits: { valueBytes: '4KiB' } };
+  const [source, target] = await Promise.all([startNode(t, {}), startNode(t, settings)]);
+  await source.client.leases.grant(3_600_000, { id: LEASE });
+  await source.client.leases.keepAlive(LEASE, { ttlLeftMs: 1_800_000 });
+  await source.client.set('leased', '1', { lease: LEASE });
+  await source.client.set('plain', '2');
+  return { source, target, command: ['import', '--from-etcd', source.etcdUrl, '--token'] };
+});
+
+test.serial('a move that cannot work says why, and changes no key', async (t) => {
+  const { source, target, command } = await nodes();
+  await source.client.set('too-long', 'x'.repeat(5000));
+  const refusals: readonly (readonly [url: string, args: string[], message: RegExp])[] = [
+    [target.url, [...command, ADMIN], /^kv: the key too-long: .*4096/],
+    [target.url, [...command, WRITER, '--replace'], /needs the rights of an administrator/],
+    [target.url, ['import', '--from-etcd', 'me:secret@host'], /^kv: host is neither a file nor an etcd URL/],
+    [target.url, ['import', '--follow'], /--follow needs --from-etcd/],
+    [
+      source.url,
+      ['import', '--from-etcd', source.url],
+      /does not respond .*give the client URL of an etcd member/,
+    ],
+    [source.url, ['import', '--from-etcd', source.etcdUrl, '--replace'], /names this very cluster/],
+    [source.url, ['export', '--to-etcd', source.etcdUrl, '--replace'], /would see revisions go back/],
+  ];
+  for (const [url, args, message] of refusals) {
+    const { code, stderr } = await kv(t, url, args);
+    t.regex(stderr, message);
+    t.is(code, 1);
+  }
+  t.is(await target.client.count(), 0);
+  t.is(await source.client.count(), 3);
+  await source.client.delete('too-long');
+});
+
+test.serial(
+  'without the rights of an administrator, --from-etcd copies the keys that have no lease',
+  async (t) => {
+    const { target, command } = await nodes();
+    const { stdout, stderr } = await kv(t, target.url, [...command, WRITER]);
+    t.regex(stdout.toString(), /^imported 1 entries [^\n]*\n$/);
+    t.regex(stderr, /leases and their keys are left out, and revisions start over/);
+    t.is(await target.client.get('plain'), '2');
+  },
+);
+
+test.serial(
+  '--from-etcd continues the revisions, and keeps the id and the remaining time of a lease',
+  async (t) => {
+    const { source, target, command } = await nodes();
+    const { stdout } = await kv(t, target.url, [...command, ADMIN, '--bump-revision', '100000']);
+    t.regex(stdout.toString(), /it is safe to switch/);
+    const [before, after] = await Promise.all([source, target].map(({ client }) => client.set('next', '')));
+    t.true(Number(after!.revision) > Number(before!.revision) + 90);
+    const lease = await target.client.leases.get(LEASE);
+    t.like(lease, { ttlMs: 3_600_000, keys: ['leased'] });
+    t.true(lease.ttlLeftMs > 1_500_000 && lease.ttlLeftMs <= 1_801_000);
+  },
+);
+
+test.serial('--follow never calls a switch safe that nobody has asked for', async (t) => {
+  const { target, command } = await nodes();
+  const { code, stdout, stderr } = await kv(t, target.url, [...command, ADMIN, '--follow', '--replace']);
+  t.regex(stderr, /is incomplete; don't switch.*\nkv: standard input has ended/);
+  t.deepEqual([code, stdout.length], [1, 0]);
+});
