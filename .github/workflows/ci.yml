@@ -32,5 +32,8 @@ jobs:
           cache: npm
       - uses: mamba-org/setup-micromamba@v2
         if: matrix.script == 'test:real'
+      - name: Take etcd 3.5 from Debian
+        if: matrix.script == 'test:real'
+        run: docker run --rm -v "$PWD/.ci:/ci:ro" -v "$RUNNER_TEMP/etcd:/out" debian:12 bash /ci/install-etcd /out
       # As root, since the tests of full disks mount file systems.
-      - run: sudo env "PATH=$PATH" bash .ci/run ${{ matrix.script }}
+      - run: sudo env "PATH=$PATH" "ETCD_DIR=$RUNNER_TEMP/etcd" bash .ci/run ${{ matrix.script }}

@@ -11,8 +11,9 @@ import test, { type ExecutionContext } from 'ava';
 import { freeAddresses } from '../../bench/systems/loopback.js';
 import { stopChild } from '../../scripts/processes.js';
 import { messageOf, waitFor } from '../integration/wait-for.js';
-import { quorumkvAsEtcd, startThreeNodes } from './etcd-products.js';
+import { startThreeNodes } from './etcd-products.js';
 import { run, temporaryFolder } from './programs.js';
+import { productUnderTest } from './store.js';
 
 const USER = 'postgres';
 const BINARIES = '/usr/lib/postgresql';
@@ -128,7 +129,7 @@ class Database {
 }
 
 test('Patroni replaces a killed primary, and keeps its primary when the leader of quorumkv is killed', async (t) => {
-  const cluster = await startThreeNodes(t, quorumkvAsEtcd);
+  const cluster = await startThreeNodes(t, productUnderTest);
   const hosts = cluster.nodes.map(({ http }) => http);
   const one = await Database.create(t, 'one', hosts);
   await one.waitForRole('primary');

@@ -1,0 +1,26 @@
+/** Finds the errors in the log of the API server that it does not log on etcd. */
+
+/** An error of any part, or a warning of the storage layer or of its etcd client. */
+const ERROR =
+  /^[EF]\d{4} |^W\d{4} .* (watcher|cacher|store|compact|delegator|reflector)\.go:|^\{"level":"(warn|error)"/;
+
+/** Each of these was seen with `REAL_STORE=etcd`. */
+const ALWAYS: readonly RegExp[] = [
+  // At its start.
+  /Found stale data, removed previous endpoints/,
+  /namespaces \\"kube-system\\" not found/,
+  // The page that a test lets expire.
+  /KV\/Range".*required revision has been compacted/,
+];
+
+const AFTER_A_KILL: readonly RegExp[] = [
+  /code = Unavailable desc = error reading from server/,
+  /etcdserver: request timed out/,
+];
+
+export function findUnexpectedErrors(log: string, { hasKilledNode = false } = {}): string[] {
+  const expected = [...ALWAYS, ...(hasKilledNode ? AFTER_A_KILL : [])];
+  return log
+    .split('\n')
+    .filter((line) => ERROR.test(line) && !expected.some((pattern) => pattern.test(line)));
+}
