@@ -68,10 +68,11 @@ async function findNewestVersions(bolt: BoltFile) {
   for await (const [version, record] of bolt.entries('key')) {
     revision = Math.max(revision, decodeRevision(version));
     const key = decodeRecord('KeyValue', record).key.toString('latin1');
-    if (version.length > VERSION_KEY_BYTES) newest.delete(key);
+    // A restore with --bump-revision leaves a record without a key.
+    if (version.length > VERSION_KEY_BYTES || key === '') newest.delete(key);
     else newest.set(key, version.toString('latin1'));
   }
-  // A compaction may have removed the newest revision, and a restore raises it only here.
+  // A compaction may have removed the record of the newest revision.
   for await (const [name, value] of bolt.entries('meta'))
     if (name.toString().endsWith('CompactRev')) revision = Math.max(revision, decodeRevision(value));
   return { revision, newest };
