@@ -1,9 +1,10 @@
 /**
- * Moves the rows of keys from the order of their text to that of their bytes, as part of the upgrade
- * to state format 5. Only keys with escaped bytes move; their names, records and blobs stay.
+ * Moves the rows of keys from the order of their text to that of their bytes, as part of the
+ * upgrade to state format 5. Only keys with escaped bytes move; their names, records and blobs
+ * stay.
  *
- * The new row of one key may be the old row of another. So all that move are first staged in a table
- * of their own, and then put in place.
+ * The new row of one key may be the old row of another. So all that move are first staged in a
+ * table of their own, and then put in place.
  */
 
 import { attachedRow } from '../keys/leases.js';

@@ -161,7 +161,9 @@ test('a transaction that fails after a large range delete deletes nothing', (t) 
   t.deepEqual(keysOf(machine), MANY);
 });
 
-/** Among them keys whose new row is the old row of another, and texts that no bytes are escaped as. */
+/**
+ * Among them keys whose new row is the old row of another, and texts that no bytes are escaped as.
+ */
 const PARTS = [
   'a',
   'é',

@@ -1,4 +1,6 @@
-/** Directories, snapshots and backups that earlier releases have written reach the newest format. */
+/**
+ * Directories, snapshots and backups that earlier releases have written reach the newest format.
+ */
 
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -37,7 +39,9 @@ interface Origin {
   readonly isEncrypted?: boolean;
 }
 
-/** Starts one node of the earlier release, and fills it. After `stop`, it restarts as this release. */
+/**
+ * Starts one node of the earlier release, and fills it. After `stop`, it restarts as this release.
+ */
 async function startFilled(t: ExecutionContext, { format, release, isEncrypted }: Origin, keyCount: number) {
   const earlier = await release();
   const folder = temporaryFolder(t);

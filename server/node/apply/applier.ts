@@ -221,7 +221,9 @@ export class Applier {
     });
   }
 
-  /** The position and the summary stay those from before the entry until its last step is written. */
+  /**
+   * The position and the summary stay those from before the entry until its last step is written.
+   */
   #writeInSteps(first: AppliedBatch, remainder: Remainder, applied: Applied, done: () => void): void {
     const { isUnchanged, changedKeys } = describeUnfinished(first.set);
     const finish = (summary: StateSummary): void => {
