@@ -6,7 +6,7 @@ import { pathToFileURL } from 'node:url';
 const PROGRAMS: Readonly<Record<string, string>> = {
   throughput: 'main.js',
   console: 'console.js',
-  counter: 'counter.js',
+  counter: 'probes/counter.js',
   failover: 'failover.js',
   follower: 'follower.js',
   grpc: 'grpc.js',

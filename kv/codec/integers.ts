@@ -47,7 +47,9 @@ export function toInt64(value: bigint): Int64 {
   return Number.isSafeInteger(Number(value)) ? Number(value) : value;
 }
 
-/** Whether `writeInteger` can write it. Commands have other integers only from state format 5 on. */
+/**
+ * Whether `writeInteger` can write it. Commands have other integers only from state format 5 on.
+ */
 export function isPlainInteger(value: Int64): boolean {
   return typeof value === 'number' && value >= 0;
 }

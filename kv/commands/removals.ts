@@ -55,7 +55,9 @@ export function* deletePrefix(set: WorkingSet, prefix: string): Reading<DeletePr
   return { status: 'prefix-deleted', revision: set.revision, deleted };
 }
 
-/** The number and total size of the keys under a prefix; undefined if there are too many to count. */
+/**
+ * The number and total size of the keys under a prefix; undefined if there are too many to count.
+ */
 export function* measurePrefix(
   { order }: WorkingSet,
   prefix: string,

@@ -40,7 +40,9 @@ export interface GetOptions {
    * entry may depend. Requires state format 5.
    */
   readonly isExternal?: boolean;
-  /** The caller's read has failed: if this branch is taken, the result is `aborted` with this id. */
+  /**
+   * The caller's read has failed: if this branch is taken, the result is `aborted` with this id.
+   */
   readonly failureId?: number;
 }
 

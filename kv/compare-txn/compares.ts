@@ -11,7 +11,7 @@ import type { TxnView } from './txn-view.js';
 
 type NumberCompare = Compare & { readonly target: NumberTarget };
 
-/** The operations that a transaction executes, and for each nested one whether its compares held. */
+/** The operations to execute, and for each nested transaction whether its compares held. */
 export type Path = (CompareTxnOp | boolean)[];
 
 /**

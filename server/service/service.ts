@@ -328,7 +328,9 @@ export interface Service extends NodeStatusSource {
   openSession(): Promise<number>;
   /** Creates a lease; without an `id`, a new one is chosen. */
   grantLease(ttlMs: number, id?: LeaseId): Promise<{ readonly id: LeaseId; readonly ttlMs: number }>;
-  /** Renews the lease; with `ttlLeftMs`, for that long only, as when it comes from another store. */
+  /**
+   * Renews the lease; with `ttlLeftMs`, for that long only, as when it comes from another store.
+   */
   keepAlive(id: LeaseId, ttlLeftMs?: number): Promise<{ readonly ttlMs: number }>;
   /** Deletes the lease and its keys. */
   revokeLease(id: LeaseId): Promise<{ readonly revision: number; readonly deleted: number }>;

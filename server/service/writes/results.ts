@@ -55,7 +55,9 @@ export function resultOf<Status extends CommandResult['status']>(
   throw refusalOf(status);
 }
 
-/** The error for a result that is a refusal. Any other result would be a bug of the state machine. */
+/**
+ * The error for a result that is a refusal. Any other result would be a bug of the state machine.
+ */
 export function refusalOf(status: CommandResult['status']): Error {
   const refusal = REFUSALS[status];
   return refusal === undefined

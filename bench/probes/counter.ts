@@ -4,10 +4,10 @@
  */
 
 import { ConflictError, KVClient } from 'quorumkv-client';
-import { runBenchmark } from './command.js';
-import { benchCommand, positive } from './load/options.js';
-import { tableHead, tableRow } from './report/format.js';
-import { startCluster } from './systems/cluster.js';
+import { runBenchmark } from '../command.js';
+import { benchCommand, positive } from '../load/options.js';
+import { tableHead, tableRow } from '../report/format.js';
+import { startCluster } from '../systems/cluster.js';
 
 const NODES = 3;
 /** The required rate of `increment`, relative to the loop. */
