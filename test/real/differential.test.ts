@@ -1,0 +1,95 @@
+/**
+ * Random sequences of calls get the same answers from quorumkv as from etcd, but for the
+ * differences that `docs/etcd.md` lists. `DIFFERENTIAL_ANSWERS` sets how many are compared, and
+ * `DIFFERENTIAL_SEED` the seed of the first sequence.
+ */
+
+import { readFileSync } from 'node:fs';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { type Product, ROOT, startProduct } from '../../bench/systems/cluster.js';
+import { Comparison, type KnownDifference, classify, tellStory } from './differential/comparison.js';
+import { KNOWN_DIFFERENCES } from './differential/known-differences.js';
+import { Player } from './differential/player.js';
+import { createSequence } from './differential/sequence.js';
+import { etcd, quorumkvAsEtcd } from './etcd-products.js';
+import { run, temporaryFolder } from './programs.js';
+
+const ANSWERS = Number(process.env['DIFFERENTIAL_ANSWERS'] ?? 100_000);
+const FIRST_SEED = Number(process.env['DIFFERENTIAL_SEED'] ?? 1);
+/** Pairs of servers that play side by side, since each waits for its disk most of the time. */
+const PAIRS_MAX = 4;
+const ANSWERS_PER_PAIR_MIN = 5000;
+const STORIES_MAX = 8;
+
+const quickEtcd: Product = {
+  ...etcd,
+  command: (...args) => [...etcd.command(...args), '--unsafe-no-fsync', '--bcrypt-cost=4'],
+};
+
+async function startPlayer(t: ExecutionContext, product: Product): Promise<Player> {
+  const cluster = await startProduct(product, 1, temporaryFolder(t));
+  const player = new Player(cluster.nodes[0]!.http);
+  t.teardown(async () => {
+    player.close();
+    await cluster.stop();
+  });
+  return player;
+}
+
+/** Fails with one story for each kind of difference that is not allowed. */
+async function compareWithEtcd(
+  t: ExecutionContext,
+  product: Product,
+  answersMin: number,
+  allowed: readonly KnownDifference[],
+): Promise<void> {
+  t.timeout(30 * 60_000);
+  t.regex(await run(ROOT, ['etcd', '--version']), /etcd Version: 3\.5\./);
+  const stories = new Map<string, string>();
+  const counts = new Map<string, number>();
+  let [seed, answers] = [FIRST_SEED, 0];
+  const playOnPair = async (): Promise<void> => {
+    const players = await Promise.all([startPlayer(t, quickEtcd), startPlayer(t, product)]);
+    const comparison = new Comparison(players, allowed);
+    while (answers < answersMin && stories.size < STORIES_MAX) {
+      const own = seed++;
+      const outcome = await comparison.play(createSequence(own));
+      answers += outcome.exchanges.length;
+      for (const { row } of outcome.known) counts.set(row, (counts.get(row) ?? 0) + 1);
+      const kind = classify(outcome);
+      if (kind === undefined || stories.has(kind)) continue;
+      stories.set(kind, '');
+      stories.set(kind, `DIFFERENTIAL_SEED=${own}\n${tellStory(await comparison.shrink(outcome))}`);
+    }
+  };
+  const pairs = Math.min(PAIRS_MAX, Math.ceil(answersMin / ANSWERS_PER_PAIR_MIN));
+  await Promise.all(Array.from({ length: pairs }, playOnPair));
+  t.log(`${answers} answers in ${seed - FIRST_SEED} sequences`);
+  for (const [row, count] of counts) t.log(`${count} differ by the row: ${row}`);
+  for (const story of stories.values()) t.log(story);
+  t.is(stories.size, 0, 'kinds of differences that are not allowed');
+}
+
+test.serial('two etcds give the same answers to random calls', (t) =>
+  compareWithEtcd(t, quickEtcd, ANSWERS / 10, []),
+);
+
+test.serial('quorumkv answers random calls as etcd does, but for the documented differences', (t) =>
+  compareWithEtcd(t, quorumkvAsEtcd, ANSWERS, KNOWN_DIFFERENCES),
+);
+
+test('each allowed difference from etcd is a row of the manual, with a reason', (t) => {
+  const lines = readFileSync(path.join(ROOT, 'docs/etcd.md'), 'utf8').split('\n');
+  const rows = lines.map((line) =>
+    line
+      .split('|')
+      .slice(1, -1)
+      .map((cell) => cell.trim()),
+  );
+  const explained = rows.filter((cells) => cells.length === 3 && !cells.includes('')).map(([first]) => first);
+  t.deepEqual(
+    KNOWN_DIFFERENCES.map(({ row }) => row).filter((row) => !explained.includes(row)),
+    [],
+  );
+});
