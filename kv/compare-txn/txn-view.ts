@@ -28,6 +28,8 @@ export interface FoundKeys {
   readonly rows: readonly Row[];
 }
 
+type RangeUse = 'read' | 'delete' | 'take';
+
 export class TxnView {
   readonly set: WorkingSet;
   readonly deferred: DeferredDeletes;
@@ -113,7 +115,7 @@ export class TxnView {
   }
 
   /** @param use `take` deletes the keys and returns them, so they are bounded like one batch */
-  *#findInRange(range: KeyRange, limit: number, use: 'read' | 'delete' | 'take'): Reading<FoundKeys> {
+  *#findInRange(range: KeyRange, limit: number, use: RangeUse): Reading<FoundKeys> {
     const { gte, lt } = this.set.order.rangeRows(range);
     const added = this.#added.slice(countBelow(this.#added, gte), countBelow(this.#added, lt));
     const stored: Row[] = [];
