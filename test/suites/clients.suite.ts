@@ -7,6 +7,8 @@ import '../cli/backup.test.js';
 import '../cli/certificates.test.js';
 import '../cli/cluster.test.js';
 import '../cli/entries.test.js';
+import '../cli/etcd/bolt-file.test.js';
+import '../cli/etcd/commands.test.js';
 import '../cli/import-export.test.js';
 import '../cli/history.test.js';
 import '../cli/leases.test.js';
