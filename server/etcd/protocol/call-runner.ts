@@ -59,7 +59,7 @@ export class CallRunner {
     let code: number = CANCELLED;
     let status: number | undefined = 200;
     try {
-      if (metadata.requiresLeader) this.#leaderMonitor.check();
+      if (metadata.requiresLeader) this.#leaderMonitor.check(method);
       const admission = this.#admit(method, metadata.token, socket);
       if ('unary' in handler) {
         const response = await runUnary(method, handler.unary, exchange, admission);

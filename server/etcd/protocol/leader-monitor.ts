@@ -5,6 +5,7 @@
 
 import type { NodeStatusSource } from '../../service/service.js';
 import type { Exchange } from './exchange.js';
+import type { Method } from './methods.js';
 import { EtcdError } from './status.js';
 
 /** Streams outlast an election: they end after 3 s without a leader, as with etcd's defaults. */
@@ -23,10 +24,14 @@ export class LeaderMonitor {
     this.#intervalMs = intervalMs;
   }
 
-  /** Throws if this node knows no leader now. */
-  check(): void {
-    if (this.#service.leader() === undefined) throw noLeader();
-    this.#missCount = 0;
+  /**
+   * Throws if this node knows no leader now. A watch is admitted like one that was open already:
+   * the clients of a killed leader arrive during the election, and a refusal ends their watches for
+   * good, on which Kubernetes lists everything again.
+   */
+  check({ name }: Pick<Method, 'name'>): void {
+    if (this.#service.leader() !== undefined) this.#missCount = 0;
+    else if (name !== 'etcdserverpb.Watch/Watch') throw noLeader();
   }
 
   /** Fails the stream if the leader is lost before it is deleted. */

@@ -232,6 +232,22 @@ testBoth('calls with hasleader fail without a leader, open streams too', async (
   t.like(await readOutcome(patient.end(LEASE)), { code: 0 });
 });
 
+testBoth(
+  'a watch with hasleader begins during an election, and fails only if that lasts',
+  async (t, serve) => {
+    const { open, node } = await serve({
+      async 'etcdserverpb.Watch/Watch'(_requests, send, { signal }) {
+        await send({ created: true });
+        await once(signal, 'abort');
+      },
+    });
+    node.hasLeader = false;
+    const outcome = await readOutcome(open('etcdserverpb.Watch/Watch', { hasleader: 'true' }));
+    t.like(outcome, { code: 14, details: 'etcdserver: no leader' });
+    t.is(outcome.messages.length, 1);
+  },
+);
+
 testBoth('a request may be compressed with gzip, up to the size of any other', async (t, serve) => {
   const { call } = await serve();
   const gzip = { 'grpc-encoding': 'gzip' };
