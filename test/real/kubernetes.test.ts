@@ -144,7 +144,7 @@ test.serial('Kubernetes loses no write and no event when the leader is killed un
   const { resourceVersion } = (await api.list(CONFIG_MAPS, query)).metadata;
   const watched: string[] = [];
   const watch = async (): Promise<void> => {
-    for await (const { type, object } of api.watch(CONFIG_MAPS, { ...query, resourceVersion })) {
+    for await (const { type, object } of api.watchFrom(CONFIG_MAPS, resourceVersion, query)) {
       watched.push(type === 'ADDED' ? object.metadata.name : JSON.stringify(object));
       if (watched.at(-1) === 'last') return;
     }

@@ -101,6 +101,19 @@ export class Api {
     }
   }
 
+  /** Resumes as every client must: the API server ends the watch of one that lags behind. */
+  async *watchFrom(path: string, from: string, query: Query): AsyncGenerator<WatchEvent, void> {
+    const endMs = performance.now() + STEP_MS_MAX;
+    for (let resourceVersion = from; performance.now() < endMs;) {
+      for await (const event of this.watch(path, { ...query, resourceVersion })) {
+        if (event.type === 'ERROR')
+          throw new Error(`the watch of ${path} failed: ${JSON.stringify(event.object)}`);
+        ({ resourceVersion } = event.object.metadata);
+        yield event;
+      }
+    }
+  }
+
   close(): void {
     this.#agent.destroy();
   }

@@ -55,13 +55,8 @@ export async function deploy(plane: ControlPlane, name: string, replicas: number
   });
   const placed = new Set<string>();
   const query = { labelSelector: `app=${name}`, fieldSelector: 'spec.nodeName!=' };
-  for await (const { type, object } of plane.api.watch(PODS, {
-    ...query,
-    resourceVersion: metadata.resourceVersion,
-  })) {
-    if (type === 'ERROR') throw new Error(`the watch of the pods failed: ${JSON.stringify(object)}`);
+  for await (const { object } of plane.api.watchFrom(PODS, metadata.resourceVersion, query))
     if (placed.add(object.metadata.name).size === replicas) return;
-  }
   const logs = [plane.controllerManager, plane.scheduler].map((daemon) => daemon.readLog().slice(-2000));
   throw new Error(`only ${placed.size} of ${replicas} pods of ${name} were placed\n${logs.join('\n')}`);
 }
