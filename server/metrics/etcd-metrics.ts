@@ -1,4 +1,4 @@
-/** The metrics that etcd's alerts and dashboards (etcd-mixin) read, for `/metrics` of `etcd.addr`. */
+/** The metrics that etcd's alerts and dashboards (etcd-mixin) read on `etcd.addr`. */
 
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import { PEER_TRAFFIC, Traffic } from '../common/traffic.js';

@@ -102,7 +102,9 @@ const KEYS: readonly KnownDifference[] = [
     explains({ step, expected, actual }) {
       const [theirs, ours] = [errorOf(expected), errorOf(actual)];
       if (isRefused(actual)) return isByUser(step) && MALFORMED.test(theirs);
-      return /^KV\/(Put|Txn)/.test(step.method) && UNMET.test(theirs) && UNMET.test(ours);
+      if (isRefused(expected)) return isByUser(step) && ours.endsWith('future revision');
+      const areBoth = (kind: RegExp): boolean => kind.test(theirs) && kind.test(ours);
+      return /^KV\/(Put|Txn)/.test(step.method) && (areBoth(UNMET) || areBoth(MALFORMED));
     },
   },
 ];
@@ -175,6 +177,15 @@ const MAINTENANCE: readonly KnownDifference[] = [
     row: '`Hash`, `HashKV`',
     explains: (exchange) =>
       exchange.step.method === 'Maintenance/HashKV' && differOnlyIn(exchange, 'compact_revision'),
+  },
+  {
+    row: '`Hash`, `HashKV`',
+    // etcd remembers the hashes at its last compactions.
+    explains: ({ step, expected, actual }, story) =>
+      step.method === 'Maintenance/HashKV' &&
+      errorOf(expected) === '' &&
+      errorOf(actual).endsWith('compacted') &&
+      story.some((earlier) => earlier.step.method === 'KV/Compact' && errorOf(earlier.expected) === ''),
   },
 ];
 

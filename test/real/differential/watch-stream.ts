@@ -1,4 +1,4 @@
-/** The watches of a sequence on one stream. What they receive is compared when all have caught up. */
+/** The watches of a sequence, on one stream. Their events are compared when all have caught up. */
 
 import { EventEmitter, once } from 'node:events';
 import type { ServiceError } from '@grpc/grpc-js';
@@ -64,7 +64,7 @@ export class WatchStream {
     return this.#received.splice(0);
   }
 
-  /** Resolves with all further responses, once the server promises that none up to here is missing. */
+  /** Resolves with the further responses, once the server reports progress up to this revision. */
   async receiveUpTo(revision: number): Promise<readonly Response[]> {
     const progress = new EventEmitter();
     const onProgress = (reached: number): void => {
