@@ -7,15 +7,14 @@ import type { Context } from '../../../context.js';
 import { warn } from '../../../output.js';
 import type { Value } from '../../../value.js';
 import { startBar } from '../../progress.js';
-import { runPooled } from '../pool.js';
 import type { EtcdSource } from '../sources/etcd-source.js';
 import { NO_LEASE, type Change, type Lease, type Target } from '../stores.js';
 
 /** A revision of the etcd API is this multiple of the index of its log entry, or a bit more. */
 const REVISIONS_PER_ENTRY = 1024;
-const EMPTY_WRITES_CONCURRENCY = 64;
+const EMPTY_WRITES_MAX = 1000;
 /** More take minutes. */
-const EMPTY_WRITES_WARNING = 300_000;
+const EMPTY_WRITES_WARNING = 500_000;
 /** The leases of an interrupted move expire after this time. */
 const HOLD_MS = 600_000;
 const DELETES_MAX = 128;
@@ -80,14 +79,13 @@ export class ClusterTarget implements Target {
       );
     const bar = startBar('{bar} {percentage}% | raising the revision | {eta_formatted}', index - first);
     try {
-      await runPooled(
-        repeatWhile(() => this.#index < index),
-        EMPTY_WRITES_CONCURRENCY,
-        async () => {
-          await writeNothing();
-          bar.update(this.#index - first);
-        },
-      );
+      while (this.#index < index) {
+        // The SDK sends these in batches, and writes of the same key never share an entry.
+        const length = Math.min(index - this.#index, EMPTY_WRITES_MAX);
+        await Promise.all(Array.from({ length }, () => this.#client.delete(this.#scratchKey, this.#options)));
+        await writeNothing();
+        bar.update(Math.min(this.#index, index) - first);
+      }
     } finally {
       bar.stop();
     }
@@ -141,10 +139,6 @@ function toOperation(change: Change): TransactionOp<Value> {
   if (change.value === undefined) return { op: 'delete', key };
   const { value, lease } = change;
   return { op: 'set', key, value, ...(lease !== NO_LEASE && { lease }) };
-}
-
-function* repeatWhile(holds: () => boolean): Generator<undefined, void> {
-  while (holds()) yield undefined;
 }
 
 function ignoreCode(code: KVError['code']): (error: unknown) => void {
