@@ -32,6 +32,12 @@ async function startPlayer(t: ExecutionContext, product: Product): Promise<Playe
   const player = new Player(cluster.nodes[0]!.http);
   t.teardown(async () => {
     player.close();
+    const { id, process: server } = cluster.nodes[0]!;
+    if (server.exitCode !== null)
+      t.log(
+        `${product.name} has ended:`,
+        readFileSync(path.join(cluster.directory, `${id}.log`), 'utf8').slice(-4000),
+      );
     await cluster.stop();
   });
   return player;

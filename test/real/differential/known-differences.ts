@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { Exchange, KnownDifference } from './comparison.js';
-import { EVENTS, type Fields, Revision, type Step } from './step.js';
+import { EVENTS, type Fields, Revision, type Step, contains } from './step.js';
 
 /** The errors of a request that no state would accept. */
 const MALFORMED = /is (not )?provided|duplicate key|key not found|range is empty/;
@@ -28,12 +28,6 @@ const oneFailed = ({ expected, actual }: Exchange): boolean =>
 function differOnlyIn({ expected, actual }: Exchange, ...fields: readonly string[]): boolean {
   const rest = (answer: Fields) => Object.entries(answer).filter(([field]) => !fields.includes(field));
   return errorOf(expected) + errorOf(actual) === '' && isDeepStrictEqual(rest(expected), rest(actual));
-}
-
-/** Whether the value, or a message at any depth in it, passes the test. */
-function contains(value: unknown, test: (message: Fields) => boolean): boolean {
-  if (typeof value !== 'object' || value === null) return false;
-  return test(value as Fields) || Object.values(value).some((part) => contains(part, test));
 }
 
 const isEmptyRange = ({ key, range_end: end }: Fields): boolean =>

@@ -1,7 +1,7 @@
 /** Random requests of the services `KV` and `Watch`, with every option, and some bad ones. */
 
 import type { Random } from '../../simulation/random.js';
-import { ChosenLease, type Fields, Revision } from './step.js';
+import { ChosenLease, type Fields, Revision, contains } from './step.js';
 
 /** The edges of bytes and of UTF-8, and characters that the store uses to escape bytes. */
 const KEY_PARTS = [
@@ -121,11 +121,12 @@ export class KvRequests {
   txn(depth = 0): Fields {
     const some = (create: () => Fields): Fields[] =>
       Array.from({ length: this.#random.pick([0, 1, 1, 1, 2, 2, 3]) }, create);
-    return {
+    const txn = {
       compare: some(() => this.#compare()),
       success: some(() => this.#operation(depth)),
       failure: some(() => this.#operation(depth)),
     };
+    return mayStopEtcd(txn) ? this.txn(depth) : txn;
   }
 
   #operation(depth: number): Fields {
@@ -166,6 +167,14 @@ export class KvRequests {
       }),
     };
   }
+}
+
+/** etcd 3.5.16 panics if a put keeps a part of a key that a delete without an end has removed. */
+function mayStopEtcd(txn: Fields): boolean {
+  return (
+    contains(txn, (op) => (op['request_delete_range'] as Fields | undefined)?.['range_end'] === NO_END) &&
+    contains(txn, (put) => 'ignore_value' in put || 'ignore_lease' in put)
+  );
 }
 
 function prefixEnd(prefix: string): string {

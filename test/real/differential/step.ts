@@ -43,6 +43,12 @@ export class ChosenLease {
   }
 }
 
+/** Whether the value, or a message at any depth in it, passes the test. */
+export function contains(value: unknown, test: (message: Fields) => boolean): boolean {
+  if (typeof value !== 'object' || value === null) return false;
+  return test(value as Fields) || Object.values(value).some((part) => contains(part, test));
+}
+
 /** Bytes are written as latin1 text in steps and answers, which makes them readable. */
 export function format(value: unknown): string {
   const text = inspect(value, {
