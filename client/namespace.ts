@@ -90,7 +90,7 @@ export class Namespace<V> implements KVClientOptions<V> {
 
 function createContext(settings: Settings<unknown>): ClientContext {
   const channel = {
-    nodes: new NodePool(settings.endpoints),
+    nodes: new NodePool(settings.endpoints, settings.connect === undefined),
     transport: createTransport(settings),
     retry: settings.retry,
   };

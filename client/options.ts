@@ -226,4 +226,9 @@ export interface KVClientOptions<V = string> {
    * request. Default: true.
    */
   fastPath?: boolean | undefined;
+  /**
+   * Returns a connected duplex stream to one node, which is used instead of a socket. The client
+   * then uses no other node, and `endpoints` only names this one in messages. Default: TCP.
+   */
+  connect?: (() => object) | undefined;
 }

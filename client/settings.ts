@@ -32,6 +32,7 @@ const OPTIONS = [
   'consistency',
   'autoPipeline',
   'fastPath',
+  'connect',
 ];
 const TLS_OPTIONS = ['ca', 'cert', 'key', 'passphrase', 'rejectUnauthorized'];
 const RETRY_OPTIONS = Object.keys(DEFAULTS.retry);
@@ -66,6 +67,7 @@ export function settingsOf<V>(options: KVClientOptions<V>) {
     endpoints: endpointsOf(options.endpoints, options.tls === undefined ? 'http' : 'https'),
     auth: authOf(options.auth),
     tls: tlsOf(options.tls),
+    connect: checkConnect(options),
     timeoutMs: checkDuration('timeoutMs', options.timeoutMs, DEFAULTS.timeoutMs),
     consistency: consistencyOf(options.consistency, 'linearizable'),
     fastPath: checkFlag('fastPath', options.fastPath, true),
@@ -165,6 +167,14 @@ function authOf(auth: unknown): AuthOptions | undefined {
   checkKnownOptions(auth, ['token'], 'auth.');
   const { token } = auth as Partial<AuthOptions>;
   return { token: typeof token === 'function' ? token : checkToken(token) };
+}
+
+function checkConnect({
+  connect,
+  tls,
+}: Pick<KVClientOptions, 'connect' | 'tls'>): KVClientOptions['connect'] {
+  if (connect === undefined || (typeof connect === 'function' && tls === undefined)) return connect;
+  throw invalidArgument('connect', 'connect must be a function that returns a stream, and excludes tls');
 }
 
 function tlsOf(tls: TlsOptions | undefined): TlsOptions | undefined {

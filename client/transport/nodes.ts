@@ -62,6 +62,7 @@ export class NodePool {
   membersIndex = -1;
   readonly #scheme: 'http' | 'https';
   readonly #endpoints: readonly Node[];
+  readonly #followsHints: boolean;
   #others: readonly Node[] = [];
   /** The latest known members; empty at first. */
   #members: ReadonlySet<string> = new Set();
@@ -70,7 +71,9 @@ export class NodePool {
   #leader: string | undefined;
   #picks = 0;
 
-  constructor(endpoints: readonly string[]) {
+  /** @param followsHints false: only the endpoints are used, since no other node can be reached */
+  constructor(endpoints: readonly string[], followsHints = true) {
+    this.#followsHints = followsHints;
     this.#scheme = schemeOf(endpoints);
     this.#endpoints = endpoints.map((origin) => createNode(origin, true));
   }
@@ -156,6 +159,7 @@ export class NodePool {
    * Records the hints of any node, even one that is shutting down: it may be the last one known.
    */
   #applyHints({ leader: address, membersIndex = -1 }: ClusterHints): void {
+    if (!this.#followsHints) return;
     const hasChanged = membersIndex > this.membersIndex;
     if (hasChanged) this.membersIndex = membersIndex;
     const origin = typeof address === 'string' ? originOf(address, this.#scheme) : undefined;

@@ -65,10 +65,14 @@ export function createTransport({
   auth,
   tls,
   fastPath = true,
-}: Pick<KVClientOptions, 'auth' | 'tls' | 'fastPath'>) {
+  connect,
+}: Pick<KVClientOptions, 'auth' | 'tls' | 'fastPath' | 'connect'>) {
   const agents = createAgents({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: IDLE_MS_MAX }, tls);
   // Streams keep their connections, which must not be taken from other requests.
   const streamAgents = createAgents({ maxSockets: STREAMS_MAX }, tls);
+  if (connect !== undefined)
+    for (const agent of [agents, streamAgents].flatMap(({ http, https }) => [http, https]))
+      Object.assign(agent, { createConnection: () => connect() });
   return {
     exchange: (request: Request) => exchange(request, auth, agents, fastPath),
     stream: (request: StreamRequest) => openStream(request, auth, streamAgents),
