@@ -29,7 +29,23 @@ export function createSequence(seed: number): readonly Step[] {
     ? callsOfUsers(random, kv, common)
     : [...common, ...watchCalls(random, kv), ...concurrencyCalls(random, kv), ...oversizedCalls(random)];
   while (steps.length < STEP_COUNT) steps.push(...choose(random, choices));
-  return hasAuth ? steps : [...steps, call(EVENTS)];
+  return hasAuth ? revokeBeforeRegrant(steps) : [...steps, call(EVENTS)];
+}
+
+/** Of several permissions with one key, etcd may keep one beside the grant that replaces it. */
+function revokeBeforeRegrant(steps: readonly Step[]): readonly Step[] {
+  const endsByKey = new Map<string, Set<unknown>>();
+  return steps.flatMap((step) => {
+    const { name: role, perm } = step.request as { name?: string; perm?: Fields };
+    if (perm === undefined) return step;
+    const { key, range_end: end = '' } = perm;
+    const id = JSON.stringify([role, key]);
+    const ends = endsByKey.get(id) ?? new Set();
+    const isAmbiguous = ends.has(end) && ends.size > 1;
+    endsByKey.set(id, ends.add(end));
+    const revoke = { ...step, ...call('Auth/RoleRevokePermission', { role, key, range_end: end }) };
+    return isAmbiguous ? [revoke, step] : step;
+  });
 }
 
 function choose(random: Random, choices: Choices): readonly Step[] {
