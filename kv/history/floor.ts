@@ -47,6 +47,8 @@ export interface HistoryExtent {
   readonly compacted: number;
   /** The oldest etcd revision whose state can be read. */
   readonly oldestReadable: number;
+  /** See `VERSIONS_SINCE_ROW`; the state before it is read from rows of format 4. */
+  readonly versionsSince: number;
   /** The etcd revision of the newest change; undefined if that is unknown. */
   readonly newest: number | undefined;
   /** The revisions on disk, and their size. */
@@ -66,7 +68,8 @@ export function decodeExtent(records: readonly (Buffer | undefined)[]): HistoryE
     lost: Math.max(trimmed, indexOfRevision(compacted) - 1),
     trimmed,
     compacted,
-    oldestReadable: Math.max(compacted, count(VERSIONS_SINCE_ROW), trimmed && lastEtcdRevisionOf(trimmed)),
+    oldestReadable: Math.max(compacted, trimmed && lastEtcdRevisionOf(trimmed)),
+    versionsSince: count(VERSIONS_SINCE_ROW),
     newest: newest && etcdRevisionOf(readPosition(newest, 0)),
     revisions: count(HISTORY_COUNT_ROW) - pruned.revisions,
     bytes: count(HISTORY_BYTES_ROW) - pruned.bytes,

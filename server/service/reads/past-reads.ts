@@ -4,17 +4,23 @@
  * changes. So reading `k` first, then the history, and the floor last, needs no common view.
  */
 
-import { EXTENT_ROWS, decodeExtent, isCurrent, type HistoryExtent } from '../../../kv/history/floor.js';
+import {
+  EXTENT_ROWS,
+  VERSIONS_SINCE_ROW,
+  decodeExtent,
+  isCurrent,
+  type HistoryExtent,
+} from '../../../kv/history/floor.js';
 import { VERSIONS_FORMAT } from '../../../kv/history/history.js';
 import { etcdRevisionOf, indexOfRevision, lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { decodeMetadata, identifyRecord } from '../../../kv/keys/records.js';
-import { keyRow, type Row, type RowBounds } from '../../../kv/rows.js';
+import { BYTE_ORDER, decodeCount, keyRow, type Row, type RowBounds } from '../../../kv/rows.js';
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
 import { boundsOf } from '../../../persistence/state/range.js';
 import type { Range, Scan, StateRow } from '../../../persistence/state-store.js';
 import { ServiceError, type Moment, type ReadResult, type StoredEntry } from '../service.js';
 import { decodeEntry } from './entries.js';
-import { scanFormat4At } from './history/format-4-reads.js';
+import { scanFormat4At, undoChanges } from './history/format-4-reads.js';
 import { findDeletedKeys, findVersions, splitAfter } from './history/versions.js';
 import type { Reader, ReaderNode } from './reader.js';
 import type { StateReads } from './state-reads.js';
@@ -39,9 +45,22 @@ export async function readExtent(state: StateReads): Promise<HistoryExtent> {
  * lacks them.
  */
 export async function scanAt(state: StateReads, range: Range, moment: Moment): Promise<Rows> {
-  const [format] = await state.get([FORMAT_ROW]);
+  const [format, since] = await state.get([FORMAT_ROW, VERSIONS_SINCE_ROW]);
   if (decodeFormat(format) < VERSIONS_FORMAT) return scanFormat4At(state, range, moment);
   const at = toEtcdRevision(moment);
+  const upgrade = decodeCount(since);
+  if (at >= upgrade) return scanVersionsAt(state, range, at);
+  await checkKept(state, at);
+  const through = indexOfRevision(upgrade);
+  const rows = await undoChanges(state, range, moment, {
+    order: BYTE_ORDER,
+    scan: async (part) => ({ through, ...(await scanVersionsAt(state, part, upgrade)) }),
+  });
+  await checkKept(state, at);
+  return rows;
+}
+
+async function scanVersionsAt(state: StateReads, range: Range, at: number): Promise<Rows> {
   const { from, end = '' } = boundsOf(range);
   const { reverse = false, bytesMax } = range;
   let rest: RowBounds | undefined = { gte: from, lt: end };
@@ -102,10 +121,10 @@ export async function readPast(
   const { node, reader } = parts;
   const { revision } = moment;
   if (revision > node.appliedIndex) throw futureRevisionError(revision, node.appliedIndex);
-  const entries =
-    node.stateFormat < VERSIONS_FORMAT
-      ? await listEach(reader, keys, moment)
-      : await getAt(reader.state, keys, toEtcdRevision(moment));
+  const at = toEtcdRevision(moment);
+  const hasVersions =
+    node.stateFormat >= VERSIONS_FORMAT && at >= (await readExtent(reader.state)).versionsSince;
+  const entries = await (hasVersions ? getAt(reader.state, keys, at) : listEach(reader, keys, moment));
   return { entries, revision, etcdRevision: etcdRevisionOf(node.newestChange) };
 }
 

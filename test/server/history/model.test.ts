@@ -35,7 +35,9 @@ interface Run {
   readonly cluster: Cluster;
   readonly random: Random;
   readonly model: Model;
-  readonly seen: { kept: number; compacted: number };
+  readonly seen: { kept: number; compacted: number; beforeUpgrade: number };
+  /** Whether the history had previous values from its start. */
+  readonly keepsPrevious: boolean;
 }
 
 function randomOp({ random, model }: Run, key: string): TxnOp & { op: 'set' | 'delete' } {
@@ -91,7 +93,8 @@ async function listAll(
   return found;
 }
 
-async function checkReads({ t, random, model, seen }: Run, on: TestNode, state: StateReads): Promise<void> {
+async function checkReads(run: Run, on: TestNode, state: StateReads): Promise<void> {
+  const { t, random, model, seen, keepsPrevious } = run;
   const etcdRevision = random.pick(model.changes).etcdRevision - random.integer(0, 1);
   const at = positionOfRevision(etcdRevision);
   const [start = '', end = ''] = [random.pick(['', ...KEYS]), random.pick(['d', ...KEYS])].sort(compareKeys);
@@ -105,10 +108,12 @@ async function checkReads({ t, random, model, seen }: Run, on: TestNode, state: 
     (await reads.catch((error: unknown) => void t.like(error, { code: 'revision-compacted' }))) ?? [];
   if (read === undefined) {
     seen.compacted += 1;
-    t.true(etcdRevision < (await readExtent(state)).oldestReadable);
+    const isUnknown = indexOfRevision(etcdRevision) < on.node.previousSince && !keepsPrevious;
+    t.true(isUnknown || etcdRevision < (await readExtent(state)).oldestReadable);
     return;
   }
   seen.kept += 1;
+  if (etcdRevision < before.versionsSince) seen.beforeUpgrade += 1;
   t.true(etcdRevision >= Math.min(before.oldestReadable, before.newest!));
   t.deepEqual(
     read.entries.map((entry) => entry && textOf(entry.value)),
@@ -160,8 +165,9 @@ async function checkKeyHistory({ t, random, model }: Run, on: TestNode, state: S
     .slice(0, found.length)
     .map(({ etcdRevision, value }) => [indexOfRevision(etcdRevision), value]);
   t.deepEqual(found, newest);
-  const { oldestReadable } = await readExtent(state);
-  t.true(found.length >= all.filter(({ etcdRevision }) => etcdRevision > oldestReadable).length);
+  const { oldestReadable, versionsSince } = await readExtent(state);
+  const floor = Math.max(oldestReadable, versionsSince);
+  t.true(found.length >= all.filter(({ etcdRevision }) => etcdRevision > floor).length);
 }
 
 async function check(run: Run): Promise<void> {
@@ -213,12 +219,8 @@ async function checkRows({ t, cluster }: Run, on: TestNode): Promise<void> {
   );
 }
 
-async function upgradeAfterWrites(
-  run: Run,
-  formats: Map<string, number>,
-  keepsPrevious: boolean,
-): Promise<void> {
-  const { cluster } = run;
+async function upgradeAfterWrites(run: Run, formats: Map<string, number>): Promise<void> {
+  const { cluster, keepsPrevious } = run;
   const { node } = await cluster.leader();
   await cluster.clock.until(node.propose(encodeCommand({ op: 'upgrade', format: 4 })), 'format 4');
   if (keepsPrevious)
@@ -245,8 +247,10 @@ for (let seed = 1; seed <= 4; seed += 1)
         creator: { intervalMs: 200, thresholdBytes: 1500, filesMax: 2, trailingLogBytes: 0 },
       },
     });
-    const run = { t, cluster, random: new Random(seed), model: new Model(), seen: { kept: 0, compacted: 0 } };
-    if (isUpgraded) await upgradeAfterWrites(run, formats, seed % 2 === 0);
+    const keepsPrevious = seed !== 3;
+    const seen = { kept: 0, compacted: 0, beforeUpgrade: 0 };
+    const run = { t, cluster, random: new Random(seed), model: new Model(), seen, keepsPrevious };
+    if (isUpgraded) await upgradeAfterWrites(run, formats);
     while (run.model.changes.length === 0) await write(run);
     for (let step = 1; step <= STEPS; step += 1) {
       await write(run);
@@ -259,5 +263,6 @@ for (let seed = 1; seed <= 4; seed += 1)
       await cluster.clock.until(on.service.compact(etcdRevision, true), 'the deletion');
       await checkRows(run, on);
     }
-    t.true(run.seen.kept > 20 && run.seen.compacted > 0, JSON.stringify(run.seen));
+    t.true(seen.kept > 20 && seen.compacted > 0, JSON.stringify(seen));
+    if (isUpgraded && keepsPrevious) t.true(seen.beforeUpgrade > 10, JSON.stringify(seen));
   });

@@ -1,7 +1,7 @@
 /**
- * Reads at an earlier revision while the state has no version rows (`kv/history/format-4.ts`). A
- * key's record at that revision is the previous record of its first change since then or, without a
- * change, its current one.
+ * Reads at a revision for which there are no version rows (`kv/history/format-4.ts`). A key's
+ * record at that revision is the previous record of its first change since then. Without a change,
+ * it is the current one or, after the upgrade to format 5, the one that the key had at the upgrade.
  */
 
 import {
@@ -18,6 +18,7 @@ import {
   PREVIOUS_SINCE_ROW,
   TEXT_ORDER,
   decodeCount,
+  type KeyOrder,
   type Row,
 } from '../../../../kv/rows.js';
 import type { Range, Scan, StateRow } from '../../../../persistence/state-store.js';
@@ -28,19 +29,44 @@ import type { StateReads } from '../state-reads.js';
 /** A page of the history or of the current keys, which is decoded in one turn. */
 const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
 
-/** See `scanAt`. */
-export async function scanFormat4At(
+type Rows = Pick<Scan, 'entries' | 'more'>;
+
+/** The state whose changes are undone. */
+export interface LaterState {
+  readonly order: KeyOrder;
+  /** Its rows, which include no changes after the entry `through`. */
+  readonly scan: (range: Range) => Promise<Rows & { readonly through: Index }>;
+}
+
+/** `scanAt` for a state of format 4, from its current rows. */
+export async function scanFormat4At(state: StateReads, range: Range, at: Moment): Promise<Rows> {
+  const rows = await undoChanges(state, range, at, {
+    order: TEXT_ORDER,
+    async scan(part) {
+      const { entries, more, applied } = await state.scan(part);
+      return { entries, more, through: applied.index };
+    },
+  });
+  // Read after everything else, to detect changes that were trimmed in the meantime.
+  const [lost, newest] = await state.get([HISTORY_TRIMMED_ROW, REVISION_ROW]);
+  const hasChanged = newest !== undefined && isAfter(at, readPosition(newest, 0));
+  if (hasChanged && decodeCount(lost) > lastCompleteIndex(at)) throw await readCompactedError(state);
+  return rows;
+}
+
+/**
+ * Rejects with `revision-compacted` if a change lacks its previous record. The caller checks
+ * afterwards that no changes were deleted.
+ */
+export async function undoChanges(
   state: StateReads,
   range: Range,
   at: Moment,
-): Promise<Pick<Scan, 'entries' | 'more'>> {
-  const replaced = new PreviousRecords(range, at, state);
+  later: LaterState,
+): Promise<Rows> {
+  const replaced = new PreviousRecords(range, at, state, later);
   const { rows, more } = await replaced.page();
-  // Read after everything else, to detect changes that were trimmed in the meantime.
-  const [lost, newest, since] = await state.get([HISTORY_TRIMMED_ROW, REVISION_ROW, PREVIOUS_SINCE_ROW]);
-  const hasChanged = newest !== undefined && isAfter(at, readPosition(newest, 0));
-  const isTrimmed = hasChanged && decodeCount(lost) > lastCompleteIndex(at);
-  if (isTrimmed || replaced.isUnknown) throw compactedError(decodeCount(lost), decodeCount(since));
+  if (replaced.isUnknown) throw await readCompactedError(state);
   return { entries: rows, more };
 }
 
@@ -55,7 +81,8 @@ function lastCompleteIndex({ revision, commandIndex }: Moment): Index {
   return commandIndex === undefined ? revision : Math.max(0, revision - 1);
 }
 
-function compactedError(lost: number, since: number): ServiceError {
+async function readCompactedError(state: StateReads): Promise<ServiceError> {
+  const [lost = 0, since = 0] = (await state.get([HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW])).map(decodeCount);
   if (since === 0)
     return new ServiceError(
       'revision-compacted',
@@ -73,14 +100,16 @@ class PreviousRecords {
   readonly #range: Range;
   readonly #at: Moment;
   readonly #state: StateReads;
+  readonly #later: LaterState;
   /** By the row of the key; empty: there was no such key. */
   readonly #records = new Map<Row, Buffer>();
   #seen: Index;
 
-  constructor(range: Range, at: Moment, state: StateReads) {
+  constructor(range: Range, at: Moment, state: StateReads, later: LaterState) {
     this.#range = range;
     this.#at = at;
     this.#state = state;
+    this.#later = later;
     this.#seen = lastCompleteIndex(at);
   }
 
@@ -91,8 +120,8 @@ class PreviousRecords {
     let bytes = 0;
     let range: Range = { ...this.#range, limit: Math.max(limit, PAGE.limit) };
     for (;;) {
-      const { entries, more, applied } = await this.#state.scan(range);
-      await this.#readTo(applied.index);
+      const { entries, more, through } = await this.#later.scan(range);
+      await this.#readTo(through);
       const last = more ? entries.at(-1)?.[0] : undefined;
       const part = last === undefined ? range : { ...range, ...(reverse ? { gte: last } : { lte: last }) };
       for (const row of this.#merge(entries, part)) {
@@ -120,10 +149,13 @@ class PreviousRecords {
       const range = { gt: historyRow(this.#seen), lt: HISTORY_ROWS.lt, ...PAGE };
       const { entries, more, applied } = await this.#state.scan(range);
       for (const [row, record] of entries) {
+        // The old rows end here. A read that the upgrade has overtaken is repeated by its caller.
+        if (isFormat5(record)) {
+          this.#seen = Infinity;
+          return;
+        }
         this.#seen = revisionOfHistoryRow(row);
-        // The state was upgraded meanwhile.
-        if (isFormat5(record)) this.isUnknown = true;
-        else for (const change of decodeChanges(this.#seen, record)) this.#take(this.#seen, change);
+        for (const change of decodeChanges(this.#seen, record)) this.#take(this.#seen, change);
       }
       if (!more) this.#seen = Math.max(this.#seen, applied.index);
     }
@@ -131,7 +163,7 @@ class PreviousRecords {
 
   /** Only the first change of a key counts. */
   #take(revision: Index, { key, commandIndex = 0, previous }: HistoryChange): void {
-    const row = TEXT_ORDER.keyRow(key);
+    const row = this.#later.order.keyRow(key);
     if (this.#records.has(row) || !isWithin(this.#range, row)) return;
     if (!isAfter(this.#at, { revision, commandIndex })) return;
     if (previous === undefined) this.isUnknown = true;
