@@ -27,10 +27,7 @@ import type {
 } from '../../state-store.js';
 import { REAL_TIMERS, type BufferOptions, type Timers } from './buffer-options.js';
 
-/**
- * A flush blocks the event loop for a few ms, so the clients that wrote the rows are answered
- * first.
- */
+/** A flush blocks the event loop for a few ms, so the writers of its rows are answered first. */
 const FLUSH_SOON_MS = 1;
 
 /** Shows whether a store is in use. */
@@ -204,7 +201,8 @@ export class BufferedStateStore implements StateStore, RowCounter {
   /** Whether the store certainly lacks the row, once everything before `#pending` is written. */
   readonly #isMissing = (key: RowKey): boolean => {
     const row = this.#flushing?.rows.get(key);
-    return row === undefined ? this.#cache.isMissing(key) : row === null;
+    if (row !== undefined) return row === null;
+    return this.#options.isRarelyRead?.(key) !== true && this.#cache.isMissing(key);
   };
 
   #finishWrite(): void {

@@ -32,28 +32,30 @@ export class PendingRows {
 
   /** `isNew`: the row exists neither here nor in the store. */
   put(key: RowKey, value: Buffer, isNew: boolean): void {
+    const before = this.#set(key, value);
     // A row deleted here counts as new as well, although the store may have it.
-    if (isNew && !this.rows.has(key)) this.#added.add(key);
-    this.#set(key, value);
+    if (isNew && before === undefined) this.#added.add(key);
   }
 
   /** @param isMissing whether the store will certainly not hold the row when these are written */
   delete(key: RowKey, isMissing: (key: RowKey) => boolean): void {
     if (this.#added.delete(key) || isMissing(key)) {
-      this.#count(key, -1);
+      this.#count(key, this.rows.get(key), -1);
       this.rows.delete(key);
     } else this.#set(key, null);
   }
 
-  #set(key: RowKey, value: Buffer | null): void {
-    this.#count(key, -1);
+  /** Returns what it replaces. */
+  #set(key: RowKey, value: Buffer | null): Buffer | null | undefined {
+    const before = this.rows.get(key);
     this.rows.set(key, value);
-    this.#count(key, 1);
+    this.#count(key, before, -1);
+    this.#count(key, value, 1);
     this.tables.add(key.charAt(0));
+    return before;
   }
 
-  #count(key: RowKey, sign: 1 | -1): void {
-    const value = this.rows.get(key);
+  #count(key: RowKey, value: Buffer | null | undefined, sign: 1 | -1): void {
     if (value === undefined) return;
     const valueBytes = value?.length ?? 0;
     this.bytes += sign * (key.length + valueBytes);
