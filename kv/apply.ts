@@ -124,7 +124,8 @@ function resultRowsToFetch(set: WorkingSet, commands: readonly Command[]): Row[]
 
 /** Applies consecutive entries, whose changes are then written together. */
 export function* applyBatch(entries: readonly CommandEntry[], facts: StateFacts): Reading<AppliedBatch> {
-  const commands = entries.flatMap((entry) => entry.commands);
+  const commands: Command[] = [];
+  for (const entry of entries) commands.push(...entry.commands);
   const set = yield* fetchWorkingSet(commands, facts);
   const beforeMs = decodeTime(set.get(CLOCK_ROW));
   set.logTimeMs = beforeMs;

@@ -28,6 +28,13 @@ export function decode<T>(field: Field<T>, bytes: Buffer): T {
   return value;
 }
 
+/** Not `Buffer.of`, which allocates outside of Node's pool and takes several times as long. */
+export function byteOf(value: number): Buffer {
+  const byte = Buffer.allocUnsafe(1);
+  byte[0] = value;
+  return byte;
+}
+
 function numberField<T extends Int64 = number>(
   bytes: number,
   write: (out: Buffer, value: NoInfer<T>, at: number) => void,
@@ -65,7 +72,7 @@ export const INT64 = numberField(INTEGER_BYTES, writeInt64, (cursor) => cursor.i
 export const LEASE_ID: Field<LeaseId> = { ...INT64, read: (cursor) => cursor.leaseId() };
 
 export const BOOLEAN: Field<boolean> = {
-  write: (value, out) => void out.push(Buffer.of(Number(value))),
+  write: (value, out) => void out.push(byteOf(Number(value))),
   read: (cursor) => cursor.flags(1) === 1,
 };
 
@@ -117,7 +124,7 @@ export const POSITION: Field<CommandPosition> = {
 /** An enum: one byte with the index in `names`, whose order is part of the format. */
 export function oneOf<T extends string>(names: readonly T[]): Field<T> {
   return {
-    write: (name, out) => void out.push(Buffer.of(names.indexOf(name))),
+    write: (name, out) => void out.push(byteOf(names.indexOf(name))),
     read(cursor) {
       const position = cursor.uint8();
       const name = names[position];
@@ -126,6 +133,12 @@ export function oneOf<T extends string>(names: readonly T[]): Field<T> {
       return name;
     },
   };
+}
+
+export function readMany<T>(element: Field<T>, count: number, cursor: Cursor): T[] {
+  const elements: T[] = [];
+  while (elements.length < count) elements.push(element.read(cursor));
+  return elements;
 }
 
 /** A count, followed by the elements. */
@@ -138,7 +151,7 @@ export function list<T>(element: Field<T>, max = Infinity, count = UINT16): Fiel
     read(cursor) {
       const length = count.read(cursor);
       if (length > max) throw new CommandFormatError(`${length} elements exceed the limit of ${max}`);
-      return Array.from({ length }, () => element.read(cursor));
+      return readMany(element, length, cursor);
     },
   };
 }
@@ -182,7 +195,7 @@ export function struct<T extends object>(parts: StructFields<NoInfer<T>>): Field
     write(value, out) {
       let flags = 0;
       for (const { name, flag } of all) if (value[name] !== undefined && value[name] !== false) flags |= flag;
-      if (known > 0) out.push(Buffer.of(flags));
+      if (known > 0) out.push(byteOf(flags));
       for (const { name, flag, field } of all)
         if (flag === 0 || (flags & flag) !== 0) field.write(value[name], out);
     },
@@ -203,7 +216,7 @@ export function concat<A extends object, B extends object>(first: Field<A>, seco
       first.write(value, out);
       second.write(value, out);
     },
-    read: (cursor) => ({ ...first.read(cursor), ...second.read(cursor) }),
+    read: (cursor) => Object.assign(first.read(cursor), second.read(cursor)),
   };
 }
 
@@ -227,14 +240,16 @@ export function variants<T extends object, Tag extends keyof T & string>(
   return {
     write(value, out) {
       const number = all.findIndex(([kind]) => kind === value[tag]);
-      out.push(Buffer.of(first + number));
+      out.push(byteOf(first + number));
       all[number]?.[1].write(value, out);
     },
     read(cursor) {
       const number = cursor.uint8();
       const [kind, field] = all[number - first] ?? [];
       if (field === undefined) throw new CommandFormatError(`unknown ${tag} ${number}`);
-      return Object.assign(field.read(cursor), { [tag]: kind }) as T;
+      const value = field.read(cursor) as Record<Tag, unknown>;
+      value[tag] = kind;
+      return value as T;
     },
   };
 }

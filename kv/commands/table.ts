@@ -76,7 +76,10 @@ const leaseRows = (id: LeaseId): Row[] => [leaseRow(id), leaseKeysRow(id)];
 
 /** The leases to which the operations attach keys. */
 function leasesOf(ops: readonly CompareTxnOp[]): LeaseId[] {
-  return ops.flatMap((op) => (op.op === 'set' && op.lease !== 'kept' ? (op.lease ?? []) : []));
+  const ids: LeaseId[] = [];
+  for (const op of ops)
+    if (op.op === 'set' && op.lease !== undefined && op.lease !== 'kept') ids.push(op.lease);
+  return ids;
 }
 
 function formatOfLeases(ids: readonly LeaseId[]): number {
@@ -239,7 +242,10 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
     format: 3,
     formatOfOptions: (txn) => Math.max(...partsOf(txn).map(formatOfPart)),
     codec: concat(TAGGED, COMPARE_TXN),
-    keys: (txn) => partsOf(txn).flatMap((part) => ('key' in part ? part.key : [])),
+    keys: (txn) =>
+      partsOf(txn)
+        .filter((part) => 'key' in part)
+        .map(keyOf),
     rows: (txn) => [REVISION_ROW, ...leasesOf(opsOf(txn)).flatMap(leaseRows)],
     branches: (txn) => [txn.then, txn.else].map(planBranch),
     isAlone: (txn) =>

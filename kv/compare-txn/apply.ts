@@ -48,9 +48,9 @@ export function* applyCompareTxn(
   const { revision, keyChangeCount } = set;
   const newest = keyChangeCount > 0 ? { revision, commandIndex: 0 } : newestBefore(set);
   let next = 0;
-  const results = path.flatMap((op) =>
-    typeof op === 'boolean' ? { count: Number(op), entries: [] } : (outcome.results[next++] ?? []),
-  );
+  const results = path
+    .map((op) => (typeof op === 'boolean' ? { count: Number(op), entries: [] } : outcome.results[next++]))
+    .filter((result) => result !== undefined);
   return { status: 'compared', succeeded, revision, newest, results };
 }
 
@@ -174,5 +174,5 @@ function entryOf(set: WorkingSet, row: Row): TxnEntry {
     revision,
     ...decodeMetadata(record),
   };
-  return ttlMs === undefined ? entry : { ...entry, ttlMs };
+  return ttlMs === undefined ? entry : { ttlMs, ...entry };
 }

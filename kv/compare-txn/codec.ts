@@ -14,8 +14,10 @@ import {
   TTL_MS,
   UINT16,
   VALUE,
+  byteOf,
   concat,
   oneOf,
+  readMany,
   struct,
   variants,
   type Field,
@@ -30,12 +32,12 @@ import { NUMBER_TARGETS, OPERATORS, TXN_DEPTH_MAX, TXN_PARTS_MAX, partsOf } from
 const KEYS: Field<KeyOrRange> = {
   write(keys, out) {
     if ('key' in keys) {
-      out.push(Buffer.of(0));
+      out.push(byteOf(0));
       KEY.write(keys.key, out);
       return;
     }
     const { start, end } = keys;
-    out.push(Buffer.of(1 + (start === undefined ? 0 : 1) + (end === undefined ? 0 : 2)));
+    out.push(byteOf(1 + (start === undefined ? 0 : 1) + (end === undefined ? 0 : 2)));
     for (const bound of [start, end]) if (bound !== undefined) BOUND.write(bound, out);
   },
   read(cursor) {
@@ -69,9 +71,9 @@ const COMPARE: Field<Compare> = {
     else INT64.write(compare.operand, out);
   },
   read(cursor) {
-    const { target, ...compared } = COMPARE_HEAD.read(cursor);
-    if (target === 'value') return { ...compared, target, operand: VALUE.read(cursor) };
-    return { ...compared, target, operand: INT64.read(cursor) };
+    const head = COMPARE_HEAD.read(cursor);
+    const operand = head.target === 'value' ? VALUE.read(cursor) : INT64.read(cursor);
+    return Object.assign(head, { operand }) as Compare;
   },
 };
 
@@ -91,13 +93,17 @@ const STORED_SET = struct<StoredSet>({
 });
 
 const SET: Field<SetOp> = {
-  write({ lease, ...op }, out) {
-    if (lease === 'kept') STORED_SET.write({ ...op, keepsLease: true }, out);
-    else STORED_SET.write(lease === undefined ? op : { ...op, lease }, out);
+  write({ previous, ttlMs, lease, key, value }, out) {
+    const keepsLease = lease === 'kept';
+    STORED_SET.write(
+      { previous, ttlMs, lease: keepsLease ? undefined : lease, keepsLease, key, value } as StoredSet,
+      out,
+    );
   },
   read(cursor) {
-    const { keepsLease, ...op } = STORED_SET.read(cursor);
-    if (keepsLease === undefined) return op;
+    const stored = STORED_SET.read(cursor);
+    if (stored.keepsLease === undefined) return stored;
+    const { keepsLease: _, ...op } = stored;
     if (op.lease !== undefined) throw new CommandFormatError('a set has two leases');
     return { ...op, lease: 'kept' };
   },
@@ -134,9 +140,9 @@ function branches(depth: number): Field<Branches> {
       if (compares > TXN_CHECKS_MAX || Math.max(then, otherwise) > TXN_OPS_MAX)
         throw new CommandFormatError(`a transaction has too many parts: ${lengths.join(', ')}`);
       const txn = {
-        compares: Array.from({ length: compares }, () => COMPARE.read(cursor)),
-        then: Array.from({ length: then }, () => op.read(cursor)),
-        else: Array.from({ length: otherwise }, () => op.read(cursor)),
+        compares: readMany(COMPARE, compares, cursor),
+        then: readMany(op, then, cursor),
+        else: readMany(op, otherwise, cursor),
       };
       if (depth === 0 && partsOf(txn).length > TXN_PARTS_MAX)
         throw new CommandFormatError(`a transaction has more than ${TXN_PARTS_MAX} compares and operations`);

@@ -117,12 +117,12 @@ export function partsOf(txn: Branches, parts: TxnPart[] = []): readonly TxnPart[
 
 /** The operations on keys among `partsOf`. */
 export function opsOf(txn: Branches): readonly CompareTxnOp[] {
-  return partsOf(txn).flatMap((part) => ('op' in part && part.op !== 'txn' ? part : []));
+  return partsOf(txn).filter((part) => 'op' in part && part.op !== 'txn');
 }
 
 /** The compares among `partsOf`. */
 export function comparesOf(txn: Branches): readonly Compare[] {
-  return partsOf(txn).flatMap((part) => ('op' in part ? [] : part));
+  return partsOf(txn).filter((part): part is Compare => !('op' in part));
 }
 
 /** An operation, as limits and quotas see it. */

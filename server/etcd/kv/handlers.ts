@@ -32,7 +32,7 @@ export function kvHandlers(service: NodeStatusSource): Handlers {
       }
       const { lease } = request;
       const put = { op: 'set', key: keyOf(request.key), value: bufferOf(request.value) } as const;
-      const result = await call.service.write(lease === 0 ? put : { ...put, lease });
+      const result = await call.service.write(lease === 0 ? put : { lease, ...put });
       return { header: { revision: revisionOfWrite(result) } };
     },
     async 'etcdserverpb.KV/DeleteRange'(request, call) {

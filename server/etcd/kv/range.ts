@@ -33,7 +33,7 @@ export async function readRange(
   const at = request.revision > 0 ? positionOfRevision(request.revision) : undefined;
   if (!('key' in keys)) return listRange(call, budget, { request, keys, at, consistency });
   const { entries, etcdRevision } = await service.read([keys.key], consistency, at);
-  const present = entries.flatMap((entry) => entry ?? []);
+  const present = entries.filter((entry) => entry !== undefined);
   return { revision: etcdRevision, found: rangeResponse(request, present, present.length) };
 }
 

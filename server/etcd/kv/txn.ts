@@ -34,7 +34,7 @@ export interface TxnCall {
 
 export async function runTxn(call: TxnCall, request: TxnRequest): Promise<TxnOutcome> {
   const ops = flattenOps(request);
-  const ranges = ops.flatMap(({ request_range: range }) => range ?? []);
+  const ranges = ops.map(({ request_range: range }) => range).filter((range) => range !== null);
   for (const range of ranges) checkOptions(range);
   if (ranges.length < ops.length || call.node.stateFormat() < 5) return writeTxn(call, request, ranges);
   const isSerializable = ranges.length > 0 && ranges.every(({ serializable }) => serializable);

@@ -31,7 +31,9 @@ export class StateReads {
 
   /** The blobs that these records refer to. */
   async blobs(records: Values): Promise<Blobs> {
-    const rows = records.flatMap((record) => (record && blobRowOf(decodeHeader(record))) ?? []);
+    const rows = records
+      .map((record) => record && blobRowOf(decodeHeader(record)))
+      .filter((row) => row !== undefined);
     const values = await this.get(rows);
     return new Map(rows.map((row, at) => [row, values[at]]));
   }

@@ -88,7 +88,7 @@ export async function propose(
     skipAfterFailures(attempts);
     open = undecided(open);
   }
-  return attempts.flatMap(({ decision }) => decision ?? []);
+  return attempts.map(({ decision }) => decision).filter((decision) => decision !== undefined);
 }
 
 const undecided = (attempts: readonly Attempt[]): readonly Attempt[] =>

@@ -41,10 +41,12 @@ export function branchesOf({ compare, success, failure }: TxnRequest, context: C
 }
 
 /** The operations of both branches, with those of nested transactions in place of these. */
-export function flattenOps({ success, failure }: TxnRequest): readonly RequestOp[] {
-  return [...success, ...failure].flatMap((op) =>
-    op.request_txn === null ? op : flattenOps(op.request_txn),
-  );
+export function flattenOps({ success, failure }: TxnRequest, ops: RequestOp[] = []): readonly RequestOp[] {
+  for (const op of [...success, ...failure]) {
+    if (op.request_txn === null) ops.push(op);
+    else flattenOps(op.request_txn, ops);
+  }
+  return ops;
 }
 
 const NO_KEYS: KeyOrRange = { start: '', end: '' };
@@ -73,19 +75,16 @@ function compareOf(compare: Received<'Compare'>, order: KeyOrder): Compare {
   const operator = OPERATORS[compare.result];
   if (operator === undefined)
     throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown result of a compare');
-  const base = { ...keysOfRequest(compare, order), operator };
+  const keys = keysOfRequest(compare, order);
   if (compare.target === ENUMS.CompareTarget.VALUE)
-    return { ...base, target: 'value', operand: bufferOf(compare.value) };
+    return { operator, target: 'value', operand: bufferOf(compare.value), ...keys };
   const [target, field] = NUMBERS[compare.target] ?? [];
   if (target === undefined || field === undefined)
     throw new EtcdError('INVALID_ARGUMENT', 'quorumkv: unknown target of a compare');
-  if (target === 'lease') return { ...base, target, operand: compare.lease };
+  if (target === 'lease') return { operator, target, operand: compare.lease, ...keys };
   // Larger numbers are not exact, and no stored number is that high, or below 0.
-  return {
-    ...base,
-    target,
-    operand: Math.max(-1, Math.min(Number(compare[field]), Number.MAX_SAFE_INTEGER)),
-  };
+  const operand = Math.max(-1, Math.min(Number(compare[field]), Number.MAX_SAFE_INTEGER));
+  return { operator, target, operand, ...keys };
 }
 
 function opOf(op: RequestOp, context: Context): CompareTxnOp | NestedTxn {
@@ -124,11 +123,15 @@ interface Writes {
   readonly deletes: readonly RowBounds[];
 }
 
-/**
- * Like etcd, refuses a transaction that could put a key twice, or put and delete it. Returns what
- * either of its branches writes.
- */
-export function checkDuplicates({ success, failure }: TxnRequest): Writes {
+/** Like etcd, refuses a transaction that could put a key twice, or put and delete it. */
+export function checkDuplicates({ success, failure }: TxnRequest): void {
+  // Most branches have one operation, which has nothing to conflict with.
+  for (const branch of [success, failure])
+    if (branch.length > 1 || branch.some((op) => op.request_txn !== null)) checkBranch(branch);
+}
+
+/** Returns what either of its branches writes. */
+function checkNested({ success, failure }: TxnRequest): Writes {
   const [first, second] = [checkBranch(success), checkBranch(failure)];
   return { puts: new Set([...first.puts, ...second.puts]), deletes: [...first.deletes, ...second.deletes] };
 }
@@ -136,9 +139,9 @@ export function checkDuplicates({ success, failure }: TxnRequest): Writes {
 /** As in etcd, the puts of a nested transaction are not compared with the deletes of later ones. */
 function checkBranch(branch: readonly RequestOp[]): Writes {
   const puts = new Set<Row>();
-  const deletes = branch.flatMap(({ request_delete_range: deletion }) =>
-    deletion === null ? [] : boundsOf(deletion),
-  );
+  const deletes: RowBounds[] = [];
+  for (const { request_delete_range: deletion } of branch)
+    if (deletion !== null) deletes.push(...boundsOf(deletion));
   const addPuts = (rows: readonly Row[]): void => {
     const sorted = rows.toSorted();
     const isDeleted = deletes.some(({ gte, lt }) => countBelow(sorted, gte) < countBelow(sorted, lt));
@@ -149,11 +152,12 @@ function checkBranch(branch: readonly RequestOp[]): Writes {
   };
   for (const { request_txn: txn } of branch) {
     if (txn === null) continue;
-    const nested = checkDuplicates(txn);
+    const nested = checkNested(txn);
     addPuts([...nested.puts]);
     deletes.push(...nested.deletes);
   }
-  addPuts(branch.flatMap(({ request_put: put }) => (put === null ? [] : keyRow(keyOf(put.key)))));
+  const own = branch.map(({ request_put: put }) => put).filter((put) => put !== null);
+  addPuts(own.map(({ key }) => keyRow(keyOf(key))));
   return { puts, deletes };
 }
 
