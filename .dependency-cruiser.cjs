@@ -12,6 +12,7 @@ const MODULES = {
   cli: ['client', 'api', 'configs'],
   gateway: ['client', 'api', 'configs'],
   manager: ['gateway', 'client', 'api', 'configs'],
+  embedded: ['client', 'configs', 'persistence', 'server'],
   testing: ['client', 'api', 'kv', 'server', 'test/simulation'],
 };
 

@@ -1,7 +1,7 @@
 /** Loads the configuration of a node from the file, the environment and the command line. */
 
 import { existsSync } from 'node:fs';
-import { basename } from 'node:path';
+import { basename, resolve as resolvePath } from 'node:path';
 import type { Config } from './config.js';
 import { readDocument, type ConfigDocument } from './sources/document.js';
 import { findNodeEnv, withEnvFile } from './sources/env-file.js';
@@ -27,6 +27,8 @@ interface Source {
   /** The path of the file, `command line` or `environment`. */
   readonly name: string;
   readonly isFile: boolean;
+  /** There is no command line, and no variable overrides a setting. */
+  readonly isEmbedded?: boolean;
   readonly document: ConfigDocument;
   /** From the environment, then from the command line: later ones take precedence. */
   readonly overrides: readonly Override[];
@@ -53,12 +55,12 @@ function render(problems: readonly Problem[], { name, isFile, document, override
   return [...lines.values()].sort((a, b) => a.offset - b.offset).map(({ text }) => text);
 }
 
-function missingId({ raft, ...settings }: FileConfig, { isFile }: Source): Conflict[] {
+function missingId({ raft, ...settings }: FileConfig, { isFile, isEmbedded = false }: Source): Conflict[] {
   if (raft.nodeID !== undefined) return [];
   const peers = peersOf(settings).map(({ id }) => `--id ${id}`);
   let remedy = 'give this node one that no other node of its cluster has, such as nodeID: node1';
-  if (!isFile) remedy = 'set KV_NODE_ID, pass --id, or name a file with --config';
-  else if (peers.length > 0)
+  if (!isFile && !isEmbedded) remedy = 'set KV_NODE_ID, pass --id, or name a file with --config';
+  else if (peers.length > 0 && !isEmbedded)
     remedy = `the file is for ${peers.length} nodes: say which one this is with ${peers.slice(0, 3).join(', ')}`;
   return [{ path: pathOf('raft.nodeID'), message: `is missing; ${remedy}`, compared: [] }];
 }
@@ -122,6 +124,18 @@ export function loadConfig(
       ...(peerList === undefined ? [] : [peerList]),
     ],
   };
+  const problems = withoutId ? [] : environment.problems;
+  return checkedConfig(source, { peerList, problems, notes, withoutId }).config;
+}
+
+interface Additions extends Required<Pick<LoadOptions, 'notes' | 'withoutId'>> {
+  readonly peerList: Parameters<typeof withPeers>[1];
+  /** Those of the environment. */
+  readonly problems: readonly Problem[];
+}
+
+function checkedConfig(source: Source, { peerList, problems: earlier, notes, withoutId }: Additions) {
+  const { document } = source;
   if (document.tree === undefined) throw new ConfigError(render(document.problems, source));
 
   const overridden = source.overrides.reduce<unknown>(
@@ -137,7 +151,7 @@ export function loadConfig(
   };
   const problems = [
     ...document.problems,
-    ...(withoutId ? [] : environment.problems),
+    ...earlier,
     ...peers.problems,
     ...invalid,
     ...emptyFile(settings, source),
@@ -149,7 +163,49 @@ export function loadConfig(
   ].filter(({ path: at, compared }) => ![at, ...compared].some(hasProblem));
   if (problems.length + conflicts.length > 0)
     throw new ConfigError(render([...problems, ...conflicts], source));
-  return deepFreeze(config);
+  return { config: deepFreeze(config), settings };
+}
+
+/** What a node advertises for a port that it does not open. */
+const NO_ADDRESS = '127.0.0.1:0';
+
+/**
+ * Loads the configuration of an embedded node. The environment belongs to its application, so it
+ * only replaces `${NAME}` in a file. Unless the settings speak of other nodes, or of ports for
+ * them, there are no default addresses.
+ *
+ * @param given - the path of a file, or the settings that it would contain
+ * @param directory - the working directory at the start, which the application may change later
+ * @throws ConfigError with all problems, one per line
+ */
+export function loadEmbeddedConfig(
+  given: string | object,
+  env: NodeJS.ProcessEnv,
+  directory: string,
+): Config {
+  const isFile = typeof given === 'string';
+  const document = isFile
+    ? readDocument(readTextFile(given, 'give startNode the path of a YAML or JSON file'), env)
+    : { ...readDocument('', env), tree: given };
+  const source = { name: isFile ? given : 'startNode', isFile, isEmbedded: true, document, overrides: [] };
+  const { config, settings } = checkedConfig(source, {
+    peerList: undefined,
+    problems: [],
+    notes: [],
+    withoutId: false,
+  });
+  const { peers, peerUrls, join, discovery } = config.cluster;
+  const raft = { ...config.raft, dataDir: resolvePath(directory, config.raft.dataDir) };
+  const hasOthers = [...peers, ...peerUrls, ...join].length > 0 || discovery.dns !== '';
+  if (hasOthers || (settings.rpcAddr ?? settings.raft.bindAddr) !== undefined)
+    return deepFreeze({ ...config, raft });
+  return deepFreeze({
+    ...config,
+    ...(settings.httpAddr === undefined && { httpAddr: '', advertisedHttpAddr: NO_ADDRESS }),
+    rpcAddr: '',
+    advertisedRpcAddr: NO_ADDRESS,
+    raft: { ...raft, bindAddr: '', advertisedAddr: NO_ADDRESS },
+  });
 }
 
 export interface NodeInputs extends Flags {

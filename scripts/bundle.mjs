@@ -15,18 +15,27 @@ const PROGRAMS = [
   { 'kv-manager': './manager/main.ts' },
   { kv: './cli/main.ts' },
   { testing: './testing/index.ts' },
+  { node: './embedded/index.ts' },
+  { 'node-worker': './embedded/worker.ts' },
 ];
+/** For Jest, which can't load an ES module with `require`. */
+const COMMONJS = [{ node: './embedded/index.ts' }];
 
-const results = await build(
-  PROGRAMS.map((input) => ({
+function optionsFor(input, output = {}) {
+  return {
     cwd: ROOT,
     input,
     platform: 'node',
     external: /^(?!quorumkv-client$)[@a-z]/,
     resolve: { extensionAlias: { '.js': ['.ts', '.js'] } },
-    output: { dir, comments: false, chunkFileNames: `${Object.keys(input)[0]}-[name].js` },
-  })),
-);
+    output: { dir, comments: false, chunkFileNames: `${Object.keys(input)[0]}-[name].js`, ...output },
+  };
+}
+
+const results = await build([
+  ...PROGRAMS.map((input) => optionsFor(input)),
+  ...COMMONJS.map((input) => optionsFor(input, { format: 'cjs', entryFileNames: '[name].cjs' })),
+]);
 
 // Only now, since a cluster may be running from this folder.
 const written = results.flatMap(({ output }) => output.map(({ fileName }) => fileName));

@@ -1,17 +1,15 @@
 /** `kv-server`: runs one node, configured by a file, options or environment variables. */
 
 import './v8-flags.js';
-import { readFileSync } from 'node:fs';
-import { fileURLToPath } from 'node:url';
 import { Command, CommanderError } from 'commander';
-import { pino, type Logger } from 'pino';
+import type { Logger } from 'pino';
 import type { Config } from '../configs/config.js';
 import { describeConfig } from '../configs/describe.js';
 import { loadNodeConfig, type NodeInputs } from '../configs/load.js';
-import { ConfigError, errorLines } from '../configs/problem.js';
+import { ConfigError } from '../configs/problem.js';
 import { electionWarning } from '../configs/checks/relations.js';
 import { hasLostTerminal } from '../configs/system/terminal.js';
-import { EngineUnavailableError, StorageError } from '../persistence/errors.js';
+import { EngineUnavailableError } from '../persistence/errors.js';
 import { isNamedBy, type EngineSetting } from '../persistence/directory/choose-engine.js';
 import { ENGINE_NAMES } from '../persistence/engine/engine.js';
 import { loadEngine } from '../persistence/engine/load-engine.js';
@@ -20,14 +18,10 @@ import type { Storage } from '../persistence/storage.js';
 import { certificateWarning, readCredentials } from './common/credentials.js';
 import { readEncryptionKeys } from './common/encryption-keys.js';
 import { LogOutput } from './log-output.js';
-import { EventLog, recordLogLine } from './observability/event-log.js';
-import { ListenError } from './startup/addresses.js';
-import { DepartedError } from './startup/cluster/find-cluster.js';
+import { classifyFailure, createLogger, describeFailure, NodeRunner, packageVersion } from './node-runner.js';
 import { isValidName } from './access/records.js';
 import { addAdmin } from './startup/data/add-admin.js';
 import { forceNewCluster } from './startup/data/force-new-cluster.js';
-import type { RunningServer } from './startup/stages/run.js';
-import { startServer } from './startup/start.js';
 
 /** The exit codes, documented in `docs/operations.md`. */
 const EXIT = Object.freeze({
@@ -104,170 +98,61 @@ function parseArguments(version: string): Options {
     .opts<Options>();
 }
 
-function packageVersion(): string {
-  const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8');
-  return (JSON.parse(manifest) as { readonly version: string }).version;
-}
-
 /** Prints to standard error what is wrong, where, and what to do. */
 function printError(error: unknown): void {
-  const remedy = error instanceof StorageError && error.fault === 'write' ? `; ${DISK_REMEDY}` : '';
-  for (const line of errorLines(error)) process.stderr.write(`kv-server: ${line}${remedy}\n`);
+  for (const line of describeFailure(error)) process.stderr.write(`kv-server: ${line}\n`);
 }
 
-/** The remedy for any failed write. Acknowledged writes are safe on this disk or on other nodes. */
-const DISK_REMEDY = 'free space on that disk, or replace it, and start the node again';
-
 function exitCodeOf(error: unknown): number {
-  if (error instanceof StorageError)
-    return error.fault === 'write' || error.fault === 'recoverable' ? EXIT.disk : EXIT.dataDir;
-  if (error instanceof ConfigError || error instanceof ListenError) return EXIT.usage;
-  if (error instanceof EngineUnavailableError) return EXIT.usage;
-  return EXIT.bug;
+  const { usage: config, dataDir, disk, bug } = EXIT;
+  return { config, 'data-directory': dataDir, disk, bug }[classifyFailure(error)];
 }
 
 /** Standard output. It is not an error if its reader exits (`| head`). */
 const output = new LogOutput();
 
-function createLogger(config: Config): Logger {
-  const logger = pino({ base: { node: config.raft.nodeID } }, output);
-  setLogLevel(logger, config);
-  return logger;
-}
-
-/** Lines at `info` and above are recorded as events, whatever the log level is. */
-function setLogLevel(logger: Logger, { raft: { logLevel } }: Config): void {
-  output.minLevel = pino.levels.values[logLevel] ?? Infinity;
-  logger.level = output.minLevel > (pino.levels.values['info'] ?? 0) ? 'info' : logLevel;
-}
-
 /** With `npx`, one Ctrl-C may arrive twice: from the terminal, and forwarded by npm. */
 const SAME_SIGNAL_MS = 500;
 
-/** Runs a node, and handles signals. */
-class NodeProcess {
-  /** Includes reloaded settings, which a restart within the process must keep. */
-  #config: Config;
-  readonly #version: string;
-  readonly #logger: Logger;
-  readonly #events: EventLog;
-  readonly #abort = new AbortController();
-  #running: RunningServer | undefined;
-  #signalMs = -Infinity;
-
-  constructor(config: Config, version: string) {
-    this.#config = config;
-    this.#version = version;
-    this.#logger = createLogger(config);
-    this.#events = new EventLog({
-      node: config.raft.nodeID,
-      now: Date.now,
-      onError: (error) => this.#logger.warn({ err: error }, 'the event history is kept in memory only'),
-    });
-    output.onLine = (line) => recordLogLine(this.#events, line);
-    for (const note of config.notes) this.#logger.info(note);
-    process.on('uncaughtException', (error) => crash(error, this.#logger));
-    process.on('unhandledRejection', (error) => crash(error, this.#logger));
-  }
-
-  async start(rejoin: boolean | readonly string[]): Promise<void> {
-    const { signal } = this.#abort;
-    const { httpAddr, rpcAddr, raft } = this.#config;
-    const logger = this.#logger;
-    const fatal = (error: unknown): never => crash(error, logger);
-    try {
-      this.#running = await startServer({
-        config: this.#config,
-        version: this.#version,
-        logger,
-        rejoin,
-        signal,
-        fatal,
-        events: this.#events,
-        consoleDirectory: fileURLToPath(new URL('../ui/', import.meta.url)),
-        onOpened: (properties) => (engineProperties = properties),
-        onRemoved: () => this.#leave(new DepartedError(this.#config)),
-        onWrongCluster: (addresses) => void this.#restart(addresses),
-      });
-      logger.info(
-        { http: httpAddr, rpc: rpcAddr, raft: raft.bindAddr, pid: process.pid },
-        `${raft.nodeID} listens`,
-      );
-    } catch (error) {
-      if (error instanceof DepartedError) this.#leave(error);
-      if (!signal.aborted) throw error;
-      await exit();
-    }
-    if (signal.aborted) await this.#stop();
-  }
-
-  stopOn(signal: NodeJS.Signals): void {
-    if (performance.now() - this.#signalMs < SAME_SIGNAL_MS) return;
-    this.#signalMs = performance.now();
-    if (this.#abort.signal.aborted) {
+/** Gives the process to a node: its signals, its uncaught errors and its exit code. */
+function runInProcess(config: Config, load: () => Config): NodeRunner {
+  let killTimer: NodeJS.Timeout | undefined;
+  const fatal = (error: unknown): never => crash(error, node.logger);
+  const node: NodeRunner = new NodeRunner(config, {
+    output,
+    fatal,
+    onOpened: (properties) => (engineProperties = properties),
+    onStopping: () => (killTimer = setTimeout(() => kill(node.logger), STOP_MS_MAX)),
+    onStopped() {
+      clearTimeout(killTimer);
+      return exit();
+    },
+  });
+  let signalMs = -Infinity;
+  const stopOn = (signal: NodeJS.Signals): void => {
+    if (performance.now() - signalMs < SAME_SIGNAL_MS) return;
+    signalMs = performance.now();
+    if (node.isStopping) {
       // The second signal exits at once, since stopping may be waiting for a disk that does not
       // respond.
       process.removeAllListeners(signal);
       process.kill(process.pid, signal);
       return;
     }
-    this.#logger.info({ signal }, 'stopping');
-    this.#abort.abort();
-    void this.#stop();
-  }
+    node.logger.info({ signal }, 'stopping');
+    node.stop();
+  };
+  process.on('uncaughtException', fatal);
+  process.on('unhandledRejection', fatal);
+  for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => stopOn(signal));
+  process.on('SIGHUP', () => (hasLostTerminal() ? stopOn('SIGHUP') : node.reload(load)));
+  return node;
+}
 
-  /** Applies the settings that a running node can change. */
-  reload(load: () => Config): void {
-    if (this.#running === undefined) {
-      this.#logger.warn('the configuration is not reloaded: the node is still starting');
-      return;
-    }
-    try {
-      const next = load();
-      this.#config = this.#running.reload(next);
-      setLogLevel(this.#logger, next);
-    } catch (error) {
-      if (!(error instanceof ConfigError)) throw error;
-      this.#logger.error(
-        { problems: error.problems },
-        `the configuration is unchanged: ${error.problems.join('; ')}`,
-      );
-    }
-  }
-
-  /** The node was removed from its cluster: it stops as on a signal. */
-  #leave(why: DepartedError): void {
-    if (this.#abort.signal.aborted) return;
-    this.#logger.warn(why.message);
-    this.#abort.abort();
-    void this.#stop();
-  }
-
-  async #restart(addresses: readonly string[]): Promise<void> {
-    const running = this.#running;
-    this.#running = undefined;
-    await running?.stop();
-    await this.start(addresses);
-  }
-
-  async #stop(): Promise<void> {
-    const running = this.#running;
-    // The node is still starting; the abort signal ends that.
-    if (running === undefined) return;
-    this.#running = undefined;
-    const killTimer = setTimeout(() => {
-      this.#logger.fatal('the node is killed, since its disk does not respond; acknowledged writes are safe');
-      // `exit` would wait for pending system calls.
-      process.kill(process.pid, 'SIGKILL');
-    }, STOP_MS_MAX);
-    try {
-      await running.stop();
-      clearTimeout(killTimer);
-      await exit();
-    } catch (error) {
-      crash(error, this.#logger);
-    }
-  }
+function kill(logger: Logger): void {
+  logger.fatal('the node is killed, since its disk does not respond; acknowledged writes are safe');
+  // `exit` would wait for pending system calls.
+  process.kill(process.pid, 'SIGKILL');
 }
 
 /**
@@ -340,25 +225,19 @@ async function createAdmin({ raft }: Config, name: string): Promise<void> {
 /** Called by `bin/kv-server.js`. Tests call it again in the same process after a clean stop. */
 export async function main(): Promise<void> {
   try {
-    const version = packageVersion();
     const {
       check,
       rejoin = false,
       forceNewCluster: force,
       addAdmin: admin,
       ...inputs
-    } = parseArguments(version);
+    } = parseArguments(packageVersion());
     const load = (): Config => loadNodeConfig(inputs, process.env, process.cwd());
     const config = load();
     if (check === true) await checkConfig(config);
-    else if (force === true) await forceNewCluster(config, createLogger(config));
+    else if (force === true) await forceNewCluster(config, createLogger(config, output));
     else if (admin !== undefined) await createAdmin(config, admin);
-    else {
-      const node = new NodeProcess(config, version);
-      for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => node.stopOn(signal));
-      process.on('SIGHUP', () => (hasLostTerminal() ? node.stopOn('SIGHUP') : node.reload(load)));
-      await node.start(rejoin);
-    }
+    else await runInProcess(config, load).start(rejoin);
   } catch (error) {
     if (error instanceof CommanderError) process.exit(error.exitCode === 0 ? EXIT.clean : EXIT.usage);
     printError(error);

@@ -4,14 +4,14 @@
  * holder of the lock may therefore treat any failed check as damage, and repair it.
  */
 
-import { readdir, rm } from 'node:fs/promises';
+import { readdir, realpath, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { chooseEngine, type ChosenEngine, type EngineSetting } from './choose-engine.js';
 import type { Encryption } from '../encryption/encryption.js';
 import type { Engine, EngineDatabase } from '../engine/engine.js';
 import { loadEngine } from '../engine/load-engine.js';
 import { makeDirectory } from '../files.js';
-import { isInUse, openError } from '../errors.js';
+import { isInUse, openError, oneLine, StorageError } from '../errors.js';
 
 /** The directory of the empty database. */
 export const LOCK_DIRECTORY = 'lock';
@@ -63,6 +63,31 @@ export async function claimDirectory(
     };
   } catch (error) {
     throw openError(dataDir, error);
+  }
+}
+
+/**
+ * Locks a directory against other threads of this process, until this thread ends. Threads must do
+ * so before `claimDirectory`: a file lock belongs to the process, so the engines tell threads apart
+ * by the spelling of the path, and LevelDB gives up the lock of the process when it refuses one.
+ *
+ * @throws as `claimDirectory`
+ */
+export async function claimForThread(dataDir: string, setting: EngineSetting): Promise<void> {
+  const engine = await loadEngine('classic-level').catch(
+    async () => (await chooseEngine(dataDir, setting)).engine,
+  );
+  try {
+    await makeDirectory(dataDir);
+    held.add(await lock(engine, path.join(await realpath(dataDir), LOCK_DIRECTORY, 'threads')));
+  } catch (error) {
+    if (!/already held|current process/.test(oneLine(error))) throw openError(dataDir, error);
+    const remedy = 'stop that node, or give this one a raft.dataDir of its own';
+    throw new StorageError(
+      'unusable',
+      `${dataDir} is in use by another node of this process: ${remedy}`,
+      error,
+    );
   }
 }
 

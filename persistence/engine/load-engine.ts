@@ -6,6 +6,7 @@
 
 import { execFile } from 'node:child_process';
 import { createRequire } from 'node:module';
+import { isMainThread } from 'node:worker_threads';
 import type { Engine, EngineName } from './engine.js';
 import { EngineUnavailableError } from '../errors.js';
 
@@ -28,6 +29,8 @@ export async function loadEngine(name: EngineName): Promise<Engine> {
   try {
     if (name === 'rocksdb-native') return (await import('./rocksdb-native.js')).rocksdbNativeEngine;
     if (name === 'classic-level') return (await import('./classic-level.js')).classicLevelEngine;
+    // It registers itself once in a process, so a second thread, or a restart, would fail.
+    if (!isMainThread) throw new Error('its binary does not support worker threads');
     const isKnown = process.versions.modules === ABI_KNOWN && fileOf(name) !== undefined;
     const fault = isKnown ? undefined : await probe(name);
     if (fault !== undefined) throw new Error(fault);

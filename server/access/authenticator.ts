@@ -25,6 +25,9 @@ export type AuthRequest = Pick<IncomingMessage, 'headers'> & {
   readonly socket: { readonly remoteAddress?: string | undefined };
 };
 
+/** No user or token can have this name. */
+const APPLICATION = configuredPrincipal('(application)', 'admin');
+
 export class Authenticator {
   readonly #users: Users;
   #clients: readonly Client[] = [];
@@ -33,6 +36,7 @@ export class Authenticator {
   readonly #listeners = new Set<() => void>();
   /** By connection, which may carry many calls, and forgets its certificate when it closes. */
   readonly #certifiedNames = new WeakMap<object, string | undefined>();
+  readonly #trusted = new WeakSet();
   #generation = 0;
 
   constructor(config: AuthConfig, users: Users) {
@@ -57,10 +61,16 @@ export class Authenticator {
     return this.#config.auth.clients.length > 0 || this.#users.isRequired;
   }
 
+  /** Gives all rights to a connection of the application that embeds this node, and owns its disk. */
+  trust(connection: object): void {
+    this.#trusted.add(connection);
+  }
+
   /** Undefined if the credentials are missing or unknown. */
   principalOf(request: AuthRequest): Principal | undefined {
     const token = tokenOfBearer(request);
     if (token !== undefined) return this.#byToken(token);
+    if (this.#trusted.has(request.socket)) return APPLICATION;
     const name = this.certifiedName(request.socket);
     return name === undefined ? undefined : this.#users.byName(name);
   }

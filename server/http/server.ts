@@ -67,11 +67,12 @@ export function createHttpServer(options: HttpServerOptions) {
     if (listen !== undefined) Reflect.apply(listen, server, [socket]);
   };
   const connections = new Map<Duplex, Connection>();
+  let isStopping = false;
   server.on(connected, (socket: Duplex) => socket.on('close', () => connections.delete(socket)));
   server.on('tlsClientError', (error) => logger.debug({ err: error }, 'TLS handshake failed'));
   server.on('request', (request, response) => {
     // Stopping: the client sends its next request to another node.
-    if (!server.listening) response.setHeader('Connection', 'close');
+    if (isStopping) response.setHeader('Connection', 'close');
     const connection = connections.get(request.socket) ?? new Connection();
     connections.set(request.socket, connection);
     connection.enqueue(response, () => {
@@ -117,7 +118,10 @@ export function createHttpServer(options: HttpServerOptions) {
      * destroys the connections that are left. Resolves when no client is connected; upgraded
      * connections are closed by their owner.
      */
-    stop: (graceMs: number) => stop(server, connections, open, graceMs),
+    stop: (graceMs: number) => {
+      isStopping = true;
+      return stop(server, connections, open, graceMs);
+    },
   };
 }
 

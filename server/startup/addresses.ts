@@ -41,6 +41,13 @@ export class ListenError extends Error {
   override readonly name = 'ListenError';
 }
 
+/** The error for a member of several nodes that is started without a port for the others. */
+export function missingAddresses({ source, raft }: Config): ListenError {
+  return new ListenError(
+    `${source}: ${raft.dataDir} belongs to a cluster of several nodes, which can't reach a node without addresses; give it cluster.peers, or rpcAddr and raft.bindAddr`,
+  );
+}
+
 /** @param keys the configuration keys with this address; an error names the last one */
 export function listenOn(
   server: Server,

@@ -22,6 +22,7 @@ import { peerGate } from '../rpc/connection/gate.js';
 import { keepaliveTimeoutMs } from '../rpc/peer-link.js';
 import { createRpcHost, type RpcHost } from '../rpc/connection/host.js';
 import { keysByAddress, listenOn } from './addresses.js';
+import type { Embedding } from './options.js';
 
 /** CPU profiles take up to a minute. */
 const DEBUG_MS_MAX = 120_000;
@@ -33,6 +34,7 @@ export interface ListenersOptions extends Omit<HttpAppOptions, 'rpc'> {
   readonly raftMethods: Methods;
   /** For `rpcAddr`. */
   readonly controlMethods: Methods;
+  readonly embedding?: Embedding | undefined;
 }
 
 export interface Listeners {
@@ -90,6 +92,7 @@ export async function openListeners(options: ListenersOptions): Promise<Listener
       await listenOn(listener.server, etcd.addr, ['etcd.addr'], options.config.source);
       opened.push(listener);
     }
+    if (options.embedding !== undefined) opened.push(openLocalListener(options.embedding, options));
   } catch (error) {
     await closeAll();
     throw error;
@@ -141,6 +144,24 @@ function createListener(address: string, connectionsMax: number, options: Listen
       renewCertificate(server, tls());
     },
   };
+}
+
+/** Serves the application of an embedded node, whose connections are streams and not sockets. */
+function openLocalListener(embedding: Embedding, options: ListenersOptions): Listener {
+  const { config, service, logger, authenticator } = options;
+  // The application can't follow a redirect to another node.
+  const app = createHttpApp({
+    ...options,
+    config: { ...config, http: { ...config.http, onFollower: 'forward' } },
+  });
+  const httpServer = createHttpServer({ listener: app.listener, limits: config.http, service, logger });
+  // From this event on, node:http keeps track of connections.
+  httpServer.server.emit('listening');
+  embedding.onListening((connection) => {
+    authenticator.trust(connection);
+    httpServer.server.emit('connection', connection);
+  });
+  return { ...httpServer, host: undefined, reload: () => undefined };
 }
 
 function renewCertificate(server: Server, tls: NodeTls | undefined): void {

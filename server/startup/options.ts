@@ -1,5 +1,6 @@
 /** The options of a node. */
 
+import type { Duplex } from 'node:stream';
 import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
 import type { Addresses } from '../../membership/change.js';
@@ -34,6 +35,18 @@ export interface StartOptions {
   readonly onWrongCluster?: (addresses: readonly string[]) => void;
   /** Aborts the wait for peers at a first start. */
   readonly signal: AbortSignal;
+  /** Absent: the node has its process to itself. */
+  readonly embedding?: Embedding | undefined;
+}
+
+/** The application in whose process a node runs. Such a node changes nothing of that process. */
+export interface Embedding {
+  /** Called with the function that serves a connection of the application, which has all rights. */
+  readonly onListening: (accept: (connection: Duplex) => void) => void;
+  /** The start has done all that needs no other node. May be called several times. */
+  readonly onWaiting: () => void;
+  /** The node has a leader, and has applied what was committed before its start. */
+  readonly onReady: () => void;
 }
 
 /** The advertised address of the etcd API; undefined if that is disabled. */

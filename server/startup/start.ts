@@ -2,7 +2,8 @@
 
 import path from 'node:path';
 import { recordedEngine } from '../../persistence/directory/identity.js';
-import { checkAddresses } from './addresses.js';
+import { checkAddresses, missingAddresses } from './addresses.js';
+import { configuredPeers } from './cluster/configured-peers.js';
 import { createContext, type NodeContext } from './context.js';
 import { claimData, rotateKey, type ClaimedData } from './data/claim-data.js';
 import { closeData, openData } from './data/open-data.js';
@@ -28,7 +29,7 @@ export async function startServer(options: StartOptions): Promise<RunningServer>
   // A configuration with a wrong address may have a wrong id as well, which a new data directory
   // would keep.
   if ((await recordedEngine(config.raft.dataDir)) === undefined) await checkAddresses(config);
-  const claim = await claimData(config, logger);
+  const claim = await claimData(config, logger, options.embedding !== undefined);
   try {
     await options.events?.open(path.join(config.raft.dataDir, 'events'), claim.encryption);
     const running = await openAndRun(claim, settings, options);
@@ -68,11 +69,17 @@ async function openAndRun(
 }
 
 async function listenAndRun(context: NodeContext): Promise<RunningServer> {
+  const { config, embedding } = context.options;
   const monitoring = startMonitoring(context);
   let listeners: Listeners | undefined;
   try {
     listeners = await listen(context, monitoring);
+    if (configuredPeers(config).length > 0) embedding?.onWaiting();
     const recovered = await recover(context);
+    if ((context.local.initialConfiguration?.members.length ?? 1) > 1) {
+      if (config.raft.bindAddr === '') throw missingAddresses(config);
+      embedding?.onWaiting();
+    }
     return await run(context, recovered, listeners, monitoring);
   } catch (error) {
     monitoring.stop();

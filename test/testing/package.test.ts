@@ -1,4 +1,4 @@
-/** Everything that `quorumkv/testing` imports, directly or not, is in the package. */
+/** Everything that `quorumkv/testing` and `quorumkv/node` import, directly or not, is in the package. */
 
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -29,7 +29,11 @@ test('the package contains everything that it needs', (t) => {
   });
   const [packed] = JSON.parse(output.slice(output.indexOf('['))) as { files: { path: string }[] }[];
   const files = new Set(packed?.files.map((file) => file.path));
-  const needed = [...reached('dist/bundle/testing.js'), ...reached('dist/testing/index.d.ts')];
+  const needed = [
+    ...reached('dist/bundle/testing.js'),
+    ...reached('dist/testing/index.d.ts'),
+    ...reached('dist/embedded/index.d.ts'),
+  ];
   t.true(needed.includes('dist/test/simulation/fault-kinds.d.ts'));
   t.deepEqual(
     needed.filter((file) => !files.has(file)),
@@ -56,7 +60,7 @@ test('every package that the programs import is declared as a dependency', (t) =
     .map(([, name = '']) => name);
   t.true(imported.includes('koa'));
   t.deepEqual(
-    imported.filter((name) => !isBuiltin(name) && !declared.includes(name)),
+    imported.filter((name) => !isBuiltin(name) && !declared.includes(name) && name !== 'quorumkv'),
     [],
   );
 });

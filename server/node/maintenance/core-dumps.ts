@@ -15,11 +15,12 @@ export async function disableCoreDumps(): Promise<boolean> {
     const prctl = koffi.load(null).func('int prctl(int option, unsigned long isDumpable)');
     return prctl(PR_SET_DUMPABLE, 0) === 0;
   } catch {
-    return hasLimit();
+    return hasCoreLimit();
   }
 }
 
-function hasLimit(): boolean {
+/** Whether the process was started with `ulimit -c 0`. */
+export function hasCoreLimit(): boolean {
   try {
     return /^Max core file size +0 /m.test(readFileSync('/proc/self/limits', 'utf8'));
   } catch {

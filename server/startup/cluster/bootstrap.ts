@@ -150,7 +150,8 @@ async function formOrJoin(context: NodeContext, backup: Backup | undefined): Pro
 
 /** Whether a cluster calls this node although it has no peers configured: then it lost its disk. */
 async function isCalledByCluster({ options, otherClusters, startup }: NodeContext): Promise<boolean> {
-  const { logger, signal } = options;
+  const { config, logger, signal } = options;
+  if (config.raft.bindAddr === '') return false;
   startup.waitFor('this node is new, and waits briefly in case an existing cluster calls it');
   let other: OtherCluster | undefined;
   for (let step = 0; step < WAIT_STEPS && other === undefined; step += 1)

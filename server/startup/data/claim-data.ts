@@ -15,7 +15,7 @@ import type { WrappingKey, KeyRing } from '../../../persistence/encryption/key-r
 import { openError, StorageError } from '../../../persistence/errors.js';
 import { readStateMarker } from '../../../persistence/state/state-marker.js';
 import { readEncryptionKeys } from '../../common/encryption-keys.js';
-import { disableCoreDumps } from '../../node/maintenance/core-dumps.js';
+import { disableCoreDumps, hasCoreLimit } from '../../node/maintenance/core-dumps.js';
 import { convertData, finishConversion, type Conversion } from './convert-data.js';
 
 export interface ClaimedData extends Claim {
@@ -24,12 +24,13 @@ export interface ClaimedData extends Claim {
 }
 
 /**
+ * @param isEmbedded the process belongs to an application, which decides on its core dumps
  * @throws as `claimDirectory`; ConfigError for keys that can't be read; StorageError `unusable`
  *   if they don't decrypt the directory
  */
-export async function claimData(config: Config, logger: Logger): Promise<ClaimedData> {
+export async function claimData(config: Config, logger: Logger, isEmbedded = false): Promise<ClaimedData> {
   const keys = await readEncryptionKeys(config);
-  if (keys !== undefined && !(await disableCoreDumps()))
+  if (keys !== undefined && !(isEmbedded ? hasCoreLimit() : await disableCoreDumps()))
     logger.warn('a core dump of this process would contain keys and values: start it with ulimit -c 0');
   const { dataDir } = config.raft;
   const claim = await claimDirectory(dataDir, config.storage.engine);

@@ -1,9 +1,4 @@
-/**
- * The first stage of a start: opens a node's data, and decides whether its persistent Raft state
- * (term, vote, acknowledged entries) can be trusted. That of a copy can't: the original may have
- * voted or acknowledged more since. A damaged log has lost it. In both cases the data is set aside
- * as soon as a cluster is found that can add the node again, as with a wiped disk.
- */
+/** The first stage of a start: opens a node's data, and does with it what `decideData` says. */
 
 import { randomUUID } from 'node:crypto';
 import { statfs } from 'node:fs/promises';
@@ -12,7 +7,7 @@ import type { Logger } from 'pino';
 import { ConfigError } from '../../../configs/problem.js';
 import { writeBufferBytes } from '../../../configs/system/memory.js';
 import { isCopy, markAsOriginal } from '../../../persistence/directory/copy-detection.js';
-import { StorageError } from '../../../persistence/errors.js';
+import { damaged, StorageError } from '../../../persistence/errors.js';
 import { pendingRejoin, setAside } from '../../../persistence/directory/rejoin.js';
 import { openStorage, type Storage, type StorageOptions } from '../../../persistence/storage.js';
 import { addressesOf, type StartOptions } from '../options.js';
@@ -20,6 +15,7 @@ import type { Credentials } from '../../common/credentials.js';
 import { findLeader, retry, type Search } from '../cluster/find-cluster.js';
 import { isJoining, configuredPeers } from '../cluster/configured-peers.js';
 import { wrapFileError, type ClaimedData } from './claim-data.js';
+import { decideData, type DataFacts } from './decide-data.js';
 import { DAMAGE_REMEDY, lostRaftState } from './recovery.js';
 import { createControlClient } from '../../rpc/control-client.js';
 import { FEATURES } from '../../members/address-book.js';
@@ -30,10 +26,10 @@ import { isUnusedCluster } from './unused-cluster.js';
 
 /** Why the content of the data directory is set aside, for the log. */
 const REJOIN_REASONS = Object.freeze({
-  requested: 'the data will be set aside because of --rejoin; looking for the cluster to rejoin',
-  copied:
+  'rejoin-requested': 'the data will be set aside because of --rejoin; looking for the cluster to rejoin',
+  'rejoin-copied':
     'the data directory is a copy, and may lack votes and entries of its original: looking for the cluster to rejoin. Only if every node was copied after it had stopped, and no original ever runs again: stop all nodes, remove birthmark.json from each copy, and start them',
-  damaged: `the data is damaged, and this node has lost its votes or entries: looking for the cluster to rejoin. If there is none: ${DAMAGE_REMEDY}`,
+  'rejoin-damaged': `the data is damaged, and this node has lost its votes or entries: looking for the cluster to rejoin. If there is none: ${DAMAGE_REMEDY}`,
 });
 
 /** An open data directory whose Raft state can be trusted. */
@@ -104,44 +100,38 @@ async function openTrusted(
   const { dataDir } = storageOptions.claim;
   const { logger, config } = options;
   const pending = await pendingRejoin(dataDir);
-  const { storage, fault } = await openOrFault(storageOptions, options.rejoin !== false);
-  if (storage !== undefined && fault === undefined) {
-    // A directory that was just replaced may have been copied, too, before the original continued.
-    if (pending !== undefined && !(await isCopy(dataDir))) return { storage, rejoin: pending };
-    // The cluster was empty when the node decided to leave it. If writes were acknowledged before
-    // it stopped, the operator has to decide.
-    if (typeof options.rejoin === 'object' && !(await isUnusedCluster(storage)))
-      return { storage, rejoin: undefined };
+  const opened = await openOrFault(storageOptions, options.rejoin !== false);
+  const { storage, fault } = opened;
+  const addresses = pending ?? rejoinAddresses(options, storage);
+  let decision = decideData(await gatherFacts(options, opened, pending !== undefined, addresses));
+  if (decision === 'leave-if-led') decision = (await hasLeader(options, credentials)) ? 'leave' : 'keep';
+
+  if (decision === 'keep' || decision === 'resume-rejoin' || decision === 'adopt-copy') {
+    if (storage === undefined) throw new Error(`${decision}: the data directory is not open`);
+    if (decision === 'adopt-copy') {
+      logger.warn(
+        { dataDir },
+        'the data directory is a copy; this node uses it anyway, since it is the only member of its cluster',
+      );
+      await markAsOriginal(dataDir);
+    }
+    return { storage, rejoin: decision === 'resume-rejoin' ? pending : undefined };
   }
-  const reason = await rejoinReason(options, dataDir, fault);
-  if (storage !== undefined && reason === undefined) {
-    if (!(await shouldJoinOthers(options, storage, credentials))) return { storage, rejoin: undefined };
+  await closeStorage(storage);
+  if (decision === 'refuse-damaged') throw withRemedy(fault ?? damaged(dataDir, 'it has lost entries'));
+  if (decision === 'refuse-rejoin')
+    throw new ConfigError([
+      `command line --rejoin: the cluster of ${config.raft.nodeID} is unknown; list members in cluster.join or cluster.peers of ${config.source}`,
+    ]);
+  if (decision === 'leave') {
     logger.warn(
       { dataDir: path.resolve(dataDir), peers: configuredPeers(config) },
       'this node leaves its unused single-node cluster for the peers that are configured now',
     );
-    await closeStorage(storage);
     return { storage: await replaceStorage(storageOptions, [], logger), rejoin: [] };
   }
-  const addresses = pending ?? rejoinAddresses(options, storage);
-  const hasNoPeers = addresses.length === 0 && config.cluster.discovery.dns === '';
-  if (storage !== undefined && hasNoPeers && reason === 'copied') {
-    // No other node relies on its votes or entries.
-    logger.warn(
-      { dataDir },
-      'the data directory is a copy; this node uses it anyway, since it is the only member of its cluster',
-    );
-    await markAsOriginal(dataDir);
-    return { storage, rejoin: undefined };
-  }
-  await closeStorage(storage);
-  if (hasNoPeers) {
-    if (fault !== undefined && reason === 'damaged') throw withRemedy(fault);
-    throw new ConfigError([
-      `command line --rejoin: the cluster of ${config.raft.nodeID} is unknown; list members in cluster.join or cluster.peers of ${config.source}`,
-    ]);
-  }
-  logger.warn({ dataDir, ...(fault && { why: fault.message }) }, REJOIN_REASONS[reason ?? 'damaged']);
+  logger.warn({ dataDir, ...(fault && { why: fault.message }) }, REJOIN_REASONS[decision]);
+  options.embedding?.onWaiting();
   await withTemporaryIdentity(options, credentials, (search) =>
     retry(
       search,
@@ -150,6 +140,28 @@ async function openTrusted(
     ),
   );
   return { storage: await replaceStorage(storageOptions, addresses, logger), rejoin: addresses };
+}
+
+/** Reads only what can matter: a directory that is to be set aside may be unreadable. */
+async function gatherFacts(
+  { config, rejoin }: StartOptions,
+  { storage, fault }: OpenResult,
+  isRejoining: boolean,
+  addresses: readonly string[],
+): Promise<DataFacts> {
+  const intact = fault === undefined ? storage : undefined;
+  const requestedBy = rejoin === false ? 'nobody' : rejoin === true ? 'operator' : 'node';
+  const others = configuredPeers(config).length === 0 ? 'none' : isJoining(config) ? 'join' : 'peers';
+  const mayLeave = requestedBy === 'node' || (requestedBy === 'nobody' && others !== 'none');
+  return {
+    requestedBy,
+    others,
+    isRejoining,
+    isDamaged: intact === undefined,
+    isCopy: intact !== undefined && (isRejoining || rejoin === false) && (await isCopy(config.raft.dataDir)),
+    isUnused: intact !== undefined && mayLeave && (await isUnusedCluster(intact)),
+    knowsCluster: addresses.length > 0 || config.cluster.discovery.dns !== '',
+  };
 }
 
 /** Sets the data aside, and opens empty storage. The old storage must be closed. */
@@ -176,21 +188,10 @@ export async function closeStorage(storage: Storage | undefined): Promise<void> 
   await storage?.state.close();
 }
 
-/**
- * Whether the node should leave an unused cluster that it started alone, because others are
- * configured now. With `cluster.peers` it always does; with `cluster.join` or DNS, only if that
- * cluster has a leader.
- */
-async function shouldJoinOthers(
-  options: StartOptions,
-  storage: Storage,
-  credentials: Credentials,
-): Promise<boolean> {
-  const { config } = options;
-  if (configuredPeers(config).length === 0 || !(await isUnusedCluster(storage))) return false;
-  if (!isJoining(config)) return true;
+/** Whether the cluster of `cluster.join` or DNS has a leader now. */
+function hasLeader(options: StartOptions, credentials: Credentials): Promise<boolean> {
   return withTemporaryIdentity(options, credentials, (search) =>
-    findLeader(search, config.cluster.join),
+    findLeader(search, options.config.cluster.join),
   ).then(
     () => true,
     () => false,
@@ -200,16 +201,6 @@ async function shouldJoinOthers(
 function withRemedy({ message, cause, part }: StorageError): StorageError {
   const text = message.includes(DAMAGE_REMEDY) ? message : `${message}; ${DAMAGE_REMEDY}`;
   return new StorageError('damaged', text, cause, part);
-}
-
-async function rejoinReason(
-  { rejoin }: StartOptions,
-  dataDir: string,
-  fault: StorageError | undefined,
-): Promise<keyof typeof REJOIN_REASONS | undefined> {
-  if (rejoin !== false) return 'requested';
-  if (fault !== undefined) return 'damaged';
-  return (await isCopy(dataDir)) ? 'copied' : undefined;
 }
 
 interface OpenResult {

@@ -13,7 +13,7 @@ export function listen(
   { observer, request, etcdMetrics }: Monitoring,
 ): Promise<Listeners> {
   const { options, settings, local, roster, transport, metrics, userAdmin, authenticator } = context;
-  const { config, logger, consoleDirectory } = options;
+  const { config, logger, consoleDirectory, embedding } = options;
   const { service } = context.startup;
   return openListeners({
     config,
@@ -24,6 +24,7 @@ export function listen(
     credentials: settings.credentials,
     metrics: { ...metrics, request },
     etcdMetrics,
+    embedding,
     users: userAdmin,
     ...(consoleDirectory !== undefined && { consoleDirectory }),
     raftMethods: transport.methods,

@@ -1,6 +1,5 @@
 /** The last stage of a start: the node takes part in consensus, and serves requests. */
 
-import type { Logger } from 'pino';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Config } from '../../../configs/config.js';
 import type { StateStore } from '../../../persistence/state-store.js';
@@ -25,7 +24,7 @@ import { isRefusedBy } from '../cluster/find-peers.js';
 import { peersWarning, secretWarning } from '../cluster/configured-peers.js';
 import { redirectClients } from '../cluster/redirect-clients.js';
 import { clearSuspectState, flagSuspectState } from '../data/suspect-state.js';
-import { addressesOf } from '../options.js';
+import { addressesOf, type StartOptions } from '../options.js';
 import type { NodeContext } from '../context.js';
 import type { Listeners } from '../listeners.js';
 import type { Monitoring } from '../monitoring.js';
@@ -87,7 +86,7 @@ export async function run(
     return warnings.filter((warning) => warning !== undefined);
   });
   void handleWrongCluster(context, node);
-  void catchUp(services, logger).then(() => removeOldStates(context));
+  void catchUp(services, options).then(() => removeOldStates(context));
   return {
     reload(next) {
       settings.reload(next);
@@ -182,7 +181,9 @@ function startMaintenance(
   upgradeState(node, (id) => addressBook.formatOf(id), Date.now);
   if (config.watch.previousValues) keepPrevious(node, () => service.maintain({ op: 'keep-previous' }));
   promoteLearners(node, config.raft.heartbeatIntervalMs);
-  freeIdleMemory({ rows: data.storage.rows, node });
+  // Trimming blocks every thread that allocates, which an application has not asked for.
+  const trimming = options.embedding && { trimMalloc: () => Promise.resolve() };
+  freeIdleMemory({ rows: data.storage.rows, node, ...trimming });
 }
 
 /** Announces the addresses of this node, and stops it if the cluster has removed it. */
@@ -205,13 +206,17 @@ const CATCH_UP_MS = 10_000;
 const CATCH_UP_RETRY_MS = 100;
 
 /** The node is ready when it has applied everything that was committed before this moment. */
-async function catchUp({ node, readIndexes, report }: Services, logger: Logger): Promise<void> {
+async function catchUp(
+  { node, readIndexes, report }: Services,
+  { logger, embedding }: StartOptions,
+): Promise<void> {
   while (!node.isStopped) {
     try {
       const index = await readIndexes.get();
       if (!(await node.whenApplied(index, CATCH_UP_MS))) continue;
       report.hasCaughtUp = true;
       logger.info({ index, keys: node.keyCount }, 'ready');
+      embedding?.onReady();
       return;
     } catch (error) {
       logger.debug({ err: error }, 'not caught up yet');

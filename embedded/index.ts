@@ -1,0 +1,145 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+/** `quorumkv/node`: a node inside a Node.js program, in a thread of its own. */
+
+import { EventEmitter } from 'node:events';
+// Imported from this package, so that its errors have the classes that the application imports.
+import { KVClient } from 'quorumkv';
+import { NodeError } from './node-error.js';
+import { NodeThread } from './node-thread.js';
+import type { NodeOptions, NodeSettings, ReadyOptions } from './options.js';
+
+export { NodeError, type NodeErrorCode } from './node-error.js';
+export type { NodeLogger, NodeOptions, NodeSettings, ReadyOptions } from './options.js';
+
+export interface EmbeddedNode<V = string> extends AsyncDisposable {
+  /** A client of this node with all rights. It needs no port, and is closed when the node ends. */
+  readonly kv: KVClient<V>;
+  /**
+   * Resolves once the node has had a leader, and has caught up with it. Rejects with a `NodeError`
+   * if the node has ended.
+   */
+  ready(options?: ReadyOptions): Promise<void>;
+  /**
+   * Closes `kv`, hands over the leadership, and frees the ports and the data directory. The node
+   * remains a member. Rejects only if the node fails meanwhile.
+   */
+  stop(): Promise<void>;
+  /** `failure`: the node has ended without `stop()`, and can be started again. Emitted once. */
+  on(event: 'failure', listener: (error: NodeError) => void): this;
+  once(event: 'failure', listener: (error: NodeError) => void): this;
+  off(event: 'failure', listener: (error: NodeError) => void): this;
+}
+
+/**
+ * Starts a node, which keeps the process alive until `stop()`. It never waits for another node: a
+ * single node is ready when this resolves, and a member of several has opened its data and its
+ * ports. Rejects with a `NodeError`.
+ *
+ * @param settings the keys of the configuration file, or the path of such a file
+ *
+ * @example
+ * ```ts
+ * const node = await startNode({ raft: { nodeID: 'a', dataDir: 'data' } });
+ * await node.kv.set('colour', 'blue');
+ * await node.stop();
+ * ```
+ */
+export async function startNode<V = string>(
+  settings: NodeSettings | string,
+  options: NodeOptions<V> = {},
+): Promise<EmbeddedNode<V>> {
+  checkOptions(options);
+  // First, since invalid options of the client must not leave a thread behind.
+  const kv = new KVClient<V>({ ...options.client, endpoints: ENDPOINT, connect: () => thread.connect() });
+  const thread: NodeThread = new NodeThread(copySettings(settings), options);
+  const node = new RunningNode(thread, kv);
+  const failure = await Promise.race([thread.started, thread.ended]);
+  if (failure !== undefined) throw failure;
+  return node;
+}
+
+/** Names the node in the messages of its client. It is never resolved. */
+const ENDPOINT = 'http://embedded-node';
+
+class RunningNode<V> extends EventEmitter implements EmbeddedNode<V> {
+  readonly kv: KVClient<V>;
+  readonly #thread: NodeThread;
+  #hasFailed = false;
+  #stopped: Promise<void> | undefined;
+
+  constructor(thread: NodeThread, kv: KVClient<V>) {
+    super();
+    this.kv = kv;
+    this.#thread = thread;
+    thread.onFailure = () => {
+      this.#hasFailed = true;
+      void kv.close();
+      // Not `error`, which would end an application without a listener.
+      if (this.#stopped === undefined) void thread.ended.then((error) => this.emit('failure', error));
+    };
+  }
+
+  async ready({ signal }: ReadyOptions = {}): Promise<void> {
+    const ended = this.#thread.ended.then((failure) => {
+      throw failure ?? new NodeError('stopped', 'the node is stopped; start another one with startNode');
+    });
+    if (this.#hasFailed || this.#stopped !== undefined) return ended;
+    let onAbort = (): void => undefined;
+    const aborted = new Promise<void>((resolve) => (onAbort = resolve)).then(() => {
+      throw signal?.reason;
+    });
+    if (signal?.aborted === true) onAbort();
+    signal?.addEventListener('abort', onAbort);
+    try {
+      await Promise.race([this.#thread.ready, ended, aborted]);
+    } finally {
+      signal?.removeEventListener('abort', onAbort);
+    }
+  }
+
+  stop(): Promise<void> {
+    return (this.#stopped ??= this.#stop());
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #stop(): Promise<void> {
+    const wasReported = this.#hasFailed;
+    await this.kv.close();
+    this.#thread.stop();
+    const failure = await this.#thread.ended;
+    if (failure !== undefined && failure.code !== 'removed' && !wasReported) throw failure;
+  }
+}
+
+/** As JSON, which drops keys that are undefined, and leaves only what a file could contain. */
+function copySettings(settings: unknown): string | object {
+  if (typeof settings === 'string') return settings;
+  const remedy = "give the path of a file, or its keys, such as { raft: { nodeID: 'a' } }";
+  if (typeof settings !== 'object' || settings === null)
+    throw new NodeError('config', `startNode: the settings are missing; ${remedy}`);
+  try {
+    return JSON.parse(JSON.stringify(settings)) as object;
+  } catch (cause) {
+    throw new NodeError('config', `startNode: the settings are not plain data; ${remedy}`, { cause });
+  }
+}
+
+// Plain JavaScript has no compiler that would find a misspelt option.
+function checkOptions({ logger, client: _client, rejoin = false, ...rest }: NodeOptions<unknown>): void {
+  const refuse = (problem: string): never => {
+    throw new NodeError('config', `startNode: ${problem}`);
+  };
+  const [unknown] = Object.keys(rest);
+  if (unknown !== undefined) refuse(`there is no option ${unknown}; the options are logger, client, rejoin`);
+  if (typeof rejoin !== 'boolean') refuse('rejoin must be true or false');
+  const methods = ['debug', 'info', 'warn', 'error'] as const;
+  if (
+    logger !== undefined &&
+    methods.some((name) => typeof Reflect.get(Object(logger) as object, name) !== 'function')
+  )
+    refuse(`logger must have the methods ${methods.join(', ')}`);
+}

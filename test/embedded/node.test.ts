@@ -1,0 +1,175 @@
+/** Embedded nodes, as an application imports them. The last test limits the whole process. */
+
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import path from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { ClosedError, codecs, ConflictError, KVClient, KVError, UnauthorizedError } from 'quorumkv';
+import { freeAddresses } from '../../bench/systems/loopback.js';
+import { ROOT } from '../../bench/systems/cluster.js';
+import type * as Embedded from '../../embedded/index.js';
+import { needs, onLinux, program } from '../needs.js';
+
+/** By a variable, since the types of the package are made by the build that compiles this file. */
+const ENTRY = 'quorumkv/node';
+const { startNode, NodeError } = (await import(ENTRY)) as typeof Embedded;
+
+const AUTH = {
+  peerSecret: 'a-secret-of-the-nodes',
+  clients: [{ name: 'reader', token: 'a-token-of-a-reader', rights: 'read' }],
+} as const;
+
+const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-embedded-'));
+test.after.always(() => rmSync(folder, { recursive: true, force: true }));
+
+const raftOf = (nodeID: string) => ({ nodeID, dataDir: path.join(folder, nodeID) });
+
+async function start<V = string>(t: ExecutionContext, ...args: Parameters<typeof startNode<V>>) {
+  const node = await startNode(...args);
+  t.teardown(() => node.stop());
+  return node;
+}
+
+function failureOf(node: Embedded.EmbeddedNode): Promise<Embedded.NodeError> {
+  return new Promise((resolve) => node.once('failure', resolve));
+}
+
+function countSockets(): number {
+  return readdirSync('/proc/self/fd').filter((fd) => {
+    try {
+      return readlinkSync(`/proc/self/fd/${fd}`).startsWith('socket:');
+    } catch {
+      // The descriptor of the listing itself.
+      return false;
+    }
+  }).length;
+}
+
+onLinux.serial(
+  'an embedded node serves a whole client without a socket, and leaves the process alone',
+  async (t) => {
+    // These would configure kv-server.
+    Object.assign(process.env, { KV_NODE_ID: 'other', KV_HTTP_ADDR: 'nonsense' });
+    t.teardown(() => ['KV_NODE_ID', 'KV_HTTP_ADDR'].map((name) => Reflect.deleteProperty(process.env, name)));
+    const listeners = () => process.eventNames().map((name) => [name, process.listenerCount(name as 'exit')]);
+    const before = { sockets: countSockets(), listeners: listeners() };
+    const lines: string[] = [];
+    const log = (fields: Record<string, unknown>, message: string): void => {
+      lines.push(`${String(fields['node'])}: ${message}`);
+      throw new Error('a logger that fails');
+    };
+    const logger = { debug: log, info: log, warn: log, error: log };
+    const node = await start(t, { raft: raftOf('alone'), auth: AUTH, httpAddr: undefined }, { logger });
+    const { kv } = node;
+
+    const { revision } = await kv.set('colour', 'blue');
+    const events = kv.watch({ prefix: 'colo' }, { fromRevision: revision });
+    t.like((await events.next()).value, { key: 'colour', value: 'blue' });
+    const large = 'x'.repeat(1_000_000);
+    await kv.set('colour', large);
+    t.like((await events.next()).value, { value: large });
+    await events.return?.();
+    const lock = await kv.lock('lock');
+    await t.throwsAsync(kv.lock('lock', { waitMs: 0 }), { instanceOf: ConflictError });
+    t.true(await lock.release());
+    await Promise.all(Array.from({ length: 300 }, () => kv.increment('count')));
+    t.is(await kv.get('count'), '300');
+    await kv.auth.setRole('guests', { rules: [] });
+    t.deepEqual({ sockets: countSockets(), listeners: listeners() }, before);
+
+    await node.stop();
+    t.true(lines.includes('alone: ready') && lines.at(-1) === 'alone: stopped', lines.join('\n'));
+    await t.throwsAsync(kv.get('count'), { instanceOf: ClosedError });
+    await t.throwsAsync(node.ready(), { instanceOf: NodeError, code: 'stopped' });
+  },
+);
+
+test.serial('a directory serves one embedded node at a time, however it is spelt', async (t) => {
+  const raft = raftOf('shared');
+  const client = { codec: codecs.json<{ n: number }>() };
+  const first = await start(t, { raft }, { client });
+  await first.kv.set('key', { n: 1 });
+  const link = path.join(folder, 'link');
+  symlinkSync(raft.dataDir, link);
+  await t.throwsAsync(startNode({ raft: { ...raft, dataDir: link } }), {
+    code: 'data-directory',
+    message: /link is in use by another node of this process/,
+  });
+  // The refusal must not have released the lock against other processes.
+  const [address = ''] = await freeAddresses(1);
+  const args = ['bin/kv-server.js', '--id', 'shared', '--data-dir', raft.dataDir, '--listen', address];
+  t.regex(
+    spawnSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8', timeout: 60_000 }).stderr,
+    /is in use by a running process/,
+  );
+  await first.stop();
+  t.deepEqual(await (await start(t, { raft }, { client })).kv.get('key'), { n: 1 });
+});
+
+test.serial('startNode names what is wrong with its arguments', async (t) => {
+  const raft = raftOf('wrong');
+  // @ts-expect-error -- the compiler finds it as well
+  const misspelt = startNode({ raft, limits: { valueByte: 1 } });
+  await t.throwsAsync(misspelt, { code: 'config', message: /^startNode: limits.valueByte: .*valueBytes/ });
+  await t.throwsAsync(startNode(undefined as never), { code: 'config', message: /settings are missing/ });
+  await t.throwsAsync(startNode({ raft }, { loger: console } as never), { message: /no option loger/ });
+  await t.throwsAsync(startNode({ raft }, { logger: {} } as never), { message: /logger must have/ });
+  await t.throwsAsync(startNode({ raft }, { client: { timeoutMs: 0 } }), { message: /timeoutMs/ });
+  t.false(readdirSync(folder).includes('wrong'));
+});
+
+test.serial('embedded members start one after another, and a removed one ends with an event', async (t) => {
+  const addresses = await freeAddresses(3);
+  const nodes = ['a', 'b', 'c'].map((id, at) => ({ id, rpcAddr: addresses[at] ?? '' }));
+  const settingsOf = (id: string) =>
+    ({ raft: raftOf(id), nodes, auth: AUTH, http: { onFollower: 'redirect' } }) as const;
+  const a = await start(t, settingsOf('a'));
+  await t.throwsAsync(a.ready({ signal: AbortSignal.abort(new Error('impatient')) }), {
+    message: 'impatient',
+  });
+  const file = path.join(folder, 'b.json');
+  writeFileSync(file, JSON.stringify(settingsOf('b')));
+  const [b, c] = [await start(t, file), await start(t, settingsOf('c'))];
+  await Promise.all([a, b, c].map((node) => node.ready()));
+  for (const { kv } of [a, b, c]) await kv.increment('count');
+  t.is(await a.kv.get('count'), '3');
+
+  const outsider = new KVClient(addresses);
+  t.teardown(() => outsider.close());
+  await t.throwsAsync(outsider.get('count'), { instanceOf: UnauthorizedError });
+
+  const failure = failureOf(c);
+  await a.kv.cluster.removeMember('c');
+  t.is((await failure).code, 'removed');
+  await t.throwsAsync(c.kv.get('count'), { instanceOf: ClosedError });
+  t.is(await b.kv.increment('count'), 4);
+
+  await b.stop();
+  await t.throwsAsync(startNode({ raft: raftOf('b') }), {
+    code: 'config',
+    message: /cluster of several nodes/,
+  });
+});
+
+needs(program('prlimit')).serial(
+  'a failing disk ends an embedded node, but not its application',
+  async (t) => {
+    const settings = { raft: raftOf('failing'), storage: { engine: 'rocksdb' } } as const;
+    const node = await start(t, settings);
+    const failure = failureOf(node);
+    await node.kv.set('kept', 'yes');
+    const limitFiles = (size: string) =>
+      execFileSync('prlimit', ['--pid', String(process.pid), `--fsize=${size}:`]);
+    limitFiles('1');
+    try {
+      await t.throwsAsync(node.kv.set('lost', 'x'.repeat(100_000)), { instanceOf: KVError });
+      const { code, message } = await failure;
+      t.is(code, 'disk', message);
+    } finally {
+      limitFiles('unlimited');
+    }
+    await t.throwsAsync(node.ready(), { code: 'disk' });
+    t.is(await (await start(t, settings)).kv.get('kept'), 'yes');
+  },
+);
