@@ -182,7 +182,7 @@ export type WatchedKeys =
   | { readonly range: KeyRange };
 
 export type WatchQuery = WatchedKeys & {
-  /** Events include the previous value if it is known (`watch.previousValues`). */
+  /** Events include the previous value if it is known, as it always is from state format 5 on. */
   readonly previous?: boolean;
   /** Events of other keys are left out. */
   readonly isVisible?: (key: string) => boolean;
@@ -299,7 +299,7 @@ export interface Service extends NodeStatusSource {
   /**
    * Watches changes after the first `n` of the revision `after` + 1; without `from`, after
    * everything that was acknowledged before. `revision-compacted`: the history begins later.
-   * `bad-request`: the cluster has never had that revision.
+   * `bad-request`: the cluster has never had that revision, nor is it about to.
    */
   openWatch(
     query: WatchQuery,

@@ -8,6 +8,7 @@ import fc from 'fast-check';
 import { HISTORY_REVISIONS } from '../../server/node/maintenance/sweeper.js';
 import type { WatchItem, WatchQuery } from '../../server/service/service.js';
 import type { Cluster, TestNode } from './cluster.js';
+import { REVISIONS_AHEAD_MAX } from '../../server/service/watches/dispatcher.js';
 import { startCluster } from './cluster.js';
 import { ended, setOf, write } from './requests.js';
 
@@ -141,7 +142,7 @@ test('a watch that is interrupted anywhere and resumed elsewhere returns every c
   );
 });
 
-test('the history survives a restart, and a watch of a revision that never existed is refused', async (t) => {
+test('the history survives a restart, and a watch of a future revision waits for it unless it is far ahead', async (t) => {
   const cluster = await startCluster({ size: 1 });
   const leader = await cluster.leader();
   await write(cluster, leader, 'a', '1');
@@ -153,17 +154,39 @@ test('the history survives a restart, and a watch of a revision that never exist
   await write(cluster, restarted, 'b', '1');
   const newest = restarted.node.appliedIndex;
   for (const from of [
-    { after: newest + 1, n: 0 },
+    { after: newest + REVISIONS_AHEAD_MAX, n: 0 },
     { after: newest, n: 1 },
   ]) {
     const { as } = await ended(cluster, restarted.service.watch({ key: 'a' }, from));
     t.is(as, 'bad-request not-applied');
   }
   const next = await watch(cluster, restarted, { key: 'a' }, { after: newest, n: 0 });
+  const future = await watch(cluster, restarted, { key: 'a' }, { after: newest + 20, n: 0 });
   for (let number = 2; number < 25; number += 1) await write(cluster, restarted, 'a', String(number));
   await cluster.clock.when(() => past.events().length === 24, 'all events');
   t.is(past.events()[0], `put a=1 ${revision}.1/1`);
   t.deepEqual(next.events(), past.events().slice(1));
+  t.deepEqual(future.events(), past.events().slice(-3));
+});
+
+test('a watch of a future revision that loses its queue still begins at that revision', async (t) => {
+  const cluster = await startCluster({ size: 1 });
+  const { clock } = cluster;
+  const leader = await cluster.leader();
+  const after = leader.node.appliedIndex + 6;
+  const future = await clock.until(leader.service.openWatch({ key: 'a' }, { after, n: 0 }), 'a watch');
+  while (leader.node.appliedIndex < after + 2) {
+    await write(cluster, leader, 'a', 'v'.repeat(400_000));
+    t.deepEqual(future.position, { seen: after });
+  }
+  t.true(leader.service.watchStats().evictions > 1);
+  const revisions: number[] = [];
+  while (future.isReadable) {
+    const events = await clock.until(future.read(), 'events');
+    if ('type' in events) return t.fail(events.why);
+    revisions.push(...events.map(({ revision }) => revision));
+  }
+  t.deepEqual(revisions, [after + 1, after + 2]);
 });
 
 test('with changing leaders, every node has the same changes in the same order, each once, and none missing', async (t) => {

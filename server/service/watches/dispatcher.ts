@@ -25,6 +25,11 @@ import { Watcher, type WatcherContext } from './watcher.js';
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
 /** Watches end if the node has no leader at two checks in a row; one may fall into an election. */
 const LEADER_CHECK_MS = 15_000;
+/**
+ * A watch may start this many revisions after the newest one, and waits for it. A client that asks
+ * for more has probably come from another cluster, and would miss every change in silence.
+ */
+export const REVISIONS_AHEAD_MAX = 1000;
 
 export interface WatchLimits {
   readonly max: number;
@@ -90,13 +95,14 @@ export class Dispatcher implements ChangeListener {
 
   /**
    * Watches the changes after `from`, or after those that are applied here. Rejects with
-   * `revision-compacted`, with `overloaded`, or with `bad-request` if this node has not applied
-   * `from`.
+   * `revision-compacted`, with `overloaded`, or with `bad-request` if `from` is too far ahead, or
+   * within a revision that this node has not applied.
    */
   async open(query: WatchQuery, from: WatchPosition = { seen: this.#context.dispatched }): Promise<Watch> {
     const { dispatched } = this.#context;
     if (this.#isStopped || this.#node.isStopped) throw shuttingDown();
-    if (lastRevisionSeen(from) > dispatched)
+    const aheadMax = (from.n ?? 0) > 0 ? 0 : REVISIONS_AHEAD_MAX - 1;
+    if (lastRevisionSeen(from) > dispatched + aheadMax)
       throw new ServiceError(
         'bad-request',
         `this cluster has never had revision ${lastRevisionSeen(from)}: its newest is ${dispatched}; read the keys again and watch from there`,

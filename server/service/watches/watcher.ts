@@ -37,6 +37,8 @@ export class Watcher implements Watch, ChunkReader {
   onReadable: (() => void) | undefined;
   readonly #context: WatcherContext;
   readonly #group: Group<Watcher>;
+  /** The changes up to this revision are left out, also if they are still to come. */
+  readonly #after: Index;
   /** The changes from `from` up to the revision `through` are not in the queue. */
   #gap: { from: WatchPosition; through: Index } | undefined;
   #queue: Chunk[] = [];
@@ -44,12 +46,13 @@ export class Watcher implements Watch, ChunkReader {
   #offset = 0;
   #end: Omit<CutOff, 'type' | keyof WatchPosition> | undefined;
 
-  /** @param from not beyond `context.dispatched` */
+  /** @param from between two revisions, if it is beyond `context.dispatched` */
   constructor(context: WatcherContext, query: WatchQuery, from: WatchPosition, etcdRevision: number) {
     this.#context = context;
     this.query = query;
     this.etcdRevision = etcdRevision;
     this.#group = context.index.add(query, this);
+    this.#after = from.seen;
     if (from.seen < context.dispatched) this.#gap = { from, through: context.dispatched };
   }
 
@@ -64,7 +67,8 @@ export class Watcher implements Watch, ChunkReader {
   get position(): WatchPosition {
     if (this.#gap !== undefined) return this.#gap.from;
     const next = this.#queue[0]?.events[this.#offset];
-    return next === undefined ? { seen: this.#context.dispatched } : positionBefore(next);
+    const position = next === undefined ? { seen: this.#context.dispatched } : positionBefore(next);
+    return position.seen < this.#after ? { seen: this.#after } : position;
   }
 
   enqueue(chunk: Chunk): void {
@@ -79,7 +83,7 @@ export class Watcher implements Watch, ChunkReader {
 
   /** Drops the queue: the changes up to `through` are to be read from the history. */
   fallBehind(through: Index, from = this.position): void {
-    this.#gap = { from, through };
+    this.#gap = from.seen < through ? { from, through } : undefined;
     for (const chunk of this.#queue) this.#context.backlog.release(chunk);
     this.#queue = [];
     this.#offset = 0;
@@ -132,7 +136,7 @@ export class Watcher implements Watch, ChunkReader {
       const chunk = this.#queue[finished];
       const event = chunk?.events[this.#offset];
       if (chunk === undefined || event === undefined || event.revision > through) break;
-      if (this.#isVisible(event)) events.push(event);
+      if (event.revision > this.#after && this.#isVisible(event)) events.push(event);
       bytes += eventBytes(event);
       this.#offset += 1;
       if (this.#offset < chunk.events.length) continue;
