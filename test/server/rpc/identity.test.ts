@@ -1,4 +1,6 @@
 import test from 'ava';
+import { STATE_FORMAT } from '../../../kv/state-format.js';
+import { FEATURES, formatKnownBy } from '../../../server/members/address-book.js';
 import { PROTOCOL_VERSION } from '../../../server/rpc/connection/upgrade.js';
 import { HELLO_METHOD } from '../../../server/rpc/methods/hello.js';
 import { RAFT_METHODS } from '../../../server/rpc/methods/raft-wire.js';
@@ -126,4 +128,11 @@ test('a release that does not know the format of the state is refused before it 
   t.like(error, { code: -32005, data: { field: 'introduction' } });
   t.regex(error?.message ?? '', /n2 runs a release \(0\.1\.0\) .*format 2.*start it with a later one/);
   t.like((await hello('state-2')).result, { id: 'n1' });
+});
+
+test('a node announces the newest state format, and the older ones for earlier releases', (t) => {
+  t.is(formatKnownBy({ features: FEATURES }), STATE_FORMAT);
+  for (const feature of ['state-2', 'state-3', 'state-4'] as const) t.true(FEATURES.includes(feature));
+  t.is(formatKnownBy({ features: ['state-2', 'state-3'] }), 3);
+  t.is(formatKnownBy({ features: [] }), 1);
 });
