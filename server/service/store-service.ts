@@ -26,9 +26,15 @@ import { deadlineFor, propose, type ProposerParts } from './writes/proposer.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
 import { isReadOnly, readTxn } from './reads/read-txn.js';
 import type { Reader } from './reads/reader.js';
-import { checkCounters } from './writes/counter-errors.js';
 import { KeepAlives } from './writes/keep-alives.js';
-import { WRITE_RESULTS, checkTxnSize, refusalOf, resultOf, type ResultWith } from './writes/results.js';
+import {
+  WRITE_RESULTS,
+  checkCounters,
+  checkTxnSize,
+  refusalOf,
+  resultOf,
+  type ResultWith,
+} from './writes/results.js';
 import { ServiceError, type Service } from './service.js';
 import { SnapshotsOnDemand, type SnapshotsOnDemandParts } from './snapshots-on-demand.js';
 import { type StatusReport, membersOfLeader } from './status.js';

@@ -86,6 +86,18 @@ const TOO_LARGE: { readonly [Op in Command['op']]?: string } = {
   'delete-prefix': `more than ${PREFIX_KEYS_MAX} keys (or ${PREFIX_KEY_BYTES_MAX} bytes of them), or more than ${PREFIX_VALUE_BYTES_MAX} bytes of values, begin with the prefix; delete them in parts, by longer prefixes, or finish the upgrade of all nodes`,
 };
 
+/** Throws if the decision says that a counter could not take an increment. */
+export function checkCounters(decision: Decision | undefined): void {
+  if (decision === undefined || decision instanceof ServiceError) return;
+  if (decision.status !== 'not-an-integer' && decision.status !== 'out-of-bounds') return;
+  const key = JSON.stringify(decision.key);
+  const message =
+    decision.status === 'out-of-bounds'
+      ? `${key} is ${decision.current}, and the increment would take it beyond min, max or ±(2^53 - 1)`
+      : `the value of ${key} is not a decimal integer within ±(2^53 - 1); set it to one, or delete it`;
+  throw new ServiceError(decision.status, message);
+}
+
 export function checkTxnSize(ops: readonly (TxnOp | CompareTxnOp)[]): void {
   const bytes = ops.reduce((sum, op) => sum + (op.op === 'set' ? (op.value?.length ?? 0) : 0), 0);
   if (bytes <= TXN_WRITE_BYTES_MAX) return;
