@@ -56,3 +56,27 @@ test('a session keeps a large result in a row of its own, until the client has i
   machine.apply(2000, { op: 'expire-sessions', clientIds: [clientId] });
   t.deepEqual(machine.rowsOf('r'), []);
 });
+
+test('a transaction returns up to 32 MiB, 4 MiB under a session, and beyond that changes nothing', (t) => {
+  const machine = new Machine();
+  const clientId = machine.register(0, 1000);
+  const keys = Array.from({ length: 33 }, (_, at) => `k${at + 10}`);
+  machine.apply(0, ...keys.map((key) => set(key, 1024 * 1024 - 1024)));
+  let seq = 0;
+  for (const [mebibytes, hasSession] of [
+    [32, false],
+    [4, true],
+  ] as const) {
+    const read = (limit: number) => {
+      const session = hasSession && { session: { clientId, seq: seq++, lowestPending: 0 } };
+      const then = [set(`done${limit}`), { op: 'get', start: 'k', limit }] as const;
+      return machine.apply(0, txn({ then, ...session }))[0];
+    };
+    t.like(read(mebibytes), { results: { 1: { entries: { length: mebibytes } } } });
+    t.like(read(mebibytes + 1), { status: 'too-large' });
+    t.deepEqual(
+      [mebibytes, mebibytes + 1].map((limit) => machine.rows.has(`kdone${limit}`)),
+      [true, false],
+    );
+  }
+});

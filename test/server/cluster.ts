@@ -4,7 +4,6 @@
  * plane.
  */
 
-import type { Command } from '../../kv/command.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
 import { memberOf } from '../../membership/configuration.js';
@@ -54,7 +53,7 @@ import { pruneHistory, type Retention } from '../../server/node/history/pruner.j
 import { HISTORY_REVISIONS, sweep } from '../../server/node/maintenance/sweeper.js';
 import { Verification } from '../../server/node/maintenance/verification.js';
 import { Network, raftOptions } from './network.js';
-import { spaceOf } from './space.js';
+import { spaceOf, type SpaceOptions } from './space.js';
 import type { VirtualClock } from './virtual-clock.js';
 import { virtualClock } from './virtual-clock.js';
 
@@ -92,7 +91,7 @@ interface Machine {
   methods: Methods;
 }
 
-export interface ClusterOptions {
+export interface ClusterOptions extends SpaceOptions {
   readonly size?: number;
   readonly pendingMax?: number;
   readonly snapshots?: SnapshotSettings;
@@ -114,8 +113,6 @@ export interface ClusterOptions {
   readonly verifying?: boolean;
   /** Who listens where a newcomer should be. */
   readonly greet?: (id: NodeId, raft: string) => Promise<JoiningNode>;
-  /** Whether a node has space for a command; by default it always has. */
-  readonly refuses?: (id: NodeId, command: Command) => boolean;
 }
 
 export interface Cluster {
@@ -333,8 +330,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
     remember: () => undefined,
   };
   const link = createLeaderLink(control(id, roster), clock);
-  const refuses = (command: Command): boolean => options.refuses?.(id, command) ?? false;
-  const space = spaceOf({ node, store: stateStore, clock, link, refuses });
+  const space = spaceOf({ id, node, store: stateStore, clock, link }, options);
   const leadership = new Leadership(node, { leaderWaitMs: LEADER_WAIT_MS, retryMs: 50 });
   const asking = { node, clock, leadership, link, requestTimeoutMs: REQUEST_TIMEOUT_MS };
   const formatOf = (peer: NodeId): number => options.formats?.get(peer) ?? STATE_FORMAT;

@@ -11,6 +11,7 @@ import '../cli/etcd/bolt-file.test.js';
 import '../cli/etcd/commands.test.js';
 import '../cli/import-export.test.js';
 import '../cli/history.test.js';
+import '../cli/increment.test.js';
 import '../cli/leases.test.js';
 import '../cli/output-file.test.js';
 import '../cli/prompt.test.js';

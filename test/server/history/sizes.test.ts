@@ -1,0 +1,162 @@
+/** Revisions with many changes, keys with many versions, and long histories of format 4. */
+
+import test from 'ava';
+import { keyFromBytes } from '../../../api/byte-keys.js';
+import { encodeCommand } from '../../../kv/codec/commands.js';
+import type { TxnOp } from '../../../kv/command.js';
+import { revisionOfHistoryRow } from '../../../kv/history/change-rows.js';
+import { isHistoryRow } from '../../../kv/history/history.js';
+import { lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
+import { HISTORY_TRIMMED_ROW, KEY_ROWS, compareKeys, decodeCount, keyRow } from '../../../kv/rows.js';
+import type { StateRow } from '../../../persistence/state-store.js';
+import { readHistory } from '../../../server/service/reads/history-reader.js';
+import { readExtent, scanAt } from '../../../server/service/reads/past-reads.js';
+import { StateReads } from '../../../server/service/reads/state-reads.js';
+import { readHistoryTail } from '../../../snapshot/content/history-tail.js';
+import { startCluster, type ClusterOptions } from '../cluster.js';
+import { setOf } from '../requests.js';
+
+async function start(options: ClusterOptions = {}) {
+  const cluster = await startCluster({ size: 1, sweeping: true, ...options });
+  const leader = await cluster.leader();
+  const run = <T>(promise: Promise<T>): Promise<T> => cluster.clock.until(promise, 'an answer');
+  /** Resolves with the revision of the last transaction. */
+  const commit = async (ops: readonly TxnOp[], perTxn = 1000): Promise<number> => {
+    for (let from = 0; from < ops.length; from += perTxn)
+      await run(leader.service.transact({ op: 'txn', checks: [], ops: ops.slice(from, from + perTxn) }));
+    return leader.node.newestChange.revision;
+  };
+  return { ...leader, cluster, run, commit, state: new StateReads(leader.stateStore, leader.node) };
+}
+
+const KEYS = Array.from({ length: 2200 }, (_, at) => `a/${String(at).padStart(4, '0')}`);
+
+/** Writes `KEYS`, deletes them at one revision, and writes one more key. */
+async function startWithLargeRevision(valueBytes = 1) {
+  const started = await start();
+  const { service, run, commit } = started;
+  await commit(KEYS.map((key) => setOf(key, 'v'.repeat(valueBytes))));
+  const { revision } = await run(service.deletePrefix({ op: 'delete-prefix', prefix: 'a/' }));
+  await commit([setOf('b', 'v')]);
+  return { ...started, revision };
+}
+
+const countRowsOf = (rows: readonly StateRow[], revision: number): number =>
+  rows.filter(([row]) => row.startsWith('h') && revisionOfHistoryRow(row) === revision).length;
+
+test('a watch resumes anywhere within a revision of several rows', async (t) => {
+  const { service, stateDisk, run, revision } = await startWithLargeRevision();
+  t.true(countRowsOf(stateDisk.rows, revision) > 2);
+  const all = KEYS.map((key, at) => `${key} ${at + 1}/${KEYS.length} v`);
+  for (const n of [0, 999, 1000, 1001, 2199, 2200]) {
+    const watch = await run(service.openWatch({ prefix: 'a/', previous: true }, { after: revision - 1, n }));
+    const seen: string[] = [];
+    while (watch.isReadable) {
+      const events = await run(watch.read());
+      if ('type' in events) return t.fail(events.why);
+      for (const { change, n: number, of } of events)
+        seen.push(`${change.key} ${number}/${of} ${String(change.replaced?.value)}`);
+    }
+    t.is(seen.join(), all.slice(n).join());
+    watch.close();
+  }
+});
+
+test('a compaction keeps or drops all rows of a revision', async (t) => {
+  const { service, stateDisk, state, run, revision } = await startWithLargeRevision();
+  const rows = countRowsOf(stateDisk.rows, revision);
+  await run(service.compact(lastEtcdRevisionOf(revision - 1) + 1, true));
+  t.is(countRowsOf(stateDisk.rows, revision), rows);
+  t.like(await run(readHistory(state, { after: revision - 1 })), { status: 'complete' });
+  await run(service.compact(service.etcdRevision(), true));
+  t.like(await run(readHistory(state, { after: revision - 1, n: 2100 })), { status: 'compacted' });
+  const left = stateDisk.rows.filter(([row]) => isHistoryRow(row));
+  t.deepEqual([left.length, countRowsOf(left, revision + 1)], [1, 1]);
+  t.like(await run(readExtent(state)), { revisions: 1 });
+});
+
+test('a snapshot holds all rows of a revision, or none', async (t) => {
+  for (const valueBytes of [1, 1000]) {
+    const { node, stateDisk, state, run, revision } = await startWithLargeRevision(valueBytes);
+    const stored = new Map(stateDisk.rows);
+    const reads = {
+      getAll: (rows: readonly string[]) =>
+        Promise.resolve(rows.map((row): StateRow => [row, stored.get(row)!])),
+      getOne: (row: string) => Promise.resolve(stored.get(row)),
+      scan: state.scan.bind(state),
+    };
+    const tail = await run(readHistoryTail(reads, node.appliedIndex));
+    const historyOf = (rows: readonly StateRow[]) => rows.map(([row]) => row).filter(isHistoryRow);
+    if (valueBytes === 1) t.is(historyOf(tail).join(), historyOf(stateDisk.rows).join());
+    else {
+      t.deepEqual([historyOf(tail).length, countRowsOf(tail, revision + 1)], [1, 1]);
+      t.is(decodeCount(new Map(tail).get(HISTORY_TRIMMED_ROW)), revision);
+    }
+  }
+});
+
+test('a read of the past takes few rows, however many versions and deletions its keys have', async (t) => {
+  const { node, stateStore, run, commit } = await start();
+  const churn = (count: number): TxnOp[] =>
+    Array.from({ length: count }, (): TxnOp[] => [
+      ...Array.from({ length: 4 }, () => setOf('a', 'other')),
+      { op: 'delete', key: 'b' },
+      setOf('b', 'other'),
+    ]).flat();
+  await commit(churn(150), 6);
+  const revision = await commit(['a', 'b', 'c'].map((key) => setOf(key, 'wanted')));
+  await commit(churn(150), 6);
+  let rows = 0;
+  const counting: Pick<typeof stateStore, 'scan' | 'getMany'> = {
+    getMany: (...args) => stateStore.getMany(...args),
+    scan: (range, done) =>
+      stateStore.scan(range, (scan) => {
+        rows += scan.entries.length;
+        done(scan);
+      }),
+  };
+  const state = new StateReads(counting, node);
+  const ranges = [
+    { bounds: { gte: keyRow('a'), lt: keyRow('b') }, count: 1 },
+    { bounds: KEY_ROWS, count: 3 },
+    { bounds: { ...KEY_ROWS, reverse: true }, count: 3 },
+  ];
+  for (const { bounds, count } of ranges) {
+    rows = 0;
+    const { entries } = await run(scanAt(state, { ...bounds, limit: 10, bytesMax: Infinity }, { revision }));
+    t.deepEqual(
+      entries.map(([, record]) => record.toString('latin1').endsWith('wanted')),
+      Array(count).fill(true),
+    );
+    t.true(rows < 50, `${rows} rows`);
+  }
+});
+
+test('a revision from before the upgrade is listed in byte order, until it is compacted', async (t) => {
+  const { node, service, run, commit } = await start({ formats: new Map([['n1', 4]]) });
+  await run(node.propose(encodeCommand({ op: 'upgrade', format: 4 })));
+  await run(service.maintain({ op: 'keep-previous' }));
+  const keys = Array.from({ length: 1300 }, (_, at) => keyFromBytes(Buffer.of(at % 256, 0xa9, at >> 8)));
+  const change = (every: number): TxnOp[] =>
+    keys.flatMap(
+      (key, at): TxnOp[] => [[{ op: 'delete', key } as const], [setOf(key, 'new')]][at % every] ?? [],
+    );
+  const revision = await commit(keys.map((key) => setOf(key, 'old')));
+  await commit([...change(5), setOf('added before', 'new')]);
+  await run(node.propose(encodeCommand({ op: 'upgrade', format: 5 })));
+  await commit([...change(7), setOf('added after', 'new')]);
+  const list = (reverse: boolean) =>
+    run(
+      service.list({ limit: 2000, bytesMax: Infinity, keysOnly: false, reverse, at: { revision } }, 'stale'),
+    );
+  const expected = keys.toSorted(compareKeys).map((key) => `${key}=old`);
+  for (const reverse of [false, true]) {
+    const { entries } = await list(reverse);
+    t.deepEqual(
+      entries.map(({ key, value }) => `${key}=${String(value)}`),
+      reverse ? expected.toReversed() : expected,
+    );
+  }
+  await run(service.compact(lastEtcdRevisionOf(revision + 1)));
+  await t.throwsAsync(list(false), { code: 'revision-compacted' });
+});

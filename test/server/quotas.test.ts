@@ -1,0 +1,66 @@
+/** Quotas with commands whose writes are known only when they are applied. */
+
+import test from 'ava';
+import type { Branches, NestedTxn } from '../../kv/compare-txn/command.js';
+import type { QuotaLimits } from '../../kv/keys/quotas.js';
+import { startCluster } from './cluster.js';
+import { ended, setOf } from './requests.js';
+
+const FULL = 'disk-full not-applied';
+
+async function startWithQuota(limits: Partial<QuotaLimits>) {
+  const cluster = await startCluster({ size: 1, keepsQuotas: true });
+  const { service, node } = await cluster.leader();
+  const quota = { op: 'quota', prefix: 'q/', keysMax: 0, bytesMax: 0, ...limits } as const;
+  await cluster.clock.until(service.changeQuota(quota), 'a quota');
+  const isAccepted = async (request: Promise<unknown>): Promise<boolean> => {
+    const { as } = await ended(cluster, request);
+    if (as !== FULL && !as.startsWith('{')) throw new Error(as);
+    return as !== FULL;
+  };
+  return {
+    node,
+    increment: (key: string, by = 1) => isAccepted(service.increment({ op: 'increment', key, by })),
+    run: (...then: Branches['then']) =>
+      isAccepted(service.compareTxn({ op: 'compare-txn', compares: [], then, else: [] })),
+  };
+}
+
+const nested = (then: Branches['then'], otherwise: Branches['else'] = []): NestedTxn => ({
+  op: 'txn',
+  compares: [],
+  then,
+  else: otherwise,
+});
+
+test('concurrent increments create no more keys than the quota allows, and those go on counting', async (t) => {
+  const { node, increment, run } = await startWithQuota({ keysMax: 2 });
+  const accepted = await Promise.all(['q/1', 'q/2', 'q/3', 'q/4'].map((key) => increment(key)));
+  t.deepEqual(accepted, [true, true, false, false]);
+  t.true(await increment('q/1', 1000));
+  t.false(await run({ op: 'increment', key: 'q/5', by: 1 }));
+  t.is(node.keyCount, 2);
+});
+
+test('an increment needs room in a quota for the longest number', async (t) => {
+  const { increment } = await startWithQuota({ bytesMax: 'q/1'.length + 17 });
+  t.true(await increment('q/1', -Number.MAX_SAFE_INTEGER));
+  t.true(await increment('q/1', Number.MAX_SAFE_INTEGER));
+  t.false(await increment('q/2'));
+});
+
+test('the sets of a nested transaction count for a quota, and its deletes make no room', async (t) => {
+  const { node, run } = await startWithQuota({ keysMax: 2 });
+  t.false(await run(setOf('q/1', 'v'), nested([setOf('q/2', 'v'), nested([setOf('q/3', 'v')])])));
+  t.true(await run(setOf('q/1', 'v'), nested([setOf('q/2', 'v')])));
+  t.false(await run(nested([], [{ op: 'delete', key: 'q/1' }]), setOf('q/3', 'v')));
+  t.true(await run({ op: 'delete', key: 'q/1' }, nested([setOf('q/3', 'v')])));
+  t.is(node.keyCount, 2);
+});
+
+test('a shorter value in a branch that is not taken makes no room in a quota', async (t) => {
+  const { run } = await startWithQuota({ bytesMax: 100 });
+  t.true(await run(setOf('q/1', 'v'.repeat(90))));
+  t.false(await run(nested([], [setOf('q/1', 'v')]), setOf('q/2', 'v'.repeat(50))));
+  t.false(await run(nested([setOf('q/1', 'v'.repeat(200))], [setOf('q/1', 'v')])));
+});
