@@ -4,7 +4,7 @@
  * - `k` + the bytes of a key: the record of a key (`keys/records.ts`), so that rows sort like keys
  * - `x`: keys by deadline
  * - `v`: blobs
- * - `h`: the history (`keys/history.ts`)
+ * - `h`, `p`, `d`: the history (`history/`)
  * - `l`, `a`, `y`: leases (`keys/leases.ts`)
  * - `s`, `r`: sessions and their results (`sessions/session-rows.ts`)
  * - `u`: users and roles (`auth.ts`)
