@@ -25,7 +25,14 @@ const UP_MS = 90_000;
 const COMMAND_MS = 30_000;
 
 /** In reading order: later pages use what earlier ones have stored. */
-const RUN = ['README.md', 'docs/http-api.md', 'docs/configuration.md', 'docs/security.md', 'docs/cli.md'];
+const RUN = [
+  'README.md',
+  'docs/http-api.md',
+  'docs/configuration.md',
+  'docs/security.md',
+  'docs/cli.md',
+  'docs/guides/embedding.md',
+];
 
 const read = (document: string): string => readFileSync(path.join(ROOT, document), 'utf8');
 const blocks = RUN.flatMap((document) =>
@@ -35,6 +42,7 @@ const manual = RUN.map(read).join('\n');
 const manifest = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {
   readonly scripts: Readonly<Record<string, string>>;
   readonly bin: Readonly<Record<string, string>>;
+  readonly exports: object;
 };
 
 /** Nothing in these can be run. */
@@ -56,7 +64,9 @@ test('the npm commands exist, and npm start runs the tested program', (t) => {
 });
 
 test('links in the documents are valid', (t) => {
-  const pages = readdirSync(path.join(ROOT, 'docs')).filter((name) => name.endsWith('.md'));
+  const pages = readdirSync(path.join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' }).filter((name) =>
+    name.endsWith('.md'),
+  );
   const documents = ['README.md', 'CONTRIBUTING.md', 'CHANGELOG.md', 'client/README.md'];
   for (const document of [...documents, ...pages.map((name) => `docs/${name}`)]) {
     const text = read(document);
@@ -148,10 +158,10 @@ interface Workspace {
   readonly localize: (text: string) => string;
 }
 
-/** A folder with what the README assumes, and free addresses instead of ports 8080 to 8102. */
+/** A folder with what the README assumes, and free addresses instead of the documented ports. */
 async function prepare(): Promise<Workspace> {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-readme-'));
-  const documented = [8080, 8081, 8082, 8090, 8091, 8092, 8100, 8101, 8102];
+  const documented = [8080, 8081, 8082, 8090, 8091, 8092, 8100, 8101, 8102, 9101, 9102, 9103];
   const free = await freeAddresses(documented.length);
   const localize = (text: string): string =>
     text.replace(/\b(?:localhost|127\.0\.0\.1):(\d{4})\b/g, (address, port: string) => {
@@ -163,8 +173,11 @@ async function prepare(): Promise<Workspace> {
     writeFileSync(file, localize(readFileSync(path.join(ROOT, `configs/config${number}.yaml`), 'utf8')));
     return file;
   });
-  for (const name of ['node_modules', 'configs']) symlinkSync(path.join(ROOT, name), path.join(folder, name));
-  writeFileSync(path.join(folder, 'package.json'), JSON.stringify({ type: 'module' }));
+  for (const name of ['node_modules', 'configs', 'dist', 'client'])
+    symlinkSync(path.join(ROOT, name), path.join(folder, name));
+  // With the name and the exports of the package, so that snippets can import `quorumkv/node`.
+  const own = { name: 'quorumkv', type: 'module', exports: manifest.exports };
+  writeFileSync(path.join(folder, 'package.json'), JSON.stringify(own));
   const options = { composite: false, incremental: false, declaration: false, sourceMap: false };
   writeFileSync(
     path.join(folder, 'tsconfig.json'),

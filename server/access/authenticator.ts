@@ -61,7 +61,7 @@ export class Authenticator {
     return this.#config.auth.clients.length > 0 || this.#users.isRequired;
   }
 
-  /** Gives all rights to a connection of the application that embeds this node, and owns its disk. */
+  /** Gives all rights to a connection of the application that embeds this node. */
   trust(connection: object): void {
     this.#trusted.add(connection);
   }

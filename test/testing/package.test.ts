@@ -1,4 +1,4 @@
-/** Everything that `quorumkv/testing` and `quorumkv/node` import, directly or not, is in the package. */
+/** Everything that `quorumkv/testing` and `quorumkv/node` import is in the package. */
 
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
