@@ -66,7 +66,6 @@ class WatchStream {
     const { start_revision: start, filters, fragment: allowsFragments } = request;
     const keys = watchedKeys(request);
     if (keys === undefined) return this.#refuse(EMPTY_RANGE);
-    if (!this.#mayReadAll(keys)) return this.#refuse(PERMISSION_DENIED);
     if (request.watch_id !== 0 && this.#sender.has(request.watch_id)) return this.#refuse(DUPLICATE_ID);
     if (await this.#isUnknown(start)) {
       // Only on `compact_revision` do clients read the keys again.
@@ -86,13 +85,6 @@ class WatchStream {
     const id = this.#takeId(request);
     const wantsProgress = request.progress_notify;
     return this.#sender.add({ id, watch, start, filters, allowsFragments, wantsProgress, hadEvents: false });
-  }
-
-  /** The service would leave out the other keys, but etcd's clients count on the whole range. */
-  #mayReadAll(keys: WatchedKeys): boolean {
-    const { principal } = this.#call;
-    if (principal === undefined || principal.isAdmin || !('range' in keys)) return true;
-    return principal.keys.allows('read', keys.range);
   }
 
   /** Catches up first, so that the response reaches every revision that any node has reported. */

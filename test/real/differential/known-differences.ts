@@ -222,13 +222,14 @@ const AUTH: readonly KnownDifference[] = [
     diverges: oneFailed,
   },
   {
-    row: 'Rights for a `Watch` without an end',
+    row: 'Rights for part of a range',
     explains: ({ step, expected, actual }) =>
-      step.method === 'Watch/Watch' &&
+      /^(KV\/Range|Watch\/Watch)$/.test(step.method) &&
       isByUser(step) &&
-      contains(step.request, ({ range_end: end }) => end === '\x00') &&
-      isRefused(actual) &&
-      errorOf(expected) === '',
+      contains(step.request, ({ range_end: end }) => typeof end === 'string' && end !== '') &&
+      errorOf(expected).endsWith('permission denied') &&
+      !isRefused(actual),
+    diverges: ({ step }) => step.method === 'Watch/Watch',
   },
   {
     row: 'A permission with an empty key',

@@ -200,6 +200,15 @@ test('users log in with passwords, and may do what their roles allow', async (t)
   t.is(await put('app/1', alice.replace('alice', 'root')), 'etcdserver: invalid auth token');
   const root = await ask('auth/authenticate', { name: 'root', password: 'secret' });
   t.is(await put('other', root), 'ok');
+
+  // A range that she may read in part is served without the rest, but not in a transaction.
+  const everything = { key: base64('\0'), range_end: base64('\0') };
+  const listed = await post(address, '/v3/kv/range', JSON.stringify(everything), { Authorization: alice });
+  t.like(await listed.json(), { count: '1', kvs: { length: 1, 0: { key: base64('app/1') } } });
+  const denied = 'etcdserver: permission denied';
+  t.is(await ask('kv/range', { key: base64('o'), range_end: base64('p') }, alice), denied);
+  t.is(await ask('kv/txn', { success: [{ request_range: everything }] }, alice), denied);
+
   t.is(await ask('auth/user/changepw', { name: 'alice', password: 'new' }, root), 'ok');
   t.is(await put('app/1', alice), 'etcdserver: invalid auth token');
   t.is(await ask('auth/disable', {}, root), 'ok');

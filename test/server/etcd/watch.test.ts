@@ -2,11 +2,14 @@
 
 import { PassThrough } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
+import { GuardedService } from '../../../server/access/guarded-service.js';
+import { KeyRights } from '../../../server/access/key-rights.js';
 import { revisionOfWrite } from '../../../server/etcd/kv/entries.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
 import { decode, encode } from '../../../server/etcd/protocol/codec.js';
 import type { Message } from '../../../server/etcd/protocol/messages.js';
 import { watchHandlers } from '../../../server/etcd/watch/handlers.js';
+import { ServiceError } from '../../../server/service/service.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { RARE_SNAPSHOTS } from '../memory-snapshots.js';
@@ -19,7 +22,13 @@ const EVERY_KEY = { key: Buffer.of(0), range_end: Buffer.of(0) };
 const PROGRESS = { progress_request: {} };
 const NEVER_MS = 3_600_000;
 
-function openStream(t: ExecutionContext, { clock }: Cluster, { service }: TestNode, intervalMs = NEVER_MS) {
+function openStream(
+  t: ExecutionContext,
+  { clock }: Cluster,
+  { service }: TestNode,
+  intervalMs = NEVER_MS,
+  call = new Call(service),
+) {
   const requests = new PassThrough({ objectMode: true });
   const sent: Response[] = [];
   const stream = {
@@ -42,7 +51,6 @@ function openStream(t: ExecutionContext, { clock }: Cluster, { service }: TestNo
     sent.push(decode('WatchResponse', encode('WatchResponse', response)));
     return stream.stall;
   };
-  const call = new Call(service);
   const ended = watchHandlers(service, intervalMs)['etcdserverpb.Watch/Watch']!(requests, send, call);
   t.teardown(async () => {
     call.abort();
@@ -252,4 +260,25 @@ test('a watch starts at the revision of a compaction, but not just before it in 
   const responses = await stream.until(hasEvents);
   t.like(responses, [{ created: true }, { canceled: true, compact_revision: revision }, { created: true }]);
   t.is(revisionsOf(responses)[0], revision);
+});
+
+test('a watch on a range that the user may read in part leaves out the other keys', async (t) => {
+  const cluster = await startCluster({ size: 1 });
+  const leader = await cluster.leader();
+  const principal = {
+    name: 'alice',
+    keys: new KeyRights([{ prefix: 'app/', right: 'read' }]),
+    isAdmin: false,
+  };
+  const guarded = new GuardedService(
+    leader.service,
+    principal,
+    (needs) => new ServiceError('forbidden', needs),
+  );
+  const stream = openStream(t, cluster, leader, NEVER_MS, new Call(guarded));
+  t.like(await stream.create({ key: Buffer.from('o'), range_end: Buffer.from('p') }), [{ canceled: true }]);
+  await stream.create(EVERY_KEY);
+  await put(cluster, leader, 'other');
+  const visible = await put(cluster, leader, 'app/1');
+  t.deepEqual(revisionsOf(await stream.until(hasEvents)), [visible]);
 });

@@ -73,8 +73,6 @@ async function readPages(
     keysOnly: request.keys_only && request.sort_target !== SortTarget.VALUE,
     bytesMax: size.bytesMax,
     signal: call.signal,
-    // etcd's clients take the answer for the whole range.
-    requiresFullAccess: true,
   };
   // A read of every key counts them on the way.
   const firstPage = { limit: Math.min(wanted, size.limit), at: read.at, count: wanted < Infinity };
