@@ -64,9 +64,9 @@ export class NodeThread {
 
   /** A new connection to the node's HTTP API. */
   connect(): PortSocket {
-    if (this.#failure !== undefined) throw this.#failure;
     const { port1, port2 } = new MessageChannel();
-    this.#worker.postMessage({ type: 'connect', port: port2 } satisfies ThreadRequest, [port2]);
+    if (this.#isOver) port2.close();
+    else this.#worker.postMessage({ type: 'connect', port: port2 } satisfies ThreadRequest, [port2]);
     return new PortSocket(port1);
   }
 

@@ -72,12 +72,24 @@ export function createTransport({
   const streamAgents = createAgents({ maxSockets: STREAMS_MAX }, tls);
   if (connect !== undefined)
     for (const agent of [agents, streamAgents].flatMap(({ http, https }) => [http, https]))
-      Object.assign(agent, { createConnection: () => connect() });
+      Object.assign(agent, { createConnection: connectionFactory(connect) });
   return {
     exchange: (request: Request) => exchange(request, auth, agents, fastPath),
     stream: (request: StreamRequest) => openStream(request, auth, streamAgents),
     /** Closes all connections. */
     destroy: () => destroyAgents(agents, streamAgents),
+  };
+}
+
+/** An agent also connects in its event handlers, where an exception would end the process. */
+function connectionFactory(connect: () => object) {
+  return (_options: unknown, fail: (error: unknown) => void): object | undefined => {
+    try {
+      return connect();
+    } catch (error) {
+      fail(error);
+      return undefined;
+    }
   };
 }
 

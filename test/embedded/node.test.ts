@@ -107,6 +107,16 @@ test.serial('a directory serves one embedded node at a time, however it is spelt
   t.deepEqual(await (await start(t, { raft }, { client })).kv.get('key'), { n: 1 });
 });
 
+test.serial('a client whose connect throws rejects its call, which was not applied', async (t) => {
+  const connect = (): never => {
+    throw new Error('no stream');
+  };
+  const kv = new KVClient({ endpoints: 'http://unused', connect, retry: { attemptsMax: 1 } });
+  t.teardown(() => kv.close());
+  t.like(await t.throwsAsync(kv.set('key', 'value'), { message: /no stream/ }), { outcome: 'not-applied' });
+  t.throws(() => new KVClient({ endpoints: 'unused', connect, tls: {} }), { message: /excludes tls/ });
+});
+
 test.serial('startNode names what is wrong with its arguments', async (t) => {
   const raft = raftOf('wrong');
   // @ts-expect-error -- the compiler finds it as well
@@ -156,14 +166,16 @@ needs(program('prlimit')).serial(
   'a failing disk ends an embedded node, but not its application',
   async (t) => {
     const settings = { raft: raftOf('failing'), storage: { engine: 'rocksdb' } } as const;
-    const node = await start(t, settings);
+    const node = await start(t, settings, { client: { autoPipeline: false } });
     const failure = failureOf(node);
     await node.kv.set('kept', 'yes');
     const limitFiles = (size: string) =>
       execFileSync('prlimit', ['--pid', String(process.pid), `--fsize=${size}:`]);
     limitFiles('1');
     try {
-      await t.throwsAsync(node.kv.set('lost', 'x'.repeat(100_000)), { instanceOf: KVError });
+      // More requests than the client has connections, so that some wait when the node ends.
+      const writes = Array.from({ length: 300 }, () => node.kv.set('lost', 'x'));
+      await Promise.all(writes.map((write) => t.throwsAsync(write, { instanceOf: KVError })));
       const { code, message } = await failure;
       t.is(code, 'disk', message);
     } finally {
