@@ -142,6 +142,7 @@ export type Command =
       readonly sessionsMax: number;
     }
   /** Removes those of the given sessions that have expired. */
+  | { readonly op: 'close-session'; readonly clientId: number }
   | { readonly op: 'expire-sessions'; readonly clientIds: readonly number[] }
   | ExpireKeysCommand
   | TrimHistoryCommand

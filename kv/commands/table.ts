@@ -39,7 +39,7 @@ import { applyQuota } from '../keys/quotas.js';
 import type { Reading } from '../reads.js';
 import { KEY_COUNT_ROW, type Row } from '../rows.js';
 import { SESSION_COUNT_ROW, sessionRow, type SessionTag } from '../sessions/session-rows.js';
-import { expireSessions, openSession } from '../sessions/sessions.js';
+import { closeSession, expireSessions, openSession } from '../sessions/sessions.js';
 import { KEY_MIGRATION } from '../steps/key-migration.js';
 import type { WorkingSet } from '../working-set.js';
 import { COUNTER_BYTES_MAX, applyIncrement } from './increment.js';
@@ -296,6 +296,13 @@ export const COMMANDS: { readonly [C in Command as C['op']]: CommandDefinition<C
     keys: ({ key }) => [key],
     branches: (increment) => [planBranch([increment])],
     apply: applyIncrement,
+  },
+  'close-session': {
+    code: 32,
+    format: 5,
+    codec: struct({ clientId: INTEGER }),
+    rows: ({ clientId }) => [SESSION_COUNT_ROW, sessionRow(clientId)],
+    apply: (set, { clientId }) => closeSession(set, clientId),
   },
 };
 

@@ -106,13 +106,26 @@ export function expireSessions(set: WorkingSet, clientIds: readonly number[]): C
   for (const clientId of clientIds) {
     const session = set.session(clientId);
     if (session === undefined || !hasExpired(session, set.logTimeMs)) continue;
-    deleteBuckets(set, clientId, session, Infinity);
-    dropLargeResults(set, clientId, session, Infinity);
-    set.putSession(clientId, undefined);
+    deleteSession(set, clientId, session);
     count += 1;
   }
   set.count(SESSION_COUNT_ROW, -count);
   return { status: 'expired', count };
+}
+
+/** Ends a session early. Its id is never used again, so its late writes are refused. */
+export function closeSession(set: WorkingSet, clientId: number): CommandResult {
+  const session = set.session(clientId);
+  if (session === undefined) return { status: 'expired', count: 0 };
+  deleteSession(set, clientId, session);
+  set.count(SESSION_COUNT_ROW, -1);
+  return { status: 'expired', count: 1 };
+}
+
+function deleteSession(set: WorkingSet, clientId: number, session: Session): void {
+  deleteBuckets(set, clientId, session, Infinity);
+  dropLargeResults(set, clientId, session, Infinity);
+  set.putSession(clientId, undefined);
 }
 
 /** Deletes the session's buckets of results, up to and including `last`. */

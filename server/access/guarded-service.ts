@@ -147,6 +147,12 @@ export class GuardedService implements ClientService {
     return this.#service.openSession();
   }
 
+  /** Sessions have no owner. Ending one can only make writes fail, never apply one twice. */
+  async closeSession(clientId: number) {
+    this.#checkWriter();
+    return this.#service.closeSession(clientId);
+  }
+
   async grantLease(ttlMs: number, id?: LeaseId) {
     this.#checkWriter();
     return this.#service.grantLease(ttlMs, id);

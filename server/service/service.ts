@@ -326,6 +326,8 @@ export interface Service extends NodeStatusSource {
   quotas(): Promise<readonly Quota[]>;
   /** Opens a session, and resolves with its client id. */
   openSession(): Promise<number>;
+  /** Ends a session, and resolves with whether it was open. */
+  closeSession(clientId: number): Promise<boolean>;
   /** Creates a lease; without an `id`, a new one is chosen. */
   grantLease(ttlMs: number, id?: LeaseId): Promise<{ readonly id: LeaseId; readonly ttlMs: number }>;
   /**

@@ -214,6 +214,9 @@ export class StoreService implements Service {
     throw new ServiceError('overloaded', `there are ${max} sessions already (sessions.max)`);
   };
 
+  readonly closeSession: Service['closeSession'] = async (clientId) =>
+    (await this.#decide({ op: 'close-session', clientId }, ['expired'])).count > 0;
+
   readonly changeAuth: Service['changeAuth'] = async (command) => {
     const result = await this.#decide(command, ['set', 'deleted', 'revision-mismatch']);
     if (result.status === 'revision-mismatch') await this.#fresh('linearizable');
@@ -271,7 +274,7 @@ export class StoreService implements Service {
   };
 
   readonly watch: Service['watch'] = async (query, from, end) =>
-    iterateWatch(await this.openWatch(query, from), this.#parts.clock, end);
+    iterateWatch(await this.openWatch(query, from), this.#parts.clock, end, !('key' in query));
 
   readonly log: Service['log'] = async (limit) => summarizeLog(this.#parts, limit);
 

@@ -71,6 +71,7 @@ function delegateRequests(stage: Readonly<Stage>, { logger }: StartOptions): Cli
     leases: (...args) => stage.serving?.leases(...args) ?? refuse(),
     lease: (...args) => stage.serving?.lease(...args) ?? refuse(),
     openSession: (...args) => stage.serving?.openSession(...args) ?? refuse(),
+    closeSession: (...args) => stage.serving?.closeSession(...args) ?? refuse(),
     changeAuth: (...args) => stage.serving?.changeAuth(...args) ?? refuse(),
     changeQuota: (...args) => stage.serving?.changeQuota(...args) ?? refuse(),
     keyHistory: (...args) => stage.serving?.keyHistory(...args) ?? refuse(),

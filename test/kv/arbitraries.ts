@@ -179,6 +179,7 @@ export function allCommands(key: fc.Arbitrary<string>): fc.Arbitrary<Command> {
     fc.constant<Command>({ op: 'upgrade', format: 2 }),
     fc.record({ op: fc.constant('upgrade' as const), format: fc.constant(5), wallClockOffsetMs: number }),
     fc.record({ op: fc.constant('compact' as const), etcdRevision: number }),
+    fc.record({ op: fc.constant('close-session' as const), clientId: number }),
     fc.record({ op: fc.constant('wall-clock' as const), offsetMs: number }),
     fc.constant<Command>({ op: 'keep-previous' }),
     fc.record({ op: fc.constant('set' as const), key, value: values, lease: wideLeases }),

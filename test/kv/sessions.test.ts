@@ -117,6 +117,22 @@ test('deleting a session deletes its results', (t) => {
   t.is(machine.rowsOf('r').length + machine.rowsOf('s').length + machine.count(SESSION_COUNT_ROW), 0);
 });
 
+test('a closed session leaves no rows, and none of its writes is applied again', (t) => {
+  const machine = new Machine();
+  const clientId = machine.register(0, TTL_MS);
+  const write = put('a', '1', { clientId, seq: 0, lowestPending: 0 });
+  const close = { op: 'close-session', clientId } as const;
+  const late = put('a', '2', { clientId, seq: 1, lowestPending: 0 });
+  t.deepEqual(machine.apply(1, write, close, write, late, close), [
+    { status: 'set', revision: 2 },
+    { status: 'expired', count: 1 },
+    { status: 'session-expired' },
+    { status: 'session-expired' },
+    { status: 'expired', count: 0 },
+  ]);
+  t.is(machine.rowsOf('r').length + machine.rowsOf('s').length + machine.count(SESSION_COUNT_ROW), 0);
+});
+
 test('sessions are bounded', (t) => {
   const machine = new Machine();
   machine.register(0, TTL_MS, 2);

@@ -212,6 +212,7 @@ export const answers = {
   LeaseAnswer: z.strictObject(leaseShape),
   LeaseInfoAnswer: z.strictObject({ ...leaseInfoShape, keys: z.array(text) }),
   LeasesAnswer: z.strictObject({ leases: z.array(z.strictObject(leaseInfoShape)) }),
+  SessionClosedAnswer: z.strictObject({ closed: z.boolean() }),
   SessionAnswer: z.strictObject({ clientId: text.regex(/^[0-9]+$/) }),
   RedirectAnswer: z.strictObject({ leaderId: text, leaderAddr: text }),
   StatusAnswer: status,

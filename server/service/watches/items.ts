@@ -6,11 +6,17 @@ import type { Watch, WatchItem } from '../service.js';
 /** The longest time without an item. */
 const HEARTBEAT_MS = 15_000;
 
-/** Closes the watch on `end`, on `return`, and after its last item. */
+/**
+ * Closes the watch on `end`, on `return`, and after its last item.
+ *
+ * @param marksRevisionEnds If the last change of a revision is not watched, the consumer can't tell
+ * from `n` and `of` that it has all the others. A `progress` item then says so.
+ */
 export function iterateWatch(
   watch: Watch,
   clock: Pick<Clock, 'nowMs' | 'after'>,
   end?: AbortSignal,
+  marksRevisionEnds = false,
 ): AsyncGenerator<WatchItem, void> {
   let isClosed = false;
   const close = (): void => {
@@ -26,6 +32,8 @@ export function iterateWatch(
     try {
       yield { type: 'progress', ...start };
       let lastItemMs = clock.nowMs();
+      /** The revision of the last event, while the consumer may expect more of it. */
+      let unfinished = Infinity;
       for (;;) {
         if (!watch.isReadable) await untilReadable(watch, clock, lastItemMs + HEARTBEAT_MS - clock.nowMs());
         const read = await watch.read();
@@ -34,9 +42,16 @@ export function iterateWatch(
           yield read;
           return;
         }
-        if (read.length > 0) yield* read;
-        else if (clock.nowMs() - lastItemMs >= HEARTBEAT_MS) yield { type: 'progress', ...watch.position };
-        else continue;
+        const last = read.at(-1);
+        if (last !== undefined) {
+          unfinished = marksRevisionEnds && last.n < last.of ? last.revision : Infinity;
+          yield* read;
+          lastItemMs = clock.nowMs();
+        }
+        const { position } = watch;
+        if (position.seen < unfinished && clock.nowMs() - lastItemMs < HEARTBEAT_MS) continue;
+        if (position.seen >= unfinished) unfinished = Infinity;
+        yield { type: 'progress', ...position };
         lastItemMs = clock.nowMs();
       }
     } finally {

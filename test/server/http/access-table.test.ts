@@ -61,6 +61,7 @@ const ROUTES: Readonly<Record<string, string>> = {
   'POST /txn': '.- -++ --+-+',
   'POST /pipeline': '.+ +++ +++++',
   'POST /sessions': '.- -++ --+++',
+  'DELETE /sessions/{id}': '.- -++ --+++',
   'POST /leases': '.- -++ --+++',
   'GET /leases': '.+ +++ -++++',
   'GET /leases/{id}': '.+ +++ -++-+',

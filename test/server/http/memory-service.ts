@@ -140,6 +140,7 @@ export function memoryService(): MemoryService {
       return { status: record ? 'set' : 'deleted', revision: index };
     },
     openSession: () => answer(() => ++index),
+    closeSession: () => answer(() => true),
     grantLease: (ttlMs, id) => answer(() => ({ id: id ?? ++index, ttlMs })),
     keepAlive: () => answer(() => ({ ttlMs: 5 })),
     revokeLease: () => answer(() => ({ revision: ++index, deleted: 0 })),

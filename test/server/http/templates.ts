@@ -4,6 +4,7 @@ import { PATHS } from '../../../api/paths.js';
 export const TEMPLATES = [
   `${PATHS.leases}/{id}`,
   `${PATHS.leases}/{id}/keep-alive`,
+  `${PATHS.sessions}/{id}`,
   `${PATHS.kv}/{key}`,
   `${PATHS.members}/{id}`,
   `${PATHS.members}/{id}/promote`,

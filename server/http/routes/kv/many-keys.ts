@@ -1,4 +1,4 @@
-/** `DELETE /kv?prefix=`, `POST /txn` and `POST /sessions`. */
+/** `DELETE /kv?prefix=`, `POST /txn` and `/sessions`. */
 
 import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { PATHS } from '../../../../api/paths.js';
@@ -15,7 +15,7 @@ import { inTurn } from '../../turns.js';
 import { compareTxnResponse, compareTxnOf, hasCompares } from './compare-txn.js';
 import { refuseConditions } from './conditions.js';
 import { COUNTER_ERRORS, incrementResponse } from './increment.js';
-import { readJson, refuseBody, refuseOctetStream, sessionOf, withValue } from '../request.js';
+import { pathParam, readJson, refuseBody, refuseOctetStream, sessionOf, withValue } from '../request.js';
 import { type Route, WRITE_ERRORS, route } from '../route.js';
 
 export const sessionRoute = route(
@@ -90,6 +90,16 @@ export const manyKeysRoutes: readonly Route[] = [
     },
   }),
   sessionRoute,
+  route('delete', `${PATHS.sessions}/{id}`, 'End a session; its writes are refused from then on', {
+    toLeader: true,
+    answers: 'SessionClosedAnswer',
+    errors: [...WRITE_ERRORS, 'upgrade-pending'],
+    async answer(ctx) {
+      const id = pathParam(ctx, 'id');
+      if (!/^[0-9]{1,15}$/.test(id)) throw badField('id', 'must be the clientId of a session');
+      return { closed: await ctx.state.service.closeSession(Number(id)) };
+    },
+  }),
 ];
 
 type Sized = { readonly length: number };
