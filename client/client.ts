@@ -33,11 +33,13 @@ import type {
   ListOptions,
   PageOptions,
   LockOptions,
+  MirrorOptions,
+  NamespaceOptions,
   ReadOptions,
   SetOptions,
   WatchOptions,
 } from './options.js';
-import { optionsOf, settingsOf } from './settings.js';
+import { checkCodec, checkOptions, optionsOf, settingsOf } from './settings.js';
 import { checkKeys, fullKey } from './operations/encoding.js';
 import type {
   Atomic,
@@ -56,7 +58,10 @@ import type {
   WatchEvent,
 } from './types.js';
 import { Namespace } from './namespace.js';
-import { watch } from './operations/watch.js';
+import { createWatchSource } from './operations/watches/http-source.js';
+import { openMirror } from './operations/watches/mirror.js';
+import type { Mirror } from './operations/watches/mirror-types.js';
+import { watch } from './operations/watches/watch.js';
 
 /**
  * A client of one quorumkv cluster. It finds the leader, fails over to other nodes, and keeps its
@@ -233,11 +238,12 @@ export class KVClient<V = string> implements AsyncDisposable {
   }
 
   /**
-   * Watches a key, or all keys with a prefix, from `fromRevision` on. Without it, the watch starts
-   * with the changes after its first read has reached a node, so it may miss a write that
-   * immediately follows this call. It survives the loss of nodes and leaders without missing or
-   * repeating an event. Events that you have not read yet wait on the server, which keeps a bounded
-   * history. Break out of the loop to end the watch, or abort its signal.
+   * Watches a key, or all keys with a prefix. With `initial`, it begins with the current entries;
+   * with `fromRevision`, in the past. Otherwise it starts with the changes after its first read has
+   * reached a node, so it may miss a write that immediately follows this call. It survives the loss
+   * of nodes and leaders without missing or repeating an event. Events that you have not read yet
+   * wait on the server, which keeps a bounded history. Break out of the loop to end the watch, or
+   * abort its signal.
    *
    * @throws {CompactedError} `fromRevision`, or the next event, is no longer in the server's
    * history.
@@ -246,7 +252,15 @@ export class KVClient<V = string> implements AsyncDisposable {
     target: { key: string } | { prefix: string },
     options: WatchOptions = {},
   ): AsyncIterableIterator<WatchEvent<V>> {
-    return watch(this.#namespace, target, options);
+    return watch(createWatchSource(this.#namespace), target, options);
+  }
+
+  /**
+   * Loads all keys with a prefix into a read-only `Map` that keeps itself current until it is
+   * closed. An empty prefix means all keys.
+   */
+  mirror(prefix: string, options: MirrorOptions = {}): Promise<Mirror<V>> {
+    return openMirror(createWatchSource(this.#namespace), prefix, options);
   }
 
   /**
@@ -274,23 +288,29 @@ export class KVClient<V = string> implements AsyncDisposable {
 
   /**
    * Returns a client that adds this prefix to the keys it sends, and removes it from those it
-   * returns. It shares the connections and the session of this client.
+   * returns. It shares the connections and the session of this client. With a `codec`, its values
+   * have a type of their own.
    *
    * @throws {InvalidArgumentError} the prefix is empty, or too long for a key.
    */
-  namespace(prefix: string): KVClient<V> {
+  namespace<W>(prefix: string, options: NamespaceOptions<W>): KVClient<W>;
+  namespace(prefix: string): KVClient<V>;
+  namespace<W>(prefix: string, options: Partial<NamespaceOptions<W>> = {}): KVClient<V> | KVClient<W> {
     fullKey(this.#namespace.prefix, prefix, 'prefix');
-    return new KVClient(this.#namespace.withPrefix(prefix));
+    checkOptions('namespace', options);
+    const nested = this.#namespace.withPrefix(prefix);
+    if (options.codec === undefined) return new KVClient(nested);
+    checkCodec(options.codec);
+    return new KVClient(nested.withCodec(options.codec));
   }
 
   /**
-   * Closes the client and its namespaces: pending and later calls reject with a `ClosedError`.
-   * Closing a namespace leaves the connections of its client open. The session expires on the
-   * server.
+   * Closes the client and its namespaces: pending and later calls reject with a `ClosedError`. It
+   * waits up to a second for the cluster to end its session, and never rejects. Closing a namespace
+   * leaves its client open.
    */
   close(): Promise<void> {
-    this.#namespace.close();
-    return Promise.resolve();
+    return this.#namespace.close();
   }
 
   /** Calls `close`, for `await using`. */

@@ -15,6 +15,26 @@ export interface Codec<V> {
   decode(bytes: Uint8Array): V;
 }
 
+/** The part of Standard Schema 1 that the client uses. zod and valibot implement it. */
+export interface StandardSchema<V> {
+  readonly '~standard': {
+    readonly version: 1;
+    readonly validate: (value: unknown) => SchemaResult<V> | Promise<SchemaResult<V>>;
+  };
+}
+
+type SchemaResult<V> =
+  | { readonly value: V; readonly issues?: undefined }
+  | { readonly issues: readonly SchemaIssue[] };
+
+interface SchemaIssue {
+  readonly message: string;
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
+}
+
+/** An error names no more of a schema's issues. */
+const ISSUES_SHOWN_MAX = 3;
+
 // Without `ignoreBOM`, a leading U+FEFF would be lost.
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
@@ -62,25 +82,59 @@ interface Codecs {
   readonly bytes: Codec<Uint8Array>;
   /** Any JSON value, stored as JSON text. Decoded values are not checked against the type `V`. */
   readonly json: <V = unknown>() => Codec<V>;
+  /**
+   * JSON that a Standard Schema (zod, valibot, …) validates, when it is written and when it is
+   * read. Reads return the schema's output. The schema must be synchronous.
+   */
+  readonly schema: <V>(schema: StandardSchema<V>) => Codec<V>;
 }
 
 /** The built-in codecs. */
 export const codecs: Codecs = Object.freeze({
   string: Object.freeze(string),
   bytes: Object.freeze(bytes),
-  json<V = unknown>(): Codec<V> {
+  json: <V = unknown>(): Codec<V> => ({ encode: stringify, decode: (value) => parse(value) as V }),
+  schema<V>(schema: StandardSchema<V>): Codec<V> {
+    if ((schema as Partial<typeof schema> | undefined)?.['~standard']?.version !== 1)
+      throw invalidArgument('schema', 'schema must be a Standard Schema, such as one of zod or valibot');
     return {
       encode(value) {
-        const text: unknown = JSON.stringify(value);
-        if (typeof text !== 'string') {
-          throw invalidArgument('value', `value must be a JSON value, not ${nameOfType(value)}`);
-        }
+        const text = stringify(value);
+        // Checks what readers will get: a `Date`, for example, has become a string.
+        validate(schema, JSON.parse(text));
         return text;
       },
-      decode: (value) => JSON.parse(utf8.decode(value)) as V,
+      decode: (value) => validate(schema, parse(value)),
     };
   },
 });
+
+function stringify(value: unknown): string {
+  const text: unknown = JSON.stringify(value);
+  if (typeof text === 'string') return text;
+  throw invalidArgument('value', `value must be a JSON value, not ${nameOfType(value)}`);
+}
+
+function parse(value: Uint8Array): unknown {
+  return JSON.parse(utf8.decode(value));
+}
+
+function validate<V>(schema: StandardSchema<V>, value: unknown): V {
+  const result = schema['~standard'].validate(value);
+  if ('then' in result) {
+    result.catch(() => undefined);
+    throw new Error('the schema is asynchronous; a codec needs a synchronous one');
+  }
+  if (result.issues === undefined) return result.value;
+  throw new Error(result.issues.slice(0, ISSUES_SHOWN_MAX).map(describeIssue).join('; '), {
+    cause: result.issues,
+  });
+}
+
+function describeIssue({ message, path = [] }: SchemaIssue): string {
+  const field = path.map((part) => String(typeof part === 'object' ? part.key : part)).join('.');
+  return field === '' ? message : `${field}: ${message}`;
+}
 
 function nameOfType(value: unknown): string {
   return value === null ? 'null' : typeof value;

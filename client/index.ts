@@ -19,7 +19,7 @@ export type {
   UserChange,
 } from '../api/types.js';
 export { KVClient } from './client.js';
-export { codecs, type Codec } from './codec.js';
+export { codecs, type Codec, type StandardSchema } from './codec.js';
 export {
   AbortedError,
   ClosedError,
@@ -40,5 +40,6 @@ export {
   type KVErrorCode,
   type KVErrorDetails,
 } from './errors.js';
+export type { Mirror, MirrorChange } from './operations/watches/mirror-types.js';
 export type * from './options.js';
 export type * from './types.js';

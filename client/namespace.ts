@@ -30,6 +30,7 @@ export class Namespace<V> implements KVClientOptions<V> {
   /** The close signals of this namespace and its ancestors. */
   readonly closed: readonly AbortSignal[];
   readonly #closeController = new AbortController();
+  #closing: Promise<void> | undefined;
 
   constructor(
     settings: Settings<V>,
@@ -59,13 +60,22 @@ export class Namespace<V> implements KVClientOptions<V> {
     return new Namespace({ ...this.settings, codec }, this.context, this.prefix, this.closed);
   }
 
-  /** Cancels the calls of this and all nested namespaces. The root also closes the connections. */
-  close(): void {
+  /**
+   * Cancels the calls of this and all nested namespaces. The root also ends the session, and closes
+   * the connections.
+   */
+  close(): Promise<void> {
+    return (this.#closing ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    const { calls, members, sessions, transport } = this.context;
     this.#closeController.abort();
-    this.context.calls.cancelClosed();
+    calls.cancelClosed();
     if (this.closed.length > 1) return;
-    this.context.members.stop();
-    this.context.transport.destroy();
+    members.stop();
+    await sessions.close();
+    transport.destroy();
   }
 
   /** Throws for invalid options. Rejects with a `KVError`. */

@@ -2,6 +2,7 @@
 
 import type { Consistency } from '../api/types.js';
 import type { Codec } from './codec.js';
+import type { KVError } from './errors.js';
 
 /** The part of `AbortSignal` that the client uses. */
 export interface AbortSignalLike {
@@ -85,10 +86,44 @@ export interface DeleteOptions extends CallOptions {
 export interface WatchOptions {
   /** The first revision to watch. Default: the one after the watch's first read. */
   fromRevision?: string | undefined;
+  /**
+   * Begin with a `put` for each current entry, and go on with the changes after them, without a
+   * gap. Not with `fromRevision`. Default: false.
+   */
+  initial?: boolean | undefined;
   /** Add `previous` to events: the entry that the change replaced, if known. Default: false. */
   previous?: boolean | undefined;
+  /**
+   * Called for a value that the codec can't decode; its event is skipped. If it is only the
+   * `previous` one, the event comes without that. Default: the watch rejects with the error.
+   */
+  onDecodeError?: ((error: KVError, key: string) => void) | undefined;
   /** Ends the watch, which rejects with an `AbortedError`. */
   signal?: AbortSignalLike | undefined;
+  /**
+   * The time limit in milliseconds of each step of its start: a read, and the first connection. A
+   * watch that has started has no limit. Default: the client's `timeoutMs`.
+   */
+  timeoutMs?: number | undefined;
+}
+
+/** Options of `mirror`. */
+export interface MirrorOptions {
+  /**
+   * Called for a value that the codec can't decode. The mirror lacks that key until it has a valid
+   * value again. Default: a warning of the process.
+   */
+  onDecodeError?: ((error: KVError, key: string) => void) | undefined;
+  /** Aborts the first load, which rejects with an `AbortedError`; later it closes the mirror. */
+  signal?: AbortSignalLike | undefined;
+  /** The time limit of each page of a load, in milliseconds. Default: the client's `timeoutMs`. */
+  timeoutMs?: number | undefined;
+}
+
+/** Options of `namespace`. */
+export interface NamespaceOptions<V> {
+  /** The codec of its values, in place of the client's. */
+  codec: Codec<V>;
 }
 
 /** Options of `lease`. */

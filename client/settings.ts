@@ -96,8 +96,10 @@ const CALL_OPTIONS = Object.freeze({
   delete: [...CALL_NAMES, 'ifRevision'],
   increment: [...CALL_NAMES, 'min', 'max', 'ttlMs'],
   atomicIncrement: ['min', 'max', 'ttlMs'],
-  atomicSet: ['ttlMs'],
-  watch: ['signal', 'fromRevision', 'previous'],
+  atomicSet: ['ttlMs', 'lease'],
+  watch: [...CALL_NAMES, 'fromRevision', 'initial', 'previous', 'onDecodeError'],
+  mirror: [...CALL_NAMES, 'onDecodeError'],
+  namespace: ['codec'],
   lock: [...CALL_NAMES, 'ttlMs', 'waitMs'],
   count: RANGE_NAMES,
   history: [...CALL_NAMES, 'consistency', 'limit'],
@@ -125,6 +127,10 @@ export function checkFlag(name: string, value: unknown, fallback: boolean): bool
   if (value === undefined) return fallback;
   if (typeof value === 'boolean') return value;
   throw invalidArgument(name, `${name} must be true or false`);
+}
+
+export function checkFunction(name: string, value: unknown): void {
+  if (typeof value !== 'function') throw invalidArgument(name, `${name} must be a function`);
 }
 
 export function checkCount(name: string, value: unknown): number | undefined {
@@ -206,7 +212,7 @@ function endpointsOf(value: unknown, scheme: 'http' | 'https'): readonly string[
   return [...new Set(origins)];
 }
 
-function checkCodec(codec: { readonly encode: unknown; readonly decode: unknown } | null): void {
+export function checkCodec(codec: { readonly encode: unknown; readonly decode: unknown } | null): void {
   if (typeof codec?.encode !== 'function' || typeof codec.decode !== 'function') {
     throw invalidArgument(
       'codec',

@@ -122,10 +122,11 @@ export interface Atomic<V = string> {
   check(key: string, revision: string | null): this;
   /**
    * Sets a key. `ttlMs`: milliseconds until it expires, a positive integer. Default: never.
+   * `lease`: the id of a lease; if that has ended, `commit` rejects with a `ConflictError`.
    *
    * @throws {InvalidArgumentError} the key is invalid, or the codec refuses the value.
    */
-  set(key: string, value: V, options?: { ttlMs?: number | undefined }): this;
+  set(key: string, value: V, options?: Pick<SetOptions, 'ttlMs' | 'lease'>): this;
   /**
    * Adds to a counter, like `KVClient.increment`. If the counter can't take it, `commit` rejects
    * with a `ConflictError`, and nothing is changed.
@@ -283,6 +284,8 @@ interface Change<V> {
 export interface Put<V = string> extends Change<V> {
   readonly type: 'put';
   readonly value: V;
+  /** Not a change, but an entry that a watch with `initial` found. Its `n` and `of` are 1. */
+  readonly initial?: true;
 }
 
 /** A key was deleted, or has expired. */

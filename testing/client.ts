@@ -10,22 +10,32 @@ import type {
   DeleteOptions,
   IncrementOptions,
   KVEntry,
+  Mirror,
+  MirrorOptions,
   ReadOptions,
   SetOptions,
+  WatchEvent,
+  WatchOptions,
 } from 'quorumkv-client';
 import { encodeIncrement } from '../client/operations/keys.js';
 import { ERRORS, type Outcome } from '../api/errors.js';
 import { codecs } from '../client/codec.js';
 import { createError, SessionExpiredError, type KVErrorDetails } from '../client/errors.js';
 import { checkKeys, checkRevision, conditionsOf, fullKey } from '../client/operations/encoding.js';
-import { checkOptions, consistencyOf, checkCount, DEFAULTS, checkDuration } from '../client/settings.js';
+import { openMirror } from '../client/operations/watches/mirror.js';
+import { watch } from '../client/operations/watches/watch.js';
+import type { WatchTarget } from '../client/operations/watches/watch-source.js';
+import { checkOptions, consistencyOf, DEFAULTS, checkDuration } from '../client/settings.js';
 import type { Check, TxnOp, Update, UpdateResult } from '../kv/command.js';
+import { etcdRevisionOf } from '../kv/keys/etcd-revision.js';
 import { ServiceError, type StoredEntry } from '../server/service/service.js';
 import type { StoreService } from '../server/service/store-service.js';
 import type { SimulatedCluster } from '../test/simulation/cluster/cluster.js';
+import type { Host } from '../test/simulation/cluster/host.js';
 import { perform } from '../test/simulation/cluster/process.js';
 import type { Random } from '../test/simulation/random.js';
 import type { SimulatedKV } from './index.js';
+import { SimulatedWatchSource } from './watch-source.js';
 
 /** The time limit of one attempt. */
 const ATTEMPT_MS = 1000;
@@ -34,6 +44,7 @@ const BACKOFF_MS = 25;
 type AttemptOutcome<T> = { readonly value: T } | { readonly failure: KVErrorDetails };
 
 export class SimulatedClient implements SimulatedKV {
+  readonly watchSource: SimulatedWatchSource;
   readonly #name: string;
   readonly #cluster: SimulatedCluster;
   readonly #random: Random;
@@ -45,6 +56,9 @@ export class SimulatedClient implements SimulatedKV {
     this.#name = name;
     this.#cluster = cluster;
     this.#random = random;
+    this.watchSource = new SimulatedWatchSource(cluster.world, random, (send, limits) =>
+      this.#call(send, limits, false),
+    );
   }
 
   async get(key: string, options: ReadOptions = {}): Promise<string | undefined> {
@@ -119,6 +133,22 @@ export class SimulatedClient implements SimulatedKV {
     return result.deleted;
   }
 
+  watch(target: WatchTarget, options: WatchOptions = {}): AsyncIterableIterator<WatchEvent> {
+    return watch(this.watchSource, target, options);
+  }
+
+  mirror(prefix: string, options: MirrorOptions = {}): Promise<Mirror> {
+    return openMirror(this.watchSource, prefix, options);
+  }
+
+  async compact(revision: string, options: CallOptions = {}): Promise<{ oldestRevision: string }> {
+    checkOptions('plain', options);
+    checkRevision(revision, 'revision', true);
+    const compact = (service: StoreService) =>
+      service.compact(etcdRevisionOf({ revision: Number(revision), commandIndex: 0 }));
+    return { oldestRevision: String((await this.#call(compact, options, false)).oldestRevision) };
+  }
+
   atomic(): Atomic {
     const checks: Check[] = [];
     const ops: TxnOp[] = [];
@@ -132,8 +162,14 @@ export class SimulatedClient implements SimulatedKV {
       set: (key, value, options = {}) => {
         checkOptions('atomicSet', options);
         fullKey('', key);
-        const ttlMs = checkCount('ttlMs', options.ttlMs);
-        ops.push({ op: 'set', key, value: encodeValue(value), ...(ttlMs !== undefined && { ttlMs }) });
+        const { lease, ttlMs } = conditionsOf(options) ?? {};
+        ops.push({
+          op: 'set',
+          key,
+          value: encodeValue(value),
+          ...(ttlMs !== undefined && { ttlMs }),
+          ...(lease !== undefined && { lease: Number(lease) }),
+        });
         return atomic;
       },
       increment: (key, by = 1, options = {}) => {
@@ -199,7 +235,7 @@ export class SimulatedClient implements SimulatedKV {
   }
 
   async #call<T>(
-    send: (service: StoreService) => Promise<T>,
+    send: (service: StoreService, host: Host) => Promise<T>,
     { timeoutMs, signal }: CallOptions,
     isWrite: boolean,
   ): Promise<T> {
@@ -228,7 +264,10 @@ export class SimulatedClient implements SimulatedKV {
     }
   }
 
-  #attempt<T>(send: (service: StoreService) => Promise<T>, timeoutMs: number): Promise<AttemptOutcome<T>> {
+  #attempt<T>(
+    send: (service: StoreService, host: Host) => Promise<T>,
+    timeoutMs: number,
+  ): Promise<AttemptOutcome<T>> {
     const { world, network, hostList } = this.#cluster;
     const host = this.#random.pick(hostList);
     return new Promise((resolve) => {
@@ -247,7 +286,7 @@ export class SimulatedClient implements SimulatedKV {
         host.arrive(({ service }) => {
           const answer = (value: AttemptOutcome<T>): void =>
             void network.sendOnce(host.id, this.#name, () => settle(value));
-          send(service).then(
+          send(service, host).then(
             (value) => answer({ value }),
             (error: unknown) => answer({ failure: failureOf(error) }),
           );

@@ -22,7 +22,18 @@ export type { FaultKind };
  */
 export type SimulatedKV = Pick<
   KVClient,
-  'get' | 'getEntry' | 'getMany' | 'has' | 'set' | 'delete' | 'deletePrefix' | 'atomic'
+  | 'get'
+  | 'getEntry'
+  | 'getMany'
+  | 'has'
+  | 'set'
+  | 'delete'
+  | 'deletePrefix'
+  | 'atomic'
+  | 'increment'
+  | 'watch'
+  | 'mirror'
+  | 'compact'
 >;
 
 export interface SimulationOptions {

@@ -47,7 +47,7 @@ const CALLS_MAX = 65_536;
  * No attempt is started with less time left: it would just time out, and hide the more useful error
  * of the previous one.
  */
-const ATTEMPT_MIN_MS = 10;
+export const ATTEMPT_MIN_MS = 10;
 
 export class Call<T> implements Waiter {
   /** Its position in the registry. */

@@ -142,7 +142,7 @@ export function outcomeNote(outcome: Outcome): string {
  * The wait before the next attempt: exponential backoff with full jitter, so that clients that
  * failed together do not retry together (M. Brooker, "Exponential Backoff and Jitter", 2015).
  */
-function backoffMs(policy: RetryPolicy, failedAttempts: number): number {
+export function backoffMs(policy: RetryPolicy, failedAttempts: number): number {
   const bound = Math.min(policy.backoffMaxMs, policy.backoffBaseMs * 2 ** Math.min(failedAttempts - 1, 30));
   return Math.random() * bound;
 }

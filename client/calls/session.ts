@@ -8,7 +8,9 @@ import { PATHS } from '../../api/paths.js';
 import { stringField } from '../transport/response.js';
 import { attempt, type Channel } from '../transport/attempt.js';
 import type { NodeRequest } from '../transport/nodes.js';
+import { now } from '../transport/signals.js';
 import type { FailedAttempt, Operation } from './operation.js';
+import { RetryState } from './retry-state.js';
 
 /** Opens a session. Not a write: if it is opened twice, the extra one expires. */
 const OPEN_SESSION: Operation<number> = {
@@ -23,6 +25,9 @@ const OPEN_SESSION: Operation<number> = {
     throw new Error('the field clientId is not a number');
   },
 };
+
+/** `close()` waits no longer for the end of its session, which expires anyway. */
+const CLOSE_MS_MAX = 1_000;
 
 /** A write that waits for a sequence number. */
 export interface Waiter {
@@ -87,6 +92,22 @@ export class Sessions {
     }
     const nodeFailed = request !== undefined;
     return { origin: request?.origin, failure: { code: 'timeout', message, retryable: true, nodeFailed } };
+  }
+
+  /**
+   * Asks the cluster once to end the session; call it when no write is sent any more. Failures are
+   * ignored, among them the refusal by an older server.
+   */
+  async close(): Promise<void> {
+    const session = this.#session;
+    if (session === undefined || session.hasEnded) return;
+    session.end();
+    const { nodes, retry } = this.#channel;
+    const path = `${PATHS.sessions}/${session.clientId}`;
+    const operation: Operation<void> = { isWrite: false, route: 'leader', method: 'DELETE', path, read() {} };
+    const origin = nodes.pick(new RetryState(operation, retry, now()).nodeRequest());
+    const limits = { remainingMs: CLOSE_MS_MAX, signal: new AbortController().signal };
+    await attempt(this.#channel, operation, origin, limits);
   }
 
   #serve(): void {
@@ -156,7 +177,7 @@ class Session {
     this.#onChange();
   }
 
-  /** Called when the session has expired: later writes use another one. */
+  /** Called when the session has expired or is closed: later writes use another one. */
   end(): void {
     this.hasEnded = true;
     this.#onChange();

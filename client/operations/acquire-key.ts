@@ -6,7 +6,8 @@ import type { Namespace } from '../namespace.js';
 import type { LockOptions } from '../options.js';
 import { checkDuration } from '../settings.js';
 import { linkedController, now, onAbort, sleep } from '../transport/signals.js';
-import { startOfWatch, watch } from './watch.js';
+import { createWatchSource } from './watches/http-source.js';
+import { watch } from './watches/watch.js';
 
 /** How often a held key is polled; less often while a watch would report its release. */
 const POLL_MS_MIN = 25;
@@ -71,7 +72,7 @@ function watchRelease(
 
   const follow = async (): Promise<void> => {
     // Only the deletion matters, so any codec will do.
-    const raw = namespace.withCodec(codecs.bytes);
+    const raw = createWatchSource(namespace.withCodec(codecs.bytes));
     let from = BigInt(currentRevision ?? 0) + 1n;
     for (;;) {
       try {
@@ -80,7 +81,7 @@ function watchRelease(
       } catch (error) {
         if (!(error instanceof CompactedError)) throw error;
         // The key was set before the history begins, and may have been deleted since.
-        from = await startOfWatch(namespace, { key }, limits);
+        from = await raw.nextRevision({ key }, limits);
         wake.abort();
       }
     }

@@ -10,7 +10,8 @@ import { acquireKey, waitMsOf } from './acquire-key.js';
 import { fullKey } from './encoding.js';
 import { readEntry } from './keys.js';
 import { acquireLease } from './leases.js';
-import { interruptible, startOfWatch, watch } from './watch.js';
+import { createWatchSource } from './watches/http-source.js';
+import { interruptible, watch } from './watches/watch.js';
 
 export function createElection<V>(namespace: Namespace<V>, key: string): Election<V> {
   fullKey(namespace.prefix, key);
@@ -19,12 +20,13 @@ export function createElection<V>(namespace: Namespace<V>, key: string): Electio
     leader,
     campaign: (value, options = {}) => campaign(namespace, key, value, options),
     observe({ signal } = {}) {
+      const source = createWatchSource(namespace);
       let changes: ReturnType<typeof watch<V>> | undefined;
       const follow = async function* () {
-        const fromRevision = String(await startOfWatch(namespace, { key }, { signal }));
+        const fromRevision = String(await source.nextRevision({ key }, { signal }));
         const first = await leader({ signal });
         yield first;
-        changes = watch(namespace, { key }, { fromRevision, signal });
+        changes = watch(source, { key }, { fromRevision, signal });
         for await (const event of changes) {
           if (first !== undefined && BigInt(event.revision) <= BigInt(first.revision)) continue;
           yield event.type === 'put' ? { key, value: event.value, revision: event.revision } : undefined;
@@ -78,7 +80,7 @@ function leadershipOf<V>(
     const fromRevision = String(BigInt(revision) + 1n);
     const ended = AbortSignal.any([resigned.signal, lease.signal]);
     // Any change counts, even to a value that this client's codec can't decode.
-    const raw = namespace.withCodec(codecs.bytes);
+    const raw = createWatchSource(namespace.withCodec(codecs.bytes));
     for await (const event of watch(raw, { key }, { fromRevision, signal: ended })) {
       const message = `the leadership of ${JSON.stringify(key)} is lost: another client changed the key (${event.type})`;
       deposed.abort(createError({ code: 'revision-mismatch', message, retryable: true }));

@@ -82,13 +82,13 @@ export function innerKey(namespace: string, key: unknown): string {
 /** The entry in a response; throws if it is invalid. */
 export function entryOf<V>({ codec, prefix }: Namespace<V>, body: unknown): KVEntry<V> {
   const { key, ...facts } = keyOf(prefix, body);
-  return { key, value: decodeValue(codec, key, body as ResponseBody), ...facts };
+  return { key, value: decodeValue(codec, key, bytesOf(body as ResponseBody)), ...facts };
 }
 
-/** Decodes the value in a response or event; throws a `KVError` that names the key. */
-export function decodeValue<V>(codec: Codec<V>, key: string, body: ResponseBody): V {
+/** Throws a `KVError` that names the key. */
+export function decodeValue<V>(codec: Codec<V>, key: string, bytes: Uint8Array): V {
   try {
-    return codec.decode(bytesOf(body));
+    return codec.decode(bytes);
   } catch (cause) {
     const message = `the value of ${JSON.stringify(key)} can't be decoded: ${messageOf(cause)}`;
     throw createError({ code: 'bad-response', message, cause });
@@ -131,7 +131,7 @@ export function wireValue(encoded: string | Uint8Array): { value: string } | { v
 }
 
 /** The bytes of a value in JSON, or in the binary form of a pipeline; throws if there is none. */
-function bytesOf({ value, valueBase64 }: ResponseBody): Uint8Array {
+export function bytesOf({ value, valueBase64 }: ResponseBody): Uint8Array {
   // A plain Uint8Array, since a `Buffer` behaves differently: its `slice` shares memory.
   if (typeof value === 'string') return new TextEncoder().encode(value);
   if (typeof valueBase64 === 'string') return new Uint8Array(Buffer.from(valueBase64, 'base64'));

@@ -4,10 +4,18 @@ import { PATHS } from '../../api/paths.js';
 import { invalidArgument } from '../errors.js';
 import type { Namespace } from '../namespace.js';
 import type { CallOptions } from '../options.js';
-import { checkOptions, checkCount, checkKnownOptions } from '../settings.js';
+import { checkOptions, checkKnownOptions } from '../settings.js';
 import { isRecord, stringField, type ResponseBody } from '../transport/response.js';
 import type { Atomic, CommitResult, Transaction, TransactionResult } from '../types.js';
-import { checkRevision, encodeValue, entryOf, fullKey, innerKey, wireValue } from './encoding.js';
+import {
+  checkRevision,
+  conditionsOf,
+  encodeValue,
+  entryOf,
+  fullKey,
+  innerKey,
+  wireValue,
+} from './encoding.js';
 import { encodeIncrement } from './keys.js';
 
 export function createAtomic<V>(namespace: Namespace<V>): Atomic<V> {
@@ -23,8 +31,8 @@ export function createAtomic<V>(namespace: Namespace<V>): Atomic<V> {
     set(key, value, options = {}) {
       checkOptions('atomicSet', options);
       const full = fullKey(namespace.prefix, key);
-      const ttlMs = checkCount('ttlMs', options.ttlMs);
-      ops.push({ op: 'set', key: full, ...wireValue(encodeValue(namespace.codec, value)), ttlMs });
+      const expiry = conditionsOf(options);
+      ops.push({ op: 'set', key: full, ...wireValue(encodeValue(namespace.codec, value)), ...expiry });
       return atomic;
     },
     increment(key, by = 1, options = {}) {

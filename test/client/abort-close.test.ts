@@ -116,6 +116,33 @@ test('close() during calls: they reject at once, with the known outcome', async 
   t.is(third!.outcome, 'not-applied');
 });
 
+test('close() ends the session once, also if a node refuses that or never answers', async (t) => {
+  for (const step of [problem('no-such-route'), problem('upgrade-pending'), broken, hung]) {
+    const node = await scripted(t, written());
+    node.scriptClosings(step);
+    const kv = clientOf(t, node.address);
+    await kv.set('k', 'v');
+    await kv.namespace('a/').close();
+    t.is(node.closings.length, 0);
+    await Promise.all([kv.close(), kv.close()]);
+    const [clientId] = node.seen[0]!.session!.split('/');
+    t.deepEqual(
+      node.closings.map(({ method, path }) => `${method} ${path}`),
+      [`DELETE /sessions/${clientId}`],
+    );
+  }
+});
+
+test('a write that is in flight at close() is not sent again', async (t) => {
+  const node = await scripted(t, hung);
+  const kv = clientOf(t, node.address);
+  const error = errorOf(t, kv.set('k', 'v'));
+  await node.arrived(1);
+  await kv.close();
+  t.like(await error, { code: 'closed', outcome: 'unknown' });
+  t.deepEqual([node.seen.length, node.openings.length, node.closings.length], [1, 1, 1]);
+});
+
 test('await using closes', async (t) => {
   const node = await scripted(t, found());
   const kv = new KVClient(node.address);

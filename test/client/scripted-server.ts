@@ -27,16 +27,20 @@ export type Step = (response: ServerResponse, seen: Seen, socket: Socket) => voi
 export interface Scripted {
   readonly address: string;
   readonly origin: string;
-  /** All requests except `POST /sessions`, in order of arrival. */
+  /** All requests except those for `/sessions`, in order of arrival. */
   readonly seen: Seen[];
   /** Every `POST /sessions`. */
   readonly openings: Seen[];
+  /** Every `DELETE /sessions/{id}`. */
+  readonly closings: Seen[];
   /** Connections accepted. */
   readonly connections: () => number;
   /** Steps for the next requests, one each; the last one repeats. */
   script(...steps: Step[]): void;
   /** The same for `POST /sessions`, which succeeds by default. */
   scriptSessions(...steps: Step[]): void;
+  /** The same for `DELETE /sessions/{id}`, which succeeds by default. */
+  scriptClosings(...steps: Step[]): void;
   /** Resolves once this number of requests has arrived. */
   arrived(count: number, kind?: 'seen' | 'openings'): Promise<void>;
   /** Refuses connections from now on, and breaks the open ones. */
@@ -45,8 +49,8 @@ export interface Scripted {
 
 /** A server on a free port, stopped when the test ends. */
 export async function scripted(t: ExecutionContext, ...steps: Step[]): Promise<Scripted> {
-  const arrivals = { seen: [] as Seen[], openings: [] as Seen[] };
-  const scripts = { seen: steps, openings: [] as Step[] };
+  const arrivals = { seen: [] as Seen[], openings: [] as Seen[], closings: [] as Seen[] };
+  const scripts = { seen: steps, openings: [] as Step[], closings: [ok({ closed: true })] };
   const waiters = new Set<() => void>();
   let connections = 0;
   const server = createServer((request, response) => {
@@ -64,7 +68,7 @@ export async function scripted(t: ExecutionContext, ...steps: Step[]): Promise<S
         isPacked,
         at: Date.now(),
       };
-      const kind = entry.path === PATHS.sessions ? 'openings' : 'seen';
+      const kind = kindOf(entry.path);
       arrivals[kind].push(entry);
       const script = scripts[kind];
       const step = script.length > 1 ? script.shift() : script[0];
@@ -94,6 +98,9 @@ export async function scripted(t: ExecutionContext, ...steps: Step[]): Promise<S
     scriptSessions: (...next) => {
       scripts.openings = next;
     },
+    scriptClosings: (...next) => {
+      scripts.closings = next;
+    },
     arrived: (count, kind = 'seen') =>
       new Promise((resolve) => {
         const check = () => {
@@ -106,6 +113,11 @@ export async function scripted(t: ExecutionContext, ...steps: Step[]): Promise<S
       }),
     stop,
   };
+}
+
+function kindOf(path: string): 'seen' | 'openings' | 'closings' {
+  if (path === PATHS.sessions) return 'openings';
+  return path.startsWith(`${PATHS.sessions}/`) ? 'closings' : 'seen';
 }
 
 /** An address that nothing listens on. */

@@ -27,5 +27,6 @@ import '../scripts/cluster.test.js';
 import '../scripts/demo.test.js';
 import '../server/startup/decide-data.test.js';
 import '../testing/docs.test.js';
+import '../testing/mirror.test.js';
 import '../testing/package.test.js';
 import '../testing/testing.test.js';

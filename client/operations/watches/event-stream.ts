@@ -1,29 +1,25 @@
-/** Watches: a stream of events that continues on another node after a failure. */
+/** `GET /watch`: a stream of events that continues on another node after a failure. */
 
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
-import { PATHS } from '../../api/paths.js';
-import { progressOf } from '../../api/watch-progress.js';
-import { type ClientContext, stopError } from '../calls/call.js';
-import { RetryState } from '../calls/retry-state.js';
-import { createError, invalidArgument } from '../errors.js';
-import type { Namespace } from '../namespace.js';
-import type { CallOptions, WatchOptions } from '../options.js';
-import { checkOptions, checkFlag, checkKnownOptions } from '../settings.js';
-import { recordOutcome } from '../transport/attempt.js';
+import { PATHS } from '../../../api/paths.js';
+import { progressOf } from '../../../api/watch-progress.js';
+import { ATTEMPT_MIN_MS, type ClientContext, stopError } from '../../calls/call.js';
+import { RetryState } from '../../calls/retry-state.js';
+import { createError } from '../../errors.js';
+import type { Namespace } from '../../namespace.js';
+import { recordOutcome } from '../../transport/attempt.js';
 import {
   badResponse,
   hintsOf,
   interpret,
   isRecord,
-  stringField,
   decodingFailure,
-  type ResponseBody,
   type Failure,
-} from '../transport/response.js';
-import { linkedController, now, sleep } from '../transport/signals.js';
-import type { Exchange } from '../transport/transport.js';
-import type { WatchEvent } from '../types.js';
-import { checkRevision, decodeValue, entryOf, fullKey, innerKey } from './encoding.js';
+} from '../../transport/response.js';
+import { linkedController, now, sleep } from '../../transport/signals.js';
+import type { Exchange } from '../../transport/transport.js';
+import { bytesOf, entryOf, innerKey } from '../encoding.js';
+import type { StreamItem, StreamOptions } from './watch-source.js';
 
 /** A connection without data for this long is dead: the server sends a comment every 15 s. */
 const KEEPALIVE_MS_MAX = 45_000;
@@ -40,71 +36,29 @@ const RETRY_AFTER_MS_MAX = 60_000;
  */
 const EVENT_CHARS_MAX = 400 << 20;
 
-/** A key, or all keys with a prefix; an empty prefix means all keys. */
-type WatchTarget = { readonly key: string } | { readonly prefix: string };
-
-/** Determines the current revision at once, but connects only when the first event is requested. */
-export function watch<V>(
-  namespace: Namespace<V>,
-  target: WatchTarget,
-  options: WatchOptions,
-): AsyncGenerator<WatchEvent<V>, void> {
-  checkOptions('watch', options);
-  checkRevision(options.fromRevision, 'fromRevision');
-  const query = queryOf(namespace.prefix, target);
-  if (checkFlag('previous', options.previous, false)) query.set('previous', 'true');
-  const { fromRevision, signal } = options;
-  const startRevision =
-    fromRevision === undefined
-      ? startOfWatch(namespace, target, { signal })
-      : Promise.resolve(BigInt(fromRevision));
-  // The error is reported with the first event.
-  startRevision.catch(() => undefined);
-  const returned = new AbortController();
-  const events = async function* () {
-    yield* new Watch(namespace, query, options, returned.signal).events(startRevision);
-  };
-  return interruptible(events(), () => returned.abort());
-}
-
-/** Makes `return()` call `stop` first. On its own, it would wait for the generator's next value. */
-export function interruptible<T>(
-  generator: AsyncGenerator<T, void>,
-  stop: () => void,
-): AsyncGenerator<T, void> {
-  const end = generator.return.bind(generator);
-  return Object.assign(generator, {
-    return(value: void | PromiseLike<void>) {
-      stop();
-      return end(value);
-    },
-  });
-}
-
-class Watch<V> {
-  readonly #namespace: Namespace<V>;
+export class EventStream {
+  readonly #namespace: Namespace<Uint8Array>;
   readonly #query: URLSearchParams;
-  readonly #signal: WatchOptions['signal'];
-  readonly #returned: AbortSignal;
-  readonly #stop: AbortController;
+  readonly #signal: AbortSignal;
   /** The failures since the last event. */
   #retryState: RetryState;
   /** The watch fails if no connection succeeds before this time. */
-  #deadlineMs = Infinity;
+  #deadlineMs: number;
   /** The last event that was delivered; with `n: 0`, everything before the revision. */
-  #last = { revision: 0n, n: 0 };
+  #last: { readonly revision: bigint; readonly n: number };
 
   constructor(
-    namespace: Namespace<V>,
+    namespace: Namespace<Uint8Array>,
     query: URLSearchParams,
-    { signal }: WatchOptions,
-    returned: AbortSignal,
+    { fromRevision, previous, signal, timeoutMs = namespace.settings.timeoutMs }: StreamOptions,
   ) {
     this.#namespace = namespace;
     this.#query = query;
+    if (previous) query.set('previous', 'true');
+    query.set('fromRevision', String(fromRevision));
     this.#signal = signal;
-    this.#returned = returned;
-    this.#stop = linkedController([...namespace.closed, signal, returned]);
+    this.#last = { revision: fromRevision, n: 0 };
+    this.#deadlineMs = now() + timeoutMs;
     this.#retryState = this.#newRetryState();
   }
 
@@ -113,41 +67,33 @@ class Watch<V> {
     return new RetryState({ isWrite: false, route: 'any' }, retry, now());
   }
 
-  async *events(startRevision: Promise<bigint>): AsyncGenerator<WatchEvent<V>, void> {
-    const { closed, context, settings } = this.#namespace;
-    const stopped = this.#stop.signal;
-    try {
-      this.#last = { revision: await startRevision, n: 0 };
-      this.#query.set('fromRevision', String(this.#last.revision));
-      this.#deadlineMs = now() + settings.timeoutMs;
-      for (;;) {
-        const origin = context.nodes.pick(this.#retryState.nodeRequest());
-        const failure = yield* this.#connection(origin);
-        if (!stopped.aborted) {
-          const retryAfterMs = Math.min(failure.retryAfterMs ?? 0, RETRY_AFTER_MS_MAX);
-          const failed = { origin, failure: { ...failure, retryAfterMs } };
-          this.#retryState.recordFailure(failure);
-          const nextMs = this.#retryState.nextAttemptMs(context.nodes, failed);
-          if (nextMs === undefined || nextMs > this.#deadlineMs)
-            throw createError({ ...failure, outcome: 'not-applied' });
-          await sleep(nextMs - now(), stopped);
-        }
-        if (this.#returned.aborted) return;
-        if (stopped.aborted) throw stopError({ closed, signal: this.#signal });
-      }
-    } finally {
-      this.#stop.abort();
+  async *items(): AsyncGenerator<StreamItem, void> {
+    const { closed, context } = this.#namespace;
+    const signal = this.#signal;
+    while (!signal.aborted) {
+      const origin = context.nodes.pick(this.#retryState.nodeRequest());
+      const failure = yield* this.#connection(origin);
+      if (this.#signal.aborted) break;
+      const retryAfterMs = Math.min(failure.retryAfterMs ?? 0, RETRY_AFTER_MS_MAX);
+      const failed = { origin, failure: { ...failure, retryAfterMs } };
+      this.#retryState.recordFailure(failure);
+      const nextMs = this.#retryState.nextAttemptMs(context.nodes, failed);
+      const error = createError({ ...failure, outcome: 'not-applied' });
+      if (nextMs === undefined || nextMs + ATTEMPT_MIN_MS > this.#deadlineMs) throw error;
+      yield { type: 'disconnected', error };
+      await sleep(nextMs - now(), signal);
     }
+    throw stopError({ closed, signal });
   }
 
-  /** Yields the events of one connection; returns why it ended. */
-  async *#connection(origin: string): AsyncGenerator<WatchEvent<V>, Failure> {
+  /** Yields the items of one connection; returns why it ended. */
+  async *#connection(origin: string): AsyncGenerator<StreamItem, Failure> {
     const { nodes, transport, retry } = this.#namespace.context;
-    const keepalive = new KeepaliveTimer(this.#stop.signal, () => isHanging(this.#namespace.context, origin));
+    const keepalive = new KeepaliveTimer(this.#signal, () => isHanging(this.#namespace.context, origin));
     const toFailure = (exchange: Exchange): Failure => {
       const result = interpret(origin, [], exchange);
       const failure = 'failure' in result ? result.failure : badResponse(`${origin} has no watches`);
-      if (!this.#stop.signal.aborted) recordOutcome(nodes, origin, result, failure);
+      if (!this.#signal.aborted) recordOutcome(nodes, origin, result, failure);
       return failure;
     };
     try {
@@ -156,11 +102,12 @@ class Watch<V> {
         // Takes precedence over `fromRevision`.
         headers: { 'last-event-id': `${this.#last.revision}.${this.#last.n}` },
         signal: keepalive.signal,
-        phaseMs: retry.attemptTimeoutMs,
+        phaseMs: Math.max(1, Math.min(retry.attemptTimeoutMs, this.#deadlineMs - now())),
       });
       if (exchange.kind !== 'streaming') return toFailure(exchange);
       nodes.recordResponse(origin, hintsOf(exchange.headers), true);
       this.#deadlineMs = Infinity;
+      yield { type: 'connected' };
       const { messages, feed } = createEventReader();
       try {
         for await (const chunk of exchange.chunks) {
@@ -171,7 +118,7 @@ class Watch<V> {
             const event = 'code' in message ? message : this.#eventOf(message, origin);
             if (event === undefined) continue;
             if ('code' in event) return event;
-            this.#retryState = this.#newRetryState();
+            if (event.type !== 'progress') this.#retryState = this.#newRetryState();
             yield event;
           }
           keepalive.resume();
@@ -186,12 +133,9 @@ class Watch<V> {
     }
   }
 
-  /** The change in a message; undefined if it has none, or was already delivered. */
-  #eventOf(
-    { event, id = '', data }: EventSourceMessage,
-    origin: string,
-  ): WatchEvent<V> | Failure | undefined {
-    const { codec, prefix } = this.#namespace;
+  /** The change or progress in a message; undefined if it has none, or was already delivered. */
+  #eventOf({ event, id = '', data }: EventSourceMessage, origin: string): StreamItem | Failure | undefined {
+    const { prefix } = this.#namespace;
     const [, revision = '', number] = /^(\d+)\.(\d+)$/.exec(id) ?? [];
     const position = { revision: BigInt(revision), n: Number(number) };
     const isChange = event === 'put' || event === 'delete';
@@ -204,8 +148,9 @@ class Watch<V> {
       // Without progress events, a watch without events would resume at a revision that is no
       // longer in the history. If the client was too slow, the server reports where to resume, and
       // ends the stream.
-      if (isChange || event === 'progress' || event === 'cut-off') this.#last = position;
-      if (!isChange) return undefined;
+      if (!isChange && event !== 'progress' && event !== 'cut-off') return undefined;
+      this.#last = position;
+      if (!isChange) return { type: 'progress', revision: position.revision - 1n };
       const body: unknown = JSON.parse(data);
       if (!isRecord(body)) throw new Error('its data is not an object');
       const { of = 1, reason, previous } = body;
@@ -218,7 +163,7 @@ class Watch<V> {
         ...(previous !== undefined && { previous: entryOf(this.#namespace, previous) }),
       };
       return event === 'put'
-        ? { type: event, ...change, value: decodeValue(codec, key, body) }
+        ? { type: event, ...change, value: bytesOf(body) }
         : { type: event, ...change, ...(reason === 'expired' && { reason }) };
     } catch (error) {
       return decodingFailure(`an event from ${origin}`, error);
@@ -317,32 +262,4 @@ function createEventReader() {
     },
   });
   return { messages, feed: (chunk: Uint8Array) => parser.feed(decoder.decode(chunk, { stream: true })) };
-}
-
-function queryOf(namespace: string, target: WatchTarget): URLSearchParams {
-  checkKnownOptions(target, ['key', 'prefix'], '');
-  const { key, prefix }: { key?: unknown; prefix?: unknown } = target;
-  if ((key === undefined) === (prefix === undefined)) {
-    throw invalidArgument('key', 'a watch needs either { key } or { prefix }');
-  }
-  if (key !== undefined) return new URLSearchParams({ key: fullKey(namespace, key) });
-  if (prefix === '') return new URLSearchParams({ prefix: namespace });
-  return new URLSearchParams({ prefix: fullKey(namespace, prefix, 'prefix') });
-}
-
-/**
- * The first revision that a watch returns if it starts now. Read from the leader, since the node
- * that serves the watch may be behind.
- */
-export async function startOfWatch(
-  namespace: Namespace<unknown>,
-  target: WatchTarget,
-  options: CallOptions,
-): Promise<bigint> {
-  const watched = queryOf(namespace.prefix, target);
-  const prefix = watched.get('prefix') ?? watched.get('key') ?? '';
-  const page = new URLSearchParams({ limit: '1', keysOnly: 'true', ...(prefix !== '' && { prefix }) });
-  const path = `${PATHS.kv}?${page.toString()}`;
-  const read = (body: ResponseBody) => stringField(body, 'revision');
-  return BigInt(await namespace.request({ method: 'GET', path, read }, options)) + 1n;
 }

@@ -1,0 +1,38 @@
+/** The source of watches and mirrors on a real cluster. */
+
+import { PATHS } from '../../../api/paths.js';
+import { backoffMs } from '../../calls/retry-state.js';
+import { codecs } from '../../codec.js';
+import type { Namespace } from '../../namespace.js';
+import { stringField, type ResponseBody } from '../../transport/response.js';
+import { sleep } from '../../transport/signals.js';
+import { listPages } from '../listings/list.js';
+import { EventStream } from './event-stream.js';
+import { fullTarget, type RawPage, type WatchSource } from './watch-source.js';
+
+export function createWatchSource<V>(namespace: Namespace<V>): WatchSource<V> {
+  const { codec, closed, settings } = namespace;
+  const raw = namespace.withCodec(codecs.bytes);
+  return {
+    codec,
+    closed,
+    prefix: namespace.prefix,
+    // Read from the leader, since the node that serves the watch may be behind.
+    async nextRevision(target, limits) {
+      const full = fullTarget(namespace.prefix, target);
+      const prefix = 'key' in full ? full.key : full.prefix;
+      const page = new URLSearchParams({ limit: '1', keysOnly: 'true', ...(prefix !== '' && { prefix }) });
+      const path = `${PATHS.kv}?${page.toString()}`;
+      const read = (body: ResponseBody) => stringField(body, 'revision');
+      return BigInt(await namespace.request({ method: 'GET', path, read }, limits)) + 1n;
+    },
+    async readPage(query, limits) {
+      const first = await listPages(raw, { ...query, ...limits, consistency: 'linearizable' }).next();
+      // Every listing has a page, and without `keysOnly` its entries have values.
+      return first.value as unknown as RawPage;
+    },
+    stream: (target, options) =>
+      new EventStream(raw, new URLSearchParams(fullTarget(namespace.prefix, target)), options).items(),
+    backOff: (failures, signal) => sleep(backoffMs(settings.retry, failures), signal),
+  };
+}

@@ -1,0 +1,32 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+/** The public types of mirrors. */
+
+import type { KVError } from '../../errors.js';
+
+/** A key of a mirror has got a value, or is gone. */
+export type MirrorChange<V = string> =
+  | { readonly type: 'put'; readonly key: string; readonly value: V }
+  | { readonly type: 'delete'; readonly key: string };
+
+/**
+ * A local copy of the keys with a prefix, in no particular order. It always shows them as they were
+ * at one revision, shortly behind the cluster while it is connected.
+ */
+export interface Mirror<V = string> extends ReadonlyMap<string, V>, AsyncDisposable {
+  /** The revision of the store that it shows. */
+  readonly revision: string;
+  /** Whether a node sends it the changes. If not, it keeps its entries, and keeps trying. */
+  readonly isConnected: boolean;
+  /** Why it is not connected; undefined while it is. */
+  readonly error: KVError | undefined;
+  /**
+   * Calls the listener after each revision or reload that has changed the mirror, with one change
+   * per key. Returns a function that removes the listener.
+   */
+  onChange(listener: (changes: readonly MirrorChange<V>[]) => void): () => void;
+  /** Calls the listener when `isConnected` has changed. Returns a function that removes it. */
+  onConnectionChange(listener: (isConnected: boolean) => void): () => void;
+  /** Stops following the store. The entries stay readable. */
+  close(): Promise<void>;
+}

@@ -1,0 +1,256 @@
+/** Mirrors: a `Map` that is loaded at one revision, and then follows the changes. */
+
+import { createHash } from 'node:crypto';
+import { stopError } from '../../calls/call.js';
+import { CompactedError, createError, KVError, messageOf } from '../../errors.js';
+import type { MirrorOptions } from '../../options.js';
+import { checkFunction, checkOptions } from '../../settings.js';
+import { linkedController, onAbort } from '../../transport/signals.js';
+import { fullKey } from '../encoding.js';
+import type { Mirror, MirrorChange } from './mirror-types.js';
+import { tryDecode } from './watch.js';
+import { readCurrent, type WatchSource } from './watch-source.js';
+
+/** The first load starts again if the history loses its revision, but not for ever. */
+const FIRST_LOADS_MAX = 3;
+
+/** The new state of keys; undefined for those that are deleted. */
+type Updates = Map<string, { readonly value: Uint8Array; readonly revision: string } | undefined>;
+
+export async function openMirror<V>(
+  source: WatchSource<V>,
+  prefix: string,
+  options: MirrorOptions,
+): Promise<Mirror<V>> {
+  checkOptions('mirror', options);
+  if (prefix !== '') fullKey(source.prefix, prefix, 'prefix');
+  if (options.onDecodeError !== undefined) checkFunction('onDecodeError', options.onDecodeError);
+  return MirrorMap.open(source, prefix, options);
+}
+
+/** Only `#apply` changes the entries, in one synchronous step, so nobody sees a part of it. */
+class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
+  readonly #source: WatchSource<V>;
+  readonly #target: { readonly prefix: string };
+  readonly #options: MirrorOptions;
+  readonly #stop: AbortController;
+  readonly #changeListeners = new Listeners<readonly MirrorChange<V>[]>();
+  readonly #connectionListeners = new Listeners<boolean>();
+  /**
+   * The revision and a hash of each key's value, by which a reload finds what has changed. The
+   * revision alone is not enough: a cluster that replaces another may use the same ones.
+   */
+  readonly #versions = new Map<string, string>();
+  #revision = 0n;
+  #error: KVError | undefined;
+  /** The failed loads and streams since the last change. */
+  #failures = 0;
+
+  private constructor(source: WatchSource<V>, prefix: string, options: MirrorOptions) {
+    super();
+    this.#source = source;
+    this.#target = { prefix };
+    this.#options = options;
+    const { closed } = source;
+    const { signal } = options;
+    this.#stop = linkedController([...closed, signal]);
+    onAbort(this.#stop.signal, () => {
+      const isByOwner = [...closed, signal].every((one) => one?.aborted !== true);
+      const message = 'the mirror is closed';
+      this.#setError(isByOwner ? createError({ code: 'closed', message }) : stopError({ closed, signal }));
+    });
+  }
+
+  static async open<V>(source: WatchSource<V>, prefix: string, options: MirrorOptions): Promise<Mirror<V>> {
+    const mirror = new MirrorMap(source, prefix, options);
+    for (let loads = 1; ; loads += 1) {
+      try {
+        await mirror.#load();
+        void mirror.#run();
+        return mirror;
+      } catch (error) {
+        if (error instanceof CompactedError && loads < FIRST_LOADS_MAX) continue;
+        const reason = mirror.#error ?? error;
+        await mirror.close();
+        throw reason;
+      }
+    }
+  }
+
+  get revision(): string {
+    return String(this.#revision);
+  }
+
+  get isConnected(): boolean {
+    return this.#error === undefined;
+  }
+
+  get error(): KVError | undefined {
+    return this.#error;
+  }
+
+  onChange(listener: (changes: readonly MirrorChange<V>[]) => void): () => void {
+    return this.#changeListeners.add(listener);
+  }
+
+  onConnectionChange(listener: (isConnected: boolean) => void): () => void {
+    return this.#connectionListeners.add(listener);
+  }
+
+  close(): Promise<void> {
+    this.#stop.abort();
+    return Promise.resolve();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  override set(): never {
+    throw readOnly();
+  }
+
+  override delete(): never {
+    throw readOnly();
+  }
+
+  override clear(): never {
+    throw readOnly();
+  }
+
+  /** Even a refusal is retried: a token may be replaced, or a right be granted again. */
+  async #run(): Promise<void> {
+    const { signal } = this.#stop;
+    let mustLoad = false;
+    while (!signal.aborted) {
+      try {
+        if (mustLoad) await this.#load();
+        mustLoad = false;
+        await this.#follow();
+      } catch (cause) {
+        if (this.#stop.signal.aborted) return;
+        const error =
+          cause instanceof KVError
+            ? cause
+            : createError({ code: 'internal', message: messageOf(cause), cause });
+        // After a restore, the revision is either before the history or one that never existed.
+        mustLoad ||= error.code === 'revision-compacted' || error.code === 'bad-request';
+        this.#setError(error);
+        this.#failures += 1;
+        await this.#source.backOff(this.#failures, signal);
+      }
+    }
+  }
+
+  async #load(): Promise<void> {
+    const limits = { signal: this.#stop.signal, timeoutMs: this.#options.timeoutMs };
+    const updates: Updates = new Map();
+    for (const key of this.#versions.keys()) updates.set(key, undefined);
+    let revision = 0n;
+    for await (const page of readCurrent(this.#source, this.#target, limits)) {
+      revision = BigInt(page.revision);
+      for (const entry of page.entries) updates.set(entry.key, entry);
+    }
+    this.#apply(updates, revision);
+  }
+
+  /** Collects the events of a revision until it is known to have no more. */
+  async #follow(): Promise<void> {
+    const { signal } = this.#stop;
+    const { timeoutMs } = this.#options;
+    const options = { fromRevision: this.#revision + 1n, previous: false, signal, timeoutMs };
+    const updates: Updates = new Map();
+    let collected = 0n;
+    const completeUpTo = (revision: bigint): void => {
+      if (revision < collected || revision <= this.#revision) return;
+      this.#apply(updates, revision);
+      updates.clear();
+      this.#failures = 0;
+    };
+    for await (const item of this.#source.stream(this.#target, options)) {
+      if (signal.aborted) return;
+      if (item.type === 'connected') await this.#confirmConnection();
+      else if (item.type === 'disconnected') this.#setError(item.error);
+      else if (item.type === 'progress') completeUpTo(item.revision);
+      else {
+        const revision = BigInt(item.revision);
+        completeUpTo(revision - 1n);
+        collected = revision;
+        updates.set(item.key, item.type === 'put' ? item : undefined);
+        if (item.n === item.of) completeUpTo(revision);
+      }
+    }
+  }
+
+  /** A node lets a watch wait for a revision to come, so a cluster that is behind says nothing. */
+  async #confirmConnection(): Promise<void> {
+    if (this.isConnected) return;
+    const limits = { signal: this.#stop.signal, timeoutMs: this.#options.timeoutMs };
+    if ((await this.#source.nextRevision(this.#target, limits)) <= this.#revision)
+      throw createError({
+        code: 'bad-request',
+        message: `the cluster has never had revision ${this.#revision}`,
+      });
+    this.#stop.signal.throwIfAborted();
+    this.#setError(undefined);
+  }
+
+  #apply(updates: Updates, revision: bigint): void {
+    this.#stop.signal.throwIfAborted();
+    const { onDecodeError = (error) => process.emitWarning(error) } = this.#options;
+    const report = (error: KVError, key: string) => callSafely(() => onDecodeError(error, key));
+    const changes: MirrorChange<V>[] = [];
+    // The codec and `onDecodeError` may read the mirror, so they run before it changes.
+    for (const [key, entry] of updates) {
+      const version =
+        entry && `${entry.revision} ${createHash('sha256').update(entry.value).digest('base64')}`;
+      if (version === this.#versions.get(key)) continue;
+      if (version === undefined) this.#versions.delete(key);
+      else this.#versions.set(key, version);
+      const decoded = entry && tryDecode(this.#source.codec, key, entry.value, report);
+      if (decoded !== undefined) changes.push({ type: 'put', key, value: decoded.value });
+      else if (this.has(key)) changes.push({ type: 'delete', key });
+    }
+    for (const change of changes) {
+      if (change.type === 'put') super.set(change.key, change.value);
+      else super.delete(change.key);
+    }
+    this.#revision = revision;
+    if (changes.length > 0) this.#changeListeners.call(changes);
+  }
+
+  #setError(error: KVError | undefined): void {
+    const wasConnected = this.isConnected;
+    this.#error = error;
+    if (this.isConnected !== wasConnected) this.#connectionListeners.call(this.isConnected);
+  }
+}
+
+function readOnly(): TypeError {
+  return new TypeError('a mirror is read-only; write through its client');
+}
+
+class Listeners<T> {
+  readonly #listeners = new Set<(value: T) => void>();
+
+  add(listener: (value: T) => void): () => void {
+    checkFunction('listener', listener);
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  call(value: T): void {
+    for (const listener of [...this.#listeners]) callSafely(() => listener(value));
+  }
+}
+
+/** As with an `EventTarget`, a listener's error is an uncaught exception. */
+function callSafely(callback: () => void): void {
+  try {
+    callback();
+  } catch (error) {
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+}

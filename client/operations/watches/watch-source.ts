@@ -1,0 +1,87 @@
+/** What watches and mirrors need from a cluster: a real one, or that of `quorumkv/testing`. */
+
+import type { Codec } from '../../codec.js';
+import { invalidArgument, type KVError } from '../../errors.js';
+import type { CallOptions } from '../../options.js';
+import { checkKnownOptions } from '../../settings.js';
+import type { KVEntry, ListPage, WatchEvent } from '../../types.js';
+import { fullKey } from '../encoding.js';
+
+/** A key, or all keys with a prefix; an empty prefix means all keys. */
+export type WatchTarget = { readonly key: string } | { readonly prefix: string };
+
+export type StreamItem =
+  | WatchEvent<Uint8Array>
+  /** All events up to and including this revision have been delivered. */
+  | { readonly type: 'progress'; readonly revision: bigint }
+  | { readonly type: 'connected' }
+  /** An attempt has failed, or a connection has ended. The stream tries again. */
+  | { readonly type: 'disconnected'; readonly error: KVError };
+
+export interface StreamOptions {
+  readonly fromRevision: bigint;
+  readonly previous: boolean;
+  readonly signal: AbortSignal;
+  /** The time limit of the first connection. */
+  readonly timeoutMs: number | undefined;
+}
+
+export interface PageQuery {
+  readonly prefix: string;
+  readonly limit?: number | undefined;
+  readonly cursor?: string | undefined;
+  /** Default: the latest one, read linearizably. */
+  readonly revision?: string | undefined;
+}
+
+export type RawPage = Omit<ListPage<KVEntry<Uint8Array>>, 'folders'>;
+
+/** It delivers bytes, so that its users decide what a value means that can't be decoded. */
+export interface WatchSource<V> {
+  readonly codec: Codec<V>;
+  /** The prefix of its namespace. Targets and results are relative to it. */
+  readonly prefix: string;
+  /** Aborted when the client or the namespace is closed. */
+  readonly closed: readonly AbortSignal[];
+  /** The first revision that a watch returns if it starts now. */
+  nextRevision(target: WatchTarget, limits: CallOptions): Promise<bigint>;
+  readPage(query: PageQuery, limits: CallOptions): Promise<RawPage>;
+  /** Has no gaps or duplicates. It never ends, but throws when aborted or refused for good. */
+  stream(target: WatchTarget, options: StreamOptions): AsyncIterable<StreamItem>;
+  /** Waits before the next attempt after this number of failures, or until it is aborted. */
+  backOff(failures: number, signal: AbortSignal): Promise<void>;
+}
+
+/** The target with the prefix of its namespace. Throws an `InvalidArgumentError`. */
+export function fullTarget(namespace: string, target: WatchTarget): WatchTarget {
+  checkKnownOptions(target, ['key', 'prefix'], '');
+  const { key, prefix }: { key?: unknown; prefix?: unknown } = target;
+  if ((key === undefined) === (prefix === undefined))
+    throw invalidArgument('key', 'a watch needs either { key } or { prefix }');
+  if (key !== undefined) return { key: fullKey(namespace, key) };
+  return { prefix: prefix === '' ? namespace : fullKey(namespace, prefix, 'prefix') };
+}
+
+/**
+ * The current entries of a target, in at least one page. All pages have the revision of the first;
+ * if the history loses that, it throws a `CompactedError`.
+ */
+export async function* readCurrent(
+  source: WatchSource<unknown>,
+  target: WatchTarget,
+  limits: CallOptions,
+): AsyncGenerator<RawPage, void> {
+  if ('key' in target) {
+    // Unlike the read of a key, a listing tells the revision of the store.
+    const page = await source.readPage({ prefix: target.key, limit: 1 }, limits);
+    yield { ...page, entries: page.entries.filter(({ key }) => key === target.key) };
+    return;
+  }
+  let page = await source.readPage(target, limits);
+  const { revision } = page;
+  yield page;
+  while (page.cursor !== null) {
+    page = await source.readPage({ ...target, revision, cursor: page.cursor }, limits);
+    yield { ...page, revision };
+  }
+}

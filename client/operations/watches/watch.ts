@@ -1,0 +1,114 @@
+/** Watches: the current entries if they are wanted, and then the changes, with decoded values. */
+
+import { stopError } from '../../calls/call.js';
+import type { Codec } from '../../codec.js';
+import { invalidArgument, KVError } from '../../errors.js';
+import type { WatchOptions } from '../../options.js';
+import { checkDuration, checkFlag, checkFunction, checkOptions } from '../../settings.js';
+import { linkedController } from '../../transport/signals.js';
+import type { WatchEvent } from '../../types.js';
+import { checkRevision, decodeValue } from '../encoding.js';
+import { fullTarget, readCurrent, type WatchSource, type WatchTarget } from './watch-source.js';
+
+/** Determines the current revision at once, but connects only when the first event is requested. */
+export function watch<V>(
+  source: WatchSource<V>,
+  given: WatchTarget,
+  options: WatchOptions,
+): AsyncGenerator<WatchEvent<V>, void> {
+  checkWatchOptions(options);
+  const target = innerTarget(source.prefix, given);
+  const { codec, closed } = source;
+  const { fromRevision, initial = false, previous = false, onDecodeError, signal, timeoutMs } = options;
+  const start = initial ? 0n : (fromRevision ?? source.nextRevision(target, { signal, timeoutMs }));
+  // The error is reported with the first event.
+  Promise.resolve(start).catch(() => undefined);
+  const returned = new AbortController();
+
+  async function* events(): AsyncGenerator<WatchEvent<V>, void> {
+    const stop = linkedController([...closed, signal, returned.signal]);
+    const limits = { signal: stop.signal, timeoutMs };
+    try {
+      let next = BigInt(await start);
+      for await (const page of initial ? readCurrent(source, target, limits) : []) {
+        next = BigInt(page.revision) + 1n;
+        for (const { key, value, revision } of page.entries) {
+          stop.signal.throwIfAborted();
+          const decoded = tryDecode(codec, key, value, onDecodeError);
+          if (decoded) yield { type: 'put', key, value: decoded.value, revision, n: 1, of: 1, initial: true };
+        }
+      }
+      for await (const item of source.stream(target, { fromRevision: next, previous, ...limits })) {
+        const event = 'key' in item ? decodeEvent(codec, item, onDecodeError) : undefined;
+        if (event !== undefined) yield event;
+      }
+    } catch (error) {
+      if (returned.signal.aborted) return;
+      throw stop.signal.aborted ? stopError({ closed, signal }) : error;
+    } finally {
+      stop.abort();
+    }
+  }
+  return interruptible(events(), () => returned.abort());
+}
+
+function checkWatchOptions(options: WatchOptions): void {
+  checkOptions('watch', options);
+  checkRevision(options.fromRevision, 'fromRevision');
+  checkFlag('previous', options.previous, false);
+  checkDuration('timeoutMs', options.timeoutMs, 0);
+  if (options.onDecodeError !== undefined) checkFunction('onDecodeError', options.onDecodeError);
+  if (checkFlag('initial', options.initial, false) && options.fromRevision !== undefined)
+    throw invalidArgument('initial', 'initial and fromRevision contradict each other; give one of them');
+}
+
+/** A checked copy with exactly one field, since the caller may change or reuse its object. */
+function innerTarget(namespace: string, target: WatchTarget): WatchTarget {
+  const full = fullTarget(namespace, target);
+  const { length } = namespace;
+  return 'key' in full ? { key: full.key.slice(length) } : { prefix: full.prefix.slice(length) };
+}
+
+/** Undefined if the event is skipped. */
+function decodeEvent<V>(
+  codec: Codec<V>,
+  event: WatchEvent<Uint8Array>,
+  onError: WatchOptions['onDecodeError'],
+): WatchEvent<V> | undefined {
+  const { previous, ...change } = event;
+  const before = previous && tryDecode(codec, event.key, previous.value, onError);
+  const replaced = before && { previous: { ...previous, ...before } };
+  if (change.type === 'delete') return { ...change, ...replaced };
+  const decoded = tryDecode(codec, event.key, change.value, onError);
+  return decoded && { ...change, ...decoded, ...replaced };
+}
+
+/** Passes a failure to `onError` and returns undefined; without `onError`, it throws. */
+export function tryDecode<V>(
+  codec: Codec<V>,
+  key: string,
+  bytes: Uint8Array,
+  onError: WatchOptions['onDecodeError'],
+): { readonly value: V } | undefined {
+  try {
+    return { value: decodeValue(codec, key, bytes) };
+  } catch (error) {
+    if (onError === undefined || !(error instanceof KVError)) throw error;
+    onError(error, key);
+    return undefined;
+  }
+}
+
+/** Makes `return()` call `stop` first. On its own, it would wait for the generator's next value. */
+export function interruptible<T>(
+  generator: AsyncGenerator<T, void>,
+  stop: () => void,
+): AsyncGenerator<T, void> {
+  const end = generator.return.bind(generator);
+  return Object.assign(generator, {
+    return(value: void | PromiseLike<void>) {
+      stop();
+      return end(value);
+    },
+  });
+}

@@ -1,0 +1,182 @@
+/** `watch` with `initial`, mirrors, and values that can't be decoded. */
+
+import type { ServerResponse } from 'node:http';
+import test, { type ExecutionContext } from 'ava';
+import { codecs, KVClient, type Mirror, type MirrorChange } from 'quorumkv-client';
+import { progressComment } from '../../api/watch-progress.js';
+import { createStore } from '../cli/store-server.js';
+import { waitFor } from '../integration/wait-for.js';
+import { clientOf, errorOf } from './helpers.js';
+import { hung, ok, problem, scripted, type Step } from './scripted-server.js';
+
+async function setUp(t: ExecutionContext) {
+  const store = createStore();
+  const node = await scripted(t, store.step);
+  return { store, node, kv: clientOf(t, node.address) };
+}
+
+function nextChanges<V>(mirror: Mirror<V>): Promise<readonly MirrorChange<V>[]> {
+  return new Promise((resolve) => void mirror.onChange(resolve));
+}
+
+const page = (revision: string, cursor: string | null, ...keys: string[]): Step =>
+  ok({ revision, cursor, entries: keys.map((key) => ({ key, value: 'v', revision: '1' })) });
+
+const eventText = (revision: number, n: number, of: number, key: string, more = {}): string =>
+  `event: put\nid: ${revision}.${n}\ndata: ${JSON.stringify({ key, value: '1', of, ...more })}\n\n`;
+
+const stream =
+  (text: string, onOpen?: (response: ServerResponse) => void): Step =>
+  (response) => {
+    response.writeHead(200, { 'content-type': 'text/event-stream' }).write(text);
+    onOpen?.(response);
+  };
+
+test('an initial watch begins with entries that are older than the history', async (t) => {
+  const { store, kv } = await setUp(t);
+  const app = kv.namespace('app/');
+  const { revision } = await app.set('a', '1');
+  await app.set('ab', '2');
+  store.compact();
+  const all = app.watch({ prefix: '' }, { initial: true });
+  const one = app.watch({ key: 'a' }, { initial: true });
+  const first = { type: 'put', key: 'a', value: '1', revision, n: 1, of: 1, initial: true };
+  t.deepEqual([(await all.next()).value, (await one.next()).value], [first, first]);
+  await app.delete('a');
+  t.like((await all.next()).value, { key: 'ab', initial: true });
+  for (const watch of [all, one]) t.like((await watch.next()).value, { type: 'delete', key: 'a' });
+});
+
+test('an initial watch of a missing key does not take a longer key for it', async (t) => {
+  const node = await scripted(t, page('5', null, 'ab'), stream(eventText(6, 1, 1, 'a')));
+  const watch = clientOf(t, node.address).watch({ key: 'a' }, { initial: true });
+  t.like((await watch.next()).value, { key: 'a', revision: '6' });
+  t.is(node.seen[1]!.lastEventId, '6.0');
+});
+
+test('a watch with onDecodeError skips a bad value, and omits a bad previous one', async (t) => {
+  const previous = { key: 'c', value: '{', revision: '1' };
+  const events = eventText(6, 1, 1, 'b', { value: '{' }) + eventText(7, 1, 1, 'c', { previous });
+  const node = await scripted(t, page('5', null, 'a'), stream(events));
+  const kv = new KVClient(node.address, { codec: codecs.json() });
+  t.teardown(() => kv.close());
+  const skipped: string[] = [];
+  const watch = kv.watch({ prefix: '' }, { initial: true, onDecodeError: (_, key) => skipped.push(key) });
+  t.deepEqual((await watch.next()).value, { type: 'put', key: 'c', value: 1, revision: '7', n: 1, of: 1 });
+  t.deepEqual(skipped, ['a', 'b', 'c']);
+  const strict = kv.watch({ prefix: '' }, { fromRevision: '6' });
+  t.regex((await errorOf(t, strict.next())).message, /"b" can't be decoded/);
+});
+
+test('timeoutMs limits the start of a watch and of a mirror', async (t) => {
+  const kv = clientOf(t, (await scripted(t, hung)).address, {
+    timeoutMs: 600_000,
+    retry: { attemptTimeoutMs: 600_000 },
+  });
+  const timeoutMs = 30;
+  for (const options of [{}, { initial: true }, { fromRevision: '1' }])
+    t.is((await errorOf(t, kv.watch({ key: 'a' }, { timeoutMs, ...options }).next())).code, 'timeout');
+  t.is((await errorOf(t, kv.mirror('', { timeoutMs }))).code, 'timeout');
+});
+
+test('invalid options of watches and mirrors are refused by name', async (t) => {
+  const { kv, node } = await setUp(t);
+  for (const options of [
+    { initial: true, fromRevision: '1' },
+    { initial: 1 },
+    { timeoutMs: 0 },
+    { onDecodeError: 'skip' },
+  ])
+    t.like(
+      t.throws(() => kv.watch({ key: 'a' }, options as never)),
+      { field: Object.keys(options)[0] },
+    );
+  t.like(await errorOf(t, kv.mirror(undefined as never)), { field: 'prefix' });
+  t.like(await errorOf(t, kv.mirror('', { previous: true } as never)), { field: 'previous' });
+  t.is((await errorOf(t, kv.mirror('', { signal: AbortSignal.abort() }))).code, 'aborted');
+  t.is(node.seen.length, 0);
+});
+
+test('a mirror shows a revision only once it has all of its events', async (t) => {
+  let open: ServerResponse | undefined;
+  const node = await scripted(
+    t,
+    page('5', null),
+    stream(eventText(6, 1, 3, 'a'), (response) => response.end()),
+    stream(': hello\n\n', (response) => (open = response)),
+    page('6', null),
+  );
+  const mirror = await clientOf(t, node.address).mirror('');
+  const response = await waitFor('it resumes', () => open, 20_000);
+  await waitFor('it is connected', () => mirror.isConnected, 20_000);
+  t.is(node.seen[2]!.lastEventId, '6.1');
+  t.deepEqual([mirror.size, mirror.revision], [0, '5']);
+  response.write(`${eventText(6, 2, 3, 'b')}: ${progressComment(7)}\n\n`);
+  t.deepEqual(
+    (await nextChanges(mirror)).map(({ key }) => key),
+    ['a', 'b'],
+  );
+  t.is(mirror.revision, '6');
+});
+
+test('a mirror loads all pages at one revision, and starts again if that is compacted', async (t) => {
+  const compacted = problem('revision-compacted');
+  const node = await scripted(
+    t,
+    page('5', 'a', 'a'),
+    compacted,
+    page('9', 'b', 'b'),
+    page('9', null, 'c'),
+    hung,
+  );
+  const kv = clientOf(t, node.address);
+  t.deepEqual([...(await kv.mirror('')).keys()], ['b', 'c']);
+  await node.arrived(5);
+  t.deepEqual(
+    node.seen.map(({ query }) => query.get('revision')),
+    [null, '5', null, '9', null],
+  );
+  t.is(node.seen[4]!.lastEventId, '10.0');
+});
+
+test('a mirror outlasts refusals, and reports only what a reload has changed', async (t) => {
+  const { store, kv } = await setUp(t);
+  for (const key of ['same', 'changed', 'gone']) await kv.set(key, '1');
+  const other = await scripted(t, store.step);
+  const mirror = await clientOf(t, other.address).mirror('');
+  const states: boolean[] = [];
+  mirror.onConnectionChange((isConnected) => states.push(isConnected));
+  await waitFor('it watches', () => store.watches.length > 0, 20_000);
+  other.script(problem('forbidden'));
+  store.breakWatches();
+  await waitFor('it is refused', () => mirror.error?.code === 'forbidden', 20_000);
+  await kv.set('changed', '2');
+  await kv.delete('gone');
+  store.compact();
+  t.is(mirror.size, 3);
+  other.script(store.step);
+  t.deepEqual(await nextChanges(mirror), [
+    { type: 'put', key: 'changed', value: '2' },
+    { type: 'delete', key: 'gone' },
+  ]);
+  await waitFor('it is connected', () => mirror.isConnected, 20_000);
+  t.deepEqual(states, [false, true]);
+});
+
+test('a mirror lacks a key while its value is invalid, refuses writes, and ends with its client', async (t) => {
+  const { kv } = await setUp(t);
+  await kv.set('n/a', '1');
+  const invalid: string[] = [];
+  const numbers = kv.namespace('n/', { codec: codecs.json<number>() });
+  const mirror = await numbers.mirror('', { onDecodeError: (_, key) => invalid.push(key) });
+  t.deepEqual(new Map(mirror), new Map([['a', 1]]));
+  t.deepEqual((await Promise.all([nextChanges(mirror), kv.set('n/a', '{')]))[0], [
+    { type: 'delete', key: 'a' },
+  ]);
+  await Promise.all([nextChanges(mirror), numbers.set('a', 2)]);
+  t.deepEqual(invalid, ['a']);
+  for (const method of ['set', 'delete', 'clear'] as const)
+    t.throws(() => (mirror as unknown as Map<string, number>)[method]('a', 3), { message: /read-only/ });
+  await kv.close();
+  t.deepEqual([mirror.get('a'), mirror.isConnected, mirror.error?.code], [2, false, 'closed']);
+});

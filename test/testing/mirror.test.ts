@@ -1,0 +1,142 @@
+/** The client's mirrors and watches on simulated clusters, under faults. */
+
+import test from 'ava';
+import { openMirror } from '../../client/operations/watches/mirror.js';
+import type { WatchSource } from '../../client/operations/watches/watch-source.js';
+import type { SimulatedClient } from '../../testing/client.js';
+import { simulateCluster, type SimulatedKV } from '../../testing/index.js';
+
+const KEYS = ['m/a', 'm/b', 'm/c', 'm/d'];
+const LONG = { timeoutMs: 60_000 };
+
+/** Gives all keys one value, two of which fill a page. Its last change is not mirrored. */
+function writeRound(kv: SimulatedKV, round: number) {
+  const atomic = kv.atomic();
+  for (const key of [...KEYS, 'other']) atomic.set(key, String(round).padEnd(600));
+  return atomic.commit(LONG);
+}
+
+const roundsOf = (entries: ReadonlyMap<string, string>): number[] =>
+  KEYS.map((key) => Number(entries.get(key)));
+
+for (const seed of [1, 2])
+  test(`a mirror shows whole revisions in order during crashes and partitions, seed ${seed}`, async (t) => {
+    const cluster = simulateCluster({
+      seed,
+      faults: ['crash', 'crash-leader', 'partition', 'isolate-leader'],
+      faultsEveryMs: 150,
+    });
+    const [writer, reader] = [cluster.client(), cluster.client()];
+    await cluster.until(() => writeRound(writer, 0));
+    const mirror = await cluster.until(() => reader.mirror('m/', LONG));
+    const shown: number[][] = [];
+    let losses = 0;
+    mirror.onChange(() => shown.push(roundsOf(mirror)));
+    mirror.onConnectionChange((isConnected) => (losses += Number(!isConnected)));
+    const watched: number[] = [];
+    const watch = async () => {
+      for await (const event of reader.watch({ key: 'm/a' }, { initial: true, ...LONG }))
+        if (event.type === 'put' && watched.push(Number(event.value)) > 0 && Number(event.value) === 30)
+          return;
+    };
+    const write = async () => {
+      for (let round = 1; round <= 30; round += 1) {
+        await writeRound(writer, round);
+        await cluster.sleep(60);
+      }
+      cluster.heal();
+      while (roundsOf(mirror)[0] !== 30) await cluster.sleep(10);
+    };
+    await cluster.until(() => Promise.all([write(), watch()]));
+    const rounds = Array.from({ length: 31 }, (_, round) => round);
+    t.deepEqual(
+      shown,
+      rounds.slice(1).map((round) => KEYS.map(() => round)),
+    );
+    t.deepEqual(watched, rounds.slice(watched[0]));
+    t.true(losses > 0);
+  });
+
+test('a mirror is not connected while no node has a leader, and then goes on', async (t) => {
+  const cluster = simulateCluster({ seed: 3 });
+  const kv = cluster.client();
+  const mirror = await cluster.until(() => kv.mirror('m/'));
+  const nextState = () => new Promise((resolve) => void mirror.onConnectionChange(resolve));
+  await cluster.run(100);
+  cluster.partition();
+  t.false(await cluster.until(nextState, 32_000));
+  await cluster.run(500);
+  t.false(mirror.isConnected);
+  cluster.heal();
+  await cluster.until(() =>
+    Promise.all([nextState(), new Promise((resolve) => void mirror.onChange(resolve)), writeRound(kv, 1)]),
+  );
+  t.deepEqual([mirror.isConnected, roundsOf(mirror)], [true, [1, 1, 1, 1]]);
+});
+
+test('a mirror loads again after a compaction, and after its cluster is replaced', async (t) => {
+  let cluster = simulateCluster({ seed: 4 });
+  let kv = cluster.client() as SimulatedClient;
+  let isOffline = false;
+  const source: WatchSource<string> = {
+    codec: kv.watchSource.codec,
+    prefix: '',
+    closed: [],
+    nextRevision: (...args) => kv.watchSource.nextRevision(...args),
+    readPage: (...args) => kv.watchSource.readPage(...args),
+    backOff: () => new Promise((resolve) => (goOnline = resolve)),
+    async *stream(...args) {
+      for await (const item of kv.watchSource.stream(...args)) {
+        if (isOffline && item.type === 'disconnected') throw item.error;
+        yield item;
+      }
+    },
+  };
+  let goOnline = (): void => undefined;
+  const disconnect = async () => {
+    isOffline = true;
+    for (const node of cluster.nodes) cluster.crash(node);
+    await cluster.run(200);
+    t.false(mirror.isConnected);
+    isOffline = false;
+  };
+  const reconnect = async (): Promise<string[]> => {
+    const refusals: string[] = [];
+    while (!mirror.isConnected && refusals.length < 5) {
+      goOnline();
+      await cluster.run(300);
+      if (mirror.error !== undefined) refusals.push(mirror.error.code);
+    }
+    return refusals;
+  };
+  await cluster.run(2_000);
+  for (let round = 0; round < 20; round += 1) await cluster.until(() => writeRound(kv, round));
+  const mirror = await cluster.until(() => openMirror(source, 'm/', {}));
+  const shown: number[][] = [];
+  mirror.onChange(() => shown.push(roundsOf(mirror)));
+  await cluster.run(100);
+
+  await disconnect();
+  cluster.heal();
+  await cluster.until(async () => {
+    await writeRound(kv, 20);
+    await kv.delete('m/d');
+    await kv.compact((await kv.set('other', 'x')).revision);
+  });
+  await cluster.run(500);
+  t.deepEqual(await reconnect(), ['revision-compacted']);
+
+  // As after the restore of an old backup without a jump of the revisions.
+  await disconnect();
+  cluster = simulateCluster({ seed: 5 });
+  kv = cluster.client() as SimulatedClient;
+  await cluster.until(() => writeRound(kv, 3));
+  t.deepEqual(await reconnect(), ['bad-request']);
+  await cluster.until(() => writeRound(kv, 4));
+  await cluster.run(100);
+  t.deepEqual(shown, [
+    [20, 20, 20, NaN],
+    [3, 3, 3, 3],
+    [4, 4, 4, 4],
+  ]);
+});
