@@ -20,8 +20,6 @@ const READ_AHEAD_BYTES = 64 * 1024;
  */
 const KEYS_AHEAD_BYTES = 1024 * 1024;
 const LIMIT_MAX = 2 ** 31 - 1;
-/** A call of native code costs more than a loop over this many bytes. */
-const LOOPED_KEY_BYTES_MAX = 48;
 
 // The first byte of a key is the kind of record, the rest orders records of a kind. This layout is
 // part of the format version in the identity file: changing it requires a new version.
@@ -173,7 +171,6 @@ export function isValueKey(key: Buffer): boolean {
 export function rowKey(userKey: RowKey): Buffer {
   const key = Buffer.allocUnsafe(1 + userKey.length);
   key[0] = ROW_PREFIX;
-  if (userKey.length > LOOPED_KEY_BYTES_MAX) key.write(userKey, 1, 'latin1');
-  else for (let at = 0; at < userKey.length; at += 1) key[1 + at] = userKey.charCodeAt(at);
+  key.write(userKey, 1, 'latin1');
   return key;
 }
