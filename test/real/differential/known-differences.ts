@@ -222,6 +222,14 @@ const AUTH: readonly KnownDifference[] = [
     diverges: oneFailed,
   },
   {
+    row: 'An empty `Txn` without credentials',
+    explains: ({ step, expected, actual }) =>
+      step.method === 'KV/Txn' &&
+      !contains(step.request, (part) => 'key' in part) &&
+      errorOf(expected) === '' &&
+      errorOf(actual).endsWith('user name is empty'),
+  },
+  {
     row: 'Rights for part of a range',
     explains: ({ step, expected, actual }) =>
       /^(KV\/Range|Watch\/Watch)$/.test(step.method) &&
