@@ -308,9 +308,11 @@ export class KVClient<V = string> implements AsyncDisposable {
    * Closes the client and its namespaces: pending and later calls reject with a `ClosedError`. It
    * waits up to a second for the cluster to end its session, and never rejects. Closing a namespace
    * leaves its client open.
+   *
+   * @param cause becomes the cause of those errors, and part of their message.
    */
-  close(): Promise<void> {
-    return this.#namespace.close();
+  close(cause?: Error): Promise<void> {
+    return this.#namespace.close(cause);
   }
 
   /** Calls `close`, for `await using`. */

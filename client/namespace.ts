@@ -64,13 +64,13 @@ export class Namespace<V> implements KVClientOptions<V> {
    * Cancels the calls of this and all nested namespaces. The root also ends the session, and closes
    * the connections.
    */
-  close(): Promise<void> {
-    return (this.#closing ??= this.#close());
+  close(cause?: Error): Promise<void> {
+    return (this.#closing ??= this.#close(cause));
   }
 
-  async #close(): Promise<void> {
+  async #close(cause: Error | undefined): Promise<void> {
     const { calls, members, sessions, transport } = this.context;
-    this.#closeController.abort();
+    this.#closeController.abort(cause);
     calls.cancelClosed();
     if (this.closed.length > 1) return;
     members.stop();

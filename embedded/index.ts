@@ -72,11 +72,11 @@ class RunningNode<V> extends EventEmitter implements EmbeddedNode<V> {
     super();
     this.kv = kv;
     this.#thread = thread;
-    thread.onFailure = () => {
+    thread.onFailure = (failure) => {
       this.#hasFailed = true;
-      void kv.close();
+      void kv.close(failure);
       // Not `error`, which would end an application without a listener.
-      if (this.#stopped === undefined) void thread.ended.then((error) => this.emit('failure', error));
+      if (this.#stopped === undefined) void thread.ended.then(() => this.emit('failure', failure));
     };
   }
 

@@ -250,8 +250,15 @@ export function stopError(
   outcome: Outcome = 'not-applied',
 ): KVError {
   const note = outcomeNote(outcome);
-  if (closed.some(({ aborted }) => aborted))
-    return createError({ code: 'closed', message: `the client is closed${note}`, outcome });
+  const closing = closed.find(({ aborted }) => aborted);
+  if (closing !== undefined) {
+    const given: unknown = closing.reason;
+    // Without a cause, the signal makes up an `AbortError`.
+    if (!(given instanceof Error) || given.name === 'AbortError')
+      return createError({ code: 'closed', message: `the client is closed${note}`, outcome });
+    const message = `the client is closed: ${given.message}${note}`;
+    return createError({ code: 'closed', message, outcome, cause: given });
+  }
   const cause: unknown = signal?.reason;
   // The signal of a lock, a lease or a leadership that was lost.
   const why = cause instanceof KVError ? `: ${cause.message}` : '';

@@ -182,6 +182,11 @@ needs(program('prlimit')).serial(
       limitFiles('unlimited');
     }
     await t.throwsAsync(node.ready(), { code: 'disk' });
+    const refused = await t.throwsAsync(node.kv.get('kept'), {
+      instanceOf: ClosedError,
+      message: /free space/,
+    });
+    t.is(refused.cause, await failure);
     t.is(await (await start(t, settings)).kv.get('kept'), 'yes');
   },
 );
