@@ -13,6 +13,7 @@ import type { Row } from '../../kv/rows.js';
 import { PREVIOUS_SINCE_ROW, decodeCount, encodeCount, keyOrderOf, type KeyOrder } from '../../kv/rows.js';
 import { FORMAT_ROW, STATE_FORMAT, decodeFormat } from '../../kv/state-format.js';
 import { REMAINDER_ROW, decodeRemainder } from '../../kv/steps/remainder.js';
+import type { KeyChange, WorkingSet } from '../../kv/working-set.js';
 
 /** Serves the reads of the state machine from a map, and truncates what it may. */
 export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: Reading<T>): T {
@@ -50,13 +51,22 @@ export function applyToRows(
   rows: Map<Row, Buffer>,
   entries: readonly CommandEntry[],
   stepRows?: number,
-): AppliedBatch {
+): AppliedBatch & { readonly changes: readonly KeyChange[] } {
   const applied = readFrom(rows, applyBatch(entries, factsOf(rows)));
   writeTo(rows, applied);
-  // From the rows alone, as after a crash.
-  for (let record; (record = rows.get(REMAINDER_ROW)) !== undefined;)
-    writeTo(rows, readFrom(rows, applyStep(decodeRemainder(record), factsOf(rows), stepRows)));
-  return applied;
+  const sets = [applied.set, ...finishSteps(rows, stepRows)];
+  return { ...applied, changes: sets.flatMap((set) => set.entryChanges.flatMap(({ changes }) => changes)) };
+}
+
+/** Takes the steps that are left from the rows alone, as after a crash. */
+export function finishSteps(rows: Map<Row, Buffer>, stepRows?: number): WorkingSet[] {
+  const sets: WorkingSet[] = [];
+  for (let record; (record = rows.get(REMAINDER_ROW)) !== undefined;) {
+    const step = readFrom(rows, applyStep(decodeRemainder(record), factsOf(rows), stepRows));
+    writeTo(rows, step);
+    sets.push(step.set);
+  }
+  return sets;
 }
 
 /** A state machine on a map of rows, driven like the server's applier. */

@@ -4,6 +4,7 @@
  *
  * - `cluster/`: machines, disks and the network, around the real nodes
  * - `workload/`: the clients
+ * - `history/`: the clients and the model of the workload `history`
  * - `faults/`: what goes wrong
  * - `checks/`: the invariants, and the expected results
  * - `search/`: runs many seeds, in parallel
@@ -12,7 +13,7 @@
 
 import { appendFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { Command, InvalidArgumentError } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import { FOUND_AT_SEED } from './mutants/found-at-seed.js';
 import { RARE_MUTANTS } from './mutants/rare.js';
 import type { Mutant } from './mutants/mutants.js';
@@ -20,10 +21,12 @@ import { MUTANTS, boundOf } from './mutants/mutants.js';
 import type { SearchResult } from './mutants/search.js';
 import { searchAll } from './mutants/search.js';
 import { writeFound } from './mutants/table.js';
+import { WORKLOADS, type Workload } from './run.js';
 import { replaySeed, searchSeeds } from './search/seed-search.js';
 
 interface Options {
   readonly seed?: number;
+  readonly workload: Workload;
   readonly minutes: number;
   readonly from?: number;
   readonly jobs: number;
@@ -59,6 +62,7 @@ async function main(): Promise<boolean> {
       'Runs whole clusters in one process, on a simulated clock, network and disk. Seeds replay exactly.',
     )
     .option('--seed <n>', 'run this one seed', number)
+    .addOption(new Option('--workload <name>', 'what the clients do').choices(WORKLOADS).default('mixed'))
     .option('--minutes <m>', 'search new seeds for this long', number, 1)
     .option('--from <n>', 'the first of the new seeds (default: derived from the time)', number)
     .option('--jobs <n>', 'the number of processes (default: one per core)', count, availableParallelism())
@@ -76,17 +80,18 @@ async function main(): Promise<boolean> {
     .option('--write', 'with --mutants: record the seeds that find them, and the resulting bounds')
     .parse();
   const options = program.opts<Options>();
-  const { seed, from = Math.floor(Date.now() / 1000) * 1000, minutes, jobs, trace } = options;
+  const { seed, from = Math.floor(Date.now() / 1000) * 1000, workload, minutes, jobs, trace } = options;
   if (options.mutants === true) return searchMutants(options);
   if (trace !== undefined && seed === undefined) program.error('simulate: --trace requires --seed');
   if (options.specified === true && seed === undefined)
     program.error('simulate: --specified requires --seed');
   if (seed !== undefined)
     return replaySeed(seed, print, {
+      workload,
       isSpecified: options.specified === true,
       ...(trace !== undefined && { traceTo: traceInto(trace) }),
     });
-  return searchSeeds({ from, minutes, jobs, print });
+  return searchSeeds({ from, workload, minutes, jobs, print });
 }
 
 function print(line: string): void {

@@ -11,12 +11,20 @@ import type { Fault } from './faults/faults.js';
 import { describeFault, drawFaults, inject } from './faults/faults.js';
 import type { Host } from './cluster/host.js';
 import { isActiveVoter, isMemberFault, isSettled } from './faults/member-faults.js';
+import type { Case } from './history/parts.js';
+import { HistoryWorkload, OLDER_FORMAT, drawProfile } from './history/workload.js';
 import { Random } from './random.js';
 import { drawSettings, drawSnapshots, drawValues } from './cluster/settings.js';
 import { Client } from './workload/client.js';
 
+/** `history`: the clients of `history/`. A seed gives another run with each workload. */
+export const WORKLOADS = ['mixed', 'history'] as const;
+export type Workload = (typeof WORKLOADS)[number];
+
 export interface RunOptions {
   readonly seed: number;
+  /** By default `mixed`. */
+  readonly workload?: Workload | undefined;
   /** Replaces the faults that the seed draws, to find out which ones a failure needs. */
   readonly faults?: readonly Fault[];
   /** Receives the lines of the trace. */
@@ -35,6 +43,8 @@ export interface RunReport {
   readonly operations: number;
   readonly acknowledged: number;
   readonly faults: ReadonlyMap<string, number>;
+  /** How often the history workload has reached each of its cases. */
+  readonly cases: ReadonlyMap<Case, number>;
   /** Equal for equal runs. */
   readonly digest: number;
 }
@@ -42,10 +52,11 @@ export interface RunReport {
 export class SimulationFailure extends Error {
   override readonly name = 'SimulationFailure';
   readonly seed: number;
+  readonly workload: Workload;
   readonly faults: readonly Fault[];
   readonly log: readonly string[];
   constructor(
-    seed: number,
+    { seed, workload = 'mixed' }: RunOptions,
     message: string,
     faults: readonly Fault[],
     log: readonly string[],
@@ -53,6 +64,7 @@ export class SimulationFailure extends Error {
   ) {
     super(`seed ${seed}: ${message}`, { cause });
     this.seed = seed;
+    this.workload = workload;
     this.faults = faults;
     this.log = log;
   }
@@ -85,16 +97,17 @@ const SPARES = 2;
  * Some members start with an older release, and are upgraded one by one; the state keeps its format
  * until the last one is.
  */
-function startWithOlderReleases(cluster: SimulatedCluster, random: Random, faultPhaseMs: number): void {
+function startWithOlderReleases(cluster: SimulatedCluster, random: Random, faultPhaseMs: number, format: number): void {
   for (const host of cluster.hostList) {
     if (host.membership === 'outside' || random.chance(0.3)) continue;
-    host.knownFormat = 1;
+    host.knownFormat = format;
     cluster.world.after(random.between(0, faultPhaseMs), () => cluster.upgrade(host, random.between(1, 100)));
   }
 }
 
 export async function simulate({
   seed,
+  workload,
   faults: given,
   traceTo,
   isSpecified = false,
@@ -106,10 +119,11 @@ export async function simulate({
   const faults = isSpecified
     ? drawn.filter(({ kind }) => !kind.startsWith('lost-') && !isMemberFault(kind))
     : drawn;
-  const values = drawValues(random);
+  const profile = workload === 'history' ? drawProfile(random) : undefined;
+  const values = profile?.values ?? drawValues(random);
   const cluster = new SimulatedCluster(nodes, random.fork(), {
     settings: drawSettings(random),
-    snapshots: drawSnapshots(random),
+    snapshots: profile?.snapshots ?? drawSnapshots(random),
     values,
     spares: faults.some(({ kind }) => isMemberFault(kind)) ? SPARES : 0,
     limits: LIMITS,
@@ -133,15 +147,19 @@ export async function simulate({
     { length: random.integer(pace.clients[0], pace.clients[1]) },
     (_, at) => new Client(`c${at + 1}`, parts),
   );
-  if (random.chance(0.3)) startWithOlderReleases(cluster, random.fork(), pace.faultPhaseMs);
+  const historyClients = profile && new HistoryWorkload(cluster, profile, random.fork());
+  if (random.chance(0.3))
+    startWithOlderReleases(cluster, random.fork(), pace.faultPhaseMs, profile ? OLDER_FORMAT : 1);
   journal.note(`seed ${seed}: ${nodes} nodes, ${clients.length} clients, ${faults.length} faults`);
   try {
     for (const fault of faults) {
       world.after(fault.atMs, () => inject(cluster, fault, new Random(fault.roll)));
     }
-    for (const client of clients) client.start();
+    for (const client of historyClients ? [historyClients] : clients) client.start();
     await cluster.run(pace.faultPhaseMs);
+    historyClients?.stop();
     await recover(cluster, clients);
+    historyClients?.checkDisks();
     for (const client of clients) client.finish();
     const verdict = checkHistory(history);
     if (verdict.type !== 'linearizable')
@@ -149,7 +167,7 @@ export async function simulate({
   } catch (error) {
     const message = error instanceof Error ? error.message : String(error);
     const log = [...journal.lines(), ...history.map(describeOperation)];
-    throw new SimulationFailure(seed, message, faults, log, error);
+    throw new SimulationFailure({ seed, workload }, message, faults, log, error);
   }
   return {
     seed,
@@ -160,6 +178,7 @@ export async function simulate({
       ({ outcome }) => outcome.type !== 'unknown' && outcome.type !== 'not-applied',
     ).length,
     faults: journal.faults,
+    cases: historyClients?.cases ?? new Map(),
     digest: journal.digest,
   };
 }
@@ -220,7 +239,7 @@ function unsettled(cluster: SimulatedCluster): string {
 /** Whether the node has applied the whole log, and written that to its disk. */
 function isCaughtUp(cluster: SimulatedCluster, { node, disk }: Host): boolean {
   const last = cluster.leader()?.node?.state.log.lastIndex;
-  return last !== undefined && node?.appliedIndex === last && disk.state.applied.index === last;
+  return last !== undefined && node?.appliedIndex === last && disk.state.applied.index === last && !disk.isBetweenSteps;
 }
 
 /** Minimizes the faults that still cause the failure, by omitting ever smaller groups. */
@@ -235,7 +254,7 @@ export async function shrink(failure: SimulationFailure, runsMax: number): Promi
     for (let from = 0; from < smallest.faults.length && runs < runsMax;) {
       runs += 1;
       const fewer = smallest.faults.filter((_, at) => at < from || at >= from + size);
-      const again = await failureOf(failure.seed, fewer);
+      const again = await failureOf(failure, fewer);
       if (again === undefined) from += size;
       else smallest = again;
     }
@@ -243,9 +262,9 @@ export async function shrink(failure: SimulationFailure, runsMax: number): Promi
   return smallest;
 }
 
-async function failureOf(seed: number, faults: readonly Fault[]): Promise<SimulationFailure | undefined> {
+async function failureOf({ seed, workload }: SimulationFailure, faults: readonly Fault[]): Promise<SimulationFailure | undefined> {
   try {
-    await simulate({ seed, faults });
+    await simulate({ seed, workload, faults });
     return undefined;
   } catch (error) {
     if (error instanceof SimulationFailure) return error;
@@ -260,6 +279,6 @@ export function describeFailure(failure: SimulationFailure, lines: number): stri
     ...failure.faults.map((fault) => `  ${describeFault(fault)}`),
     `the end of its log:`,
     ...failure.log.slice(-lines),
-    `to replay: npm run simulate -- --seed ${failure.seed}`,
+    `to replay: npm run simulate -- --seed ${failure.seed}${failure.workload === 'mixed' ? '' : ` --workload ${failure.workload}`}`,
   ].join('\n');
 }

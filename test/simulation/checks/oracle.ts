@@ -6,10 +6,12 @@
 
 import { STAMP_BYTES } from '../../../kv/codec/commands.js';
 import { commandsOf } from '../../../kv/codec/batch.js';
-import { VERSIONS_FORMAT } from '../../../kv/history/history.js';
+import { historyRow } from '../../../kv/history/change-rows.js';
+import { VERSIONS_FORMAT, listOwnedRows } from '../../../kv/history/history.js';
 import { HISTORY_TRIMMED_ROW, decodeCount } from '../../../kv/rows.js';
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
 import { LOCAL_ROWS, withoutHistoryThrough } from '../../kv/history-rows.js';
+import { finishSteps } from '../../kv/machine.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { MemoryStateDisk } from '../../memory/state-store.js';
 import type { Entry, Index, Term } from '../../../raft/entry.js';
@@ -27,6 +29,8 @@ export class Oracle {
   committed: Index = 0;
   /** The reference for the results that clients get. */
   readonly replay = new Replay();
+  /** Is given each committed entry, in order. */
+  onCommitted: ((entry: Entry) => void) | undefined;
   /** Where each value was set without a session: clients never use one twice. */
   readonly #setAt = new Map<string, string>();
 
@@ -166,6 +170,7 @@ export class Oracle {
       if (entry === undefined) return;
       this.#history.set(index, entry);
       this.replay.apply(entry, nowMs);
+      this.onCommitted?.(entry);
     }
   }
 }
@@ -259,11 +264,17 @@ function checkReplay(id: string, { rows, applied }: MemoryStateDisk, entryAt: (i
   const replayed: Rows = new Map();
   for (let index = 1; index <= applied.index; index += 1) applyEntry(replayed, entryAt(index));
   const found = new Map(rows);
+  finishSteps(found);
   let expected = replayed;
   if (decodeFormat(found.get(FORMAT_ROW)) >= VERSIONS_FORMAT) {
     // Each node drops old history by itself.
-    expected = withoutHistoryThrough(replayed, decodeCount(found.get(HISTORY_TRIMMED_ROW)));
+    const trimmed = decodeCount(found.get(HISTORY_TRIMMED_ROW));
+    expected = withoutHistoryThrough(replayed, trimmed);
     for (const row of LOCAL_ROWS) found.delete(row);
+    // The later rows of a large revision go in further batches.
+    for (const [row, record] of found)
+      if (row > historyRow(trimmed) && row < historyRow(trimmed + 1))
+        for (const left of [row, ...listOwnedRows(row, record)]) found.delete(left);
   }
   const same =
     found.size === expected.size &&

@@ -32,14 +32,14 @@ export function applyEntry(
 ): { readonly applied: readonly AppliedCommand[]; readonly changes: readonly KeyChange[] } {
   if (type !== 'command') return { applied: [], changes: [] };
   const commands = commandsOf(data);
-  const { set, results } = applyToRows(rows, [{ commands, index, stampMs: readStamp(data) }]);
+  const { changes, results } = applyToRows(rows, [{ commands, index, stampMs: readStamp(data) }]);
   const [entryResults = []] = results;
   invariant(entryResults.length === commands.length, () => `entry ${index} has as many results as commands`);
   const applied = entryResults.flatMap((result, at) => {
     const done = commands[at];
     return done === undefined ? [] : [{ command: done, result }];
   });
-  return { applied, changes: set.entryChanges.flatMap(({ changes }) => changes) };
+  return { applied, changes };
 }
 
 interface Version {

@@ -15,6 +15,7 @@ import type { MemoryLogDisk } from '../../memory/log-store.js';
 import { memoryLogDisk } from '../../memory/log-store.js';
 import { VERSIONS_FORMAT } from '../../../kv/history/history.js';
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
+import { REMAINDER_ROW } from '../../../kv/steps/remainder.js';
 import { withoutHistoryThrough } from '../../kv/history-rows.js';
 import type { MemoryStateDisk } from '../../memory/state-store.js';
 import { memoryStateDisk } from '../../memory/state-store.js';
@@ -55,6 +56,8 @@ export class Disk implements Durable {
   lostEnd: Index = 0;
   /** The log or the state has lost data that has not been restored yet. */
   hasLost = false;
+  /** Its state was restored from a snapshot at some time. */
+  wasRestored = false;
   quality: DiskQuality = GOOD_DISK;
   readonly #logQueue: Queue;
   readonly #stateQueue: Queue;
@@ -114,6 +117,11 @@ export class Disk implements Durable {
    */
   failNext(failed: () => void): void {
     this.#logQueue.failWith(failed);
+  }
+
+  /** The state has the first steps of a large entry, but not the last. */
+  get isBetweenSteps(): boolean {
+    return this.state.rows.some(([row]) => row === REMAINDER_ROW);
   }
 
   /** It belongs to no cluster yet. */
@@ -277,6 +285,7 @@ export class Disk implements Durable {
             finish: (applied, finished) =>
               restore.finish(applied, () => {
                 this.#versions = [];
+                this.wasRestored = true;
                 finished();
               }),
           }),

@@ -87,7 +87,8 @@ export function assemble(parts: ProcessParts): Process {
     sessions,
   });
   sweep(node, state, { sessionsEveryMs: 700, historyBytes: () => parts.values.historyBytes });
-  pruneHistory(node, state, { timeMs: 600_000, revisions: 10_000, bytes: () => parts.values.historyBytes });
+  const { historyRevisions: revisions = Infinity, historyBytes } = parts.values;
+  pruneHistory(node, state, { timeMs: 0, revisions, bytes: () => historyBytes });
   const stamp = (): Promise<boolean> => service.maintain({ op: 'expire-keys', keys: [] });
   keepLogTime({ node, store: state, save, stamp, needsStamps: () => false });
   promoteLearners(node, PROMOTE_EVERY_MS);

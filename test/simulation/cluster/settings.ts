@@ -24,6 +24,8 @@ export interface ValueSettings {
   readonly blobShare: number;
   /** The size limit of the history. */
   readonly historyBytes: number;
+  /** The revisions that a node keeps, however young they are; by default, all of a run. */
+  readonly historyRevisions?: number;
   /** Whether the history includes previous values. */
   readonly previousValues: boolean;
 }

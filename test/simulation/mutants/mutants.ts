@@ -3,6 +3,7 @@
  * piece of its text. `npm run simulate -- --mutants` checks them (see README.md).
  */
 
+import type { Workload } from '../run.js';
 import { FOUND_AT_SEED } from './found-at-seed.js';
 import { CORE_MUTANTS } from './core.js';
 import { MEMBER_MUTANTS } from './members.js';
@@ -20,6 +21,8 @@ export interface Mutant {
    */
   readonly original: string;
   readonly replacement: string;
+  /** The workload that finds it; by default `mixed`. */
+  readonly workload?: Workload;
   /** For a mutant without a known seed: the number of seeds to try. */
   readonly seedsMax?: number;
 }

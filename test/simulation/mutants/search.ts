@@ -34,17 +34,18 @@ export async function search(
     runner.end();
     copy.remove();
   };
-  return withCleanup(cleanup, () => searchWith(runner, seedsMax, tries)).finally(cleanup);
+  return withCleanup(cleanup, () => searchWith(runner, mutant, seedsMax, tries)).finally(cleanup);
 }
 
 async function searchWith(
   runner: SeedRunner,
+  { workload }: Mutant,
   seedsMax: number,
   tries: (seed: number) => void,
 ): Promise<SearchResult> {
   for (let seed = 1; seed <= seedsMax; seed += 1) {
     tries(seed);
-    const outcome = await runner.run(seed);
+    const outcome = await runner.run(seed, workload);
     if (outcome.type === 'passed') continue;
     const { message, type } = outcome;
     // Being stuck proves nothing: the machine may have stalled.

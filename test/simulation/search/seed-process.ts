@@ -4,12 +4,10 @@
  */
 
 import '../v8-flags.js';
-import type { RunReport } from '../run.js';
+import type { RunOptions, RunReport } from '../run.js';
 import { simulate } from '../run.js';
 
-export interface SeedRequest {
-  readonly seed: number;
-}
+export type SeedRequest = Pick<RunOptions, 'seed' | 'workload'>;
 
 export interface SeedResponse {
   readonly result:
@@ -32,9 +30,9 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-async function run({ seed }: SeedRequest): Promise<void> {
+async function run(request: SeedRequest): Promise<void> {
   try {
-    answer({ type: 'passed', run: await simulate({ seed }) });
+    answer({ type: 'passed', run: await simulate(request) });
   } catch (error) {
     answer({ type: 'failed', message: messageOf(error) });
   }

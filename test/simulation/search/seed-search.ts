@@ -14,6 +14,7 @@ const LOG_LINES_MAX = 400;
 
 export interface SeedSearchOptions {
   readonly from: number;
+  readonly workload?: RunOptions['workload'];
   readonly minutes: number;
   /** The number of processes. */
   readonly jobs: number;
@@ -22,7 +23,7 @@ export interface SeedSearchOptions {
 
 /** Tries consecutive seeds, and prints a report; false if one failed. */
 export async function searchSeeds(options: SeedSearchOptions): Promise<boolean> {
-  const { from, jobs, print } = options;
+  const { from, workload, jobs, print } = options;
   const startMs = performance.now();
   const endMs = startMs + options.minutes * 60_000;
   const runners = Array.from({ length: jobs }, () => new SeedRunner(COMPILED));
@@ -35,7 +36,7 @@ export async function searchSeeds(options: SeedSearchOptions): Promise<boolean> 
     do {
       const seed = next;
       next += 1;
-      const outcome = await runner.run(seed);
+      const outcome = await runner.run(seed, workload);
       if (outcome.type === 'passed') total.add(outcome.run);
       else failed ??= { seed, message: outcome.message };
     } while (failed === undefined && performance.now() < endMs);
@@ -50,7 +51,7 @@ export async function searchSeeds(options: SeedSearchOptions): Promise<boolean> 
     end();
   });
   if (failed !== undefined) {
-    print(await explain(failed.seed, failed.message));
+    print(await explain({ seed: failed.seed, workload }, failed.message));
     return false;
   }
   print(total.report({ tookMs: performance.now() - startMs, cpuMs: cpuMs() }));
@@ -62,9 +63,9 @@ export async function searchSeeds(options: SeedSearchOptions): Promise<boolean> 
  * Repeats a failed seed in this process, to get its log and shrink its faults. Not if it killed its
  * process.
  */
-async function explain(seed: number, message: string): Promise<string> {
+async function explain({ seed, workload }: RunOptions, message: string): Promise<string> {
   if (!message.startsWith(`seed ${seed}: `)) return `seed ${seed}: ${message}`;
-  const failure = await runOne(seed);
+  const failure = await runOne(seed, { workload });
   return failure instanceof SimulationFailure
     ? describeFailure(await shrink(failure, SHRINK_RUNS_MAX), LOG_LINES_MAX)
     : `${message}\nit does not fail again: something in it depends on more than its seed`;

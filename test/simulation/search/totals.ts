@@ -8,7 +8,8 @@ export class Totals {
   #simulatedMs = 0;
   #operations = 0;
   #acknowledged = 0;
-  readonly #faults = new Map<string, number>();
+  /** The faults, and the cases of the history workload. */
+  readonly #counts = new Map<string, number>();
 
   add(run: RunReport): void {
     this.#seeds += 1;
@@ -16,7 +17,7 @@ export class Totals {
     this.#simulatedMs += run.simulatedMs;
     this.#operations += run.operations;
     this.#acknowledged += run.acknowledged;
-    for (const [kind, count] of run.faults) this.#faults.set(kind, (this.#faults.get(kind) ?? 0) + count);
+    for (const [kind, count] of [...run.faults, ...run.cases]) this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + count);
   }
 
   headline(): string {
@@ -24,11 +25,11 @@ export class Totals {
   }
 
   report({ tookMs, cpuMs }: { readonly tookMs: number; readonly cpuMs: number }): string {
-    const kinds = [...this.#faults].sort(([a], [b]) => (a < b ? -1 : 1));
+    const kinds = [...this.#counts].sort(([a], [b]) => (a < b ? -1 : 1));
     return [
       `${this.headline()} in ${(tookMs / 1000).toFixed(1)} s, ${minutes(cpuMs)} of CPU`,
       `${this.#operations} operations, ${this.#acknowledged} with a definite answer; every history linearizable`,
-      ...kinds.map(([kind, count]) => `  ${kind.padEnd(20)} ${count}`),
+      ...kinds.map(([kind, count]) => `  ${kind.padEnd(32)} ${count}`),
     ].join('\n');
   }
 }

@@ -3,11 +3,11 @@
  * result.
  */
 
-import { ServiceError } from '../../../server/service/service.js';
 import type { Update, UpdateResult, Write } from '../../../kv/command.js';
 import type { ReadResult } from '../../../server/service/service.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import type { Action, Operation, Outcome } from '../../linearizability/history.js';
+import { exchange, type Answer, type ExchangeParts } from './exchange.js';
 import { MixedOperations } from './mixed-operations.js';
 import type { Host } from '../cluster/host.js';
 import type { Network } from '../cluster/network.js';
@@ -28,8 +28,6 @@ export interface Pace {
   readonly leaseShare: number;
 }
 
-/** The time until a machine without a process refuses the connection. */
-const CONNECT_MS = 1;
 /** Ranges of timeouts, as fractions of `requestTimeoutMs`. */
 const TIMEOUT = [0.2, 1] as const;
 const SHORT_TIMEOUT = [0.01, 0.2] as const;
@@ -49,11 +47,6 @@ export interface WorkloadParts {
   /** Reports a violation. */
   readonly fail: (error: unknown) => void;
 }
-
-export type Answer<T> =
-  | { readonly type: 'done'; readonly value: T }
-  | { readonly type: 'failed'; readonly code: string; readonly outcome: 'unknown' | 'not-applied' }
-  | { readonly type: 'timeout' };
 
 export class Client {
   readonly #name: string;
@@ -218,37 +211,13 @@ export class Client {
     }
   }
 
-  /** One request and its response, either of which may be lost. */
   #exchange<T>(
     host: Host,
     ask: (service: StoreService) => Promise<T>,
     then: (answer: Answer<T>) => void,
-    [least, most]: readonly [number, number] = TIMEOUT,
+    timeout: ExchangeParts['timeout'] = TIMEOUT,
   ): void {
-    const { world, network, random, pace } = this.#parts;
-    let over = false;
-    const settle = (answer: Answer<T>): void => {
-      if (over) return;
-      over = true;
-      cancel();
-      then(answer);
-    };
-    const givesUpMs = random.between(least, most) * pace.requestTimeoutMs;
-    const cancel = world.after(givesUpMs, () => settle({ type: 'timeout' }));
-    if (!host.isUp) {
-      world.after(CONNECT_MS, () => settle({ type: 'failed', code: 'unavailable', outcome: 'not-applied' }));
-      return;
-    }
-    network.sendOnce(this.#name, host.id, () =>
-      host.arrive(({ service }) => {
-        const answer = (value: Answer<T>): void =>
-          void network.sendOnce(host.id, this.#name, () => settle(value));
-        ask(service).then(
-          (value) => answer({ type: 'done', value }),
-          (error: unknown) => answer({ type: 'failed', ...faultOf(error) }),
-        );
-      }),
-    );
+    exchange({ ...this.#parts, name: this.#name, timeout }, host, ask, then);
   }
 
   /** A value that was never used before. */
@@ -342,10 +311,4 @@ function outcomeOf(result: UpdateResult): Outcome {
     default:
       throw new Error(`unexpected result of a write: ${result.status}`);
   }
-}
-
-/** An outcome is only certain if the product says so; any other error fails the run. */
-function faultOf(error: unknown): { readonly code: string; readonly outcome: 'unknown' | 'not-applied' } {
-  if (!(error instanceof ServiceError)) throw error;
-  return { code: error.code, outcome: error.outcome };
 }

@@ -10,7 +10,8 @@ import { ServiceError } from '../../../server/service/service.js';
 import type { PipelineOp, PipelineResult, WatchItem } from '../../../server/service/service.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import type { Operation } from '../../linearizability/history.js';
-import type { Answer, UpdateAnswer, WorkloadParts } from './client.js';
+import type { UpdateAnswer, WorkloadParts } from './client.js';
+import type { Answer } from './exchange.js';
 
 /** The keys that the linearizability checker also covers. */
 const REGISTERS = ['a', 'b', 'c'];

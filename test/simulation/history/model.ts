@@ -1,0 +1,135 @@
+/**
+ * What the keys were at every revision, as a plain list of changes. It reads the commands of the
+ * committed log itself, and shares no code with the state machine.
+ */
+
+import { commandsOf } from '../../../kv/codec/batch.js';
+import type { Command } from '../../../kv/command.js';
+import { opsOf } from '../../../kv/compare-txn/command.js';
+import { VERSIONS_FORMAT } from '../../../kv/history/history.js';
+import { etcdRevisionOf, indexOfRevision, lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
+import { FIRST_KEYS_MAX } from '../../../kv/steps/deferred-deletes.js';
+import type { Entry, Index } from '../../../raft/entry.js';
+import { HISTORY_TAIL_BYTES } from '../../../snapshot/content/history-tail.js';
+import type { ValueSettings } from '../cluster/settings.js';
+
+/** More than a change takes in the history, beside the value that it replaces. */
+const CHANGE_BYTES_MAX = 250;
+
+export interface Change {
+  readonly key: string;
+  /** Undefined for a deletion. */
+  readonly value: string | undefined;
+  readonly revision: Index;
+  readonly etcdRevision: number;
+  /** Its number within the revision, from 1. */
+  readonly n: number;
+  /** The write that it replaced. */
+  readonly previous: Change | undefined;
+}
+
+interface Revision {
+  readonly index: Index;
+  readonly changes: number;
+  readonly bytes: number;
+}
+
+export class HistoryModel {
+  readonly changes: Change[] = [];
+  /** The entry that upgraded the state to `VERSIONS_FORMAT`. */
+  upgradedAt: Index = Infinity;
+  /** The etcd revision of the latest compaction. */
+  compacted = 0;
+  readonly #byKey = new Map<string, Change[]>();
+  /** Those with changes. */
+  readonly #revisions: Revision[] = [];
+  readonly #retention: ValueSettings;
+
+  constructor(retention: ValueSettings) {
+    this.#retention = retention;
+  }
+
+  apply({ index, type, data }: Entry): void {
+    if (type !== 'command') return;
+    const before = this.changes.length;
+    for (const [commandIndex, command] of commandsOf(data).entries())
+      this.#execute(command, etcdRevisionOf({ revision: index, commandIndex }));
+    const added = this.changes.slice(before);
+    const bytes = added.reduce((sum, one) => sum + CHANGE_BYTES_MAX + (one.previous?.value?.length ?? 0), 0);
+    if (added.length > 0) this.#revisions.push({ index, changes: added.length, bytes });
+  }
+
+  #execute(command: Command, at: number): void {
+    if (command.op === 'set') this.#change(command.key, Buffer.from(command.value).toString(), at);
+    else if (command.op === 'delete') this.#change(command.key, undefined, at);
+    else if (command.op === 'increment')
+      this.#change(command.key, String(Number(this.get(command.key, at)?.value ?? 0) + command.by), at);
+    else if (command.op === 'delete-prefix')
+      for (const { key } of this.list(command.prefix, at)) this.#change(key, undefined, at);
+    else if (command.op === 'compare-txn') this.#transact(opsOf(command), at);
+    else if (command.op === 'compact' && this.upgradedAt < Infinity)
+      this.compacted = Math.max(this.compacted, command.etcdRevision);
+    else if (command.op === 'upgrade' && command.format >= VERSIONS_FORMAT)
+      this.upgradedAt = Math.min(this.upgradedAt, indexOfRevision(at));
+  }
+
+  /** The workload's transactions have no compares, and delete one range at most. */
+  #transact(ops: ReturnType<typeof opsOf>, at: number): void {
+    const named = new Set(ops.flatMap((op) => ('key' in op ? op.key : [])));
+    let deferred = new Set<string>();
+    for (const op of ops) {
+      if (op.op === 'set') this.#change(op.key, Buffer.from(op.value ?? []).toString(), at);
+      if (op.op !== 'delete' || 'key' in op) continue;
+      const { start = '', end = '' } = op;
+      const keys = this.list('', at).flatMap(({ key }) => (key >= start && key < end ? key : []));
+      // The keys beyond the first ones come after all other changes of the revision.
+      if (this.upgradedAt < Infinity)
+        deferred = new Set(keys.filter((key) => !named.has(key)).slice(FIRST_KEYS_MAX));
+      for (const key of keys) if (!deferred.has(key)) this.#change(key, undefined, at);
+    }
+    for (const key of deferred) this.#change(key, undefined, at);
+  }
+
+  #change(key: string, value: string | undefined, etcdRevision: number): void {
+    const previous = this.get(key, etcdRevision);
+    if (value === undefined && previous === undefined) return;
+    const revision = indexOfRevision(etcdRevision);
+    const last = this.changes.at(-1);
+    const n = last?.revision === revision ? last.n + 1 : 1;
+    const change = { key, value, revision, etcdRevision, n, previous };
+    this.changes.push(change);
+    this.#byKey.set(key, [...this.changesOf(key), change]);
+  }
+
+  /** The oldest first. */
+  changesOf(key: string): readonly Change[] {
+    return this.#byKey.get(key) ?? [];
+  }
+
+  countChanges(revision: Index): number | undefined {
+    return this.#revisions.findLast(({ index }) => index === revision)?.changes;
+  }
+
+  /** The write that a key had at an etcd revision. */
+  get(key: string, at: number): Change | undefined {
+    const change = this.changesOf(key).findLast(({ etcdRevision }) => etcdRevision <= at);
+    return change?.value === undefined ? undefined : change;
+  }
+
+  /** In the order of the keys. */
+  list(prefix: string, at: number): Change[] {
+    const keys = [...this.#byKey.keys()].filter((key) => key.startsWith(prefix));
+    return keys.sort().flatMap((key) => this.get(key, at) ?? []);
+  }
+
+  /** Whether a node may lack the state at this etcd revision, or the changes after it. */
+  mayBeLost(at: number): boolean {
+    const needed = this.#revisions.filter(({ index }) => lastEtcdRevisionOf(index) > at);
+    const [oldest] = needed;
+    if (oldest === undefined) return this.upgradedAt > indexOfRevision(at);
+    if (at < this.compacted || indexOfRevision(at) <= this.upgradedAt) return true;
+    const { historyRevisions = Infinity, historyBytes } = this.#retention;
+    const bytes = needed.reduce((sum, revision) => sum + revision.bytes, 0);
+    return needed.length > historyRevisions || bytes > Math.min(historyBytes, HISTORY_TAIL_BYTES);
+  }
+}

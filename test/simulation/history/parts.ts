@@ -1,0 +1,87 @@
+/** What the clients of the history workload share. */
+
+import type { StoredEntry } from '../../../server/service/service.js';
+import type { StoreService } from '../../../server/service/store-service.js';
+import { invariant } from '../../../raft/invariant.js';
+import type { SimulatedCluster } from '../cluster/cluster.js';
+import type { Host } from '../cluster/host.js';
+import type { Random } from '../random.js';
+import type { Answer } from '../workload/exchange.js';
+import type { Change, HistoryModel } from './model.js';
+
+/** Some extend others, and the upgrade moves the last one, which has a byte that is no UTF-8. */
+export const KEYS = ['h/a', 'h/a\0', 'h/a/1', 'h/a/2', 'h/b', 'h/b/1', 'h/c', 'h/\u{10FEFF}'];
+export const COUNTER = 'h/n';
+/** The range that is filled until its deletion takes steps. */
+export const BULK = { prefix: 'm/', end: 'm0', keys: 1700 };
+
+export function bulkKey(number: number): string {
+  return BULK.prefix + String(number).padStart(4, '0');
+}
+
+/** What the runs must reach, or their checks would prove nothing. */
+export const CASES = [
+  'past key',
+  'past page',
+  'later page',
+  'counted page of a large range',
+  'folders',
+  'versions',
+  'compaction',
+  'increment',
+  'read refused',
+  'read after a snapshot',
+  'read across the upgrade',
+  'event',
+  'previous value',
+  'event from the history',
+  'event of a large delete',
+  'watch resumed within a revision',
+  'watch compacted',
+  'read between steps',
+  'crash between steps',
+] as const;
+
+export type Case = (typeof CASES)[number];
+
+export interface HistoryParts {
+  readonly cluster: SimulatedCluster;
+  readonly model: HistoryModel;
+  readonly random: Random;
+  readonly hasBulk: boolean;
+  readonly reached: (what: Case) => void;
+  /**
+   * Sends a request to any node; a given `host` gets it at once. What `then` throws fails the run.
+   */
+  readonly ask: <T>(
+    request: (service: StoreService) => Promise<T>,
+    then: (answer: Answer<T>, host: Host) => void,
+    host?: Host,
+  ) => void;
+}
+
+export function pickKey({ random, hasBulk }: HistoryParts): string {
+  return hasBulk && random.chance(0.3) ? bulkKey(random.integer(0, BULK.keys)) : random.pick([...KEYS, COUNTER]);
+}
+
+/** A committed revision; most are recent, where the floors of short retentions are. */
+export function pickRevision({ random, cluster }: HistoryParts): number {
+  const { committed } = cluster.oracle;
+  return Math.max(1, committed - random.integer(0, random.pick([3, 12, 40, committed])));
+}
+
+export function describeWrite(write: StoredEntry | Change | undefined, withValue = true): string {
+  if (write === undefined) return 'missing';
+  const value = withValue ? `=${write.value?.toString().replace(/\.{2,}$/, ({ length }) => `+${length}`)}` : '';
+  return `${JSON.stringify(write.key)}${value}@${write.revision}`;
+}
+
+/** Names the first difference, since the lists may be long. */
+export function checkSame(what: string, found: readonly string[], expected: readonly string[]): void {
+  const at = found.findIndex((item, index) => item !== expected[index]);
+  const first = at < 0 ? found.length : at;
+  invariant(
+    at < 0 && found.length === expected.length,
+    () => `${what} has ${found[first] ?? 'nothing'} at position ${first}; expected ${expected[first] ?? 'nothing'}`,
+  );
+}

@@ -1,0 +1,141 @@
+/**
+ * The workload `history`: clients that read at past revisions, page, list versions, compact, delete
+ * large ranges and watch. Every answer is compared with a plain model (`model.ts`).
+ */
+
+import type { StoreService } from '../../../server/service/store-service.js';
+import type { SnapshotSettings } from '../../server/memory-snapshots.js';
+import type { SimulatedCluster } from '../cluster/cluster.js';
+import type { Host } from '../cluster/host.js';
+import { SMALL_VALUES, drawSnapshots, type ValueSettings } from '../cluster/settings.js';
+import type { Random } from '../random.js';
+import { exchange, faultOf, type Answer } from '../workload/exchange.js';
+import { HistoryModel } from './model.js';
+import type { Case, HistoryParts } from './parts.js';
+import { readPages, readPastKeys, readVersions } from './reads.js';
+import { WatchClient } from './watches.js';
+import { Writes } from './writes.js';
+
+/** The state format of the older release, in the runs that begin with one. */
+export const OLDER_FORMAT = 4;
+
+const CLIENTS = 4;
+const THINK_MS = 25;
+const BULK_THINK_MS = 60;
+const PACE = { requestTimeoutMs: 400 };
+
+export interface Profile {
+  readonly values: ValueSettings;
+  readonly snapshots: SnapshotSettings;
+  /** Whether a range grows until its deletion takes steps. Such runs take much longer. */
+  readonly hasBulk: boolean;
+  readonly compactShare: number;
+}
+
+export function drawProfile(random: Random): Profile {
+  const hasBulk = random.chance(0.25);
+  const snapshots = drawSnapshots(random);
+  return {
+    hasBulk,
+    compactShare: random.pick([0, 0.01, 0.04]),
+    values: {
+      blobShare: random.pick([0, 0.1, 0.4]),
+      historyBytes: random.chance(0.15) ? 20_000 : SMALL_VALUES.historyBytes,
+      historyRevisions: random.pick([2, 10, 30, Infinity]),
+      previousValues: random.chance(0.5),
+    },
+    snapshots: {
+      creator: { ...snapshots.creator, intervalMs: Math.max(snapshots.creator.intervalMs, hasBulk ? 300 : 100) },
+      senders: { ...snapshots.senders, chunkBytes: 65_536 },
+      bytesPerSecond: 10_000_000,
+    },
+  };
+}
+
+export class HistoryWorkload {
+  readonly cases = new Map<Case, number>();
+  readonly #parts: HistoryParts;
+  readonly #profile: Profile;
+  readonly #writes: Writes;
+  #isStopped = false;
+
+  constructor(cluster: SimulatedCluster, profile: Profile, random: Random) {
+    const model = new HistoryModel(profile.values);
+    cluster.oracle.onCommitted = (entry) => model.apply(entry);
+    this.#profile = profile;
+    this.#parts = {
+      ...{ cluster, model, random, hasBulk: profile.hasBulk },
+      reached: (what) => void this.cases.set(what, (this.cases.get(what) ?? 0) + 1),
+      ask: (request, then, host) => this.#ask(request, then, host),
+    };
+    this.#writes = new Writes(this.#parts, profile.values.blobShare);
+  }
+
+  start(): void {
+    this.#upgradeAsOlderRelease(() => {
+      for (let client = 0; client < CLIENTS; client += 1) this.#repeat(THINK_MS, (then) => this.#operate(then));
+      if (this.#profile.hasBulk) this.#repeat(BULK_THINK_MS, (then) => this.#writes.fillOrDelete(then));
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Each node must hold exactly the history above its floor. */
+  checkDisks(): void {
+    const { oracle, hostList } = this.#parts.cluster;
+    for (const { id, disk, isUp } of hostList) if (isUp) oracle.checkState(id, disk);
+  }
+
+  /** Brings the state to `OLDER_FORMAT`, as the older release would, unless it is beyond that. */
+  #upgradeAsOlderRelease(then: () => void): void {
+    const { cluster } = this.#parts;
+    const service = cluster.leader()?.service;
+    if (service !== undefined && service.stateFormat() >= OLDER_FORMAT) then();
+    else if (!this.#isStopped) {
+      if (cluster.hostList.some(({ knownFormat }) => knownFormat === OLDER_FORMAT))
+        service?.maintain({ op: 'upgrade', format: OLDER_FORMAT }).catch(faultOf);
+      cluster.world.after(THINK_MS, () => this.#upgradeAsOlderRelease(then));
+    }
+  }
+
+  #repeat(thinkMs: number, operate: (then: () => void) => void): void {
+    const { cluster, random } = this.#parts;
+    cluster.world.after(random.between(0, thinkMs), () => {
+      if (!this.#isStopped) operate(() => this.#repeat(thinkMs, operate));
+    });
+  }
+
+  #operate(then: () => void): void {
+    const parts = this.#parts;
+    const roll = parts.random.next();
+    if (roll < this.#profile.compactShare) this.#writes.compact(then);
+    else if (roll < 0.45) this.#writes.write(then);
+    else if (roll < 0.7) readPastKeys(parts, then);
+    else if (roll < 0.88) readPages(parts, then);
+    else if (roll < 0.95) readVersions(parts, then);
+    else {
+      new WatchClient(parts).start(parts.random.integer(1, 3));
+      then();
+    }
+  }
+
+  #ask<T>(
+    request: (service: StoreService) => Promise<T>,
+    then: (answer: Answer<T>, host: Host) => void,
+    given: Host | undefined,
+  ): void {
+    const { cluster, random } = this.#parts;
+    const { world, network } = cluster;
+    const host = given ?? random.pick(cluster.hostList);
+    if (given === undefined) {
+      const parts = { world, network, random, name: 'history', pace: PACE, timeout: [0.2, 1] } as const;
+      exchange(parts, host, request, (answer) => then(answer, host));
+      return;
+    }
+    host.arrive(({ service }) => {
+      request(service).then((value) => world.after(0, () => then({ type: 'done', value }, host)), faultOf);
+    });
+  }
+}

@@ -1,0 +1,130 @@
+/** The writes of the history workload. The model learns their effects from the log. */
+
+import { TXN_OPS_MAX } from '../../../kv/command.js';
+import type { CompareTxnOp } from '../../../kv/compare-txn/command.js';
+import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
+import { invariant } from '../../../raft/invariant.js';
+import type { StoreService } from '../../../server/service/store-service.js';
+import type { Host } from '../cluster/host.js';
+import { BLOB_VALUE_BYTES } from '../cluster/settings.js';
+import { BULK, COUNTER, KEYS, bulkKey, pickKey, pickRevision, type HistoryParts } from './parts.js';
+import { readCurrentKeys, readCurrentPage } from './reads.js';
+
+/** Shorter than a step of a large delete, which takes a read and a write of the disk. */
+const POLL_MS = 0.1;
+const POLLS = 300;
+
+export class Writes {
+  readonly #parts: HistoryParts;
+  readonly #blobShare: number;
+  #values = 0;
+
+  constructor(parts: HistoryParts, blobShare: number) {
+    this.#parts = parts;
+    this.#blobShare = blobShare;
+  }
+
+  write(then: () => void): void {
+    const { random, ask } = this.#parts;
+    const roll = random.next();
+    const set = this.#set(random.pick(KEYS));
+    const others = Array.from({ length: 3 }, () => this.#set(random.pick(KEYS)));
+    const key = pickKey(this.#parts);
+    if (roll < 0.4) ask((service) => service.write(set), then);
+    else if (roll < 0.55) ask((service) => service.write({ op: 'delete', key }), then);
+    else if (roll < 0.7) ask((service) => service.pipeline(others, 'linearizable'), then);
+    else if (roll < 0.75) ask((service) => service.deletePrefix({ op: 'delete-prefix', prefix: 'h/a' }), then);
+    else if (roll < 0.88)
+      ask((service) => transact(service, [set, { op: 'delete', start: 'h/a/', end: 'h/c' }, ...others]), then);
+    else this.#increment(then);
+  }
+
+  #increment(then: () => void): void {
+    const { random, model, ask, reached } = this.#parts;
+    const by = random.integer(1, 9);
+    ask(
+      (service) => service.increment({ op: 'increment', key: COUNTER, by }),
+      (answer) => {
+        if (answer.type === 'done') {
+          const { revision, counter } = answer.value;
+          const isWritten = model
+            .changesOf(COUNTER)
+            .some((change) => change.revision === revision && change.value === String(counter));
+          invariant(isWritten, () => `an increment answers ${counter} at ${revision}, which the counter was not`);
+          reached('increment');
+        }
+        then();
+      },
+    );
+  }
+
+  compact(then: () => void): void {
+    const { random, ask, reached } = this.#parts;
+    const at = etcdRevisionOf({ revision: pickRevision(this.#parts), commandIndex: random.pick([0, 0, 1]) });
+    const isPhysical = random.chance(0.3);
+    ask(
+      (service) => service.compact(at, isPhysical),
+      ({ type }) => {
+        if (type === 'done') reached('compaction');
+        then();
+      },
+    );
+  }
+
+  /** Adds keys to the large range, or deletes it once it is nearly full. */
+  fillOrDelete(then: () => void): void {
+    const { random, model, ask } = this.#parts;
+    const missing = Array.from({ length: BULK.keys }, (_, number) => bulkKey(number)).filter(
+      (key) => model.get(key, Infinity) === undefined,
+    );
+    if (missing.length > BULK.keys / 20) {
+      const value = Buffer.from(this.#nextValue());
+      const ops = missing.slice(0, TXN_OPS_MAX).map((key) => ({ op: 'set', key, value }) as const);
+      ask((service) => transact(service, ops), then);
+      return;
+    }
+    // The transaction sets a key again that its later steps pass.
+    const ops: CompareTxnOp[] = [
+      { op: 'delete', start: BULK.prefix, end: BULK.end },
+      this.#set(bulkKey(random.integer(0, BULK.keys))),
+      this.#set(random.pick(KEYS)),
+    ];
+    if (random.chance(0.5)) ask((service) => transact(service, ops), then);
+    else ask((service) => service.deletePrefix({ op: 'delete-prefix', prefix: BULK.prefix }), then);
+    this.#interrupt(this.#parts.cluster.hostList, POLLS);
+  }
+
+  /** Reads through the nodes that are between two steps, and kills some of them. */
+  #interrupt(hosts: readonly Host[], polls: number): void {
+    const { cluster, random, reached } = this.#parts;
+    if (polls === 0 || hosts.length === 0) return;
+    const caught = hosts.filter((host) => host.isUp && host.disk.isBetweenSteps && random.chance(0.5));
+    for (const host of caught) {
+      if (random.chance(0.4)) {
+        cluster.crash(host);
+        if (host.disk.isBetweenSteps) reached('crash between steps');
+        cluster.world.after(random.between(1, 100), () => cluster.restart(host));
+        continue;
+      }
+      reached('read between steps');
+      readCurrentKeys(this.#parts, [bulkKey(0), bulkKey(BULK.keys - 1), random.pick(KEYS)], host);
+      readCurrentPage(this.#parts, host);
+    }
+    const others = hosts.filter((host) => !caught.includes(host));
+    cluster.world.after(POLL_MS, () => this.#interrupt(others, polls - 1));
+  }
+
+  #nextValue(): string {
+    this.#values += 1;
+    return `v${this.#values}`;
+  }
+
+  #set(key: string): { readonly op: 'set'; readonly key: string; readonly value: Buffer } {
+    const bytes = this.#parts.random.chance(this.#blobShare) ? BLOB_VALUE_BYTES : 0;
+    return { op: 'set', key, value: Buffer.from(this.#nextValue().padEnd(bytes, '.')) };
+  }
+}
+
+function transact(service: StoreService, then: readonly CompareTxnOp[]): Promise<unknown> {
+  return service.compareTxn({ op: 'compare-txn', compares: [], then, else: [] });
+}
