@@ -220,6 +220,11 @@ export class Node implements Inbox {
     return this.#applier.commandCount;
   }
 
+  /** See `Applier.steppedIndex`. */
+  get steppedIndex(): Index {
+    return this.#applier.steppedIndex;
+  }
+
   /** See `Applier.scanCount`. */
   get scanCount(): number {
     return this.#applier.scanCount;

@@ -27,6 +27,7 @@ const long = (text: string, bytes = INLINE_BYTES_MAX + 1): string => text.padEnd
 const NODE = {
   appliedIndex: 1,
   isStopped: false,
+  steppedIndex: 0,
   stateFormat: 5,
   newestChange: { revision: 0, commandIndex: 0 },
   logTimeMs: () => 0,

@@ -76,6 +76,7 @@ export class Applier {
   };
   #commandCount = 0;
   #scanCount = 0;
+  #steppedIndex = 0;
   #stopped = false;
   listener: ChangeListener | undefined;
 
@@ -113,6 +114,11 @@ export class Applier {
   /** Pages of ranges read since the start. It grows all the while a large entry is applied. */
   get scanCount(): number {
     return this.#scanCount;
+  }
+
+  /** The last entry that was applied in steps, while reads waited at the gate; 0 if none was. */
+  get steppedIndex(): Index {
+    return this.#steppedIndex;
   }
 
   /** Loads the summary, and finishes an entry that was interrupted between two steps. */
@@ -228,6 +234,7 @@ export class Applier {
     const { isUnchanged, changedKeys } = describeUnfinished(first.set);
     const finish = (summary: StateSummary): void => {
       this.#applied = applied;
+      this.#steppedIndex = applied.index;
       this.#summary = summary;
       if (changedKeys === undefined) this.listener?.applied([]);
       else this.listener?.skipped(changedKeys);

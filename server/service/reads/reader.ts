@@ -32,7 +32,7 @@ interface PendingRead {
 /** The parts of a node that a reader needs. */
 export type ReaderNode = Pick<
   Node,
-  'appliedIndex' | 'isStopped' | 'logTimeMs' | 'newestChange' | 'stateFormat'
+  'appliedIndex' | 'isStopped' | 'logTimeMs' | 'newestChange' | 'stateFormat' | 'steppedIndex'
 >;
 
 export class Reader {
@@ -76,8 +76,9 @@ export class Reader {
     let etcdRevision = etcdRevisionOf(this.#node.newestChange);
     const { stateFormat } = this.#node;
     const records = await this.state.get(keys.map(keyOrderOf(stateFormat).keyRow));
-    // An upgrade of the state may have moved the rows.
-    if (this.#node.stateFormat !== stateFormat) return this.#read(keys);
+    // An upgrade of the state may have moved the rows. And a read that has waited for a large entry
+    // sees its deletions, which no record would show in the revision.
+    if (this.#node.stateFormat !== stateFormat || this.#node.steppedIndex > revision) return this.#read(keys);
     const blobs = await this.state.blobs(records);
     const logTimeMs = this.#node.logTimeMs();
     const entries: (StoredEntry | undefined)[] = [];

@@ -40,6 +40,7 @@ function openReader(keys: readonly string[]) {
   const reader = new Reader({ ...store, scan }, systemClock, {
     ...node,
     isStopped: false,
+    steppedIndex: 0,
     logTimeMs: () => 0,
   });
   return { reader, rowsRead: () => rowsRead };

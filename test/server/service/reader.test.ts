@@ -74,6 +74,7 @@ test('a listing matches a naive model, and tells whether there is more', async (
       const reader = new Reader(store, systemClock, {
         appliedIndex: all.length,
         isStopped: false,
+        steppedIndex: 0,
         stateFormat: 5,
         newestChange: { revision: 0, commandIndex: 0 },
         logTimeMs: () => 0,
@@ -97,6 +98,7 @@ test('pages that each start after the last key add up to the whole listing', asy
       const reader = new Reader(storeOf(all), systemClock, {
         appliedIndex: all.length,
         isStopped: false,
+        steppedIndex: 0,
         stateFormat: 5,
         newestChange: { revision: 0, commandIndex: 0 },
         logTimeMs: () => 0,
@@ -128,6 +130,7 @@ test('a page is limited by the requested bytes', async (t) => {
   const reader = new Reader(storeOf(['a', 'b', 'c']), systemClock, {
     appliedIndex: 3,
     isStopped: false,
+    steppedIndex: 0,
     stateFormat: 5,
     newestChange: { revision: 0, commandIndex: 0 },
     logTimeMs: () => 0,
@@ -151,6 +154,7 @@ test('reads of one turn share a fetch, and each gets its own keys in order', asy
   const reader = new Reader(counting, systemClock, {
     appliedIndex: 2,
     isStopped: false,
+    steppedIndex: 0,
     stateFormat: 5,
     newestChange: { revision: 0, commandIndex: 0 },
     logTimeMs: () => 0,
@@ -173,6 +177,7 @@ test('an answer with a newer entry has its revision', async (t) => {
   const reader = new Reader(storeOf(['a', 'b']), systemClock, {
     appliedIndex: 1,
     isStopped: false,
+    steppedIndex: 0,
     stateFormat: 5,
     newestChange: { revision: 0, commandIndex: 0 },
     logTimeMs: () => 0,

@@ -86,6 +86,8 @@ export class RangeReader {
     const revision = await this.#walk(query, ranges, at, visit);
     // An upgrade of the state may have reordered the rows.
     if (this.#node.stateFormat !== stateFormat) return this.#read(query, at);
+    // A scan that has waited for a large entry sees its deletions, which `newestChange` precedes.
+    if (at === undefined && this.#node.steppedIndex > appliedIndex) return this.#read(query, at);
     // A count promises its revision to later pages, so the newest change must be the one it saw.
     if (counter !== undefined && at === undefined && revision > appliedIndex && newestChange.revision > 0)
       return this.list({ ...query, preferredRevision: this.#node.appliedIndex });
