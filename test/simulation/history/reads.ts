@@ -167,7 +167,7 @@ function checkPage({ model, reached }: HistoryParts, query: ListQuery, page: Lis
   if (inFolders.length > 0) reached('folders');
   // etcd's clients ask for their later pages at the etcd revision of the first one.
   const isFirst = query.at === undefined && query.preferredRevision === undefined;
-  if (isFirst && query.count === true && page.revision > model.upgradedAt)
+  if (isFirst && page.revision > model.upgradedAt)
     checkSame(
       `${what}, at its etcd revision,`,
       listAt(page.etcdRevision).map((write) => describeWrite(write)),

@@ -46,7 +46,7 @@ export class Writes {
       (service) => service.increment({ op: 'increment', key: COUNTER, by }),
       (answer) => {
         if (answer.type === 'done') {
-          const { revision, counter } = answer.value;
+          const { revision, value: counter } = answer.value;
           const isWritten = model
             .changesOf(COUNTER)
             .some((change) => change.revision === revision && change.value === String(counter));
