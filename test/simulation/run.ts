@@ -97,7 +97,12 @@ const SPARES = 2;
  * Some members start with an older release, and are upgraded one by one; the state keeps its format
  * until the last one is.
  */
-function startWithOlderReleases(cluster: SimulatedCluster, random: Random, faultPhaseMs: number, format: number): void {
+function startWithOlderReleases(
+  cluster: SimulatedCluster,
+  random: Random,
+  faultPhaseMs: number,
+  format: number,
+): void {
   for (const host of cluster.hostList) {
     if (host.membership === 'outside' || random.chance(0.3)) continue;
     host.knownFormat = format;
@@ -239,7 +244,12 @@ function unsettled(cluster: SimulatedCluster): string {
 /** Whether the node has applied the whole log, and written that to its disk. */
 function isCaughtUp(cluster: SimulatedCluster, { node, disk }: Host): boolean {
   const last = cluster.leader()?.node?.state.log.lastIndex;
-  return last !== undefined && node?.appliedIndex === last && disk.state.applied.index === last && !disk.isBetweenSteps;
+  return (
+    last !== undefined &&
+    node?.appliedIndex === last &&
+    disk.state.applied.index === last &&
+    !disk.isBetweenSteps
+  );
 }
 
 /** Minimizes the faults that still cause the failure, by omitting ever smaller groups. */
@@ -262,7 +272,10 @@ export async function shrink(failure: SimulationFailure, runsMax: number): Promi
   return smallest;
 }
 
-async function failureOf({ seed, workload }: SimulationFailure, faults: readonly Fault[]): Promise<SimulationFailure | undefined> {
+async function failureOf(
+  { seed, workload }: SimulationFailure,
+  faults: readonly Fault[],
+): Promise<SimulationFailure | undefined> {
   try {
     await simulate({ seed, workload, faults });
     return undefined;

@@ -81,7 +81,8 @@ export class HistoryModel {
       if (op.op === 'set') this.#change(op.key, Buffer.from(op.value ?? []).toString(), at);
       if (op.op !== 'delete' || 'key' in op) continue;
       const { start = '', end = '' } = op;
-      const keys = this.list('', at).flatMap(({ key }) => (key >= start && key < end ? key : []));
+      const inRange = [...this.#byKey.keys()].filter((key) => key >= start && key < end);
+      const keys = inRange.sort().filter((key) => this.get(key, at) !== undefined);
       // The keys beyond the first ones come after all other changes of the revision.
       if (this.upgradedAt < Infinity)
         deferred = new Set(keys.filter((key) => !named.has(key)).slice(FIRST_KEYS_MAX));

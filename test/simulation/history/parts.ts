@@ -61,7 +61,9 @@ export interface HistoryParts {
 }
 
 export function pickKey({ random, hasBulk }: HistoryParts): string {
-  return hasBulk && random.chance(0.3) ? bulkKey(random.integer(0, BULK.keys)) : random.pick([...KEYS, COUNTER]);
+  return hasBulk && random.chance(0.3)
+    ? bulkKey(random.integer(0, BULK.keys))
+    : random.pick([...KEYS, COUNTER]);
 }
 
 /** A committed revision; most are recent, where the floors of short retentions are. */
@@ -72,7 +74,9 @@ export function pickRevision({ random, cluster }: HistoryParts): number {
 
 export function describeWrite(write: StoredEntry | Change | undefined, withValue = true): string {
   if (write === undefined) return 'missing';
-  const value = withValue ? `=${write.value?.toString().replace(/\.{2,}$/, ({ length }) => `+${length}`)}` : '';
+  const value = withValue
+    ? `=${write.value?.toString().replace(/\.{2,}$/, ({ length }) => `+${length}`)}`
+    : '';
   return `${JSON.stringify(write.key)}${value}@${write.revision}`;
 }
 
@@ -82,6 +86,7 @@ export function checkSame(what: string, found: readonly string[], expected: read
   const first = at < 0 ? found.length : at;
   invariant(
     at < 0 && found.length === expected.length,
-    () => `${what} has ${found[first] ?? 'nothing'} at position ${first}; expected ${expected[first] ?? 'nothing'}`,
+    () =>
+      `${what} has ${found[first] ?? 'nothing'} at position ${first}; expected ${expected[first] ?? 'nothing'}`,
   );
 }

@@ -2,12 +2,7 @@
 
 import { etcdRevisionOf, lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { invariant } from '../../../raft/invariant.js';
-import type {
-  KeyHistoryCursor,
-  ListQuery,
-  ListResult,
-  Moment,
-} from '../../../server/service/service.js';
+import type { KeyHistoryCursor, ListQuery, ListResult, Moment } from '../../../server/service/service.js';
 import type { Host } from '../cluster/host.js';
 import type { Answer } from '../workload/exchange.js';
 import type { Change } from './model.js';
@@ -19,11 +14,17 @@ function pickMoment(parts: HistoryParts): Moment {
 }
 
 function toEtcdRevision({ revision, commandIndex }: Moment): number {
-  return commandIndex === undefined ? lastEtcdRevisionOf(revision) : etcdRevisionOf({ revision, commandIndex });
+  return commandIndex === undefined
+    ? lastEtcdRevisionOf(revision)
+    : etcdRevisionOf({ revision, commandIndex });
 }
 
 /** Only what may be lost is refused as compacted, and no request is refused as invalid. */
-function checkRefusal({ model, reached }: HistoryParts, answer: Answer<unknown>, at: Moment | undefined): void {
+function checkRefusal(
+  { model, reached }: HistoryParts,
+  answer: Answer<unknown>,
+  at: Moment | undefined,
+): void {
   if (answer.type !== 'failed') return;
   invariant(answer.code !== 'bad-request', () => `a read at ${at?.revision} is refused as invalid`);
   if (answer.code !== 'revision-compacted') return;
@@ -55,7 +56,11 @@ export function readPastKeys(parts: HistoryParts, then: () => void): void {
         const replaced = expected.filter((write) => write && write !== model.get(write.key, Infinity));
         if (replaced.length > 0) reached('past key');
         if (replaced.length > 0 && host.disk.wasRestored) reached('read after a snapshot');
-        if (replaced.some((write) => write && write.revision < model.upgradedAt && moment.revision > model.upgradedAt))
+        if (
+          replaced.some(
+            (write) => write && write.revision < model.upgradedAt && moment.revision > model.upgradedAt,
+          )
+        )
           reached('read across the upgrade');
       }
       then();
@@ -117,7 +122,8 @@ export function readPages(parts: HistoryParts, then: () => void): void {
         if (answer.type !== 'done') return then();
         const { revision, more, lastKey } = answer.value;
         const wanted = query.at?.revision ?? query.preferredRevision;
-        const mayBeCurrent = wanted === undefined || (!query.at && model.mayBeLost(lastEtcdRevisionOf(wanted)));
+        const mayBeCurrent =
+          wanted === undefined || (!query.at && model.mayBeLost(lastEtcdRevisionOf(wanted)));
         invariant(
           revision === wanted || (mayBeCurrent && revision >= committed),
           () => `a page is of revision ${revision}; ${wanted} was asked for, and ${committed} committed`,
@@ -125,7 +131,8 @@ export function readPages(parts: HistoryParts, then: () => void): void {
         checkPage(parts, query, answer.value);
         if (revision < (model.changes.at(-1)?.revision ?? 0) && revision === wanted)
           reached(query.at ? 'past page' : 'later page');
-        if (isBulk && query.after !== undefined && query.count === true) reached('counted page of a large range');
+        if (isBulk && query.after !== undefined && query.count === true)
+          reached('counted page of a large range');
         return more ? next({ ...query, after: lastKey, preferredRevision: revision }) : then();
       },
     );

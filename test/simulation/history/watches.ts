@@ -29,7 +29,10 @@ export class WatchClient {
     const { random, hasBulk } = parts;
     this.#parts = parts;
     const prefix = random.pick(hasBulk ? ['', 'h/', BULK.prefix, `${BULK.prefix}16`] : ['', 'h/a', 'h/b']);
-    this.#query = { ...(random.chance(0.2) ? { key: pickKey(parts) } : { prefix }), previous: random.chance(0.6) };
+    this.#query = {
+      ...(random.chance(0.2) ? { key: pickKey(parts) } : { prefix }),
+      previous: random.chance(0.6),
+    };
     this.#pauseMs = random.pick([2, 10, 150]);
     this.#position = { seen: pickRevision(parts) };
   }
@@ -42,7 +45,10 @@ export class WatchClient {
     const connection = this.#connection;
     random
       .pick(cluster.hostList)
-      .arrive(({ service }) => void this.#follow(service, connection).catch((error: unknown) => cluster.fail(error)));
+      .arrive(
+        ({ service }) =>
+          void this.#follow(service, connection).catch((error: unknown) => cluster.fail(error)),
+      );
     cluster.world.after(random.between(20, 300), () => this.start(connections - 1));
   }
 

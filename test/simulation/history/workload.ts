@@ -21,7 +21,7 @@ export const OLDER_FORMAT = 4;
 
 const CLIENTS = 4;
 const THINK_MS = 25;
-const BULK_THINK_MS = 60;
+const BULK_THINK_MS = 150;
 const PACE = { requestTimeoutMs: 400 };
 
 export interface Profile {
@@ -45,7 +45,10 @@ export function drawProfile(random: Random): Profile {
       previousValues: random.chance(0.5),
     },
     snapshots: {
-      creator: { ...snapshots.creator, intervalMs: Math.max(snapshots.creator.intervalMs, hasBulk ? 300 : 100) },
+      creator: {
+        ...snapshots.creator,
+        intervalMs: Math.max(snapshots.creator.intervalMs, hasBulk ? 300 : 100),
+      },
       senders: { ...snapshots.senders, chunkBytes: 65_536 },
       bytesPerSecond: 10_000_000,
     },
@@ -73,7 +76,8 @@ export class HistoryWorkload {
 
   start(): void {
     this.#upgradeAsOlderRelease(() => {
-      for (let client = 0; client < CLIENTS; client += 1) this.#repeat(THINK_MS, (then) => this.#operate(then));
+      for (let client = 0; client < CLIENTS; client += 1)
+        this.#repeat(THINK_MS, (then) => this.#operate(then));
       if (this.#profile.hasBulk) this.#repeat(BULK_THINK_MS, (then) => this.#writes.fillOrDelete(then));
     });
   }

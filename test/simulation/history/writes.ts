@@ -13,11 +13,14 @@ import { readCurrentKeys, readCurrentPage } from './reads.js';
 /** Shorter than a step of a large delete, which takes a read and a write of the disk. */
 const POLL_MS = 0.1;
 const POLLS = 300;
+/** Each one, with the writes before it, costs about as much as the rest of a run. */
+const LARGE_DELETES_MAX = 2;
 
 export class Writes {
   readonly #parts: HistoryParts;
   readonly #blobShare: number;
   #values = 0;
+  #largeDeletes = 0;
 
   constructor(parts: HistoryParts, blobShare: number) {
     this.#parts = parts;
@@ -33,9 +36,13 @@ export class Writes {
     if (roll < 0.4) ask((service) => service.write(set), then);
     else if (roll < 0.55) ask((service) => service.write({ op: 'delete', key }), then);
     else if (roll < 0.7) ask((service) => service.pipeline(others, 'linearizable'), then);
-    else if (roll < 0.75) ask((service) => service.deletePrefix({ op: 'delete-prefix', prefix: 'h/a' }), then);
+    else if (roll < 0.75)
+      ask((service) => service.deletePrefix({ op: 'delete-prefix', prefix: 'h/a' }), then);
     else if (roll < 0.88)
-      ask((service) => transact(service, [set, { op: 'delete', start: 'h/a/', end: 'h/c' }, ...others]), then);
+      ask(
+        (service) => transact(service, [set, { op: 'delete', start: 'h/a/', end: 'h/c' }, ...others]),
+        then,
+      );
     else this.#increment(then);
   }
 
@@ -50,7 +57,10 @@ export class Writes {
           const isWritten = model
             .changesOf(COUNTER)
             .some((change) => change.revision === revision && change.value === String(counter));
-          invariant(isWritten, () => `an increment answers ${counter} at ${revision}, which the counter was not`);
+          invariant(
+            isWritten,
+            () => `an increment answers ${counter} at ${revision}, which the counter was not`,
+          );
           reached('increment');
         }
         then();
@@ -74,6 +84,7 @@ export class Writes {
   /** Adds keys to the large range, or deletes it once it is nearly full. */
   fillOrDelete(then: () => void): void {
     const { random, model, ask } = this.#parts;
+    if (this.#largeDeletes === LARGE_DELETES_MAX) return;
     const missing = Array.from({ length: BULK.keys }, (_, number) => bulkKey(number)).filter(
       (key) => model.get(key, Infinity) === undefined,
     );
@@ -83,6 +94,7 @@ export class Writes {
       ask((service) => transact(service, ops), then);
       return;
     }
+    this.#largeDeletes += 1;
     // The transaction sets a key again that its later steps pass.
     const ops: CompareTxnOp[] = [
       { op: 'delete', start: BULK.prefix, end: BULK.end },

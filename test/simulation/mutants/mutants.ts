@@ -6,6 +6,7 @@
 import type { Workload } from '../run.js';
 import { FOUND_AT_SEED } from './found-at-seed.js';
 import { CORE_MUTANTS } from './core.js';
+import { HISTORY_MUTANTS } from './history.js';
 import { MEMBER_MUTANTS } from './members.js';
 import { SERVER_MUTANTS } from './server.js';
 import { SNAPSHOT_AND_KEY_MUTANTS } from './snapshots.js';
@@ -50,4 +51,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...SERVER_MUTANTS,
   ...SNAPSHOT_AND_KEY_MUTANTS,
   ...MEMBER_MUTANTS,
+  ...HISTORY_MUTANTS,
 ];

@@ -17,7 +17,8 @@ export class Totals {
     this.#simulatedMs += run.simulatedMs;
     this.#operations += run.operations;
     this.#acknowledged += run.acknowledged;
-    for (const [kind, count] of [...run.faults, ...run.cases]) this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + count);
+    for (const [kind, count] of [...run.faults, ...run.cases])
+      this.#counts.set(kind, (this.#counts.get(kind) ?? 0) + count);
   }
 
   headline(): string {

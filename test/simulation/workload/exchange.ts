@@ -25,36 +25,43 @@ export interface ExchangeParts {
   readonly timeout: readonly [number, number];
 }
 
-export function exchange<T>(parts: ExchangeParts, host: Host, ask: (service: StoreService) => Promise<T>, then: (answer: Answer<T>) => void): void {
-    const { world, network, random, pace, name } = parts;
-const [least, most] = parts.timeout;
-    let over = false;
-    const settle = (answer: Answer<T>): void => {
-      if (over) return;
-      over = true;
-      cancel();
-      then(answer);
-    };
-    const givesUpMs = random.between(least, most) * pace.requestTimeoutMs;
-    const cancel = world.after(givesUpMs, () => settle({ type: 'timeout' }));
-    if (!host.isUp) {
-      world.after(CONNECT_MS, () => settle({ type: 'failed', code: 'unavailable', outcome: 'not-applied' }));
-      return;
-    }
-    network.sendOnce(name, host.id, () =>
-      host.arrive(({ service }) => {
-        const answer = (value: Answer<T>): void =>
-          void network.sendOnce(host.id, name, () => settle(value));
-        ask(service).then(
-          (value) => answer({ type: 'done', value }),
-          (error: unknown) => answer({ type: 'failed', ...faultOf(error) }),
-        );
-      }),
-    );
+export function exchange<T>(
+  parts: ExchangeParts,
+  host: Host,
+  ask: (service: StoreService) => Promise<T>,
+  then: (answer: Answer<T>) => void,
+): void {
+  const { world, network, random, pace, name } = parts;
+  const [least, most] = parts.timeout;
+  let over = false;
+  const settle = (answer: Answer<T>): void => {
+    if (over) return;
+    over = true;
+    cancel();
+    then(answer);
+  };
+  const givesUpMs = random.between(least, most) * pace.requestTimeoutMs;
+  const cancel = world.after(givesUpMs, () => settle({ type: 'timeout' }));
+  if (!host.isUp) {
+    world.after(CONNECT_MS, () => settle({ type: 'failed', code: 'unavailable', outcome: 'not-applied' }));
+    return;
   }
+  network.sendOnce(name, host.id, () =>
+    host.arrive(({ service }) => {
+      const answer = (value: Answer<T>): void => void network.sendOnce(host.id, name, () => settle(value));
+      ask(service).then(
+        (value) => answer({ type: 'done', value }),
+        (error: unknown) => answer({ type: 'failed', ...faultOf(error) }),
+      );
+    }),
+  );
+}
 
 /** An outcome is only certain if the product says so; any other error fails the run. */
-export function faultOf(error: unknown): { readonly code: string; readonly outcome: 'unknown' | 'not-applied' } {
+export function faultOf(error: unknown): {
+  readonly code: string;
+  readonly outcome: 'unknown' | 'not-applied';
+} {
   if (!(error instanceof ServiceError)) throw error;
   return { code: error.code, outcome: error.outcome };
 }

@@ -1,0 +1,155 @@
+/** Mutants of the history, of ranges, of large entries and of watches. */
+
+import type { Mutant } from './mutants.js';
+
+const READ_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'version-newer-than-the-read',
+    file: 'server/service/reads/history/versions.js',
+    breaks: 'a past read takes the newest version that was written at or before its revision',
+    original: 'const from = versionsFrom(keyRow, at);',
+    replacement: 'const from = versionRowsOf(keyRow).gte;',
+  },
+  {
+    name: 'version-outlives-its-end',
+    file: 'server/service/reads/history/versions.js',
+    breaks: 'a version counts only if it ended after the revision of the read',
+    original: ' && endedAt > at)',
+    replacement: ')',
+  },
+  {
+    name: 'deletion-mark-ignored',
+    file: 'server/service/reads/past-reads.js',
+    breaks: 'a past page has the keys that were deleted since',
+    original: 'new Set(deleted)',
+    replacement: 'new Set()',
+  },
+  {
+    name: 'floor-not-checked',
+    file: 'server/service/reads/past-reads.js',
+    breaks: 'a past read checks the floor after it has read',
+    original: 'await checkKept(state, at);\n    return keys.map(',
+    replacement: 'return keys.map(',
+  },
+  {
+    name: 'later-page-from-the-present',
+    file: 'server/service/reads/ranges/range-reader.js',
+    breaks: 'all pages of a listing are of the revision of the first',
+    original: 'return await this.#listAt(query, { revision: preferred });',
+    replacement: 'return { ...(await this.#read(query, undefined)), revision: preferred };',
+  },
+  {
+    name: 'count-mark-of-another-revision',
+    file: 'server/service/reads/ranges/range-reader.js',
+    breaks: 'the marks of a count hold only for its revision',
+    original: 'at.revision,\n        at.commandIndex,',
+    replacement: '',
+  },
+  {
+    name: 'versions-skip-a-deletion',
+    file: 'server/service/reads/history/key-history.js',
+    breaks: 'a page of versions may begin with a deletion',
+    original: 'from?.withDeletion === false && name',
+    replacement: 'name',
+  },
+];
+
+const PRUNING_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'pruned-beyond-the-compaction',
+    file: 'server/node/history/pruner.js',
+    breaks: 'the changes from the revision of a compaction on stay readable',
+    original: 'const isDue = revision <= lost ||',
+    replacement: 'const isDue = revision <= extent.lost + 1 ||',
+  },
+  {
+    name: 'pruned-one-revision-early',
+    file: 'server/node/history/pruner.js',
+    breaks: 'a node keeps the newest `watch.historyRevisions` revisions',
+    original: 'const isOld = revisions > this',
+    replacement: 'const isOld = revisions >= this',
+  },
+  {
+    name: 'snapshot-without-its-floor',
+    file: 'snapshot/content/history-tail.js',
+    breaks: 'a snapshot says where its history begins',
+    original: '[HISTORY_TRIMMED_ROW, lost],',
+    replacement: '',
+  },
+];
+
+const STEP_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'gate-open-between-steps',
+    file: 'persistence/state/gate.js',
+    breaks: 'nobody reads the keys of a large entry between its steps',
+    original: 'letPass(isUnchanged);',
+    replacement: 'letPass(undefined);',
+  },
+  {
+    name: 'remainder-lost-at-a-restart',
+    file: 'server/node/apply/applier.js',
+    breaks: 'a node finishes an interrupted entry before it serves',
+    original: 'return record && decodeRemainder(record);',
+    replacement: 'return undefined;',
+  },
+  {
+    name: 'step-deletes-a-newer-key',
+    file: 'kv/steps/step.js',
+    breaks: 'a key that a transaction sets after deleting its range stays',
+    original: '.revision < set.revision',
+    replacement: '.revision <= set.revision',
+  },
+  {
+    name: 'read-dated-before-a-large-delete',
+    file: 'server/service/reads/reader.js',
+    breaks: 'a read that has waited for a large entry names the revision after it',
+    original: ' || this.#node.steppedIndex > revision',
+    replacement: '',
+  },
+  {
+    name: 'page-dated-before-a-large-delete',
+    file: 'server/service/reads/ranges/range-reader.js',
+    breaks: 'a page that has waited for a large entry names the etcd revision after it',
+    original: 'this.#node.steppedIndex > appliedIndex',
+    replacement: 'false',
+  },
+];
+
+const WATCH_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'gap-ends-one-early',
+    file: 'server/service/watches/watcher.js',
+    breaks: 'the gap of a watch ends where its queue begins',
+    original: 'this.fallBehind(this.#context.dispatched);',
+    replacement: 'this.fallBehind(this.#context.dispatched - 1);',
+  },
+  {
+    name: 'large-delete-not-watched',
+    file: 'server/node/apply/applier.js',
+    breaks: 'the watches that a large entry concerns get a gap',
+    original: 'this.listener?.skipped(changedKeys);',
+    replacement: 'this.listener?.applied([]);',
+  },
+  {
+    name: 'watch-skips-what-is-pruned',
+    file: 'server/service/reads/history-reader.js',
+    breaks: 'a watch whose gap is no longer in the history ends as compacted',
+    original: 'extent.lost > after ||',
+    replacement: 'extent.lost > after + 1 ||',
+  },
+  {
+    name: 'previous-value-is-the-new-one',
+    file: 'server/service/reads/history/change-values.js',
+    breaks: 'an event from the history has the value that it replaced',
+    original: 'withPrevious ? find(replaced) :',
+    replacement: 'withPrevious ? find(replaced && (written ?? replaced)) :',
+  },
+];
+
+export const HISTORY_MUTANTS: readonly Mutant[] = [
+  ...READ_MUTANTS,
+  ...PRUNING_MUTANTS,
+  ...STEP_MUTANTS,
+  ...WATCH_MUTANTS,
+].map((mutant) => ({ ...mutant, workload: 'history' }));
