@@ -104,6 +104,12 @@ async function checkPast(
   t.is(describe(await kv.getEntry(key, { revision })), describe(expected.find((one) => one.key === key)));
 }
 
+/** The node may have to finish a large delete before it is ready. */
+async function restart(cluster: Cluster, id: string): Promise<void> {
+  cluster.start(id);
+  await cluster.ready([id], CALL_MS);
+}
+
 /** Resolves with the node that took over. */
 function waitForSuccessor(cluster: Cluster, former: string): Promise<string> {
   const findSuccessor = async (): Promise<string | false> => {
@@ -120,7 +126,7 @@ async function installSnapshot(cluster: Cluster, writer: Writer): Promise<void> 
   await writer.writeSome(40);
   for (const id of cluster.ids.filter((other) => other !== follower))
     await cluster.http.call(cluster.url(id), 'POST', '/snapshot');
-  await cluster.restart(follower);
+  await restart(cluster, follower);
   const hasInstalled = (): boolean =>
     cluster.logs(follower).some((line) => line.includes('snapshot-restored'));
   await cluster.waitFor(`${follower} installs a snapshot`, hasInstalled, CALL_MS);
@@ -132,7 +138,7 @@ async function killDuringDelete(cluster: Cluster, writer: Writer): Promise<boole
     const keys = Array.from({ length: TXN_KEYS }, (_, at) => `m/${from + at}`);
     await writer.set(keys, 'x');
   }
-  await cluster.caughtUp();
+  await cluster.caughtUp(CALL_MS);
   const leader = await cluster.leader();
   const deletion = { isDone: false };
   const deleted = writer.deletePrefix('m/').finally(() => (deletion.isDone = true));
@@ -150,7 +156,7 @@ async function killDuringDelete(cluster: Cluster, writer: Writer): Promise<boole
   }
   if (isHit) await cluster.kill9(leader);
   await deleted;
-  if (isHit) await cluster.restart(leader);
+  if (isHit) await restart(cluster, leader);
   return isHit;
 }
 
@@ -194,7 +200,7 @@ test('past reads, pages and watches agree with a model through kills, a pause, a
     const killed = found.length === 0 ? await cluster.leader() : undefined;
     found.push(...page.entries.map(describe));
     await Promise.all([writer.writeSome(10), killed && cluster.kill9(killed)]);
-    if (killed !== undefined) await cluster.restart(killed);
+    if (killed !== undefined) await restart(cluster, killed);
   }
   t.deepEqual(found, listed);
 

@@ -100,13 +100,13 @@ const SPARES = 2;
 function startWithOlderReleases(
   cluster: SimulatedCluster,
   random: Random,
-  faultPhaseMs: number,
+  untilMs: number,
   format: number,
 ): void {
   for (const host of cluster.hostList) {
     if (host.membership === 'outside' || random.chance(0.3)) continue;
     host.knownFormat = format;
-    cluster.world.after(random.between(0, faultPhaseMs), () => cluster.upgrade(host, random.between(1, 100)));
+    cluster.world.after(random.between(0, untilMs), () => cluster.upgrade(host, random.between(1, 100)));
   }
 }
 
@@ -153,8 +153,11 @@ export async function simulate({
     (_, at) => new Client(`c${at + 1}`, parts),
   );
   const historyClients = profile && new HistoryWorkload(cluster, profile, random.fork());
-  if (random.chance(0.3))
-    startWithOlderReleases(cluster, random.fork(), pace.faultPhaseMs, profile ? OLDER_FORMAT : 1);
+  // The history workload needs time after the upgrade, to read what was written before it.
+  if (profile?.isUpgraded === true)
+    startWithOlderReleases(cluster, random.fork(), 0.6 * pace.faultPhaseMs, OLDER_FORMAT);
+  else if (profile === undefined && random.chance(0.3))
+    startWithOlderReleases(cluster, random.fork(), pace.faultPhaseMs, 1);
   journal.note(`seed ${seed}: ${nodes} nodes, ${clients.length} clients, ${faults.length} faults`);
   try {
     for (const fault of faults) {

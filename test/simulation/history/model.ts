@@ -123,12 +123,21 @@ export class HistoryModel {
     return keys.sort().flatMap((key) => this.get(key, at) ?? []);
   }
 
-  /** Whether a node may lack the state at this etcd revision, or the changes after it. */
-  mayBeLost(at: number): boolean {
+  /** Whether a node may lack the state at this etcd revision. */
+  mayLackState(at: number): boolean {
+    return this.#mayLackAfter(at, at < this.compacted);
+  }
+
+  /** Whether a node may lack a change from this etcd revision on, or the version that it ended. */
+  mayLackChanges(from: number): boolean {
+    return this.#mayLackAfter(from - 1, from < this.compacted);
+  }
+
+  #mayLackAfter(at: number, isCompacted: boolean): boolean {
     const needed = this.#revisions.filter(({ index }) => lastEtcdRevisionOf(index) > at);
     const [oldest] = needed;
     if (oldest === undefined) return this.upgradedAt > indexOfRevision(at);
-    if (at < this.compacted || indexOfRevision(at) <= this.upgradedAt) return true;
+    if (isCompacted || indexOfRevision(at) <= this.upgradedAt) return true;
     const { historyRevisions = Infinity, historyBytes } = this.#retention;
     const bytes = needed.reduce((sum, revision) => sum + revision.bytes, 0);
     return needed.length > historyRevisions || bytes > Math.min(historyBytes, HISTORY_TAIL_BYTES);

@@ -2,6 +2,7 @@
 
 import type { StoredEntry } from '../../../server/service/service.js';
 import type { StoreService } from '../../../server/service/store-service.js';
+import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { SimulatedCluster } from '../cluster/cluster.js';
 import type { Host } from '../cluster/host.js';
@@ -31,6 +32,7 @@ export const CASES = [
   'increment',
   'read refused',
   'read after a snapshot',
+  'read before the upgrade',
   'read across the upgrade',
   'event',
   'previous value',
@@ -66,9 +68,11 @@ export function pickKey({ random, hasBulk }: HistoryParts): string {
     : random.pick([...KEYS, COUNTER]);
 }
 
-/** A committed revision; most are recent, where the floors of short retentions are. */
-export function pickRevision({ random, cluster }: HistoryParts): number {
+/** A committed revision. Most are near a floor or the upgrade, where the mistakes are. */
+export function pickRevision({ random, cluster, model }: HistoryParts): number {
   const { committed } = cluster.oracle;
+  const edge = random.pick([indexOfRevision(model.compacted), model.upgradedAt]);
+  if (edge > 3 && edge < committed && random.chance(0.5)) return edge + random.integer(-2, 1);
   return Math.max(1, committed - random.integer(0, random.pick([3, 12, 40, committed])));
 }
 

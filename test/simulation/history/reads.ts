@@ -29,7 +29,7 @@ function checkRefusal(
   invariant(answer.code !== 'bad-request', () => `a read at ${at?.revision} is refused as invalid`);
   if (answer.code !== 'revision-compacted') return;
   invariant(
-    at !== undefined && model.mayBeLost(toEtcdRevision(at)),
+    at !== undefined && model.mayLackState(toEtcdRevision(at)),
     () => `a read at ${at?.revision} is refused as compacted, but that must be kept`,
   );
   reached('read refused');
@@ -40,6 +40,7 @@ export function readPastKeys(parts: HistoryParts, then: () => void): void {
   const keys = Array.from({ length: random.integer(1, 4) }, () => pickKey(parts));
   const moment = pickMoment(parts);
   const at = toEtcdRevision(moment);
+  const isBeforeUpgrade = moment.revision < model.upgradedAt && model.upgradedAt < Infinity;
   const isCompacted = at < model.compacted && at < (model.changes.at(-1)?.etcdRevision ?? 0);
   parts.ask(
     (service) => service.read(keys, 'linearizable', moment),
@@ -55,6 +56,7 @@ export function readPastKeys(parts: HistoryParts, then: () => void): void {
         );
         const replaced = expected.filter((write) => write && write !== model.get(write.key, Infinity));
         if (replaced.length > 0) reached('past key');
+        if (replaced.length > 0 && isBeforeUpgrade) reached('read before the upgrade');
         if (replaced.length > 0 && host.disk.wasRestored) reached('read after a snapshot');
         if (
           replaced.some(
@@ -119,11 +121,14 @@ export function readPages(parts: HistoryParts, then: () => void): void {
       (service) => service.list(query, 'linearizable'),
       (answer) => {
         checkRefusal(parts, answer, query.at);
-        if (answer.type !== 'done') return then();
+        if (answer.type !== 'done') {
+          then();
+          return;
+        }
         const { revision, more, lastKey } = answer.value;
         const wanted = query.at?.revision ?? query.preferredRevision;
         const mayBeCurrent =
-          wanted === undefined || (!query.at && model.mayBeLost(lastEtcdRevisionOf(wanted)));
+          wanted === undefined || (!query.at && model.mayLackState(lastEtcdRevisionOf(wanted)));
         invariant(
           revision === wanted || (mayBeCurrent && revision >= committed),
           () => `a page is of revision ${revision}; ${wanted} was asked for, and ${committed} committed`,
@@ -133,7 +138,8 @@ export function readPages(parts: HistoryParts, then: () => void): void {
           reached(query.at ? 'past page' : 'later page');
         if (isBulk && query.after !== undefined && query.count === true)
           reached('counted page of a large range');
-        return more ? next({ ...query, after: lastKey, preferredRevision: revision }) : then();
+        if (more) next({ ...query, after: lastKey, preferredRevision: revision });
+        else then();
       },
     );
   };
@@ -198,7 +204,7 @@ export function readVersions(parts: HistoryParts, then: () => void): void {
     const omitted = all[from + found.length];
     const end = omitted?.value === undefined ? omitted : all[from + found.length - 1];
     invariant(
-      omitted === undefined || (end !== undefined && model.mayBeLost(end.etcdRevision - 1)),
+      omitted === undefined || (end !== undefined && model.mayLackChanges(end.etcdRevision)),
       () => `the history of ${key} lacks ${omitted && describe(omitted)}`,
     );
     if (found.length > 2) reached('versions');
@@ -208,12 +214,16 @@ export function readVersions(parts: HistoryParts, then: () => void): void {
     parts.ask(
       (service) => service.keyHistory({ key, limit, from }, 'linearizable'),
       (answer) => {
-        if (answer.type !== 'done') return then();
+        if (answer.type !== 'done') {
+          then();
+          return;
+        }
         for (const { entry, revision } of answer.value.items)
           found.push(entry === undefined ? `deleted@${revision}` : describeWrite(entry));
-        if (answer.value.next !== undefined) return next(answer.value.next);
-        check();
-        return then();
+        if (answer.value.next === undefined) {
+          check();
+          then();
+        } else next(answer.value.next);
       },
     );
   };

@@ -99,7 +99,7 @@ export class WatchClient {
   #checkCompacted({ seen }: WatchPosition): void {
     const { cluster, model, reached } = this.#parts;
     invariant(
-      model.mayBeLost(lastEtcdRevisionOf(seen)),
+      model.mayLackChanges(lastEtcdRevisionOf(seen) + 1),
       () => `a watch after ${seen} ends as compacted, but that must be kept`,
     );
     reached('watch compacted');

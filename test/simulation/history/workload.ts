@@ -30,6 +30,8 @@ export interface Profile {
   /** Whether a range grows until its deletion takes steps. Such runs take much longer. */
   readonly hasBulk: boolean;
   readonly compactShare: number;
+  /** Whether some nodes begin with the older release. */
+  readonly isUpgraded: boolean;
 }
 
 export function drawProfile(random: Random): Profile {
@@ -38,11 +40,12 @@ export function drawProfile(random: Random): Profile {
   return {
     hasBulk,
     compactShare: random.pick([0, 0.01, 0.04]),
+    isUpgraded: random.chance(0.4),
     values: {
       blobShare: random.pick([0, 0.1, 0.4]),
       historyBytes: random.chance(0.15) ? 20_000 : SMALL_VALUES.historyBytes,
       historyRevisions: random.pick([2, 10, 30, Infinity]),
-      previousValues: random.chance(0.5),
+      previousValues: random.chance(0.8),
     },
     snapshots: {
       creator: {
