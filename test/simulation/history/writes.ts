@@ -110,6 +110,9 @@ export class Writes {
   #interrupt(hosts: readonly Host[], polls: number): void {
     const { cluster, random, reached } = this.#parts;
     if (polls === 0 || hosts.length === 0) return;
+    const keys = [bulkKey(0), bulkKey(BULK.keys - 1), random.pick(KEYS)];
+    // The disk shows a step only some time after readers could see it.
+    for (const host of hosts.filter(isApplying)) readCurrentKeys(this.#parts, keys, host);
     const caught = hosts.filter((host) => host.isUp && host.disk.isBetweenSteps && random.chance(0.5));
     for (const host of caught) {
       if (random.chance(0.4)) {
@@ -119,7 +122,6 @@ export class Writes {
         continue;
       }
       reached('read between steps');
-      readCurrentKeys(this.#parts, [bulkKey(0), bulkKey(BULK.keys - 1), random.pick(KEYS)], host);
       readCurrentPage(this.#parts, host);
     }
     const others = hosts.filter((host) => !caught.includes(host));
@@ -135,6 +137,10 @@ export class Writes {
     const bytes = this.#parts.random.chance(this.#blobShare) ? BLOB_VALUE_BYTES : 0;
     return { op: 'set', key, value: Buffer.from(this.#nextValue().padEnd(bytes, '.')) };
   }
+}
+
+function isApplying({ node }: Host): boolean {
+  return node !== undefined && node.state.log.commit > node.appliedIndex;
 }
 
 function transact(service: StoreService, then: readonly CompareTxnOp[]): Promise<unknown> {

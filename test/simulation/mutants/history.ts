@@ -70,11 +70,11 @@ const PRUNING_MUTANTS: readonly Mutant[] = [
     replacement: 'const isOld = revisions >= this',
   },
   {
-    name: 'snapshot-without-its-floor',
+    name: 'snapshot-without-versions',
     file: 'snapshot/content/history-tail.js',
-    breaks: 'a snapshot says where its history begins',
-    original: '[HISTORY_TRIMMED_ROW, lost],',
-    replacement: '',
+    breaks: 'a snapshot has the versions that its part of the history names',
+    original: 'from < owned.length',
+    replacement: 'false',
   },
 ];
 
