@@ -111,7 +111,7 @@ export function readCurrentPage(parts: HistoryParts, through: Host): void {
   );
 }
 
-/** Each page goes to any node: at a fixed moment, or like a cursor at the previous page's revision. */
+/** Each page goes to any node: at a fixed moment, or like a cursor at the last page's revision. */
 export function readPages(parts: HistoryParts, then: () => void): void {
   const { cluster, model, random, reached } = parts;
   const isBulk = parts.hasBulk && random.chance(0.25);
