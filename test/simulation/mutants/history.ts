@@ -56,13 +56,6 @@ const READ_MUTANTS: readonly Mutant[] = [
 
 const PRUNING_MUTANTS: readonly Mutant[] = [
   {
-    name: 'pruned-beyond-the-compaction',
-    file: 'server/node/history/pruner.js',
-    breaks: 'the changes from the revision of a compaction on stay readable',
-    original: 'const isDue = revision <= lost ||',
-    replacement: 'const isDue = revision <= extent.lost + 1 ||',
-  },
-  {
     name: 'pruned-one-revision-early',
     file: 'server/node/history/pruner.js',
     breaks: 'a node keeps the newest `watch.historyRevisions` revisions',

@@ -97,4 +97,13 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     replacement: '',
     seedsMax: 3000,
   },
+  {
+    name: 'pruned-beyond-the-compaction',
+    file: 'server/node/history/pruner.js',
+    breaks: 'the changes from the revision of a compaction on stay readable',
+    original: 'const isDue = revision <= lost ||',
+    replacement: 'const isDue = revision <= extent.lost + 1 ||',
+    workload: 'history',
+    seedsMax: 200,
+  },
 ];
