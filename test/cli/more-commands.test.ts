@@ -160,7 +160,10 @@ test.serial('txn -: reads files as Windows saves them, and refuses other encodin
 
 test.serial('txn: errors and their position', async (t) => {
   const cases: [string, string][] = [
-    ['{"ops":[{"op":"put","key":"a"}]}', 'ops.0.op: expected an object whose "op" is "set" or "delete"'],
+    [
+      '{"ops":[{"op":"put","key":"a"}]}',
+      'ops.0.op: expected an object whose "op" is "set", "increment" or "delete"',
+    ],
     ['{"ops":[{"op":"set","key":"a"}]}', 'ops.0: expected one of "value" and "valueBase64"'],
     ['{"ops":[{"op":"delete","key":5}]}', 'ops.0.key: Invalid input: expected string, received number'],
     ['{"cheks":[]}', 'Unrecognized key: "cheks"'],
