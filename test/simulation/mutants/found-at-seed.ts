@@ -93,7 +93,7 @@ export const FOUND_AT_SEED: Readonly<Record<string, number>> = {
   'configuration-of-the-snapshot-too-new': 82,
   'configuration-of-the-state-too-old': 14,
   'replaced-disk-keeps-its-vote': 24,
-  'version-newer-than-the-read': 2,
+  'version-newer-than-the-read': 1,
   'version-outlives-its-end': 1,
   'deletion-mark-ignored': 1,
   'floor-not-checked': 1,
