@@ -17,7 +17,7 @@ test('samples report the free space that decides whether writes are refused', as
       identity: { nodeId: 'n1' },
       running: { node: { keyCount: 0 }, space: { status } },
     },
-    settings: { config: { raft: { dataDir } } },
+    settings: { config: { raft: { dataDir }, etcd: { addr: '' } } },
     metrics: { setAlarmSource: () => undefined },
   };
   const { observer, stop } = startMonitoring(parts as unknown as Parameters<typeof startMonitoring>[0]);
