@@ -65,9 +65,28 @@ export async function undoChanges(
   later: LaterState,
 ): Promise<Rows> {
   const replaced = new PreviousRecords(range, at, state, later);
-  const { rows, more } = await replaced.page();
+  const { rows, more } = await inTurn(state, () => replaced.page());
   if (replaced.isUnknown) throw await readCompactedError(state);
   return { entries: rows, more };
+}
+
+const WAITING_MAX = 1000;
+const queues = new WeakMap<StateReads, { size: number; last: Promise<unknown> }>();
+
+/** One read at a time, since each may hold as many records as the history has. */
+async function inTurn<T>(state: StateReads, read: () => Promise<T>): Promise<T> {
+  const queue = queues.get(state) ?? { size: 0, last: Promise.resolve() };
+  queues.set(state, queue);
+  if (queue.size >= WAITING_MAX)
+    throw new ServiceError('overloaded', `${WAITING_MAX} reads wait for the history; try again later`);
+  const result = queue.last.then(read);
+  queue.size += 1;
+  queue.last = Promise.allSettled([result]).then(() => undefined);
+  try {
+    return await result;
+  } finally {
+    queue.size -= 1;
+  }
 }
 
 function isAfter({ revision, commandIndex = Infinity }: Moment, command: CommandPosition): boolean {
