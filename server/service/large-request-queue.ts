@@ -38,11 +38,10 @@ export class LargeRequestQueue {
   run<T>(ops: readonly Op[], deadline: Deadline, work: () => Promise<T>): Promise<T> {
     const bytes = ops.reduce((sum, { key = '', value }) => sum + key.length + (value?.length ?? 0), 0);
     if (bytes <= SMALL_REQUEST_BYTES_MAX) return work();
-    return this.runAlone(bytes, deadline, work);
+    return this.#runAlone(bytes, deadline, work);
   }
 
-  /** Like `run`, but waits for earlier work whatever the size. */
-  async runAlone<T>(bytes: number, deadline: Deadline, work: () => Promise<T>): Promise<T> {
+  async #runAlone<T>(bytes: number, deadline: Deadline, work: () => Promise<T>): Promise<T> {
     await this.#begin(bytes, deadline.remainingMs() / 2);
     try {
       return await work();
@@ -84,6 +83,6 @@ export class LargeRequestQueue {
 function tooMany(): ServiceError {
   return new ServiceError(
     'overloaded',
-    `too many requests write more than ${SMALL_REQUEST_BYTES_MAX} bytes, or read earlier revisions; send them one after the other, or shorter ones`,
+    `too many requests write more than ${SMALL_REQUEST_BYTES_MAX} bytes; send them one after the other, or shorter ones`,
   );
 }

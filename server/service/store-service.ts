@@ -75,8 +75,6 @@ export class StoreService implements Service {
   readonly #watches: Dispatcher;
   readonly #largeRequests: LargeRequestQueue;
   readonly #keepAlives: KeepAlives;
-  /** Before format 5, a read at a revision may decode all of the history, so they take turns. */
-  readonly #pastReads: LargeRequestQueue;
   readonly #onDemand: SnapshotsOnDemand | undefined;
   #successor: LeaderHint | undefined;
   #state: 'serving' | 'leaving' | 'stopped' = 'serving';
@@ -90,7 +88,6 @@ export class StoreService implements Service {
       const { ttlsMs } = await this.#decide({ op: 'renew-leases', renewals }, ['renewed']);
       return ttlsMs;
     });
-    this.#pastReads = new LargeRequestQueue(clock);
     this.#onDemand = snapshots && new SnapshotsOnDemand(snapshots, node.state);
     this.#watches = new Dispatcher({
       node,
@@ -281,8 +278,7 @@ export class StoreService implements Service {
   readonly read: Service['read'] = async (keys, consistency, at) => {
     await this.#fresh(consistency);
     if (at === undefined) return this.#parts.reader.get(keys);
-    if (this.#parts.node.stateFormat >= VERSIONS_FORMAT) return readPast(this.#parts, keys, at);
-    return this.#pastReads.runAlone(0, this.#begin(), () => readPast(this.#parts, keys, at));
+    return readPast(this.#parts, keys, at);
   };
 
   readonly list: Service['list'] = async (query, consistency) => {
