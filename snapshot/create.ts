@@ -5,7 +5,7 @@ import type { StateRow, StateStore, StateView } from '../persistence/state-store
 import type { Codec } from './codec.js';
 import { readBlocks, skippedTables, type ContentSource } from './content/content.js';
 import { SnapshotError, snapshotErrorOf } from './errors.js';
-import { BLOCK_BYTES, SnapshotEncoder, encodeRows } from './format.js';
+import { SnapshotEncoder, blockBytesAfter, encodeRows } from './format.js';
 import type { SnapshotFile } from './snapshot-id.js';
 import type { SnapshotStore, SnapshotWriter } from './store.js';
 
@@ -78,10 +78,11 @@ async function readFormat(options: CreateOptions): Promise<number> {
   return decodeFormat(format);
 }
 
-function createSource(options: CreateOptions, view: StateView): ContentSource {
+function createSource(options: CreateOptions, view: StateView, blockBytes: () => number): ContentSource {
   return {
     applied: view.applied.index,
-    next: () => readUnlessCancelled(options, (done) => view.next(BLOCK_BYTES, done)),
+    blockBytes,
+    next: () => readUnlessCancelled(options, (done) => view.next(blockBytes(), done)),
     scan: (range) => readUnlessCancelled(options, (done) => options.state.scan(range, done)),
     getOne: async (row) => (await getMany(options, [row]))[0],
     async getAll(rows) {
@@ -110,7 +111,8 @@ async function write(
   await writer.append(encoder.header({ clusterId, nodeId, createdAtMs, applied, codec: codec.id }));
   let stateBytes = 0;
   let checkedBytes = 0;
-  const blocks = readBlocks(createSource(options, view), formatBefore);
+  const source = createSource(options, view, () => blockBytesAfter(stateBytes));
+  const blocks = readBlocks(source, formatBefore);
   for (;;) {
     if (writer.bytes >= checkedBytes + SPACE_CHECK_BYTES) {
       checkedBytes = writer.bytes;

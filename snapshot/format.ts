@@ -29,8 +29,17 @@ export const DIGEST_BYTES = 32;
 export const ROW_HEADER_BYTES = 8;
 export const FOOTER_BYTES = 24;
 
-/** The size at which a block ends: it is processed within 1 ms, so as not to delay other work. */
+/** The size at which the first blocks end: one takes 1 ms, so as not to delay other work. */
 export const BLOCK_BYTES = 64 * 1024;
+
+/**
+ * The size of a block after that many bytes of rows. Each block waits for several turns of the
+ * event loop, so with small ones a busy node would write only 2 MB a second.
+ */
+export function blockBytesAfter(stateBytes: number): number {
+  return Math.min(8 * BLOCK_BYTES, Math.max(BLOCK_BYTES, Math.floor(stateBytes / 64)));
+}
+
 /**
  * The largest block, raw or stored: a row may have the largest value that can be configured (64
  * MiB), and its key.

@@ -15,8 +15,8 @@ import type { EngineRow, Operation, RowRange } from '../engine/engine.js';
 /** Rows read ahead are processed in one turn of the event loop, in less than a millisecond. */
 const READ_AHEAD_BYTES = 64 * 1024;
 /**
- * Scans of keys read further ahead, so that a usual page takes one read of the engine. Their rows
- * are small, since long values are blobs.
+ * Scans of keys, and views, read further ahead, so that a page or a block takes one read. The rows
+ * of keys are small, since long values are blobs.
  */
 const KEYS_AHEAD_BYTES = 1024 * 1024;
 const LIMIT_MAX = 2 ** 31 - 1;
@@ -83,7 +83,7 @@ export function viewOf(database: Database, skipped: readonly SkippedRange[] = []
   const parts = starts.map((gte, at) => {
     const next = skipped[at];
     const lt = next === undefined ? ROWS_END : rowKey(next.gte);
-    return database.rows({ gte, lt, reverse: false, limit: -1, readAheadBytes: READ_AHEAD_BYTES });
+    return database.rows({ gte, lt, reverse: false, limit: -1, readAheadBytes: KEYS_AHEAD_BYTES });
   });
   let current = 0;
   return {

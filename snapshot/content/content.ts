@@ -24,7 +24,6 @@ import {
 } from '../../kv/rows.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
-import { BLOCK_BYTES } from '../format.js';
 import { readHistoryTail, type SideReads } from './history-tail.js';
 
 /** The tail brings its own. */
@@ -38,6 +37,8 @@ const REPLACED_ROWS: ReadonlySet<Row> = new Set([
 
 export interface ContentSource extends SideReads {
   readonly applied: Index;
+  /** The size at which the next block ends. */
+  readonly blockBytes: () => number;
   /** The next rows of the view; none at its end. */
   readonly next: () => Promise<readonly StateRow[]>;
 }
@@ -57,8 +58,8 @@ export async function* readBlocks(
     return;
   }
   for await (const rows of mergeWithTail(source)) {
-    for (const block of inBlocks(rows, ([row, record]) => row.length + record.length)) yield block;
-    for (const blobs of inBlocks(rows.flatMap(findBlob), ({ bytes }) => bytes))
+    for (const block of inBlocks(source, rows, ([row, record]) => row.length + record.length)) yield block;
+    for (const blobs of inBlocks(source, rows.flatMap(findBlob), ({ bytes }) => bytes))
       yield await source.getAll(blobs.map(({ row }) => row));
   }
 }
@@ -83,14 +84,18 @@ function findBlob([row, stored]: StateRow): { readonly row: Row; readonly bytes:
   return blobRow === undefined ? [] : [{ row: blobRow, bytes: header.valueBytes }];
 }
 
-/** Each block ends with the item by which it reaches `BLOCK_BYTES`. */
-function* inBlocks<T>(items: readonly T[], bytesOf: (item: T) => number): Generator<readonly T[]> {
+/** Each block ends with the item by which it reaches its size. */
+function* inBlocks<T>(
+  source: ContentSource,
+  items: readonly T[],
+  bytesOf: (item: T) => number,
+): Generator<readonly T[]> {
   let block: T[] = [];
   let bytes = 0;
   for (const item of items) {
     block.push(item);
     bytes += bytesOf(item);
-    if (bytes < BLOCK_BYTES) continue;
+    if (bytes < source.blockBytes()) continue;
     yield block;
     block = [];
     bytes = 0;
