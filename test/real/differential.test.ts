@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { type Product, ROOT, startProduct } from '../../bench/systems/cluster.js';
+import { waitFor } from '../integration/wait-for.js';
 import { Comparison, type KnownDifference, classify, tellStory } from './differential/comparison.js';
 import { KNOWN_DIFFERENCES } from './differential/known-differences.js';
 import { Player } from './differential/player.js';
@@ -21,26 +22,33 @@ const FIRST_SEED = Number(process.env['DIFFERENTIAL_SEED'] ?? 1);
 const PAIRS_MAX = 4;
 const ANSWERS_PER_PAIR_MIN = 5000;
 const STORIES_MAX = 8;
+/** A few sequences end etcd 3.5.16 ("range failed to find revision pair"); a new pair goes on. */
+const ETCD_CRASHES_MAX = 8;
+const EXIT_MS = 10_000;
 
 const quickEtcd: Product = {
   ...etcd,
   command: (...args) => [...etcd.command(...args), '--unsafe-no-fsync', '--bcrypt-cost=4'],
 };
 
-async function startPlayer(t: ExecutionContext, product: Product): Promise<Player> {
+async function startPlayer(
+  t: ExecutionContext,
+  product: Product,
+): Promise<{ player: Player; hasEnded: () => boolean }> {
   const cluster = await startProduct(product, 1, temporaryFolder(t));
-  const player = new Player(cluster.nodes[0]!.http);
+  const { id, http, process: server } = cluster.nodes[0]!;
+  const player = new Player(http);
+  const hasEnded = (): boolean => server.exitCode !== null;
   t.teardown(async () => {
     player.close();
-    const { id, process: server } = cluster.nodes[0]!;
-    if (server.exitCode !== null)
+    if (hasEnded())
       t.log(
         `${product.name} has ended:`,
         readFileSync(path.join(cluster.directory, `${id}.log`), 'utf8').slice(-4000),
       );
     await cluster.stop();
   });
-  return player;
+  return { player, hasEnded };
 }
 
 /** Fails with one story for each kind of difference that is not allowed. */
@@ -54,19 +62,30 @@ async function compareWithEtcd(
   t.regex(await run(ROOT, ['etcd', '--version']), /etcd Version: 3\.5\./);
   const stories = new Map<string, string>();
   const counts = new Map<string, number>();
-  let [seed, answers] = [FIRST_SEED, 0];
+  let [seed, answers, crashes] = [FIRST_SEED, 0, 0];
+  const playSequence = async (comparison: Comparison, own: number): Promise<void> => {
+    const outcome = await comparison.play(createSequence(own));
+    const kind = classify(outcome);
+    if (kind !== undefined && !stories.has(kind))
+      stories.set(kind, `DIFFERENTIAL_SEED=${own}\n${tellStory(await comparison.shrink(outcome))}`);
+    answers += outcome.exchanges.length;
+    for (const { row } of outcome.known) counts.set(row, (counts.get(row) ?? 0) + 1);
+  };
   const playOnPair = async (): Promise<void> => {
-    const players = await Promise.all([startPlayer(t, quickEtcd), startPlayer(t, product)]);
-    const comparison = new Comparison(players, allowed);
+    const [peer, tested] = await Promise.all([startPlayer(t, quickEtcd), startPlayer(t, product)]);
+    const comparison = new Comparison([peer.player, tested.player], allowed);
+    const hasEtcdEnded = (): boolean => peer.hasEnded() || (product === quickEtcd && tested.hasEnded());
     while (answers < answersMin && stories.size < STORIES_MAX) {
       const own = seed++;
-      const outcome = await comparison.play(createSequence(own));
-      answers += outcome.exchanges.length;
-      for (const { row } of outcome.known) counts.set(row, (counts.get(row) ?? 0) + 1);
-      const kind = classify(outcome);
-      if (kind === undefined || stories.has(kind)) continue;
-      stories.set(kind, '');
-      stories.set(kind, `DIFFERENTIAL_SEED=${own}\n${tellStory(await comparison.shrink(outcome))}`);
+      try {
+        await playSequence(comparison, own);
+      } catch (error) {
+        await waitFor('etcd has ended', hasEtcdEnded, EXIT_MS).catch(() => undefined);
+        crashes += 1;
+        if (!hasEtcdEnded() || crashes > ETCD_CRASHES_MAX) throw error;
+        t.log(`etcd has ended in the sequence ${own}, which does not count`);
+        return playOnPair();
+      }
     }
   };
   const pairs = Math.min(PAIRS_MAX, Math.ceil(answersMin / ANSWERS_PER_PAIR_MIN));
