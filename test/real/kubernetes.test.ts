@@ -121,9 +121,14 @@ test.serial("a consistent list from the watch cache always contains the client's
 
 test.serial('after the compaction by the API server, an old page has expired', async (t) => {
   const { api } = await kubernetes();
-  const { metadata } = await api.list(EVENTS, { limit: 1 });
-  const nextPage = () => api.list(EVENTS, { limit: 1, continue: metadata.continue });
-  t.deepEqual(namesOf((await nextPage()).items), [eventName(1)]);
+  let token: string | undefined;
+  const nextPage = () => api.list(EVENTS, { limit: 1, continue: token });
+  // A compaction may also come between the first two pages.
+  const readTwoPages = async () => {
+    token = (await api.list(EVENTS, { limit: 1 })).metadata.continue;
+    return nextPage();
+  };
+  t.deepEqual(namesOf((await waitFor('a second page', readTwoPages, STEP_MS_MAX)).items), [eventName(1)]);
   const readError = (): Promise<unknown> =>
     nextPage().then(
       () => undefined,

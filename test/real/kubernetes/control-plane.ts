@@ -59,6 +59,9 @@ export class ControlPlane {
       'etcd-certfile': tls.clientCert,
       'etcd-keyfile': tls.clientKey,
 
+      // Everything shares one machine, and the default of 2 s would measure its load.
+      'etcd-healthcheck-timeout': '1m',
+      'etcd-readycheck-timeout': '1m',
       'bind-address': this.#url.hostname,
       'secure-port': this.#url.port,
       'advertise-address': LOOPBACK_HOST,
