@@ -2,6 +2,7 @@ import './one-at-a-time.js';
 import '../server/access/guarded-service.test.js';
 import '../server/access/key-rights.test.js';
 import '../server/access/lagging-nodes.test.js';
+import '../server/access/reloaded-tokens.test.js';
 import '../server/access/permit.test.js';
 import '../server/access/user-admin.test.js';
 import '../server/batches.test.js';

@@ -1,8 +1,10 @@
 /** The last stage of a start: the node takes part in consensus, and serves requests. */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
 import type { Target } from '../../../backup/targets/target.js';
 import type { Config } from '../../../configs/config.js';
+import { supports } from '../../../kv/state-format.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import { systemClock } from '../../common/clock.js';
 import { maintainOlderFormat } from '../../node/maintenance/older-formats.js';
@@ -18,6 +20,7 @@ import { balanceStretches } from '../../node/counts/balancer.js';
 import { pruneHistory } from '../../node/history/pruner.js';
 import { EXACT_DRIFT_MS_MAX, keepWallClock } from '../../node/history/wall-clock.js';
 import { Node } from '../../node/node.js';
+import { NEXT_INTERVAL } from '../../node/scheduler.js';
 import { connectSnapshots } from '../../snapshots/open.js';
 import type { Snapshots } from '../../snapshots/snapshots.js';
 import { openLogTimeFile, type LogTimeFile } from '../../node/maintenance/log-time-file.js';
@@ -101,8 +104,10 @@ export async function run(
   return {
     prepareStop,
     reload(next) {
+      const { auth } = settings.config;
       settings.reload(next);
       authenticator.reload(settings.config);
+      if (!isDeepStrictEqual(auth, settings.config.auth)) void announceRightsChange(services);
       listeners.reload(settings.config);
       node.wakeTasks();
       return settings.config;
@@ -126,6 +131,22 @@ export async function run(
       });
     },
   };
+}
+
+const ANNOUNCE_RETRY_MS = 100;
+
+/**
+ * The state machine hands a lock to a waiter unless rights have changed since it asked, but it
+ * knows nothing of a node's tokens. Deleting a setting that never exists counts as such a change.
+ */
+async function announceRightsChange({ node, service }: Services): Promise<void> {
+  if (!supports(node.stateFormat, 'lockQueues')) return;
+  const propose = () => service.maintain({ op: 'auth', kind: 'setting', name: 'reload', ifRevision: 0 });
+  if (await propose()) return;
+  const cancel = node.schedule(ANNOUNCE_RETRY_MS, async () => {
+    if (await propose()) cancel();
+    return NEXT_INTERVAL;
+  });
 }
 
 function serve(context: NodeContext, services: Services): void {
