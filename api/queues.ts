@@ -59,6 +59,12 @@ export function isTimedJobKey(key: string): boolean {
   return /queues\/[^/]+\/(?:delayed|active)\/[^/]+$/.test(key);
 }
 
+/** The queue to which the key belongs by its form, such as `queues/mail/`; see `kv/queues/`. */
+export function queueOfKey(key: string): string | undefined {
+  const queue = QUEUE_KEY.test(key) ? key : key.replace(/[^/]+\/[^/]+$/, '');
+  return QUEUE_KEY.test(queue) ? queue : undefined;
+}
+
 export function jobIdError(id: string): string | undefined {
   return textError(id, JOB_ID_LENGTH_MAX);
 }

@@ -20,7 +20,7 @@ interface RestoreFlags extends Partial<PrefixFlags> {
 }
 
 const FROM = ['--from <target>', 'the backups.to of the cluster: a directory or s3://bucket/prefix'] as const;
-const PREFIX_FLAGS = ['onlyMissing', 'dryRun', 'yes'];
+const PREFIX_FLAGS = ['onlyMissing', 'queues', 'dryRun', 'yes'];
 const ARCHIVE_FLAGS = [
   'at',
   'revision',
@@ -113,6 +113,12 @@ function addRestoreCommand(program: KVCommand): void {
       ]),
     )
     .option('--only-missing', 'with --prefix: create missing keys, but overwrite and delete none')
+    .addOption(
+      new Option(
+        '--queues <action>',
+        'with --prefix: restore the queues in it, whose jobs may then run again, or skip them',
+      ).choices(['restore', 'skip']),
+    )
     .option('--dry-run', 'with --prefix: only show the changes')
     .option('-y, --yes', 'with --prefix: make the changes without asking');
   addKeyOption(addS3Options(command));

@@ -41,6 +41,8 @@ export const archivedNode = shared(async (scope) => {
   await client.set('app/expiring', 'soon', { ttlMs: 3_600_000 });
   await client.set('app/leased', 'then', { lease: await client.leases.grant(3_600_000) });
   await client.set('app/lock', 'free');
+  const shop = client.namespace('shop/');
+  await shop.atomic().set('paid', '0').set('name', 'Ada').enqueue(shop.queue('pay'), '5').commit();
   const good = await archive(client.set('app/changed', 'good'));
   // More keys than one step of an entry deletes.
   await client.deletePrefix('app/many/');

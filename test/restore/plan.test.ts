@@ -14,3 +14,11 @@ test('a job whose claim or delay has ended since the backup is restored, unlike 
     'ended',
   ]);
 });
+
+test('keys belong to a queue only if they have its form, and its own key exists', async (t) => {
+  const keys = ['a/queues/q/', 'a/queues/q/jobs/1', 'a/queues/q/own', 'queues/other/jobs/1'];
+  const backup = keys.map((key) => ({ key, value: Buffer.alloc(0), isLeased: false }));
+  const options = { onlyMissing: false, skipsQueues: true, nowMs: 0 };
+  const planned = planChanges(Readable.from(backup), Readable.from([]), options);
+  t.like(await Readable.from(planned).toArray(), ['queued', 'queued', { key: keys[2] }, { key: keys[3] }]);
+});

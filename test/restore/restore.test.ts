@@ -13,6 +13,7 @@ import { replay, type Goal } from '../../restore/replay.js';
 import { verifyArchive } from '../../restore/verify.js';
 import { directory } from '../cli/kv.js';
 import { filesBelow, filesWith } from '../integration/plain-text.js';
+import { waitFor } from '../integration/wait-for.js';
 import { blocksOf, readPage, stepsOf } from '../manual/blocks.js';
 import { matchesSome } from '../manual/output.js';
 import { runKv } from './steps.js';
@@ -155,7 +156,7 @@ test.serial('a failed restore changes no directory; one of an encrypted archive 
   t.false(existsSync(path.dirname(missing)));
 
   const done = await runKv(t, ['restore', ...flags, '--revision', String(good), '--data-dir', present]);
-  t.regex(done.stdout, new RegExp(`ready with the 606 keys of revision ${good} `), done.stderr);
+  t.regex(done.stdout, new RegExp(`ready with the 611 keys of revision ${good} `), done.stderr);
   t.deepEqual(readdirSync(present), ['restore.snap']);
   t.deepEqual(filesWith([SECRET], filesBelow(present)), []);
 });
@@ -188,6 +189,28 @@ test.serial('--prefix shows its changes, needs --yes, and leaves locks and other
   t.deepEqual([...found], expected);
   const ttlMs = (await client.getEntry('app/expiring'))?.ttlMs ?? 0;
   t.true(ttlMs > 3_000_000 && ttlMs < 3_600_000, `${ttlMs} ms are left`);
+});
+
+test.serial('--prefix brings a completed job back only with --queues restore', async (t) => {
+  const { cluster, client, flags, good } = await archivedNode();
+  const args = ['restore', ...flags, '--revision', String(good), '--prefix', 'shop/', '--yes'];
+  const restore = (...more: string[]) => runKv(t, [...args, ...more], { KV_ENDPOINTS: cluster.url('n1') });
+  const shop = client.namespace('shop/');
+  const queue = shop.queue('pay');
+  const worker = queue.work((job) => job.atomic().increment('paid', 5).delete('name').commit());
+  await waitFor('the job is completed', async () => !(await shop.has('name')));
+  await worker.close();
+  await queue.enqueue('7', { delayMs: '1h' });
+  const read = async () => ({ values: await shop.getMany(['name', 'paid']), ...(await queue.stats()) });
+
+  const refused = await restore('--only-missing');
+  t.is(refused.code, 1);
+  t.regex(refused.stderr, /nothing was changed; .* the queue shop\/queues\/pay\/.* --queues skip/);
+  t.like(await read(), { values: [undefined, '5'], waiting: 0, delayed: 1 });
+  t.is((await restore('--only-missing', '--queues', 'skip')).code, 0);
+  t.like(await read(), { values: ['Ada', '5'], waiting: 0, delayed: 1 });
+  t.is((await restore('--queues', 'restore')).code, 0);
+  t.like(await read(), { values: ['Ada', '0'], waiting: 1, delayed: 0 });
 });
 
 test.serial('the commands of docs/backups.md print what the page shows', async (t) => {

@@ -5,12 +5,17 @@
 
 import type { KVEntry } from 'quorumkv-client';
 import { bytesOfKey } from '../../../api/byte-keys.js';
-import { isTimedJobKey } from '../../../api/queues.js';
+import { isTimedJobKey, queueOfKey } from '../../../api/queues.js';
 import type { RestoredKey } from '../../../restore/restored-state.js';
 import type { Value } from '../../value.js';
 
 /** `revision` is the one that the key had in the comparison; null: it was missing. */
-export type Change = { readonly key: string; readonly revision: string | null } & (
+export type Change = {
+  readonly key: string;
+  readonly revision: string | null;
+  /** The key of the queue to which it belongs. */
+  readonly queue?: string;
+} & (
   | { readonly action: 'create' | 'overwrite'; readonly value: Buffer; readonly expiresAtMs?: number }
   | { readonly action: 'delete' }
 );
@@ -22,11 +27,13 @@ export type Change = { readonly key: string; readonly revision: string | null } 
  * - `held`: it is on a lease or expires now, like every lock. Its holder relies on that.
  * - `ended`: it was on a lease in the backup, or would have expired since.
  * - `present`: it exists, and only missing keys are wanted.
+ * - `queued`: it belongs to a queue, and those are skipped.
  */
-export type Reason = 'same' | 'held' | 'ended' | 'present';
+export type Reason = 'same' | 'held' | 'ended' | 'present' | 'queued';
 
 export interface PlanOptions {
   readonly onlyMissing: boolean;
+  readonly skipsQueues?: boolean;
   readonly nowMs: number;
 }
 
@@ -38,16 +45,39 @@ export async function* planChanges(
   cluster: AsyncIterable<LiveKey>,
   options: PlanOptions,
 ): AsyncGenerator<Change | Reason> {
+  // The key of a queue comes before its other keys. Without it, these merely have their form.
+  const queues = new Set<string>();
+  for await (const pair of pairKeys(backup, cluster)) {
+    const { key } = pair.live ?? pair.old;
+    const queue = queueOfKey(key);
+    if (queue === key) queues.add(key);
+    const isQueued = queue !== undefined && queues.has(queue);
+    const planned =
+      pair.live === undefined ? planMissing(pair.old, options) : planPresent(pair, isQueued, options);
+    if (!isQueued || typeof planned === 'string') yield planned;
+    else yield options.skipsQueues === true ? 'queued' : { ...planned, queue };
+  }
+}
+
+interface Present {
+  readonly old: RestoredKey | undefined;
+  readonly live: LiveKey;
+}
+
+async function* pairKeys(
+  backup: AsyncIterable<RestoredKey>,
+  cluster: AsyncIterable<LiveKey>,
+): AsyncGenerator<Present | { readonly old: RestoredKey; readonly live: undefined }> {
   const [oldKeys, liveKeys] = [inOrder(backup), inOrder(cluster)];
   let old = (await oldKeys.next()).value;
   let live = (await liveKeys.next()).value;
   for (;;) {
     if (old !== undefined && (live === undefined || old.bytes.compare(live.bytes) < 0)) {
-      yield planMissing(old.entry, options);
+      yield { old: old.entry, live: undefined };
       old = (await oldKeys.next()).value;
     } else if (live !== undefined) {
       const match = old?.bytes.equals(live.bytes) === true ? old.entry : undefined;
-      yield planPresent(match, live.entry, options);
+      yield { old: match, live: live.entry };
       if (match !== undefined) old = (await oldKeys.next()).value;
       live = (await liveKeys.next()).value;
     } else return;
@@ -58,10 +88,11 @@ function planMissing(old: RestoredKey, { nowMs }: PlanOptions): Change | Reason 
   return hasEnded(old, nowMs) ? 'ended' : toWrite('create', old, null);
 }
 
-function planPresent(old: RestoredKey | undefined, live: LiveKey, options: PlanOptions): Change | Reason {
+function planPresent({ old, live }: Present, isQueued: boolean, options: PlanOptions): Change | Reason {
   const { key, revision, value, lease, ttlMs } = live;
   if (old?.value.equals(typeof value === 'string' ? Buffer.from(value) : value) === true) return 'same';
-  if (lease !== undefined || ttlMs !== undefined) return 'held';
+  // The record of a job must go with its value, and its worker must not complete it.
+  if (!isQueued && (lease !== undefined || ttlMs !== undefined)) return 'held';
   if (options.onlyMissing) return 'present';
   if (old === undefined) return { action: 'delete', key, revision };
   return hasEnded(old, options.nowMs) ? 'ended' : toWrite('overwrite', old, revision);

@@ -16,6 +16,7 @@ import { planChanges, type Change, type Reason } from './plan.js';
 
 export interface PrefixFlags extends ArchiveFlags, GoalFlags {
   readonly onlyMissing?: boolean;
+  readonly queues?: 'restore' | 'skip';
   readonly dryRun?: boolean;
   readonly yes?: boolean;
 }
@@ -24,6 +25,8 @@ interface Plan {
   readonly batches: Spool<readonly Change[]>;
   readonly counts: Readonly<Record<Change['action'] | Reason, number>>;
   readonly total: number;
+  /** The keys of the queues that it changes. */
+  readonly queues: ReadonlySet<string>;
 }
 
 /** A terminal shows this many changes of each kind; a pipe gets all. */
@@ -33,6 +36,7 @@ const REASONS: Readonly<Record<Reason, string>> = {
   held: 'are on a lease or expire now, as locks do',
   ended: 'were on a lease then, or would have expired since',
   present: 'exist, and --only-missing is given',
+  queued: 'belong to queues, and --queues skip is given',
 };
 
 export async function restorePrefix(context: Context, flags: PrefixFlags, prefix: string): Promise<number> {
@@ -46,7 +50,7 @@ export async function restorePrefix(context: Context, flags: PrefixFlags, prefix
     const { plan, moment } = await replay(archive, goal, async (replayed) => {
       archive.hideProgress();
       warnAboutReplay(goal, replayed);
-      const compared = await compare(context, archive, replayed.state, prefix, flags.onlyMissing === true);
+      const compared = await compare(context, archive, replayed.state, prefix, flags);
       return { plan: compared, moment: replayed.moment };
     });
     await showChanges(context, plan);
@@ -55,6 +59,10 @@ export async function restorePrefix(context: Context, flags: PrefixFlags, prefix
     warn(`restoring ${prefix} to ${formatMoment(moment)} would ${summary}`);
     for (const [reason, text] of Object.entries(REASONS) as [Reason, string][])
       if (plan.counts[reason] > 0) warn(`${plan.counts[reason]} keys are left as they are: they ${text}`);
+    if (flags.queues === undefined && plan.queues.size > 0) {
+      if (flags.dryRun !== true) throw new Error(`nothing was changed; ${describeChoice(plan)}`);
+      warn(describeChoice(plan));
+    }
     const result = { prefix, revision: String(moment.index), ...plan.counts };
     if (flags.dryRun === true || plan.total === 0) {
       if (format === 'json') await write(process.stdout, jsonLine({ ...result, changed: 0, conflicts: 0 }));
@@ -70,28 +78,42 @@ export async function restorePrefix(context: Context, flags: PrefixFlags, prefix
   });
 }
 
+/** Only the user knows whether the effects of the jobs are undone too, so there is no default. */
+function describeChoice({ queues }: Plan): string {
+  const [first] = queues;
+  const which = queues.size === 1 ? `the queue ${first}` : `${queues.size} queues, such as ${first}`;
+  return (
+    `this would change ${which}, and jobs that were completed since that moment would run again: ` +
+    'add --queues skip to leave queues as they are, or stop their workers and add --queues restore'
+  );
+}
+
 async function compare(
   { client, signal }: Context,
   { directory }: OpenArchive,
   state: RestoredState,
   prefix: string,
-  onlyMissing: boolean,
+  flags: PrefixFlags,
 ): Promise<Plan> {
-  const counts = { create: 0, overwrite: 0, delete: 0, same: 0, held: 0, ended: 0, present: 0 };
+  const counts = { create: 0, overwrite: 0, delete: 0, same: 0, held: 0, ended: 0, present: 0, queued: 0 };
+  const queues = new Set<string>();
   const live = client.list({ prefix, verbose: true, consistency: 'linearizable', signal });
   async function* changes(): AsyncGenerator<Change> {
     for await (const planned of planChanges(state.listKeys(prefix), live, {
-      onlyMissing,
+      onlyMissing: flags.onlyMissing === true,
+      skipsQueues: flags.queues === 'skip',
       nowMs: Date.now(),
     })) {
       signal.throwIfAborted();
       counts[typeof planned === 'string' ? planned : planned.action] += 1;
-      if (typeof planned !== 'string') yield planned;
+      if (typeof planned === 'string') continue;
+      if (planned.queue !== undefined) queues.add(planned.queue);
+      yield planned;
     }
   }
   const batches = new Spool<readonly Change[]>(path.join(directory, 'changes'));
   for await (const batch of inBatches(changes())) await batches.append(batch);
-  return { batches, counts, total: counts.create + counts.overwrite + counts.delete };
+  return { batches, counts, queues, total: counts.create + counts.overwrite + counts.delete };
 }
 
 async function showChanges({ format }: Context, { batches, total }: Plan): Promise<void> {
