@@ -9,7 +9,7 @@
 import { randomUUID } from 'node:crypto';
 import { tracingChannel } from 'node:diagnostics_channel';
 import { hostname } from 'node:os';
-import type { Tracer } from './calls/tracing.js';
+import type { CallTrace, Tracer } from './calls/tracing.js';
 import { type Clock, systemClock } from './clock.js';
 import { createHttpTransport } from './transport/http-transport.js';
 import type { Transport, TransportOptions } from './transport/transport.js';
@@ -39,8 +39,21 @@ export const systemPlatform: Platform = {
   uniqueId: randomUUID,
   processName: () => (processName ??= `${hostname()}:${process.pid}`),
   createTransport: createHttpTransport,
-  tracer: tracingChannel('quorumkv.call') as Tracer,
+  tracer: createTracer(),
 };
+
+/** Under Bun, a tracing channel lacks `hasSubscribers`, but its five channels have it. */
+function createTracer(): Tracer {
+  const channel = tracingChannel<unknown, CallTrace>('quorumkv.call');
+  const { start, end, asyncStart, asyncEnd, error } = channel;
+  const parts = [start, end, asyncStart, asyncEnd, error];
+  return {
+    get hasSubscribers() {
+      return parts.some((part) => part.hasSubscribers);
+    },
+    tracePromise: (run, trace) => channel.tracePromise(run, trace),
+  };
+}
 
 export function toBase64({ buffer, byteOffset, byteLength }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, byteLength).toString('base64');

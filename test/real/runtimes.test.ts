@@ -19,7 +19,7 @@ import { needs, program } from '../needs.js';
 import { peersOf, testNodes } from '../server/startup/nodes.js';
 import { BROWSER, launch, pageOf } from './console/browser.js';
 import { type Command, installPackages, programIn, run, temporaryFolder } from './programs.js';
-import { EXERCISED, PROGRAMS } from './runtimes/programs.js';
+import { EXERCISED, PROGRAMS, TRACED } from './runtimes/programs.js';
 
 /** An embedded node needs a newer Bun than conda-forge has, so this one comes from its makers. */
 const BUN_PACKAGE = `@oven/bun-${process.platform}-${process.arch === 'arm64' ? 'aarch64' : process.arch}`;
@@ -109,6 +109,7 @@ for (const [name, declare, findRuntime] of [
   declare.serial(`the SDK works in ${name}`, async (t) => {
     const options = optionsFor((await startCluster(t))[0]!);
     t.deepEqual(await runProgram(await findRuntime(), 'sdk.mjs', [options, `${name}/`]), EXERCISED);
+    t.deepEqual(await runProgram(await findRuntime(), 'traced.mjs', options), TRACED);
   });
 
   declare.serial(`three embedded nodes work in ${name}, and outlive their leader`, async (t) => {
@@ -145,6 +146,7 @@ for (const [name, declare, findRuntime] of [
 needs(program('bun')).serial('in Bun 1.3 the SDK works, and startNode asks for a newer Bun', async (t) => {
   const options = optionsFor((await startCluster(t))[0]!);
   t.deepEqual(await runProgram(['bun'], 'sdk.mjs', [options, 'old Bun/']), EXERCISED);
+  t.deepEqual(await runProgram(['bun'], 'traced.mjs', options), TRACED);
   const refusal = await runProgram(['bun'], 'single.mjs', { raft: { nodeID: 'a' } });
   t.regex(JSON.stringify(refusal), /"config".*needs Bun 1\.5 or later/);
 });

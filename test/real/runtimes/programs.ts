@@ -46,6 +46,8 @@ export const EXERCISED = {
   watched: WATCHES,
 };
 
+export const TRACED = ['start get k', 'asyncEnd get k'];
+
 const ARGUMENT = 'JSON.parse(process.argv[2])';
 
 export const PROGRAMS: Readonly<Record<string, string>> = {
@@ -53,6 +55,17 @@ export const PROGRAMS: Readonly<Record<string, string>> = {
   'sdk.mjs': `
     import { exercise } from './exercise.mjs';
     console.log(JSON.stringify(await exercise(...${ARGUMENT})));`,
+  /** Lists the events of its one call. */
+  'traced.mjs': `
+    import { tracingChannel } from 'node:diagnostics_channel';
+    import { KVClient } from 'quorumkv';
+    const events = [];
+    const record = (name) => (call) => events.push([name, call.operation, call.key].join(' '));
+    tracingChannel('quorumkv.call').subscribe({ start: record('start'), asyncEnd: record('asyncEnd') });
+    const kv = new KVClient(${ARGUMENT});
+    await kv.get('k');
+    console.log(JSON.stringify(events));
+    await kv.close();`,
   /** Counts its starts. */
   'single.mjs': `
     import { startNode } from 'quorumkv/node';
