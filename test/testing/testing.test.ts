@@ -124,6 +124,8 @@ test('a client has the rest of the SDK, too', async (t) => {
     const next = cluster.nodes.find((id) => id !== cluster.leader);
     await other.cluster.transferLeadership(next);
     t.is(cluster.leader, next);
+    await other.set('logged', { n: 3 });
+    t.true((await other.cluster.log(10)).some(({ type, key }) => type === 'set' && key === 'logged'));
     const { auth, cluster: admin } = other;
     const member = { id: 'n4', raft: 'n4:1', rpc: 'n4:2', http: 'n4:3' };
     await t.throwsAsync(auth.status(), { message: /a simulated cluster has no users/ });

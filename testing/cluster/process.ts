@@ -43,7 +43,7 @@ export interface ProcessParts {
   readonly clock: Clock;
   readonly roster: Roster;
   readonly control: ControlPlane;
-  readonly opened: Pick<OpenStores, 'state' | 'users' | 'saveLogTime'>;
+  readonly opened: Pick<OpenStores, 'logStore' | 'state' | 'users' | 'saveLogTime'>;
   readonly sessions: SessionSettings;
   readonly values: ValueSettings;
   readonly requests: RequestSettings;
@@ -83,7 +83,7 @@ export function assemble(parts: ProcessParts): Process {
   });
   const service = new StoreService({
     node,
-    logStore: { read: () => undefined },
+    logStore: parts.opened.logStore,
     clock,
     leadership,
     link,
