@@ -37,6 +37,10 @@ export class Ledger {
     return [...this.#values.keys()].filter((key) => /^queues\/pay\/(?!done\/|$)/.test(key));
   }
 
+  get completedCount(): number {
+    return this.#receipts.size;
+  }
+
   apply(entry: Entry): void {
     for (const { key, value } of applyEntry(this.#rows, entry).changes) {
       const isNew = !this.#values.has(key);

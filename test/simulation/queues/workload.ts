@@ -37,6 +37,7 @@ export const QUEUE_CASES = [
   'claimed again after a claim had ended',
   'retried a dead job',
   'woke a worker',
+  'jobs with exactly one effect',
 ] as const;
 type QueueCase = (typeof QUEUE_CASES)[number];
 
@@ -90,6 +91,7 @@ export class QueuesWorkload {
     );
     invariant(isEmpty, `the queue does not empty: ${ledger.openKeys.join(', ')}`);
     ledger.checkEnd(this.#acknowledged);
+    this.cases.set('jobs with exactly one effect', ledger.completedCount);
   }
 
   #startWorkers(): void {
