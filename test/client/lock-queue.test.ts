@@ -92,6 +92,31 @@ test('a long queue of one client drains in order, with one watch and a request f
   t.true(requests < 1.3 * WAITERS, `${requests} requests`);
 });
 
+test('a turn takes no more entries if each client has several waiters in a long queue', async (t) => {
+  const [CLIENTS, WAITERS, TURNS] = [17, 68, 17];
+  const { cluster, client } = start();
+  await cluster.until(async () => {
+    const clients = Array.from({ length: CLIENTS }, client);
+    await Promise.all(clients.map((kv) => kv.set('session', '')));
+    let holder = await client().lock('l');
+    const turns: Promise<Lock>[] = [];
+    for (let at = 0; at < WAITERS; at += 1) {
+      turns.push(clients[at % CLIENTS]!.lock('l', { waitMs: 60_000 }));
+      await cluster.sleep(10);
+    }
+    void Promise.allSettled(turns);
+    // Every waiter will have to renew its lock, but none has to ask for its place yet.
+    await cluster.sleep(1100);
+    const { revision } = await clients[0]!.set('probe', '');
+    for (const turn of turns.slice(0, TURNS)) {
+      await holder.release();
+      holder = await turn;
+    }
+    const entries = Number(holder.token) - Number(revision);
+    t.true(entries <= 2 * TURNS + 2, `${entries} entries for a release and a renewal in each turn`);
+  });
+});
+
 test('callers with locks of their own share entries', async (t) => {
   const { cluster, client } = start();
   const kv = client();

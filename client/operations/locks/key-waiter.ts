@@ -31,6 +31,14 @@ export interface KeyChange {
   readonly value: string | undefined;
 }
 
+/** A place in the queue of a lock. */
+export interface Place {
+  /** What a key gets when it is this waiter's turn. */
+  readonly value: string;
+  /** From 1; undefined if there is no queue, or it is full. */
+  readonly position: number | undefined;
+}
+
 /** Validates `waitMs`, which unlike other durations may be 0. */
 export function waitMsOf({ waitMs }: Pick<LockOptions, 'waitMs'>, fallback: number): number {
   return toMs('waitMs', waitMs) === 0 ? 0 : checkDuration('waitMs', waitMs, fallback);
@@ -53,12 +61,13 @@ export class KeyWaiter {
   }
 
   /**
-   * Resolves when it is worth asking again, at the latest after `ms`. If a key has got the value
-   * `own` since, it resolves with that change.
+   * Resolves when it is worth asking again, at the latest after `ms`. If a key has got the value of
+   * `place` since, it resolves with that change.
    *
    * @param seen a revision at which the last request has found the keys held by others
    */
-  wait(seen: bigint, ms: number, own?: string): Promise<KeyChange | undefined> {
+  wait(seen: bigint, ms: number, place?: Place): Promise<KeyChange | undefined> {
+    const own = place?.value;
     const isFirst = this.#shared === undefined;
     const shared = (this.#shared ??= joinWatch(this.#namespace, this.#target, seen + 1n, this.#listener));
     // Another waiter has started the watch beyond what this one has seen.
@@ -74,8 +83,9 @@ export class KeyWaiter {
       const signals = [...closed, this.#signal].filter((signal) => signal !== undefined);
       const removers = [context.clock.after(Math.max(0, pauseMs), () => this.#check(true))];
       if (own !== undefined) {
-        shared.listenersByValue.set(own, this.#listener);
-        removers.push(() => void shared.listenersByValue.delete(own));
+        const turn = shared.releases + (place?.position ?? Infinity);
+        shared.queued.set(own, { listener: this.#listener, turn });
+        removers.push(() => void shared.queued.delete(own));
       }
       this.#check = (isDue = false) => {
         const changes = [...shared.latest.values()].filter(({ revision }) => revision > seen);
@@ -91,10 +101,11 @@ export class KeyWaiter {
     });
   }
 
-  /** Ends the waits of this many of the client's other waiters for these keys, oldest first. */
+  /** Ends the waits of those waiters of the client that have one of the next `count` turns. */
   wakeNext(count: number): void {
-    const others = [...(this.#shared?.listeners ?? [])].filter((other) => other !== this.#listener);
-    for (const listener of others.slice(0, count)) listener(true);
+    if (this.#shared === undefined) return;
+    const { queued, releases } = this.#shared;
+    for (const { listener, turn } of queued.values()) if (turn <= releases + count) listener(true);
   }
 
   end(): void {
@@ -125,10 +136,14 @@ class SharedWatch {
   /** The first revision that it reports. */
   readonly from: bigint;
   readonly latest = new Map<string, KeyChange>();
-  /** In the order in which they began to wait. */
   readonly listeners = new Set<Listener>();
-  /** By the value that they wait for, so that a handover costs the same for any number. */
-  readonly listenersByValue = new Map<string, Listener>();
+  /**
+   * By the value that they wait for, so that a handover costs the same for any number. `turn` is
+   * about what `releases` will be by then.
+   */
+  readonly queued = new Map<string, { readonly listener: Listener; readonly turn: number }>();
+  /** The deletions that it has seen. */
+  releases = 0;
   isFailed = false;
   readonly #stop = new AbortController();
   #cancelDelay: (() => void) | undefined;
@@ -157,7 +172,8 @@ class SharedWatch {
         for await (const event of watch(source, target, { fromRevision: String(from), ...limits })) {
           const value = event.type === 'put' ? decoder.decode(event.value) : undefined;
           this.latest.set(event.key, { key: event.key, revision: BigInt(event.revision), value });
-          if (value !== undefined) this.listenersByValue.get(value)?.(false);
+          if (value === undefined) this.releases += 1;
+          else this.queued.get(value)?.listener(false);
           // A handover is a deletion and a put. Alone, the deletion would make every waiter ask.
           if ([...this.latest.values()].every((change) => change.value !== undefined)) this.#endDelay();
           else if (event.n === event.of) this.#notify(false);

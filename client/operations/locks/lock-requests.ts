@@ -58,6 +58,7 @@ export interface Grant {
 export interface Refusal {
   readonly seen: string;
   readonly currentRevision: string | undefined;
+  readonly position?: number | undefined;
 }
 
 export class LockRequests {
@@ -101,10 +102,10 @@ export class LockRequests {
     );
     lock.hasFallback = mayBePlain;
     try {
-      const { key, token, revision, currentRevision } = await this.#namespace.call(lock, limits);
+      const { key, token, revision, currentRevision, position } = await this.#namespace.call(lock, limits);
       if (key !== undefined && token !== undefined) return { key: key.slice(prefix.length), token, revision };
       this.#hasWaited = true;
-      return { seen: revision, currentRevision };
+      return { seen: revision, currentRevision, position };
     } catch (error) {
       if (error instanceof KVError && error.code === 'no-such-route' && this.#spec.permits !== undefined) {
         const message = 'a semaphore needs quorumkv 0.4.0 or later; upgrade every node';

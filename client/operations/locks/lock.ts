@@ -30,8 +30,9 @@ const ASK_FRACTION = 1 / 3;
 const FRESH_FRACTION = 0.9;
 
 /**
- * If a waiter has to renew its lock, those behind it would have to as well. So this many of its
- * client ask again at once, in one request, and their turns take only the round trip of a release.
+ * If a waiter has to renew its lock, those behind it would have to as well. So those of its client
+ * that have one of the next turns ask again at once, in one request, and their turns take only the
+ * round trip of a release. Those further back would have to renew all the same.
  */
 const ASK_AHEAD = 16;
 
@@ -128,7 +129,8 @@ class Acquisition {
     if (!wait) throw this.#conflict(answer.currentRevision);
     const placeMs = Math.min(ttlMs, PLACE_MS_MAX);
     const waitMs = Math.min(this.#deadlineMs, sentMs + placeMs * ASK_FRACTION) - clock.nowMs();
-    const handover = await this.#waiter.wait(BigInt(answer.seen), waitMs, this.#requests.value);
+    const place = { value: this.#requests.value, position: answer.position };
+    const handover = await this.#waiter.wait(BigInt(answer.seen), waitMs, place);
     this.#isHandedOver = handover !== undefined;
     const isFresh = placeMs === ttlMs && clock.nowMs() - sentMs <= ttlMs * (1 - FRESH_FRACTION);
     // Asking ahead is of no use to a lock that lasts longer than a place.
