@@ -56,7 +56,7 @@ export interface Range {
    */
   readonly limit: number;
   readonly bytesMax: number;
-  /** A hint that saves work: the first rows of this range are deleted and scanned all the time. */
+  /** A hint that saves work: the range may begin with many deleted rows, and be scanned again. */
   readonly isHead?: boolean;
   /**
    * Gets the rows, in order and before `done`, instead of `entries`: so a scan of any length holds

@@ -150,7 +150,7 @@ test('a new leader goes on with the purge, also on a node that has restarted', a
     t.deepEqual([rowsOf(one).filter(isKeyRow), chainOf(one)], [['kz'], chainOf(started)]);
 });
 
-test('a compaction beyond a pending delete leaves none of its history behind', async (t) => {
+test('a physical compaction beyond a pending delete ends once its rows and its history are gone', async (t) => {
   const cluster = await startCluster({ size: 1, sweeping: true });
   const { clock } = cluster;
   const leader = await fill(cluster, KEYS);
@@ -161,7 +161,7 @@ test('a compaction beyond a pending delete leaves none of its history behind', a
     revision: number;
   };
   await clock.until(service.compact(etcdRevisionOf({ revision, commandIndex: 0 }), true), 'the compaction');
-  await purged(cluster);
+  t.deepEqual(rowsOf(leader).filter(isKeyRow), ['ky', 'kz']);
   t.is(rowsOf(leader).filter((row) => 'dhp'.includes(row[0]!)).length, 1);
 });
 

@@ -1,10 +1,10 @@
 /**
- * Lets scans skip the deleted rows at the start of a range that is used as a queue. An engine keeps
- * a tombstone for each of them, and every scan would step over all of them again until a compaction
- * (`../tombstone-compaction.ts`). Here each one is passed about once.
+ * Lets scans skip the deleted rows at the start of a range, such as a queue or a deleted prefix. An
+ * engine keeps a tombstone for each of them, and every scan would step over all of them again until
+ * a compaction (`../tombstone-compaction.ts`). Here each one is passed about once.
  *
  * Say that a scan of `a` to `z` has found `m` first. The next one then begins at `m`. If `f` is
- * written meanwhile, it begins at `f`.
+ * written, during that scan or later, the next one begins at `f`.
  */
 
 import { countBelow } from '../../../kv/rows.js';
@@ -13,79 +13,92 @@ import type { Range, RowKey, StateBatch, StateRow, StateStore } from '../../stat
 /** Beyond it, the range whose head was found longest ago is forgotten. */
 export const EMPTY_HEADS_MAX = 1024;
 
+interface Head {
+  readonly start: RowKey;
+  /** In the table of `start`, or at its end. */
+  end: RowKey;
+}
+
 export function withEmptyHeads(store: StateStore): StateStore {
-  /** The store has no row from each of these keys up to its value. */
-  const heads = new Map<RowKey, RowKey>();
-  /** Changes with every write and restore, and is odd during one. */
-  let version = 0;
+  /** The store has no row in these. By their start. */
+  const heads = new Map<RowKey, Head>();
+  /** Of the scans in flight. Each ends at the first row that the view of its scan may lack. */
+  const candidates = new Set<Head>();
+  let putsInFlight: StateBatch['puts'] = [];
+  let isReplacing = false;
 
-  function shorten({ puts }: StateBatch): void {
-    const tables = new Set([...heads.keys()].map((start) => start.charAt(0)));
-    const keys: RowKey[] = [];
-    for (const [key] of puts) if (tables.has(key.charAt(0))) keys.push(key);
-    if (keys.length === 0) return;
-    keys.sort();
-    for (const [start, end] of heads) {
-      const first = keys[countBelow(keys, start)];
-      if (first !== undefined && first < end) heads.set(start, first);
-    }
-  }
-
-  function remember(start: RowKey, end: RowKey): void {
-    heads.delete(start);
+  function remember(head: Head): void {
+    heads.delete(head.start);
     const [oldest] = heads.keys();
     if (oldest !== undefined && heads.size >= EMPTY_HEADS_MAX) heads.delete(oldest);
-    // `shorten` looks only at the table in which a head starts.
-    const tableEnd = String.fromCharCode(start.charCodeAt(0) + 1);
-    heads.set(start, end < tableEnd ? end : tableEnd);
+    heads.set(head.start, head);
   }
 
   const scan: StateStore['scan'] = (range, done) => {
     const { gte: start = '', lt = '', visit } = range;
-    const gte = heads.get(start) ?? start;
-    if (!findsHead(range) || gte >= lt) {
+    const gte = heads.get(start)?.end ?? start;
+    if (!findsHead(range) || gte >= lt || isReplacing) {
       store.scan(gte === start ? range : { ...range, gte }, done);
       return;
     }
-    const versionBefore = version;
+    const head = { start, end: String.fromCharCode(start.charCodeAt(0) + 1) };
+    for (const [key] of putsInFlight) endAt(head, key);
+    candidates.add(head);
     let first: RowKey | undefined;
     const noteFirst = (row: StateRow): boolean => {
       first ??= row[0];
       return visit?.(row) ?? true;
     };
     store.scan({ ...range, gte, ...(visit && { visit: noteFirst }) }, (found) => {
-      // A row that was written meanwhile may be in the range, but not in the view of the scan.
-      const isCurrent = version === versionBefore && version % 2 === 0;
-      if (isCurrent) remember(start, first ?? found.entries[0]?.[0] ?? lt);
+      endAt(head, first ?? found.entries[0]?.[0] ?? lt);
+      if (candidates.delete(head)) remember(head);
       done(found);
     });
-  };
-
-  const finished = (done: () => void) => (): void => {
-    version += 1;
-    done();
   };
 
   return {
     ...store,
     scan,
     write(batch, done) {
-      version += 1;
-      if (heads.size > 0) shorten(batch);
-      store.write(batch, finished(done));
+      shorten([...heads.values(), ...candidates], batch);
+      putsInFlight = batch.puts;
+      store.write(batch, () => {
+        putsInFlight = [];
+        done();
+      });
     },
     beginRestore: (done) =>
       store.beginRestore((restore) =>
         done({
           ...restore,
           finish(applied, isDone) {
-            version += 1;
+            isReplacing = true;
             heads.clear();
-            restore.finish(applied, finished(isDone));
+            candidates.clear();
+            restore.finish(applied, () => {
+              isReplacing = false;
+              isDone();
+            });
           },
         }),
       ),
   };
+}
+
+function shorten(heads: readonly Head[], { puts }: StateBatch): void {
+  if (heads.length === 0) return;
+  const tables = new Set(heads.map(({ start }) => start.charAt(0)));
+  const keys: RowKey[] = [];
+  for (const [key] of puts) if (tables.has(key.charAt(0))) keys.push(key);
+  keys.sort();
+  for (const head of heads) {
+    const first = keys[countBelow(keys, head.start)];
+    if (first !== undefined) endAt(head, first);
+  }
+}
+
+function endAt(head: Head, row: RowKey): void {
+  if (row >= head.start && row < head.end) head.end = row;
 }
 
 function findsHead({ isHead, reverse, limit, gte = '', gt, lte }: Range): boolean {

@@ -16,9 +16,7 @@ export interface StatsParts {
 
 /** Also tells the store where the folder begins, so that later scans skip its deleted rows. */
 async function hasKeys({ state }: Reader, prefix: string): Promise<boolean> {
-  return (
-    (await state.scan({ ...prefixRows(prefix), limit: 1, bytesMax: 1, isHead: true })).entries.length > 0
-  );
+  return (await state.scan({ ...prefixRows(prefix), limit: 1, bytesMax: 1 })).entries.length > 0;
 }
 
 export function hasWaitingJobs(reader: Reader, queue: string): Promise<boolean> {

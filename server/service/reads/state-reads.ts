@@ -89,7 +89,9 @@ export class StateReads {
   }
 
   scanStored(range: Range): Promise<Scan> {
-    return this.#ask((done) => this.#store.scan(range, done));
+    // Any range of keys may be somebody's queue, or begin with a prefix that was deleted.
+    const hinted = isKeyRow(range.gte ?? '') ? { ...range, isHead: true } : range;
+    return this.#ask((done) => this.#store.scan(hinted, done));
   }
 
   getStored(rows: readonly Row[]): Promise<Values> {

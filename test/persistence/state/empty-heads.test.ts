@@ -2,6 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
 import type { Range, StateStore } from '../../../persistence/state-store.js';
+import { StateReads } from '../../../server/service/reads/state-reads.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
 import { appliedAt } from '../../contracts/state-store.js';
 
@@ -39,6 +40,33 @@ test('a scan of a head begins at the row that the last one found, or at an earli
     finish();
   }
   t.deepEqual(starts, ['ka', 'km', 'kf', 'kf']);
+});
+
+test('a head is found although rows are written before and during its scan', (t) => {
+  const { store, starts, write, finish } = openStore();
+  write(['km']);
+  store.scan(HEAD, () => undefined);
+  finish();
+  write([], ['km']);
+  finish();
+  store.scan(HEAD, () => undefined);
+  write(['kx']);
+  finish();
+  store.scan(HEAD, () => undefined);
+  t.deepEqual(starts, ['ka', 'km', 'kx']);
+});
+
+test('a listing skips what the last one of its range has found empty', async (t) => {
+  const { store, starts, write, finish } = openStore();
+  const reads = new StateReads(store, { isStopped: false });
+  write(['kz']);
+  finish();
+  for (const lt of ['kc', 'l', 'l']) {
+    const scan = reads.scanKeys({ gte: 'ka', lt, limit: 1, bytesMax: 100 }, []);
+    finish();
+    await scan;
+  }
+  t.deepEqual(starts, ['ka', 'kc', 'kz']);
 });
 
 test('skipping empty heads changes no scan, however scans and writes overlap', (t) => {

@@ -49,8 +49,8 @@ const MUTANTS: readonly Mutant[] = [
     name: 'empty-head-hides-rows',
     file: 'persistence/state/cache/empty-heads.js',
     breaks: 'a write into the empty head of a range shortens it',
-    original: 'first < end',
-    replacement: 'false',
+    original: 'endAt(head, first);',
+    replacement: ';',
   },
 ];
 

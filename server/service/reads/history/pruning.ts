@@ -1,6 +1,7 @@
 /** Waits until this node has deleted what was compacted, for etcd's `physical`. */
 
 import { historyRow } from '../../../../kv/history/change-rows.js';
+import { countKeysLeft, deletesThrough } from '../../../../kv/steps/pending-deletes.js';
 import type { Clock } from '../../../common/ports.js';
 import { ServiceError } from '../../service-error.js';
 import { readExtent } from '../past-reads.js';
@@ -8,15 +9,21 @@ import type { StateReads } from '../state-reads.js';
 
 const POLL_MS = 20;
 
-/** Rejects with `timeout` if nothing is deleted for `stallMs`, as during a long snapshot. */
+/**
+ * That includes the rows of large deletes that were compacted before their last purge. Rejects with
+ * `timeout` if nothing is deleted for `stallMs`, as during a long snapshot.
+ */
 export async function waitForPruning(state: StateReads, clock: Clock, stallMs: number): Promise<void> {
   const { lost } = await readExtent(state);
-  let progress = { bytes: -1, atMs: 0 };
+  let progress = { bytes: -1, keysLeft: 0, atMs: 0 };
   for (;;) {
+    // First, since each purge adds rows to the history.
+    const keysLeft = countKeysLeft(deletesThrough(await state.pendingDeletes(), lost));
     const { trimmed, pruned } = await readExtent(state);
     const range = { gte: historyRow(trimmed), lt: historyRow(lost + 1), limit: 1, bytesMax: 1 };
-    if (trimmed > lost || (await state.scan(range)).entries.length === 0) return;
-    if (pruned.bytes !== progress.bytes) progress = { bytes: pruned.bytes, atMs: clock.nowMs() };
+    if (keysLeft === 0 && (trimmed > lost || (await state.scan(range)).entries.length === 0)) return;
+    if (pruned.bytes !== progress.bytes || keysLeft !== progress.keysLeft)
+      progress = { bytes: pruned.bytes, keysLeft, atMs: clock.nowMs() };
     if (clock.nowMs() - progress.atMs >= stallMs)
       throw new ServiceError(
         'timeout',
