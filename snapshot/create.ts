@@ -1,6 +1,7 @@
 /** Creates a snapshot of the state: it is read from one view, block by block, in the background. */
 
 import { FORMAT_ROW, decodeFormat } from '../kv/state-format.js';
+import { reusedMemory } from '../persistence/reused-memory.js';
 import type { StateRow, StateStore, StateView } from '../persistence/state-store.js';
 import type { Codec } from './codec.js';
 import { readBlocks, skippedTables, type ContentSource } from './content/content.js';
@@ -106,7 +107,10 @@ async function write(
   const { codec, clusterId, nodeId, createdAtMs, checkSpace, pause, progress } = options;
   const { applied } = view;
   // Read after the view was opened, so the format is at least that of the view.
-  const encoder = new SnapshotEncoder(await readFormat(options));
+  const format = await readFormat(options);
+  // New buffers for each block would more than double the number of full garbage collections.
+  const encoder = new SnapshotEncoder(format, reusedMemory());
+  const blockMemory = reusedMemory();
   await checkSpace?.();
   await writer.append(encoder.header({ clusterId, nodeId, createdAtMs, applied, codec: codec.id }));
   let stateBytes = 0;
@@ -121,7 +125,7 @@ async function write(
     progress?.({ stateBytes, fileBytes: writer.bytes });
     const next = await blocks.next();
     if (next.done === true) break;
-    const block = encodeRows(next.value);
+    const block = encodeRows(next.value, blockMemory);
     await writer.append(encoder.block(block, await codec.compress(block.raw)));
     stateBytes += block.bytes;
     await pause?.();

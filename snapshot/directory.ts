@@ -10,7 +10,7 @@ export interface FileEntry {
 
 export interface SnapshotDirectory {
   list(): Promise<readonly FileEntry[]>;
-  /** Appends to a file, which is created if necessary. The Buffer must not be changed meanwhile. */
+  /** Appends to a file, which is created if necessary. The Buffer may be reused afterwards. */
   append(name: string, data: Buffer): Promise<void>;
   /** Makes appended data durable; not necessarily the file's name. */
   sync(name: string): Promise<void>;

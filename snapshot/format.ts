@@ -14,6 +14,7 @@ import { crc32 } from 'node:zlib';
 import { BOUND, INTEGER, UINT8, encode, struct, type Field } from '../kv/codec/fields.js';
 import { STATE_FORMAT } from '../kv/state-format.js';
 import { encodeApplied } from '../persistence/records.js';
+import type { ReusedMemory } from '../persistence/reused-memory.js';
 import type { Applied, StateRow } from '../persistence/state-store.js';
 
 export const MAGIC = Buffer.from('qkvsnap\n', 'latin1');
@@ -82,14 +83,21 @@ export const FOOTER: Field<SnapshotTotals> = struct({ rows: INTEGER, bytes: INTE
 /** The key under which the applied position is checksummed in the header. */
 export const APPLIED_CHECKSUM_KEY = Buffer.from('snapshot');
 
+const NEW_MEMORY: ReusedMemory = (bytes) => Buffer.allocUnsafe(bytes);
+
 /** The methods must be called in the order of the file. */
 export class SnapshotEncoder {
   readonly #version: number;
+  readonly #memory: ReusedMemory;
   readonly #hash = createHash('sha256');
   readonly #totals = { rows: 0, bytes: 0, blocks: 0 };
 
-  /** @param stateFormat not older than that of the state in the snapshot */
-  constructor(stateFormat: number) {
+  /**
+   * @param stateFormat not older than that of the state in the snapshot
+   * @param memory for the frames
+   */
+  constructor(stateFormat: number, memory = NEW_MEMORY) {
+    this.#memory = memory;
     this.#version = OLDEST_VERSION + stateFormat - 1;
   }
 
@@ -125,14 +133,15 @@ export class SnapshotEncoder {
   }
 
   #frame(kind: number, rawBytes: number, payload: Buffer): Buffer {
-    const header = Buffer.allocUnsafe(FRAME_HEADER_BYTES);
-    header.writeUInt8(kind, 0);
-    header.writeUInt32BE(rawBytes, 1);
-    header.writeUInt32BE(payload.length, 5);
-    header.writeUInt32BE(crc32(header.subarray(0, 9)), 9);
-    header.writeUInt32BE(crc32(payload), 13);
-    this.#hash.update(header).update(payload);
-    return Buffer.concat([header, payload]);
+    const frame = this.#memory(FRAME_HEADER_BYTES + payload.length);
+    frame.writeUInt8(kind, 0);
+    frame.writeUInt32BE(rawBytes, 1);
+    frame.writeUInt32BE(payload.length, 5);
+    frame.writeUInt32BE(crc32(frame.subarray(0, 9)), 9);
+    frame.writeUInt32BE(crc32(payload), 13);
+    frame.set(payload, FRAME_HEADER_BYTES);
+    this.#hash.update(frame);
+    return frame;
   }
 }
 
@@ -141,9 +150,9 @@ export interface EncodedRows extends Omit<SnapshotTotals, 'blocks'> {
   readonly raw: Buffer;
 }
 
-export function encodeRows(rows: readonly StateRow[]): EncodedRows {
+export function encodeRows(rows: readonly StateRow[], memory = NEW_MEMORY): EncodedRows {
   const bytes = rows.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
-  const raw = Buffer.allocUnsafe(bytes + rows.length * ROW_HEADER_BYTES);
+  const raw = memory(bytes + rows.length * ROW_HEADER_BYTES);
   let at = 0;
   for (const [key, value] of rows) {
     at = raw.writeUInt32BE(key.length, at);
