@@ -135,6 +135,22 @@ test('a handler that returns after a failed check has not completed its job', as
   t.like(await stats(), EMPTY);
 });
 
+test('a handler that forgets to commit has not completed its job; a thrown object is kept as text', async (t) => {
+  const { cluster, queue, enqueue, work } = setUp();
+  await enqueue('forgets', 'message', 'object');
+  work((job) => {
+    if (job.value === 'forgets') return job.atomic().set('k', 'v');
+    const thrown: unknown = job.value === 'message' ? { message: 'declined' } : { status: 503 };
+    throw thrown;
+  });
+  await cluster.run(10_000);
+  const errors: unknown[] = [];
+  await cluster.until(async () => {
+    for await (const { error } of queue.jobs('dead')) errors.push(error?.split(';')[0]);
+  });
+  t.deepEqual(errors, ['the handler returned without committing job.atomic()', 'declined', '{"status":503}']);
+});
+
 test('a worker that has lost its job is told so, and its commit changes nothing', async (t) => {
   const { cluster, kv, errors, enqueue, work, runUntil } = setUp();
   await enqueue('a');

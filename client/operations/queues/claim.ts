@@ -2,7 +2,7 @@
 
 import { JOB_ERROR_LENGTH_MAX } from '../../../api/queues.js';
 import type { ClaimedJob, Settlement } from '../../../api/types/queues.js';
-import { createError, KVError } from '../../errors.js';
+import { createError, invalidArgument, KVError } from '../../errors.js';
 import type { CommitResult } from '../../types.js';
 import { bytesOf, decodeValue } from '../encoding.js';
 import { createAtomic } from '../transaction.js';
@@ -21,6 +21,8 @@ export class Claim<J, V> {
   #abortReason: Error | undefined;
   /** It was completed by a transaction, or its result is on the way: there is nothing to send. */
   #hasEnded = false;
+  /** The handler has called `job.atomic()`, so returning does not complete the job. */
+  #hasTransaction = false;
   /** The handler's pending commits. They never reject. */
   readonly #commits = new Set<Promise<unknown>>();
   /** Why the latest commit has not completed the job. */
@@ -41,7 +43,7 @@ export class Claim<J, V> {
       // A handler that stops early because of its signal may just return.
       if (this.#abortReason !== undefined && this.#controller !== undefined && !this.#hasEnded)
         throw this.#abortReason;
-      if (this.#commitFailure !== undefined && !this.#hasEnded) throw this.#commitFailure;
+      if (this.#hasTransaction && !this.#hasEnded) throw this.#commitFailure ?? createUncommittedError();
       return { action: 'complete', id, claim };
     } catch (error) {
       // A handler that was asked to stop has only done so.
@@ -127,11 +129,13 @@ export class Claim<J, V> {
       get signal() {
         return getSignal();
       },
-      atomic: () =>
-        createAtomic(namespace, {
+      atomic: () => {
+        this.#hasTransaction = true;
+        return createAtomic(namespace, {
           op: { op: 'complete', key, id, claim },
           onCommit: (commit) => this.#follow(commit),
-        }),
+        });
+      },
     };
   }
 
@@ -150,6 +154,11 @@ export class Claim<J, V> {
   }
 }
 
+function createUncommittedError(): KVError {
+  const message = 'the handler returned without committing job.atomic(); await its commit()';
+  return invalidArgument('handler', message);
+}
+
 function createCheckError(keys: readonly string[]): KVError {
   const names = keys.map((key) => JSON.stringify(key)).join(', ');
   const remedy = 'commit again, or complete the job without writes by job.atomic().commit()';
@@ -162,7 +171,9 @@ function createCheckError(keys: readonly string[]): KVError {
 /** A handler may throw anything, even what has no text. */
 export function describeThrown(thrown: unknown): string {
   try {
-    return String(thrown instanceof Error ? thrown.message : thrown);
+    if (typeof thrown !== 'object' || thrown === null) return String(thrown);
+    // `toJSON` may return undefined.
+    return String('message' in thrown ? thrown.message : (JSON.stringify(thrown) as unknown));
   } catch {
     return 'a value that is no error was thrown';
   }
