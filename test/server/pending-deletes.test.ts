@@ -3,7 +3,7 @@
 import test from 'ava';
 import { CHAIN_ROW } from '../../kv/hash-chain.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
-import { isKeyRow } from '../../kv/rows.js';
+import { isKeyRow, keyRow } from '../../kv/rows.js';
 import type { ListQuery } from '../../server/service/reads/queries.js';
 import type { ChangeEvent, Watch } from '../../server/service/service.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
@@ -151,18 +151,17 @@ test('a new leader goes on with the purge, also on a node that has restarted', a
 });
 
 test('a physical compaction beyond a pending delete ends once its rows and its history are gone', async (t) => {
-  const cluster = await startCluster({ size: 1, sweeping: true });
-  const { clock } = cluster;
-  const leader = await fill(cluster, KEYS);
-  const { service } = leader;
-  await clock.until(service.update(DELETE), 'the delete');
-  await write(cluster, leader, 'y', 'v');
-  const { revision } = (await clock.until(service.update(setOf('z', 'v')), 'a write')) as {
-    revision: number;
-  };
-  await clock.until(service.compact(etcdRevisionOf({ revision, commandIndex: 0 }), true), 'the compaction');
-  t.deepEqual(rowsOf(leader).filter(isKeyRow), ['ky', 'kz']);
-  t.is(rowsOf(leader).filter((row) => 'dhp'.includes(row[0]!)).length, 1);
+  for (const between of [[], ['y']]) {
+    const cluster = await startCluster({ size: 1, sweeping: true });
+    const { clock } = cluster;
+    const leader = await fill(cluster, KEYS);
+    const { service } = leader;
+    await clock.until(service.update(DELETE), 'the delete');
+    for (const key of [...between, 'z']) await write(cluster, leader, key, 'v');
+    await clock.until(service.compact(etcdRevisionOf(leader.node.newestChange), true), 'the compaction');
+    t.deepEqual(rowsOf(leader).filter(isKeyRow), [...between, 'z'].map(keyRow));
+    t.is(rowsOf(leader).filter((row) => 'dhp'.includes(row[0]!)).length, 1);
+  }
 });
 
 test('when many leases or keys expire at once, a write waits for about a thousand of them', async (t) => {
