@@ -94,7 +94,13 @@ export const rocksdbNativeEngine: Engine = {
     };
     // Neither affects the data, and the next pass tries again.
     const timer = new BackoffTimer(SAMPLE_INTERVAL_MS, () => void maintain().catch(() => undefined));
-    const batch: EngineDatabase['batch'] = (operations) => write(database, operations).catch(throwWithKind);
+    // A read takes its view in the thread pool, so a later write waits for it. A snapshot would do
+    // as well, but releasing one waits on the event loop for a lock that compactions take.
+    const reads = new Set<Promise<unknown>>();
+    const batch: EngineDatabase['batch'] = async (operations) => {
+      if (reads.size > 0) await Promise.allSettled(reads);
+      await write(database, operations).catch(throwWithKind);
+    };
     const errors = watchBackgroundErrors(
       { getProperty: (name) => database.getProperty(name), probe: () => batch(SYNC_OPERATIONS) },
       options,
@@ -106,7 +112,11 @@ export const rocksdbNativeEngine: Engine = {
         return batch(operations);
       },
       sync: () => sync(database, directory).catch(throwWithKind).then(errors.check),
-      getMany: (keys) => getMany(database, keys).catch(throwWithKind),
+      getMany(keys) {
+        const read = getMany(database, keys).catch(throwWithKind);
+        reads.add(read);
+        return read.finally(() => reads.delete(read));
+      },
       iterator: (range) => iterate(database, range),
       tables: adaptTables(root),
       properties: () => properties,
@@ -150,16 +160,10 @@ function adaptTables(root: RocksDB): Tables {
 
 async function getMany(database: RocksDB, keys: readonly Buffer[]): Promise<(Buffer | undefined)[]> {
   if (keys.length === 0) return [];
-  // Otherwise the view would be taken in the thread pool, possibly after a later write.
-  const snapshot = database.snapshot();
-  try {
-    const batch = snapshot.read({ capacity: keys.length, autoDestroy: true });
-    const values = keys.map((key) => batch.get(key));
-    batch.tryFlush();
-    return (await Promise.all(values)).map((value) => value ?? undefined);
-  } finally {
-    await snapshot.close();
-  }
+  const batch = database.read({ capacity: keys.length, autoDestroy: true });
+  const values = keys.map((key) => batch.get(key));
+  batch.tryFlush();
+  return (await Promise.all(values)).map((value) => value ?? undefined);
 }
 
 /**
