@@ -66,3 +66,19 @@ test('the text logs of RocksDB take bounded space', (t) =>
     await trimInfoLog(directory);
     t.is((await stat(file)).size, 0);
   }));
+
+test('RocksDB shows a read nothing of a write that is called after it', (t) =>
+  inTemporaryDirectory(async (directory) => {
+    const database = await open(directory);
+    // So many keys that the write would overtake the preparation of the read.
+    const keys = Array.from({ length: 5000 }, (_, at) => keyAt(at));
+    await database.batch([put(keyAt(0), '0')]);
+    for (let round = 0; round < 20; round += 1) {
+      const [[found]] = await Promise.all([
+        valuesIn(database, keys),
+        database.batch([put(keyAt(0), String(round + 1))]),
+      ]);
+      t.is(found, String(round));
+    }
+    await database.close();
+  }));
