@@ -17,6 +17,7 @@ import { openLogFiles, type LogSize } from './log/files/log-files.js';
 import type { LogStore, RecoveredLog } from './log-store.js';
 import { withWatermark } from './log/with-watermark.js';
 import { BufferedStateStore, type RowCounter } from './state/cache/buffered-state-store.js';
+import { withEmptyHeads } from './state/cache/empty-heads.js';
 import { openDiskStateStore } from './state/disk-state-store.js';
 import { withFormatTracking } from './state/format-tracking.js';
 import { stateFolder, stateFolders } from './directory/choose-engine.js';
@@ -174,7 +175,7 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
     recordStateFormat(dataDir, format);
     stateFormat = format;
   };
-  const { store, gate } = withGate(withFormatTracking(rows, stateFormat, record, fatal));
+  const { store, gate } = withGate(withFormatTracking(withEmptyHeads(rows), stateFormat, record, fatal));
   return {
     state: store,
     stateGate: gate,

@@ -5,6 +5,7 @@ import type { Configuration, NodeId } from '../../membership/configuration.js';
 import { checkLog, latestHardState } from '../../persistence/log/check-log.js';
 import type { Timers } from '../../persistence/state/cache/buffer-options.js';
 import { BufferedStateStore } from '../../persistence/state/cache/buffered-state-store.js';
+import { withEmptyHeads } from '../../persistence/state/cache/empty-heads.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import { withWatermark } from '../../persistence/log/with-watermark.js';
 import { openMemoryLogStore } from '../memory/log-store.js';
@@ -91,7 +92,8 @@ export async function openDisk(
   const logStore = withWatermark(log.store, log.recovered, mark.watermark, mark.recovered);
   const defer = deferTo((task) => disk.deferState(task));
   const written = disk.guard(openMemoryStateStore({ disk: disk.state, defer }));
-  const { store: gated, gate: stateGate } = withGate(new BufferedStateStore(written, { ...BUFFER, timers }));
+  const buffered = new BufferedStateStore(written, { ...BUFFER, timers });
+  const { store: gated, gate: stateGate } = withGate(withEmptyHeads(buffered));
   const users = new Users({ error: () => undefined });
   users.update({ puts: disk.state.rows, deletes: [] });
   const state = withLocalWrites(users.track(gated));

@@ -15,22 +15,13 @@
  */
 
 import { once } from 'node:events';
-import { withEmptyHeads } from './empty-heads.js';
 import { scanMerged } from './merged-scan.js';
 import { PendingRows } from './pending-rows.js';
 import { headOf, VIEWS_MAX } from '../../state-store.js';
-import { boundsOf, checkApplied, positionOf } from '../range.js';
+import { checkApplied, positionOf } from '../range.js';
 import { RowCache } from './row-cache.js';
 import type { Position } from '../../../raft/entry.js';
-import type {
-  Applied,
-  Range,
-  RowKey,
-  StateBatch,
-  StateRestore,
-  StateStore,
-  StateView,
-} from '../../state-store.js';
+import type { Applied, RowKey, StateBatch, StateRestore, StateStore, StateView } from '../../state-store.js';
 import { REAL_TIMERS, type BufferOptions, type Timers } from './buffer-options.js';
 
 /** A flush blocks the event loop for a few ms, so the writers of its rows are answered first. */
@@ -78,11 +69,6 @@ export class BufferedStateStore implements StateStore, RowCounter {
   #isFlushSoon = false;
   /** Callbacks that wait for the flush with this number. Bounded by the calls in flight. */
   #afterFlush: { readonly number: number; readonly next: () => void }[] = [];
-  /**
-   * Tables without a row in the store, so that scans of them need no read: a busy leader looks for
-   * expired keys ten times a second, and most often no key has an expiry.
-   */
-  readonly #emptyTables = new Set<string>();
   /** Incremented by every change of the underlying store: values read before may be outdated. */
   #storeVersion = 0;
 
@@ -99,7 +85,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
 
   constructor(store: StateStore, options: BufferOptions) {
     this.recovered = store.recovered;
-    this.#store = withEmptyHeads(store);
+    this.#store = store;
     this.#options = options;
     this.#timers = options.timers ?? REAL_TIMERS;
     this.#failed = options.failed ?? new AbortController().signal;
@@ -240,7 +226,6 @@ export class BufferedStateStore implements StateStore, RowCounter {
     if (this.#flushing !== undefined || applied === undefined) return;
     const flushing = this.#pending;
     this.#flushing = flushing;
-    for (const table of flushing.tables) this.#emptyTables.delete(table);
     this.#pending = new PendingRows(flushing.number + 1);
     const puts: [RowKey, Buffer][] = [];
     const deletes: RowKey[] = [];
@@ -291,22 +276,7 @@ export class BufferedStateStore implements StateStore, RowCounter {
       return;
     }
     // The store has every row of the range; the writes it lacks concern other rows.
-    const table = tableOf(range);
-    if (table !== undefined && this.#emptyTables.has(table)) {
-      this.#timers.soon(() => {
-        if (!this.#failed.aborted) done({ entries: [], more: false, applied });
-      });
-      return;
-    }
-    const version = this.#storeVersion;
-    this.#store.scan(range, (found) => {
-      const isEmpty = range.visit === undefined && found.entries.length === 0 && !found.more;
-      // Rows written meanwhile may be in the range but not in this view.
-      const isUnchanged = version === this.#storeVersion && this.#flushing === undefined && !this.#restoring;
-      if (isEmpty && isUnchanged && table !== undefined && isWhole(range, table))
-        this.#emptyTables.add(table);
-      done({ ...found, applied });
-    });
+    this.#store.scan(range, (found) => done({ ...found, applied }));
   };
 
   readonly openView: StateStore['openView'] = (done, skipped) => {
@@ -352,7 +322,6 @@ export class BufferedStateStore implements StateStore, RowCounter {
       finish: (applied, done) => {
         this.#replacing = true;
         this.#cache.clear();
-        this.#emptyTables.clear();
         restore.finish(applied, () => {
           // Reads in progress may return the old content.
           this.#storeVersion += 1;
@@ -388,17 +357,4 @@ export class BufferedStateStore implements StateStore, RowCounter {
     this.#cancelFlush?.();
     await this.#store.close();
   }
-}
-
-/** The first character shared by all rows of the range; undefined when they have none in common. */
-function tableOf(range: Range): string | undefined {
-  const { from, end } = boundsOf(range);
-  const table = from.charAt(0);
-  if (table === '' || end === undefined) return undefined;
-  return end.startsWith(table) || isWhole(range, table) ? table : undefined;
-}
-
-function isWhole(range: Range, table: string): boolean {
-  const { from, end } = boundsOf(range);
-  return from === table && end === String.fromCharCode(table.charCodeAt(0) + 1);
 }

@@ -1,7 +1,8 @@
 /**
  * Lets scans skip the deleted rows at the start of a range, such as a queue or a deleted prefix. An
  * engine keeps a tombstone for each of them, and every scan would step over all of them again until
- * a compaction (`../tombstone-compaction.ts`). Here each one is passed about once.
+ * a compaction (`../tombstone-compaction.ts`). A buffered store also reads each row whose deletion
+ * it has not written yet. Here each one is passed about once.
  *
  * Say that a scan of `a` to `z` has found `m` first. The next one then begins at `m`. If `f` is
  * written, during that scan or later, the next one begins at `f`.
@@ -13,35 +14,63 @@ import type { Range, RowKey, StateBatch, StateRow, StateStore } from '../../stat
 /** Beyond it, the range whose head was found longest ago is forgotten. */
 export const EMPTY_HEADS_MAX = 1024;
 
+/** The store has no row from `start` to before `end`. */
 interface Head {
   readonly start: RowKey;
-  /** In the table of `start`, or at its end. */
   end: RowKey;
 }
 
+/** Heads that don't overlap, so that a written row takes one binary search. */
+class Heads {
+  readonly #sortedStarts: RowKey[] = [];
+  /** In the order in which they were found. */
+  readonly #byStart = new Map<RowKey, Head>();
+
+  /** The head that has the row's place, if any. */
+  find(row: RowKey): Head | undefined {
+    const at = countBelow(this.#sortedStarts, row);
+    const start = this.#sortedStarts[at] === row ? row : this.#sortedStarts[at - 1];
+    const head = start === undefined ? undefined : this.#byStart.get(start);
+    return head !== undefined && row < head.end ? head : undefined;
+  }
+
+  shorten(row: RowKey): void {
+    const head = this.find(row);
+    if (head !== undefined) head.end = row;
+  }
+
+  /** Takes the place of the heads that it overlaps. */
+  add(head: Head): void {
+    if (head.start >= head.end) return;
+    const starts = this.#sortedStarts;
+    this.shorten(head.start);
+    const at = countBelow(starts, head.start);
+    for (const start of starts.splice(at, countBelow(starts, head.end) - at, head.start))
+      this.#byStart.delete(start);
+    this.#byStart.set(head.start, head);
+    const [oldest] = this.#byStart.keys();
+    if (oldest === undefined || starts.length <= EMPTY_HEADS_MAX) return;
+    this.#byStart.delete(oldest);
+    starts.splice(countBelow(starts, oldest), 1);
+  }
+}
+
 export function withEmptyHeads(store: StateStore): StateStore {
-  /** The store has no row in these. By their start. */
-  const heads = new Map<RowKey, Head>();
+  let heads = new Heads();
   /** Of the scans in flight. Each ends at the first row that the view of its scan may lack. */
   const candidates = new Set<Head>();
   let putsInFlight: StateBatch['puts'] = [];
   let isReplacing = false;
 
-  function remember(head: Head): void {
-    heads.delete(head.start);
-    const [oldest] = heads.keys();
-    if (oldest !== undefined && heads.size >= EMPTY_HEADS_MAX) heads.delete(oldest);
-    heads.set(head.start, head);
-  }
-
   const scan: StateStore['scan'] = (range, done) => {
     const { gte: start = '', lt = '', visit } = range;
-    const gte = heads.get(start)?.end ?? start;
+    const known = heads.find(start);
+    const gte = known?.end ?? start;
     if (!findsHead(range) || gte >= lt || isReplacing) {
       store.scan(gte === start ? range : { ...range, gte }, done);
       return;
     }
-    const head = { start, end: String.fromCharCode(start.charCodeAt(0) + 1) };
+    const head = { start: known?.start ?? start, end: lt };
     for (const [key] of putsInFlight) endAt(head, key);
     candidates.add(head);
     let first: RowKey | undefined;
@@ -51,7 +80,7 @@ export function withEmptyHeads(store: StateStore): StateStore {
     };
     store.scan({ ...range, gte, ...(visit && { visit: noteFirst }) }, (found) => {
       endAt(head, first ?? found.entries[0]?.[0] ?? lt);
-      if (candidates.delete(head)) remember(head);
+      if (candidates.delete(head)) heads.add(head);
       done(found);
     });
   };
@@ -60,7 +89,10 @@ export function withEmptyHeads(store: StateStore): StateStore {
     ...store,
     scan,
     write(batch, done) {
-      shorten([...heads.values(), ...candidates], batch);
+      for (const [key] of batch.puts) {
+        heads.shorten(key);
+        for (const head of candidates) endAt(head, key);
+      }
       putsInFlight = batch.puts;
       store.write(batch, () => {
         putsInFlight = [];
@@ -73,7 +105,7 @@ export function withEmptyHeads(store: StateStore): StateStore {
           ...restore,
           finish(applied, isDone) {
             isReplacing = true;
-            heads.clear();
+            heads = new Heads();
             candidates.clear();
             restore.finish(applied, () => {
               isReplacing = false;
@@ -83,18 +115,6 @@ export function withEmptyHeads(store: StateStore): StateStore {
         }),
       ),
   };
-}
-
-function shorten(heads: readonly Head[], { puts }: StateBatch): void {
-  if (heads.length === 0) return;
-  const tables = new Set(heads.map(({ start }) => start.charAt(0)));
-  const keys: RowKey[] = [];
-  for (const [key] of puts) if (tables.has(key.charAt(0))) keys.push(key);
-  keys.sort();
-  for (const head of heads) {
-    const first = keys[countBelow(keys, head.start)];
-    if (first !== undefined) endAt(head, first);
-  }
 }
 
 function endAt(head: Head, row: RowKey): void {

@@ -22,7 +22,7 @@ export class PendingRows {
   /** Undefined when there is nothing to write. */
   applied: Applied | undefined;
   /** First characters of the rows, deleted ones included: each table has its own. */
-  readonly tables = new Set<string>();
+  readonly #tables = new Set<string>();
   /** Rows here that the store will not have before these are written. */
   readonly #added = new Set<RowKey>();
 
@@ -51,7 +51,7 @@ export class PendingRows {
     this.rows.set(key, value);
     this.#count(key, before, -1);
     this.#count(key, value, 1);
-    this.tables.add(key.charAt(0));
+    this.#tables.add(key.charAt(0));
     return before;
   }
 
@@ -66,7 +66,8 @@ export class PendingRows {
   within(range: Range): UnwrittenRow[] {
     const { from, end } = boundsOf(range);
     const [first, last] = [from.charAt(0), end?.charAt(0)];
-    if (![...this.tables].some((table) => table >= first && (last === undefined || table <= last))) return [];
+    if (![...this.#tables].some((table) => table >= first && (last === undefined || table <= last)))
+      return [];
     const found: UnwrittenRow[] = [];
     this.rows.forEach((value, key) => {
       if (key >= from && (end === undefined || key < end)) found.push([key, value]);

@@ -52,15 +52,14 @@ export function sweep(node: Node, store: StateStore, sessionsEveryMs = SESSIONS_
   const parts = { node, store, propose };
   /** @param search returns whether there is more to do at once */
   const sweepIndex = (rows: RowBounds, search: () => Promise<boolean>): void => {
-    let sweptIndex = 0;
     node.schedule(EVERY_MS, async () => {
-      let isMore = true;
-      while (isMore && leads(node)) isMore = await search();
-      if (!leads(node)) return UNTIL_CHANGE;
-      // While entries are applied, the next search comes anyway, and needs no deadline.
-      const isBusy = node.appliedIndex !== sweptIndex;
-      sweptIndex = node.appliedIndex;
-      return isBusy ? NEXT_INTERVAL : findTimeToDeadline(parts, rows);
+      while (leads(node)) {
+        // A scan of the due rows alone would step over the deleted ones after them, time and again.
+        const waitMs = await findTimeToDeadline(parts, rows);
+        if (waitMs > 0) return waitMs;
+        if (!leads(node) || !(await search())) return NEXT_INTERVAL;
+      }
+      return UNTIL_CHANGE;
     });
   };
   sweepIndex(EXPIRY_ROWS, () => sweepKeys(parts));
@@ -126,10 +125,7 @@ export function leads(node: Node): boolean {
  * Page by page, each after the one before was decided, so that clients are served even if many keys
  * expire at once.
  */
-async function sweepKeys(parts: Parts): Promise<boolean> {
-  const { node, store, propose } = parts;
-  // A scan of the due rows alone would step over the deleted ones after them, time and again.
-  if ((await findTimeToDeadline(parts, EXPIRY_ROWS)) > 0 || !leads(node)) return false;
+async function sweepKeys({ node, store, propose }: Parts): Promise<boolean> {
   const { entries, more } = await scan(store, { ...dueRows(node.logTimeMs()), ...PAGE });
   if (!leads(node)) return false;
   const keys = entries.map(([row, revision]) => ({

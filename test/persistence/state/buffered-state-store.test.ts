@@ -6,9 +6,10 @@ import fc from 'fast-check';
 import type { BufferOptions } from '../../../persistence/state/cache/buffer-options.js';
 import type { RowCounter } from '../../../persistence/state/cache/buffered-state-store.js';
 import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
+import { withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
-import type { Range, StateBatch, StateRestore, StateStore } from '../../../persistence/state-store.js';
-import { EVERYTHING, appliedAt, batchOf, scanOf, valuesOf, written } from '../../contracts/state-store.js';
+import type { Range, StateBatch, StateStore } from '../../../persistence/state-store.js';
+import { EVERYTHING, batchOf, scanOf, valuesOf, written } from '../../contracts/state-store.js';
 
 const OPTIONS = {
   pendingBytesMax: 400,
@@ -25,8 +26,8 @@ interface StoreSpy {
   readonly reached: readonly string[];
   /** The keys that were read from there. */
   readonly asked: readonly string[];
-  /** Scans that reached it. */
-  readonly scanned: () => number;
+  /** Where the scans began that reached it. */
+  readonly scanned: readonly (string | undefined)[];
   /** Fires the flush timer, unless its delay is longer than this. */
   readonly flush: (withinMs?: number) => void;
 }
@@ -41,7 +42,7 @@ function spyOn(
 ): StoreSpy {
   const reached: string[] = [];
   const asked: string[] = [];
-  let scans = 0;
+  const scanned: (string | undefined)[] = [];
   let tasks: { readonly delayMs: number; readonly task: () => void }[] = [];
   const under = openMemoryStateStore({ disk: memoryStateDisk(), defer });
   const spied: StateStore = {
@@ -51,7 +52,7 @@ function spyOn(
       under.getMany(keys, done);
     },
     scan(range, done) {
-      scans += 1;
+      scanned.push(range.gte);
       under.scan(range, done);
     },
     write(batch, done) {
@@ -72,7 +73,7 @@ function spyOn(
     store: new BufferedStateStore(spied, { ...OPTIONS, ...options, cacheBytes, timers }),
     reached,
     asked,
-    scanned: () => scans,
+    scanned,
     flush(withinMs = Infinity) {
       const due = tasks.filter(({ delayMs }) => delayMs <= withinMs);
       tasks = tasks.filter((one) => !due.includes(one));
@@ -189,26 +190,17 @@ test('a scan sees pending rows without having them written', async (t) => {
   await store.close();
 });
 
-test('an empty table is not read again before something is written to it', async (t) => {
-  const { store, scanned } = spyOn(0, setImmediate);
-  await written(store, batchOf(1, { k: '1' }));
-  const due = { ...EVERYTHING, gte: 'x', lte: 'x9' };
-  t.deepEqual((await scanOf(store, due)).entries, []);
-  t.deepEqual((await scanOf(store, tableOf('x'))).entries, []);
-  t.is(scanned(), 2, 'a part of it says nothing of the rest');
-  await written(store, batchOf(2, { k: '2' }));
-  for (const range of [due, tableOf('x')])
-    t.deepEqual(await scanOf(store, range), { entries: [], more: false, applied: { index: 2, term: 1 } });
-  t.is(scanned(), 2);
-  await written(store, batchOf(3, { x1: '3' }));
-  t.is((await scanOf(store, due)).entries.length, 1);
-  t.is((await scanOf(store, tableOf('x'))).entries.length, 1);
-  t.is(scanned(), 4);
-  const restore = await new Promise<StateRestore>((resolve) => store.beginRestore(resolve));
-  await new Promise<void>((resolve) => restore.write([['y', Buffer.from('4')]], resolve));
-  t.deepEqual((await scanOf(store, tableOf('y'))).entries, []);
-  await new Promise<void>((resolve) => restore.finish(appliedAt(4), resolve));
-  t.is((await scanOf(store, tableOf('y'))).entries.length, 1);
+test('a scan of a head does not read the rows again whose deletion is not written yet', async (t) => {
+  const { store: buffered, scanned } = spyOn(0, setImmediate);
+  const store = withEmptyHeads(buffered);
+  await written(store, batchOf(1, { ka: '1', kb: '2', kc: '3' }));
+  await flushAll(store);
+  for (const [at, key] of ['ka', 'kb', 'kc'].entries()) {
+    t.is((await scanOf(store, { ...tableOf('k'), limit: 1 })).entries[0]?.[0], key);
+    await written(store, batchOf(2 + at, {}, [key]));
+  }
+  t.deepEqual((await scanOf(store, tableOf('k'))).entries, []);
+  t.deepEqual(scanned, ['k', 'ka', 'kb', 'kc']);
   await store.close();
 });
 
@@ -257,7 +249,7 @@ const id = fc.constantFrom('a', 'b', 'c', 'd');
 
 /** All rows that start with this letter. */
 function tableOf(letter: string): Range {
-  return { ...EVERYTHING, gte: letter, lt: String.fromCharCode(letter.charCodeAt(0) + 1) };
+  return { ...EVERYTHING, gte: letter, lt: String.fromCharCode(letter.charCodeAt(0) + 1), isHead: true };
 }
 
 const step = fc.oneof(
@@ -293,7 +285,8 @@ test('reads and the final content match those of an unbuffered store', async (t)
       fc.constantFrom(0, 600, 100_000),
       async (steps, cacheBytes) => {
         const tasks: (() => void)[] = [];
-        const { store, flush } = spyOn(cacheBytes, (task) => tasks.push(task));
+        const { store: buffered, flush } = spyOn(cacheBytes, (task) => tasks.push(task));
+        const store = withEmptyHeads(buffered);
         const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
         const model = new Map<string, string>();
         const reads: Promise<void>[] = [];

@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
+import { EMPTY_HEADS_MAX, withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
 import type { Range, StateStore } from '../../../persistence/state-store.js';
 import { StateReads } from '../../../server/service/reads/state-reads.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
@@ -69,10 +69,42 @@ test('a listing skips what the last one of its range has found empty', async (t)
   t.deepEqual(starts, ['ka', 'kc', 'kz']);
 });
 
+test('a scan that begins inside a head skips it too, until later heads have displaced it', (t) => {
+  const { store, starts, write, finish } = openStore();
+  write(['km']);
+  finish();
+  const scan = (gte: string, lt = 'kz') => {
+    store.scan({ ...HEAD, gte, lt }, () => undefined);
+    finish();
+    return starts.at(-1);
+  };
+  t.deepEqual([scan('ka'), scan('kf'), scan('ka')], ['ka', 'km', 'km']);
+  for (let at = 0; at < EMPTY_HEADS_MAX; at += 1) scan(`l${at}/`, `l${at}0`);
+  t.deepEqual([scan('l0/', 'l00'), scan('ka')], ['l00', 'ka']);
+});
+
+test('a restore forgets the heads, also that of a scan in flight', (t) => {
+  const { store, write, finish } = openStore();
+  write(['km']);
+  finish();
+  store.scan(HEAD, () => undefined);
+  store.beginRestore((restore) =>
+    restore.write([['kb', Buffer.from('restored')]], () => {
+      store.scan(HEAD, () => undefined);
+      restore.finish(appliedAt(9), () => undefined);
+    }),
+  );
+  finish();
+  let first: string | undefined;
+  store.scan(HEAD, ({ entries }) => (first = entries[0]?.[0]));
+  finish();
+  t.is(first, 'kb');
+});
+
 test('skipping empty heads changes no scan, however scans and writes overlap', (t) => {
   const keys = fc.subarray(['ka', 'kb', 'kc', 'kd', 'l', 'la']);
   const range = fc.record({
-    ...{ gte: fc.constantFrom('k', 'kb'), lt: fc.constantFrom('kc', 'l', 'm') },
+    ...{ gte: fc.constantFrom('k', 'kb', 'kd'), lt: fc.constantFrom('kc', 'l', 'm') },
     ...{ limit: fc.nat(2), reverse: fc.boolean(), isHead: fc.constant(true), bytesMax: fc.constant(100) },
   });
   const step = fc.record({ puts: keys, deletes: keys, range, order: fc.shuffledSubarray([0, 1, 2]) });
@@ -91,5 +123,6 @@ test('skipping empty heads changes no scan, however scans and writes overlap', (
       finish();
       t.deepEqual(found, expected);
     }),
+    { numRuns: 1000 },
   );
 });

@@ -49,7 +49,7 @@ const MUTANTS: readonly Mutant[] = [
     name: 'empty-head-hides-rows',
     file: 'persistence/state/cache/empty-heads.js',
     breaks: 'a write into the empty head of a range shortens it',
-    original: 'endAt(head, first);',
+    original: 'heads.shorten(key);',
     replacement: ';',
   },
 ];
