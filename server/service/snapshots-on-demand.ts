@@ -17,7 +17,7 @@ import { checkReadable } from './reads/fresh-reads.js';
 import { infoOf } from './status.js';
 
 export interface SnapshotsOnDemandParts {
-  readonly creator: Pick<Snapshots, 'take' | 'list'>;
+  readonly creator: Pick<Snapshots, 'take' | 'list' | 'progress'>;
   readonly store: Pick<SnapshotStore, 'pin' | 'read'>;
   /** Undefined: backups are not encrypted. */
   readonly backupKey?: () => WrappingKey | undefined;

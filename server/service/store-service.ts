@@ -343,12 +343,13 @@ export class StoreService implements Service, ClientService {
   };
 
   readonly compact: ClientService['compact'] = async (etcdRevision, physical = false, authorize) => {
-    const { node, reader, clock, requestTimeoutMs } = this.#parts;
+    const { node, reader, clock, requestTimeoutMs, snapshots } = this.#parts;
     await this.#fresh('linearizable');
     const revision = indexOfRevision(etcdRevision);
     if (revision > node.appliedIndex) throw futureRevisionError(revision, node.appliedIndex);
     const { isRaised } = await this.#decide({ op: 'compact', etcdRevision }, ['compacted'], authorize);
-    if (physical) await waitForPruning(reader.state, clock, requestTimeoutMs);
+    const snapshotBytes = (): number | undefined => snapshots?.creator.progress(undefined)?.bytes;
+    if (physical) await waitForPruning(reader.state, clock, requestTimeoutMs, snapshotBytes);
     const { lost, compacted } = await readExtent(reader.state);
     return { isRepeated: !isRaised && compacted > 0, oldestRevision: lost + 1 };
   };

@@ -157,7 +157,7 @@ function compact(
     () => 'ok',
     (error: unknown) => etcdErrorOf(error)?.message ?? String(error),
   );
-  return clock.until(answer, 'a compaction');
+  return clock.until(answer, 'a compaction', 60_000);
 }
 
 test('Compact holds on every node, and refuses a future or a compacted revision as etcd does', async (t) => {
@@ -179,6 +179,21 @@ test('Compact holds on every node, and refuses a future or a compacted revision 
       await compact(cluster, follower, revision),
       'etcdserver: mvcc: required revision has been compacted',
     );
+});
+
+test('a physical Compact waits for a snapshot that takes longer than a request may', async (t) => {
+  const cluster = await startCluster({ size: 1, sweeping: true, stateDelaysMs: new Map([['n1', 500]]) });
+  const { clock } = cluster;
+  const leader = await cluster.leader();
+  const keys = Array.from({ length: 40 }, (_, at) => `large${at}`);
+  for (const key of keys) await write(cluster, leader, key, 'v'.repeat(300_000));
+  const revisions = await writeAll(cluster, leader, ['1', '2', '3', '4']);
+  const startMs = clock.nowMs();
+  const snapshot = leader.service.takeSnapshot();
+  t.is(await compact(cluster, leader, revisions[2]!, true), 'ok');
+  t.true(clock.nowMs() - startMs > 10_000, `${clock.nowMs() - startMs} ms`);
+  await clock.until(snapshot, 'the snapshot');
+  t.is(leader.stateDisk.rows.filter(([row]) => row.startsWith('p')).length, 2);
 });
 
 test('Compact succeeds without effect while the cluster has nodes of an earlier release', async (t) => {

@@ -10,20 +10,26 @@ import type { StateReads } from '../state-reads.js';
 const POLL_MS = 20;
 
 /**
- * That includes the rows of large deletes that were compacted before their last purge. Rejects with
- * `timeout` if nothing is deleted for `stallMs`, as during a long snapshot.
+ * That includes the rows of large deletes that were compacted before their last purge. Nothing is
+ * deleted while a snapshot is written, so its `snapshotBytes` count as progress. Rejects with
+ * `timeout` after `stallMs` without any.
  */
-export async function waitForPruning(state: StateReads, clock: Clock, stallMs: number): Promise<void> {
+export async function waitForPruning(
+  state: StateReads,
+  clock: Clock,
+  stallMs: number,
+  snapshotBytes: () => number | undefined,
+): Promise<void> {
   const { lost } = await readExtent(state);
-  let progress = { bytes: -1, keysLeft: 0, atMs: 0 };
+  let progress = { counts: '', atMs: 0 };
   for (;;) {
     // First, since each purge adds rows to the history.
     const keysLeft = countKeysLeft(deletesThrough(await state.pendingDeletes(), lost));
     const { trimmed, pruned } = await readExtent(state);
     const range = { gte: historyRow(trimmed), lt: historyRow(lost + 1), limit: 1, bytesMax: 1 };
     if (keysLeft === 0 && (trimmed > lost || (await state.scan(range)).entries.length === 0)) return;
-    if (pruned.bytes !== progress.bytes || keysLeft !== progress.keysLeft)
-      progress = { bytes: pruned.bytes, keysLeft, atMs: clock.nowMs() };
+    const counts = [pruned.bytes, keysLeft, snapshotBytes()].join();
+    if (counts !== progress.counts) progress = { counts, atMs: clock.nowMs() };
     if (clock.nowMs() - progress.atMs >= stallMs)
       throw new ServiceError(
         'timeout',
