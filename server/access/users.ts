@@ -151,7 +151,7 @@ export class Users {
     const isAdmin = roles.includes(ADMIN_ROLE);
     const records = roles.flatMap((role) => this.#tables.role.get(role)?.record ?? []);
     const rules = records.flatMap((record) => [...record.rules, ...(record.ranges ?? [])]);
-    const keys = new KeyRights(isAdmin ? [ADMIN_RULE, ...rules] : rules);
+    const keys = new KeyRights(isAdmin ? [ADMIN_RULE] : rules);
     const principal = { name, isAdmin, keys, ...(requestsPerSecond !== undefined && { requestsPerSecond }) };
     this.#principals.set(name, principal);
     return principal;

@@ -23,6 +23,20 @@ test('a record that nodes could not read is refused, and the old one is kept', a
   t.true(service.users.byName('alice')?.keys.mayRead('1/xxxxxxxx'));
 });
 
+test('the other roles of an administrator take no right away', async (t) => {
+  const service = await startMemoryNode();
+  const admin = userAdmin(service);
+  const requester = { service, by: {} };
+  const rules = [
+    { prefix: 'config/', right: 'read' },
+    { prefix: 'secret/', right: 'deny' },
+  ] as const;
+  await admin.changeRole(requester, 'app', { rules });
+  await admin.changeUser(requester, 'alice', { roles: ['app', 'admin'] });
+  const { keys } = service.users.byName('alice')!;
+  t.deepEqual([keys.mayWrite('config/a'), keys.mayWrite('secret/a')], [true, true]);
+});
+
 test('a token gets no label while a member may be unable to read it', async (t) => {
   const { service, url } = await startNode(t);
   await userAdmin(service).changeUser({ service, by: {} }, 'alice', {});
