@@ -3,6 +3,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { ApiError } from './api.js';
+import { dateTime } from './format.js';
 import type { Action } from './hooks.js';
 
 export function Alert({ error }: { readonly error: Pick<Error, 'message'> | undefined }) {
@@ -76,8 +77,8 @@ async function copyText(text: string): Promise<void> {
 
 /** When a key expires, computed once per revision. */
 export function Expiry({ ttlMs, revision }: { readonly ttlMs: number; readonly revision: string }) {
-  const time = useMemo(() => new Date(Date.now() + ttlMs), [revision]);
-  return <time dateTime={time.toISOString()}>expires {time.toLocaleString('en-GB')}</time>;
+  const time = useMemo(() => new Date(Date.now() + ttlMs).toISOString(), [revision]);
+  return <time dateTime={time}>expires {dateTime(time)}</time>;
 }
 
 export function Table({

@@ -178,9 +178,14 @@ function SignIn({ error, onToken }: { readonly error: ApiError; readonly onToken
     <form class="sign-in" onSubmit={signIn}>
       <h1>Sign in</h1>
       <p>
-        {token() === ''
-          ? 'This cluster requires a token; kv auth tokens create <user> creates one.'
-          : error.message}
+        {token() === '' ? (
+          <>
+            This cluster requires a token. An administrator creates one with{' '}
+            <code>kv auth tokens create USER</code>.
+          </>
+        ) : (
+          error.message
+        )}
       </p>
       <Field label="Token" name="token" type="password" defaultValue={token()} autofocus />
       <button type="submit">Sign in</button>

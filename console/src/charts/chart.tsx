@@ -132,7 +132,7 @@ function Caption({ measure, grid, hovered }: ChartProps & { readonly hovered: nu
         const value = sample && measure.pick(sample);
         return (
           <span key={id} class="legend" style={nodeStyle(id)}>
-            {id} <b>{typeof value === 'number' ? measure.format(value) : '–'}</b>
+            {id}: <b>{typeof value === 'number' ? measure.format(value) : '–'}</b>
           </span>
         );
       })}

@@ -9,6 +9,8 @@ import './diagram.css';
 const WIDTH = 440;
 const HEIGHT = 300;
 const RADIUS = 100;
+/** Keeps the notes of more than five nodes clear of their neighbours. */
+const CROWDED_RADIUS = 112;
 const NODE_RADIUS = 27;
 const LINE_HEIGHT = 15;
 /** From the centre of a node to beyond its note. */
@@ -17,7 +19,7 @@ const MARGIN = NODE_RADIUS + 28;
 /** Nodes keep their positions when the leader changes. */
 function positionOf(at: number, total: number) {
   const angle = -Math.PI / 2 + (2 * Math.PI * at) / total;
-  const radius = total === 1 ? 0 : RADIUS;
+  const radius = total === 1 ? 0 : total > 5 ? CROWDED_RADIUS : RADIUS;
   return { x: WIDTH / 2 + 1.5 * radius * Math.cos(angle), y: HEIGHT / 2 + 4 + radius * Math.sin(angle) };
 }
 

@@ -38,7 +38,7 @@ export function MemberTable({ status, actions }: TableProps) {
                 <th scope="row" class="wraps">
                   <NodeName id={member.id} />
                 </th>
-                <td>
+                <td class="tight">
                   <span class={`state ${condition}`}>{CONDITION_TEXT[condition]}</span>
                   {!member.voter && ' (learner)'}
                 </td>

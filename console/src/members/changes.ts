@@ -34,7 +34,7 @@ export function actionsFor(
       effect: `${id} becomes a voter once it has caught up. Of ${voters + 1} voters, ${majorityOf(voters + 1)} must then be up.`,
       work: () => change('POST', `${path}/promote`),
     });
-  else if (id !== leaderId)
+  else if (id !== leaderId && member.reachable !== false)
     actions.push({
       action: 'Make leader',
       title: `Make ${id} the leader`,

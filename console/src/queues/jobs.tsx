@@ -98,7 +98,7 @@ function createColumns(queue: string, state: JobState, action: Action | undefine
   if (state === 'dead')
     columns.push({ name: 'Failed', class: 'number', render: ({ failedAt }) => <Age ms={failedAt} /> });
   else if (state !== 'waiting') {
-    const name = state === 'delayed' ? 'Due in' : 'Claimed for';
+    const name = state === 'delayed' ? 'Due in' : 'Claim ends in';
     columns.push({ name, class: 'number', render: ({ ttlMs = 0 }) => duration(ttlMs) });
   }
   if (action !== undefined)
@@ -114,7 +114,7 @@ function Preview({ job: { value } }: { readonly job: JobInfo }) {
   if (value === undefined) return <span class="muted">binary</span>;
   return (
     <Concealed name="" text={value}>
-      <code>
+      <code class="job-value">
         <Escaped text={value.slice(0, PREVIEW_LENGTH)} isValue />
         {value.length > PREVIEW_LENGTH && '…'}
       </code>

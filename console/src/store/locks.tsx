@@ -54,7 +54,8 @@ function LockList({ prefix, cursor }: { readonly prefix: string; readonly cursor
       )}
       <Pager page="locks" params={{ prefix }} cursor={cursor} next={value.cursor} />
       <p class="muted">
-        {unreachable.length > 0 && `Clients that wait on ${unreachable.join(', ')} are missing. `}
+        {unreachable.length > 0 &&
+          `Clients that only watch a lock on ${unreachable.join(', ')} are missing. `}
         Locks and elections that are a single key on a lease are among the <a href="#/leases">leases</a>.
       </p>
     </>
@@ -110,7 +111,7 @@ function Waiters({ lock: { waiters, waiterCount } }: { readonly lock: LockSummar
   const shown = waiters.slice(0, WAITERS_SHOWN);
   if (shown.length === 0) return <>{waiterCount === 1 ? '1 client' : `${count(waiterCount)} clients`}</>;
   return (
-    <ol>
+    <ol class="waiters">
       {shown.map((waiter, at) => (
         <li key={at}>
           <Contender contender={waiter} />

@@ -41,7 +41,7 @@ test("a node's page shows what only that node knows, in the colour that it has e
   t.is(await fact(page, 'Raft address').innerText(), cluster.addresses('n3').raft);
   await page.getByRole('region', { name: 'Recent events' }).waitFor();
   await page.getByRole('button', { name: 'Remove' }).waitFor();
-  t.regex((await readRows(page, '.chart:has-text("Memory") figcaption')).join(), /^Memory n3 [\d.]+ MiB$/);
+  t.regex((await readRows(page, '.chart:has-text("Memory") figcaption')).join(), /^Memory n3: [\d.]+ MiB$/);
   t.deepEqual(await coloursOf(page, 'n3'), third);
 
   const asked = page.waitForRequest((request) => {

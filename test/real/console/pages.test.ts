@@ -28,6 +28,26 @@ test('long names leave the buttons of a narrow window in view, and hex dumps do 
   t.true(((await dump.boundingBox())?.height ?? Infinity) < 90);
 });
 
+test('a dead member can be removed in a narrow window, but not made the leader', async (t) => {
+  const members = [...MEMBERS.slice(0, 2), member('quorumkv-2', { reachable: false })];
+  const page = await consoleFor(t, 'members', { 'cluster/status': () => statusOf(members) });
+  await page.setViewportSize({ width: 375, height: 700 });
+  const buttons = page.getByRole('row', { name: 'quorumkv-2' }).getByRole('button');
+  const box = (await buttons.last().boundingBox())!;
+  t.true(box.x + box.width < 375, `the button ends at ${box.x + box.width}`);
+  t.deepEqual(await buttons.allInnerTexts(), ['Remove']);
+});
+
+test('a prefix that ends within a name lists the whole name', async (t) => {
+  const entries = ['app/db', 'app/db-url'].map((key) => ({ key, revision: '1', valueBytes: 0 }));
+  const page = await consoleFor(t, 'keys?prefix=app/db', {
+    kv: () => ({ entries, cursor: null, revision: '9' }),
+  });
+  const names = page.locator('.rows a');
+  await names.first().waitFor();
+  t.deepEqual(await names.allInnerTexts(), ['db', 'db-url']);
+});
+
 test('what is out of date is not shown as current', async (t) => {
   let isUp = true;
   const now = Date.now();
@@ -45,7 +65,7 @@ test('what is out of date is not shown as current', async (t) => {
   t.regex(await page.getByRole('row', { name: 'node3' }).innerText(), /does not answer\s+–\s+–/);
   const legend = page.locator('.chart').first().locator('.legend');
   await legend.first().waitFor();
-  t.deepEqual(await legend.allInnerTexts(), ['node1 7', 'node3 –']);
+  t.deepEqual(await legend.allInnerTexts(), ['node1: 7', 'node3: –']);
   isUp = false;
   await page.getByRole('alert').waitFor();
   t.regex(await page.getByRole('alert').innerText(), /does not answer.* also at node2, node3$/);

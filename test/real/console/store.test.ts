@@ -279,7 +279,7 @@ test('a user finds a key by a part of its name, and exports and deletes its fold
   await page.getByRole('dialog').getByRole('button', { name: 'Delete folder' }).click();
   await page.getByText('Deleted 3 keys.').waitFor();
   await visit(page, 'keys?prefix=app/shop');
-  await page.getByRole('link', { name: 'ping' }).waitFor();
-  t.deepEqual(await readRows(page, '.rows a'), ['ping']);
+  await page.getByRole('link', { name: 'shopping' }).waitFor();
+  t.deepEqual(await readRows(page, '.rows a'), ['shopping']);
   t.is(await button(page, 'Delete folder').count(), 0, 'this prefix is no folder');
 });

@@ -72,6 +72,11 @@ function describeTotal(listing: Listing): string {
   return `${plural(keys, 'key')}, ${bytes(size)} ${isWhole ? 'in all' : 'so far'}.`;
 }
 
+/** A prefix may end within a name, which is shown whole: `app/db` lists `db-url`, not `-url`. */
+function nameWithin(prefix: string, path: string): string {
+  return path.slice(prefix.lastIndexOf('/') + 1);
+}
+
 interface FolderItemProps {
   readonly row: FolderRow;
   readonly prefix: string;
@@ -83,7 +88,7 @@ function FolderItem({ row, prefix, share }: FolderItemProps) {
   return (
     <li class="folder">
       <a href={linkTo('keys', { prefix: row.prefix })}>
-        <Escaped text={row.prefix.slice(prefix.length)} />
+        <Escaped text={nameWithin(prefix, row.prefix)} />
       </a>
       <span class="about">
         <span>{plural(row.count, 'key')}</span>
@@ -102,10 +107,11 @@ interface KeyItemProps {
 
 function KeyItem({ entry, prefix, isSelected }: KeyItemProps) {
   const { key, ttlMs, valueBytes } = entry;
+  const name = nameWithin(prefix, key);
   return (
     <li>
       <a href={linkTo('keys', { prefix, key })} aria-current={isSelected ? 'true' : undefined}>
-        {key === prefix ? <i>(the prefix itself)</i> : <Escaped text={key.slice(prefix.length)} />}
+        {name === '' ? <i>(the prefix itself)</i> : <Escaped text={name} />}
       </a>
       <span class="about">
         <span class="preview">

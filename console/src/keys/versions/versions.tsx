@@ -5,7 +5,7 @@ import type { HistoryResponse, HistoryVersion } from '../../../../api/types/hist
 import type { WireValue } from '../../../../api/types.js';
 import { type ApiError, apiErrorOf, call, withTimeout } from '../../api.js';
 import { ActionButton, PolledAlert } from '../../components.js';
-import { bytes } from '../../format.js';
+import { bytes, dateTime } from '../../format.js';
 import type { Action } from '../../hooks.js';
 import type { Entry } from '../entry.js';
 import { escapeKey } from '../escapes.js';
@@ -101,9 +101,7 @@ function Version(props: VersionProps) {
           {version.type === 'delete' && <span class="tag danger">{version.reason ?? 'deleted'}</span>}
           <small>
             {version.type === 'put' && <span>{bytes(sizeOfValue(version))}</span>}
-            {version.time !== undefined && (
-              <time dateTime={version.time}>{new Date(version.time).toLocaleString('en-GB')}</time>
-            )}
+            {version.time !== undefined && <time dateTime={version.time}>{dateTime(version.time)}</time>}
           </small>
         </summary>
         {isOpen && <Changes {...props} isCurrent={isCurrent} />}
