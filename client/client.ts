@@ -173,7 +173,7 @@ export class KVClient<V = string> implements AsyncDisposable {
 
   /**
    * Like `increment`, but resolves with the new entry. Its `ttlMs` is the time until the counter
-   * expires, which a rate limit tells its callers. Clusters before 0.4.0 don't report it.
+   * expires, which a rate limit tells its callers.
    */
   incrementEntry(key: string, by = 1, options: IncrementOptions = {}): Promise<KVEntry<number>> {
     return increment(this.#namespace, key, by, options);
@@ -247,7 +247,7 @@ export class KVClient<V = string> implements AsyncDisposable {
     return listPages(this.#namespace, options);
   }
 
-  /** Counts the keys in a range. The node reads them all, so millions need a longer `timeoutMs`. */
+  /** Counts the keys in a range. That takes about as long for millions as for a thousand. */
   count(options: CountOptions = {}): Promise<number> {
     return countKeys(this.#namespace, options);
   }

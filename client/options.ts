@@ -227,7 +227,7 @@ export interface RetryOptions {
 /** Credentials of the client. */
 export interface AuthOptions {
   /**
-   * A token of the server's `auth.clients`, sent with every request. A function is called before
+   * A token of a user or of `auth.clients`, sent with every request. A function is called before
    * each request, so that tokens can be replaced while the client is in use. If it throws, the call
    * rejects with an `UnauthorizedError`; if it takes too long, the attempt fails.
    */
@@ -238,7 +238,7 @@ export interface AuthOptions {
 export interface TlsOptions {
   /** Trusted certificate authorities. Default: those of Node.js. */
   ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined;
-  /** A client certificate, for proxies that require one. Needs `key`. */
+  /** A client certificate; it stands for a user if nodes have `tls.clientCaFile`. Needs `key`. */
   cert?: string | Uint8Array | undefined;
   /** The private key of `cert`. */
   key?: string | Uint8Array | undefined;

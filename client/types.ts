@@ -272,7 +272,7 @@ export interface Auth {
    * Limits the number of keys with a prefix, or the total size of these keys and their values.
    * `bytesMax` may have a unit, as in `'512Mi'`. Empty `limits` remove the quota.
    *
-   * @throws {ConflictError} the prefix has too many keys to count them.
+   * @throws {ConflictError} the cluster has 100 quotas already.
    */
   setQuota(
     prefix: string,

@@ -14,14 +14,24 @@ export function cliPage(): string {
     '`kv help COMMAND` prints the same. [The command line](../cli.md) explains files, output and the prompt.',
     table(
       ['Command', 'Description'],
-      commands.map((command) => [
-        link(code(pathOf(command))),
-        sentence(command.summary() || command.description()),
-      ]),
+      commands
+        .filter(isListed)
+        .map((command) => [
+          link(code(pathOf(command))),
+          sentence(command.summary() || command.description()),
+        ]),
     ),
     '## Options of every command',
     describeOptions(program),
-    ...commands.map(describeCommand),
+    ...commands.filter(isListed).map(describeCommand),
+    '## Synonyms',
+    'These commands do what `kv status` and `kv members` do, so `kv --help` leaves them out. `kv help COMMAND` prints their options.',
+    table(
+      ['Command', 'Description'],
+      commands
+        .filter((command) => !isListed(command) && command.commands.length === 0)
+        .map((command) => [code(`${pathOf(command)} ${command.usage()}`), sentence(command.description())]),
+    ),
   );
 }
 
@@ -40,6 +50,13 @@ export function programsPage(): string {
 
 function descendantsOf(command: Command): Command[] {
   return command.commands.flatMap((sub) => [sub, ...descendantsOf(sub)]);
+}
+
+function isListed(command: Command): boolean {
+  const { parent } = command;
+  return (
+    parent === null || (isListed(parent) && parent.createHelp().visibleCommands(parent).includes(command))
+  );
 }
 
 function pathOf(command: Command): string {

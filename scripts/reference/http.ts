@@ -135,7 +135,7 @@ function fieldsOf(schema: Schema, prefix: string, named: Schemas = {}): string[]
     const items = { anyOf: alternativesOf(field).flatMap((one) => one.items ?? []) };
     const mark = forms.every(({ required }) => required?.includes(name)) ? '' : '?';
     const label = code(`${prefix}${name}${mark}`);
-    const description = blocks(...new Set(variants.map(describeSchema)));
+    const description = describeField(forms, name);
     const known = findName(variants, named);
     if (known !== undefined) return [[label, link(code(known)), description]];
     return [
@@ -144,6 +144,34 @@ function fieldsOf(schema: Schema, prefix: string, named: Schemas = {}): string[]
       ...fieldsOf(items, `${prefix}${name}[].`, named),
     ];
   });
+}
+
+/** If a field means different things in different forms, each text says for which it holds. */
+function describeField(forms: readonly Schema[], name: string): string {
+  const tag = findTag(forms);
+  const meanings = new Map<string, string[]>();
+  for (const { properties = {} } of forms) {
+    const field = properties[name];
+    if (field === undefined) continue;
+    const text = describeSchema(field);
+    const tags = tag === undefined ? [] : (valuesOf(properties[tag]) ?? []);
+    if (text !== '') meanings.set(text, [...(meanings.get(text) ?? []), ...tags.map(String)]);
+  }
+  if (tag === undefined || meanings.size < 2) return [...meanings.keys()].join('<br>Or: ');
+  return [...meanings]
+    .map(([text, tags]) => `For ${[...new Set(tags)].map(code).join(', ')}: ${text}`)
+    .join('<br>');
+}
+
+/** The field that tells the forms apart, such as `op`. */
+function findTag(forms: readonly Schema[]): string | undefined {
+  return Object.keys(forms[0]?.properties ?? {}).find((name) =>
+    forms.every(({ properties }) => valuesOf(properties?.[name]) !== undefined),
+  );
+}
+
+function valuesOf(schema: Schema | undefined): readonly unknown[] | undefined {
+  return schema?.const === undefined ? schema?.enum : [schema.const];
 }
 
 /** The name of the schema whose fields all these have. */
@@ -155,7 +183,7 @@ function findName(variants: readonly Schema[], named: Schemas): string | undefin
 
 function typeOf(schema: Schema): string {
   const types = alternativesOf(schema).flatMap((one) => {
-    const values = one.const === undefined ? one.enum : [one.const];
+    const values = valuesOf(one);
     // A flag in a query is true without a value.
     if (values?.includes('')) return 'boolean';
     if (values?.length === Object.keys(ERRORS).length) return `one of the ${link('Error codes')}`;

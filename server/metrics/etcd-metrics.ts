@@ -230,7 +230,12 @@ function callTotals(registry: Registry, calls: ReadonlyMap<string, CallCounts>):
 function identityGauges(registry: Registry, { memberId }: EtcdMetricSources): void {
   for (const [name, help, label, value] of [
     ['etcd_server_version', 'The release of etcd whose API this is', 'server_version', ETCD_VERSION],
-    ['etcd_cluster_version', 'The same, without its patch level', 'cluster_version', ETCD_MINOR_VERSION],
+    [
+      'etcd_cluster_version',
+      'The release of etcd, without its patch level',
+      'cluster_version',
+      ETCD_MINOR_VERSION,
+    ],
     ['etcd_server_id', 'The id of this member, in hex', 'server_id', memberId.toString(16)],
   ] as const)
     new Gauge({ name, help, labelNames: [label], registers: [registry] }).labels(value).set(1);
@@ -275,7 +280,7 @@ function nodeGauges(registry: Registry, sources: EtcdMetricSources): void {
   gauge('etcd_mvcc_db_total_size_in_bytes', 'Size of the data', () => space()?.usedBytes);
   gauge(
     'etcd_mvcc_db_total_size_in_use_in_bytes',
-    'The same: there is nothing to defragment',
+    'Size of the data, since there is nothing to defragment',
     () => space()?.usedBytes,
   );
   gauge('etcd_server_quota_backend_bytes', 'The size at which writes are refused', () => space()?.maxBytes);

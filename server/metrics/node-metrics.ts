@@ -141,7 +141,7 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
 const APPLIED_TOTALS = [
   ['kv_commands_applied_total', 'Commands that this node has applied', 'commands'],
   ['kv_key_puts_total', 'Writes of keys that this node has applied', 'puts'],
-  ['kv_key_put_bytes_total', 'Length of the keys and values of those writes', 'putBytes'],
+  ['kv_key_put_bytes_total', 'Bytes of the keys and values of applied writes', 'putBytes'],
   ['kv_key_deletes_total', 'Keys that this node has deleted, also when they expired', 'deletes'],
 ] as const;
 

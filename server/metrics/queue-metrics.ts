@@ -50,7 +50,7 @@ export function queueMetrics(registry: Registry, source: QueueSource): void {
   });
   new Gauge({
     name: OLDEST_JOB_AGE,
-    help: 'For how long the first job of each of those queues has been waiting; 0 if none waits',
+    help: 'For how long the first job of a queue has been waiting; 0 if none waits',
     labelNames: ['queue'],
     registers,
     async collect() {

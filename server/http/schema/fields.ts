@@ -64,7 +64,7 @@ export function text(errorOf: (text: string) => string | undefined): z.ZodString
 }
 
 export const keyField = text(keyError).meta({
-  description: `A key: 1 to ${KEY_BYTES_MAX} bytes in UTF-8, no lone surrogate`,
+  description: `A key of 1 to ${KEY_BYTES_MAX} bytes in UTF-8, without a lone surrogate`,
   minLength: 1,
 });
 

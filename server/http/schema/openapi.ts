@@ -121,11 +121,17 @@ function responseHeaders(): Json {
   };
 }
 
+/** The rights that differ for a user from those of a token in the configuration. */
+const RIGHTS_TEXT: Partial<Record<DescribedRoute['rights'], string>> = {
+  user: 'any valid token',
+  'read-all': 'the right to read every key',
+};
+
 function describe(operation: DescribedRoute): Json {
   const { method, path, summary, details, rights: required } = operation;
   const words = `${method.toLowerCase()} ${path}`.match(/[a-z]+/g) ?? [];
   const needed = required === 'public' ? undefined : levelFor(required);
-  const rights = `If credentials are required, it needs ${needed} rights.`;
+  const rights = `If credentials are required, it needs ${RIGHTS_TEXT[required] ?? `${needed} rights`}.`;
   return {
     operationId: words.join('-'),
     summary,

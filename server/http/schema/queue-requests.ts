@@ -141,7 +141,7 @@ export const scheduleBody = object({
   timeZone: shortAscii(100).describe('The time zone of `cron`, such as `Europe/Berlin`').default('UTC'),
   missed: z
     .enum(['once', 'skip'], { error: 'must be once or skip' })
-    .describe('What times give that are more than a minute ago: one job for the latest of them, or none')
+    .describe('If times were missed by more than a minute: `once` gives the latest a job, `skip` gives none')
     .default('once'),
   ...template,
 });

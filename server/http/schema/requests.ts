@@ -79,9 +79,7 @@ const increment = {
   by: integer.meta({ description: 'What to add; may be negative' }).default(1),
   min: optional(integer.meta({ description: 'The lowest result that is allowed' })),
   max: optional(integer.meta({ description: 'The highest result that is allowed' })),
-  ttlMs: optional(
-    ttlField.describe('For an increment, the time to live applies only to a key that has none yet'),
-  ),
+  ttlMs: optional(ttlField.describe('The time to live in milliseconds, if the key has none yet')),
 };
 const ORDERED_BOUNDS = [
   ({ min = -Infinity, max = Infinity }: { min?: number; max?: number }) => min <= max,

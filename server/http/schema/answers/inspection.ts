@@ -19,9 +19,9 @@ const contender = z.strictObject({
     .describe('The key that it has written; absent for a waiter of the SDK, which writes none')
     .optional(),
   name: text
-    .describe('The option `holder` of the SDK, the user of a waiter of the SDK, or the value of an etcd key')
+    .describe('The option `holder` of the SDK, the user who watches the lock, or the value of an etcd key')
     .optional(),
-  address: text.describe('For a waiter of the SDK: its IP address').optional(),
+  address: text.describe('For a waiter that only watches the lock: its IP address').optional(),
   lease: text.describe('For a lock of etcd: the id of the lease of its key').optional(),
   ttlLeftMs: uint.describe('The milliseconds until its key expires, unless it is renewed').optional(),
   createRevision: anyRevision

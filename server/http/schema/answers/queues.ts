@@ -53,7 +53,9 @@ const schedule = z.strictObject({
   name: text.describe('The name of the schedule'),
   cron: text.describe('When its jobs are due'),
   timeZone: text.describe('The time zone of `cron`'),
-  missed: z.enum(['once', 'skip']).describe('What missed times give: one job for the latest, or none'),
+  missed: z
+    .enum(['once', 'skip'])
+    .describe('With `once`, the latest missed time gets a job; with `skip`, none'),
   nextAt: uint.nullable().describe('The next due time, in milliseconds since 1970; null if there is none'),
   lastAt: time('The due time of its latest job').optional(),
   error: text.describe('Why it has no next time').optional(),
