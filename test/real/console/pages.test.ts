@@ -38,6 +38,18 @@ test('a dead member can be removed in a narrow window, but not made the leader',
   t.deepEqual(await buttons.allInnerTexts(), ['Remove']);
 });
 
+test('the long addresses of pods do not break their names', async (t) => {
+  const members = ['quorumkv-0', 'quorumkv-1'].map((id) =>
+    member(id, { http: `${id}.quorumkv-nodes.store.svc:8080` }),
+  );
+  const page = await consoleFor(t, 'members', { 'cluster/status': () => statusOf(members) });
+  for (const width of [1200, 375]) {
+    await page.setViewportSize({ width, height: 700 });
+    const { height } = (await page.getByRole('link', { name: 'quorumkv-1' }).boundingBox())!;
+    t.true(height < 30, `the name is ${height} pixels high in a window of ${width}`);
+  }
+});
+
 test('a prefix that ends within a name lists the whole name', async (t) => {
   const entries = ['app/db', 'app/db-url'].map((key) => ({ key, revision: '1', valueBytes: 0 }));
   const page = await consoleFor(t, 'keys?prefix=app/db', {
