@@ -131,6 +131,21 @@ test('stretches are stored only once no older release can open the state', async
   t.true(hasExactStretches(leader.stateDisk.rows));
 });
 
+test('a count is exact at the last revision before the history has got versions', async (t) => {
+  const formats = new Map([['n1', FIRST_FORMAT.versionRows - 1]]);
+  const cluster = await startCluster({ size: 1, formats });
+  const leader = await cluster.leader();
+  const upgrade = (format: number) =>
+    cluster.clock.until(leader.node.propose(encodeCommand({ op: 'upgrade', format })), 'an upgrade');
+  await upgrade(FIRST_FORMAT.versionRows - 1);
+  await fill(cluster, 0, 10);
+  const { revision } = leader.node.newestChange;
+  await upgrade(FIRST_FORMAT.versionRows);
+  await fill(cluster, 10, 20);
+  // Such a revision may lie within its entry, so the row of that entry is read too.
+  t.like(await count(cluster, leader, { at: { revision, commandIndex: 0 } }), { keys: 10 });
+});
+
 test('the stretches of deleted keys are joined, and their rows go', async (t) => {
   const { cluster, leader } = await startFilled();
   await cluster.clock.until(leader.service.update({ op: 'delete-prefix', prefix: 'p/' }), 'a delete');

@@ -18,6 +18,7 @@ import {
 import {
   decodeChangeRow,
   historyRow,
+  isFormat5,
   revisionOfHistoryRow,
   type StoredChange,
 } from '../../../../kv/history/change-rows.js';
@@ -143,6 +144,8 @@ export class RangeCounter {
     const newest = stretches.reduce((most, { revision }) => Math.max(most, revision), 0);
     const rows = { gte: historyRow(indexOfRevision(at + 1)), lt: historyRow(newest + 1) };
     await this.#state.forEach(rows, ([row, record]) => {
+      // The entry of `at` may be the last one before the upgrade; it has no change after `at`.
+      if (!isFormat5(record)) return;
       const revision = revisionOfHistoryRow(row);
       for (const change of decodeChangeRow(record)) {
         const stretch = findStretch(stretches, change.keyRow);
