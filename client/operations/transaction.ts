@@ -38,12 +38,18 @@ function claimsOf(conditions: readonly Part[], ops: readonly Part[]): KeyClaim[]
 /** Makes a transaction complete a job. */
 interface Completion {
   readonly op: Part;
+  readonly onWrite: () => void;
   readonly onCommit: (commit: Promise<CommitResult>) => void;
 }
 
 export function createAtomic<V>(namespace: Namespace<V>, completion?: Completion): Atomic<V> {
   const checks: { key: string; revision: string | null }[] = [];
   const ops: Part[] = completion === undefined ? [] : [completion.op];
+  const write = (op: Part): Atomic<V> => {
+    ops.push(op);
+    completion?.onWrite();
+    return atomic;
+  };
   const atomic: Atomic<V> = {
     check(key, revision) {
       const full = fullKey(namespace.prefix, key);
@@ -55,23 +61,19 @@ export function createAtomic<V>(namespace: Namespace<V>, completion?: Completion
       checkOptions('atomicSet', options);
       const full = fullKey(namespace.prefix, key);
       const expiry = conditionsOf(options);
-      ops.push({ op: 'set', key: full, ...wireValue(encodeValue(namespace.codec, value)), ...expiry });
-      return atomic;
+      return write({ op: 'set', key: full, ...wireValue(encodeValue(namespace.codec, value)), ...expiry });
     },
     increment(key, by = 1, options = {}) {
       checkOptions('atomicIncrement', options);
-      ops.push({ op: 'increment', ...encodeIncrement(namespace.prefix, key, by, options) });
-      return atomic;
+      return write({ op: 'increment', ...encodeIncrement(namespace.prefix, key, by, options) });
     },
     delete(key) {
-      ops.push({ op: 'delete', key: fullKey(namespace.prefix, key) });
-      return atomic;
+      return write({ op: 'delete', key: fullKey(namespace.prefix, key) });
     },
     enqueue(queue, value, options = {}) {
       checkOptions('atomicEnqueue', options);
       const target = findQueueTarget(queue);
-      ops.push({ op: 'enqueue', key: target.key, ...encodeJob(target, value, options) });
-      return atomic;
+      return write({ op: 'enqueue', key: target.key, ...encodeJob(target, value, options) });
     },
     async commit(options) {
       if (checks.length + ops.length === 0)

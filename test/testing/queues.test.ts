@@ -137,8 +137,9 @@ test('a handler that returns after a failed check has not completed its job', as
 
 test('a handler that forgets to commit has not completed its job; a thrown object is kept as text', async (t) => {
   const { cluster, queue, enqueue, work } = setUp();
-  await enqueue('forgets', 'message', 'object');
+  await enqueue('forgets', 'has no writes', 'message', 'object');
   work((job) => {
+    if (job.value === 'has no writes') return job.atomic();
     if (job.value === 'forgets') return job.atomic().set('k', 'v');
     const thrown: unknown = job.value === 'message' ? { message: 'declined' } : { status: 503 };
     throw thrown;

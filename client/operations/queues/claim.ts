@@ -21,8 +21,8 @@ export class Claim<J, V> {
   #abortReason: Error | undefined;
   /** It was completed by a transaction, or its result is on the way: there is nothing to send. */
   #hasEnded = false;
-  /** The handler has called `job.atomic()`, so returning does not complete the job. */
-  #hasTransaction = false;
+  /** The handler has added writes to `job.atomic()`, which only a commit carries out. */
+  #hasWrites = false;
   /** The handler's pending commits. They never reject. */
   readonly #commits = new Set<Promise<unknown>>();
   /** Why the latest commit has not completed the job. */
@@ -43,7 +43,8 @@ export class Claim<J, V> {
       // A handler that stops early because of its signal may just return.
       if (this.#abortReason !== undefined && this.#controller !== undefined && !this.#hasEnded)
         throw this.#abortReason;
-      if (this.#hasTransaction && !this.#hasEnded) throw this.#commitFailure ?? createUncommittedError();
+      if (this.#commitFailure !== undefined && !this.#hasEnded) throw this.#commitFailure;
+      if (this.#hasWrites && !this.#hasEnded) throw createUncommittedError();
       return { action: 'complete', id, claim };
     } catch (error) {
       // A handler that was asked to stop has only done so.
@@ -129,13 +130,12 @@ export class Claim<J, V> {
       get signal() {
         return getSignal();
       },
-      atomic: () => {
-        this.#hasTransaction = true;
-        return createAtomic(namespace, {
+      atomic: () =>
+        createAtomic(namespace, {
           op: { op: 'complete', key, id, claim },
+          onWrite: () => (this.#hasWrites = true),
           onCommit: (commit) => this.#follow(commit),
-        });
-      },
+        }),
     };
   }
 

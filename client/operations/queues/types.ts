@@ -71,8 +71,8 @@ export interface Job<J = string, V = string> {
    * keys are those of the client or namespace that the queue came from.
    *
    * If the worker has lost the job, `commit` rejects with a `ConflictError` (code `job-lost`). Once
-   * a handler has called this, only a commit that succeeds completes the job: if the handler
-   * returns without a commit, or after a failed check, the attempt has failed.
+   * a handler has added a write or called `commit`, only a commit that succeeds completes the job:
+   * if the handler returns without one, as after a failed check, the attempt has failed.
    */
   atomic(): Atomic<V>;
 }
