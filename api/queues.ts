@@ -59,9 +59,11 @@ export function isTimedJobKey(key: string): boolean {
   return /queues\/[^/]+\/(?:delayed|active)\/[^/]+$/.test(key);
 }
 
+const FOLDER_AND_NAME = /(?:jobs|waiting|delayed|active|dead|done|schedules|schedule-values)\/[^/]+$/;
+
 /** The queue to which the key belongs by its form, such as `queues/mail/`; see `kv/queues/`. */
 export function queueOfKey(key: string): string | undefined {
-  const queue = QUEUE_KEY.test(key) ? key : key.replace(/[^/]+\/[^/]+$/, '');
+  const queue = key.replace(FOLDER_AND_NAME, '');
   return QUEUE_KEY.test(queue) ? queue : undefined;
 }
 

@@ -16,9 +16,17 @@ test('a job whose claim or delay has ended since the backup is restored, unlike 
 });
 
 test('keys belong to a queue only if they have its form, and its own key exists', async (t) => {
-  const keys = ['a/queues/q/', 'a/queues/q/jobs/1', 'a/queues/q/own', 'queues/other/jobs/1'];
+  const keys = ['a/queues/q/', 'a/queues/q/jobs/1', 'a/queues/q/own/1', 'queues/other/jobs/1'];
   const backup = keys.map((key) => ({ key, value: Buffer.alloc(0), isLeased: false }));
   const options = { onlyMissing: false, skipsQueues: true, nowMs: 0 };
   const planned = planChanges(Readable.from(backup), Readable.from([]), options);
   t.like(await Readable.from(planned).toArray(), ['queued', 'queued', { key: keys[2] }, { key: keys[3] }]);
+});
+
+test('the key of a queue that is newer than the backup is deleted last, and its locks stay', async (t) => {
+  const keys = ['', 'delayed/1', 'jobs/1', 'limit/permit-1'].map((name) => `queues/q/${name}`);
+  const live = keys.map((key, at) => ({ key, value: '', revision: '1', ...(at % 2 === 1 && { ttlMs: 5 }) }));
+  const planned = planChanges(Readable.from([]), Readable.from(live), { onlyMissing: false, nowMs: 0 });
+  const deleted = (at: number) => ({ action: 'delete', key: keys[at] });
+  t.like(await Readable.from(planned).toArray(), [deleted(1), deleted(2), 'held', deleted(0)]);
 });

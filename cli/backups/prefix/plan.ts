@@ -34,6 +34,8 @@ export type Reason = 'same' | 'held' | 'ended' | 'present' | 'queued';
 export interface PlanOptions {
   readonly onlyMissing: boolean;
   readonly skipsQueues?: boolean;
+  /** The queue that the prefix is a part of, whose own key neither side lists. */
+  readonly enclosingQueue?: string | undefined;
   readonly nowMs: number;
 }
 
@@ -46,7 +48,9 @@ export async function* planChanges(
   options: PlanOptions,
 ): AsyncGenerator<Change | Reason> {
   // The key of a queue comes before its other keys. Without it, these merely have their form.
-  const queues = new Set<string>();
+  const queues = new Set<string | undefined>([options.enclosingQueue]);
+  // So it is deleted last, and a restore that is repeated after an interruption still finds it.
+  const deletedQueues: Change[] = [];
   for await (const pair of pairKeys(backup, cluster)) {
     const { key } = pair.live ?? pair.old;
     const queue = queueOfKey(key);
@@ -55,8 +59,11 @@ export async function* planChanges(
     const planned =
       pair.live === undefined ? planMissing(pair.old, options) : planPresent(pair, isQueued, options);
     if (!isQueued || typeof planned === 'string') yield planned;
-    else yield options.skipsQueues === true ? 'queued' : { ...planned, queue };
+    else if (options.skipsQueues === true) yield 'queued';
+    else if (queue === key && planned.action === 'delete') deletedQueues.push({ ...planned, queue });
+    else yield { ...planned, queue };
   }
+  yield* deletedQueues;
 }
 
 interface Present {

@@ -97,11 +97,13 @@ async function compare(
 ): Promise<Plan> {
   const counts = { create: 0, overwrite: 0, delete: 0, same: 0, held: 0, ended: 0, present: 0, queued: 0 };
   const queues = new Set<string>();
+  const enclosingQueue = await findEnclosingQueue(client, state, prefix);
   const live = client.list({ prefix, verbose: true, consistency: 'linearizable', signal });
   async function* changes(): AsyncGenerator<Change> {
     for await (const planned of planChanges(state.listKeys(prefix), live, {
       onlyMissing: flags.onlyMissing === true,
       skipsQueues: flags.queues === 'skip',
+      enclosingQueue,
       nowMs: Date.now(),
     })) {
       signal.throwIfAborted();
@@ -114,6 +116,22 @@ async function compare(
   const batches = new Spool<readonly Change[]>(path.join(directory, 'changes'));
   for await (const batch of inBatches(changes())) await batches.append(batch);
   return { batches, counts, queues, total: counts.create + counts.overwrite + counts.delete };
+}
+
+/** For `queues/mail/dead/`, it is `queues/mail/`, if the backup or the cluster has that key. */
+async function findEnclosingQueue(
+  client: Context['client'],
+  state: RestoredState,
+  prefix: string,
+): Promise<string | undefined> {
+  const queue = /^(.*queues\/[^/]+\/)./s.exec(prefix)?.[1];
+  if (queue === undefined) return undefined;
+  for (const keys of [state.listKeys(queue), client.list({ prefix: queue, limit: 1, keysOnly: true })])
+    for await (const { key } of keys) {
+      if (key === queue) return queue;
+      break;
+    }
+  return undefined;
 }
 
 async function showChanges({ format }: Context, { batches, total }: Plan): Promise<void> {
