@@ -67,7 +67,12 @@ export const WORKS: readonly Work[] = [
     { operation: 'txn', callers: 64, valueBytes: 4096, prefix: '/txn/' },
     { isHeadline: true },
   ),
-  warm('keep-alive', 'keep-alive of leases, 64 callers', { operation: 'keep-alive', callers: 64 }),
+  warm(
+    'keep-alive',
+    'keep-alive of leases, 64 callers',
+    { operation: 'keep-alive', callers: 64 },
+    { isHeadline: true },
+  ),
   warm('idle-900', 'put beside 900 idle watches', { ...PUTS, operation: 'idle-watches', watches: 900 }),
   warm('idle-9000', 'put beside 9,000 idle watches', { ...PUTS, operation: 'idle-watches', watches: 9000 }),
   warm(
@@ -76,10 +81,15 @@ export const WORKS: readonly Work[] = [
     { ...PUTS, operation: 'fan-out', callers: 8, watches: 100 },
     { isHeadline: true },
   ),
-  list(10, 1024, '1 KiB'),
+  list(10, 1024, '1 KiB', true),
   list(90, 1024, '1 KiB', true),
   list(300, 256, '256 B'),
-  { kind: 'start', name: 'start', title: `put in the first ${START_SECONDS} s, 64 callers` },
+  {
+    kind: 'start',
+    name: 'start',
+    title: `put in the first ${START_SECONDS} s, 64 callers`,
+    isHeadline: true,
+  },
   {
     kind: 'kubernetes',
     name: 'kubernetes',
