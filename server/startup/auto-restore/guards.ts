@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { listFullBackups } from '../../../backup/catalog.js';
 import { ReplacedError, readNewestGeneration } from '../../../backup/ownership.js';
 import type { Target } from '../../../backup/targets/target.js';
+import { removeAwaitedIndex } from '../../../persistence/directory/awaited-backup.js';
 import { StorageError } from '../../../persistence/errors.js';
 import type { Index } from '../../../raft/entry.js';
 import type { Backups } from '../../backups/backups.js';
@@ -53,7 +54,10 @@ export async function waitForFirstBackup(
 ): Promise<boolean> {
   while (!node.isStopped) {
     const { archivedRevision, error } = backups.report(false).status;
-    if ((archivedRevision ?? 0) >= firstIndex) return true;
+    if ((archivedRevision ?? 0) >= firstIndex) {
+      await removeAwaitedIndex(options.config.raft.dataDir).catch(options.fatal);
+      return !node.isStopped;
+    }
     const failure = error === null ? '' : ", which can't be written now; the log of the leader says why";
     startup.waitFor(`the new cluster waits for its first full backup${failure}`);
     if (error !== null) options.embedding?.onWaiting();

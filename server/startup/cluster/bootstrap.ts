@@ -7,6 +7,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Peer } from '../../../configs/config.js';
 import type { Configuration } from '../../../membership/configuration.js';
+import { writeAwaitedIndex } from '../../../persistence/directory/awaited-backup.js';
 import type { LogBatch } from '../../../persistence/log-store.js';
 import { NOTHING_APPLIED } from '../../../persistence/state-store.js';
 import type { HardState } from '../../../raft/entry.js';
@@ -44,7 +45,7 @@ export async function bootstrap(
   file: Backup | undefined,
   autoRestore: AutoRestore | undefined,
 ): Promise<Recovered> {
-  const { options, data, local } = context;
+  const { options, data } = context;
   const { config, logger } = options;
   const { log } = data.storage;
   const isRejoining = data.rejoin !== undefined && data.rejoin.length > 0;
@@ -60,7 +61,7 @@ export async function bootstrap(
   }
   const { clusterId } = configuration;
   const members = configuration.members.map(({ id }) => id);
-  if (autoRestore !== undefined) local.awaitedIndex = backup?.firstIndex ?? 1;
+  if (autoRestore !== undefined) await writeAwaitedIndex(config.raft.dataDir, backup?.firstIndex ?? 1);
   if (backup !== undefined) {
     const recovered = await restoreBackup(backup, configuration, data.storage);
     logger.info(

@@ -4,6 +4,7 @@
  */
 
 import type { Target } from '../../../backup/targets/target.js';
+import { readAwaitedIndex, removeAwaitedIndex } from '../../../persistence/directory/awaited-backup.js';
 import { recordClusterId } from '../../../persistence/directory/identity.js';
 import { endRejoin } from '../../../persistence/directory/rejoin.js';
 import { SNAPSHOT_CODEC, restoreEvents } from '../../snapshots/open.js';
@@ -57,7 +58,8 @@ export async function recover(context: NodeContext, target: Target | undefined):
   local.initialConfiguration = configuration;
   if (rejoin !== undefined) await endRejoin(dataDir);
   await checkSuspectState({ dataDir, configuration, self: nodeID, control });
-  if (source !== undefined) local.awaitedIndex ??= await checkGeneration(context, source);
+  if (source === undefined) await removeAwaitedIndex(dataDir);
+  else local.awaitedIndex = (await checkGeneration(context, source)) ?? (await readAwaitedIndex(dataDir));
   return recovered;
 }
 
@@ -74,6 +76,7 @@ async function recoverOrBootstrap(
   const { hardState } = log.recovered;
   if (isFirstStart(storage, backup !== undefined || autoRestore !== undefined)) {
     await clearState(storage);
+    await removeAwaitedIndex(dataDir);
     const recovered = await bootstrap(context, backup, autoRestore);
     const { configuration } = recovered.seed.configurations.at(-1) ?? {};
     if (backup !== undefined && configuration !== undefined) {

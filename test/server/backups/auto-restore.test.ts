@@ -165,6 +165,25 @@ test.serial('nodes wait for a target that is away, empty, or of another name, an
   t.deepEqual(await listKeys(first), ['a']);
 });
 
+test.serial('a new cluster waits for its first full backup, also after a restart', async (t) => {
+  const { target, create, unmount } = setUp(t);
+  const { first, start } = await create(1);
+  // The target can be read, but not written.
+  const obstacle = path.join(target.location, 'partial');
+  writeFileSync(obstacle, '');
+  start();
+  await whenWaiting(first, /first full backup, which can't be written/);
+  await first.restart();
+  await first.waitForResponse('/readyz', ({ status, text }) => status === 200 || /first full/.test(text));
+  t.like(await first.request('/set', { key: 'unsafe', value: 'v' }), { status: 503 });
+  rmSync(obstacle);
+  await write(first, 'a');
+  await first.stop();
+  unmount();
+  start();
+  t.deepEqual(await listKeys(first), ['a']);
+});
+
 test.serial('an idle cluster keeps its archive while it lives, and its disk is refused later', async (t) => {
   const { create } = setUp(t);
   const [old, next] = [await create(1), await create(1)];
