@@ -39,7 +39,7 @@ interface LocalNode {
   firstVoters?: string;
   /** The configuration that this node recovered or joined with. */
   initialConfiguration?: Configuration | undefined;
-  /** The node serves no client before the archive can restore this index. */
+  /** The node serves no client, and adds no node, before the archive can restore this index. */
   awaitedIndex?: Index | undefined;
   /** Undefined until this node takes part in consensus. */
   running?: {

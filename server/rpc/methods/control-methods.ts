@@ -41,6 +41,8 @@ export interface ControlMethodsOptions {
   readonly valueBytesMax: number;
   /** The limit for the timeouts of callers. */
   readonly requestTimeoutMs: number;
+  /** Whether the cluster serves no client yet. It adds no node then, since that one would. */
+  readonly awaitsFirstBackup?: () => boolean;
   /** See `admit`. */
   readonly isNamed?: (id: NodeId) => boolean;
 }
@@ -111,6 +113,8 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
       const request = parseParams(joinSchema, params);
       const node = startedNode();
       checkSender(request, roster);
+      if (options.awaitsFirstBackup?.() === true)
+        throw new ServiceError('no-leader', 'the new cluster waits for its first full backup');
       return wireJoinAnswer(admit(node, request, options.isNamed));
     },
   };

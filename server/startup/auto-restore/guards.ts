@@ -47,7 +47,7 @@ export function describeReplacement(error: ReplacedError): StorageError {
 
 /** Segments are of no use without a full backup. Resolves with false if the node stops first. */
 export async function waitForFirstBackup(
-  { options, startup }: NodeContext,
+  { options, local, startup }: NodeContext,
   node: Node,
   backups: Backups,
   firstIndex: Index,
@@ -56,6 +56,7 @@ export async function waitForFirstBackup(
     const { archivedRevision, error } = backups.report(false).status;
     if ((archivedRevision ?? 0) >= firstIndex) {
       await removeAwaitedIndex(options.config.raft.dataDir).catch(options.fatal);
+      local.awaitedIndex = undefined;
       return !node.isStopped;
     }
     const failure = error === null ? '' : ", which can't be written now; the log of the leader says why";

@@ -41,6 +41,7 @@ export async function listen(
         space: () => local.running?.space,
         status: () => service.clusterStatus(),
         report: async () => (service.isLeader() ? service.leaderMembers() : undefined),
+        awaitsFirstBackup: () => local.awaitedIndex !== undefined,
         isNamed: (id) => config.cluster.peers.some((peer) => peer.id === id),
         get valueBytesMax() {
           return settings.config.limits.valueBytes;

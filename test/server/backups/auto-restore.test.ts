@@ -184,6 +184,22 @@ test.serial('a new cluster waits for its first full backup, also after a restart
   t.deepEqual(await listKeys(first), ['a']);
 });
 
+test.serial('a node that joins a new cluster serves nobody before its first full backup', async (t) => {
+  const { target, create } = setUp(t);
+  const { nodes, start } = await create(3);
+  const obstacle = path.join(target.location, 'partial');
+  writeFileSync(obstacle, '');
+  start();
+  for (const node of nodes) await whenWaiting(node, /first full backup/);
+  const replaced = nodes[2]!;
+  await wipe([replaced]);
+  start([replaced]);
+  t.regex(await replaced.waitForLog(/joined the cluster|first full backup.*to be added/), /to be added/);
+  rmSync(obstacle);
+  await write(replaced, 'a');
+  await replaced.waitForVoters(3);
+});
+
 test.serial('an idle cluster keeps its archive while it lives, and its disk is refused later', async (t) => {
   const { create } = setUp(t);
   const [old, next] = [await create(1), await create(1)];
