@@ -1,6 +1,6 @@
 /** Deletes what an archive no longer needs. */
 
-import { findFloor, listSegments, storeFloor, type Catalog } from './catalog.js';
+import { findFloor, listFullBackups, listSegments, storeFloor, type Catalog } from './catalog.js';
 import { listHolds } from './holds.js';
 import { generationName, type FullBackup, type Hold, type SegmentObject } from './names.js';
 import type { Target, TargetCall } from './targets/target.js';
@@ -68,7 +68,9 @@ export async function applyRetention(
     catalog.fullBackups = catalog.fullBackups.filter((other) => other !== full);
     progress?.();
   }
-  const oldestIndex = catalog.fullBackups[0]?.index ?? 0;
+  // A volume that is not mounted lists nothing, so the catalog may lack older full backups.
+  const [oldestListed] = await listFullBackups(target, { signal, namesOnly: true });
+  const oldestIndex = Math.min(catalog.fullBackups[0]?.index ?? 0, oldestListed?.index ?? 0);
   let batch: SegmentObject[] = [];
   const deleteBatch = async (): Promise<void> => {
     await target.delete(

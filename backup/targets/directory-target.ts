@@ -41,7 +41,7 @@ export class DirectoryTarget implements Target {
 
   async get(name: string, { signal }: TargetCall = {}): Promise<AsyncIterable<Buffer> | undefined> {
     const file = path.join(this.location, name);
-    const stats = await this.#run(signal, () => this.#unlessMissing(stat(file)));
+    const stats = await this.#run(signal, () => this.#unlessMissing(() => stat(file)));
     return stats && this.#read(file, stats.size, signal);
   }
 
@@ -49,7 +49,7 @@ export class DirectoryTarget implements Target {
     const { after = '', namesOnly = false, signal } = options;
     const directory = path.join(this.location, folder);
     const entries = await this.#run(signal, () =>
-      this.#unlessMissing(readdir(directory, { withFileTypes: true })),
+      this.#unlessMissing(() => readdir(directory, { withFileTypes: true })),
     );
     const names = (entries ?? []).map((entry) => `${folder}${entry.name}${entry.isDirectory() ? '/' : ''}`);
     for (const name of names.sort()) {
@@ -172,10 +172,12 @@ export class DirectoryTarget implements Target {
   }
 
   /** Undefined if the file is missing; throws if the whole target is. */
-  async #unlessMissing<T>(work: Promise<T>): Promise<T | undefined> {
-    const result = await ifExists(work);
-    if (result === undefined) await stat(this.location);
-    return result;
+  async #unlessMissing<T>(work: () => Promise<T>): Promise<T | undefined> {
+    const result = await ifExists(work());
+    if (result !== undefined) return result;
+    await stat(this.location);
+    // The target may have been away a moment ago.
+    return ifExists(work());
   }
 
   /**

@@ -173,6 +173,16 @@ test('property: a merge that fails at any write loses nothing, and the next one 
   await fc.assert(survives, { seed: 54, numRuns: 12 });
 });
 
+test('retention keeps the segments of a full backup that an earlier listing has missed', async (t) => {
+  const { target, addFull } = await startArchive(t, 10);
+  const before = await readAll(openLog(target));
+  addFull(8);
+  const catalog = await readCatalog(target);
+  catalog.fullBackups = catalog.fullBackups.slice(1);
+  await applyRetention(target, catalog, { count: 5 });
+  t.deepEqual(await readAll(openLog(target)), before);
+});
+
 test('retention and the catalog do not list what was deleted before', async (t) => {
   const { s3, target, addFull } = await startArchive(t, 30);
   const prune = async (index: number): Promise<unknown> => {
