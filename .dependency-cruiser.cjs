@@ -2,39 +2,40 @@
 const MODULES = {
   membership: [],
   api: [],
-  'etcd-api': ['api'],
   configs: ['api'],
   kv: ['api'],
   raft: ['membership'],
   persistence: ['raft', 'membership', 'kv'],
   snapshot: ['raft', 'membership', 'kv', 'persistence'],
   backup: ['raft', 'membership', 'kv', 'api', 'persistence', 'snapshot'],
-  server: [
+  server: ['raft', 'membership', 'kv', 'api', 'configs', 'persistence', 'snapshot', 'backup'],
+  'backup/restore': ['raft', 'kv', 'persistence', 'snapshot', 'backup', 'server'],
+  client: ['api'],
+  'apps/cli': ['client', 'api', 'configs', 'backup'],
+  'apps/gateway': ['client', 'api', 'configs'],
+  'apps/manager': ['apps/gateway', 'client', 'api', 'configs'],
+  'server/embedded': ['client', 'api', 'configs', 'persistence', 'server'],
+  'apps/testing': [
     'raft',
     'membership',
     'kv',
     'api',
-    'etcd-api',
     'configs',
     'persistence',
     'snapshot',
-    'backup',
-    'restore',
+    'server',
+    'client',
   ],
-  restore: ['raft', 'kv', 'persistence', 'snapshot', 'backup', 'server'],
-  client: ['api'],
-  cli: ['client', 'api', 'etcd-api', 'configs', 'backup', 'restore'],
-  gateway: ['client', 'api', 'configs'],
-  manager: ['gateway', 'client', 'api', 'configs'],
-  embedded: ['client', 'api', 'configs', 'persistence', 'server'],
-  testing: ['raft', 'membership', 'kv', 'api', 'configs', 'persistence', 'snapshot', 'server', 'client'],
 };
+
+/** The modules within a module, which have rules of their own. */
+const listNested = (name) => Object.keys(MODULES).filter((other) => other.startsWith(`${name}/`));
 
 const moduleRules = Object.entries(MODULES).map(([name, allowed]) => ({
   name: `module-${name}`,
   severity: 'error',
   comment: `${name}/ imports ${allowed.length === 0 ? 'no other module' : allowed.join(', ') + ' only'}`,
-  from: { path: `^${name}/`, pathNot: '/dist/' },
+  from: { path: `^${name}/`, pathNot: ['/dist/', ...listNested(name).map((nested) => `^${nested}/`)] },
   to: {
     path: '^[^/]+/.+\\.ts$',
     pathNot: [`^${name}/`, 'node_modules', ...allowed.map((other) => `^${other}/`)],
@@ -66,8 +67,8 @@ module.exports = {
     {
       name: 'restore-between-the-levels-of-the-server',
       severity: 'error',
-      comment: 'restore/ uses the applier of a node, and the start of a node uses restore/.',
-      from: { path: '^restore/' },
+      comment: 'backup/restore/ uses the applier of a node, and the start of a node uses backup/restore/.',
+      from: { path: '^backup/restore/' },
       to: { path: '^server/', pathNot: '^server/(common|snapshots|node)/' },
     },
     {
@@ -89,7 +90,7 @@ module.exports = {
       comment: 'Only these files know what older state formats need. New code asks kv/state-format.ts.',
       from: {
         pathNot: [
-          '^(test|testing/invariants)/',
+          '^(test|apps/testing/invariants)/',
           'older-formats',
           // They apply the entries of older releases.
           '^kv/(commands/table|history/history|keys/keys|steps/step)\\.ts$',
@@ -151,16 +152,16 @@ module.exports = {
       name: 'kv-loads-the-storage-on-demand',
       severity: 'error',
       comment: 'Only the commands that read an archive pay for loading it: use import().',
-      from: { path: '^cli/', pathNot: '^cli/backups/(?!commands)' },
+      from: { path: '^apps/cli/', pathNot: '^apps/cli/backups/(?!commands)' },
       to: {
-        path: '^(backup/|restore/|cli/backups/(?!commands))',
+        path: '^(backup/|apps/cli/backups/(?!commands))',
         dependencyTypesNot: ['dynamic-import', 'type-only'],
       },
     },
     {
       name: 'not-to-test',
       severity: 'error',
-      comment: 'What is published imports nothing from test/. The simulated cluster is in testing/.',
+      comment: 'What is published imports nothing from test/. The simulated cluster is in apps/testing/.',
       from: { pathNot: '^test/' },
       to: { path: '^test/' },
     },

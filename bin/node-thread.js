@@ -1,4 +1,4 @@
-// The thread of an embedded node (`embedded/node-thread.ts`).
+// The thread of an embedded node (`server/embedded/node-thread.ts`).
 import { runBundle } from './run-bundle.js';
 
 const { main } = await runBundle('node-worker');

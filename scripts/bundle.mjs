@@ -12,15 +12,15 @@ const dir = path.join(ROOT, 'dist/bundle');
 const PROGRAMS = [
   // The flags have a file of their own, so that they are set before any dependency runs.
   { 'kv-server': './server/kv-server.ts', 'v8-flags': './server/v8-flags.ts' },
-  { 'kv-gateway': './gateway/main.ts' },
-  { 'kv-manager': './manager/main.ts' },
-  { kv: './cli/main.ts' },
-  { testing: './testing/index.ts' },
-  { node: './embedded/index.ts' },
-  { 'node-worker': './embedded/worker.ts' },
+  { 'kv-gateway': './apps/gateway/main.ts' },
+  { 'kv-manager': './apps/manager/main.ts' },
+  { kv: './apps/cli/main.ts' },
+  { testing: './apps/testing/index.ts' },
+  { node: './server/embedded/index.ts' },
+  { 'node-worker': './server/embedded/worker.ts' },
 ];
 /** For Jest, which can't load an ES module with `require`. */
-const COMMONJS = [{ node: './embedded/index.ts' }, { testing: './testing/index.ts' }];
+const COMMONJS = [{ node: './server/embedded/index.ts' }, { testing: './apps/testing/index.ts' }];
 
 /**
  * The one dependency that is included, as a file that is loaded on demand. AWS drops releases of

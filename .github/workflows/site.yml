@@ -21,7 +21,7 @@ jobs:
       pages: read
     defaults:
       run:
-        working-directory: site
+        working-directory: docs/site
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
@@ -37,7 +37,7 @@ jobs:
       - if: github.event_name == 'push'
         uses: actions/upload-pages-artifact@v4
         with:
-          path: site/dist
+          path: docs/site/dist
 
   publish:
     if: github.event_name == 'push'

@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import type { Command, Option } from 'commander';
-import { createProgram } from '../../cli/program.js';
+import { createProgram } from '../../apps/cli/program.js';
 import { blocks, code, fence, link, page, sentence, table, type Block } from './markdown.js';
 
 export function cliPage(): string {
@@ -10,7 +10,7 @@ export function cliPage(): string {
   const commands = descendantsOf(program);
   return page(
     'Commands of `kv`',
-    'the help of the commands in cli/',
+    'the help of the commands in apps/cli/',
     '`kv help COMMAND` prints the same. [The command line](../operations/cli.md) explains files, output and the prompt.',
     table(
       ['Command', 'Description'],

@@ -12,7 +12,7 @@ import { CALLS_MAX as CLIENT_CALLS_MAX } from '../../client/calls/call.js';
 import { TTL_MS_MIN } from '../../client/operations/renewer.js';
 import { DEFAULTS } from '../../configs/config.js';
 import { ETCD_REQUEST_BYTES_MAX } from '../../configs/resolve.js';
-import * as gateway from '../../gateway/listener.js';
+import * as gateway from '../../apps/gateway/listener.js';
 import { AUTH_RECORD_BYTES_MAX } from '../../kv/auth.js';
 import * as command from '../../kv/command.js';
 import * as compareTxn from '../../kv/compare-txn/command.js';

@@ -1,6 +1,6 @@
 /** The reference of the metrics, from a scrape of each registry after one sample of every kind. */
 
-import { createMetrics as createGatewayMetrics } from '../../gateway/metrics.js';
+import { createMetrics as createGatewayMetrics } from '../../apps/gateway/metrics.js';
 import { EtcdMetrics } from '../../server/metrics/etcd-metrics.js';
 import { createMetrics } from '../../server/metrics/metrics.js';
 import { code, page, sentence, table, type Block } from './markdown.js';
@@ -40,7 +40,7 @@ export async function metricsPage(): Promise<string> {
 
   return page(
     'Metrics',
-    'server/metrics/ and gateway/metrics.ts',
+    'server/metrics/ and apps/gateway/metrics.ts',
     'Every node serves these metrics at `GET /metrics`, in the text format of Prometheus. ' +
       'The repository has [alerts](../../deploy/helm/quorumkv/prometheus-alerts.yaml) and a ' +
       '[Grafana dashboard](../grafana-dashboard.json) for them.',

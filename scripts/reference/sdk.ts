@@ -47,20 +47,20 @@ export function clientPage(): string {
 export function nodePage(): string {
   return page(
     '`quorumkv/node`',
-    `${SOURCE} embedded/`,
+    `${SOURCE} server/embedded/`,
     'This module runs a node inside a Node.js program. [Embedding](../applications/embedding.md) shows how. ' +
       'The node takes the same [settings](settings.md) as a server, ' +
       'and `node.kv` is a client of the [SDK](../../client/REFERENCE.md).',
-    ...new Api(['embedded/index.ts'], /^embedded\//).describeRest(),
+    ...new Api(['server/embedded/index.ts'], /^server\/embedded\//).describeRest(),
   );
 }
 
 export function testingPage(): string {
   return page(
     '`quorumkv/testing`',
-    `${SOURCE} testing/`,
+    `${SOURCE} apps/testing/`,
     'This module simulates a cluster inside a test. [The guide](../applications/testing-your-application.md) has examples.',
-    ...new Api(['testing/index.ts'], /^testing\/|fault-kinds/).describeRest(),
+    ...new Api(['apps/testing/index.ts'], /^apps\/testing\/|fault-kinds/).describeRest(),
   );
 }
 

@@ -9,7 +9,7 @@ import { ADMIN_ROLE } from '../access/users.js';
 import type { Service } from '../service/service.js';
 import { upgradePending } from '../service/upgrade-error.js';
 import { membersOf } from './cluster.js';
-import { toRuleKeys } from '../../etcd-api/rule-keys.js';
+import { toRuleKeys } from '../../api/etcd/rule-keys.js';
 import {
   asPrefixRule,
   checkPermission,

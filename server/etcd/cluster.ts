@@ -6,7 +6,7 @@ import type { ClusterRequest } from '../members/request.js';
 import type { NodeStatusSource, Service } from '../service/service.js';
 import { reportedRevision } from './kv/entries.js';
 import type { Call } from './protocol/call.js';
-import type { Message } from '../../etcd-api/messages.js';
+import type { Message } from '../../api/etcd/messages.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
 

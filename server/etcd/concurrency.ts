@@ -14,8 +14,8 @@ import { bufferOf, keyOf } from './keys.js';
 import { keyValueOf, revisionOfWrite, versionOf } from './kv/entries.js';
 import { execute } from './kv/txn.js';
 import type { Call } from './protocol/call.js';
-import { decode, encode } from '../../etcd-api/codec.js';
-import { ENUMS, type Message, type Received } from '../../etcd-api/messages.js';
+import { decode, encode } from '../../api/etcd/codec.js';
+import { ENUMS, type Message, type Received } from '../../api/etcd/messages.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
 

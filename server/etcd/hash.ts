@@ -10,7 +10,7 @@ import type { NodeStatusSource } from '../service/service.js';
 import { keyValueOf, reportedRevision } from './kv/entries.js';
 import { futureRevision } from './kv/range.js';
 import type { Call } from './protocol/call.js';
-import { encode } from '../../etcd-api/codec.js';
+import { encode } from '../../api/etcd/codec.js';
 import type { Handlers } from './protocol/methods.js';
 
 const PAGE = { limit: 1000, bytesMax: 1024 * 1024, reverse: false, keysOnly: false } as const;

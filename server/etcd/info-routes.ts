@@ -3,7 +3,7 @@
 import { ERRORS } from '../../api/errors.js';
 import { OPERATIONS } from '../../api/operations/table.js';
 import { messageOf } from '../../configs/problem.js';
-import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from '../../etcd-api/version.js';
+import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from '../../api/etcd/version.js';
 import type { AuthRequest } from '../access/authenticator.js';
 import { unrestricted } from '../access/guarded-service.js';
 import type { AccessCheck } from '../access/admission.js';

@@ -6,8 +6,8 @@ import type { EtcdMetrics } from '../metrics/etcd-metrics.js';
 import type { Service } from '../service/service.js';
 import { isLearner, membersOf, numericId } from './cluster.js';
 import { hashHandlers } from './hash.js';
-import { ENUMS } from '../../etcd-api/messages.js';
-import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from '../../etcd-api/version.js';
+import { ENUMS } from '../../api/etcd/messages.js';
+import { ETCD_CLUSTER_VERSION, ETCD_VERSION } from '../../api/etcd/version.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
 

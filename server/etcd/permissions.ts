@@ -4,8 +4,8 @@ import { bytesOfKey } from '../../api/byte-keys.js';
 import type { AccessRule, RangeRule } from '../../api/types.js';
 import { type KeyRange, compareKeys, rangeOfPrefix } from '../../kv/rows.js';
 import { EVERY_KEY, KeyRights } from '../access/key-rights.js';
-import { ZERO, toRuleKeys } from '../../etcd-api/rule-keys.js';
-import { ENUMS, type Message, type Received } from '../../etcd-api/messages.js';
+import { ZERO, toRuleKeys } from '../../api/etcd/rule-keys.js';
+import { ENUMS, type Message, type Received } from '../../api/etcd/messages.js';
 import { EtcdError } from './protocol/status.js';
 
 const { READ, WRITE, READWRITE } = ENUMS.PermissionType;

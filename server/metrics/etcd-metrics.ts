@@ -1,7 +1,7 @@
 /** The metrics that etcd's alerts and dashboards (etcd-mixin) read on `etcd.addr`. */
 
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
-import { ETCD_MINOR_VERSION, ETCD_VERSION } from '../../etcd-api/version.js';
+import { ETCD_MINOR_VERSION, ETCD_VERSION } from '../../api/etcd/version.js';
 import type { Principal } from '../access/principal.js';
 import { PEER_TRAFFIC, Traffic } from '../common/traffic.js';
 import type { FinishedCall } from '../observability/call-log.js';

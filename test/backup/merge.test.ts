@@ -10,7 +10,7 @@ import { fetchAhead, readLog } from '../../backup/read-log.js';
 import { applyRetention } from '../../backup/retention.js';
 import { DirectoryTarget } from '../../backup/targets/directory-target.js';
 import type { Target } from '../../backup/targets/target.js';
-import { s3Error } from '../../bench/systems/memory-s3.js';
+import { s3Error } from '../../scripts/bench/systems/memory-s3.js';
 import { wrappingKey, type KeyRing } from '../../persistence/encryption/key-ring.js';
 import { addSegment, openS3, startS3 } from './s3.js';
 

@@ -11,7 +11,7 @@ import { text } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
 import { fullBackupName } from '../../backup/names.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import { s3Error } from '../../bench/systems/memory-s3.js';
+import { s3Error } from '../../scripts/bench/systems/memory-s3.js';
 import { directory } from '../cli/kv.js';
 import { load, refused } from '../configs/fixture.js';
 import { waitFor } from '../integration/wait-for.js';

@@ -10,7 +10,7 @@ import { encodeSegment, identifyEntry } from '../../backup/segment.js';
 import { resolveAddress, type S3Settings } from '../../backup/targets/s3/address.js';
 import { S3Target } from '../../backup/targets/s3/s3-target.js';
 import { LOOPBACK_HOST } from '../../scripts/launcher/loopback.js';
-import { MemoryS3 } from '../../bench/systems/memory-s3.js';
+import { MemoryS3 } from '../../scripts/bench/systems/memory-s3.js';
 import type { KeyRing } from '../../persistence/encryption/key-ring.js';
 import { setEntry } from './archive.js';
 

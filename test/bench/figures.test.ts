@@ -4,16 +4,16 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
-import { drawChart } from '../../bench/etcd/chart.js';
-import { MARKERS, renderFiles, withBlock } from '../../bench/etcd/documents.js';
+import { drawChart } from '../../scripts/bench/etcd/chart.js';
+import { MARKERS, renderFiles, withBlock } from '../../scripts/bench/etcd/documents.js';
 import {
   readMeasurements,
   toRows,
   withMeasurement,
   type Measurement,
-} from '../../bench/etcd/measurements.js';
-import { fullTables } from '../../bench/etcd/tables.js';
-import { HEADLINES, quoteHeadlines } from '../../bench/report/headlines.js';
+} from '../../scripts/bench/etcd/measurements.js';
+import { fullTables } from '../../scripts/bench/etcd/tables.js';
+import { HEADLINES, quoteHeadlines } from '../../scripts/bench/report/headlines.js';
 
 test('the README, docs/performance.md and the chart show the saved comparison with etcd', (t) => {
   for (const [file, content] of Object.entries(renderFiles(readMeasurements())))

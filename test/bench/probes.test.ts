@@ -5,8 +5,8 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { trackCpu } from '../../bench/probes/cpu.js';
-import { diskBytes, processUse } from '../../bench/probes/processes.js';
+import { trackCpu } from '../../scripts/bench/probes/cpu.js';
+import { diskBytes, processUse } from '../../scripts/bench/probes/processes.js';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { onLinux } from '../needs.js';
 import { temporaryDirectory } from '../server/process.js';
@@ -39,7 +39,9 @@ test('the disk usage of a directory', (t) => {
 
 test('each benchmark lists its options, and docs/performance.md names it', (t) => {
   const run = (...args: string[]) =>
-    spawnSync(process.execPath, [path.join(ROOT, 'dist/scripts/bench.js'), ...args], { encoding: 'utf8' });
+    spawnSync(process.execPath, [path.join(ROOT, 'dist/scripts/bench/main.js'), ...args], {
+      encoding: 'utf8',
+    });
   const page = readFileSync(path.join(ROOT, 'docs/performance.md'), 'utf8');
   const names = run('unknown').stderr.trim().split('the names are ')[1]!.split(', ');
   for (const name of names.filter((one) => one !== 'throughput')) {

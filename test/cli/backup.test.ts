@@ -5,7 +5,7 @@ import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'n
 import { join } from 'node:path';
 import { mock } from 'node:test';
 import test, { type ExecutionContext } from 'ava';
-import { backup } from '../../cli/files/backup.js';
+import { backup } from '../../apps/cli/files/backup.js';
 import { systemClock } from '../../client/clock.js';
 import { hung, ok, problem, scripted, type Step } from '../client/scripted-server.js';
 import { directory, kv } from './kv.js';

@@ -6,7 +6,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { failureOf } from '../../cli/context.js';
+import { failureOf } from '../../apps/cli/context.js';
 import { certificates } from '../integration/certificates.js';
 import { kv } from './kv.js';
 

@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { DATE_MS_MAX } from '../../api/write-options.js';
-import { formatDate, readDate } from '../../cli/date.js';
+import { formatDate, readDate } from '../../apps/cli/date.js';
 
 const read = (text: string): number =>
   readDate(text, (fault) => {

@@ -6,10 +6,10 @@
 import { gzipSync } from 'node:zlib';
 import test from 'ava';
 import fc from 'fast-check';
-import { parseEntry, LineError, type Entry } from '../../cli/files/entry.js';
-import { headOf, readEntries, textOfEntry, type ReadOptions } from '../../cli/files/formats.js';
-import { ENTRY_CHARACTERS_MAX, readJson } from '../../cli/files/json.js';
-import { FILE_FORMATS, parseDuration, parseEncoding, parseTtl } from '../../cli/options.js';
+import { parseEntry, LineError, type Entry } from '../../apps/cli/files/entry.js';
+import { headOf, readEntries, textOfEntry, type ReadOptions } from '../../apps/cli/files/formats.js';
+import { ENTRY_CHARACTERS_MAX, readJson } from '../../apps/cli/files/json.js';
+import { FILE_FORMATS, parseDuration, parseEncoding, parseTtl } from '../../apps/cli/options.js';
 import { anyCharacter } from '../any-character.js';
 
 async function* streamOf(chunks: Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {

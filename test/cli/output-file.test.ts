@@ -15,8 +15,8 @@ import {
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import test from 'ava';
-import { writeOutput } from '../../cli/files/output-file.js';
-import { write } from '../../cli/output.js';
+import { writeOutput } from '../../apps/cli/files/output-file.js';
+import { write } from '../../apps/cli/output.js';
 import { directory } from './kv.js';
 
 const output = (file: string, text = 'all of it') => writeOutput(file, (out) => write(out, text));

@@ -1,7 +1,7 @@
 /** The prompt, as a script in a pipe. */
 
 import test from 'ava';
-import { quoteWord, splitWords } from '../../cli/prompt/words.js';
+import { quoteWord, splitWords } from '../../apps/cli/prompt/words.js';
 import { kv, startKv } from './kv.js';
 import { startProxiedNode } from '../client/proxied-node.js';
 import { twoMembers } from './two-members.js';

@@ -1,7 +1,7 @@
 import test from 'ava';
-import { MEMBER_HEAD } from '../../cli/cluster/status.js';
-import { describeDuration } from '../../cli/output.js';
-import { formatTable } from '../../cli/table.js';
+import { MEMBER_HEAD } from '../../apps/cli/cluster/status.js';
+import { describeDuration } from '../../apps/cli/output.js';
+import { formatTable } from '../../apps/cli/table.js';
 
 const MEMBER = [
   'node2',

@@ -7,8 +7,8 @@ import { CallRegistry } from '../../client/calls/call-registry.js';
 import { systemClock } from '../../client/clock.js';
 import { createContext } from '../../client/namespace.js';
 import { settingsOf } from '../../client/settings.js';
-import { simulateCluster } from '../../testing/index.js';
-import { Random } from '../../testing/random.js';
+import { simulateCluster } from '../../apps/testing/index.js';
+import { Random } from '../../apps/testing/random.js';
 
 const range = (length: number): number[] => Array.from({ length }, (_, at) => at);
 const codeOf = (error: unknown): string => (error as KVError).code;

@@ -3,10 +3,10 @@
 import test from 'ava';
 import type { KVClient, Lock } from 'quorumkv-client';
 import { acquireLock } from '../../client/operations/locks/lock.js';
-import { createNamespace } from '../../testing/client.js';
-import { SimulatedCluster } from '../../testing/cluster/cluster.js';
-import { simulateCluster } from '../../testing/index.js';
-import { Random } from '../../testing/random.js';
+import { createNamespace } from '../../apps/testing/client.js';
+import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import { simulateCluster } from '../../apps/testing/index.js';
+import { Random } from '../../apps/testing/random.js';
 
 function start() {
   const cluster = simulateCluster({ seed: 1 });

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { KVClient, WatchEvent } from 'quorumkv-client';
 import { STREAM_CHANGES_MAX } from '../../api/watch-stream.js';
 import { UNREAD_CHARS_MAX } from '../../client/operations/watches/streams/subscription.js';
-import { Random } from '../../testing/random.js';
+import { Random } from '../../apps/testing/random.js';
 import { gatewayFor } from '../gateway/fake-node.js';
 import { waitFor } from '../integration/wait-for.js';
 import { startNode, userAdmin } from '../server/http/harness.js';

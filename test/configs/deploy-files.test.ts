@@ -3,7 +3,7 @@ import { parse, parseAllDocuments } from 'yaml';
 import { readFileSync } from 'node:fs';
 import type { Config } from '../../configs/config.js';
 import { loadNodeConfig } from '../../configs/load.js';
-import { gatewaySettings } from '../../gateway/settings.js';
+import { gatewaySettings } from '../../apps/gateway/settings.js';
 import { load } from './fixture.js';
 
 type Env = Record<string, string>;

@@ -1,8 +1,8 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { escapeKey, splitEscapes } from '../../console/src/keys/escapes.js';
-import { findJsonLoss } from '../../console/src/keys/value.js';
-import { compareValues } from '../../console/src/keys/versions/differences.js';
+import { escapeKey, splitEscapes } from '../../apps/console/src/keys/escapes.js';
+import { findJsonLoss } from '../../apps/console/src/keys/value.js';
+import { compareValues } from '../../apps/console/src/keys/versions/differences.js';
 
 const numbered = (length: number, word: string): string =>
   Array.from({ length }, (_, at) => `${word} ${at}`).join('\n');

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { pathOf, sizeOf, toRows } from '../../console/src/keys/list/rows.js';
+import { pathOf, sizeOf, toRows } from '../../apps/console/src/keys/list/rows.js';
 
 test('folders come before keys, and the size of a key includes its name', (t) => {
   const rows = toRows({

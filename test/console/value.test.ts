@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { looksSecret } from '../../console/src/keys/secrets.js';
-import { formatValue, splitJson, withLineBreaksOf } from '../../console/src/keys/value.js';
+import { looksSecret } from '../../apps/console/src/keys/secrets.js';
+import { formatValue, splitJson, withLineBreaksOf } from '../../apps/console/src/keys/value.js';
 
 test('an edited value keeps its line breaks', (t) => {
   t.is(withLineBreaksOf('a\r\nb\r\n', 'a\nc\n'), 'a\r\nc\r\n');

@@ -2,8 +2,8 @@
 
 import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
-import { s3Error } from '../../bench/systems/memory-s3.js';
-import type * as Embedded from '../../embedded/index.js';
+import { s3Error } from '../../scripts/bench/systems/memory-s3.js';
+import type * as Embedded from '../../server/embedded/index.js';
 import { temporaryTarget } from '../backup/archive.js';
 import { KEY, startS3 } from '../backup/s3.js';
 

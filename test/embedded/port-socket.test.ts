@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { MessageChannel } from 'node:worker_threads';
 import test, { type ExecutionContext } from 'ava';
-import { PortSocket, WINDOW_BYTES } from '../../embedded/port-socket.js';
+import { PortSocket, WINDOW_BYTES } from '../../server/embedded/port-socket.js';
 
 function connect(t: ExecutionContext): readonly [PortSocket, PortSocket] {
   const { port1, port2 } = new MessageChannel();

@@ -6,8 +6,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { pino } from 'pino';
-import { startGateway } from '../../gateway/gateway.js';
-import { gatewaySettings } from '../../gateway/settings.js';
+import { startGateway } from '../../apps/gateway/gateway.js';
+import { gatewaySettings } from '../../apps/gateway/settings.js';
 
 interface RecordedRequest {
   readonly method: string;

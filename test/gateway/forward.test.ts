@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
 import { pino } from 'pino';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import { startGateway } from '../../gateway/gateway.js';
-import { gatewaySettings } from '../../gateway/settings.js';
+import { startGateway } from '../../apps/gateway/gateway.js';
+import { gatewaySettings } from '../../apps/gateway/settings.js';
 import { MIB, sendThenRead } from '../server/http/harness.js';
 import { fakeNode, gatewayFor, problem } from './fake-node.js';
 

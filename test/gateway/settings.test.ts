@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
 import { ConfigError } from '../../configs/problem.js';
-import { gatewaySettings, type GatewayOptions } from '../../gateway/settings.js';
+import { gatewaySettings, type GatewayOptions } from '../../apps/gateway/settings.js';
 import { fileWith } from '../configs/fixture.js';
 
 const of = (options: GatewayOptions, env: NodeJS.ProcessEnv = {}) => {

@@ -8,7 +8,7 @@ import { COMPARE_TXN_READ_BYTES_MAX } from '../../kv/compare-txn/command.js';
 import { decodeCompareTxnResult, encodeCompareTxnResult } from '../../kv/codec/results.js';
 import type { KeyOp, KeyOrRange } from '../../kv/operations/operation.js';
 import { compareTxns } from './arbitraries.js';
-import { changesAt } from '../../testing/invariants/history-rows.js';
+import { changesAt } from '../../apps/testing/invariants/history-rows.js';
 import { Machine } from './machine.js';
 
 interface Known {

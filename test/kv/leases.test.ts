@@ -6,7 +6,7 @@ import { LEASE_COUNT_ROW, LEASE_KEYS_MAX, leaseKeysRow } from '../../kv/keys/lea
 import { QUOTAS_ROW, decodeQuotas } from '../../kv/keys/quotas.js';
 import { restoreFilter } from '../../kv/restore.js';
 import { FIRST_FORMAT } from '../../kv/state-format.js';
-import { changesAt } from '../../testing/invariants/history-rows.js';
+import { changesAt } from '../../apps/testing/invariants/history-rows.js';
 import { Machine } from './machine.js';
 
 const value = Buffer.from('v');

@@ -9,7 +9,7 @@ import {
   decodePendingDeletes,
   type PendingDelete,
 } from '../../kv/steps/pending-deletes.js';
-import { applyToRows, factsOf } from '../../testing/invariants/apply-to-rows.js';
+import { applyToRows, factsOf } from '../../apps/testing/invariants/apply-to-rows.js';
 
 /** A state machine on a map of rows, driven like the server's applier. */
 export class Machine {

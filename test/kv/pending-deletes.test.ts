@@ -15,7 +15,7 @@ import {
   splitRange,
   type PendingDelete,
 } from '../../kv/steps/pending-deletes.js';
-import { changesAt } from '../../testing/invariants/history-rows.js';
+import { changesAt } from '../../apps/testing/invariants/history-rows.js';
 import { Machine } from './machine.js';
 
 const LEASE = 7;

@@ -14,7 +14,7 @@ import { readStamp } from '../../kv/codec/commands.js';
 import { encodeResult } from '../../kv/codec/results.js';
 import { CHAIN_ROW } from '../../kv/hash-chain.js';
 import type { Row } from '../../kv/rows.js';
-import { applyToRows } from '../../testing/invariants/apply-to-rows.js';
+import { applyToRows } from '../../apps/testing/invariants/apply-to-rows.js';
 
 interface RecordedLog {
   readonly name: string;

@@ -5,7 +5,7 @@ import { decodeHeader, decodeMetadata } from '../../kv/keys/records.js';
 import { decodeChanges } from '../../kv/older-formats/history.js';
 import { keyRow } from '../../kv/rows.js';
 import type { Command } from '../../kv/command.js';
-import { changesAt } from '../../testing/invariants/history-rows.js';
+import { changesAt } from '../../apps/testing/invariants/history-rows.js';
 import { Machine } from './machine.js';
 
 const set = (key: string): Command => ({ op: 'set', key, value: Buffer.from('v') });

@@ -3,7 +3,7 @@
 import test from 'ava';
 import { PREFIX_KEYS_MAX, type Command } from '../../kv/command.js';
 import type { CompareTxnCommand } from '../../kv/compare-txn/command.js';
-import { applyToRows } from '../../testing/invariants/apply-to-rows.js';
+import { applyToRows } from '../../apps/testing/invariants/apply-to-rows.js';
 import { Machine } from './machine.js';
 
 const set = (key: string, bytes = 1) => ({ op: 'set', key, value: Buffer.alloc(bytes, 'v') }) as const;

@@ -5,9 +5,9 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import type { EventsResponse } from '../../api/observability.js';
-import { gatewaySettings } from '../../gateway/settings.js';
-import { type Manager, startManager } from '../../manager/manager.js';
-import type { EventRecord } from '../../manager/event-store.js';
+import { gatewaySettings } from '../../apps/gateway/settings.js';
+import { type Manager, startManager } from '../../apps/manager/manager.js';
+import type { EventRecord } from '../../apps/manager/event-store.js';
 import { type Cluster, startCluster } from '../integration/cluster.js';
 import { waitFor } from '../integration/wait-for.js';
 

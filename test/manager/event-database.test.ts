@@ -18,9 +18,9 @@ import { DatabaseSync } from '@photostructure/sqlite';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import type { ClusterEvent } from '../../api/observability.js';
-import { gatewaySettings } from '../../gateway/settings.js';
-import { EventStore } from '../../manager/event-store.js';
-import { startManager } from '../../manager/manager.js';
+import { gatewaySettings } from '../../apps/gateway/settings.js';
+import { EventStore } from '../../apps/manager/event-store.js';
+import { startManager } from '../../apps/manager/manager.js';
 import { fakeNode } from '../gateway/fake-node.js';
 import { waitFor } from '../integration/wait-for.js';
 

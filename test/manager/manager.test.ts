@@ -7,10 +7,10 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import type { ClusterEvent, EventsResponse, ManagerLogResponse } from '../../api/observability.js';
-import { gatewaySettings } from '../../gateway/settings.js';
-import type { EventRecord } from '../../manager/event-store.js';
-import { LogTail } from '../../manager/log-tail.js';
-import { startManager } from '../../manager/manager.js';
+import { gatewaySettings } from '../../apps/gateway/settings.js';
+import type { EventRecord } from '../../apps/manager/event-store.js';
+import { LogTail } from '../../apps/manager/log-tail.js';
+import { startManager } from '../../apps/manager/manager.js';
 import { waitFor } from '../integration/wait-for.js';
 
 const TOKEN = 'token-of-the-manager';

@@ -6,9 +6,9 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import type { EventsResponse } from '../../api/observability.js';
-import { gatewaySettings } from '../../gateway/settings.js';
-import { LogTail } from '../../manager/log-tail.js';
-import { type Manager, startManager } from '../../manager/manager.js';
+import { gatewaySettings } from '../../apps/gateway/settings.js';
+import { LogTail } from '../../apps/manager/log-tail.js';
+import { type Manager, startManager } from '../../apps/manager/manager.js';
 import { fakeNode } from '../gateway/fake-node.js';
 import { waitFor } from '../integration/wait-for.js';
 

@@ -2,8 +2,8 @@
 
 import { connect, type ClientHttp2Session } from 'node:http2';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import { decode } from '../../etcd-api/codec.js';
-import type { MessageName, Received } from '../../etcd-api/messages.js';
+import { decode } from '../../api/etcd/codec.js';
+import type { MessageName, Received } from '../../api/etcd/messages.js';
 import { startCluster, type Cluster } from '../integration/cluster.js';
 import type { Scope } from '../integration/shared-fixture.js';
 import { framed, readOutcome } from '../server/etcd/transport/serve.js';

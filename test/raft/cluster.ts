@@ -8,7 +8,7 @@ import type { NodeId } from '../../membership/configuration.js';
 import type { MembershipChange } from '../../membership/change.js';
 import { invariant } from '../../raft/invariant.js';
 import type { Entry, Index, Snapshot, Term } from '../../raft/entry.js';
-import { ClusterInvariants } from '../../testing/invariants/raft-invariants.js';
+import { ClusterInvariants } from '../../apps/testing/invariants/raft-invariants.js';
 import type { Message } from '../../raft/messages.js';
 import type { ProposeResult } from '../../raft/raft.js';
 import type { ReadSender } from '../../raft/reads.js';

@@ -7,7 +7,7 @@ import { configuration, decodeConfiguration, isDeparted, memberOf } from '../../
 import { invariant } from '../../raft/invariant.js';
 import type { ConfigurationAt, Entry, HardState, Index, Position, Snapshot, Term } from '../../raft/entry.js';
 import { ORIGIN, entryBytes } from '../../raft/entry.js';
-import type { ObservedNode } from '../../testing/invariants/raft-invariants.js';
+import type { ObservedNode } from '../../apps/testing/invariants/raft-invariants.js';
 import type { Message } from '../../raft/messages.js';
 import type { Raft } from '../../raft/raft.js';
 import type { Append, Fetch } from '../../raft/ready.js';

@@ -13,7 +13,7 @@ import { findElements } from '../../backup/targets/s3/messages.js';
 import { S3Target, calculatePartBytes, type S3Limits } from '../../backup/targets/s3/s3-target.js';
 import { readObject } from '../../backup/targets/target.js';
 import { LOOPBACK_HOST, freePort } from '../../scripts/launcher/loopback.js';
-import { BUCKET, startS3Server } from '../../bench/systems/seaweedfs.js';
+import { BUCKET, startS3Server } from '../../scripts/bench/systems/seaweedfs.js';
 import { listAll, streamed, testTarget } from '../contracts/target.js';
 import { certificates } from '../integration/certificates.js';
 import { startCluster } from '../integration/cluster.js';

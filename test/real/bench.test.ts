@@ -6,12 +6,12 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { runLoad, type Load } from '../../bench/load/load.js';
+import { runLoad, type Load } from '../../scripts/bench/load/load.js';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { run, temporaryFolder } from './programs.js';
 
 const never = new AbortController().signal;
-const BENCH = [process.execPath, path.join(ROOT, 'dist/scripts/bench.js')];
+const BENCH = [process.execPath, path.join(ROOT, 'dist/scripts/bench/main.js')];
 
 test.serial('the rates of HTTP and the SDK', async (t) => {
   const dir = temporaryFolder(t);

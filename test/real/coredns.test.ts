@@ -4,7 +4,7 @@ import { Resolver } from 'node:dns/promises';
 import { writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { base64, usesGrpcFastPath } from '../../bench/systems/etcd.js';
+import { base64, usesGrpcFastPath } from '../../scripts/bench/systems/etcd.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { Daemon, toFlags } from './daemon.js';
 import { productUnderTest, startStore } from './store.js';

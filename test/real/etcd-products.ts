@@ -1,7 +1,7 @@
 /** Checks of the etcd API run on etcd as well, which shows that they expect the right thing. */
 
 import { startProduct, type Cluster, type Product } from '../../scripts/launcher/cluster.js';
-import { etcd, quorumkvAsEtcd } from '../../bench/systems/etcd.js';
+import { etcd, quorumkvAsEtcd } from '../../scripts/bench/systems/etcd.js';
 import type { Scope } from '../integration/shared-fixture.js';
 import { run, temporaryFolder } from './programs.js';
 

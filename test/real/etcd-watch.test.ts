@@ -3,8 +3,8 @@
 import { Client, credentials } from '@grpc/grpc-js';
 import test, { type ExecutionContext } from 'ava';
 import { startProduct, type Product } from '../../scripts/launcher/cluster.js';
-import { decode, encode } from '../../etcd-api/codec.js';
-import type { Message, MessageName } from '../../etcd-api/messages.js';
+import { decode, encode } from '../../api/etcd/codec.js';
+import type { Message, MessageName } from '../../api/etcd/messages.js';
 import { waitFor } from '../integration/wait-for.js';
 import { etcd, quorumkvAsEtcd } from './etcd-products.js';
 import { temporaryFolder } from './programs.js';

@@ -5,8 +5,8 @@ import { inflateRawSync } from 'node:zlib';
 import test from 'ava';
 import descriptor, { type IDescriptorProto, type IFileDescriptorProto } from 'protobufjs/ext/descriptor.js';
 import { ROOT } from '../../scripts/launcher/cluster.js';
-import { ENUMS, type MessageName, fieldsOf, isEnum, isMessage } from '../../etcd-api/messages.js';
-import { METHOD_TYPES } from '../../etcd-api/methods.js';
+import { ENUMS, type MessageName, fieldsOf, isEnum, isMessage } from '../../api/etcd/messages.js';
+import { METHOD_TYPES } from '../../api/etcd/methods.js';
 import { AFTER_3_5 } from './etcd-products.js';
 import { run } from './programs.js';
 

@@ -2,7 +2,7 @@
 
 import { copyFileSync } from 'node:fs';
 import test from 'ava';
-import { base64 } from '../../bench/systems/etcd.js';
+import { base64 } from '../../scripts/bench/systems/etcd.js';
 import { COMPUTER } from '../manual/machines.js';
 import { Reader } from '../manual/reader.js';
 import { etcd } from './etcd-products.js';

@@ -3,7 +3,7 @@
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { base64 } from '../../bench/systems/etcd.js';
+import { base64 } from '../../scripts/bench/systems/etcd.js';
 import { shared } from '../integration/shared-fixture.js';
 import { waitFor } from '../integration/wait-for.js';
 import { STEP_MS_MAX, toFlags } from './daemon.js';

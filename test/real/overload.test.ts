@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { peakBytes, resetPeak } from '../../bench/probes/processes.js';
+import { peakBytes, resetPeak } from '../../scripts/bench/probes/processes.js';
 import { shared } from '../integration/shared-fixture.js';
 import { waitFor } from '../integration/wait-for.js';
 import { Flood } from '../overload/flood.js';

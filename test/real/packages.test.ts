@@ -149,7 +149,7 @@ test.serial('the programs work after a global installation', async (t) => {
 test.serial('the package of the server contains the manual and the deployment files', async (t) => {
   const folder = temporaryFolder(t);
   await run(folder, ['tar', '--extract', '--strip-components=1', '--file', (await fixture()).server]);
-  const tracked = (await run(ROOT, ['git', 'ls-files', 'docs', 'deploy'])).split('\n');
+  const tracked = (await run(ROOT, ['git', 'ls-files', 'docs', ':!docs/site', 'deploy'])).split('\n');
   t.deepEqual(
     tracked.filter((file) => !existsSync(path.join(folder, file))),
     [],

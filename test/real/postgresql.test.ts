@@ -4,12 +4,15 @@ import { execFileSync } from 'node:child_process';
 import { chownSync, existsSync, readdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { startNode } from '../../embedded/index.js';
+import type * as Embedded from '../../server/embedded/index.js';
 import { waitFor } from '../integration/wait-for.js';
 import { blocksOf, readPage } from '../manual/blocks.js';
 import { needs } from '../needs.js';
 import { Daemon, STEP_MS_MAX } from './daemon.js';
 import { installPackages, run } from './programs.js';
+
+const ENTRY = 'quorumkv/node';
+const { startNode } = (await import(ENTRY)) as typeof Embedded;
 
 const RELEASES = '/usr/lib/postgresql';
 /** More than the relay takes at once. */

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
-import { base64 } from '../../bench/systems/etcd.js';
+import { base64 } from '../../scripts/bench/systems/etcd.js';
 import { LOOPBACK_HOST, freeAddresses, freePort } from '../../scripts/launcher/loopback.js';
 import { Daemon, toFlags } from './daemon.js';
 import { productUnderTest, startStore } from './store.js';

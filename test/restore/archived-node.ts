@@ -5,7 +5,7 @@ import { cpSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { KVClient } from 'quorumkv-client';
 import { keyFromBytes } from '../../api/byte-keys.js';
-import { valueCodec, type Value } from '../../cli/value.js';
+import { valueCodec, type Value } from '../../apps/cli/value.js';
 import { Cluster } from '../integration/cluster.js';
 import { shared } from '../integration/shared-fixture.js';
 import { STEP_MS_MAX, waitForBackups, waitUntilArchived } from './steps.js';

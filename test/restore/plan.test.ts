@@ -2,7 +2,7 @@
 
 import { Readable } from 'node:stream';
 import test from 'ava';
-import { planChanges } from '../../cli/backups/prefix/plan.js';
+import { planChanges } from '../../apps/cli/backups/prefix/plan.js';
 
 test('a job whose claim or delay has ended since the backup is restored, unlike other keys', async (t) => {
   const keys = ['active/a', 'delayed/b', 'done/c'].map((name) => `queues/mail/${name}`);

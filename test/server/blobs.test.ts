@@ -12,8 +12,8 @@ import { decodeHeader, encodeRecord, INLINE_BYTES_MAX, blobRowOf } from '../../k
 import type { Row } from '../../kv/rows.js';
 import { HISTORY_TRIMMED_ROW, encodeCount, isBlobRow, keyRow, blobRowAt } from '../../kv/rows.js';
 import { ServiceError } from '../../server/service/service-error.js';
-import type { MemoryStateDisk } from '../../testing/memory/state-store.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../testing/memory/state-store.js';
+import type { MemoryStateDisk } from '../../apps/testing/memory/state-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../apps/testing/memory/state-store.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import { systemClock } from '../../server/common/clock.js';
 import { readHistory } from '../../server/service/reads/history-reader.js';

@@ -7,31 +7,35 @@
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
 import { memberOf } from '../../membership/configuration.js';
-import { memoryLogDisk, openMemoryLogStore, type MemoryLogDisk } from '../../testing/memory/log-store.js';
+import {
+  memoryLogDisk,
+  openMemoryLogStore,
+  type MemoryLogDisk,
+} from '../../apps/testing/memory/log-store.js';
 import {
   memoryStateDisk,
   openMemoryStateStore,
   type MemoryStateDisk,
-} from '../../testing/memory/state-store.js';
+} from '../../apps/testing/memory/state-store.js';
 import { withGate } from '../../persistence/state/gate.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import type { LogStore } from '../../persistence/log-store.js';
-import { ClusterInvariants } from '../../testing/invariants/raft-invariants.js';
+import { ClusterInvariants } from '../../apps/testing/invariants/raft-invariants.js';
 import type { RaftOptions } from '../../raft/state.js';
 import { firstBatch } from '../../server/startup/cluster/first-configuration.js';
 import { Users } from '../../server/access/users.js';
 import type { JoiningNode } from '../../server/members/members.js';
 import type { LogTime } from '../../server/node/log-clock.js';
 import { isFresh } from '../../server/startup/data/recovery.js';
-import { memorySnapshotDisk, type MemorySnapshotDisk } from '../../testing/memory/snapshot-directory.js';
-import type { SnapshotSettings } from '../../testing/memory/snapshots.js';
+import { memorySnapshotDisk, type MemorySnapshotDisk } from '../../apps/testing/memory/snapshot-directory.js';
+import type { SnapshotSettings } from '../../apps/testing/memory/snapshots.js';
 import {
   RARE_SNAPSHOTS,
   bindSnapshots,
   diskOf,
   openMemorySnapshots,
   recoverFrom,
-} from '../../testing/memory/snapshots.js';
+} from '../../apps/testing/memory/snapshots.js';
 import type { ControlClient } from '../../server/rpc/control-client.js';
 import type { Methods } from '../../server/rpc/connection/rpc-server.js';
 import { callOver } from './call-over.js';
@@ -43,7 +47,12 @@ import type { Message } from '../../raft/messages.js';
 import { assembleNode, type AssembledNode } from '../../server/assembly/assemble-node.js';
 import type { TaskName } from '../../server/assembly/maintenance.js';
 import type { NodeConfig, NodeParts } from '../../server/assembly/parts.js';
-import { SILENT_LOGGER, configWith, peersWithoutHello, serveMethods } from '../../testing/cluster/process.js';
+import {
+  SILENT_LOGGER,
+  configWith,
+  peersWithoutHello,
+  serveMethods,
+} from '../../apps/testing/cluster/process.js';
 
 export const REQUEST_TIMEOUT_MS = 5000;
 /** Four of the longest election timeouts, as a server has it. */

@@ -14,7 +14,7 @@ import { temporaryDirectory } from '../persistence/directories.js';
 import { closed, openOn } from '../persistence/test-data.js';
 import type { Cluster, TestNode } from './cluster.js';
 import { startCluster } from './cluster.js';
-import { RARE_SNAPSHOTS } from '../../testing/memory/snapshots.js';
+import { RARE_SNAPSHOTS } from '../../apps/testing/memory/snapshots.js';
 import { read, write } from './requests.js';
 
 const SETTLE_MS = 500;

@@ -3,7 +3,7 @@
 import test from 'ava';
 import { UserAdmin } from '../../server/access/user-admin.js';
 import { type TestNode, startCluster } from './cluster.js';
-import { RARE_SNAPSHOTS } from '../../testing/memory/snapshots.js';
+import { RARE_SNAPSHOTS } from '../../apps/testing/memory/snapshots.js';
 
 test('a change does not wait for a node that is cut off', async (t) => {
   const cluster = await startCluster();

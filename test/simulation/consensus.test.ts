@@ -5,9 +5,9 @@
 
 import './v8-flags.js';
 import test from 'ava';
-import type { SimulatedCluster } from '../../testing/cluster/cluster.js';
-import type { Host } from '../../testing/cluster/host.js';
-import { RAFT } from '../../testing/cluster/settings.js';
+import type { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import type { Host } from '../../apps/testing/cluster/host.js';
+import { RAFT } from '../../apps/testing/cluster/settings.js';
 import { testLeaderFailures } from './leader-failures.js';
 import {
   MAX_ELECTION_MS,

@@ -8,10 +8,10 @@ import test from 'ava';
 import { JOB_DEFAULTS } from '../../api/queues.js';
 import { invariant } from '../../raft/invariant.js';
 import type { StoreService } from '../../server/service/store-service.js';
-import { SimulatedCluster } from '../../testing/cluster/cluster.js';
-import type { Host } from '../../testing/cluster/host.js';
-import { DateInvariants } from '../../testing/invariants/dates.js';
-import { Random } from '../../testing/random.js';
+import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import type { Host } from '../../apps/testing/cluster/host.js';
+import { DateInvariants } from '../../apps/testing/invariants/dates.js';
+import { Random } from '../../apps/testing/random.js';
 import { pass } from './scripted-run.js';
 import { exchange } from './workload/exchange.js';
 

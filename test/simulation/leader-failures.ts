@@ -2,8 +2,8 @@
 
 import './v8-flags.js';
 import test from 'ava';
-import type { SimulatedCluster } from '../../testing/cluster/cluster.js';
-import type { Host } from '../../testing/cluster/host.js';
+import type { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import type { Host } from '../../apps/testing/cluster/host.js';
 import {
   MAX_ELECTION_MS,
   begin,

@@ -3,9 +3,9 @@
 import './v8-flags.js';
 import test from 'ava';
 import type { StoreService } from '../../server/service/store-service.js';
-import { SimulatedCluster } from '../../testing/cluster/cluster.js';
-import type { Host } from '../../testing/cluster/host.js';
-import { Random } from '../../testing/random.js';
+import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import type { Host } from '../../apps/testing/cluster/host.js';
+import { Random } from '../../apps/testing/random.js';
 
 const TTL_MS = 8000;
 const OUTAGE_MS = 12_000;

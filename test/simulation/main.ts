@@ -1,6 +1,6 @@
 /**
  * `npm run simulate`: replays a seed, searches new seeds for a given time, or checks the mutants.
- * `run.ts` is one run, of the simulated cluster in `testing/`. The folders:
+ * `run.ts` is one run, of the simulated cluster in `apps/testing/`. The folders:
  *
  * - `workload/`: the clients
  * - `history/`: the clients and the model of the workload `history`

@@ -2,11 +2,11 @@
 
 import { checkHistory } from '../linearizability/checker.js';
 import type { Operation } from '../linearizability/history.js';
-import { SimulatedCluster } from '../../testing/cluster/cluster.js';
-import type { Host } from '../../testing/cluster/host.js';
+import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import type { Host } from '../../apps/testing/cluster/host.js';
 import { TICK_MS } from '../../server/node/raft-options.js';
-import { Random } from '../../testing/random.js';
-import { RAFT } from '../../testing/cluster/settings.js';
+import { Random } from '../../apps/testing/random.js';
+import { RAFT } from '../../apps/testing/cluster/settings.js';
 import { Client } from './workload/client.js';
 
 export const MAX_ELECTION_MS = RAFT.electionTicks[1] * TICK_MS;

@@ -7,7 +7,7 @@ import { openSnapshotDirectory } from '../../snapshot/files/directory.js';
 import { ZLIB_CODEC } from '../../snapshot/files/zlib-codec.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { createSnapshot } from '../../snapshot/create.js';
-import { memorySnapshotDisk } from '../../testing/memory/snapshot-directory.js';
+import { memorySnapshotDisk } from '../../apps/testing/memory/snapshot-directory.js';
 import type { SnapshotSource } from '../../snapshot/decoder.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import { readSnapshot, sourceOf as storedSource, type ReadSnapshot } from '../../snapshot/read.js';

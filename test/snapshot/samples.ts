@@ -1,12 +1,15 @@
 /** Snapshots to test with. */
 
 import type { Applied, StateRow, StateStore } from '../../persistence/state-store.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../testing/memory/state-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../apps/testing/memory/state-store.js';
 import type { Codec } from '../../snapshot/codec.js';
-import { identityCodec } from '../../testing/memory/identity-codec.js';
+import { identityCodec } from '../../apps/testing/memory/identity-codec.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import { createSnapshot } from '../../snapshot/create.js';
-import { memorySnapshotDisk, openMemorySnapshotDirectory } from '../../testing/memory/snapshot-directory.js';
+import {
+  memorySnapshotDisk,
+  openMemorySnapshotDirectory,
+} from '../../apps/testing/memory/snapshot-directory.js';
 import type { SnapshotSource } from '../../snapshot/decoder.js';
 import { openSnapshotStore, type SnapshotStore } from '../../snapshot/store.js';
 import { written } from '../contracts/state-store.js';

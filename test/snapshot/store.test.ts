@@ -9,7 +9,7 @@ import {
   crashSnapshotDisk,
   memorySnapshotDisk,
   openMemorySnapshotDirectory,
-} from '../../testing/memory/snapshot-directory.js';
+} from '../../apps/testing/memory/snapshot-directory.js';
 import { SnapshotError } from '../../snapshot/errors.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
 import { offerOf, snapshotStoreContract } from '../contracts/snapshot-store.js';

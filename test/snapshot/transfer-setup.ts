@@ -1,13 +1,16 @@
 /** Sender and receiver of a transfer, in simulated time. */
 
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
-import type { MemorySnapshotDisk } from '../../testing/memory/snapshot-directory.js';
-import { memorySnapshotDisk, openMemorySnapshotDirectory } from '../../testing/memory/snapshot-directory.js';
+import type { MemorySnapshotDisk } from '../../apps/testing/memory/snapshot-directory.js';
+import {
+  memorySnapshotDisk,
+  openMemorySnapshotDirectory,
+} from '../../apps/testing/memory/snapshot-directory.js';
 import type { SenderOptions } from '../../snapshot/transfer/sender.js';
 import { SnapshotSender, Throttle } from '../../snapshot/transfer/sender.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
 import { openSnapshotStore } from '../../snapshot/store.js';
-import { settle } from '../../testing/world.js';
+import { settle } from '../../apps/testing/world.js';
 import { PLAIN, bytesOf, snapshotOf, rowsOf, stateOf, storeInMemory } from './samples.js';
 
 export const CHUNK_BYTES = 4096;

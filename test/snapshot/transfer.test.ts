@@ -12,7 +12,7 @@ import {
   crashSnapshotDisk,
   memorySnapshotDisk,
   openMemorySnapshotDirectory,
-} from '../../testing/memory/snapshot-directory.js';
+} from '../../apps/testing/memory/snapshot-directory.js';
 import {
   type ReceiverAnswer,
   REQUESTS_WAITING_MAX,

@@ -2,7 +2,7 @@
 
 import { readFileSync, readdirSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
-import type { Random } from '../../testing/random.js';
+import type { Random } from '../../apps/testing/random.js';
 
 export type FaultKind = 'flip' | 'cut';
 

@@ -10,7 +10,7 @@ import { Cluster } from '../integration/cluster.js';
 import { NoResponseError } from '../integration/http.js';
 import { filesBelow, filesWith } from '../integration/plain-text.js';
 import { waitFor } from '../integration/wait-for.js';
-import { Random } from '../../testing/random.js';
+import { Random } from '../../apps/testing/random.js';
 import type { Damage, FaultKind } from './damage.js';
 import { damageOne } from './damage.js';
 import type { Ending } from './hosted-node.js';

@@ -4,7 +4,7 @@ import path from 'node:path';
 import test from 'ava';
 import ts from 'typescript';
 import { ROOT } from '../../scripts/launcher/cluster.js';
-import { FAULT_KINDS } from '../../testing/faults/fault-kinds.js';
+import { FAULT_KINDS } from '../../apps/testing/faults/fault-kinds.js';
 import { blocksOf } from '../manual/blocks.js';
 
 const GUIDE = path.join(ROOT, 'docs/applications/testing-your-application.md');

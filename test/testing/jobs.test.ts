@@ -5,9 +5,9 @@ import { setImmediate } from 'node:timers/promises';
 import test from 'ava';
 import { codecs, type Job, type StoredJob, UnrecoverableError } from 'quorumkv-client';
 import { KVClient } from '../../client/client.js';
-import { createNamespace } from '../../testing/client.js';
-import { SimulatedCluster } from '../../testing/cluster/cluster.js';
-import { Random } from '../../testing/random.js';
+import { createNamespace } from '../../apps/testing/client.js';
+import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import { Random } from '../../apps/testing/random.js';
 import { EMPTY, never, setUp } from './simulated-queue.js';
 
 const EIGHT = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'];

@@ -6,10 +6,10 @@ import { createWatchSource } from '../../client/operations/watches/http-source.j
 import { LIST_LIMIT_MAX } from '../../api/limits.js';
 import { openMirror } from '../../client/operations/watches/mirror.js';
 import type { WatchSource } from '../../client/operations/watches/watch-source.js';
-import { createNamespace } from '../../testing/client.js';
-import { SimulatedCluster } from '../../testing/cluster/cluster.js';
-import { Random } from '../../testing/random.js';
-import { simulateCluster, type SimulatedKV } from '../../testing/index.js';
+import { createNamespace } from '../../apps/testing/client.js';
+import { SimulatedCluster } from '../../apps/testing/cluster/cluster.js';
+import { Random } from '../../apps/testing/random.js';
+import { simulateCluster, type SimulatedKV } from '../../apps/testing/index.js';
 
 const KEYS = ['m/a', 'm/b', 'm/c', 'm/d'];
 const LONG = { timeoutMs: 60_000 };

@@ -3,7 +3,7 @@
 import test from 'ava';
 import { type Job, KVError } from 'quorumkv-client';
 import { rateLimitStore } from 'quorumkv/rate-limit';
-import { simulateCluster } from '../../testing/index.js';
+import { simulateCluster } from '../../apps/testing/index.js';
 
 function setUp() {
   const cluster = simulateCluster({ seed: 1, nodes: 1 });

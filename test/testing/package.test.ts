@@ -31,15 +31,15 @@ test('the package contains everything that it needs', (t) => {
   const files = new Set(packed?.files.map((file) => file.path));
   const needed = [
     ...reached('dist/bundle/testing.js'),
-    ...reached('dist/testing/index.d.ts'),
-    ...reached('dist/embedded/index.d.ts'),
+    ...reached('dist/apps/testing/index.d.ts'),
+    ...reached('dist/server/embedded/index.d.ts'),
   ];
-  t.true(needed.includes('dist/testing/faults/fault-kinds.d.ts'));
+  t.true(needed.includes('dist/apps/testing/faults/fault-kinds.d.ts'));
   t.deepEqual(
     needed.filter((file) => !files.has(file)),
     [],
   );
-  t.false(files.has('dist/testing/cluster/cluster.js'), 'it is in the bundle');
+  t.false(files.has('dist/apps/testing/cluster/cluster.js'), 'it is in the bundle');
 });
 
 test('every package that the programs import is declared as a dependency', (t) => {

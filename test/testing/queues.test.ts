@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import test from 'ava';
 import { codecs, type Job, UnrecoverableError } from 'quorumkv-client';
-import { simulateCluster } from '../../testing/index.js';
+import { simulateCluster } from '../../apps/testing/index.js';
 import { EMPTY, never, setUp } from './simulated-queue.js';
 
 test('a worker runs no more jobs than its concurrency, and keeps long ones claimed', async (t) => {

@@ -2,7 +2,7 @@
 
 import type { JobHandler, WorkOptions } from 'quorumkv-client';
 import { messageOf } from '../../client/errors.js';
-import { simulateCluster } from '../../testing/index.js';
+import { simulateCluster } from '../../apps/testing/index.js';
 
 export function setUp(nodes = 3) {
   const cluster = simulateCluster({ seed: 1, nodes });

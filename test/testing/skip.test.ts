@@ -1,5 +1,5 @@
 import test from 'ava';
-import { simulateCluster } from '../../testing/index.js';
+import { simulateCluster } from '../../apps/testing/index.js';
 
 const now = '2027-03-01T00:00:00Z';
 

@@ -1,7 +1,7 @@
 import test from 'ava';
 import { AbortedError, codecs, ConflictError, InvalidArgumentError, KVError } from 'quorumkv-client';
-import type { SimulatedKV } from '../../testing/index.js';
-import { simulateCluster } from '../../testing/index.js';
+import type { SimulatedKV } from '../../apps/testing/index.js';
+import { simulateCluster } from '../../apps/testing/index.js';
 
 /** A typical application: it increments a counter, conditional on its revision. */
 async function increment(kv: SimulatedKV, key: string): Promise<void> {

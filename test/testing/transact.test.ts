@@ -2,8 +2,8 @@
 
 import test from 'ava';
 import { codecs, type Tx } from 'quorumkv-client';
-import { simulateCluster, type SimulationOptions } from '../../testing/index.js';
-import { Random } from '../../testing/random.js';
+import { simulateCluster, type SimulationOptions } from '../../apps/testing/index.js';
+import { Random } from '../../apps/testing/random.js';
 
 function setUp(options: SimulationOptions = { seed: 1 }) {
   const cluster = simulateCluster(options);

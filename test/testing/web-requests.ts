@@ -9,8 +9,8 @@ import type { rateLimit } from 'express-rate-limit';
 import type session from 'express-session';
 import { rateLimitStore } from 'quorumkv/rate-limit';
 import { expressSessionStore } from 'quorumkv/session';
-import { simulateCluster } from '../../testing/index.js';
-import { Random } from '../../testing/random.js';
+import { simulateCluster } from '../../apps/testing/index.js';
+import { Random } from '../../apps/testing/random.js';
 
 /** Requests come just after whole ticks and expiries between them, so latency decides nothing. */
 export const TICK_MS = 10_000;

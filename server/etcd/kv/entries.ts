@@ -7,7 +7,7 @@ import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { KeyVersion, StoredEntry } from '../../service/reads/queries.js';
 import type { ChangeEvent } from '../../service/service.js';
 import { bufferOf } from '../keys.js';
-import type { Message } from '../../../etcd-api/messages.js';
+import type { Message } from '../../../api/etcd/messages.js';
 
 /** The revision of a store without any change. Clients expect one, and JSON would omit a zero. */
 export const FIRST_REVISION = 1;

@@ -1,6 +1,6 @@
 /** The `KV` service. */
 
-import type { Message } from '../../../etcd-api/messages.js';
+import type { Message } from '../../../api/etcd/messages.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { type KeyOrder } from '../../../kv/rows.js';
 import { keyOrderOf, supports } from '../../../kv/state-format.js';

@@ -6,7 +6,7 @@ import type { KeyOrder } from '../../../kv/rows.js';
 import type { StoredEntry } from '../../service/reads/queries.js';
 import { keysOf } from '../keys.js';
 import type { Call } from '../protocol/call.js';
-import { ENUMS, type Message } from '../../../etcd-api/messages.js';
+import { ENUMS, type Message } from '../../../api/etcd/messages.js';
 import { EtcdError } from '../protocol/status.js';
 import { keyValueOf, reportedRevision } from './entries.js';
 import {

@@ -13,7 +13,7 @@ import { keyOrderOf, supports } from '../../../kv/state-format.js';
 import type { StoredEntry } from '../../service/reads/queries.js';
 import type { ClientService, NodeStatusSource } from '../../service/service.js';
 import { TxnAbortedError } from '../../service/writes/results.js';
-import type { Message } from '../../../etcd-api/messages.js';
+import type { Message } from '../../../api/etcd/messages.js';
 import { etcdErrorOf } from '../protocol/status.js';
 import { keyValueOf, reportedRevision } from './entries.js';
 import { checkOptions, futureRevision, rangeResponse } from './range.js';

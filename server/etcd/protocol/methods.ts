@@ -7,9 +7,9 @@ import {
   type MethodType,
   type RequestName,
   type ResponseName,
-} from '../../../etcd-api/methods.js';
+} from '../../../api/etcd/methods.js';
 import type { Call } from './call.js';
-import type { Message, MessageName, Received } from '../../../etcd-api/messages.js';
+import type { Message, MessageName, Received } from '../../../api/etcd/messages.js';
 import { checkRequestSize } from './request-size.js';
 import { unimplemented } from './status.js';
 

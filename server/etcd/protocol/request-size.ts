@@ -1,8 +1,8 @@
 /** The limits of a request. They are checked before the rights for its keys and any work. */
 
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
-import { decode } from '../../../etcd-api/codec.js';
-import type { MessageName, Received } from '../../../etcd-api/messages.js';
+import { decode } from '../../../api/etcd/codec.js';
+import type { MessageName, Received } from '../../../api/etcd/messages.js';
 import { EtcdError } from './status.js';
 
 /** Fields of a request, with nested ones. The largest allowed transaction has 40,000. */

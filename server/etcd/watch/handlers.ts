@@ -12,7 +12,7 @@ import { CompactedError } from '../../service/watches/dispatcher.js';
 import { bufferOf } from '../keys.js';
 import { answerInOrder } from '../protocol/answer-in-order.js';
 import type { Call } from '../protocol/call.js';
-import type { Id64, Message, Received } from '../../../etcd-api/messages.js';
+import type { Id64, Message, Received } from '../../../api/etcd/messages.js';
 import type { Handlers } from '../protocol/methods.js';
 import { UNAVAILABLE, etcdErrorOf } from '../protocol/status.js';
 import { NO_WATCH, Sender, type Subscription } from './sender.js';

@@ -3,8 +3,8 @@
 import { bytesOfKey } from '../../../api/byte-keys.js';
 import type { ChangeEvent } from '../../service/service.js';
 import { entryOf, keyValueOf, revisionOfEvent } from '../kv/entries.js';
-import { encode } from '../../../etcd-api/codec.js';
-import { ENUMS, type Id64, type Message } from '../../../etcd-api/messages.js';
+import { encode } from '../../../api/etcd/codec.js';
+import { ENUMS, type Id64, type Message } from '../../../api/etcd/messages.js';
 
 /** From this size on, the next revision begins a new response. */
 const RESPONSE_BYTES = 256 * 1024;

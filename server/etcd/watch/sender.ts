@@ -9,7 +9,7 @@ import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
 import { ServiceError } from '../../service/service-error.js';
 import type { ChangeEvent, CutOff, NodeStatusSource, Watch } from '../../service/service.js';
 import { revisionOfEvent } from '../kv/entries.js';
-import { ENUMS, type Id64, type Message } from '../../../etcd-api/messages.js';
+import { ENUMS, type Id64, type Message } from '../../../api/etcd/messages.js';
 import { Responses } from './responses.js';
 
 /** The id in a response that concerns no particular watch. */

@@ -6,7 +6,7 @@ import type { ArchiveEnd } from '../../../backup/archive-end.js';
 import { ArchiveError } from '../../../backup/errors.js';
 import type { Target } from '../../../backup/targets/target.js';
 import { messageOf } from '../../../configs/problem.js';
-import { replay, type Goal } from '../../../restore/replay.js';
+import { replay, type Goal } from '../../../backup/restore/replay.js';
 import type { NodeContext } from '../context.js';
 import { currentKeys } from '../data/claim-data.js';
 import { RESTORE_FILE, openBackup, type Backup } from '../data/restore-backup.js';

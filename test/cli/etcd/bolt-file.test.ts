@@ -2,7 +2,12 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { BoltFile, DamagedError, fnv1a, type BoltEntry } from '../../../cli/files/etcd/sources/bolt-file.js';
+import {
+  BoltFile,
+  DamagedError,
+  fnv1a,
+  type BoltEntry,
+} from '../../../apps/cli/files/etcd/sources/bolt-file.js';
 
 const PAGE_BYTES = 128;
 const OPTIONS = { seed: 1, numRuns: 300 };

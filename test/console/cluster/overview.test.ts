@@ -1,6 +1,6 @@
 import test from 'ava';
-import { findNetworkAddress } from '../../../console/src/cluster/exposure.js';
-import { createLabels } from '../../../console/src/cluster/labels.js';
+import { findNetworkAddress } from '../../../apps/console/src/cluster/exposure.js';
+import { createLabels } from '../../../apps/console/src/cluster/labels.js';
 
 test('the labels of the diagram keep what tells the nodes apart', (t) => {
   const label = (...ids: string[]) =>

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import type { MemberStatus } from '../../../api/types.js';
-import { describeHealth, findProblems } from '../../../console/src/cluster/problems.js';
+import { describeHealth, findProblems } from '../../../apps/console/src/cluster/problems.js';
 import { STATE_FORMAT } from '../../../kv/state-format.js';
 import { type AlarmFacts, AlarmTracker, detectAlarms } from '../../../server/observability/alarms.js';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { createRights } from '../../../console/src/access/create-rights.js';
+import { createRights } from '../../../apps/console/src/access/create-rights.js';
 import { rangeOfPrefix } from '../../../kv/rows.js';
 import { EVERY_KEY, KeyRights } from '../../../server/access/key-rights.js';
 

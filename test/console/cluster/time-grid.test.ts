@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { VitalsSample } from '../../../api/observability.js';
-import { createGrid } from '../../../console/src/charts/time-grid.js';
+import { createGrid } from '../../../apps/console/src/charts/time-grid.js';
 
 const RANGE = { name: '', ms: 50_000, stepMs: 10_000 };
 

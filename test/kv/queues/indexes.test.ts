@@ -17,7 +17,7 @@ import { decodeSteps, encodeSteps } from '../../../kv/queues/step-records.js';
 import type { Reading } from '../../../kv/reads.js';
 import type { RowBounds } from '../../../kv/rows.js';
 import { FIRST_FORMAT } from '../../../kv/state-format.js';
-import { factsOf, readFrom } from '../../../testing/invariants/apply-to-rows.js';
+import { factsOf, readFrom } from '../../../apps/testing/invariants/apply-to-rows.js';
 import { Machine } from '../machine.js';
 import { TestQueue, job, key, set } from './test-queue.js';
 

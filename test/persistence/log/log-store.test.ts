@@ -1,6 +1,6 @@
 import test from 'ava';
 import { openLogFiles } from '../../../persistence/log/files/log-files.js';
-import { memoryLogDisk, openMemoryLogStore } from '../../../testing/memory/log-store.js';
+import { memoryLogDisk, openMemoryLogStore } from '../../../apps/testing/memory/log-store.js';
 import { logCompactionContract } from '../../contracts/log-compaction.js';
 import type { LogContract } from '../../contracts/log-store.js';
 import { logStoreContract } from '../../contracts/log-store.js';

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import test from 'ava';
 import fc from 'fast-check';
 import { StorageError } from '../../../persistence/errors.js';
-import { memoryWatermarkDisk, openMemoryWatermark } from '../../../testing/memory/watermark.js';
+import { memoryWatermarkDisk, openMemoryWatermark } from '../../../apps/testing/memory/watermark.js';
 import type { RecoveredWatermark } from '../../../persistence/watermark.js';
 import { WATERMARK_LAG_MS_MAX } from '../../../persistence/watermark.js';
 import { openWatermarkFile } from '../../../persistence/log/watermark-file.js';

@@ -4,10 +4,10 @@ import { checkLog, latestHardState } from '../../../persistence/log/check-log.js
 import { lastPositionOf } from '../../../persistence/log/log-shape.js';
 import { withWatermark } from '../../../persistence/log/with-watermark.js';
 import type { LogBatch, LogStore, RecoveredLog } from '../../../persistence/log-store.js';
-import type { MemoryLogDisk } from '../../../testing/memory/log-store.js';
-import { memoryLogDisk, openMemoryLogStore } from '../../../testing/memory/log-store.js';
-import type { MemoryWatermarkDisk } from '../../../testing/memory/watermark.js';
-import { memoryWatermarkDisk, openMemoryWatermark } from '../../../testing/memory/watermark.js';
+import type { MemoryLogDisk } from '../../../apps/testing/memory/log-store.js';
+import { memoryLogDisk, openMemoryLogStore } from '../../../apps/testing/memory/log-store.js';
+import type { MemoryWatermarkDisk } from '../../../apps/testing/memory/watermark.js';
+import { memoryWatermarkDisk, openMemoryWatermark } from '../../../apps/testing/memory/watermark.js';
 import type { RecoveredWatermark } from '../../../persistence/watermark.js';
 import { endsBefore } from '../../../persistence/watermark.js';
 import type { Position } from '../../../raft/entry.js';

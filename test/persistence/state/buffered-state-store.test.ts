@@ -7,7 +7,7 @@ import type { BufferOptions } from '../../../persistence/state/cache/buffer-opti
 import type { RowCounter } from '../../../persistence/state/cache/buffered-state-store.js';
 import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
 import { withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import type { Range, StateBatch, StateStore } from '../../../persistence/state-store.js';
 import { EVERYTHING, batchOf, scanOf, valuesOf, written } from '../../contracts/state-store.js';
 

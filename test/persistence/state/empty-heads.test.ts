@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { EMPTY_HEADS_MAX, withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
 import type { Range, StateStore } from '../../../persistence/state-store.js';
 import { StateReads } from '../../../server/service/reads/state-reads.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { appliedAt } from '../../contracts/state-store.js';
 
 /** A store that calls back only in `finish`, so that its operations may overlap. */

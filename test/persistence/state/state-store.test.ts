@@ -1,5 +1,5 @@
 import test from 'ava';
-import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
 import { stateRestoreContract } from '../../contracts/state-restore.js';
 import type { StateContract } from '../../contracts/state-store.js';

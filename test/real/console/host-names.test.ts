@@ -6,7 +6,7 @@ import { createServer as createHttpsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import express from 'express';
 import { generate } from 'selfsigned';
-import type * as Embedded from '../../../embedded/index.js';
+import type * as Embedded from '../../../server/embedded/index.js';
 import { needs } from '../../needs.js';
 import { BROWSER, launch } from './browser.js';
 

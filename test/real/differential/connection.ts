@@ -8,8 +8,8 @@ import {
   credentials,
   status,
 } from '@grpc/grpc-js';
-import { decode, encode } from '../../../etcd-api/codec.js';
-import { METHOD_TYPES, type MethodType } from '../../../etcd-api/methods.js';
+import { decode, encode } from '../../../api/etcd/codec.js';
+import { METHOD_TYPES, type MethodType } from '../../../api/etcd/methods.js';
 import type { Fields } from './step.js';
 
 export const TIMEOUT_MS = 30_000;

@@ -1,6 +1,6 @@
 /** Random requests of the services `KV` and `Watch`, with every option, and some bad ones. */
 
-import type { Random } from '../../../testing/random.js';
+import type { Random } from '../../../apps/testing/random.js';
 import { ChosenLease, type Fields, Revision, contains } from './step.js';
 
 /** The edges of bytes and of UTF-8, and characters that the store uses to escape bytes. */

@@ -1,6 +1,6 @@
 /** Plays sequences on one server, and returns its answers in a form that can be compared. */
 
-import type { Received } from '../../../etcd-api/messages.js';
+import type { Received } from '../../../api/etcd/messages.js';
 import { Connection, findMethod } from './connection.js';
 import { ROOT } from './sequence.js';
 import { EVENTS, type Fields, type Step, format } from './step.js';

@@ -1,6 +1,6 @@
 /** Random sequences of steps. They depend on their seed alone, not on any answer. */
 
-import { Random } from '../../../testing/random.js';
+import { Random } from '../../../apps/testing/random.js';
 import { KvRequests, LEASE_IDS } from './kv-requests.js';
 import { EVENTS, type Fields, Revision, type Step } from './step.js';
 import { SENTINEL_ID } from './watch-stream.js';

@@ -3,7 +3,7 @@
  * one. Revisions are numbered as they appear in headers, which preserves their order.
  */
 
-import { type MessageName, fieldsOf, isMessage } from '../../../etcd-api/messages.js';
+import { type MessageName, fieldsOf, isMessage } from '../../../api/etcd/messages.js';
 import { AFTER_3_5 } from '../etcd-products.js';
 import { ChosenLease, type Fields, Revision } from './step.js';
 

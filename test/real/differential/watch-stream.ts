@@ -2,7 +2,7 @@
 
 import { EventEmitter, once } from 'node:events';
 import type { ServiceError } from '@grpc/grpc-js';
-import type { Id64, Received } from '../../../etcd-api/messages.js';
+import type { Id64, Received } from '../../../api/etcd/messages.js';
 import { type Connection, type Stream, TIMEOUT_MS, describeFailure } from './connection.js';
 import type { Fields } from './step.js';
 

@@ -2,7 +2,7 @@
 
 import { execFileSync } from 'node:child_process';
 import { ClosedError, KVError } from 'quorumkv';
-import type * as Embedded from '../../../embedded/index.js';
+import type * as Embedded from '../../../server/embedded/index.js';
 import { needs, program } from '../../needs.js';
 import { temporaryFolder } from '../programs.js';
 

@@ -3,8 +3,8 @@
 import { spawnSync } from 'node:child_process';
 import { lstatSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { writeOutput } from '../../../cli/files/output-file.js';
-import { write } from '../../../cli/output.js';
+import { writeOutput } from '../../../apps/cli/files/output-file.js';
+import { write } from '../../../apps/cli/output.js';
 import { directory } from '../../cli/kv.js';
 import { needs, permission } from '../../needs.js';
 
@@ -35,7 +35,7 @@ needs(BIND_MOUNT)('a mounted file is written in place', async (t) => {
   const mount = `mount --bind '${outside}' '${file}'`;
   const [command, ...args] = MOUNTED;
   const script = `
-    import { writeOutput } from '${resolve('dist/cli/files/output-file.js')}';
+    import { writeOutput } from '${resolve('dist/apps/cli/files/output-file.js')}';
     await writeOutput('${file}', async (out) => void out.write('all of it'));`;
   const run = `${mount}; '${process.execPath}' --input-type=module -e "$SCRIPT"`;
   const { status, stderr } = spawnSync(command!, [...args, run], {

@@ -3,8 +3,8 @@
  * control plane place the pods, on the store that `REAL_STORE` names, and prints a line of JSON.
  */
 
-import type { Sample } from '../../../bench/etcd/go-load.js';
-import { clusterUse } from '../../../bench/probes/processes.js';
+import type { Sample } from '../../../scripts/bench/etcd/go-load.js';
+import { clusterUse } from '../../../scripts/bench/probes/processes.js';
 import { messageOf } from '../../integration/wait-for.js';
 import { createTlsFiles, productUnderTest, startStore } from '../store.js';
 import { ControlPlane } from './control-plane.js';

@@ -1,7 +1,7 @@
 /** The objects that the tests put into Kubernetes. */
 
 import { createHash, randomUUID } from 'node:crypto';
-import { base64 } from '../../../bench/systems/etcd.js';
+import { base64 } from '../../../scripts/bench/systems/etcd.js';
 import type { Store } from '../store.js';
 import type { Api } from './api.js';
 import type { ControlPlane } from './control-plane.js';

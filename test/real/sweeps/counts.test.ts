@@ -3,7 +3,7 @@
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
 import type { ListResponse } from '../../../api/types.js';
-import { Random } from '../../../testing/random.js';
+import { Random } from '../../../apps/testing/random.js';
 import { startCluster, type Cluster } from '../../integration/cluster.js';
 import { rest } from '../../integration/wait-for.js';
 

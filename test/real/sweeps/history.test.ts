@@ -2,7 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { AbortedError, CompactedError, KVClient, type KVEntry, type WatchEvent } from 'quorumkv-client';
-import { Random } from '../../../testing/random.js';
+import { Random } from '../../../apps/testing/random.js';
 import { startCluster, type Cluster } from '../../integration/cluster.js';
 import { rest } from '../../integration/wait-for.js';
 

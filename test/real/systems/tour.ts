@@ -8,7 +8,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { KVClient } from 'quorumkv';
-import type * as Embedded from '../../../embedded/index.js';
+import type * as Embedded from '../../../server/embedded/index.js';
 import { ROOT, quorumkv, startProduct } from '../../../scripts/launcher/cluster.js';
 import { Subprocess } from '../../../scripts/launcher/subprocess.js';
 import { waitFor } from '../../integration/wait-for.js';

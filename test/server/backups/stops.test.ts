@@ -7,7 +7,7 @@ import { KEY, openS3, startS3 } from '../../backup/s3.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { peersOf, testNodes, type TestNode } from '../startup/nodes.js';
 import { get, restoreKeys, set, shipEvery, whenArchived } from './steps.js';
-import { s3Error } from '../../../bench/systems/memory-s3.js';
+import { s3Error } from '../../../scripts/bench/systems/memory-s3.js';
 
 const UNARCHIVED = /"level":50.*has stopped at revision/;
 

@@ -12,7 +12,7 @@ import { readOwnerRecord, writeOwnerRecord } from '../../../backup/owner-record.
 import { readMarker } from '../../../backup/ownership.js';
 import { readObject, type Target } from '../../../backup/targets/target.js';
 import { loadConfig } from '../../../configs/load.js';
-import { verifyArchive } from '../../../restore/verify.js';
+import { verifyArchive } from '../../../backup/restore/verify.js';
 import { TIMING } from '../../../server/backups/parts.js';
 import { systemClock } from '../../../server/common/clock.js';
 import { ArchiveSurvey } from '../../../server/startup/decision/archive-survey.js';

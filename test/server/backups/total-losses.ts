@@ -10,7 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { ExecutionContext } from 'ava';
 import { DirectoryTarget } from '../../../backup/targets/directory-target.js';
 import { TIMING } from '../../../server/backups/parts.js';
-import { Random } from '../../../testing/random.js';
+import { Random } from '../../../apps/testing/random.js';
 import { temporaryTarget } from '../../backup/archive.js';
 import { rest, waitFor } from '../../integration/wait-for.js';
 import { peersOf, testNodes, type TestNode } from '../startup/nodes.js';

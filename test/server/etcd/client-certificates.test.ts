@@ -3,8 +3,8 @@
 import { Client, credentials, status } from '@grpc/grpc-js';
 import test, { type ExecutionContext } from 'ava';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
-import { encode } from '../../../etcd-api/codec.js';
-import type { MessageName } from '../../../etcd-api/messages.js';
+import { encode } from '../../../api/etcd/codec.js';
+import type { MessageName } from '../../../api/etcd/messages.js';
 import { certificates } from '../../integration/certificates.js';
 import { type TestNode, testNodes } from '../startup/nodes.js';
 

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { decode, encode, encodeInPieces } from '../../../etcd-api/codec.js';
+import { decode, encode, encodeInPieces } from '../../../api/etcd/codec.js';
 import { toJson } from '../../../server/etcd/protocol/gateway/json.js';
 
 const OPTIONS = { seed: 44, numRuns: 100 };

@@ -3,8 +3,8 @@
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import test from 'ava';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
-import { decode, encode } from '../../../etcd-api/codec.js';
-import { fieldsOf, type MessageName, type Received } from '../../../etcd-api/messages.js';
+import { decode, encode } from '../../../api/etcd/codec.js';
+import { fieldsOf, type MessageName, type Received } from '../../../api/etcd/messages.js';
 import { peersOf, testNodes } from '../startup/nodes.js';
 
 const VALUE_BYTES_MAX = 1.5 * 1024 * 1024;

@@ -9,7 +9,7 @@ import { startMemoryNode } from '../memory-node.js';
 import { bytesOfKey, keyFromBytes } from '../../../api/byte-keys.js';
 import { BYTE_ORDER, TEXT_ORDER, rangeContains, type KeyOrder } from '../../../kv/rows.js';
 import { firstKeyAtOrAfter, keysOf } from '../../../server/etcd/keys.js';
-import { decode, encode } from '../../../etcd-api/codec.js';
+import { decode, encode } from '../../../api/etcd/codec.js';
 import { fromJson, toJson } from '../../../server/etcd/protocol/gateway/json.js';
 import { MessageReader, frame } from '../../../server/etcd/protocol/frames.js';
 import { EtcdError } from '../../../server/etcd/protocol/status.js';

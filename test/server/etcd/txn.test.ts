@@ -3,8 +3,8 @@
 import test from 'ava';
 import { kvHandlers } from '../../../server/etcd/kv/handlers.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
-import { decode, encode } from '../../../etcd-api/codec.js';
-import { ENUMS, type Message, type Received } from '../../../etcd-api/messages.js';
+import { decode, encode } from '../../../api/etcd/codec.js';
+import { ENUMS, type Message, type Received } from '../../../api/etcd/messages.js';
 import { etcdErrorOf } from '../../../server/etcd/protocol/status.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 

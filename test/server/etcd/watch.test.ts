@@ -7,12 +7,12 @@ import { restrictTo } from '../access/restrict.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
 import { revisionOfWrite } from '../../../server/etcd/kv/entries.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
-import { decode, encode } from '../../../etcd-api/codec.js';
-import { ENUMS, type Message } from '../../../etcd-api/messages.js';
+import { decode, encode } from '../../../api/etcd/codec.js';
+import { ENUMS, type Message } from '../../../api/etcd/messages.js';
 import { PENDING_MAX, watchHandlers } from '../../../server/etcd/watch/handlers.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
-import { RARE_SNAPSHOTS } from '../../../testing/memory/snapshots.js';
+import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 import { setOf } from '../requests.js';
 
 type Response = Message<'WatchResponse'>;

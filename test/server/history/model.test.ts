@@ -17,10 +17,10 @@ import { readHistory, type HistoryQuery } from '../../../server/service/reads/hi
 import { readExtent } from '../../../server/service/reads/past-reads.js';
 import type { KeyHistoryCursor, ListQuery } from '../../../server/service/reads/queries.js';
 import { StateReads } from '../../../server/service/reads/state-reads.js';
-import { listUsedBlobs } from '../../../testing/invariants/history-rows.js';
-import { Random } from '../../../testing/random.js';
+import { listUsedBlobs } from '../../../apps/testing/invariants/history-rows.js';
+import { Random } from '../../../apps/testing/random.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
-import { RARE_SNAPSHOTS } from '../../../testing/memory/snapshots.js';
+import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 import { Model } from './model.js';
 
 /** Prefixes of each other, with the bytes that the rows of versions escape or end with. */

@@ -10,7 +10,7 @@ import { FIRST_FORMAT } from '../../../kv/state-format.js';
 import type { Range, StateRow } from '../../../persistence/state-store.js';
 import type { ListQuery } from '../../../server/service/reads/queries.js';
 import { Reader } from '../../../server/service/reads/reader.js';
-import { hasExactStretches } from '../../../testing/invariants/stretch-rows.js';
+import { hasExactStretches } from '../../../apps/testing/invariants/stretch-rows.js';
 import { startCluster, type Cluster, type ClusterOptions, type TestNode } from '../cluster.js';
 import { setOf, write } from '../requests.js';
 

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { configuration } from '../../../membership/configuration.js';
-import { memoryLogDisk, openMemoryLogStore } from '../../../testing/memory/log-store.js';
+import { memoryLogDisk, openMemoryLogStore } from '../../../apps/testing/memory/log-store.js';
 import type { Entry } from '../../../raft/entry.js';
 import { LogWriter } from '../../../server/node/log-writer.js';
 

@@ -20,7 +20,7 @@ import { systemClock } from '../../../server/common/clock.js';
 import { KeyCounts } from '../../../server/node/counts/key-counts.js';
 import type { ListQuery, ListResult } from '../../../server/service/reads/queries.js';
 import { Reader } from '../../../server/service/reads/reader.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { startCluster } from '../cluster.js';
 import { write } from '../requests.js';
 

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { encodeRecord } from '../../../kv/keys/records.js';
 import { BYTE_ORDER, KEY_COUNT_ROW, encodeCount, keyRow } from '../../../kv/rows.js';
 import type { ListQuery } from '../../../server/service/reads/queries.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { rowRangesOf } from '../../../server/service/reads/ranges/range-reader.js';
 import { KeyCounts } from '../../../server/node/counts/key-counts.js';
 import { Reader } from '../../../server/service/reads/reader.js';

@@ -8,13 +8,13 @@ import type { CreatorOptions, SnapshotHost } from '../../../server/snapshots/sna
 import type { Snapshots } from '../../../server/snapshots/snapshots.js';
 import { createSnapshots } from '../../../server/snapshots/snapshots.js';
 import type { SnapshotFile } from '../../../snapshot/snapshot-id.js';
-import type { MemorySnapshotDisk } from '../../../testing/memory/snapshot-directory.js';
-import { memorySnapshotDisk } from '../../../testing/memory/snapshot-directory.js';
+import type { MemorySnapshotDisk } from '../../../apps/testing/memory/snapshot-directory.js';
+import { memorySnapshotDisk } from '../../../apps/testing/memory/snapshot-directory.js';
 import type { SnapshotStore } from '../../../snapshot/store.js';
 import { Throttle } from '../../../snapshot/transfer/sender.js';
 import { written } from '../../contracts/state-store.js';
 import { APPLIED, PLAIN, defer, rowsOf, stateOf, storeInMemory } from '../../snapshot/samples.js';
-import { RARE_SNAPSHOTS } from '../../../testing/memory/snapshots.js';
+import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 
 export interface OneNode {
   readonly snapshots: Snapshots;

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { restoreNewest } from '../../../server/snapshots/restore.js';
-import { identityCodec } from '../../../testing/memory/identity-codec.js';
+import { identityCodec } from '../../../apps/testing/memory/identity-codec.js';
 import type { SnapshotFile } from '../../../snapshot/snapshot-id.js';
 import { SnapshotError } from '../../../snapshot/errors.js';
 

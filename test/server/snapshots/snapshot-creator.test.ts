@@ -1,7 +1,7 @@
 /** Automatic snapshots, and the compaction that follows them. */
 
 import test from 'ava';
-import { RARE_SNAPSHOTS } from '../../../testing/memory/snapshots.js';
+import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 import { startCluster } from '../cluster.js';
 import { write } from '../requests.js';
 import { SnapshotError } from '../../../snapshot/errors.js';

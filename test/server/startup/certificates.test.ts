@@ -9,7 +9,7 @@ import path from 'node:path';
 import { connect } from 'node:tls';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { pemOf } from '../../../cli/context.js';
+import { pemOf } from '../../../apps/cli/context.js';
 import { parseAddress } from '../../../configs/address.js';
 import { freeAddresses, LOOPBACK_HOST } from '../../../scripts/launcher/loopback.js';
 import { CurrentCredentials, readCredentials } from '../../../server/common/credentials.js';

@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava';
 import { configuration } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
 import type { LogBatch, LogStore, RecoveredLog } from '../../../persistence/log-store.js';
-import { memoryLogDisk, openMemoryLogStore } from '../../../testing/memory/log-store.js';
+import { memoryLogDisk, openMemoryLogStore } from '../../../apps/testing/memory/log-store.js';
 import type { LogCheck } from '../../../persistence/log/check-log.js';
 import type { Applied, StateStore } from '../../../persistence/state-store.js';
 import { NOTHING_APPLIED } from '../../../persistence/state-store.js';

@@ -11,8 +11,8 @@ import { BUMP_FILE } from '../../../server/startup/data/revision-jump.js';
 import { RESTORE_FILE, openBackup, restoreBackup } from '../../../server/startup/data/restore-backup.js';
 import { SNAPSHOT_CODEC } from '../../../server/snapshots/open.js';
 import { SnapshotEncoder } from '../../../snapshot/format.js';
-import { memoryLogDisk, openMemoryLogStore } from '../../../testing/memory/log-store.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
+import { memoryLogDisk, openMemoryLogStore } from '../../../apps/testing/memory/log-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 
 const TAKEN_MS = Date.UTC(2026, 0, 1);
 const DAY_MS = 86_400_000;

@@ -12,7 +12,7 @@ import { supports } from '../../../kv/state-format.js';
 import { FIRST_KEYS_MAX } from '../../../kv/steps/deferred-deletes.js';
 import type { Entry, Index } from '../../../raft/entry.js';
 import { HISTORY_TAIL_BYTES } from '../../../snapshot/content/history-tail.js';
-import type { ValueSettings } from '../../../testing/cluster/settings.js';
+import type { ValueSettings } from '../../../apps/testing/cluster/settings.js';
 
 /** More than a change takes in the history, beside the value that it replaces. */
 const CHANGE_BYTES_MAX = 250;

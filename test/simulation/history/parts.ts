@@ -4,9 +4,9 @@ import type { StoredEntry } from '../../../server/service/reads/queries.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
 import { invariant } from '../../../raft/invariant.js';
-import type { SimulatedCluster } from '../../../testing/cluster/cluster.js';
-import type { Host } from '../../../testing/cluster/host.js';
-import type { Random } from '../../../testing/random.js';
+import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
+import type { Host } from '../../../apps/testing/cluster/host.js';
+import type { Random } from '../../../apps/testing/random.js';
 import type { Answer } from '../workload/exchange.js';
 import type { Change, HistoryModel } from './model.js';
 

@@ -8,7 +8,7 @@ import type {
   ListResult,
   Moment,
 } from '../../../server/service/reads/queries.js';
-import type { Host } from '../../../testing/cluster/host.js';
+import type { Host } from '../../../apps/testing/cluster/host.js';
 import type { Answer } from '../workload/exchange.js';
 import type { Change } from './model.js';
 import { BULK, checkSame, describeWrite, pickKey, pickRevision, type HistoryParts } from './parts.js';

@@ -4,11 +4,11 @@
  */
 
 import type { StoreService } from '../../../server/service/store-service.js';
-import type { SnapshotSettings } from '../../../testing/memory/snapshots.js';
-import type { SimulatedCluster } from '../../../testing/cluster/cluster.js';
-import type { Host } from '../../../testing/cluster/host.js';
-import { SMALL_VALUES, drawSnapshots, type ValueSettings } from '../../../testing/cluster/settings.js';
-import type { Random } from '../../../testing/random.js';
+import type { SnapshotSettings } from '../../../apps/testing/memory/snapshots.js';
+import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
+import type { Host } from '../../../apps/testing/cluster/host.js';
+import { SMALL_VALUES, drawSnapshots, type ValueSettings } from '../../../apps/testing/cluster/settings.js';
+import type { Random } from '../../../apps/testing/random.js';
 import { exchange, faultOf, type Answer } from '../workload/exchange.js';
 import { upgradeAsOlderRelease } from '../workload/older-release.js';
 import { HistoryModel } from './model.js';

@@ -11,7 +11,7 @@ import { decodeSummary } from '../../../kv/queues/summary.js';
 import { CLOCK_ROW, WALL_CLOCK_ROW, decodeTime } from '../../../kv/rows.js';
 import type { Entry } from '../../../raft/entry.js';
 import { invariant } from '../../../raft/invariant.js';
-import { applyEntry, type Rows } from '../../../testing/invariants/replay.js';
+import { applyEntry, type Rows } from '../../../apps/testing/invariants/replay.js';
 import { QueueModel } from './model.js';
 
 function compare(what: string, actual: unknown, expected: unknown): void {

@@ -8,8 +8,8 @@ import type { TxnCommand, Update } from '../../../kv/command.js';
 import type { Claim, JobAction, JobInput, JobOp } from '../../../kv/queues/command.js';
 import { JOB_INLINE_BYTES_MAX, decodeJob, encodeSettings } from '../../../kv/queues/records.js';
 import { invariant } from '../../../raft/invariant.js';
-import type { SimulatedCluster } from '../../../testing/cluster/cluster.js';
-import type { Random } from '../../../testing/random.js';
+import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
+import type { Random } from '../../../apps/testing/random.js';
 import { exchange } from '../workload/exchange.js';
 import { ModelChecker } from './model-checker.js';
 

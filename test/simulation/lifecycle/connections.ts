@@ -24,7 +24,7 @@ import {
   controlPlane,
   type Callee,
   type ControlPlane,
-} from '../../../testing/cluster/control-plane.js';
+} from '../../../apps/testing/cluster/control-plane.js';
 import type { Machine } from './machine.js';
 
 const HELLO_TIMEOUT_MS = 500;

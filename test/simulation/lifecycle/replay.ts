@@ -1,4 +1,4 @@
-/** Replays an archive in memory, since `restore/` needs a directory and a storage engine. */
+/** Replays an archive in memory, since `backup/restore/` needs a directory and a storage engine. */
 
 import { listFullBackups } from '../../../backup/catalog.js';
 import { readLog } from '../../../backup/read-log.js';
@@ -14,8 +14,8 @@ import type { SnapshotSource } from '../../../snapshot/decoder.js';
 import { SnapshotEncoder, encodeRows, type SnapshotHeader } from '../../../snapshot/format.js';
 import { readSnapshot } from '../../../snapshot/read.js';
 import { restoreSnapshot } from '../../../snapshot/restore.js';
-import { applyEntry, type Rows } from '../../../testing/invariants/replay.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../testing/memory/state-store.js';
+import { applyEntry, type Rows } from '../../../apps/testing/invariants/replay.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 
 export interface Replayed {
   readonly header: SnapshotHeader;

@@ -1,11 +1,11 @@
 /** One run of the workload `lifecycle`: a cluster with `backups.restore` lives through episodes. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Journal } from '../../../testing/cluster/journal.js';
-import { Network } from '../../../testing/cluster/network.js';
-import { RARE_SNAPSHOTS } from '../../../testing/memory/snapshots.js';
-import { Random } from '../../../testing/random.js';
-import { World, type StepLimits } from '../../../testing/world.js';
+import { Journal } from '../../../apps/testing/cluster/journal.js';
+import { Network } from '../../../apps/testing/cluster/network.js';
+import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
+import { Random } from '../../../apps/testing/random.js';
+import { World, type StepLimits } from '../../../apps/testing/world.js';
 import type { RunReport } from '../run.js';
 import type { Bucket } from './bucket.js';
 import { Deployment, type Layout } from './deployment.js';

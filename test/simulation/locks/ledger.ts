@@ -9,7 +9,7 @@ import { decodeHeader } from '../../../kv/keys/records.js';
 import { CLOCK_ROW, decodeTime, keyRow } from '../../../kv/rows.js';
 import type { Entry } from '../../../raft/entry.js';
 import { invariant } from '../../../raft/invariant.js';
-import { applyEntry, type Rows } from '../../../testing/invariants/replay.js';
+import { applyEntry, type Rows } from '../../../apps/testing/invariants/replay.js';
 
 interface Place {
   readonly id: string;

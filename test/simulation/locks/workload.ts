@@ -8,9 +8,9 @@ import { KVClient } from '../../../client/client.js';
 import { KVError } from '../../../client/errors.js';
 import type { Lock } from '../../../client/operations/locks/lock-types.js';
 import { invariant } from '../../../raft/invariant.js';
-import { createNamespace } from '../../../testing/client.js';
-import type { SimulatedCluster } from '../../../testing/cluster/cluster.js';
-import type { Random } from '../../../testing/random.js';
+import { createNamespace } from '../../../apps/testing/client.js';
+import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
+import type { Random } from '../../../apps/testing/random.js';
 import { Ledger } from './ledger.js';
 
 const CLIENTS = 4;

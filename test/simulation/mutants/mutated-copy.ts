@@ -18,7 +18,7 @@ const FOLDERS = [
   'server',
   'snapshot',
   'test',
-  'testing',
+  'apps/testing',
 ];
 
 /** Skips declarations and source maps, which are two thirds of the files. */

@@ -36,7 +36,7 @@ const LOOP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'applied-index-not-atomic',
-    file: 'testing/memory/state-store.js',
+    file: 'apps/testing/memory/state-store.js',
     breaks: 'the applied index is in the same batch as the data that it covers',
     original: 'store(disk, copy);\n                writing = false;\n                done();',
     replacement:
@@ -49,7 +49,7 @@ const LOOP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'truncation-not-persisted',
-    file: 'testing/memory/log-store.js',
+    file: 'apps/testing/memory/log-store.js',
     breaks: 'replaced entries are removed from the disk (§5.3)',
     original: 'disk.entries.length = first.index - 1 - disk.base.index;',
     replacement: 'disk.entries.length = Math.max(disk.entries.length, first.index - 1 - disk.base.index);',

@@ -6,9 +6,9 @@
 import { KVClient } from '../../../client/client.js';
 import { KVError } from '../../../client/errors.js';
 import { invariant } from '../../../raft/invariant.js';
-import { createNamespace } from '../../../testing/client.js';
-import type { SimulatedCluster } from '../../../testing/cluster/cluster.js';
-import type { Random } from '../../../testing/random.js';
+import { createNamespace } from '../../../apps/testing/client.js';
+import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
+import type { Random } from '../../../apps/testing/random.js';
 import { ModelChecker } from '../jobs/model-checker.js';
 import { findFaults, handleOrder, placeOrder, shipOrder, type Step } from './shop.js';
 

@@ -7,7 +7,7 @@ import type { JobInput } from '../../../kv/queues/command.js';
 import { decodeJob, decodeStoredJob } from '../../../kv/queues/records.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { Entry } from '../../../raft/entry.js';
-import { applyEntry, type Rows } from '../../../testing/invariants/replay.js';
+import { applyEntry, type Rows } from '../../../apps/testing/invariants/replay.js';
 
 export const QUEUE = 'queues/pay/';
 export const SCHEDULE = 'tick';

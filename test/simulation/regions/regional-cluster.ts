@@ -4,9 +4,9 @@ import type { Consistency } from '../../../api/types.js';
 import { loadEmbeddedConfig } from '../../../configs/load.js';
 import { raftOptions } from '../../../server/node/raft-options.js';
 import type { StoreService } from '../../../server/service/store-service.js';
-import { SimulatedCluster } from '../../../testing/cluster/cluster.js';
-import type { Host } from '../../../testing/cluster/host.js';
-import { Random } from '../../../testing/random.js';
+import { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
+import type { Host } from '../../../apps/testing/cluster/host.js';
+import { Random } from '../../../apps/testing/random.js';
 import { exchange } from '../workload/exchange.js';
 import { type Layout, type Region, roundTripMs } from './layouts.js';
 

@@ -4,8 +4,8 @@ import type { AuthCommand, AuthResult } from '../../../kv/auth.js';
 import { encodeRecord, type UserRecord } from '../../../server/access/records.js';
 import { REQUIRED_SETTING } from '../../../server/access/users.js';
 import { digestOf } from '../../../server/common/bearer.js';
-import type { SimulatedCluster } from '../../../testing/cluster/cluster.js';
-import type { Random } from '../../../testing/random.js';
+import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
+import type { Random } from '../../../apps/testing/random.js';
 import { exchange, type Answer } from '../workload/exchange.js';
 
 const ROLE = 'writers';

@@ -9,12 +9,12 @@ import type { StoreService } from '../../../server/service/store-service.js';
 import type { Action, Operation, Outcome } from '../../linearizability/history.js';
 import { exchange, type Answer, type ExchangeParts } from './exchange.js';
 import { MixedOperations } from './mixed-operations.js';
-import type { Host } from '../../../testing/cluster/host.js';
-import type { Network } from '../../../testing/cluster/network.js';
-import type { Oracle } from '../../../testing/invariants/oracle.js';
-import type { Random } from '../../../testing/random.js';
-import { BLOB_VALUE_BYTES } from '../../../testing/cluster/settings.js';
-import type { World } from '../../../testing/world.js';
+import type { Host } from '../../../apps/testing/cluster/host.js';
+import type { Network } from '../../../apps/testing/cluster/network.js';
+import type { Oracle } from '../../../apps/testing/invariants/oracle.js';
+import type { Random } from '../../../apps/testing/random.js';
+import { BLOB_VALUE_BYTES } from '../../../apps/testing/cluster/settings.js';
+import type { World } from '../../../apps/testing/world.js';
 
 const KEYS = ['a', 'b', 'c'];
 /** How clients behave in a run. */

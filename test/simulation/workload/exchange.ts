@@ -2,11 +2,11 @@
 
 import { ServiceError } from '../../../server/service/service-error.js';
 import type { StoreService } from '../../../server/service/store-service.js';
-import type { Host } from '../../../testing/cluster/host.js';
-import type { Network } from '../../../testing/cluster/network.js';
-import type { Process } from '../../../testing/cluster/process.js';
-import type { Random } from '../../../testing/random.js';
-import type { World } from '../../../testing/world.js';
+import type { Host } from '../../../apps/testing/cluster/host.js';
+import type { Network } from '../../../apps/testing/cluster/network.js';
+import type { Process } from '../../../apps/testing/cluster/process.js';
+import type { Random } from '../../../apps/testing/random.js';
+import type { World } from '../../../apps/testing/world.js';
 
 /** The time until a machine without a process refuses the connection. */
 const CONNECT_MS = 1;

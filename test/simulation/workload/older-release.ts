@@ -1,4 +1,4 @@
-import type { SimulatedCluster } from '../../../testing/cluster/cluster.js';
+import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
 import { faultOf } from './exchange.js';
 
 const RETRY_MS = 25;

@@ -1,7 +1,7 @@
 /** What the options of a `Range` request mean: its filters, its order, and its limit. */
 
 import { compareKeys } from '../../../../kv/rows.js';
-import { ENUMS, type Received } from '../../../../etcd-api/messages.js';
+import { ENUMS, type Received } from '../../../../api/etcd/messages.js';
 import type { StoredEntry } from '../../../service/reads/queries.js';
 import { versionOf } from '../entries.js';
 

@@ -17,7 +17,7 @@ import {
   type RowBounds,
 } from '../../../../kv/rows.js';
 import { bufferOf, keyOf, keysOf } from '../../keys.js';
-import { ENUMS, type Received } from '../../../../etcd-api/messages.js';
+import { ENUMS, type Received } from '../../../../api/etcd/messages.js';
 import { EtcdError } from '../../protocol/status.js';
 import { countCandidates, hasFilters, limitOf, type RangeRequest } from '../range/options.js';
 

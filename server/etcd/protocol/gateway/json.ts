@@ -5,7 +5,7 @@
  */
 
 import { quoteLongNumbers } from '../../../../api/json/scan.js';
-import { decode, encode, toLong } from '../../../../etcd-api/codec.js';
+import { decode, encode, toLong } from '../../../../api/etcd/codec.js';
 import {
   ENUMS,
   fieldsOf,
@@ -15,7 +15,7 @@ import {
   type FieldType,
   type InPieces,
   type MessageName,
-} from '../../../../etcd-api/messages.js';
+} from '../../../../api/etcd/messages.js';
 import { parseJsonObject } from '../../../http/body.js';
 import { decodeBounded } from '../request-size.js';
 import { EtcdError } from '../status.js';

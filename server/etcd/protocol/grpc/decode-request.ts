@@ -3,7 +3,7 @@
 import { gunzipSync } from 'node:zlib';
 import { inTurn, inTurnIfLarge } from '../../../http/turns.js';
 import type { FramedMessage } from '../frames.js';
-import type { MessageName } from '../../../../etcd-api/messages.js';
+import type { MessageName } from '../../../../api/etcd/messages.js';
 import { decodeBounded, requestTooLarge } from '../request-size.js';
 import { EtcdError } from '../status.js';
 

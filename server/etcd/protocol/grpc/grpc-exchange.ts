@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { BUFFER_OVERHEAD_BYTES, Charge } from '../../../common/memory-budget.js';
 import { ClientGone } from '../../../http/errors.js';
 import { beginInTurn } from '../../../http/turns.js';
-import { encodeInPieces } from '../../../../etcd-api/codec.js';
+import { encodeInPieces } from '../../../../api/etcd/codec.js';
 import { chargeResponse, parseMetadata, type Exchange, type Metadata } from '../exchange.js';
 import { MessageReader, PREFIX_BYTES, encodePrefix } from '../frames.js';
 import type { Fields, Http2Stream, StreamListener } from '../http2/http2.js';

@@ -1,7 +1,7 @@
 /** gRPC's health service (github.com/grpc/grpc, doc/health-checking.md), for probes and proxies. */
 
 import { once } from 'node:events';
-import { ENUMS } from '../../../../etcd-api/messages.js';
+import { ENUMS } from '../../../../api/etcd/messages.js';
 import type { Handlers } from '../methods.js';
 import { EtcdError } from '../status.js';
 

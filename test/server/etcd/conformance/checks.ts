@@ -5,8 +5,8 @@
 
 import { Client, credentials } from '@grpc/grpc-js';
 import type { ExecutionContext } from 'ava';
-import { decode, encode } from '../../../../etcd-api/codec.js';
-import type { Received } from '../../../../etcd-api/messages.js';
+import { decode, encode } from '../../../../api/etcd/codec.js';
+import type { Received } from '../../../../api/etcd/messages.js';
 
 /** The JSON gateway of a server. Bodies are text, since no number holds the integers in them. */
 export class Gateway {

@@ -3,8 +3,8 @@
 import { Client, Metadata, credentials } from '@grpc/grpc-js';
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { decode, encode } from '../../../../etcd-api/codec.js';
-import type { Message, Received } from '../../../../etcd-api/messages.js';
+import { decode, encode } from '../../../../api/etcd/codec.js';
+import type { Message, Received } from '../../../../api/etcd/messages.js';
 import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
 import { toJson } from '../../../../server/etcd/protocol/gateway/json.js';
 import { shared } from '../../../integration/shared-fixture.js';

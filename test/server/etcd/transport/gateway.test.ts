@@ -5,7 +5,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
-import { encode } from '../../../../etcd-api/codec.js';
+import { encode } from '../../../../api/etcd/codec.js';
 import { toJson } from '../../../../server/etcd/protocol/gateway/json.js';
 import { createGateway } from '../../../../server/etcd/protocol/gateway/gateway.js';
 import { splitJsonObjects } from '../../../../server/etcd/protocol/gateway/json-stream.js';

@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import { Client, credentials } from '@grpc/grpc-js';
 import test, { type ExecutionContext } from 'ava';
-import { decode, encode } from '../../../../etcd-api/codec.js';
+import { decode, encode } from '../../../../api/etcd/codec.js';
 import { frame } from '../../../../server/etcd/protocol/frames.js';
 import { grpcHealthHandlers } from '../../../../server/etcd/protocol/grpc/health.js';
 import { parseTimeout } from '../../../../server/etcd/protocol/grpc/metadata.js';
@@ -17,7 +17,7 @@ import { serveWithFastPath } from '../../../../server/etcd/protocol/http2/fast/c
 import { PREFACE, TYPE, encodeFrameHeader } from '../../../../server/etcd/protocol/http2/fast/frames.js';
 import { STREAM_WINDOW_BYTES } from '../../../../server/etcd/protocol/http2/http2.js';
 import { serveWithNodeHttp2 } from '../../../../server/etcd/protocol/http2/node-http2.js';
-import type { Received } from '../../../../etcd-api/messages.js';
+import type { Received } from '../../../../api/etcd/messages.js';
 import type { Handlers } from '../../../../server/etcd/protocol/methods.js';
 import { EtcdError } from '../../../../server/etcd/protocol/status.js';
 import { waitFor } from '../../../integration/wait-for.js';

@@ -6,7 +6,7 @@ import { BATCH_RECORD_BYTES_MAX, METADATA_ROWS } from '../../../../kv/apply.js';
 import type { Command } from '../../../../kv/command.js';
 import { STATE_FORMAT } from '../../../../kv/state-format.js';
 import { BufferedStateStore } from '../../../../persistence/state/cache/buffered-state-store.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../../testing/memory/state-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../../apps/testing/memory/state-store.js';
 import { withGate } from '../../../../persistence/state/gate.js';
 import { NOTHING_APPLIED, type StateBatch, type StateStore } from '../../../../persistence/state-store.js';
 import type { Entry } from '../../../../raft/entry.js';

@@ -13,7 +13,7 @@ import type {
   WatchedKeys,
 } from '../../../../server/service/service.js';
 import { WatchIndex } from '../../../../server/service/watches/watch-index.js';
-import { Random } from '../../../../testing/random.js';
+import { Random } from '../../../../apps/testing/random.js';
 import { ModelNode, type Write } from './model-node.js';
 
 const BACKLOG_BYTES_MAX = 20_000;

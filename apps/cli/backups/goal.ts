@@ -1,0 +1,25 @@
+/** The moment that `--at` or `--revision` asks for, and warnings about the one that is found. */
+
+import { formatMoment } from '../../../backup/describe.js';
+import type { Goal, Replayed } from '../../../backup/restore/replay.js';
+import { warn } from '../output.js';
+import { formatTime, parseTime } from './time.js';
+
+export interface GoalFlags {
+  readonly at?: string;
+  readonly revision?: number;
+}
+
+export function readGoal({ at, revision }: GoalFlags): Goal {
+  if (at === undefined) return { index: revision };
+  const { timeMs, assumedZone } = parseTime(at, Date.now());
+  const zone = assumedZone === undefined ? '' : `, taken to be in the zone ${assumedZone} of this machine,`;
+  if (formatTime(timeMs) !== at) warn(`${at}${zone} is ${formatTime(timeMs)}`);
+  return { timeMs };
+}
+
+export function warnAboutReplay({ timeMs }: Goal, { moment, isNewest, warnings }: Replayed): void {
+  for (const warning of warnings) warn(warning);
+  if (timeMs !== undefined && isNewest && moment.timeMs < timeMs)
+    warn(`the archive ends before that time, with ${formatMoment(moment)}`);
+}

@@ -1,0 +1,159 @@
+/**
+ * Compares the keys of a backup with those of a running cluster. Both come in the order of their
+ * bytes, so one pass suffices, with a page of each in memory.
+ */
+
+import type { KVEntry } from 'quorumkv-client';
+import { bytesOfKey } from '../../../../api/byte-keys.js';
+import { isTimedJobKey, queueOfKey } from '../../../../api/queues.js';
+import type { RestoredKey } from '../../../../backup/restore/restored-state.js';
+import type { Value } from '../../value.js';
+
+/** `revision` is the one that the key had in the comparison; null: it was missing. */
+export type Change = {
+  readonly key: string;
+  readonly revision: string | null;
+  /** The key of the queue to which it belongs. */
+  readonly queue?: string;
+} & (
+  | {
+      readonly action: 'create' | 'overwrite';
+      readonly value: Buffer;
+      readonly expiresAtMs?: number;
+      readonly hasDate?: boolean;
+    }
+  | { readonly action: 'delete' }
+);
+
+/**
+ * Why a key stays as it is:
+ *
+ * - `same`: it has the value of the backup.
+ * - `held`: it is on a lease or expires now, like every lock. Its holder relies on that.
+ * - `ended`: it was on a lease in the backup, or would have expired since.
+ * - `present`: it exists, and only missing keys are wanted.
+ * - `queued`: it belongs to a queue, and those are skipped.
+ */
+export type Reason = 'same' | 'held' | 'ended' | 'present' | 'queued';
+
+export interface PlanOptions {
+  readonly onlyMissing: boolean;
+  readonly skipsQueues?: boolean;
+  /** The queue that the prefix is a part of, whose own key neither side lists. */
+  readonly enclosingQueue?: string | undefined;
+  readonly nowMs: number;
+}
+
+type LiveKey = KVEntry<Value>;
+
+/** Yields one result for each key that either side has. */
+export async function* planChanges(
+  backup: AsyncIterable<RestoredKey>,
+  cluster: AsyncIterable<LiveKey>,
+  options: PlanOptions,
+): AsyncGenerator<Change | Reason> {
+  // The key of a queue comes before its other keys. Without it, these merely have their form.
+  const queues = new Set<string | undefined>([options.enclosingQueue]);
+  // So it is deleted last, and a restore that is repeated after an interruption still finds it.
+  const deletedQueues: Change[] = [];
+  const lateJobs: Change[] = [];
+  for await (const pair of pairKeys(backup, cluster)) {
+    const { key } = pair.live ?? pair.old;
+    const queue = queueOfKey(key);
+    if (queue === key) queues.add(key);
+    const isQueued = queue !== undefined && queues.has(queue);
+    const planned =
+      pair.live === undefined ? planMissing(pair.old, options) : planPresent(pair, isQueued, options);
+    if (!isQueued || typeof planned === 'string') yield planned;
+    else if (options.skipsQueues === true) yield 'queued';
+    else if (queue === key && planned.action === 'delete') deletedQueues.push({ ...planned, queue });
+    else if (mustComeLate(planned)) lateJobs.push({ ...planned, queue });
+    else yield { ...planned, queue };
+  }
+  yield* lateJobs;
+  yield* deletedQueues;
+}
+
+/**
+ * The cluster acts on some records at once, so they wait in memory for the rest of their queue. An
+ * overdue job moves on. A record of state format 6 is converted, and would be dropped if the job
+ * still had its present one, which the restore deletes. Only `waiting/` sorts after that.
+ */
+function mustComeLate(change: Change): boolean {
+  if (change.action === 'delete') return false;
+  const { key, expiresAtMs } = change;
+  return /\/(?:active|dead|delayed)\/[^/]+$/.test(key) || (expiresAtMs !== undefined && isTimedJobKey(key));
+}
+
+interface Present {
+  readonly old: RestoredKey | undefined;
+  readonly live: LiveKey;
+}
+
+async function* pairKeys(
+  backup: AsyncIterable<RestoredKey>,
+  cluster: AsyncIterable<LiveKey>,
+): AsyncGenerator<Present | { readonly old: RestoredKey; readonly live: undefined }> {
+  const [oldKeys, liveKeys] = [inOrder(backup), inOrder(cluster)];
+  let old = (await oldKeys.next()).value;
+  let live = (await liveKeys.next()).value;
+  for (;;) {
+    if (old !== undefined && (live === undefined || old.bytes.compare(live.bytes) < 0)) {
+      yield { old: old.entry, live: undefined };
+      old = (await oldKeys.next()).value;
+    } else if (live !== undefined) {
+      const match = old?.bytes.equals(live.bytes) === true ? old.entry : undefined;
+      yield { old: match, live: live.entry };
+      if (match !== undefined) old = (await oldKeys.next()).value;
+      live = (await liveKeys.next()).value;
+    } else return;
+  }
+}
+
+function planMissing(old: RestoredKey, { nowMs }: PlanOptions): Change | Reason {
+  return hasEnded(old, nowMs) ? 'ended' : toWrite('create', old, null);
+}
+
+function planPresent({ old, live }: Present, isQueued: boolean, options: PlanOptions): Change | Reason {
+  const { key, revision, value, lease, ttlMs } = live;
+  if (old?.value.equals(typeof value === 'string' ? Buffer.from(value) : value) === true) return 'same';
+  // The record of a job must go with its value, and its worker must not complete it.
+  if (!isQueued && (lease !== undefined || ttlMs !== undefined)) return 'held';
+  if (options.onlyMissing) return 'present';
+  if (old === undefined) return { action: 'delete', key, revision };
+  return hasEnded(old, options.nowMs) ? 'ended' : toWrite('overwrite', old, revision);
+}
+
+/** A delayed or claimed job does not end at its deadline, but moves on in its queue. */
+function hasEnded({ key, isLeased, expiresAtMs = Infinity }: RestoredKey, nowMs: number): boolean {
+  return isLeased || (expiresAtMs <= nowMs && !isTimedJobKey(key));
+}
+
+function toWrite(action: 'create' | 'overwrite', old: RestoredKey, revision: string | null): Change {
+  const { key, value, expiresAtMs, hasDate } = old;
+  return {
+    action,
+    key,
+    revision,
+    value,
+    ...(expiresAtMs !== undefined && { expiresAtMs }),
+    ...(hasDate === true && { hasDate }),
+  };
+}
+
+/** In another order, a key would count as missing on both sides, and be deleted. */
+async function* inOrder<T extends { readonly key: string }>(
+  entries: AsyncIterable<T>,
+): AsyncGenerator<{ readonly entry: T; readonly bytes: Buffer }, undefined> {
+  let previous: Buffer | undefined;
+  for await (const entry of entries) {
+    const bytes = bytesOfKey(entry.key);
+    if (previous !== undefined && previous.compare(bytes) >= 0)
+      throw new Error(
+        'binary keys can be compared only from state format 5 on; finish the upgrade, and restore a later moment',
+      );
+    previous = bytes;
+    yield { entry, bytes };
+  }
+  return undefined;
+}

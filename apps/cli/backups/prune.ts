@@ -1,0 +1,43 @@
+/** `kv backups prune`: the retention of a leader, by hand. */
+
+import { applyRetention, findExpired, type Retention } from '../../../backup/retention.js';
+import { readDurationMs } from '../../../api/units.js';
+import { readBackups } from '../../../backup/restore/archive-access.js';
+import { EXIT, type Context } from '../context.js';
+import { printLine, warn } from '../output.js';
+import { withTarget, type ArchiveFlags } from './archive.js';
+
+export interface PruneFlags extends ArchiveFlags {
+  readonly keep: string;
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+}
+
+export function pruneBackups({ format, signal }: Context, flags: PruneFlags): Promise<number> {
+  const retention = parseKeep(flags.keep);
+  const { dryRun = false, force = false } = flags;
+  return withTarget(flags, async (target) => {
+    const catalog = await readBackups(target, signal);
+    const before = catalog.fullBackups;
+    const hold = dryRun
+      ? undefined
+      : await applyRetention(target, catalog, retention, { signal, isAbandoned: () => force });
+    const count = dryRun ? findExpired(before, retention).length : before.length - catalog.fullBackups.length;
+    const deleted = before.slice(0, count).map(({ name }) => name);
+    const kept = before.length - count;
+    const summary = `${dryRun ? 'would delete' : 'deleted'} ${count} full backups with their changes, leaving ${kept}`;
+    await printLine(format, { deleted, kept, dryRun }, [...deleted, summary].join('\n'));
+    if (hold === undefined) return EXIT.done;
+    warn(`a restore still reads the rest (${hold.name}); wait for it, or add --force if it was killed`);
+    return EXIT.error;
+  });
+}
+
+function parseKeep(keep: string): Retention {
+  const isCount = /^\d+$/.test(keep);
+  if (isCount && Number(keep) > 0) return { count: Number(keep) };
+  const duration = readDurationMs(keep, 'ms', { min: 1000, max: Infinity });
+  if (duration.ok) return { durationMs: duration.value };
+  if (!isCount) throw new Error(`--keep ${keep} ${duration.problem}`);
+  throw new Error(`--keep ${keep} is neither a number of full backups above 0, nor a duration such as 7d`);
+}

@@ -1,0 +1,142 @@
+/** The commands of `kv` for the cluster, with their options and help. */
+
+import type { CommandOptions } from 'commander';
+import { parsePath } from '../../../configs/sources/path-option.js';
+import type { KVCommand, Handler } from '../command.js';
+import { parseCount } from '../options.js';
+import { debugBundle } from './debug-bundle.js';
+import { checkHealth } from './health.js';
+import * as observability from './observability.js';
+import * as members from './members.js';
+import * as status from './status.js';
+
+export function addClusterCommands(program: KVCommand): void {
+  program
+    .add(
+      'status',
+      'Print the members of the cluster as its leader sees them, or one node in detail.',
+      (context, id?: string) => (id === undefined ? status.status(context) : status.nodeStatus(context, id)),
+    )
+    .argument('[id]', 'the node to print in detail')
+    .addHelpText('after', '\nExits with 1 when there is no leader, or when the given node does not respond.')
+    .examples('\n  kv status\n  kv status node2\n  kv status --output json');
+  const health = 'Check whether every node is ready. Exits with 1 if one is not, or an alarm is critical.';
+  addNested(program, 'health check', health, checkHealth);
+  addMembers(program);
+  addEvents(program);
+  program
+    .command('debug')
+    .description('Collect information for troubleshooting.')
+    .add('bundle', 'Write the status, events and metrics of all nodes to one gzipped JSON file.', debugBundle)
+    .argument('<file>', 'the file; - writes to standard output', parsePath)
+    .option('--profile <list>', 'the pprofAddr of nodes; adds the settings and a 5 s CPU profile of each')
+    .examples('\n  kv debug bundle fault.json.gz --profile 10.0.0.1:6061');
+  program
+    .add('snapshot', 'Take a snapshot of the leader’s state now.', members.snapshot)
+    .examples('\n  kv snapshot');
+  program
+    .add(
+      'log',
+      'Print the latest entries of the log, newest first. For a kv-manager, print its own log.',
+      members.log,
+    )
+    .argument('[limit]', 'the maximum number to print', parseCount)
+    .examples('\n  kv log 20');
+  addSynonyms(program);
+}
+
+/** Adds a command such as `cluster status`, which is also the default of its group. */
+function addNested(
+  program: KVCommand,
+  names: string,
+  description: string,
+  handler: Handler<[]>,
+  options?: CommandOptions,
+): void {
+  const [group = '', name = ''] = names.split(' ');
+  program.addGroup(group, description, handler, options).add(name, description, handler);
+}
+
+function addMembers(program: KVCommand): void {
+  const parent = program
+    .addGroup(
+      'members',
+      'List and change the members of the cluster. Without a command: list.',
+      members.listMembers,
+    )
+    .examples('\n  kv members\n  kv members promote n4\n  kv members remove n2');
+  parent.add('list', 'Print the members, as the leader sees them.', members.listMembers);
+  parent
+    .add(
+      'add <id>',
+      'Add a node, first as a learner, and as a voter once it has caught up.',
+      members.addMember,
+    )
+    .requiredOption('--raft <address>', 'host:port for Raft messages')
+    .requiredOption('--rpc <address>', 'host:port for forwarded requests')
+    .requiredOption('--http <address>', 'host:port for clients')
+    .option('--learner', 'keep it as a learner, without a vote');
+  parent.add('remove <id>', 'Remove a member, which may be the leader.', members.removeMember);
+  parent.add('promote <id>', 'Make a learner a voter.', members.promote);
+  parent.add(
+    'transfer [id]',
+    'Transfer leadership to this voter, or to the one with the longest log.',
+    members.transfer,
+  );
+}
+
+/** Other ways to do what `status` and `members` do. They work, but the help leaves them out. */
+function addSynonyms(program: KVCommand): void {
+  const hidden = { hidden: true };
+  const cluster = 'Print leader, term, and the progress of each follower. See also `kv status`.';
+  addNested(program, 'cluster status', cluster, status.clusterStatus, hidden);
+  const replication = 'Print the match index and the lag of each follower. See also `kv status`.';
+  addNested(program, 'replication status', replication, status.replicationStatus, hidden);
+  addNested(program, 'nodes list', 'The same as `kv members list`.', members.listMembers, hidden);
+  const description = 'Show, add or remove a node. See also `kv status` and `kv members`.';
+  const node = program.addGroup('node', description, members.listMembers, hidden).examples(`
+  kv node status n2
+  kv node register n4 10.0.0.4:8081 10.0.0.4:8080
+  kv node unregister n2`);
+  node.add(
+    'status <id>',
+    'Print the status of a node, and its progress as seen by the leader.',
+    status.nodeStatus,
+  );
+  node
+    .add('register <id>', 'Add a node, which becomes a voter once it has caught up.', members.registerNode)
+    .argument('<rpcAddr>', 'host:port for forwarded requests')
+    .argument('<httpAddr>', 'host:port for clients')
+    .option('--raft <address>', 'host:port for Raft messages; default: as reported by the node, else rpcAddr')
+    .option('--learner', 'keep it as a learner, without a vote');
+  node.add('unregister <id>', 'Remove a node, which may be the leader.', members.removeMember);
+}
+
+function addEvents(program: KVCommand): void {
+  const { listEvents } = observability;
+  const events = program
+    .addGroup('events', 'Print the events of the cluster, newest last.', (context) => listEvents(context, {}))
+    .addHelpText('after', '\nHeartbeats are left out.')
+    .examples('\n  kv events list 50\n  kv events filter RequestVote\n  kv events export events.csv');
+  events
+    .add('list', 'Print the latest events, newest last.', (context, limit?: number) =>
+      listEvents(context, { limit }),
+    )
+    .argument('[limit]', 'the maximum number to print', parseCount);
+  events
+    .add('filter', 'Print the latest events of one type.', (context, type: string, limit?: number) =>
+      listEvents(context, { type, limit }),
+    )
+    .argument('<type>', 'such as AppendEntries, RequestVote or election-won')
+    .argument('[limit]', 'the maximum number to print', parseCount);
+  events.add('stats', 'Print the number of events of each type.', observability.eventStats);
+  events
+    .add(
+      'export',
+      'Write the events to a file: CSV if its name ends with .csv, else JSON lines.',
+      observability.exportEvents,
+    )
+    .argument('<file>', 'the file; - writes to standard output', parsePath);
+  const latency = 'Print the latency of calls between nodes, by kind of call and pair of nodes.';
+  addNested(program, 'latency stats', latency, observability.latencyStats);
+}

@@ -1,0 +1,87 @@
+/** `kv debug bundle`: collects information for troubleshooting in one file. */
+
+import { setMaxListeners } from 'node:events';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
+import { messageOf } from '../../../configs/problem.js';
+import { DEBUG_PATHS, PATHS } from '../../../api/paths.js';
+import { splitList } from '../../../configs/sources/peers.js';
+import type { Context } from '../context.js';
+import { writeOutput } from '../files/output-file.js';
+import { getFrom, stringIn } from '../http.js';
+import { warn, write } from '../output.js';
+
+/** What is collected from each node. */
+const NODE_PARTS = {
+  status: PATHS.clusterStatus,
+  readyz: `${PATHS.readyz}?verbose`,
+  events: `${PATHS.events}?limit=10000`,
+  metrics: PATHS.metrics,
+};
+const PROFILE_PARTS = { profile: DEBUG_PATHS.profile, settings: DEBUG_PATHS.settings };
+
+/**
+ * Collects the responses of all nodes. For a request that fails, its error is recorded instead.
+ *
+ * @param flags `profile`: the `pprofAddr` of each node to profile
+ */
+export async function debugBundle(
+  context: Context,
+  file: string,
+  { profile = '' }: { readonly profile?: string },
+): Promise<void> {
+  const { client, signal } = context;
+  // All nodes are asked at once.
+  setMaxListeners(0, signal);
+  const { members } = await client.cluster.status({ signal });
+  /** @param addresses pairs of name and address */
+  const collect = async (addresses: [string, string][], paths: Record<string, string>): Promise<object> => {
+    const parts = addresses.map(async ([name, address]) => [name, await fetchParts(context, address, paths)]);
+    return Object.fromEntries(await Promise.all(parts)) as object;
+  };
+  const bundle = {
+    time: new Date().toISOString(),
+    cluster: await fetchParts(context, context.endpoints[0] ?? '', {
+      vitals: PATHS.vitals,
+      alarms: PATHS.alarms,
+    }),
+    nodes: await collect(
+      members.map(({ id, http }) => [id, http]),
+      NODE_PARTS,
+    ),
+    profiles: await collect(
+      splitList(profile).map((address) => [address, address]),
+      PROFILE_PARTS,
+    ),
+  };
+  const gzipped = await promisify(gzip)(JSON.stringify(bundle, null, 2));
+  await writeOutput(file, (out) => write(out, gzipped));
+  warn(`${file} contains keys and addresses, but no values or secrets`);
+}
+
+async function fetchParts(
+  context: Context,
+  endpoint: string,
+  paths: Readonly<Record<string, string>>,
+): Promise<object> {
+  /** Names of parts, by the reason why they are missing. */
+  const missing = new Map<string, string[]>();
+  const recordMissing = (name: string, reason: string): void =>
+    void missing.set(reason, [...(missing.get(reason) ?? []), name]);
+  const entries = Object.entries(paths).map(async ([name, path]) => {
+    try {
+      const { status, text, body } = await getFrom(context, endpoint, path);
+      if (status === 401 || status === 403)
+        recordMissing(name, stringIn(body, 'detail') ?? 'the credentials are refused');
+      // Metrics and settings are not JSON.
+      return [name, body ?? text];
+    } catch (error) {
+      context.signal.throwIfAborted();
+      recordMissing(name, messageOf(error));
+      return [name, { missing: messageOf(error) }];
+    }
+  });
+  const parts = Object.fromEntries(await Promise.all(entries)) as object;
+  for (const [reason, names] of missing) warn(`skipped ${names.join(', ')} of ${endpoint}: ${reason}`);
+  return parts;
+}

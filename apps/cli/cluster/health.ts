@@ -1,0 +1,76 @@
+/** `kv health check`: whether every node responds and is ready. */
+
+import type { MemberStatus } from 'quorumkv-client';
+import { messageOf } from '../../../configs/problem.js';
+import type { Alarm, AlarmsResponse } from '../../../api/observability.js';
+import { PATHS } from '../../../api/paths.js';
+import { EXIT, type Context } from '../context.js';
+import { getFrom, getFromAny, stringIn } from '../http.js';
+import { print, warn } from '../output.js';
+
+/** A healthy node responds at once. */
+const PROBE_MS_MAX = 3_000;
+
+/** Probes the readiness of all nodes concurrently; `reason` says why a node is not ready. */
+export function probe(context: Context, members: readonly MemberStatus[]) {
+  const waitMs = Math.min(context.timeoutMs, PROBE_MS_MAX);
+  return Promise.all(
+    members.map(async ({ id, http }) => {
+      try {
+        const { status, body } = await getFrom(context, http, PATHS.readyz, waitMs);
+        const reason =
+          status === 200 ? null : (stringIn(body, 'reason') ?? `it responds with status ${status}`);
+        return { id, http, reason, alive: true, ready: reason === null };
+      } catch (error) {
+        context.signal.throwIfAborted();
+        return { id, http, reason: messageOf(error), alive: false, ready: false };
+      }
+    }),
+  );
+}
+
+/**
+ * The alarms of the cluster, as one node sees them, and those of each member about itself: that
+ * node does not learn them from a member that is cut off from it, or of a release before 0.3.0.
+ */
+async function fetchAlarms(context: Context, members: readonly MemberStatus[]): Promise<readonly Alarm[]> {
+  const waitMs = Math.min(context.timeoutMs, PROBE_MS_MAX);
+  const read = async (answer: Promise<unknown>): Promise<readonly Alarm[]> => {
+    try {
+      return ((await answer) as Partial<AlarmsResponse>).alarms ?? [];
+    } catch {
+      // The node is unreachable, which `probe` reports, or of a release without alarms.
+      context.signal.throwIfAborted();
+      return [];
+    }
+  };
+  const [shared, ...own] = await Promise.all([
+    read(getFromAny(context, PATHS.alarms)),
+    ...members.map(async ({ id, http }) => {
+      const alarms = await read(getFrom(context, http, PATHS.alarms, waitMs).then(({ body }) => body));
+      return alarms.filter(({ node }) => node === id);
+    }),
+  ]);
+  return [...shared, ...own.flat().filter(({ id }) => !shared.some((known) => known.id === id))];
+}
+
+/** Exits with 1 unless all nodes are ready and no alarm is critical. */
+export async function checkHealth(context: Context): Promise<number> {
+  const { client, format, signal } = context;
+  const { leader, members } = await client.cluster.status({ signal });
+  const [nodes, alarms] = await Promise.all([probe(context, members), fetchAlarms(context, members)]);
+  const notReady = nodes.filter(({ ready }) => !ready).length;
+  const healthy = leader !== null && notReady === 0 && !alarms.some(({ level }) => level === 'critical');
+  const rows = nodes.map(({ id, http, alive, ready, reason }) => {
+    return [id, http, ready ? 'healthy' : alive ? 'not ready' : 'unreachable', reason];
+  });
+  const document = { healthy, leader: leader?.id ?? null, nodes, alarms };
+  await print(format, [document], ['node', 'http', 'health', 'reason'], rows);
+  for (const { level, node, message, remedy } of alarms)
+    warn(`${level}: ${node === undefined ? '' : `${node}: `}${message} ${remedy}`);
+  if (healthy) return EXIT.done;
+  const missing = leader === null ? 'no leader; ' : '';
+  const detail = notReady === 0 ? 'see above' : `${notReady} of ${nodes.length} nodes are not ready`;
+  warn(`unhealthy: ${missing}${detail}`);
+  return EXIT.error;
+}

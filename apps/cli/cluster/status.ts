@@ -1,0 +1,138 @@
+/** `kv status`, `kv cluster status`, `kv replication status` and `kv node status`. */
+
+import type { ClusterStatusResponse, MemberStatus } from 'quorumkv-client';
+import { messageOf } from '../../../configs/problem.js';
+import { PATHS } from '../../../api/paths.js';
+import type { StatusResponse } from '../../../api/types.js';
+import { EXIT, type Context } from '../context.js';
+import { getFrom } from '../http.js';
+import { print, printLine, printable, warn, write } from '../output.js';
+import { probe } from './health.js';
+
+export async function status(context: Context): Promise<number> {
+  const report = await fetchStatus(context);
+  const { cluster, leader, term, commitIndex, id, members } = report;
+  const leading = leader === null ? 'no leader' : `leader ${leader.id} (${leader.http})`;
+  const summary = `cluster ${cluster}: ${leading}, term ${term}, commit index ${commitIndex}; seen by ${id}`;
+  if (context.format === 'table') await write(process.stdout, `${printable(summary)}\n`);
+  await print(context.format, [report], MEMBER_HEAD, members.map(memberRow));
+  return checkLeader(context, report);
+}
+
+/** Only the leader knows the others' progress. After one response, the client knows the leader. */
+async function fetchStatus({ client, signal }: Context): Promise<ClusterStatusResponse> {
+  const first = await client.cluster.status({ signal });
+  return first.isLeader || first.leader === null ? first : client.cluster.status({ signal });
+}
+
+/** Without a leader, nothing can be read or written: reports which nodes are missing. */
+async function checkLeader(context: Context, report: ClusterStatusResponse): Promise<number> {
+  const { id, addresses, leader, members } = report;
+  if (leader !== null) return EXIT.done;
+  const nodes = await probe(context, members);
+  const missing = nodes.filter(({ alive }) => !alive).map((node) => node.id);
+  const own = nodes.find((node) => node.id === id)?.reason;
+  if (members.length === 0)
+    warn(`${id} is not in a cluster yet; /readyz of ${addresses.http} says what it is waiting for`);
+  // The other nodes reject this one, which matters more than which nodes are unreachable.
+  else if (own?.startsWith('no leader is known: ') === true) warn(`${id}: ${own}`);
+  else if (missing.length === 0)
+    warn('no leader: every node responds, so an election may be in progress; try again');
+  else
+    warn(`no leader: ${missing.length} of ${members.length} nodes are unreachable (${missing.join(', ')})`);
+  return EXIT.error;
+}
+
+/** Prints the same text on a terminal and in a pipe. */
+export async function clusterStatus(context: Context): Promise<number> {
+  const report = await fetchStatus(context);
+  const { leader, term, commitIndex, members } = report;
+  const followers = members
+    .filter(({ id }) => id !== leader?.id)
+    .map(({ id, matchIndex, lagEntries, reachable }) => {
+      const progress = `  ${id}: Match Index ${matchIndex ?? '-'}, lag ${lagEntries ?? '-'}`;
+      return reachable === false ? `${progress}, unreachable` : progress;
+    });
+  const lines = [
+    `Leader: ${leader === null ? 'none' : `${leader.id} (${leader.http})`}`,
+    `Term: ${term}`,
+    `Commit Index: ${commitIndex}`,
+    `Followers: ${followers.length}`,
+    ...followers,
+  ];
+  await printLine(context.format, report, lines.map(printable).join('\n'));
+  return checkLeader(context, report);
+}
+
+export async function replicationStatus(context: Context): Promise<number> {
+  const report = await fetchStatus(context);
+  const followers = report.members.filter(({ role }) => role !== 'leader');
+  const rows = followers.map((member) => {
+    const { id, matchIndex, lagEntries, lagBytes } = member;
+    return [id, matchIndex, lagEntries, lagBytes, contactOf(member), snapshotProgressOf(member)];
+  });
+  const head = ['follower', 'Match Index', 'lag', 'lag bytes', 'last contact', 'snapshot'];
+  await print(context.format, [{ commitIndex: report.commitIndex, followers }], head, rows);
+  return checkLeader(context, report);
+}
+
+/** The status of one node, as reported by itself and by the leader. */
+export async function nodeStatus(context: Context, id: string): Promise<number> {
+  const { members } = await fetchStatus(context);
+  const member = members.find((known) => known.id === id);
+  if (member === undefined) {
+    warn(`there is no node ${id}; the members are ${members.map((known) => known.id).join(', ')}`);
+    return EXIT.notFound;
+  }
+  let own: Partial<StatusResponse> = {};
+  let problem: string | undefined;
+  try {
+    own = (await getFrom(context, member.http, PATHS.status)).body as StatusResponse;
+  } catch (error) {
+    context.signal.throwIfAborted();
+    problem = `${id} does not respond at ${member.http}: ${messageOf(error)}`;
+  }
+  const cells = memberRow(member);
+  const rows = [
+    ...MEMBER_HEAD.map((name, index) => [name, cells[index]]),
+    ['raft', member.raft],
+    ['rpc', member.rpc],
+    ['term', own.term],
+    ['commit index', own.commitIndex],
+    ['applied', own.lastApplied],
+    ['last log index', own.lastLogIndex],
+    ['uptime', own.uptimeMs === undefined ? undefined : `${Math.round(own.uptimeMs / 1000)}s`],
+  ];
+  // The table's header already shows the id.
+  await print(
+    context.format,
+    [{ ...member, ...own }],
+    ['node', id],
+    rows.slice(context.format === 'table' ? 1 : 0),
+  );
+  if (problem === undefined) return EXIT.done;
+  warn(problem);
+  return EXIT.error;
+}
+
+export const MEMBER_HEAD = [
+  ...['id', 'role', 'http', 'voter'],
+  ...['match index', 'lag', 'lag bytes', 'last contact'],
+  ...['reachable', 'snapshot', 'version'],
+];
+
+export function memberRow(member: MemberStatus) {
+  const { id, role, http, voter, matchIndex, lagEntries, lagBytes, reachable, version } = member;
+  const progress = [matchIndex, lagEntries, lagBytes, contactOf(member)];
+  return [id, role, http, voter, ...progress, reachable, snapshotProgressOf(member), version];
+}
+
+function snapshotProgressOf({ snapshot }: MemberStatus): string | null {
+  if (snapshot === null) return null;
+  const { phase, bytes, totalBytes } = snapshot;
+  return totalBytes === null ? `${phase} ${bytes}` : `${phase} ${bytes}/${totalBytes}`;
+}
+
+function contactOf({ lastContactMs }: MemberStatus): string | null {
+  return lastContactMs === null ? null : `${Math.round(lastContactMs)}ms`;
+}

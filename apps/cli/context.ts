@@ -1,0 +1,153 @@
+/** What every command gets: the global options, a client, and a signal for Ctrl-C. */
+
+import { createInterface } from 'node:readline';
+import { addAbortSignal } from 'node:stream';
+import { ConflictError, KVClient, type Consistency } from 'quorumkv-client';
+import { messageOf } from '../../configs/problem.js';
+import { readCaCertificates, readPem } from '../../configs/system/certificates.js';
+import { decodeText } from '../../configs/system/text.js';
+import { printable, remedyOf, write, type Format } from './output.js';
+import { valueCodec, type Value } from './value.js';
+
+export interface GlobalOptions {
+  readonly endpoints: readonly string[];
+  readonly output?: Format;
+  readonly consistency?: Consistency;
+  /** In milliseconds. */
+  readonly timeout?: number;
+  readonly token?: string;
+  readonly fastPath?: boolean;
+  /** PEM files. */
+  readonly ca?: string;
+  readonly cert?: string;
+  readonly key?: string;
+}
+
+/** How every request is sent: its credentials, the trusted authorities, and the transport. */
+export interface Access {
+  readonly fastPath: boolean;
+  readonly auth: { readonly token: string } | undefined;
+  readonly tls: { readonly ca?: Buffer; readonly cert?: Buffer; readonly key?: Buffer } | undefined;
+}
+
+export interface Context {
+  readonly client: KVClient<Value>;
+  readonly endpoints: readonly string[];
+  readonly access: Access;
+  readonly format: Format;
+  readonly consistency: Consistency | undefined;
+  /** The time limit of each call. */
+  readonly timeoutMs: number;
+  /** Aborted by Ctrl-C. */
+  readonly signal: AbortSignal;
+  /** True at the prompt, where commands come from standard input and so must not read it. */
+  readonly isPrompt: boolean;
+}
+
+/** The exit codes of `kv`, except those for signals. */
+export const EXIT = Object.freeze({ done: 0, error: 1, notFound: 2 });
+
+const TIMEOUT_MS_DEFAULT = 10_000;
+
+/** Larger than any value; bounds memory use for a mistaken `kv set key - < /dev/zero`. */
+const STDIN_BYTES_MAX = 64 << 20;
+
+/** Runs a command with a client, and closes the client. */
+export async function withContext(
+  options: GlobalOptions,
+  signal: AbortSignal,
+  command: (context: Context) => Promise<number>,
+  timeoutMsDefault = TIMEOUT_MS_DEFAULT,
+): Promise<number> {
+  const { endpoints, timeout: timeoutMs = timeoutMsDefault } = options;
+  const access = accessOf(options);
+  const client = new KVClient<Value>({ ...access, endpoints, timeoutMs, codec: valueCodec });
+  try {
+    const presentation = presentationOf(options);
+    return await command({ client, endpoints, access, ...presentation, timeoutMs, signal, isPrompt: false });
+  } finally {
+    await client.close();
+  }
+}
+
+/** The options that don't concern the client. */
+export function presentationOf({
+  output,
+  consistency,
+}: GlobalOptions): Pick<Context, 'format' | 'consistency'> {
+  // The table is for people; a pipe gets the plain bytes.
+  return { format: output ?? (process.stdout.isTTY ? 'table' : 'plain'), consistency };
+}
+
+/** Standard input; throws when the command is aborted. */
+export function openStdin({ isPrompt, signal }: Pick<Context, 'isPrompt' | 'signal'>): AsyncIterable<Buffer> {
+  if (isPrompt) throw new Error('at the prompt, standard input is used for commands: give a file name');
+  return addAbortSignal(signal, process.stdin);
+}
+
+export async function readStdin(context: Pick<Context, 'isPrompt' | 'signal'>): Promise<Buffer> {
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for await (const chunk of openStdin(context)) {
+    bytes += chunk.length;
+    if (bytes > STDIN_BYTES_MAX)
+      throw new Error(`the value on standard input is over ${STDIN_BYTES_MAX} bytes`);
+    chunks.push(chunk);
+  }
+  return Buffer.concat(chunks);
+}
+
+export function canAsk({ isPrompt }: Context): boolean {
+  return !isPrompt && process.stdin.isTTY;
+}
+
+/** Throws unless the person at the terminal answers yes. */
+export async function confirm(context: Context, question: string): Promise<void> {
+  if (!canAsk(context)) throw new Error('nothing was changed; add --yes to make these changes');
+  // Not as a terminal, so that Ctrl-C stays a signal.
+  const lines = createInterface({ input: process.stdin, terminal: false, signal: context.signal });
+  await write(process.stderr, `${question} [y/N] `);
+  const answer = await lines[Symbol.asyncIterator]().next();
+  lines.close();
+  if (answer.done === true || !/^y(es)?$/i.test(answer.value.trim())) throw new Error('nothing was changed');
+}
+
+/** Decodes standard input as UTF-8 or UTF-16; throws for other encodings. */
+export function decodeStdin(bytes: Buffer): string {
+  const text = decodeText(bytes);
+  if (!text.ok) throw new Error(`standard input: ${text.problem}`);
+  return text.value;
+}
+
+/** The exit code and the message for an error. */
+export function failureOf(error: unknown): { readonly exitCode: number; readonly text: string } {
+  // A condition on the revision of a missing key fails because the key is missing.
+  const isMissing = error instanceof ConflictError && error.currentRevision === null;
+  const remedy = remedyOf(error);
+  // The SDK names its own option.
+  const reason = messageOf(error).replace('; give the certificate of its authority in the option ca', '');
+  return {
+    exitCode: isMissing ? EXIT.notFound : EXIT.error,
+    text: `kv: ${printable(reason)}${remedy === undefined ? '' : `; ${remedy}`}\n`,
+  };
+}
+
+function accessOf({ token, ca, cert, key, fastPath = true }: GlobalOptions): Access {
+  const files = Object.entries({ ca, cert, key }).flatMap(([name, file]) =>
+    file === undefined ? [] : [[name, pemOf(`--${name}`, file)] as const],
+  );
+  return {
+    fastPath,
+    // `$(cat token.txt)` keeps the carriage return and the byte order mark of a file from Windows.
+    auth: token === undefined ? undefined : { token: token.trim() },
+    tls: files.length === 0 ? undefined : Object.fromEntries(files),
+  };
+}
+
+export function pemOf(option: string, file: string): Buffer {
+  try {
+    return option.endsWith('-ca') ? readCaCertificates(file) : readPem(file);
+  } catch (error) {
+    throw new Error(`${option}: ${messageOf(error)}`, { cause: error });
+  }
+}

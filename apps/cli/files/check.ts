@@ -1,0 +1,111 @@
+/**
+ * Asks the cluster whether it would accept entries, without changing anything: the writes have a
+ * condition that never holds, and a node checks sizes and rights before conditions.
+ */
+
+import { ConflictError, ForbiddenError } from 'quorumkv-client';
+import { TXN_OPS_MAX } from '../../../api/limits.js';
+import { messageOf } from '../../../configs/problem.js';
+import type { Context } from '../context.js';
+import { LineError, type Entry, type EntryWithLine } from './entry.js';
+
+const UNREACHABLE_REVISION = String(Number.MAX_SAFE_INTEGER);
+
+/** The length of the keys of one transaction; far below the limit of its body. */
+const KEYS_LENGTH_MAX = 128 << 10;
+
+type KeyWithLine = readonly [key: string, line: number];
+
+type OnForbidden = (error: LineError) => void;
+
+const stopAtFirst: OnForbidden = (error) => {
+  throw error;
+};
+
+/** Throws a `LineError` for an entry that is invalid, too large, or beyond the user's rights. */
+export async function checkEntries(
+  context: Context,
+  entries: AsyncIterable<EntryWithLine>,
+  onForbidden = stopAtFirst,
+): Promise<void> {
+  const keys = new Map<string, number>();
+  let keysLength = 0;
+  let largest: (EntryWithLine & { readonly bytes: number }) | undefined;
+  for await (const { entry, line } of checkJobSupport(context, entries)) {
+    const bytes = Buffer.byteLength(entry.value);
+    if (largest === undefined || bytes > largest.bytes) largest = { entry, line, bytes };
+    if (!keys.has(entry.key)) keys.set(entry.key, line);
+    keysLength += entry.key.length;
+    if (keys.size < TXN_OPS_MAX && keysLength < KEYS_LENGTH_MAX) continue;
+    await checkRights(context, [...keys], onForbidden);
+    keys.clear();
+    keysLength = 0;
+  }
+  await checkRights(context, [...keys], onForbidden);
+  if (largest === undefined || largest.bytes === 0) return;
+  try {
+    await trySet(context, largest.entry);
+  } catch (error) {
+    context.signal.throwIfAborted();
+    throw new LineError(largest.line, messageOf(error), error);
+  }
+}
+
+const JOB_RECORD_KEY = /^(.*)queues\/([^/]+)\/records\/[^/]+$/s;
+
+/**
+ * Passes the entries on, but throws at the first job unless the cluster can look jobs up. Before
+ * state format 7, it would store the record as a plain key, and never run the job.
+ */
+export async function* checkJobSupport(
+  { client, signal }: Context,
+  entries: AsyncIterable<EntryWithLine>,
+): AsyncGenerator<EntryWithLine, void> {
+  let isSupported = false;
+  for await (const read of entries) {
+    const [, prefix, name] = (isSupported ? null : JOB_RECORD_KEY.exec(read.entry.key)) ?? [];
+    if (name !== undefined) {
+      try {
+        await (prefix ? client.namespace(prefix) : client).queue(name).get('any', { signal });
+      } catch (error) {
+        const message = `this is a job, which only a cluster of 0.5.0 or later can import: ${messageOf(error)}`;
+        // Its write reports missing rights.
+        if (!(error instanceof ForbiddenError)) throw new LineError(read.line, message, error);
+      }
+      isSupported = true;
+    }
+    yield read;
+  }
+}
+
+/** Halves a refused list until it has found the keys that are refused. */
+async function checkRights(
+  context: Context,
+  keys: readonly KeyWithLine[],
+  onForbidden: OnForbidden,
+): Promise<void> {
+  const [first] = keys;
+  if (first === undefined) return;
+  const transaction = context.client.atomic().check(first[0], UNREACHABLE_REVISION);
+  for (const [key] of keys) transaction.set(key, '');
+  try {
+    await transaction.commit({ signal: context.signal });
+  } catch (error) {
+    context.signal.throwIfAborted();
+    const refusal = new LineError(first[1], messageOf(error), error);
+    if (!(error instanceof ForbiddenError)) throw refusal;
+    if (keys.length === 1) onForbidden(refusal);
+    else
+      for (const half of [keys.slice(0, keys.length >> 1), keys.slice(keys.length >> 1)])
+        await checkRights(context, half, onForbidden);
+  }
+}
+
+/** Rejects as a write of the entry would. */
+export async function trySet({ client, signal }: Context, { key, value }: Entry): Promise<void> {
+  try {
+    await client.set(key, value, { ifRevision: UNREACHABLE_REVISION, signal });
+  } catch (error) {
+    if (!(error instanceof ConflictError)) throw error;
+  }
+}

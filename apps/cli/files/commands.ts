@@ -1,0 +1,137 @@
+/** The commands of `kv` that read and write files, with their options and help. */
+
+import { Option } from 'commander';
+import { parsePath } from '../../../configs/sources/path-option.js';
+import type { KVCommand } from '../command.js';
+import type { Context } from '../context.js';
+import { FILE_FORMATS, parseConcurrency, parseEncoding, parseRevisionBump, refuseFlags } from '../options.js';
+import type { FromEtcdFlags, MoveFlags } from './etcd/commands.js';
+import type { ExportFlags } from './export.js';
+import type { ImportFlags } from './import.js';
+
+/** The default time limit for one entry: longer than any failover. */
+const IMPORT_TIMEOUT_MS = 60_000;
+
+export function addFileCommands(program: KVCommand): void {
+  addImportCommand(program);
+  addExportCommand(program);
+  addBackupCommand(program);
+}
+
+function addImportCommand(program: KVCommand): void {
+  const command = program
+    .add(
+      'import',
+      'Load JSON lines such as {"key": "...", "value": "..."} or {"key": "...", "valueBase64": "..."}, with an ' +
+        'optional "ttlMs" or "expiresAt"; an array of such objects; or CSV with these columns, as saved by spreadsheets. ' +
+        'All entries are checked before the first one is written. Other clients must not write these keys meanwhile.',
+      runImport,
+      IMPORT_TIMEOUT_MS,
+    )
+    .examples(`
+  kv import backup.jsonl
+  kv import people.csv
+  zcat backup.jsonl.gz | kv import -
+  kv import big.jsonl --concurrency 64 --timeout 5m
+  kv import --from-etcd http://etcd1:2379 --follow
+  kv import --from-etcd snapshot.db`)
+    .summary('Load entries from JSON lines, an array of JSON objects, or CSV.')
+    .argument('[file]', 'the file; - reads standard input, which is the default in a pipe', parsePath)
+    .option('--concurrency <n>', 'the number of concurrent writes', parseConcurrency, 16)
+    .option('--no-check', 'write while reading; an invalid entry then stops the import halfway')
+    .addOption(formatOption('detected from the content'))
+    .option('--encoding <name>', 'default: UTF-8, or UTF-16 if detected', parseEncoding)
+    .option(
+      '--from-etcd <url>',
+      'instead of a file, copy all keys and leases from a member of etcd, or from a snapshot file of etcd',
+    )
+    .option(
+      '--bump-revision <n>',
+      'start this many revisions above those of etcd; default for a snapshot file: 10 million',
+      parseRevisionBump,
+    );
+  addMoveOptions(command, 'this cluster');
+}
+
+async function runImport(
+  context: Context,
+  file: string | undefined,
+  flags: ImportFlags & FromEtcdFlags & { readonly fromEtcd?: string },
+): Promise<void> {
+  if (flags.fromEtcd === undefined) {
+    refuseFlags(flags, [...MOVE_FLAGS, 'bumpRevision'], 'needs --from-etcd');
+    return (await import('./import.js')).importFile(context, file, flags);
+  }
+  if (file !== undefined) throw new Error('give a file or --from-etcd, not both');
+  return (await import('./etcd/commands.js')).importFromEtcd(context, flags.fromEtcd, flags);
+}
+
+function addExportCommand(program: KVCommand): void {
+  const command = program
+    .add(
+      'export',
+      'Write the entries as JSON lines or CSV, in the order of the keys, for kv import. A key on a lease, such as ' +
+        'a lock, gets the remaining time of the lease as its ttlMs.',
+      runExport,
+    )
+    .examples(`
+  kv export backup.jsonl
+  kv export people.csv --prefix people/
+  kv export users.jsonl.gz --prefix users/
+  kv export --stale --endpoints n2:8080    the state of node n2
+  kv export --to-etcd http://etcd1:2379 --follow`)
+    .argument('[file]', 'the file; - writes to standard output', parsePath, '-')
+    .option('--prefix <text>', 'only keys with this prefix')
+    .option('--no-leased', 'leave out keys on a lease; otherwise they get its remaining time as ttlMs')
+    .option('--stale', 'the current state of one node: the same as --consistency stale')
+    .addOption(formatOption('csv or tsv if the file name ends with it, else jsonl'))
+    .addOption(
+      new Option(
+        '--to-etcd <url>',
+        'instead of a file, copy all keys and leases to a member of etcd',
+      ).conflicts(['prefix', 'leased', 'stale', 'format']),
+    );
+  addMoveOptions(command, 'etcd');
+}
+
+async function runExport(
+  context: Context,
+  file: string,
+  flags: ExportFlags & MoveFlags & { readonly toEtcd?: string },
+): Promise<void> {
+  if (flags.toEtcd === undefined) {
+    refuseFlags(flags, MOVE_FLAGS, 'needs --to-etcd');
+    return (await import('./export.js')).exportFile(context, file, flags);
+  }
+  if (file !== '-') throw new Error('give a file or --to-etcd, not both');
+  return (await import('./etcd/commands.js')).exportToEtcd(context, flags.toEtcd, flags);
+}
+
+const MOVE_FLAGS = ['follow', 'replace', 'etcdCa', 'etcdCert', 'etcdKey'];
+
+function addMoveOptions(command: KVCommand, target: string): void {
+  command
+    .option('--follow', 'keep copying the changes, until you have stopped the writers and pressed Enter')
+    .option('--replace', `first delete all keys and leases of ${target}`)
+    .option('--etcd-ca <file>', "the certificate of etcd's authority, in PEM", parsePath)
+    .option('--etcd-cert <file>', 'a client certificate for etcd, in PEM', parsePath)
+    .option('--etcd-key <file>', 'the key of that certificate, in PEM', parsePath);
+}
+
+function addBackupCommand(program: KVCommand): void {
+  program
+    .add(
+      'backup',
+      'Write the current state of the whole store to a file, without interrupting service.',
+      async (context, file: string) => (await import('./backup.js')).backup(context, file),
+    )
+    .examples(`
+  kv backup monday.snap
+  kv backup - | ssh vault 'cat > monday.snap'
+  kv backup left.snap --consistency stale --endpoints n2:8080   the state of node n2, even without a leader`)
+    .argument('<file>', 'the file; - writes to standard output', parsePath);
+}
+
+function formatOption(fallback: string): Option {
+  return new Option('--format <format>', `default: ${fallback}`).choices(FILE_FORMATS);
+}

@@ -1,0 +1,175 @@
+/** An entry to import: a key, a value as text or base64, and an optional expiry. */
+
+import { duplicateName } from '../../../api/json/scan.js';
+import { keyError, ttlError } from '../../../api/limits.js';
+import { readDate } from '../date.js';
+import { parseJson, type Value } from '../value.js';
+import { decodeFields, findOrigin, isBase64, type Fields, type UnknownField } from './other-stores.js';
+
+export interface Entry {
+  readonly key: string;
+  readonly value: Value;
+  readonly ttlMs?: number;
+  /** In place of `ttlMs`. */
+  readonly expiresAt?: number;
+}
+
+export interface EntryWithLine {
+  readonly entry: Entry;
+  /** The line in the file, from 1. */
+  readonly line: number;
+}
+
+/** Is told about a part of the input that is left out, such as `the column "remark"`. */
+export type OnIgnored = (line: number, what: string) => void;
+
+export class LineError extends Error {
+  readonly line: number;
+
+  constructor(line: number, message: string, cause?: unknown) {
+    super(message, { cause });
+    this.line = line;
+  }
+}
+
+/** Runs `action`, and adds the line number to its errors. */
+export function atLine<T>(line: number, action: () => T): T {
+  try {
+    return action();
+  } catch (error) {
+    throw error instanceof Error ? new LineError(line, error.message, error) : error;
+  }
+}
+
+export const FIELDS = ['key', 'value', 'valueBase64', 'ttlMs', 'expiresAt'] as const;
+
+/** Names may be written as `Key`, ` value ` or `ttl_ms`. */
+export function normalizeName(name: string): string {
+  return name.toLowerCase().replace(/[\s_-]/g, '');
+}
+
+/** Longer than a name with any spacing; spares large values the search. */
+const NAME_LENGTH_MAX = 64;
+
+export function fieldOf<T extends string>(name: string, fields: readonly T[]): T | undefined {
+  if (name.length > NAME_LENGTH_MAX) return undefined;
+  const normalized = normalizeName(name);
+  return fields.find((field) => field.toLowerCase() === normalized);
+}
+
+/** Throws for an unknown name that is meant for the store: without it, entries would be wrong. */
+export function checkIgnorable(kind: 'column' | 'field', name: string): void {
+  const normalized = normalizeName(name);
+  const unknown = `unknown ${kind} ${JSON.stringify(name)}`;
+  if (/^(ttl|timetolive|expir|lease)/.test(normalized))
+    throw new Error(
+      `${unknown}: give the time to live in milliseconds as "ttlMs" or a date as "expiresAt", or remove it`,
+    );
+  if (/base64|b64|^encoding$/.test(normalized))
+    throw new Error(`${unknown}: give binary values as "valueBase64", or remove it`);
+}
+
+/** Parses an entry in JSON; throws if it is invalid. */
+export function parseEntry(text: string, onIgnored?: (what: string) => void): Entry {
+  const document = parseJson(text, '');
+  if (typeof document !== 'object' || document === null || Array.isArray(document)) {
+    throw new Error('expected an object with "key" and "value"');
+  }
+  const twice = duplicateName(text);
+  if (twice !== undefined) throw new Error(`there are two fields ${JSON.stringify(twice)}; remove one`);
+  if ('header' in document && 'kvs' in document)
+    throw new Error(
+      'this is an answer of etcd: use --from-etcd, or import only its list, as "jq .kvs" prints it',
+    );
+  const fields: Record<string, unknown> = {};
+  const unknown: UnknownField[] = [];
+  for (const [name, value] of Object.entries(document)) {
+    const field = fieldOf(name, FIELDS);
+    if (field === undefined) {
+      checkIgnorable('field', name);
+      unknown.push({ name, normalized: normalizeName(name), value });
+    } else if (field in fields) {
+      throw new Error(`there are two fields "${field}"; remove one`);
+    } else if (value !== null) {
+      // Data frames and databases write null for a missing field.
+      fields[field] = value;
+    }
+  }
+  const origin = findOrigin(fields, unknown);
+  for (const { name } of unknown) {
+    const note =
+      name === origin?.marker ? `; this is an export of ${origin.store}, so its base64 is decoded` : '';
+    onIgnored?.(`the field ${JSON.stringify(name)}${note}`);
+  }
+  return entryOf(origin === undefined ? fields : decodeFields(fields, origin));
+}
+
+/** Checks the fields of an entry. */
+export function entryOf({ key, value, valueBase64, ttlMs, expiresAt }: Fields): Entry {
+  if (typeof key !== 'string') throw new Error(`"key" must be a string${quotingHint(key)}`);
+  const fault = keyError(key);
+  if (fault !== undefined) throw new Error(`"key" ${fault}`);
+  return {
+    key,
+    value: valueOf(value, valueBase64),
+    ...readExpiry(ttlMs, expiresAt),
+  };
+}
+
+/** A listing has both for a key with a date: its `ttlMs` is only the time that was left then. */
+function readExpiry(ttlMs: unknown, expiresAt: unknown): Pick<Entry, 'ttlMs' | 'expiresAt'> {
+  if (expiresAt === undefined) return ttlMs === undefined ? {} : { ttlMs: ttlOf(ttlMs) };
+  return {
+    expiresAt: readDate(expiresAt, (fault) => {
+      throw new Error(`"expiresAt" ${fault}`);
+    }),
+  };
+}
+
+/**
+ * Text must be digits, end like the 60000.0 of a data frame, or be the 8.64E+07 of a spreadsheet.
+ * 60.000 means sixty thousand in some languages, and sixty in others.
+ */
+const TTL_TEXT = /^\d+(?:[.,]00?|(?:[.,]\d+)?e\+?\d+)?$/i;
+/** A separator that stands twice, or that is never a decimal sign, can only mark thousands. */
+const THOUSANDS = /^[1-9]\d{0,2}(?:([.,])\d{3}(?:\1\d{3})+|(?:[\s'’_]\d{3})+)$/;
+
+function parseTtlText(text: string): number {
+  if (THOUSANDS.test(text)) return Number(text.replace(/\D/g, ''));
+  return TTL_TEXT.test(text) ? Number(text.replace(',', '.')) : NaN;
+}
+
+function ttlOf(ttlMs: unknown): number {
+  const ms = typeof ttlMs === 'string' ? parseTtlText(ttlMs.trim()) : ttlMs;
+  if (!Number.isInteger(ms) || Number(ms) <= 0)
+    throw new Error(`"ttlMs" must be a positive integer, in digits only, not ${JSON.stringify(ttlMs)}`);
+  const fault = ttlError(ms);
+  if (fault !== undefined) throw new Error(`"ttlMs" ${fault}`);
+  return Number(ms);
+}
+
+function valueOf(value: unknown, valueBase64: unknown): Value {
+  if (value === undefined && valueBase64 === undefined)
+    throw new Error('expected one of "value" and "valueBase64"');
+  if (value !== undefined && valueBase64 !== undefined)
+    throw new Error('expected one of "value" and "valueBase64", but there are two values; remove one');
+  if (valueBase64 === undefined) {
+    if (typeof value !== 'string') throw new Error(`"value" must be a string${quotingHint(value)}`);
+    if (!value.isWellFormed())
+      throw new Error('"value" must not contain a lone surrogate; use "valueBase64"');
+    return value;
+  }
+  if (!isBase64(valueBase64)) {
+    throw new Error('"valueBase64" must be a string of padded base64');
+  }
+  return Buffer.from(valueBase64, 'base64');
+}
+
+/** Suggests how to write a number or an object as a string, unless that is too long. */
+function quotingHint(value: unknown): string {
+  if (value === undefined || value === null) return '';
+  const text = JSON.stringify(JSON.stringify(value));
+  // Parsing may have rounded a long number.
+  if (/\d{16}|e\+/.test(text) && typeof value === 'number') return ': put it in quotes';
+  return text.length > 60 || /\d{16}/.test(text) ? ', with JSON in it escaped' : `: write ${text}`;
+}

@@ -1,0 +1,240 @@
+/** `kv import --from-etcd` and `kv export --to-etcd`. */
+
+import { existsSync } from 'node:fs';
+import { PATHS } from '../../../../api/paths.js';
+import { pemOf, type Context } from '../../context.js';
+import { getFrom, tryEndpoints, urlOf } from '../../http.js';
+import { printable, printLine, warn } from '../../output.js';
+import { checkSource } from './check-source.js';
+import { Connection } from './connection.js';
+import { copyKeys, move, type Moved, type Tally } from './move.js';
+import { EtcdSource } from './sources/etcd-source.js';
+import { openSnapshot } from './sources/snapshot-source.js';
+import type { Source, Target } from './stores.js';
+import { ClusterTarget } from './targets/cluster-target.js';
+import { EtcdTarget } from './targets/etcd-target.js';
+import { UserCopier, type CopiedUsers } from './user-copier.js';
+
+/** A running source says how far it is. After a snapshot, etcd may have gone on for a day. */
+const LIVE_BUMP = 1;
+const SNAPSHOT_BUMP = 10_000_000;
+const EXPORT_CONCURRENCY = 8;
+
+export interface MoveFlags {
+  readonly follow?: boolean;
+  readonly replace?: boolean;
+  /** PEM files. */
+  readonly etcdCa?: string;
+  readonly etcdCert?: string;
+  readonly etcdKey?: string;
+}
+
+export interface FromEtcdFlags extends MoveFlags {
+  readonly check: boolean;
+  readonly concurrency: number;
+  readonly bumpRevision?: number;
+}
+
+type Outcome = Moved & Partial<CopiedUsers> & Pick<CopiedUsers, 'todo'>;
+
+export function importFromEtcd(given: Context, from: string, flags: FromEtcdFlags): Promise<void> {
+  return withSignal(given, flags, async (context) => {
+    const startedMs = performance.now();
+    const source = await openSource(context, from, flags);
+    try {
+      const result = await importSource(context, source, flags);
+      const elapsedMs = Math.round(performance.now() - startedMs);
+      const { keys, ...rest } = result;
+      const perSecond = Math.round((keys * 1000) / Math.max(elapsedMs, 1));
+      const text = `imported ${keys} entries (${rest.bytes} bytes) in ${(elapsedMs / 1000).toFixed(1)} s, ${perSecond} per second`;
+      const verdict = 'revision' in result ? `\n${describe(result, source.name)}` : '';
+      await printLine(context.format, { imported: keys, ...rest, elapsedMs, perSecond }, text + verdict);
+    } finally {
+      await source.close();
+    }
+  });
+}
+
+async function importSource(
+  context: Context,
+  source: Source,
+  flags: FromEtcdFlags,
+): Promise<Outcome | Tally> {
+  const target = new ClusterTarget(context);
+  const isLive = source instanceof EtcdSource;
+  const obstacle = await target.findObstacle();
+  if (obstacle !== undefined && (flags.follow === true || flags.replace === true))
+    throw new Error(`can't use --follow or --replace: ${obstacle}`);
+  if (obstacle === undefined && isLive && (await target.isSameAs(source)))
+    throw new Error('--from-etcd names this very cluster; give the client URL of an etcd member');
+  if (flags.follow === true) await checkEmpty(target, flags);
+  const isAdmin = obstacle === undefined;
+  if (flags.check) await checkSource(context, source, { isAdmin, replace: flags.replace === true });
+  if (!isAdmin) {
+    warn(`users stay behind, leases and their keys are left out, and revisions start over: ${obstacle}`);
+    return copyKeys(source, target, flags.concurrency);
+  }
+  const copier = new UserCopier(context);
+  const copyUsers = () => copyAccess(context, source, copier, flags);
+  // Early too, so that the operator can finish the users while etcd still serves.
+  if (flags.follow === true) for (const step of (await copyUsers()).todo) warn(`before you switch: ${step}`);
+  const { bumpRevision = isLive ? LIVE_BUMP : SNAPSHOT_BUMP } = flags;
+  const moved = await move(context, source, target, { ...flags, bumpRevision });
+  return { ...moved, ...(await copyUsers()) };
+}
+
+/** Users that etcd does not enforce stay behind, since anybody may have created them. */
+async function copyAccess(
+  context: Context,
+  source: Source,
+  copier: UserCopier,
+  { etcdCert }: MoveFlags,
+): Promise<CopiedUsers> {
+  const auth = await source.auth();
+  const copied = auth.status === 'enabled' ? await copier.copy(auth) : { users: 0, roles: 0, todo: [] };
+  const todo = [...copied.todo];
+  if (auth.status === 'hidden')
+    todo.push(
+      'the users and roles stayed behind, since etcd shows them only to root; create them with "kv auth"',
+    );
+  const isClosed = auth.status !== 'disabled' || etcdCert !== undefined;
+  if (isClosed && (await admitsEverybody(context)))
+    todo.push(
+      'the cluster admits everybody, but etcd does not; give every node auth.peerSecret, run "kv-server --add-admin NAME", and then "kv auth enable"',
+    );
+  else if (!(source instanceof EtcdSource) && (await admitsEverybody(context)))
+    warn('the cluster admits everybody; a snapshot does not show whether etcd asked for client certificates');
+  return { ...copied, todo };
+}
+
+export function exportToEtcd(given: Context, to: string, flags: MoveFlags): Promise<void> {
+  return withSignal(given, flags, async (context) => {
+    const connection = connectToEtcd(context, to, flags);
+    const source = new EtcdSource('the cluster', await connectToCluster(context));
+    try {
+      const target = new EtcdTarget(connection);
+      await checkEmpty(target, flags);
+      await warnOfExpiringKeys(context);
+      const options = { ...flags, concurrency: EXPORT_CONCURRENCY, bumpRevision: LIVE_BUMP };
+      const isClosed = flags.etcdCert !== undefined || (await connection.requiresLogin());
+      const todo =
+        isClosed || (await admitsEverybody(context))
+          ? []
+          : [
+              'etcd admits everybody, but the cluster does not; create its users, and run "etcdctl auth enable"',
+            ];
+      const moved = { ...(await move(context, source, target, options)), todo };
+      const { keys, ...rest } = moved;
+      await printLine(
+        context.format,
+        { exported: keys, ...rest },
+        `exported ${keys} entries\n${describe(moved, source.name)}`,
+      );
+    } finally {
+      connection.close();
+      await source.close();
+    }
+  });
+}
+
+/** The signal also ends the watch and the wait for Enter when the command has failed. */
+async function withSignal(
+  context: Context,
+  { follow }: MoveFlags,
+  command: (context: Context) => Promise<void>,
+): Promise<void> {
+  if (follow === true && context.isPrompt)
+    throw new Error('--follow waits for Enter; run it outside of the prompt');
+  const end = new AbortController();
+  try {
+    await command({ ...context, signal: AbortSignal.any([context.signal, end.signal]) });
+  } finally {
+    end.abort();
+  }
+}
+
+function describe(
+  { leases, revision, isComplete, users = 0, roles = 0, todo }: Outcome,
+  source: string,
+): string {
+  const lines = [`${leases} leases came along, and revisions continue at ${revision}`];
+  if (users + roles > 0) lines.push(`${users} users and ${roles} roles came along`);
+  if (!isComplete)
+    lines.push(
+      `don't switch: ${source} has changed during the copy; stop its writers and use --replace, or use --follow`,
+    );
+  else if (todo.length > 0) lines.push(`don't switch yet: the keys are complete, but this is left to do`);
+  else lines.push(`it is safe to switch, as long as nothing writes to ${source} again`);
+  return [...lines, ...todo.map((step) => `- ${printable(step)}`)].join('\n');
+}
+
+async function checkEmpty(target: Target, { replace }: MoveFlags): Promise<void> {
+  if (replace === true || (await target.isEmpty())) return;
+  throw new Error(`${target.name} has keys already; --replace deletes all its keys and leases first`);
+}
+
+async function openSource(context: Context, from: string, flags: MoveFlags): Promise<Source> {
+  if (/^https?:/i.test(from)) return new EtcdSource('etcd', connectToEtcd(context, from, flags));
+  if (!existsSync(from))
+    throw new Error(
+      `${withoutPassword(from)} is neither a file nor an etcd URL; use the form http://host:2379`,
+    );
+  if (flags.follow === true) throw new Error('--follow needs the URL of a running etcd, not a file');
+  return openSnapshot(from, context.signal);
+}
+
+function connectToEtcd({ timeoutMs, signal }: Context, address: string, flags: MoveFlags): Connection {
+  const url = URL.canParse(address) ? new URL(address) : undefined;
+  if (url?.protocol !== 'http:' && url?.protocol !== 'https:')
+    throw new Error(`${withoutPassword(address)} is not an etcd URL; use the form http://host:2379`);
+  const { etcdCa, etcdCert, etcdKey } = flags;
+  if ((etcdCert === undefined) !== (etcdKey === undefined))
+    throw new Error('give both --etcd-cert and --etcd-key');
+  if (url.protocol === 'http:' && (etcdCa ?? etcdCert) !== undefined)
+    throw new Error('certificates need an etcd URL with https://');
+  const tls = {
+    ...(etcdCa !== undefined && { ca: pemOf('--etcd-ca', etcdCa) }),
+    ...(etcdCert !== undefined && { cert: pemOf('--etcd-cert', etcdCert) }),
+    ...(etcdKey !== undefined && { key: pemOf('--etcd-key', etcdKey) }),
+  };
+  const remedy =
+    url.protocol === 'http:'
+      ? 'give the client URL of an etcd member, with https:// if it uses TLS'
+      : 'give the client URL of an etcd member, and check --etcd-ca, --etcd-cert and --etcd-key';
+  return new Connection({ url, tls, timeoutMs, signal, remedy });
+}
+
+const withoutPassword = (address: string): string => address.replace(/[^/]*@/, '');
+
+async function connectToCluster(context: Context): Promise<Connection> {
+  const { client, access, endpoints, timeoutMs, signal } = context;
+  const { members, leader } = await client.cluster.status({ signal });
+  const serving = members.filter(({ etcd }) => etcd !== undefined);
+  const address = (serving.find(({ id }) => id === leader?.id) ?? serving[0])?.etcd;
+  if (address === undefined) throw new Error('--to-etcd reads through the etcd API; set etcd.addr on a node');
+  const url = new URL(`${urlOf(endpoints[0] ?? address, '/', access).protocol}//${address}`);
+  const remedy = 'this is the etcd.addr of a node, which may need --cert and --key';
+  return new Connection({ url, tls: access.tls, token: access.auth?.token, timeoutMs, signal, remedy });
+}
+
+async function warnOfExpiringKeys({ client, signal }: Context): Promise<void> {
+  for await (const { key, ttlMs } of client.list({ keysOnly: true, signal })) {
+    if (ttlMs === undefined) continue;
+    warn(`keys with a time to live of their own, such as ${key}, never expire in etcd`);
+    return;
+  }
+}
+
+/** Whether a node answers a request without credentials. */
+function admitsEverybody(context: Context): Promise<boolean> {
+  const { ca } = context.access.tls ?? {};
+  const anonymous = {
+    ...context,
+    access: { ...context.access, auth: undefined, tls: context.access.tls && { ...(ca && { ca }) } },
+  };
+  return tryEndpoints(anonymous, 'no node says whether it requires credentials', async (endpoint, ms) => {
+    const { status } = await getFrom(anonymous, endpoint, PATHS.auth, ms);
+    if (status !== 200 && status !== 401) throw new Error(`status ${status}`);
+    return status === 200;
+  });
+}

@@ -1,0 +1,201 @@
+/** `kv import`: loads JSON lines or CSV, with a limited number of concurrent writes. */
+
+import { createReadStream } from 'node:fs';
+import { stat, type FileHandle } from 'node:fs/promises';
+import { addAbortSignal } from 'node:stream';
+import { SessionExpiredError } from 'quorumkv-client';
+import { isTimedJobKey } from '../../../api/queues.js';
+import { messageOf } from '../../../configs/problem.js';
+import { openStdin, type Context } from '../context.js';
+import { checkEntries, checkJobSupport } from './check.js';
+import { LineError, type Entry, type EntryWithLine, type OnIgnored } from './entry.js';
+import { readEntries, type ReadOptions } from './formats.js';
+import { openTemporaryFile } from './input.js';
+import { printable, printLine, warn } from '../output.js';
+import { createProgress } from './progress.js';
+
+/** In how many sessions one entry is tried. Even a single expiry during a write is rare. */
+const SESSIONS_MAX = 3;
+
+/** How many things that were left out are named. */
+const WARNINGS_MAX = 20;
+
+/** The records of jobs with a deadline that wait in memory, if the input is read only once. */
+const KEPT_JOBS_MAX = 1_000_000;
+
+const CHUNK_BYTES = 64 << 10;
+
+/** Opens the input; reading stops when the signal is aborted. */
+type Source = (signal: AbortSignal) => AsyncIterable<Buffer>;
+
+export interface ImportFlags extends ReadOptions {
+  /** Whether all entries are checked before the first write. */
+  readonly check: boolean;
+  readonly concurrency: number;
+}
+
+export async function importFile(
+  context: Context,
+  given: string | undefined,
+  flags: ImportFlags,
+): Promise<void> {
+  if (given === undefined && process.stdin.isTTY) throw new Error('name a file to import');
+  const file = given ?? '-';
+  const name = file === '-' ? 'standard input' : printable(file);
+  const stats = file === '-' ? undefined : await stat(file);
+  const started = performance.now();
+  const tally = { entries: 0, bytes: 0 };
+  const progress = createProgress(stats?.size ?? 0);
+  const options = { ...flags, onIgnored: createIgnoredWarning(name) };
+  let source: Source = (signal) =>
+    file === '-' ? openStdin({ ...context, signal }) : addAbortSignal(signal, createReadStream(file));
+  let copy: FileHandle | undefined;
+  try {
+    if (flags.check) {
+      // Only a regular file can be read twice.
+      if (stats?.isFile() !== true) {
+        const handle = (copy = await openTemporaryFile('use --no-check'));
+        for await (const chunk of source(context.signal)) await handle.appendFile(chunk);
+        source = (signal) => readFromStart(handle, signal);
+      }
+      await checkEntries(context, readEntries(source(context.signal), options));
+    }
+    const isRereadable = flags.check || stats?.isFile() === true;
+    await load(context, source, { ...options, isRereadable }, ({ key, value }, bytesRead) => {
+      tally.entries += 1;
+      tally.bytes += Buffer.byteLength(key) + Buffer.byteLength(value);
+      progress.update(bytesRead, tally.entries);
+    });
+  } catch (error) {
+    if (tally.entries > 0)
+      warn(`stopped after ${tally.entries} entries; fix the cause and run the import again`);
+    context.signal.throwIfAborted();
+    if (!(error instanceof LineError)) throw error;
+    throw new Error(`${name}:${error.line}: ${error.message}`, { cause: error });
+  } finally {
+    progress.stop();
+    await copy?.close();
+  }
+  const { entries, bytes } = tally;
+  const elapsedMs = Math.round(performance.now() - started);
+  const perSecond = Math.round((entries * 1000) / Math.max(elapsedMs, 1));
+  await printLine(
+    context.format,
+    { imported: entries, bytes, elapsedMs, perSecond },
+    `imported ${entries} entries (${bytes} bytes) in ${(elapsedMs / 1000).toFixed(1)} s, ${perSecond} per second`,
+  );
+}
+
+/** Names each thing that is left out once, although the input is read twice. */
+function createIgnoredWarning(name: string): OnIgnored {
+  const reported = new Set<string>();
+  return (line, what) => {
+    if (reported.has(what) || reported.size > WARNINGS_MAX) return;
+    reported.add(what);
+    warn(`${name}:${line}: left out ${reported.size > WARNINGS_MAX ? 'more, which is not listed' : what}`);
+  };
+}
+
+async function* readFromStart(file: FileHandle, signal: AbortSignal): AsyncGenerator<Buffer, void> {
+  for (let position = 0; ;) {
+    signal.throwIfAborted();
+    const { buffer, bytesRead } = await file.read({ buffer: Buffer.alloc(CHUNK_BYTES), position });
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}
+
+/**
+ * Entries with the same key are written in the order of the file: each waits for the one before.
+ *
+ * The records of jobs are written last, in a second pass, so that no job runs without its value or
+ * its steps. Without a second pass, only those with a deadline wait: an overdue one moves on at
+ * once.
+ */
+async function load(
+  context: Context,
+  source: Source,
+  { concurrency, isRereadable, ...reading }: ImportFlags & { readonly isRereadable: boolean },
+  onWritten: (entry: Entry, bytesRead: number) => void,
+): Promise<void> {
+  const halt = new AbortController();
+  const signal = AbortSignal.any([halt.signal, context.signal]);
+  /** By key, so that there is one write per key at a time. Invariant: at most `concurrency`. */
+  const pending = new Map<string, Promise<void>>();
+  const failures: unknown[] = [];
+  let bytesRead = 0;
+  async function* chunks(): AsyncGenerator<Buffer, void> {
+    for await (const chunk of source(signal)) {
+      bytesRead += chunk.length;
+      yield chunk;
+    }
+  }
+
+  async function* entries(): ReturnType<typeof readEntries> {
+    let hasTimedJobs = false;
+    const kept: EntryWithLine[] = [];
+    for await (const read of checkJobSupport(context, readEntries(chunks(), reading))) {
+      const { key, ttlMs, expiresAt } = read.entry;
+      if (!isTimedJobKey(key)) yield read;
+      else if (isRereadable) hasTimedJobs = true;
+      else if ((ttlMs ?? expiresAt) === undefined) yield read;
+      else if (kept.push(read) > KEPT_JOBS_MAX)
+        throw new LineError(read.line, 'too many delayed jobs to keep in memory; leave out --no-check');
+    }
+    await Promise.all(pending.values());
+    yield* kept;
+    if (!hasTimedJobs) return;
+    for await (const read of readEntries(source(signal), reading))
+      if (isTimedJobKey(read.entry.key)) yield read;
+  }
+
+  const start = (entry: Entry, line: number) => {
+    const writing = setWithRetry(context, entry, signal)
+      .then(() => onWritten(entry, bytesRead))
+      .catch((error: unknown) => {
+        failures.push(new LineError(line, messageOf(error), error));
+        // The first failure shows the cause; the other writes would only repeat it.
+        halt.abort();
+      })
+      .finally(() => pending.delete(entry.key));
+    pending.set(entry.key, writing);
+  };
+
+  try {
+    for await (const { entry, line } of entries()) {
+      await pending.get(entry.key);
+      while (pending.size >= concurrency) await Promise.race(pending.values());
+      if (signal.aborted) break;
+      start(entry, line);
+    }
+  } catch (error) {
+    // A failed write also stops reading; then the write is the error to report.
+    if (!signal.aborted) failures.push(error);
+  }
+  await Promise.all(pending.values());
+  context.signal.throwIfAborted();
+  if (failures.length > 0) throw failures[0];
+}
+
+/**
+ * Sets the entry again if the session has expired, even if the first attempt may have been applied.
+ * That is safe: it can't be applied any more, and no other client writes these keys during an
+ * import.
+ */
+async function setWithRetry(
+  { client }: Context,
+  { key, value, ttlMs, expiresAt }: Entry,
+  signal: AbortSignal,
+): Promise<void> {
+  const date = expiresAt === undefined ? undefined : new Date(expiresAt);
+  for (let sessions = 1; ; sessions += 1) {
+    try {
+      await client.set(key, value, { ttlMs, expiresAt: date, signal });
+      return;
+    } catch (error) {
+      const expired = error instanceof SessionExpiredError && error.code === 'session-expired';
+      if (!expired || sessions === SESSIONS_MAX) throw error;
+    }
+  }
+}

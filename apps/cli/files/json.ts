@@ -1,0 +1,83 @@
+/** Entries in JSON: one per line, spread over several lines, or in an array. */
+
+import { bodyBytesMax } from '../../../api/limits.js';
+import { atLine, LineError, parseEntry, type EntryWithLine, type OnIgnored } from './entry.js';
+
+/** Fits the largest configurable value, fully escaped. Bounds memory use for a damaged file. */
+export const ENTRY_CHARACTERS_MAX = bodyBytesMax(64 << 20);
+
+/** A structural character, or the text up to the next one, including escape sequences. */
+const TOKENS = /["{}[\]\n]|(?:[^\\"{}[\]\n]+|\\[^])+|\\/g;
+
+/** Throws a `LineError` for the first invalid entry. Skips blank lines. */
+export async function* readJson(
+  chunks: AsyncIterable<string>,
+  onIgnored?: OnIgnored,
+): AsyncGenerator<EntryWithLine, void> {
+  const splitter = new Splitter();
+  let rest = '';
+  for await (const chunk of chunks) {
+    const tokens = (rest + chunk).match(TOKENS) ?? [];
+    // The character that it escapes is in the next chunk.
+    rest = tokens.at(-1) === '\\' ? (tokens.pop() ?? '') : '';
+    for (const token of tokens) if (splitter.add(token)) yield splitter.take(onIgnored);
+  }
+  if (splitter.text !== '') yield splitter.take(onIgnored);
+  if (splitter.isInArray)
+    throw new LineError(splitter.line, 'the "]" of the array is missing: is the file truncated?');
+}
+
+/** Finds the end of each entry. */
+class Splitter {
+  /** The text of the current entry; empty between entries. */
+  text = '';
+  line = 1;
+  isInArray = false;
+  #startLine = 1;
+  #depth = 0;
+  #isNested = false;
+  #isInString = false;
+
+  /** Whether the token ends an entry. A line feed in a string does: its quote is missing. */
+  add(token: string): boolean {
+    if (this.text === '' && this.#skipSeparator(token)) return false;
+    if (token === '\n') {
+      this.line += 1;
+      if (this.#isInString || this.#depth === 0) return true;
+      // Entries contain no objects. Searching for the end might read the whole file.
+      if (this.#isNested)
+        this.#refuse('does not end: a "}" is missing, or its value is an object and must be a string');
+    }
+    this.text += token;
+    if (this.text.length > ENTRY_CHARACTERS_MAX)
+      this.#refuse(`is longer than ${ENTRY_CHARACTERS_MAX} characters`);
+    if (token === '"') this.#isInString = !this.#isInString;
+    if (this.#isInString || !/^[{}[\]]$/.test(token)) return false;
+    const isOpening = token === '{' || token === '[';
+    this.#isNested ||= isOpening && this.#depth > 0;
+    this.#depth += isOpening ? 1 : -1;
+    return this.#depth <= 0;
+  }
+
+  /** Skips what lies between entries: white space, commas and the brackets of the array. */
+  #skipSeparator(token: string): boolean {
+    this.#startLine = this.line;
+    if (token === '\n') this.line += 1;
+    const isBracket = token === (this.isInArray ? ']' : '[');
+    if (isBracket) this.isInArray = !this.isInArray;
+    return isBracket || /^[\s,]*$/.test(token);
+  }
+
+  #refuse(reason: string): never {
+    throw new LineError(this.#startLine, `this entry ${reason}`);
+  }
+
+  take(onIgnored: OnIgnored | undefined): EntryWithLine {
+    const { text } = this;
+    this.text = '';
+    this.#depth = 0;
+    this.#isNested = this.#isInString = false;
+    const line = this.#startLine;
+    return { entry: atLine(line, () => parseEntry(text, (what) => onIgnored?.(line, what))), line };
+  }
+}

@@ -1,0 +1,162 @@
+/** HTTP requests to one specific node. Everything else uses the SDK. */
+
+import { text as textOf } from 'node:stream/consumers';
+import { messageOf } from '../../configs/problem.js';
+import { PATHS } from '../../api/paths.js';
+import { createAgents, Timeouts } from '../../client/transport/http.js';
+import { send, type HttpResponse } from '../../client/transport/send.js';
+import type { Access, Context } from './context.js';
+import { remedyOf, warn } from './output.js';
+
+type RequestContext = Pick<Context, 'endpoints' | 'access' | 'timeoutMs' | 'signal'>;
+
+/** @param endpoint with or without a scheme */
+export function urlOf(endpoint: string, path: string, { tls }: Access): URL {
+  const scheme = tls === undefined ? 'http' : 'https';
+  return new URL(path, /^https?:\/\//.test(endpoint) ? endpoint : `${scheme}://${endpoint}`);
+}
+
+/** Sends a GET and reads the response, whatever its status. Rejects after `ms` without one. */
+export async function getFrom(
+  context: RequestContext,
+  endpoint: string,
+  path: string,
+  ms = context.timeoutMs,
+) {
+  const response = await openStream(context, urlOf(endpoint, path, context.access), ms);
+  return readResponse(response, ms);
+}
+
+/** `body` is the parsed text; undefined if it is not JSON, such as a proxy's error page. */
+export async function readResponse(response: HttpResponse, stallMsMax: number) {
+  const text = await textOf(bodyOf(response, stallMsMax));
+  return { status: response.statusCode ?? 0, text, body: tryParseJson(text) };
+}
+
+/**
+ * Tries the endpoints in turn, each with its share of the timeout, and returns the first result. If
+ * all fail, rejects with an `AggregateError`.
+ */
+export async function tryEndpoints<T>(
+  { endpoints, access, timeoutMs, signal }: RequestContext,
+  failure: string,
+  attempt: (endpoint: string, timeoutMs: number) => Promise<T>,
+): Promise<T> {
+  const errors: unknown[] = [];
+  const reasons: string[] = [];
+  for (const endpoint of endpoints) {
+    try {
+      return await attempt(endpoint, timeoutMs / endpoints.length);
+    } catch (error) {
+      signal.throwIfAborted();
+      errors.push(error);
+      reasons.push(`${urlOf(endpoint, '/', access).host}: ${messageOf(error)}`);
+    }
+  }
+  throw new AggregateError(errors, `${failure}: ${reasons.join('; ')}`, { cause: errors.at(-1) });
+}
+
+/** GETs JSON from the first endpoint that succeeds, for routes that the SDK has no method for. */
+export function getFromAny(context: RequestContext, path: string): Promise<unknown> {
+  return tryEndpoints(context, 'no node could serve the request', async (endpoint, ms) => {
+    const { status, body } = await getFrom(context, endpoint, path, ms);
+    if (status === 200 && body !== undefined) return body;
+    const reason =
+      status === 404 ? 'not supported by its release' : (stringIn(body, 'detail') ?? String(status));
+    throw new Error(reason, { cause: body });
+  });
+}
+
+/** How long a command runs before it reports that no node is ready. */
+const WARN_AFTER_MS = 1_000;
+
+/**
+ * Calls are retried silently until they time out, so this warns early on a terminal if no node is
+ * ready. Returns a function to call when the command has ended.
+ */
+export function warnIfNotReady(context: Context): () => void {
+  if (!process.stderr.isTTY) return () => undefined;
+  const done = new AbortController();
+  const signal = AbortSignal.any([context.signal, done.signal]);
+  /** Why the node is not ready; undefined if it is, null if it does not respond. */
+  const reasonAt = async (endpoint: string): Promise<string | null | undefined> => {
+    try {
+      const { body } = await getFrom({ ...context, signal }, endpoint, PATHS.readyz, WARN_AFTER_MS);
+      return stringIn(body, 'reason');
+    } catch (error) {
+      const remedy = remedyOf(error);
+      return remedy === undefined ? null : `${messageOf(error)}; ${remedy}`;
+    }
+  };
+  const report = async (): Promise<void> => {
+    const reasons = await Promise.all(context.endpoints.map(reasonAt));
+    if (reasons.includes(undefined) || signal.aborted) return;
+    const reason = reasons.find((given) => given !== null);
+    const state =
+      reason === undefined ? `responds yet at ${context.endpoints.join(', ')}` : `is ready yet: ${reason}`;
+    warn(`no node ${state}`);
+  };
+  const timer = setTimeout(() => void report(), WARN_AFTER_MS);
+  return () => {
+    clearTimeout(timer);
+    done.abort();
+  };
+}
+
+/** A string field of a JSON body, such as the `detail` of a problem document. */
+export function stringIn(body: unknown, name: string): string | undefined {
+  const value: unknown = typeof body === 'object' && body !== null ? Reflect.get(body, name) : undefined;
+  return typeof value === 'string' ? value : undefined;
+}
+
+/** Parses JSON; undefined if it is invalid. */
+export function tryParseJson(json: string): unknown {
+  try {
+    return JSON.parse(json);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Sends a GET. Resolves with the response once its headers arrive; rejects after `headMsMax`. */
+export async function openStream(
+  { access: { auth, tls, fastPath }, signal }: Pick<Context, 'access' | 'signal'>,
+  url: URL,
+  headMsMax: number,
+): Promise<HttpResponse> {
+  const headers = auth === undefined ? {} : { authorization: `Bearer ${auth.token}` };
+  const timeouts = new Timeouts({ remainingMs: headMsMax, phaseMs: headMsMax, signal });
+  try {
+    const response = await send(
+      createAgents({}, tls),
+      { method: 'GET', url: url.href, headers },
+      timeouts,
+      fastPath,
+    );
+    timeouts.clear();
+    return response.once('close', () => timeouts.end());
+  } catch (error) {
+    timeouts.end();
+    const { timedOutMs } = timeouts.failure(error);
+    throw timedOutMs === undefined ? error : new Error(`no response within ${Math.round(headMsMax)} ms`);
+  }
+}
+
+/** Yields the body. Throws if the connection breaks, or a chunk takes more than `stallMsMax`. */
+export async function* bodyOf(response: HttpResponse, stallMsMax: number): AsyncGenerator<Uint8Array> {
+  const startTimer = () =>
+    setTimeout(
+      () => response.destroy(new Error(`nothing received for ${Math.round(stallMsMax / 1000)} s`)),
+      stallMsMax,
+    );
+  let timer = startTimer();
+  try {
+    for await (const chunk of response as AsyncIterable<Uint8Array>) {
+      clearTimeout(timer);
+      yield chunk;
+      timer = startTimer();
+    }
+  } finally {
+    clearTimeout(timer);
+  }
+}

@@ -1,0 +1,171 @@
+/** `kv get`, `kv set`, `kv incr`, `kv expire`, `kv delete` and `kv watch`. */
+
+import { TooLargeError } from 'quorumkv-client';
+import type { EntryOptions, SetOptions, WatchEvent, WatchOptions } from 'quorumkv-client';
+import { TXN_OPS_MAX } from '../../../api/limits.js';
+import { EXIT, readStdin, type Context } from '../context.js';
+import { cellOf, describeDuration, print, printLine, printable, warn, write } from '../output.js';
+import { wireValue, type Value } from '../value.js';
+
+/** Size of the values deleted in one step: the history keeps them for a while. */
+const STEP_BYTES = 16 << 20;
+
+export async function get(
+  context: Context,
+  key: string,
+  flags: Pick<EntryOptions, 'verbose' | 'revision'>,
+): Promise<number> {
+  const { client, format, consistency, signal, isPrompt } = context;
+  const entry = await client.getEntry(key, { ...flags, consistency, signal });
+  if (entry === undefined) return notFound(key);
+  const { value, revision, ...rest } = entry;
+  if (format === 'plain') {
+    // Exactly the bytes of the value, so that `kv get a | kv set b -` makes a copy.
+    await write(process.stdout, value);
+    // The output of the next command must start on a new line.
+    if (isPrompt) await write(process.stdout, '\n');
+    return EXIT.done;
+  }
+  const more = flags.verbose === true ? (['version', 'createRevision', 'lease'] as const) : [];
+  await print(
+    format,
+    [{ ...rest, key, ...wireValue(value), revision }],
+    ['key', 'value', 'revision', ...more],
+    [[key, cellOf(value), revision, ...more.map((name) => rest[name] ?? '')]],
+  );
+  return EXIT.done;
+}
+
+/** `-` reads the value from standard input, except at the prompt, where it is the value. */
+export async function set(
+  context: Context,
+  key: string,
+  argument: string,
+  { ttl: ttlMs, ...conditions }: Omit<SetOptions, 'ttlMs'> & { ttl?: number },
+): Promise<void> {
+  const { client, format, signal } = context;
+  const value = argument === '-' && !context.isPrompt ? await readStdin(context) : argument;
+  const { revision } = await client.set(key, value, { ...conditions, ttlMs, signal });
+  const text = `set ${printable(key)}, revision ${revision}`;
+  await printLine(format, { success: true, key, revision }, revision, text);
+}
+
+export async function increment(
+  { client, format, signal }: Context,
+  key: string,
+  { by, ttl, ...options }: { by: number; min?: number; max?: number; ttl?: number; expiresAt?: Date },
+): Promise<void> {
+  const { value: counter, ttlMs } = await client.incrementEntry(key, by, { ...options, ttlMs: ttl, signal });
+  await printLine(format, { success: true, key, counter, ttlMs }, counter, `${printable(key)} is ${counter}`);
+}
+
+export async function expire(
+  { client, format, signal }: Context,
+  key: string,
+  ttl: number | Date | 'never',
+): Promise<number> {
+  const ttlMs = ttl === 'never' ? null : ttl;
+  if (!(await client.expire(key, ttlMs, { signal }))) return notFound(key);
+  if (ttlMs instanceof Date) {
+    const date = ttlMs.toISOString();
+    await printLine(
+      format,
+      { success: true, key, expiresAt: ttlMs.getTime() },
+      date,
+      `${printable(key)} expires at ${date}`,
+    );
+    return EXIT.done;
+  }
+  const text = `${printable(key)} ${ttlMs === null ? 'does not expire' : `expires in ${describeDuration(ttlMs)}`}`;
+  await printLine(format, { success: true, key, ttlMs }, ttlMs ?? 'never', text);
+  return EXIT.done;
+}
+
+/** With `--prefix`, `key` is a prefix. */
+export async function remove(
+  context: Context,
+  key: string,
+  { prefix, ifRevision }: { readonly prefix?: boolean; readonly ifRevision?: string },
+): Promise<number> {
+  const { client, format, signal } = context;
+  if (prefix === true) {
+    const deleted = await removePrefix(context, key);
+    await printLine(format, { success: true, prefix: key, deleted }, deleted, `deleted ${deleted} keys`);
+    return EXIT.done;
+  }
+  const deleted = await client.delete(key, { ifRevision, signal });
+  if (deleted || format === 'json')
+    await printLine(format, { success: true, key, deleted }, 'deleted', `deleted ${printable(key)}`);
+  return deleted ? EXIT.done : notFound(key);
+}
+
+/** Falls back to deleting in steps if there is too much for one write. */
+async function removePrefix({ client, signal }: Context, prefix: string): Promise<number> {
+  try {
+    return await client.deletePrefix(prefix, { signal });
+  } catch (error) {
+    if (!(error instanceof TooLargeError)) throw error;
+  }
+  warn('too many keys for one write: deleting them in steps, not atomically');
+  let deleted = 0;
+  let keys: string[] = [];
+  let bytes = 0;
+  const flush = async () => {
+    const step = client.atomic();
+    for (const key of keys) step.delete(key);
+    await step.commit({ signal });
+    deleted += keys.length;
+    keys = [];
+    bytes = 0;
+  };
+  try {
+    for await (const { key, value } of client.list({ prefix, signal })) {
+      keys.push(key);
+      bytes += value.length;
+      if (keys.length === TXN_OPS_MAX || bytes > STEP_BYTES) await flush();
+    }
+    if (keys.length > 0) await flush();
+  } catch (error) {
+    warn(`stopped after ${deleted} keys; run it again for the others`);
+    throw error;
+  }
+  return deleted;
+}
+
+export function notFound(key: string): number {
+  warn(`key not found: ${key}`);
+  return EXIT.notFound;
+}
+
+interface WatchFlags extends WatchOptions {
+  /** The argument is a prefix. */
+  readonly prefix?: boolean;
+  /** Stop after this number of events. */
+  readonly limit?: number;
+}
+
+export async function watch(
+  { client, format, signal }: Context,
+  key: string,
+  { prefix, limit, ...options }: WatchFlags,
+): Promise<void> {
+  const target = prefix === true ? { prefix: key } : { key };
+  let seen = 0;
+  for await (const event of client.watch(target, { ...options, signal })) {
+    const { type, revision, previous } = event;
+    const detail = type === 'put' ? cellOf(event.value) : (event.reason ?? '');
+    const row = [type, event.key, revision, detail, ...(previous ? [cellOf(previous.value)] : [])];
+    // Never a table, which can't be printed until all its rows are known.
+    await print(format === 'json' ? 'json' : 'plain', [documentOf(event)], [], [row]);
+    seen += 1;
+    if (seen === limit) break;
+  }
+}
+
+function documentOf(event: WatchEvent<Value>): object {
+  const { previous, ...rest } = event;
+  const before = previous && { previous: { ...previous, value: undefined, ...wireValue(previous.value) } };
+  if (rest.type === 'delete') return { ...rest, ...before };
+  const { value, ...change } = rest;
+  return { ...change, ...wireValue(value), ...before };
+}

@@ -1,0 +1,100 @@
+/** Parsers for arguments and options. Every command loads this file, so keep its imports light. */
+
+import { InvalidArgumentError } from 'commander';
+import { TTL_MS_MAX } from '../../api/limits.js';
+import { splitList } from '../../configs/sources/peers.js';
+import { explainSeparator, readDurationMs, readSizeBytes, type Amount } from '../../api/units.js';
+import { readDate } from './date.js';
+
+export const FILE_FORMATS = ['jsonl', 'csv', 'tsv'] as const;
+
+export type FileFormat = (typeof FILE_FORMATS)[number];
+
+/** The format that a file name implies. */
+export function formatOf(file: string): FileFormat {
+  const [, extension = 'jsonl'] = /\.(csv|tsv)(\.gz)?$/i.exec(file) ?? [];
+  return extension.toLowerCase() as FileFormat;
+}
+
+/** The longest delay of a timer. */
+export const TIMER_MS_MAX = 2_147_483_647;
+
+/** In milliseconds. A unit is required. */
+export function parseDuration(text: string): number {
+  return unwrap(readDurationMs(text, 'ms', { min: 1, max: TIMER_MS_MAX }));
+}
+
+/** A time to live. It may exceed other durations, since no timer here has to wait for it. */
+export function parseTtl(text: string): number {
+  return unwrap(readDurationMs(text, 'ms', { min: 1, max: TTL_MS_MAX }));
+}
+
+export function parseDate(text: string): Date {
+  return new Date(
+    readDate(text, (fault) => {
+      throw new InvalidArgumentError(`It ${fault}.`);
+    }),
+  );
+}
+
+export function parseSize(text: string): number {
+  return unwrap(readSizeBytes(text, { min: 1, max: Number.MAX_SAFE_INTEGER }));
+}
+
+function unwrap(amount: Amount): number {
+  if (amount.ok) return amount.value;
+  throw new InvalidArgumentError(`It ${amount.problem}.`);
+}
+
+export const parseEndpoints = listOf('node');
+export const parseRoles = listOf('role');
+
+function listOf(what: string): (text: string) => string[] {
+  return (text) => {
+    const list = splitList(text);
+    if (list.length === 0) throw new InvalidArgumentError(`Name at least one ${what}.`);
+    return list;
+  };
+}
+
+export const parseCount = countUpTo(Number.MAX_SAFE_INTEGER, 'a positive whole number');
+export const parseConcurrency = countUpTo(128, 'a number from 1 to 128');
+export const parseRevisionBump = countUpTo(10 ** 13 - 1, 'a positive whole number of at most 13 digits');
+
+function countUpTo(max: number, what: string): (text: string) => number {
+  return (text) => {
+    const separator = explainSeparator(text);
+    if (separator !== undefined) throw new InvalidArgumentError(`It ${separator}.`);
+    const n = Number(text);
+    if (Number.isInteger(n) && n >= 1 && n <= max) return n;
+    throw new InvalidArgumentError(`Give ${what}.`);
+  };
+}
+
+/** A label of the WHATWG Encoding Standard. */
+export function parseEncoding(label: string): string {
+  try {
+    return new TextDecoder(label).encoding;
+  } catch {
+    throw new InvalidArgumentError('Give a name such as utf-8, utf-16le, windows-1252 or shift_jis.');
+  }
+}
+
+/** Throws if one of these options was given. */
+export function refuseFlags(flags: object, names: readonly string[], reason: string): void {
+  const name = names.find((known) => known in flags);
+  if (name !== undefined) throw new Error(`--${name.replace(/[A-Z]/g, '-$&').toLowerCase()} ${reason}`);
+}
+
+/** Adds a likely remedy to a message of commander. */
+export function withRemedy(message: string): string {
+  return message.replace(
+    /^(error: too many arguments for 'set'\.) .*/,
+    '$1 A value with spaces goes in quotes.',
+  );
+}
+
+export function parseInteger(text: string): number {
+  if (/^-?\d+$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+  throw new InvalidArgumentError('Give a whole number.');
+}

@@ -1,0 +1,134 @@
+/** The global options and all commands of `kv`. */
+
+import { Argument, Option } from 'commander';
+import { packageVersion } from '../../configs/version.js';
+import { parsePath } from '../../configs/sources/path-option.js';
+import { CONSISTENCIES } from '../../api/types.js';
+import { addAuthCommands } from './auth/commands.js';
+import { addRestoreCommands } from './backups/commands.js';
+import { addClusterCommands } from './cluster/commands.js';
+import { KVCommand } from './command.js';
+import { completionScript, SHELLS, type Shell } from './completion.js';
+import { EXIT, type Context, type GlobalOptions } from './context.js';
+import { addFileCommands } from './files/commands.js';
+import { groupCommands } from './help.js';
+import { addKeyCommands } from './keys/commands.js';
+import { warnIfNotReady } from './http.js';
+import { parseDuration, parseEndpoints, withRemedy } from './options.js';
+import { FORMATS, write } from './output.js';
+import { addQueueCommands } from './queues/commands.js';
+
+const DEFAULT_ENDPOINTS = 'http://127.0.0.1:8080,http://127.0.0.1:8090,http://127.0.0.1:8100';
+
+export interface ProgramOptions {
+  /** Runs a command with these options, and keeps the exit code that it resolves with. */
+  readonly execute: (
+    options: GlobalOptions,
+    body: (context: Context) => Promise<number>,
+    timeoutMs?: number,
+  ) => Promise<void>;
+  /**
+   * Runs if there is no command. Absent at the prompt, where usage errors are thrown instead of
+   * ending the process.
+   */
+  readonly prompt?: (context: Context, options: GlobalOptions) => Promise<number>;
+}
+
+export function createProgram({ execute, prompt }: ProgramOptions): KVCommand {
+  const program: KVCommand = new KVCommand('kv', (command, handler, timeoutMs) => {
+    // The prompt waits for a person, and backups are read without a node.
+    const readsBackups = command.name() === 'restore' || command.parent?.name() === 'backups';
+    const usesCluster = command !== program && !readsBackups;
+    const body = async (context: Context): Promise<number> => {
+      const end = usesCluster ? warnIfNotReady(context) : undefined;
+      try {
+        const code = await handler(context);
+        return typeof code === 'number' ? code : EXIT.done;
+      } finally {
+        end?.();
+      }
+    };
+    return execute(command.optsWithGlobals<GlobalOptions>(), body, timeoutMs);
+  });
+  // Set before commands are added, which inherit it.
+  if (prompt === undefined) program.exitOverride().configureOutput({ outputError: () => undefined });
+  else program.configureOutput({ outputError: (text, print) => print(withRemedy(text)) });
+  addOptions(program);
+  addKeyCommands(program);
+  addQueueCommands(program);
+  addFileCommands(program);
+  addRestoreCommands(program);
+  addClusterCommands(program);
+  addAuthCommands(program);
+  addLocalCommands(program);
+  groupCommands(program);
+  return program.defaultHandler((context) => {
+    if (prompt === undefined) throw new Error('a command is missing; type help for a list of commands');
+    return prompt(context, program.opts<GlobalOptions>());
+  });
+}
+
+function addOptions(program: KVCommand): void {
+  program
+    .description('Command-line client for a quorumkv cluster; connects to any of its nodes.')
+    .configureHelp({ showGlobalOptions: true })
+    .version(packageVersion(), '-V, --version', 'print the version')
+    .addOption(
+      new Option(
+        '-e, --endpoints <list>',
+        'nodes, separated by commas: http://host:port, https://host:port or host:port',
+      )
+        .env('KV_ENDPOINTS')
+        .argParser(parseEndpoints)
+        .default(parseEndpoints(DEFAULT_ENDPOINTS), DEFAULT_ENDPOINTS),
+    )
+    .addOption(
+      new Option('-o, --output <format>', 'default: table on a terminal, plain in a pipe').choices(FORMATS),
+    )
+    .addOption(new Option('--json', 'the same as --output json').implies({ output: 'json' }))
+    .addOption(
+      new Option('--consistency <level>', 'consistency of reads; default: linearizable').choices(
+        CONSISTENCIES,
+      ),
+    )
+    .option(
+      '--timeout <duration>',
+      'time limit of one call, including retries, such as 500ms or 5s; default: 10s (import: 60s per entry)',
+      parseDuration,
+    )
+    .addOption(new Option('--token <token>', 'access token; prefer the environment variable').env('KV_TOKEN'))
+    .addOption(
+      new Option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https')
+        .argParser(parsePath)
+        .env('KV_CA'),
+    )
+    .option('--no-fast-path', 'send every request with got, which takes longer to load')
+    .addOption(new Option('--cert <file>', 'client certificate, in PEM').argParser(parsePath).env('KV_CERT'))
+    .addOption(new Option('--key <file>', 'private key of --cert, in PEM').argParser(parsePath).env('KV_KEY'))
+    .examples(`
+  kv set greeting hello            store a value
+  kv get greeting                  print it
+  kv --endpoints n1:8080,n2:8080 status
+  kv list users/
+  kv watch --prefix users/
+  kv export backup.jsonl && kv import backup.jsonl
+  kv                               start an interactive prompt
+
+Exit codes: 0 done, 1 error, 2 key not found.`);
+}
+
+/** Commands that do not contact the cluster. */
+function addLocalCommands(program: KVCommand): void {
+  program
+    .command('completion')
+    .description('Print a completion script for the shell.')
+    .addArgument(new Argument('<shell>').choices(SHELLS))
+    .action((shell: Shell) => write(process.stdout, completionScript(program, shell))).examples(`
+  source <(kv completion bash)     in ~/.bashrc
+  source <(kv completion zsh)      in ~/.zshrc, after compinit
+  kv completion fish | source      in ~/.config/fish/config.fish`);
+  program
+    .command('version')
+    .description('Print the version of this program; `kv status` shows those of the nodes.')
+    .action(() => write(process.stdout, `${packageVersion()}\n`));
+}

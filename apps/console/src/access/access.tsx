@@ -1,0 +1,259 @@
+import type { ComponentChildren } from 'preact';
+import { useState } from 'preact/hooks';
+import { TOKEN_LABEL_LENGTH_MAX } from '../../../../api/limits.js';
+import { describeKeys } from '../../../../api/rules.js';
+import type { AuthResponse, TokenResponse } from '../../../../api/types.js';
+import { call } from '../api.js';
+import { type Action, useAction, usePolled } from '../hooks.js';
+import {
+  ActionButton,
+  CopyButton,
+  Field,
+  type FieldReader,
+  Outcome,
+  PolledAlert,
+  submitTo,
+  Table,
+} from '../components.js';
+import { dateTime } from '../format.js';
+import { Escaped } from '../keys/parts.js';
+import { type Column, Records } from '../store/tables.js';
+
+const POLL_MS = 2_000;
+const OPEN_QUESTION =
+  'Stop requiring credentials? Anybody may then do everything on nodes without auth.clients.';
+
+function pathOf(kind: 'users' | 'roles', name: string): string {
+  return `auth/${kind}/${encodeURIComponent(name)}`;
+}
+
+/** Users, their roles and tokens, and what each role may do. */
+export function Access() {
+  const polled = usePolled((signal) => call<AuthResponse>('auth', { signal }), POLL_MS);
+  const { value: auth, error, refresh } = polled;
+  const action = useAction(refresh);
+  if (auth === undefined) return <PolledAlert error={error} />;
+  return (
+    <>
+      <h1>Access</h1>
+      <Outcome action={action} />
+      <p>
+        {auth.required
+          ? 'Every node requires credentials.'
+          : 'Nodes without auth.clients in their configuration require no credentials.'}{' '}
+        <ActionButton
+          action={action}
+          {...(auth.required && { question: OPEN_QUESTION })}
+          work={() => change('PATCH', 'auth', { required: !auth.required })}
+        >
+          {auth.required ? 'Stop requiring credentials' : 'Require credentials'}
+        </ActionButton>
+      </p>
+      <Users auth={auth} action={action} />
+      {auth.users.length > 0 && <Tokens auth={auth} action={action} />}
+      <Roles auth={auth} action={action} />
+    </>
+  );
+}
+
+async function change(method: 'PUT' | 'PATCH' | 'DELETE', path: string, body?: object): Promise<string> {
+  await call(path, { method, ...(body && { body }) });
+  return 'Done.';
+}
+
+interface SectionProps {
+  readonly auth: AuthResponse;
+  readonly action: Action;
+}
+
+function Users({ auth, action }: SectionProps) {
+  return (
+    <>
+      <h2>Users</h2>
+      <Table head={['User', 'Roles', '']}>
+        {auth.users.map(({ name, roles }) => (
+          <tr key={name}>
+            <td>{name}</td>
+            <td>{roles.join(', ')}</td>
+            <td class="number">
+              <ActionButton
+                class="danger"
+                action={action}
+                question={`Delete ${name} with all tokens?`}
+                work={() => change('DELETE', pathOf('users', name))}
+              >
+                Delete
+              </ActionButton>
+            </td>
+          </tr>
+        ))}
+      </Table>
+      <ChangeForm
+        button="Save"
+        action={action}
+        send={(field) => {
+          const roles = field('roles').split(/[\s,]+/);
+          return change('PUT', pathOf('users', field('name')), {
+            roles: roles.filter((role) => role !== ''),
+          });
+        }}
+      >
+        <Field label="User" name="name" required />
+        <Field label="Roles" name="roles" placeholder="app, admin" />
+      </ChangeForm>
+    </>
+  );
+}
+
+type Token = AuthResponse['users'][number]['tokens'][number] & { readonly user: string };
+
+const TOKEN_COLUMNS: readonly Column<Token>[] = [
+  { name: 'User', render: ({ user }) => user },
+  {
+    name: 'Label',
+    render: ({ label }) => (label === undefined ? <span class="muted">none</span> : <Escaped text={label} />),
+  },
+  { name: 'Id', render: ({ id }) => <code>{id}</code> },
+  { name: 'Created', render: ({ created }) => <time dateTime={created}>{dateTime(created)}</time> },
+];
+
+function Tokens({ auth, action }: SectionProps) {
+  const [created, setCreated] = useState<TokenResponse & { readonly user: string }>();
+  const tokens = auth.users.flatMap(({ name, tokens: own }) =>
+    own.map((token) => ({ ...token, user: name })),
+  );
+  const create = async (field: FieldReader): Promise<string> => {
+    const [user, label] = [field('user'), field('label').trim()];
+    const query = label === '' ? {} : { label };
+    setCreated({
+      user,
+      ...(await call<TokenResponse>(`${pathOf('users', user)}/tokens`, { method: 'POST', query })),
+    });
+    return 'Done.';
+  };
+  const renderRevoke = ({ user, id, label = id }: Token) => (
+    <ActionButton
+      class="danger"
+      action={action}
+      question={`Revoke the token ${label} of ${user}? Its clients are refused at once.`}
+      work={() => change('DELETE', `${pathOf('users', user)}/tokens/${id}`)}
+    >
+      Revoke
+    </ActionButton>
+  );
+  return (
+    <section aria-label="Tokens">
+      <h2>Tokens</h2>
+      {tokens.length > 0 && (
+        <Records
+          columns={[...TOKEN_COLUMNS, { name: '', class: 'actions', render: renderRevoke }]}
+          rows={tokens}
+          identify={({ user, id }) => `${user} ${id}`}
+        />
+      )}
+      <ChangeForm button="New token" action={action} send={create}>
+        <label>
+          User
+          <select name="user">
+            {auth.users.map(({ name }) => (
+              <option key={name}>{name}</option>
+            ))}
+          </select>
+        </label>
+        <Field label="Label" name="label" placeholder="what it is for" maxLength={TOKEN_LABEL_LENGTH_MAX} />
+      </ChangeForm>
+      {created && (
+        <p class="notice" role="status">
+          The token of {created.user}, which will not be shown again: <code>{created.token}</code>{' '}
+          <CopyButton text={created.token} />
+        </p>
+      )}
+    </section>
+  );
+}
+
+function Roles({ auth, action }: SectionProps) {
+  return (
+    <>
+      <h2>Roles</h2>
+      <p class="muted">The longest prefix of a key decides. The role admin may do everything.</p>
+      <Table head={['Role', 'Right', 'Keys that begin with', '']}>
+        {auth.roles.flatMap(({ name, rules }) =>
+          rules.map(({ prefix, right }) => (
+            <tr key={`${name} ${prefix}`}>
+              <td>{name}</td>
+              <td>{right}</td>
+              <td>{prefix === '' ? '(every key)' : <Escaped text={prefix} />}</td>
+              <td class="number">
+                <ActionButton
+                  class="danger"
+                  action={action}
+                  work={() => change('PUT', pathOf('roles', name), { revoke: [prefix] })}
+                >
+                  Remove
+                </ActionButton>
+              </td>
+            </tr>
+          )),
+        )}
+        {auth.roles.flatMap(({ name, ranges = [] }) =>
+          ranges.map((rule) => (
+            <tr key={`${name} ${describeKeys(rule)}`}>
+              <td>{name}</td>
+              <td>{rule.right}</td>
+              <td>
+                <Escaped text={describeKeys(rule)} />
+              </td>
+              <td class="muted">granted through the etcd API</td>
+            </tr>
+          )),
+        )}
+      </Table>
+      <ChangeForm
+        button="Add"
+        action={action}
+        send={(field) => {
+          const grant = [{ prefix: field('prefix'), right: field('right') }];
+          return change('PUT', pathOf('roles', field('name')), { grant });
+        }}
+      >
+        <Field label="Role" name="name" required />
+        <label>
+          Right
+          <select name="right">
+            <option>read</option>
+            <option>write</option>
+            <option>deny</option>
+          </select>
+        </label>
+        <Field label="Prefix" name="prefix" placeholder="app/" />
+      </ChangeForm>
+    </>
+  );
+}
+
+interface FormProps {
+  readonly button: string;
+  readonly action: Action;
+  readonly send: (field: FieldReader) => Promise<string>;
+  readonly children: ComponentChildren;
+}
+
+/** A form that is cleared after a successful change. */
+function ChangeForm({ button, action, send, children }: FormProps) {
+  const submit = submitTo((field, form) =>
+    action.run(async () => {
+      const message = await send(field);
+      form.reset();
+      return message;
+    }),
+  );
+  return (
+    <form class="fields" onSubmit={submit}>
+      {children}
+      <button type="submit" disabled={action.isBusy}>
+        {button}
+      </button>
+    </form>
+  );
+}

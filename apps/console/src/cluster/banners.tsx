@@ -1,0 +1,77 @@
+import type { ComponentChildren } from 'preact';
+import type { AlarmsResponse } from '../../../../api/observability.js';
+import { call } from '../api.js';
+import { usePolled } from '../hooks.js';
+import { useRights } from '../rights.js';
+import { findNetworkAddress } from './exposure.js';
+import { BACKUPS, describeHealth, findProblems, OUTAGE } from './problems.js';
+import type { StatusProps } from './status.js';
+
+const ALARMS_POLL_MS = 5_000;
+
+interface BannerProps {
+  readonly level: 'good' | 'neutral' | 'warning' | 'critical';
+  readonly title: string;
+  readonly children?: ComponentChildren;
+}
+
+export function Banner({ level, title, children }: BannerProps) {
+  return (
+    <div class={`banner ${level}`}>
+      <strong>{title}</strong> {children}
+    </div>
+  );
+}
+
+interface BannersProps extends StatusProps {
+  readonly node?: string;
+  /** Further warnings. */
+  readonly children?: ComponentChildren;
+}
+
+/** One banner for each cause of trouble in the cluster, or for those that concern `node`. */
+export function Banners({ status, node, children }: BannersProps) {
+  const { isAdmin } = useRights();
+  const { value } = usePolled((signal) => call<AlarmsResponse>('cluster/alarms', { signal }), ALARMS_POLL_MS);
+  const problems = findProblems(status, value?.alarms ?? []);
+  const shown = problems.filter(
+    ({ cause, nodes }) =>
+      node === undefined || nodes.includes(node) || (cause === OUTAGE && status.leaderId === null),
+  );
+  return (
+    <div class="banners" role="status">
+      {shown.map(({ cause, level, messages: [first = '', ...others], remedies }) => (
+        <Banner key={cause} level={level} title={first}>
+          {others.join(' ')}
+          <p class="muted">
+            {remedies.join(' ')} {cause === BACKUPS && isAdmin && <a href="#/backups">See the backups</a>}
+          </p>
+        </Banner>
+      ))}
+      {node === undefined && <OpenBanner status={status} />}
+      {children}
+      {node === undefined && problems.length === 0 && <HealthBanner status={status} />}
+    </div>
+  );
+}
+
+function HealthBanner({ status }: StatusProps) {
+  if (status.members.some(({ reachable }) => reachable === null))
+    return <Banner level="neutral" title="The leader has not said in time which nodes are up." />;
+  return <Banner level="good" title={describeHealth(status)} />;
+}
+
+/** Warns if the cluster requires no credentials, unless only its own machine can reach it. */
+function OpenBanner({ status }: StatusProps) {
+  const address = findNetworkAddress(status.members, location.host);
+  if (!useRights().isOpen || address === undefined) return null;
+  return (
+    <Banner level="warning" title="This cluster is open to the network.">
+      Whoever can reach {address} may read, change and delete everything.
+      <p class="muted">
+        Give every node the same auth.peerSecret. Then create an administrator with a token under{' '}
+        <a href="#/access">Access</a>, and require credentials.
+      </p>
+    </Banner>
+  );
+}

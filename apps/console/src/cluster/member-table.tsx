@@ -1,0 +1,92 @@
+import type { ComponentChildren } from 'preact';
+import type { ClusterStatusResponse, MemberStatus } from '../../../../api/types.js';
+import { count, duration } from '../format.js';
+import { CONDITION_TEXT, conditionOf } from './health.js';
+import { NodeName, nodeStyle } from './node-name.js';
+
+interface TableProps {
+  readonly status: ClusterStatusResponse;
+  readonly actions?: (member: MemberStatus) => ComponentChildren;
+}
+
+/** The progress of each member. */
+export function MemberTable({ status, actions }: TableProps) {
+  const members = [...status.members].sort((a, b) => (a.id < b.id ? -1 : 1));
+  const hasLeader = status.leaderId !== null;
+  // On a narrow screen, the numbers are hidden to make space for the buttons.
+  const numberClass = actions === undefined ? '' : 'minor';
+  return (
+    <div class="scroll">
+      <table>
+        <thead>
+          <tr>
+            <th>Node</th>
+            <th>State</th>
+            <th class="minor">Replicated</th>
+            <th class={`number ${numberClass}`}>Behind</th>
+            <th class="number minor">Last heard</th>
+            <th class="minor">HTTP address</th>
+            <th class="minor">Version</th>
+            {actions && <th class="number">Actions</th>}
+          </tr>
+        </thead>
+        <tbody>
+          {members.map((member) => {
+            const condition = conditionOf(member, hasLeader);
+            return (
+              <tr key={member.id}>
+                <th scope="row" class="wraps">
+                  <NodeName id={member.id} />
+                </th>
+                <td class="tight">
+                  <span class={`state ${condition}`}>{CONDITION_TEXT[condition]}</span>
+                  {!member.voter && ' (learner)'}
+                </td>
+                <td class="minor">
+                  <Progress member={member} lastIndex={status.commitIndex} />
+                </td>
+                <td class={`number ${numberClass}`}>
+                  {member.role === 'leader' || member.lagEntries === null ? '–' : count(member.lagEntries)}
+                </td>
+                <td class="number minor">
+                  {member.role === 'leader' || member.lastContactMs === null
+                    ? '–'
+                    : `${duration(member.lastContactMs)} ago`}
+                </td>
+                <td class="minor wraps address">{member.http}</td>
+                <td class="minor">{member.version ?? '–'}</td>
+                {actions && (
+                  <td class="number">
+                    <div class="buttons">{actions(member)}</div>
+                  </td>
+                )}
+              </tr>
+            );
+          })}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+function Progress({ member, lastIndex }: { readonly member: MemberStatus; readonly lastIndex: number }) {
+  const { snapshot, matchIndex } = member;
+  if (snapshot !== null && snapshot.totalBytes !== null)
+    return (
+      <progress
+        style={nodeStyle(member.id)}
+        max={snapshot.totalBytes}
+        value={snapshot.bytes}
+        title={`snapshot: ${snapshot.phase}`}
+      />
+    );
+  if (matchIndex === null) return <>–</>;
+  return (
+    <progress
+      style={nodeStyle(member.id)}
+      max={Math.max(lastIndex, 1)}
+      value={matchIndex}
+      title={`index ${count(matchIndex)}`}
+    />
+  );
+}

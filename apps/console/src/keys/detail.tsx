@@ -1,0 +1,143 @@
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { GetResponse, WireValue } from '../../../../api/types.js';
+import { linkTo, useAction, usePolled } from '../hooks.js';
+import { ActionButton, Alert, Expiry, PolledAlert } from '../components.js';
+import { useRights } from '../rights.js';
+import { Editor } from './editor.js';
+import { deleteEntry, type Entry, readEntry, keepExpiry, replaceEntry, type Replacement } from './entry.js';
+import { escapeKey } from './escapes.js';
+import { Escaped, Loading } from './parts.js';
+import { ValueBlock } from './value-block.js';
+import { Versions } from './versions/versions.js';
+
+interface DetailProps {
+  /** Undefined for a new key. */
+  readonly name: string | undefined;
+  readonly suggestedKey: string;
+  readonly onSaved: (name: string) => void;
+  readonly onDeleted: () => void;
+}
+
+const POLL_MS = 2_000;
+
+/** An edit in progress, with the entry as it was when the edit began. */
+interface Draft {
+  /** Undefined if the key was missing. */
+  readonly entry: Entry | undefined;
+}
+
+/** Shows and edits one key. */
+export function Detail({ name, suggestedKey, onSaved, onDeleted }: DetailProps) {
+  const polled = usePolled(
+    async (signal) => (name === undefined ? undefined : readEntry(name, signal)),
+    POLL_MS,
+  );
+  const { value: found, error, refresh } = polled;
+  const [draft, setDraft] = useState<Draft | undefined>(
+    name === undefined ? { entry: undefined } : undefined,
+  );
+  const { mayWrite } = useRights();
+  const action = useAction();
+  const { section, button } = useFocus(name, draft !== undefined, action.error);
+  const entry = found === 'missing' ? undefined : found;
+  const isChanged =
+    draft !== undefined && found !== undefined && !action.isBusy && entry?.revision !== draft.entry?.revision;
+  const offersWrites = name !== undefined && found !== undefined && draft === undefined && mayWrite(name);
+  const edit = (): void => {
+    action.clear();
+    setDraft({ entry });
+  };
+  const save = async (seen: Entry | undefined, replacement: Replacement): Promise<string> => {
+    await replaceEntry(seen, replacement).finally(refresh);
+    setDraft(undefined);
+    onSaved(replacement.key);
+    return 'Saved.';
+  };
+  const restore = offersWrites
+    ? (value: WireValue) => save(entry, { key: name, ...value, ...keepExpiry(entry) })
+    : undefined;
+  const remove = async (seen: Entry): Promise<string> => {
+    await deleteEntry(seen);
+    onDeleted();
+    return 'Deleted.';
+  };
+  return (
+    <section class="detail" aria-label="Key" ref={section}>
+      <h2>{name === undefined ? 'New key' : <Escaped text={name} />}</h2>
+      {name !== undefined && found === undefined && error === undefined && <Loading what="value" />}
+      {found === 'missing' && <p class="muted">This key does not exist.</p>}
+      {action.error ? <Alert error={action.error} /> : <PolledAlert error={error} />}
+      {entry !== undefined && (draft === undefined || isChanged) && <Value entry={entry} />}
+      {isChanged && (
+        <p>
+          Another client has {entry === undefined ? 'deleted this key' : 'written this value'} meanwhile.{' '}
+          <button type="button" onClick={edit}>
+            Replace it
+          </button>
+        </p>
+      )}
+      {draft !== undefined && (
+        <Editor
+          entry={draft.entry}
+          name={name}
+          suggestedKey={suggestedKey}
+          isBusy={action.isBusy}
+          onCancel={() => (name === undefined ? onDeleted() : setDraft(undefined))}
+          onSave={(replacement) => action.run(() => save(draft.entry, replacement))}
+        />
+      )}
+      {offersWrites && (
+        <p class="buttons">
+          <button type="button" ref={button} onClick={edit}>
+            {entry === undefined ? 'Write' : 'Change'}
+          </button>
+          {entry && (
+            <ActionButton
+              class="danger"
+              action={action}
+              question={`Delete ${escapeKey(name)}?`}
+              work={() => remove(entry)}
+            >
+              Delete
+            </ActionButton>
+          )}
+        </p>
+      )}
+      {name !== undefined && found !== undefined && (
+        <Versions name={name} current={entry} action={action} onRestore={restore} />
+      )}
+    </section>
+  );
+}
+
+/** Scrolls the section and its error into view, and refocuses the button after an edit. */
+function useFocus(name: string | undefined, isEditing: boolean, error: Error | undefined) {
+  const section = useRef<HTMLElement>(null);
+  const button = useRef<HTMLButtonElement>(null);
+  const wasEditing = useRef(false);
+  useEffect(() => section.current?.scrollIntoView({ block: 'nearest' }), [name]);
+  useEffect(() => section.current?.querySelector('.error')?.scrollIntoView({ block: 'nearest' }), [error]);
+  useEffect(() => {
+    if (wasEditing.current) button.current?.focus();
+    wasEditing.current = isEditing;
+  }, [isEditing]);
+  return { section, button };
+}
+
+function Value({ entry }: { readonly entry: GetResponse }) {
+  return (
+    <ValueBlock name={entry.key} value={entry}>
+      , revision {entry.revision}
+      {entry.lease !== undefined && (
+        <>
+          , <a href={linkTo('leases', { id: entry.lease })}>lease {entry.lease}</a>
+        </>
+      )}
+      {entry.ttlMs !== undefined && (
+        <>
+          , <Expiry ttlMs={entry.ttlMs} revision={entry.revision} />
+        </>
+      )}
+    </ValueBlock>
+  );
+}

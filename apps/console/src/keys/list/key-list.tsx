@@ -1,0 +1,148 @@
+/** The folders and keys below a prefix, with their sizes and the beginnings of their values. */
+
+import type { PreviewEntry } from '../../../../../api/inspection/previews.js';
+import { PolledAlert } from '../../components.js';
+import { bytes, duration } from '../../format.js';
+import { linkTo } from '../../hooks.js';
+import { Concealed, Escaped, Loading, plural } from '../parts.js';
+import { toHex } from '../value.js';
+import { countListed, type Listing } from './listing.js';
+import { type FolderRow, pathOf, sizeOf } from './rows.js';
+import type { LoadedListing } from './use-listing.js';
+
+const HEX_BYTES_MAX = 16;
+
+interface KeyListProps {
+  readonly loaded: LoadedListing;
+  readonly selected: string | undefined;
+}
+
+export function KeyList({ loaded, selected }: KeyListProps) {
+  const { prefix, listing, isLoading = false, error } = loaded;
+  if (listing === undefined && error === undefined) return <Loading what="keys" />;
+  // A user with rights to some prefixes is refused any other one.
+  if (listing === undefined)
+    return (
+      <>
+        <PolledAlert error={error} />
+        {error?.code === 'forbidden' && <SearchLink text={prefix} />}
+      </>
+    );
+  const { rows, next } = listing;
+  const largest = rows.reduce((max, row) => Math.max(max, sizeOf(row)), 1);
+  return (
+    <>
+      <PolledAlert error={error} />
+      <ul class="rows" aria-busy={isLoading}>
+        {rows.map((row) =>
+          row.kind === 'folder' ? (
+            <FolderItem key={pathOf(row)} row={row} prefix={prefix} share={row.bytes / largest} />
+          ) : (
+            <KeyItem key={pathOf(row)} entry={row} prefix={prefix} isSelected={row.key === selected} />
+          ),
+        )}
+      </ul>
+      {rows.length === 0 && (
+        <p class="empty">
+          No keys with this prefix. <SearchLink text={prefix} />
+        </p>
+      )}
+      <p class="list-foot">
+        <span class="muted" role="status">
+          {rows.length > 0 && describeTotal(listing)}
+          {isLoading && ' Loading …'}
+        </span>
+        {next !== undefined && !isLoading && (
+          <button type="button" onClick={loaded.more}>
+            More
+          </button>
+        )}
+      </p>
+    </>
+  );
+}
+
+function SearchLink({ text }: { readonly text: string }) {
+  return text === '' ? null : <a href={linkTo('keys', { contains: text })}>Search for it inside names</a>;
+}
+
+function describeTotal(listing: Listing): string {
+  const { keys, isWhole } = countListed(listing);
+  const size = listing.rows.reduce((sum, row) => sum + sizeOf(row), 0);
+  return `${plural(keys, 'key')}, ${bytes(size)} ${isWhole ? 'in all' : 'so far'}.`;
+}
+
+/** A prefix may end within a name, which is shown whole: `app/db` lists `db-url`, not `-url`. */
+function nameWithin(prefix: string, path: string): string {
+  return path.slice(prefix.lastIndexOf('/') + 1);
+}
+
+interface FolderItemProps {
+  readonly row: FolderRow;
+  readonly prefix: string;
+  /** Its size, as a part of that of the largest row. */
+  readonly share: number;
+}
+
+function FolderItem({ row, prefix, share }: FolderItemProps) {
+  return (
+    <li class="folder">
+      <a href={linkTo('keys', { prefix: row.prefix })}>
+        <Escaped text={nameWithin(prefix, row.prefix)} />
+      </a>
+      <span class="about">
+        <span>{plural(row.count, 'key')}</span>
+        <span class="share" style={{ '--share': share }} />
+      </span>
+      <span class="size">{bytes(row.bytes)}</span>
+    </li>
+  );
+}
+
+interface KeyItemProps {
+  readonly entry: PreviewEntry;
+  readonly prefix: string;
+  readonly isSelected: boolean;
+}
+
+function KeyItem({ entry, prefix, isSelected }: KeyItemProps) {
+  const { key, ttlMs, valueBytes } = entry;
+  const name = nameWithin(prefix, key);
+  return (
+    <li>
+      <a href={linkTo('keys', { prefix, key })} aria-current={isSelected ? 'true' : undefined}>
+        {name === '' ? <i>(the prefix itself)</i> : <Escaped text={name} />}
+      </a>
+      <span class="about">
+        <span class="preview">
+          {valueBytes === 0 ? (
+            <i>empty</i>
+          ) : (
+            <Concealed name={key} text={entry.preview}>
+              <Preview entry={entry} />
+            </Concealed>
+          )}
+        </span>
+        {ttlMs !== undefined && <span class="tag">expires in {duration(ttlMs)}</span>}
+      </span>
+      <span class="size">{bytes(valueBytes)}</span>
+    </li>
+  );
+}
+
+function Preview({ entry: { preview, previewBase64, valueBytes } }: { readonly entry: PreviewEntry }) {
+  if (previewBase64 !== undefined)
+    return (
+      <>
+        <i>binary</i> <code>{toHex(atob(previewBase64).slice(0, HEX_BYTES_MAX))}</code>
+      </>
+    );
+  if (preview === undefined) return <i>no preview</i>;
+  const isCut = new TextEncoder().encode(preview).length < valueBytes;
+  return (
+    <code>
+      <Escaped text={preview.replace(/[ \t\r\n]+/g, ' ')} isValue />
+      {isCut && '…'}
+    </code>
+  );
+}

@@ -1,0 +1,119 @@
+/** Formats values: JSON, text or binary. */
+
+import type { WireValue } from '../../../../api/types.js';
+
+interface FormattedValue {
+  readonly kind: 'json' | 'text' | 'binary';
+  readonly text: string;
+  readonly bytes: number;
+}
+
+const JSON_START = /^\s*[{[]/;
+/** Indentation can make deeply nested JSON hundreds of times as long, and so block the page. */
+const INDENTED_LENGTH_MAX = 8 * 1024 * 1024;
+const HEX_BYTES_MAX = 4096;
+const BYTES_PER_LINE = 16;
+
+export function formatValue(value: WireValue): FormattedValue {
+  if (value.valueBase64 !== undefined) {
+    const binary = atob(value.valueBase64);
+    return { kind: 'binary', text: hexDump(binary), bytes: binary.length };
+  }
+  const bytes = sizeOfValue(value);
+  const json = prettyJson(value.value);
+  return json === undefined
+    ? { kind: 'text', text: value.value, bytes }
+    : { kind: 'json', text: json, bytes };
+}
+
+export function toWireValue(
+  value: string | undefined,
+  valueBase64: string | undefined,
+): WireValue | undefined {
+  if (value !== undefined) return { value };
+  return valueBase64 === undefined ? undefined : { valueBase64 };
+}
+
+export function sizeOfValue(value: WireValue): number {
+  return value.valueBase64 === undefined
+    ? new TextEncoder().encode(value.value).length
+    : atob(value.valueBase64).length;
+}
+
+/**
+ * The error of the parser, if `stored` is a JSON object or array and `text` is not JSON. A stored
+ * number or string says too little about what its readers expect.
+ */
+export function findJsonLoss(stored: string | undefined, text: string): string | undefined {
+  const wasJson = stored !== undefined && JSON_START.test(stored) && findJsonError(stored) === undefined;
+  return wasJson ? findJsonError(text) : undefined;
+}
+
+function findJsonError(text: string): string | undefined {
+  try {
+    JSON.parse(text);
+    return undefined;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}
+
+/** Only objects and arrays; numbers and strings are shown as they were written. */
+function prettyJson(text: string): string | undefined {
+  if (!JSON_START.test(text)) return undefined;
+  try {
+    const parsed: unknown = JSON.parse(text);
+    const pretty = JSON.stringify(parsed, null, 2);
+    if (pretty.length > INDENTED_LENGTH_MAX) return undefined;
+    // JavaScript changes large numbers and drops duplicate names: then the original text is shown.
+    return withoutSpaces(pretty) === withoutSpaces(text) ? pretty : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** A string with or without the colon of a name, a literal, or a number. */
+const JSON_TOKEN = /("[^"\\]*(?:\\.[^"\\]*)*":?|true|false|null|-?\d[\d.e+-]*)/;
+
+export interface JsonPart {
+  /** Absent for punctuation and white space. */
+  readonly kind?: 'name' | 'string' | 'literal';
+  readonly text: string;
+}
+
+/** @param json as `formatValue` returns it */
+export function splitJson(json: string): readonly JsonPart[] {
+  return json.split(JSON_TOKEN).map((text, at) => {
+    if (at % 2 === 0) return { text };
+    return { kind: text.endsWith(':') ? 'name' : text.startsWith('"') ? 'string' : 'literal', text };
+  });
+}
+
+const withoutSpaces = (text: string): string => text.replace(/\s+/g, '');
+
+/**
+ * Text areas turn all line breaks into line feeds. An unchanged text keeps those of the original
+ * value, and a changed one does if all of them were CRLF.
+ */
+export function withLineBreaksOf(original: string, edited: string): string {
+  if (original.replace(/\r\n?/g, '\n') === edited) return original;
+  const isCrlf = original.includes('\r\n') && !/\r(?!\n)|(?<!\r)\n/.test(original);
+  return isCrlf ? edited.replaceAll('\n', '\r\n') : edited;
+}
+
+/** @param binary one character for each byte */
+export function toHex(binary: string): string {
+  return Array.from(binary, (char) => char.charCodeAt(0).toString(16).padStart(2, '0')).join(' ');
+}
+
+/** Like `hexdump -C`. */
+function hexDump(binary: string): string {
+  const lines: string[] = [];
+  for (let at = 0; at < Math.min(binary.length, HEX_BYTES_MAX); at += BYTES_PER_LINE) {
+    const part = binary.slice(at, at + BYTES_PER_LINE);
+    const text = part.replace(/[^\x20-\x7e]/g, '.');
+    lines.push(`${at.toString(16).padStart(8, '0')}  ${toHex(part).padEnd(BYTES_PER_LINE * 3)} ${text}`);
+  }
+  if (binary.length > HEX_BYTES_MAX) lines.push(`… and ${binary.length - HEX_BYTES_MAX} bytes more`);
+  return lines.join('\n');
+}

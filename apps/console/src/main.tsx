@@ -1,0 +1,198 @@
+import { Fragment, render } from 'preact';
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { ClusterStatusResponse } from '../../../api/types.js';
+import type { WhoamiResponse } from '../../../api/types/whoami.js';
+import { createRights, type Rights, UNRESTRICTED } from './access/create-rights.js';
+import { type ApiError, call, setToken, token } from './api.js';
+import { StatusContext, usePolledStatus } from './cluster/status.js';
+import { Field, submitTo } from './components.js';
+import { type Route, useRoute, usePolled } from './hooks.js';
+import { escapeKey } from './keys/escapes.js';
+import { type PageProps, PAGES } from './pages.js';
+import { RightsContext } from './rights.js';
+import './style.css';
+
+const RIGHTS_POLL_MS = 3_000;
+/** Also the default name of a cluster. */
+const PRODUCT = 'quorumkv';
+
+const isRefusal = (error: ApiError | undefined): error is ApiError =>
+  error?.code === 'unauthenticated' || error?.code === 'forbidden';
+
+function App() {
+  const route = useRoute();
+  const { status, error, refresh } = usePolledStatus();
+  const { rights, refresh: refreshRights } = usePolledRights();
+  const [signIns, setSignIns] = useState(0);
+  // Pages may be long, so they aren't rendered again for every status update.
+  const page = useMemo(
+    () =>
+      rights && (
+        <RightsContext.Provider value={rights}>
+          <CurrentPage route={route} signIns={signIns} rights={rights} />
+        </RightsContext.Provider>
+      ),
+    [route, signIns, rights],
+  );
+  const isRefused = isRefusal(error);
+  // If a token is revoked, the page is only hidden, so that its input survives a new token.
+  const staysMounted = token() !== '' && status !== undefined;
+  const cluster = status?.cluster === PRODUCT ? undefined : status?.cluster;
+  useTitle([...(isRefused ? ['Sign in'] : describeRoute(route)), cluster, PRODUCT]);
+  const changeToken = (text: string): void => {
+    setToken(text);
+    setSignIns((before) => before + 1);
+    refresh();
+    refreshRights();
+  };
+  return (
+    <>
+      <header>
+        <a href="#/overview" class="brand" title={cluster}>
+          <strong>{PRODUCT}</strong> <span class="muted">{cluster}</span>
+        </a>
+        {!isRefused && rights && <Navigation current={route.page} rights={rights} />}
+        {!isRefused && rights && <User rights={rights} onSignOut={() => changeToken('')} />}
+      </header>
+      <main class={error ? 'outdated' : undefined}>
+        {isRefused ? (
+          <SignIn error={error} onToken={changeToken} />
+        ) : (
+          <UnreachableAlert error={error} status={status} />
+        )}
+        {(!isRefused || staysMounted) && (
+          <div hidden={isRefused}>
+            <StatusContext.Provider value={status}>{page}</StatusContext.Provider>
+          </div>
+        )}
+      </main>
+    </>
+  );
+}
+
+/** What the page shows, and its name. */
+function describeRoute({ page: id, params }: Route): readonly (string | undefined)[] {
+  const { name = 'No such page', subjects = [] } = PAGES.find((page) => page.id === id) ?? {};
+  const subject = subjects.map((param) => params.get(param) ?? '').find((text) => text !== '');
+  return [subject && escapeKey(subject), name];
+}
+
+/** @param parts the most specific first, since a narrow tab shows only the beginning */
+function useTitle(parts: readonly (string | undefined)[]): void {
+  const title = parts.filter((part) => part !== undefined).join(' · ');
+  useEffect(() => {
+    document.title = title;
+  }, [title]);
+}
+
+/** Undefined until the node has answered. If it can't tell, everything is offered. */
+function usePolledRights() {
+  const fetchRights = (signal: AbortSignal) => call<WhoamiResponse>('whoami', { signal });
+  const { value, error, refresh } = usePolled(fetchRights, RIGHTS_POLL_MS);
+  const known = value ?? (error === undefined || isRefusal(error) ? undefined : UNRESTRICTED);
+  const rights = useMemo(() => known && createRights(known), [JSON.stringify(known), known === UNRESTRICTED]);
+  return { rights, refresh };
+}
+
+function Navigation({ current, rights }: { readonly current: string; readonly rights: Rights }) {
+  const marked = PAGES.find(({ id }) => id === current)?.parent ?? current;
+  const offered = PAGES.filter(({ parent, needs }) => parent === undefined && needs?.isMet(rights) !== false);
+  return (
+    <nav aria-label="Pages">
+      {offered.map(({ id, name }) => (
+        <a key={id} href={`#/${id}`} aria-current={id === marked ? 'page' : undefined}>
+          {name}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+function User({ rights, onSignOut }: { readonly rights: Rights; readonly onSignOut: () => void }) {
+  const { name, isAdmin, writesAny } = rights;
+  const badge = isAdmin ? 'admin' : writesAny ? undefined : 'read-only';
+  return (
+    <div class="user">
+      {name !== null && (
+        <span title={`Signed in as ${name}`}>
+          <b>{name}</b> {badge !== undefined && badge !== name && <small>{badge}</small>}
+        </span>
+      )}
+      {token() !== '' && (
+        <button type="button" onClick={onSignOut}>
+          Sign out
+        </button>
+      )}
+    </div>
+  );
+}
+
+function CurrentPage({ rights, ...props }: PageProps & { readonly rights: Rights }) {
+  const page = PAGES.find(({ id }) => id === props.route.page);
+  if (page === undefined)
+    return (
+      <>
+        <h1>No such page</h1>
+        <a href="#/overview">Go to the overview</a>
+      </>
+    );
+  if (page.needs?.isMet(rights) === false)
+    return (
+      <>
+        <h1>{page.name}</h1>
+        <p class="muted">
+          This page needs {page.needs.text}, which {rights.name} does not have.
+        </p>
+      </>
+    );
+  // Another user must not see what the page has loaded for the previous one.
+  return <Fragment key={`${page.id} ${rights.name}`}>{page.render(props)}</Fragment>;
+}
+
+interface UnreachableAlertProps {
+  readonly error: ApiError | undefined;
+  readonly status: ClusterStatusResponse | undefined;
+}
+
+/** Shows that this node does not answer, with links to the other ones. */
+function UnreachableAlert({ error, status }: UnreachableAlertProps) {
+  if (error === undefined) return null;
+  const others = status?.members.filter(({ id }) => id !== status.id) ?? [];
+  return (
+    <p class="error" role="alert">
+      {error.message}. {status && 'The data shown is out of date. '}
+      {others.length > 0 && 'The console is also at '}
+      {others.map(({ id, http }, at) => (
+        <Fragment key={id}>
+          {at > 0 && ', '}
+          <a href={`${location.protocol}//${http}/ui/${location.hash}`}>{id}</a>
+        </Fragment>
+      ))}
+    </p>
+  );
+}
+
+function SignIn({ error, onToken }: { readonly error: ApiError; readonly onToken: (text: string) => void }) {
+  const signIn = submitTo((field) => onToken(field('token')));
+  return (
+    <form class="sign-in" onSubmit={signIn}>
+      <h1>Sign in</h1>
+      <p>
+        {token() === '' ? (
+          <>
+            This cluster requires a token. An administrator creates one with{' '}
+            <code>kv auth tokens create USER</code>.
+          </>
+        ) : (
+          error.message
+        )}
+      </p>
+      <Field label="Token" name="token" type="password" defaultValue={token()} autofocus />
+      <button type="submit">Sign in</button>
+      <p class="muted">It is kept until this tab is closed.</p>
+    </form>
+  );
+}
+
+const root = document.getElementById('app');
+if (root !== null) render(<App />, root);

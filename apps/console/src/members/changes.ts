@@ -1,0 +1,80 @@
+/** What an administrator can do with the members. */
+
+import type {
+  ChangeResponse,
+  ClusterStatusResponse,
+  MemberStatus,
+  SnapshotResponse,
+} from '../../../../api/types.js';
+import { call } from '../api.js';
+import { majorityOf } from '../cluster/health.js';
+import { bytes } from '../format.js';
+import type { Prompt } from '../prompt.js';
+
+const CHANGE_TIMEOUT_MS = 30_000;
+
+async function change(method: 'POST' | 'DELETE', path: string, body?: object): Promise<string> {
+  const signal = AbortSignal.timeout(CHANGE_TIMEOUT_MS);
+  const answer = await call<ChangeResponse>(path, { method, signal, ...(body && { body }) });
+  return answer.waitingFor === undefined ? 'Done.' : `In progress, waiting for ${answer.waitingFor}.`;
+}
+
+export function actionsFor(
+  member: MemberStatus,
+  { members, leaderId }: ClusterStatusResponse,
+): readonly Prompt[] {
+  const { id, voter } = member;
+  const path = `cluster/members/${encodeURIComponent(id)}`;
+  const voters = members.filter((one) => one.voter).length;
+  const actions: Prompt[] = [];
+  if (!voter)
+    actions.push({
+      action: 'Promote',
+      title: `Promote ${id}`,
+      effect: `${id} becomes a voter once it has caught up. Of ${voters + 1} voters, ${majorityOf(voters + 1)} must then be up.`,
+      work: () => change('POST', `${path}/promote`),
+    });
+  else if (id !== leaderId && member.reachable !== false)
+    actions.push({
+      action: 'Make leader',
+      title: `Make ${id} the leader`,
+      effect: `${leaderId ?? 'The leader'} transfers leadership to ${id}. Requests are delayed by some milliseconds.`,
+      work: () => change('POST', 'cluster/transfer', { to: id }),
+    });
+  if (members.length > 1)
+    actions.push({
+      action: 'Remove',
+      title: `Remove ${id}`,
+      isDangerous: true,
+      effect: voter
+        ? `${id} leaves the cluster and stops. Of ${voters - 1} voters, ${majorityOf(voters - 1)} must then be up. To join again, it needs an empty data directory.`
+        : `${id} leaves the cluster and stops. It has no vote.`,
+      work: () => change('DELETE', path),
+    });
+  return actions;
+}
+
+export function takeSnapshot(node: string): Prompt {
+  return {
+    action: 'Take snapshot',
+    title: 'Take a snapshot',
+    effect: `${node} writes its state to a file, without interrupting service, and truncates its log.`,
+    async work() {
+      const signal = AbortSignal.timeout(CHANGE_TIMEOUT_MS);
+      const taken = await call<Partial<SnapshotResponse>>('snapshot', { method: 'POST', signal });
+      return taken.bytes === undefined
+        ? 'In progress.'
+        : `Done: ${bytes(taken.bytes)} at index ${taken.index ?? 0}.`;
+    },
+  };
+}
+
+export function addMember(member: Readonly<Record<string, string>>): Prompt {
+  return {
+    action: 'Add',
+    title: `Add ${member['id'] ?? ''}`,
+    effect:
+      'The node must be running already, with an empty data directory and the name of this cluster. It receives all data, and becomes a voter once it has caught up.',
+    work: () => change('POST', 'cluster/members', member),
+  };
+}

@@ -1,0 +1,56 @@
+import type { MemberStatus } from '../../../../api/types.js';
+import { MemberTable } from '../cluster/member-table.js';
+import type { StatusProps } from '../cluster/status.js';
+import { Field, submitTo } from '../components.js';
+import { PromptButton, PromptDialog, type Prompts, usePrompts } from '../prompt.js';
+import { useRights } from '../rights.js';
+import { actionsFor, addMember, takeSnapshot } from './changes.js';
+
+/** Lists the members; an administrator also adds, removes and changes them. */
+export function Members({ status }: StatusProps) {
+  const { isAdmin } = useRights();
+  const prompts = usePrompts();
+  const actions = (member: MemberStatus) =>
+    actionsFor(member, status).map((one) => <PromptButton key={one.title} prompts={prompts} prompt={one} />);
+  return (
+    <>
+      <h1>Members</h1>
+      {status.waitingFor !== null && (
+        <p class="muted">A change is in progress, waiting for {status.waitingFor}.</p>
+      )}
+      <PromptDialog prompts={prompts} />
+      <MemberTable status={status} {...(isAdmin && { actions })} />
+      {isAdmin && (
+        <>
+          <h2>Add a node</h2>
+          <p class="muted">
+            A node that is started with <code>--join</code> and the RPC address of a member joins by itself.
+            Or add a waiting node here:
+          </p>
+          <AddForm prompts={prompts} />
+          <h2>Snapshots</h2>
+          <p class="muted">Nodes take snapshots by themselves as their logs grow.</p>
+          <PromptButton prompts={prompts} prompt={takeSnapshot(status.id)} label="Take a snapshot" />
+        </>
+      )}
+    </>
+  );
+}
+
+function AddForm({ prompts }: { readonly prompts: Prompts }) {
+  const add = submitTo((field) => {
+    const fields = ['id', 'raft', 'rpc', 'http'].map((name) => [name, field(name).trim()] as const);
+    prompts.ask(addMember(Object.fromEntries(fields)));
+  });
+  return (
+    <form class="fields" onSubmit={add}>
+      <Field label="Id" name="id" placeholder="node4" required />
+      <Field label="Raft address" name="raft" placeholder="host4:8082" required />
+      <Field label="RPC address" name="rpc" placeholder="host4:8081" required />
+      <Field label="HTTP address" name="http" placeholder="host4:8080" required />
+      <button type="submit" disabled={prompts.action.isBusy}>
+        Add
+      </button>
+    </form>
+  );
+}

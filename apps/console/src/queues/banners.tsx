@@ -1,0 +1,82 @@
+/** One banner for each kind of trouble, with the queues that have it. */
+
+import { findTroubles, QUEUE_TROUBLES, type QueueTrouble } from '../../../../api/queue-trouble.js';
+import type { QueueStats, QueuesResponse } from '../../../../api/types/queues.js';
+import { call } from '../api.js';
+import { Banner } from '../cluster/banners.js';
+import { count, duration } from '../format.js';
+import { usePolled } from '../hooks.js';
+import { plural } from '../keys/parts.js';
+import { QueueLink } from './parts.js';
+
+/** The largest page of the API. */
+export const QUEUES_READ = 1000;
+const QUEUES_NAMED = 5;
+const POLL_MS = 10_000;
+
+export const TROUBLE_TEXTS: Readonly<
+  Record<QueueTrouble, { readonly title: string; readonly remedy: string }>
+> = {
+  'no worker': {
+    title: 'Jobs wait without a worker.',
+    remedy: 'Start a worker, or check that it names the same queue and namespace.',
+  },
+  'dead jobs': {
+    title: 'Jobs have failed for good.',
+    remedy: 'Read their errors, and then retry or remove them.',
+  },
+  slow: {
+    title: 'Jobs wait for a long time.',
+    remedy: 'Add workers, raise the limits of the queue, or look for a handler that hangs.',
+  },
+};
+
+/** It shows no errors, since the other banners of the overview say why a cluster can't be read. */
+export function QueueBanners() {
+  const query = { limit: QUEUES_READ };
+  const { value } = usePolled((signal) => call<QueuesResponse>('queues', { query, signal }), POLL_MS);
+  if (value === undefined) return null;
+  return (
+    <>
+      {QUEUE_TROUBLES.map((trouble) => (
+        <TroubleBanner
+          key={trouble}
+          trouble={trouble}
+          queues={value.queues.filter((queue) => findTroubles(queue).includes(trouble))}
+        />
+      ))}
+      {value.cursor !== null && (
+        <Banner level="neutral" title={`This page checks only the first ${count(QUEUES_READ)} queues.`}>
+          The command <code>kv queue list</code> checks all.
+        </Banner>
+      )}
+    </>
+  );
+}
+
+function TroubleBanner({
+  trouble,
+  queues,
+}: {
+  readonly trouble: QueueTrouble;
+  readonly queues: readonly QueueStats[];
+}) {
+  if (queues.length === 0) return null;
+  const { title, remedy } = TROUBLE_TEXTS[trouble];
+  const state = trouble === 'dead jobs' ? 'dead' : 'waiting';
+  const largest = queues.toSorted((a, b) => b[state] - a[state]).slice(0, QUEUES_NAMED);
+  return (
+    <Banner level="warning" title={title}>
+      {largest.map((queue) => (
+        <p key={queue.key}>
+          <QueueLink queue={queue.key} state={state} /> has {plural(queue[state], `${state} job`)}
+          {state === 'waiting' && `, the oldest for ${duration(queue.oldestAgeMs ?? 0)}`}.
+        </p>
+      ))}
+      <p class="muted">
+        {remedy}{' '}
+        {queues.length > QUEUES_NAMED && <a href="#/queues">See all {count(queues.length)} queues</a>}
+      </p>
+    </Banner>
+  );
+}

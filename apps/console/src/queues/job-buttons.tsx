@@ -1,0 +1,82 @@
+/** Retries, removes and cancels jobs. */
+
+import type { JobDetails, JobsResponse, SettleResponse } from '../../../../api/types/queues.js';
+import { call } from '../api.js';
+import { ActionButton } from '../components.js';
+import type { Action } from '../hooks.js';
+import { escapeKey } from '../keys/escapes.js';
+import { plural } from '../keys/parts.js';
+
+const DONE = { retry: 'Retried', remove: 'Removed', cancel: 'Cancelled' };
+type Change = keyof typeof DONE;
+
+/** Resolves with the number of jobs that were still there. */
+async function settle(key: string, action: Change, ids: readonly string[]): Promise<number> {
+  if (ids.length === 0) return 0;
+  const body = { key, jobs: ids.map((id) => ({ action, id })) };
+  const { jobs } = await call<SettleResponse>('queue/settle', { method: 'POST', body });
+  return jobs.filter(({ state }) => state !== 'missing').length;
+}
+
+async function settleDead(key: string, action: Change): Promise<string> {
+  let total = 0;
+  let cursor: string | undefined;
+  do {
+    const page = await call<JobsResponse>('queue/jobs', { query: { key, state: 'dead', cursor } });
+    const ids = page.jobs.map(({ id }) => id);
+    total += await settle(key, action, ids);
+    cursor = page.cursor ?? undefined;
+  } while (cursor !== undefined);
+  return `${DONE[action]} ${plural(total, 'job')}.`;
+}
+
+interface ButtonsProps {
+  readonly queue: string;
+  readonly action: Action;
+}
+
+export function DeadJobsButtons({ queue, action }: ButtonsProps) {
+  return (
+    <p class="buttons">
+      <ActionButton action={action} question="Retry all dead jobs?" work={() => settleDead(queue, 'retry')}>
+        Retry all
+      </ActionButton>
+      <ActionButton
+        class="danger"
+        action={action}
+        question="Remove all dead jobs? They will never run."
+        work={() => settleDead(queue, 'remove')}
+      >
+        Remove all
+      </ActionButton>
+    </p>
+  );
+}
+
+export function JobButtons({ queue, action, id, state }: ButtonsProps & Pick<JobDetails, 'id' | 'state'>) {
+  if (state === 'completed' || state === 'cancelled') return null;
+  const change = (kind: Change) => async (): Promise<string> =>
+    (await settle(queue, kind, [id])) === 1
+      ? `${DONE[kind]} 1 job.`
+      : `That job is no longer ${state}: nothing was changed.`;
+  const label = state === 'dead' ? 'Remove' : 'Cancel';
+  const effect =
+    state === 'active' ? 'Its handler is aborted, and can commit nothing.' : 'It will never run.';
+  return (
+    <span class="buttons">
+      {(state === 'dead' || state === 'delayed') && (
+        <ActionButton action={action} work={change('retry')}>
+          {state === 'dead' ? 'Retry' : 'Run now'}
+        </ActionButton>
+      )}
+      <ActionButton
+        class="danger"
+        action={action}
+        question={`${label} the job ${escapeKey(id)}? ${effect}`}
+        work={change(state === 'dead' ? 'remove' : 'cancel')}
+      >
+        {label}
+      </ActionButton>
+    </span>
+  );
+}

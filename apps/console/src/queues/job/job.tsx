@@ -1,0 +1,138 @@
+/** One job: its state, its steps, its attempts, its value and its result. */
+
+import type { JobDetails, JobStatus } from '../../../../../api/types/queues.js';
+import { ApiError, call } from '../../api.js';
+import { Fact } from '../../cluster/fact.js';
+import { Outcome, PolledAlert } from '../../components.js';
+import { duration } from '../../format.js';
+import { useAction, usePolled } from '../../hooks.js';
+import { Escaped, Loading } from '../../keys/parts.js';
+import { toWireValue } from '../../keys/value.js';
+import { ValueBlock } from '../../keys/value-block.js';
+import { useRights } from '../../rights.js';
+import { JobButtons } from '../job-buttons.js';
+import { Age, formatDate, listAwaited, POLL_MS, Preview, QueueLink } from '../parts.js';
+import { Attempts } from './attempts.js';
+import { Steps } from './steps.js';
+
+const LEVELS: Partial<Record<JobStatus, string>> = { active: 'running', completed: 'good', dead: 'critical' };
+
+/** Resolves with null if there is no such job. */
+async function readJob(key: string, id: string, signal: AbortSignal): Promise<JobDetails | null> {
+  try {
+    return await call<JobDetails>('queue/job', { query: { key, id }, signal });
+  } catch (error) {
+    if (error instanceof ApiError && error.code === 'job-not-found') return null;
+    throw error;
+  }
+}
+
+export function JobPage({ queue, id }: { readonly queue: string; readonly id: string }) {
+  const { value: job, error, refresh } = usePolled((signal) => readJob(queue, id, signal), POLL_MS);
+  const action = useAction(refresh);
+  const mayChange = useRights().mayWriteAll(queue);
+  return (
+    <>
+      <div class="heading">
+        <h1>
+          Job <Escaped text={id} />{' '}
+          {job && <span class={`state ${LEVELS[job.state] ?? ''}`}>{job.state}</span>}
+        </h1>
+        {job && mayChange && <JobButtons queue={queue} id={id} state={job.state} action={action} />}
+      </div>
+      <PolledAlert error={error} />
+      <Outcome action={action} />
+      {job === undefined && error === undefined && <Loading what="job" />}
+      {job === null && (
+        <p class="empty">
+          The queue <QueueLink queue={queue} /> has no job with this id. To find a job after its end, enqueue
+          it with <code>keepResultMs</code>.
+        </p>
+      )}
+      {job && (
+        <>
+          <Facts queue={queue} job={job} />
+          {(job.steps ?? 0) > 0 && <Steps queue={queue} job={job} />}
+          <Attempts job={job} />
+          <ValueSection title="Value" text={job.value} base64={job.valueBase64} />
+          <ValueSection title="Result" text={job.result} base64={job.resultBase64} />
+          {job.resultDropped === true && <p class="notice">A full quota had no room for its result.</p>}
+        </>
+      )}
+    </>
+  );
+}
+
+function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetails }) {
+  const { state, ttlMs, runAt, runTimeoutMs, progress, priority = 0 } = job;
+  const times = { Enqueued: job.enqueuedAt, Ended: job.finishedAt };
+  const texts = {
+    'Waits for the message': listAwaited(job),
+    Group: job.group,
+    Priority: priority === 0 ? undefined : String(priority),
+    Schedule: job.schedule,
+    'Time for an attempt': runTimeoutMs === undefined ? undefined : duration(runTimeoutMs),
+    Trace: job.traceparent?.split('-')[1],
+  };
+  return (
+    <dl class="facts cards">
+      <Fact name="Queue">
+        <QueueLink queue={queue} />
+      </Fact>
+      <Fact
+        name="Attempts"
+        note={job.suspect === true ? 'It runs alone, since its last claim ran out.' : undefined}
+      >
+        {job.attempt} of {job.maxAttempts}
+      </Fact>
+      {Object.entries(times).map(
+        ([name, ms]) =>
+          ms !== undefined && (
+            <Fact key={name} name={name} note={formatDate(ms)}>
+              <Age ms={ms} />
+            </Fact>
+          ),
+      )}
+      {ttlMs !== undefined && state === 'active' && (
+        <Fact name="Claim ends" note="unless it is renewed">
+          in {duration(ttlMs)}
+        </Fact>
+      )}
+      {ttlMs !== undefined && state === 'delayed' && (
+        <Fact name="Due" note={runAt === undefined ? undefined : formatDate(runAt)}>
+          in {duration(ttlMs)}
+        </Fact>
+      )}
+      {Object.entries(texts).map(
+        ([name, text]) =>
+          text !== undefined && (
+            <Fact key={name} name={name}>
+              <Escaped text={text} isValue />
+            </Fact>
+          ),
+      )}
+      {progress !== undefined && (
+        <Fact name="Progress">
+          <Preview text={progress} />
+        </Fact>
+      )}
+    </dl>
+  );
+}
+
+interface ValueSectionProps {
+  readonly title: string;
+  readonly text: string | undefined;
+  readonly base64: string | undefined;
+}
+
+function ValueSection({ title, text, base64 }: ValueSectionProps) {
+  const value = toWireValue(text, base64);
+  if (value === undefined) return null;
+  return (
+    <section aria-label={title}>
+      <h2>{title}</h2>
+      <ValueBlock name="" value={value} />
+    </section>
+  );
+}

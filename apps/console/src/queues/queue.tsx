@@ -1,0 +1,138 @@
+/** One queue: its figures, its workers, its schedules, and its jobs in one state. */
+
+import { findTroubles } from '../../../../api/queue-trouble.js';
+import type { JobState, QueueSettings, QueueStats } from '../../../../api/types/queues.js';
+import { call } from '../api.js';
+import { Banner } from '../cluster/banners.js';
+import { Fact } from '../cluster/fact.js';
+import { ActionButton, Alert, PolledAlert, submitTo } from '../components.js';
+import { count, duration } from '../format.js';
+import { type Action, goTo, linkTo, type Route, useAction, usePolled } from '../hooks.js';
+import { Escaped, Loading, PrefixLink } from '../keys/parts.js';
+import { useRights } from '../rights.js';
+import { Activity } from './activity.js';
+import { TROUBLE_TEXTS } from './banners.js';
+import { Jobs } from './jobs.js';
+import { POLL_MS, QueueCondition, splitQueueKey } from './parts.js';
+import { Schedules } from './schedules.js';
+
+export const STATES: readonly { readonly state: JobState; readonly label: string }[] = [
+  { state: 'waiting', label: 'Waiting' },
+  { state: 'active', label: 'Active' },
+  { state: 'delayed', label: 'Delayed' },
+  { state: 'dead', label: 'Dead' },
+];
+
+interface StatsProps {
+  readonly stats: QueueStats;
+}
+
+export function QueuePage({ queue, route }: { readonly queue: string; readonly route: Route }) {
+  const state = STATES.find((known) => known.state === route.params.get('state'))?.state ?? 'waiting';
+  const cursor = route.params.get('cursor') ?? '';
+  const polled = usePolled((signal) => call<QueueStats>('queue', { query: { key: queue }, signal }), POLL_MS);
+  const { value: stats, error, refresh } = polled;
+  const action = useAction(refresh);
+  const mayChange = useRights().mayWriteAll(queue);
+  return (
+    <>
+      <div class="heading">
+        <h1>
+          Queue <Escaped text={splitQueueKey(queue).name} /> {stats && <QueueCondition stats={stats} />}
+        </h1>
+        {stats && mayChange && <PauseButton stats={stats} action={action} />}
+      </div>
+      <PolledAlert error={error} />
+      <Alert error={action.error} />
+      {stats === undefined && error === undefined && <Loading what="queue" />}
+      {stats !== undefined && (
+        <>
+          {findTroubles(stats).map((trouble) => (
+            <Banner key={trouble} level="warning" title={TROUBLE_TEXTS[trouble].title}>
+              {TROUBLE_TEXTS[trouble].remedy}
+            </Banner>
+          ))}
+          <Figures stats={stats} />
+          {stats.completed !== undefined && <Activity queue={queue} />}
+          <JobsHeading stats={stats} shown={state} />
+          <Jobs key={state + cursor} queue={queue} state={state} cursor={cursor} onChange={refresh} />
+          {stats.schedules > 0 && <Schedules queue={queue} total={stats.schedules} onChange={refresh} />}
+        </>
+      )}
+      <p class="muted">
+        <a href="#/queues">All queues</a> · The keys of this one start with <PrefixLink prefix={queue} />
+      </p>
+    </>
+  );
+}
+
+function PauseButton({ stats: { key, paused = false }, action }: StatsProps & { readonly action: Action }) {
+  const toggle = async (): Promise<string> => {
+    await call('queue/configure', { method: 'POST', body: { key, paused: !paused } });
+    return paused ? 'Resumed.' : 'Paused.';
+  };
+  const question = 'Pause this queue? Active jobs go on, and no other starts until you resume it.';
+  return (
+    <ActionButton action={action} work={toggle} {...(!paused && { question })}>
+      {paused ? 'Resume' : 'Pause'}
+    </ActionButton>
+  );
+}
+
+function Figures({ stats }: StatsProps) {
+  const { completed, failed, waiting, oldestAgeMs } = stats;
+  const note =
+    oldestAgeMs === null && waiting > 0 ? `${count(waiting)} behind others of their groups` : undefined;
+  return (
+    <dl class="facts cards">
+      <Fact name="Completed jobs">{completed === undefined ? undefined : count(completed)}</Fact>
+      <Fact name="Failed attempts">{failed === undefined ? undefined : count(failed)}</Fact>
+      <Fact name="Oldest ready job" note={note}>
+        {oldestAgeMs === null ? 'none' : duration(oldestAgeMs)}
+      </Fact>
+      <Fact name="Limits">{describeLimits(stats)}</Fact>
+    </dl>
+  );
+}
+
+function describeLimits({ concurrency, rate }: QueueSettings): string {
+  const limits = [
+    ...(concurrency === undefined ? [] : [`${count(concurrency)} at a time`]),
+    ...(rate === undefined ? [] : [`${count(rate.max)} in ${duration(rate.perMs).replace('.0 ', ' ')}`]),
+  ];
+  return limits.length === 0 ? 'none' : limits.join(', ');
+}
+
+function JobsHeading({ stats, shown }: StatsProps & { readonly shown: JobState }) {
+  const queue = stats.key;
+  return (
+    <div class="heading">
+      <nav class="choice" aria-label="States of jobs">
+        {STATES.map(({ state, label }) => (
+          <a
+            key={state}
+            href={linkTo('queues', { queue, state })}
+            aria-current={state === shown ? 'true' : undefined}
+          >
+            {label} <b class={stats[state] > 0 ? `${state}-jobs` : ''}>{count(stats[state])}</b>
+          </a>
+        ))}
+      </nav>
+      <form
+        class="buttons"
+        role="search"
+        onSubmit={submitTo((field) => goTo('queues', { queue, job: field('id') }))}
+      >
+        <input
+          name="id"
+          aria-label="Id of a job"
+          placeholder="Id of a job"
+          required
+          autocomplete="off"
+          spellcheck={false}
+        />
+        <button type="submit">Find</button>
+      </form>
+    </div>
+  );
+}

@@ -1,0 +1,121 @@
+/** The quotas of prefixes, and how much of each is used. */
+
+import type { QuotasResponse } from '../../../../api/types.js';
+import { call } from '../api.js';
+import { Banner } from '../cluster/banners.js';
+import { ActionButton, Field, Outcome, PolledAlert, submitTo } from '../components.js';
+import { bytes, count } from '../format.js';
+import { useAction, usePolled } from '../hooks.js';
+import { escapeKey } from '../keys/escapes.js';
+import { Loading, plural, PrefixLink } from '../keys/parts.js';
+import { type Column, Gauge, Records } from './tables.js';
+
+const POLL_MS = 2_000;
+const BANNER_POLL_MS = 10_000;
+const WARNING_SHARE = 0.8;
+const MIB = 1024 * 1024;
+
+type Quota = QuotasResponse['quotas'][number];
+
+/** Without limits, it removes the quota. */
+async function setQuota(body: Pick<Quota, 'prefix' | 'keysMax' | 'bytesMax'>): Promise<string> {
+  await call('auth/quotas', { method: 'PUT', body });
+  return 'Done.';
+}
+
+export function Quotas() {
+  const polled = usePolled((signal) => call<QuotasResponse>('auth/quotas', { signal }), POLL_MS);
+  const { value, error, refresh } = polled;
+  const action = useAction(refresh);
+  const columns: readonly Column<Quota>[] = [
+    { name: 'Prefix', render: ({ prefix }) => <PrefixLink prefix={prefix} /> },
+    { name: 'Keys', render: (quota) => <Usage used={quota.keys} max={quota.keysMax} format={count} /> },
+    { name: 'Size', render: (quota) => <Usage used={quota.bytes} max={quota.bytesMax} format={bytes} /> },
+    {
+      name: '',
+      class: 'actions',
+      render: ({ prefix }) => (
+        <ActionButton
+          class="danger"
+          action={action}
+          question={`Remove the quota of ${escapeKey(prefix)}? Its keys stay.`}
+          work={() => setQuota({ prefix })}
+        >
+          Remove
+        </ActionButton>
+      ),
+    },
+  ];
+  const submit = submitTo((field, form) =>
+    action.run(async () => {
+      const [keysMax, bytesMax] = [Number(field('keys')), Math.ceil(Number(field('mib')) * MIB)];
+      if (keysMax === 0 && bytesMax === 0) return 'Nothing was changed: enter at least one of the limits.';
+      const message = await setQuota({ prefix: field('prefix'), keysMax, bytesMax });
+      form.reset();
+      return message;
+    }),
+  );
+  return (
+    <>
+      <h1>Quotas</h1>
+      <PolledAlert error={error} />
+      {value === undefined && error === undefined && <Loading what="quotas" />}
+      {value?.quotas.length === 0 && <p class="empty">No prefix has a quota.</p>}
+      {value !== undefined && value.quotas.length > 0 && (
+        <Records columns={columns} rows={value.quotas} identify={({ prefix }) => prefix} />
+      )}
+      <h2 class="quota-title">Set a quota</h2>
+      <form class="fields" onSubmit={submit}>
+        <Field label="Prefix" name="prefix" placeholder="app/" required />
+        <Field label="Keys at most" name="keys" type="number" min="1" placeholder="no limit" />
+        <Field label="MiB at most" name="mib" type="number" min="0.001" step="any" placeholder="no limit" />
+        <button type="submit" disabled={action.isBusy}>
+          Save
+        </button>
+      </form>
+      <Outcome action={action} />
+    </>
+  );
+}
+
+/** For the overview. A quota of bytes refuses writes before its last byte is used. */
+export function QuotaBanner() {
+  const { value } = usePolled((signal) => call<QuotasResponse>('auth/quotas', { signal }), BANNER_POLL_MS);
+  const [first, ...others] = (value?.quotas ?? []).filter(
+    ({ keys, keysMax = Infinity, bytes: used, bytesMax = Infinity }) =>
+      Math.max(keys / keysMax, used / bytesMax) >= WARNING_SHARE,
+  );
+  if (first === undefined) return null;
+  return (
+    <Banner level="warning" title={`The quota of ${escapeKey(first.prefix)} is full, or nearly so.`}>
+      {others.length > 0 && `The same goes for ${plural(others.length, 'other')}.`}
+      <p class="muted">
+        A full quota refuses writes that need more room. <a href="#/quotas">See the quotas</a>
+      </p>
+    </Banner>
+  );
+}
+
+interface UsageProps {
+  readonly used: number;
+  readonly max: number | undefined;
+  readonly format: (value: number) => string;
+}
+
+function Usage({ used, max, format }: UsageProps) {
+  if (max === undefined)
+    return (
+      <>
+        {format(used)} <span class="muted">without a limit</span>
+      </>
+    );
+  const share = used / max;
+  return (
+    <Gauge share={share} level={share >= 1 ? 'bad' : share >= WARNING_SHARE ? 'warning' : undefined}>
+      {format(used)}{' '}
+      <span class="muted">
+        of {format(max)}, {share >= 1 ? 'full' : `${Math.floor(share * 100)} %`}
+      </span>
+    </Gauge>
+  );
+}

@@ -1,0 +1,133 @@
+/** Forwards a request to the leader, and retries it on other nodes while that is safe. */
+
+import type { OutgoingHttpHeaders } from 'node:http';
+import { type ErrorCode, type Outcome, PROBLEM_TYPE } from '../../api/errors.js';
+import { PATHS } from '../../api/paths.js';
+import { HEADERS } from '../../api/types.js';
+import { recordOutcome, type Channel } from '../../client/transport/attempt.js';
+import { RetryState } from '../../client/calls/retry-state.js';
+import { interpret, type Failure } from '../../client/transport/response.js';
+import { Sessions } from '../../client/calls/session.js';
+import type { Exchange } from '../../client/transport/transport.js';
+import { sleep } from '../../client/transport/signals.js';
+import { createSequenceNumbers } from './sequence-numbers.js';
+import type { RequestKind } from './request-kind.js';
+import type { Streaming, Upstream } from './upstream.js';
+
+export interface ForwardRequest {
+  readonly method: string;
+  /** Including the query. */
+  readonly path: string;
+  readonly headers: OutgoingHttpHeaders;
+  readonly body: Buffer;
+  readonly kind: RequestKind;
+  readonly timeoutMs: number;
+  /** Aborted when the client disconnects. */
+  readonly signal: AbortSignal;
+}
+
+type NodeResponse = Extract<Exchange, { readonly kind: 'response' }>;
+
+/** The response for the client. */
+export type Reply =
+  | NodeResponse
+  | Streaming
+  | { readonly kind: 'problem'; readonly code: ErrorCode; readonly detail: string };
+
+export type Forward = (request: ForwardRequest) => Promise<Reply>;
+
+export function problem(code: ErrorCode, detail: string): Reply {
+  return { kind: 'problem', code, detail };
+}
+
+/** Errors that are about the session of a write, not about the node. */
+const SESSION_CODES: ReadonlySet<string> = new Set(['session-expired', 'session-conflict']);
+
+/** @param onRetry called when an attempt on this node has failed and the request will be retried */
+export function createForwarder(
+  channel: Channel,
+  upstream: Upstream,
+  onRetry: (origin: string, code: string) => void,
+): Forward {
+  const { nodes, retry, clock } = channel;
+  const nextNumber = createSequenceNumbers(new Sessions(channel), clock);
+  /** The node of each open stream of watches, by the path that changes the stream. */
+  const streamNodes = new Map<string, string>();
+  const rememberStream = ({ response }: Streaming, origin: string): void => {
+    const id = response.headers[HEADERS.stream.toLowerCase()];
+    if (typeof id !== 'string') return;
+    const path = `${PATHS.changeStream}?id=${id}`;
+    streamNodes.set(path, origin);
+    response.once('close', () => streamNodes.delete(path));
+  };
+  return async ({ kind, signal, timeoutMs, headers, ...request }) => {
+    const startMs = clock.nowMs();
+    const endMs = startMs + timeoutMs;
+    const first = await nextNumber(kind, endMs, signal);
+    if (first !== undefined && 'failure' in first) return problem('no-leader', first.failure.message);
+    let sequence = first;
+    const policy = kind.takesSession && first === undefined ? 'at-most-once' : kind.retry;
+    const preferred = streamNodes.get(request.path);
+    const state = new RetryState({ route: kind.route, retry: policy, preferred }, channel, startMs);
+    try {
+      for (;;) {
+        const origin = nodes.pick(state.nodeRequest());
+        const remainingMs = Math.max(1, endMs - clock.nowMs());
+        const exchange = await upstream.send({
+          ...request,
+          url: origin,
+          signal,
+          isStream: kind.isStream,
+          remainingMs,
+          headers: sequence === undefined ? headers : { ...headers, [HEADERS.session]: sequence.header() },
+          phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
+          // A request that can't be retried may wait for its response until the deadline.
+          responseMs: kind.isStream || policy === 'at-most-once' ? remainingMs : undefined,
+        });
+        if (exchange.kind === 'streaming') {
+          rememberStream(exchange, origin);
+          return exchange;
+        }
+        const result = interpret(origin, [], exchange);
+        const isSuccess = exchange.kind === 'response' && exchange.status < 400 && exchange.status !== 307;
+        const failure = isSuccess || !('failure' in result) ? undefined : result.failure;
+        if (signal.aborted) return problem('timeout', 'the client has disconnected');
+        recordOutcome(nodes, origin, result, failure);
+        if (failure === undefined) return exchange as NodeResponse;
+        state.recordFailure(failure);
+        let resumeMs: number | undefined;
+        if (sequence !== undefined && SESSION_CODES.has(failure.code)) {
+          sequence.session.end();
+          sequence.release();
+          resumeMs = state.nextSessionMs(failure);
+          const next = resumeMs === undefined ? undefined : await nextNumber(kind, endMs, signal);
+          sequence = next === undefined || 'failure' in next ? undefined : next;
+          // Without a sequence number, the nodes could not deduplicate a retry.
+          if (sequence === undefined) return finalReply(exchange, failure, state);
+        } else resumeMs = state.nextAttemptMs({ origin, failure });
+        if (resumeMs === undefined || resumeMs >= endMs) return finalReply(exchange, failure, state);
+        onRetry(origin, failure.code);
+        await sleep(clock, resumeMs - clock.nowMs(), signal);
+      }
+    } finally {
+      sequence?.release();
+    }
+  };
+}
+
+/**
+ * The reply once no retry is left: the node's response, with the outcome `unknown` if an earlier
+ * attempt may have been applied.
+ */
+function finalReply(exchange: Exchange, failure: Failure, state: RetryState): Reply {
+  const { message, outcome } = state.toError(failure);
+  if (exchange.kind !== 'response' || exchange.status === 307)
+    return problem(outcome === 'unknown' ? 'timeout' : 'no-leader', message);
+  const isProblem = String(exchange.headers['content-type']).startsWith(PROBLEM_TYPE);
+  if (outcome !== 'unknown' || !isProblem) return exchange;
+  const body = JSON.parse(new TextDecoder().decode(exchange.body)) as object;
+  return {
+    ...exchange,
+    body: Buffer.from(JSON.stringify({ ...body, outcome: 'unknown' satisfies Outcome })),
+  };
+}

@@ -1,0 +1,188 @@
+/** The gateway's request listener: it serves a few routes itself and forwards the rest. */
+
+import { randomUUID } from 'node:crypto';
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import { pipeline } from 'node:stream/promises';
+import type { Logger } from 'pino';
+import { ERRORS, PROBLEM_TYPE, problemOf } from '../../api/errors.js';
+import { findOperation } from '../../api/operations/match.js';
+import { PATHS } from '../../api/paths.js';
+import { HEADERS } from '../../api/types.js';
+import { type Forward, type Reply, problem } from './forward.js';
+import type { GatewayMetrics } from './metrics.js';
+import { kindOf, waitMsOf, type Target } from './request-kind.js';
+import type { GatewaySettings } from './settings.js';
+import { endToEnd } from './upstream.js';
+
+/** Serves a request without forwarding it; resolves with undefined for other routes. */
+export type LocalRoutes = (target: Target, request: IncomingMessage) => Promise<Reply | undefined>;
+
+interface ListenerOptions {
+  readonly settings: Pick<GatewaySettings, 'timeoutMs' | 'bodyBytes'>;
+  readonly forward: Forward;
+  readonly metrics: GatewayMetrics;
+  readonly logger: Logger;
+  readonly localRoutes: LocalRoutes | undefined;
+}
+
+/** Pending requests; further ones are answered `overloaded`. */
+export const REQUESTS_MAX = 10_000;
+/** The bodies of all pending requests. */
+export const BUFFERED_BYTES_MAX = 256 * 1024 * 1024;
+/** Short, since probes have short timeouts. */
+const PROBE_TIMEOUT_MS = 2000;
+/**
+ * Up to this much of a refused body is read, so that a client that sends everything before it reads
+ * gets the answer.
+ */
+const DISCARDED_BYTES_MAX = 32 * 1024 * 1024;
+
+export function createListener({
+  settings: { timeoutMs, bodyBytes },
+  forward,
+  metrics,
+  logger,
+  localRoutes,
+}: ListenerOptions): RequestListener {
+  const pending = { requests: 0, bytes: 0 };
+
+  /** @param reserve accounts for bytes of the body; returns false if there is no space for them */
+  async function replyTo(
+    request: IncomingMessage,
+    signal: AbortSignal,
+    reserve: (bytes: number) => boolean,
+  ): Promise<Reply> {
+    const { method = 'GET', url = '/', headers } = request;
+    const target = parseTarget(url);
+    if (target === undefined) return problem('bad-request', 'the target of the request is not a URL');
+    const { pathname, path } = target;
+    if (pathname === PATHS.livez) return textReply(200, 'application/json', '{"status":"alive"}');
+    if (pathname === PATHS.metrics) return textReply(200, metrics.contentType, await metrics.text());
+    const localReply = await localRoutes?.(target, request);
+    if (localReply !== undefined) return localReply;
+    if (pathname === PATHS.rpc)
+      return problem('no-such-route', '/rpc is for nodes, which call each other directly');
+    if (pending.requests > REQUESTS_MAX)
+      return problem('overloaded', `this gateway has ${REQUESTS_MAX} pending requests`);
+    const body = await readBody(request, bodyBytes, reserve);
+    if (!Buffer.isBuffer(body)) return body;
+    const operation = findOperation(method, pathname);
+    return forward({
+      method,
+      path,
+      headers: { ...endToEnd(headers), ...forwardedHeaders(request), 'content-length': body.length },
+      body,
+      kind: kindOf(operation, { method, target, headers, body }),
+      timeoutMs: operation?.isProbe === true ? PROBE_TIMEOUT_MS : timeoutMs + waitMsOf(operation, target),
+      signal,
+    });
+  }
+
+  async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const disconnected = new AbortController();
+    response.once('close', () => disconnected.abort());
+    let reservedBytes = 0;
+    pending.requests += 1;
+    try {
+      const reply = await replyTo(request, disconnected.signal, (bytes) => {
+        reservedBytes += bytes;
+        pending.bytes += bytes;
+        return pending.bytes <= Math.max(BUFFERED_BYTES_MAX, bodyBytes);
+      });
+      if (!disconnected.signal.aborted) await send(request, response, reply);
+    } finally {
+      pending.requests -= 1;
+      pending.bytes -= reservedBytes;
+    }
+  }
+
+  return (request, response) => {
+    const end = metrics.begin(request.method ?? '');
+    response.once('close', () => end(response.statusCode));
+    handle(request, response).catch((error: unknown) => {
+      // The connection to the client or to the node broke during the response.
+      logger.debug({ err: error }, 'a response was interrupted');
+      response.destroy();
+    });
+  };
+}
+
+/**
+ * Returns undefined for an invalid URL. Doesn't use `URL`, which would remove `.` and `..` from
+ * keys in the path.
+ */
+function parseTarget(url: string): Target | undefined {
+  if (!url.startsWith('/') && !URL.canParse(url)) return undefined;
+  const text = url.startsWith('/') ? url : url.replace(/^\w+:\/\/[^/?]*/, '');
+  const path = text.startsWith('/') ? text : `/${text}`;
+  const [pathname = ''] = path.split('?', 1);
+  return { path, pathname, searchParams: new URLSearchParams(path.slice(pathname.length)) };
+}
+
+/** Resolves with the body, or with the reply that refuses it. */
+async function readBody(
+  request: IncomingMessage,
+  bytesMax: number,
+  reserve: (bytes: number) => boolean,
+): Promise<Buffer | Reply> {
+  const chunks: Buffer[] = [];
+  let length = 0;
+  let refusal: Reply | undefined;
+  for await (const chunk of request as AsyncIterable<Buffer>) {
+    length += chunk.length;
+    if (length > bytesMax)
+      refusal ??= problem('too-large', `the body must not be longer than ${bytesMax} bytes`);
+    else if (!reserve(chunk.length))
+      refusal ??= problem('overloaded', 'this gateway has too many large requests pending');
+    if (refusal === undefined) chunks.push(chunk);
+    else if (length > bytesMax + DISCARDED_BYTES_MAX) break;
+  }
+  return refusal ?? Buffer.concat(chunks);
+}
+
+/** Passes the client's address, protocol and host on to the node, as other proxies do. */
+function forwardedHeaders({ headers, socket }: IncomingMessage): Record<string, string> {
+  const before = headers['x-forwarded-for'];
+  const address = socket.remoteAddress ?? 'unknown';
+  const protocol = 'encrypted' in socket ? 'https' : 'http';
+  return {
+    'x-forwarded-for': before === undefined ? address : `${String(before)}, ${address}`,
+    'x-forwarded-proto': String(headers['x-forwarded-proto'] ?? protocol),
+    ...(headers.host !== undefined && {
+      'x-forwarded-host': String(headers['x-forwarded-host'] ?? headers.host),
+    }),
+  };
+}
+
+export function textReply(status: number, type: string, text: string, headers = {}): Reply {
+  const all = { 'content-type': type, 'cache-control': 'no-store', ...headers };
+  return { kind: 'response', status, headers: all, body: Buffer.from(text) };
+}
+
+async function send(request: IncomingMessage, response: ServerResponse, reply: Reply): Promise<void> {
+  if (reply.kind === 'streaming') {
+    const { response: source, received } = reply;
+    response.writeHead(source.statusCode ?? 200, endToEnd(source.headers));
+    // So that the client knows at once that its watch has started.
+    response.flushHeaders();
+    for (const chunk of received) response.write(chunk);
+    await pipeline(source, response);
+    return;
+  }
+  if (reply.kind === 'problem') {
+    const { status } = ERRORS[reply.code];
+    const requestId = String(request.headers['x-request-id'] ?? randomUUID());
+    const text = JSON.stringify(problemOf(reply.code, reply.detail, requestId));
+    const headers = {
+      [HEADERS.requestId]: requestId,
+      ...((status === 503 || status === 429) && { 'retry-after': '1' }),
+    };
+    // The rest of the request is not read.
+    if (!request.complete) response.setHeader('connection', 'close');
+    await send(request, response, textReply(status, PROBLEM_TYPE, text, headers));
+    return;
+  }
+  const length = request.method === 'HEAD' ? {} : { 'content-length': reply.body.length };
+  response.writeHead(reply.status, { ...endToEnd(reply.headers), ...length });
+  response.end(reply.body);
+}

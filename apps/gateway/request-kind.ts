@@ -1,0 +1,102 @@
+/** Classifies requests by the table of operations: their node, and how they may be retried. */
+
+import type { IncomingHttpHeaders } from 'node:http';
+import type { OperationSpec, Retry } from '../../api/operations/operation.js';
+import { retryFor } from '../../api/operations/table.js';
+import { WAIT_MS, WAIT_MS_MAX } from '../../api/queues.js';
+import { HEADERS } from '../../api/types.js';
+
+export interface Target {
+  /** Path and query, exactly as the client sent them. */
+  readonly path: string;
+  /** Without the query; still percent-encoded. */
+  readonly pathname: string;
+  readonly searchParams: URLSearchParams;
+}
+
+export interface RequestKind {
+  readonly retry: Retry;
+  readonly route: OperationSpec['node'];
+  /** A write that supports sessions, and came without one. */
+  readonly takesSession: boolean;
+  /** A watch, a long poll, a stream of events or a backup: it holds its connection for long. */
+  readonly isStream: boolean;
+}
+
+interface Request {
+  readonly method: string;
+  readonly target: Target;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS']);
+
+/** @param operation undefined if the table lacks it, though a newer node may know it */
+export function kindOf(operation: OperationSpec | undefined, request: Request): RequestKind {
+  const { method, target, headers } = request;
+  if (SAFE_METHODS.has(method)) {
+    const isStream =
+      operation?.stream === 'always' ||
+      (operation?.stream === 'if-accepted' && String(headers.accept).includes('text/event-stream'));
+    const isStale = target.searchParams.get('consistency') === 'stale';
+    const route = isStream || isStale || method === 'OPTIONS' ? 'any' : (operation?.node ?? 'leader');
+    const isLong = isStream || operation?.isLongPoll === true;
+    return { retry: 'read', route, takesSession: false, isStream: isLong && method === 'GET' };
+  }
+  const retry = operation === undefined ? 'at-most-once' : retryOfWrite(operation, request);
+  const takesSession = retry === 'session' && !hasSession(headers);
+  return {
+    retry,
+    route: operation?.node ?? 'leader',
+    takesSession,
+    isStream: operation?.isLongPoll === true,
+  };
+}
+
+/** For how long the node may hold back its answer on purpose. */
+export function waitMsOf(operation: OperationSpec | undefined, { searchParams }: Target): number {
+  if (operation?.isLongPoll !== true) return 0;
+  const waitMs = Number(searchParams.get('waitMs') ?? WAIT_MS);
+  return waitMs > 0 ? Math.min(waitMs, WAIT_MS_MAX) : 0;
+}
+
+function retryOfWrite(operation: OperationSpec, { headers, body }: Request): Retry {
+  if (operation.retry !== 'session' || hasSession(headers)) return operation.retry;
+  if (needsReadFirst(headers)) return 'at-most-once';
+  return operation.isReadOnly === undefined ? 'session' : retryFor(operation, parseBounded(body));
+}
+
+function hasSession(headers: IncomingHttpHeaders): boolean {
+  return headers[HEADERS.session.toLowerCase()] !== undefined;
+}
+
+/**
+ * Whether a node has to evaluate the preconditions of a write before it proposes it. Such a write
+ * can't use a session.
+ */
+function needsReadFirst(headers: IncomingHttpHeaders): boolean {
+  const { 'if-match': ifMatch = '*', 'if-none-match': ifNoneMatch = '*' } = headers;
+  return ifMatch.includes(',') || ifNoneMatch.trim() !== '*';
+}
+
+/**
+ * Parsing takes time by the number of values, each of which follows one of these characters. The
+ * largest transaction has about 20,000.
+ */
+const OPENERS = ['{', '[', ','] as const;
+const OPENERS_MAX = 100_000;
+
+/** Undefined if it is no JSON, or has so many values that parsing would hold up other requests. */
+function parseBounded(body: Buffer): unknown {
+  const text = body.toString();
+  let count = 0;
+  for (const opener of OPENERS)
+    for (let at = text.indexOf(opener); at >= 0; at = text.indexOf(opener, at + 1))
+      if ((count += 1) > OPENERS_MAX) return undefined;
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,83 @@
+/**
+ * Sends one request to one node. Small responses are buffered, so that the request can be retried
+ * if the connection breaks; larger ones are streamed.
+ */
+
+import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
+import {
+  type Agents,
+  createAgents,
+  destroyAgents,
+  IDLE_MS_MAX,
+  type OutgoingRequest,
+  Timeouts,
+} from '../../client/transport/http.js';
+import { sendFast } from '../../client/transport/fast/send.js';
+import type { Exchange, RequestLimits } from '../../client/transport/transport.js';
+
+const BUFFERED_BYTES_MAX = 256 * 1024;
+/** Connections per node. */
+const CONNECTIONS_MAX = 256;
+/** Watches and backups per node. */
+const STREAMS_MAX = 4096;
+
+interface UpstreamRequest extends OutgoingRequest, RequestLimits {
+  /** The response may be endless, so a successful one is streamed as soon as its headers arrive. */
+  readonly isStream: boolean;
+}
+
+/** A response that has not ended yet. */
+export interface Streaming {
+  readonly kind: 'streaming';
+  readonly response: IncomingMessage;
+  /** The part of the body that has been received already. */
+  readonly received: readonly Buffer[];
+}
+
+export type Upstream = ReturnType<typeof createUpstream>;
+
+export function createUpstream(ca: Buffer | undefined) {
+  const tls = ca === undefined ? undefined : { ca };
+  const agents = createAgents({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: IDLE_MS_MAX }, tls);
+  const streamAgents = createAgents({ maxSockets: STREAMS_MAX }, tls);
+  return {
+    send: (request: UpstreamRequest) => attempt(request, request.isStream ? streamAgents : agents),
+    destroy: () => destroyAgents(agents, streamAgents),
+  };
+}
+
+async function attempt(request: UpstreamRequest, agents: Agents): Promise<Exchange | Streaming> {
+  const timeouts = new Timeouts(request);
+  try {
+    const response = await sendFast(agents, request, timeouts);
+    const { statusCode: status = 0, headers } = response;
+    const received: Buffer[] = [];
+    const streaming = { kind: 'streaming', response, received } as const;
+    if (request.isStream && status === 200) return streaming;
+    let length = 0;
+    for await (const chunk of response.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+      received.push(chunk);
+      length += chunk.length;
+      if (length > BUFFERED_BYTES_MAX) return streaming;
+    }
+    return { kind: 'response', status, headers, body: Buffer.concat(received) };
+  } catch (error) {
+    return timeouts.failure(error);
+  } finally {
+    timeouts.end();
+  }
+}
+
+/** Headers for a single connection (RFC 9110 §7.6.1). The length is set by the sender. */
+const HOP_BY_HOP: ReadonlySet<string> = new Set([
+  ...['connection', 'keep-alive', 'proxy-connection', 'proxy-authenticate', 'proxy-authorization'],
+  ...['te', 'trailer', 'transfer-encoding', 'upgrade', 'expect', 'http2-settings'],
+]);
+
+/** The headers to forward. */
+export function endToEnd(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
+  const listed = (headers.connection ?? '').toLowerCase().split(/\s*,\s*/);
+  return Object.fromEntries(
+    Object.entries(headers).filter(([name]) => !HOP_BY_HOP.has(name) && !listed.includes(name)),
+  );
+}

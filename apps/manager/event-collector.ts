@@ -1,0 +1,218 @@
+/** Polls the events of all nodes, and catches up after a node or the manager was down. */
+
+import { createHash, timingSafeEqual } from 'node:crypto';
+import got, { type Got, HTTPError } from 'got';
+import type { Logger } from 'pino';
+import { EVENTS_LIMIT_MAX } from '../../api/limits.js';
+import type { ClusterEvent, EventsResponse } from '../../api/observability.js';
+import { PATHS } from '../../api/paths.js';
+import { systemClock } from '../../client/clock.js';
+import { sleep } from '../../client/transport/signals.js';
+import type { ClusterStatusResponse, MemberStatus } from '../../api/types.js';
+import { messageOf } from '../../configs/problem.js';
+import type { GatewaySettings } from '../gateway/settings.js';
+import type { EventStore } from './event-store.js';
+
+export interface CollectorSettings {
+  readonly gateway: GatewaySettings;
+  /** Older events are removed. */
+  readonly retentionMs: number;
+}
+
+const POLL_MS = 1_000;
+const TIMEOUT_MS = 5_000;
+const REMOVE_EVERY_MS = 3_600_000;
+
+const REFUSALS = [401, 403];
+/** It need not exist. */
+const ANY_KEY = 'kv-manager';
+
+type Failure = 'unreachable' | 'refused';
+
+const NEEDS_TOKEN = 'set KV_TOKEN to a token that may read every key';
+
+export class EventCollector {
+  readonly #settings: CollectorSettings;
+  readonly #store: EventStore;
+  readonly #logger: Logger;
+  readonly #client: Got;
+  readonly #scheme: string;
+  /** The configured nodes by `host:port`; the others are discovered. */
+  readonly #configured: ReadonlySet<string>;
+  /** All nodes that are polled. */
+  #hosts: ReadonlySet<string>;
+  /** Nodes whose events could not be fetched. */
+  readonly #failed = new Map<string, Failure>();
+  /** The members as last seen by the leader; undefined before the first answer. */
+  status: ClusterStatusResponse | undefined;
+  /** Whether a node has confirmed `status` in the last round. */
+  isCurrent = false;
+  /** Whether the last node that was shown the manager's own token has refused it. */
+  #isOwnRefused = false;
+  #lastRemovalMs = 0;
+  /** Why the last round could not store or remove events; undefined if it could. */
+  #storeFailure: string | undefined;
+  readonly #stopping = new AbortController();
+  #running: Promise<void> | undefined;
+
+  constructor(settings: CollectorSettings, store: EventStore, logger: Logger) {
+    this.#settings = settings;
+    this.#store = store;
+    this.#logger = logger;
+    const { client, token, ca } = settings.gateway;
+    this.#scheme = client.endpoints.some((endpoint) => endpoint.startsWith('https:')) ? 'https' : 'http';
+    this.#configured = new Set(client.endpoints.map((endpoint) => new URL(endpoint).host));
+    this.#hosts = this.#configured;
+    this.#client = got.extend({
+      retry: { limit: 0 },
+      timeout: { request: TIMEOUT_MS },
+      // A connection that is polled never becomes idle, and would stay with a node whose name has
+      // moved to another one.
+      headers: { connection: 'close', ...(token !== undefined && { authorization: `Bearer ${token}` }) },
+      ...(ca !== undefined && { https: { certificateAuthority: ca } }),
+    });
+  }
+
+  start(): void {
+    this.#running = this.#run();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#stopping.signal.aborted) {
+      try {
+        await this.#poll();
+        this.#storeFailure = undefined;
+      } catch (error) {
+        const why = messageOf(error);
+        if (why !== this.#storeFailure)
+          this.#logger.error({ why }, 'events could not be stored or removed; trying again');
+        this.#storeFailure = why;
+      }
+      await sleep(systemClock, POLL_MS, this.#stopping.signal);
+    }
+  }
+
+  /** Whether the node answered the last request. */
+  isReachable({ http }: MemberStatus): boolean {
+    return this.#failed.get(http) !== 'unreachable';
+  }
+
+  /** The nodes that do not answer: ids, or addresses if they are not known as members. */
+  get unreachable(): readonly string[] {
+    return this.#nodesWith('unreachable');
+  }
+
+  /** Why events are missing: the manager's files, or its credentials. */
+  get warning(): string | undefined {
+    if (this.#storeFailure !== undefined) return `kv-manager can't store events: ${this.#storeFailure}`;
+    const nodes = this.#nodesWith('refused');
+    return nodes.length === 0
+      ? undefined
+      : `kv-manager gets no events, since its credentials are refused by ${nodes.join(', ')}; ${NEEDS_TOKEN}, and restart it`;
+  }
+
+  #nodesWith(failure: Failure): readonly string[] {
+    return [...this.#failed]
+      .filter(([host, known]) => known === failure && this.#hosts.has(host))
+      .map(([host]) => this.status?.members.find(({ http }) => http === host)?.id ?? host)
+      .sort();
+  }
+
+  async #poll(): Promise<void> {
+    const results = await Promise.allSettled([...this.#hosts].map((host) => this.#collect(host)));
+    await this.#findMembers();
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+    const now = Date.now();
+    if (now - this.#lastRemovalMs < REMOVE_EVERY_MS) return;
+    this.#lastRemovalMs = now;
+    await this.#store.removeBefore(new Date(now - this.#settings.retentionMs));
+  }
+
+  async #collect(host: string): Promise<void> {
+    await this.#store.add(host, await this.#fetchEvents(host, this.#store.lastIdOf(host)));
+  }
+
+  /** Returns no events if the node fails; the next round asks for them again. */
+  async #fetchEvents(host: string, since: string | undefined): Promise<readonly ClusterEvent[]> {
+    try {
+      const { events } = await this.#get<EventsResponse>(host, PATHS.events, {
+        limit: EVENTS_LIMIT_MAX,
+        heartbeats: 'true',
+        ...(since !== undefined && { since }),
+      });
+      this.#isOwnRefused = false;
+      if (this.#failed.delete(host)) this.#logger.info({ node: host }, 'a node is reachable again');
+      return events;
+    } catch (error) {
+      const isRefusal = error instanceof HTTPError && REFUSALS.includes(error.response.statusCode);
+      this.#isOwnRefused ||= isRefusal;
+      const failure = isRefusal ? 'refused' : 'unreachable';
+      if (this.#failed.get(host) === failure) return [];
+      this.#failed.set(host, failure);
+      // Only the message is logged: the error contains the request, including its token.
+      const why = isRefusal ? `it refuses the credentials; ${NEEDS_TOKEN}` : messageOf(error);
+      this.#logger.warn({ node: host, why }, 'could not get the events of a node');
+      return [];
+    }
+  }
+
+  async #findMembers(): Promise<void> {
+    const status = await this.#firstResponse((host) =>
+      this.#get<ClusterStatusResponse>(host, PATHS.clusterStatus),
+    );
+    this.isCurrent = status !== undefined;
+    if (status === undefined) return;
+    this.status = status;
+    // Nodes that left the cluster are dropped, unless they are configured endpoints.
+    this.#hosts = new Set([...this.#configured, ...status.members.map(({ http }) => http)]);
+  }
+
+  /** Tries one reachable node after the other; undefined if none responds. */
+  async #firstResponse<T>(ask: (host: string) => Promise<T | undefined>): Promise<T | undefined> {
+    for (const host of this.#hosts) {
+      if (this.#failed.get(host) === 'unreachable') continue;
+      const answer = await ask(host).catch(() => undefined);
+      if (answer !== undefined) return answer;
+    }
+    return undefined;
+  }
+
+  #get<T>(host: string, path: string, searchParams: Record<string, string | number> = {}): Promise<T> {
+    return this.#client(`${this.#scheme}://${host}${path}`, { searchParams }).json<T>();
+  }
+
+  /**
+   * Whether the nodes accept these credentials for reading events; undefined if none can tell. The
+   * manager's own token has fetched the events, so it stays valid here until a node refuses it.
+   */
+  async isAuthorized(authorization: string | undefined): Promise<boolean | undefined> {
+    const isOwn = this.#isOwnToken(authorization);
+    const answer = await this.#firstResponse(async (host) => {
+      const ask = async (path: string, searchParams: Record<string, string | number>): Promise<number> => {
+        const options = { throwHttpErrors: false, headers: { authorization }, searchParams };
+        return (await this.#client(`${this.#scheme}://${host}${path}`, options)).statusCode;
+      };
+      // A node that is cut off may have missed a revocation, but it fails a linearizable read.
+      const isCurrent = isOwn || [200, 404].includes(await ask(PATHS.get, { key: ANY_KEY }));
+      const status = await ask(PATHS.events, { limit: 1 });
+      if (REFUSALS.includes(status)) return false;
+      return status === 200 && isCurrent ? true : undefined;
+    });
+    if (isOwn && answer !== undefined) this.#isOwnRefused = !answer;
+    return answer ?? (isOwn && !this.#isOwnRefused ? true : undefined);
+  }
+
+  #isOwnToken(authorization = ''): boolean {
+    const { token } = this.#settings.gateway;
+    return timingSafeEqual(sha256(authorization), sha256(token === undefined ? '' : `Bearer ${token}`));
+  }
+}
+
+function sha256(text: string): Buffer {
+  return createHash('sha256').update(text).digest();
+}

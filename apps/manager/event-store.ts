@@ -1,0 +1,177 @@
+/** Stores the events of all nodes in SQLite, and all but heartbeats also in a file per day. */
+
+import { appendFile, mkdir, readdir, rm } from 'node:fs/promises';
+import path from 'node:path';
+import type { ClusterEvent } from '../../api/observability.js';
+import { EventDatabase } from './event-database.js';
+
+const SCHEMA = `
+  CREATE TABLE IF NOT EXISTS rpc_events (
+    EventId TEXT PRIMARY KEY,
+    Timestamp TEXT NOT NULL,
+    "From" TEXT NOT NULL,
+    "To" TEXT NOT NULL,
+    Type TEXT NOT NULL,
+    IsHeartbeat INTEGER NOT NULL,
+    Details TEXT NOT NULL,
+    Duration INTEGER NOT NULL,
+    Error TEXT NOT NULL,
+    Event TEXT NOT NULL
+  ) WITHOUT ROWID;
+  CREATE INDEX IF NOT EXISTS rpc_events_by_time ON rpc_events (Timestamp);
+  CREATE INDEX IF NOT EXISTS rpc_events_by_type ON rpc_events (Type, Timestamp);
+  CREATE TABLE IF NOT EXISTS cursors (Node TEXT PRIMARY KEY, LastId TEXT NOT NULL) WITHOUT ROWID;`;
+
+/** An event in the format of the earlier manager's files and table, which scripts of users read. */
+export interface EventRecord {
+  /** RFC 3339. */
+  readonly Timestamp: string;
+  /** Ids of nodes; `To` is empty unless the event is a call. */
+  readonly From: string;
+  readonly To: string;
+  readonly Type: string;
+  readonly IsHeartbeat: boolean;
+  /** JSON. */
+  readonly Details: string;
+  /** Nanoseconds. */
+  readonly Duration: number;
+  /** Empty without an error. */
+  readonly Error: string;
+}
+
+export function recordOf(event: ClusterEvent): EventRecord {
+  const { time, node, type, from, to, isHeartbeat, durationMs, error, message, details, client, level } =
+    event;
+  return {
+    Timestamp: time,
+    From: from ?? node,
+    To: to ?? '',
+    Type: type,
+    IsHeartbeat: isHeartbeat === true,
+    Details: JSON.stringify({ level, message, ...details, ...(client && { client }) }),
+    Duration: Math.round((durationMs ?? 0) * 1e6),
+    Error: error ?? '',
+  };
+}
+
+export interface EventQuery {
+  /** Only this many of the latest events are returned. */
+  readonly limit: number;
+  readonly type: string | undefined;
+  readonly heartbeats: boolean;
+  /** Whether to include calls between nodes. */
+  readonly calls: boolean;
+  /** RFC 3339; may be empty. */
+  readonly since: string;
+}
+
+type Row = Readonly<Record<string, unknown>>;
+
+const DAY_FILE = /^events_(\d{4}-\d{2}-\d{2})\.log$/;
+
+export class EventStore {
+  readonly #database: EventDatabase;
+  readonly #directory: string;
+
+  private constructor(file: string, directory: string) {
+    this.#database = new EventDatabase(file, SCHEMA);
+    this.#directory = directory;
+  }
+
+  /** @param directory for files `events_*.log`, with a line of JSON for each event */
+  static async open(file: string, directory: string): Promise<EventStore> {
+    for (const folder of [path.dirname(path.resolve(file)), directory])
+      await mkdir(folder, { recursive: true });
+    return new EventStore(file, directory);
+  }
+
+  /** The id of the last event that was stored for a node, if any. */
+  lastIdOf(node: string): string | undefined {
+    const [row] = this.#select('SELECT LastId FROM cursors WHERE Node = ?', node);
+    return row === undefined ? undefined : textOf(row['LastId']);
+  }
+
+  /**
+   * Stores a node's events and the id of the last one in one transaction. New events are also
+   * appended to the daily files.
+   */
+  async add(node: string, events: readonly ClusterEvent[]): Promise<void> {
+    const last = events.at(-1);
+    if (last === undefined) return;
+    const linesByDay = new Map<string, string>();
+    this.#database.transaction((connection) => {
+      const insert = connection.prepare(
+        'INSERT OR IGNORE INTO rpc_events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?)',
+      );
+      for (const event of events) {
+        const record = recordOf(event);
+        const columns = Object.values<string | number>({
+          ...record,
+          IsHeartbeat: Number(record.IsHeartbeat),
+        });
+        const { changes } = insert.run(event.id, ...columns, JSON.stringify(event));
+        if (changes === 0 || record.IsHeartbeat) continue;
+        const day = event.time.slice(0, 10);
+        linesByDay.set(day, `${linesByDay.get(day) ?? ''}${JSON.stringify(record)}\n`);
+      }
+      connection.prepare('INSERT OR REPLACE INTO cursors VALUES (?, ?)').run(node, last.id);
+    });
+    for (const [day, lines] of linesByDay)
+      await appendFile(path.join(this.#directory, `events_${day}.log`), lines);
+  }
+
+  /** The matching events, oldest first. */
+  find({ limit, type, heartbeats, calls, since }: EventQuery): readonly ClusterEvent[] {
+    const conditions = [
+      'Timestamp >= ?',
+      ...(type === undefined ? [] : ['Type = ?']),
+      ...(heartbeats ? [] : ['IsHeartbeat = 0']),
+      ...(calls ? [] : [`"To" = ''`]),
+    ];
+    const rows = this.#select(
+      `SELECT Event FROM rpc_events WHERE ${conditions.join(' AND ')} ORDER BY Timestamp DESC, EventId DESC LIMIT ?`,
+      since,
+      ...(type === undefined ? [] : [type]),
+      limit,
+    );
+    return rows.map((row) => JSON.parse(textOf(row['Event'])) as ClusterEvent).reverse();
+  }
+
+  /** Statistics without heartbeats. */
+  stats(): object {
+    const rows = this.#select(
+      `SELECT Type, count(*) AS total, total(Duration) AS durations, sum(Duration > 0) AS timed, sum(Error <> '') AS errors
+       FROM rpc_events WHERE IsHeartbeat = 0 GROUP BY Type ORDER BY Type`,
+    );
+    const sum = (column: string): number => rows.reduce((total, row) => total + Number(row[column]), 0);
+    return {
+      total_events: sum('total'),
+      avg_duration_ms: Math.round(sum('durations') / Math.max(1, sum('timed')) / 1000) / 1000,
+      error_count: sum('errors'),
+      event_types: Object.fromEntries(rows.map((row) => [textOf(row['Type']), Number(row['total'])])),
+    };
+  }
+
+  /** Removes earlier events, and the files of days that ended before this time. */
+  async removeBefore(time: Date): Promise<void> {
+    const first = time.toISOString();
+    this.#database.use((connection) =>
+      connection.prepare('DELETE FROM rpc_events WHERE Timestamp < ?').run(first),
+    );
+    for (const name of await readdir(this.#directory)) {
+      const day = DAY_FILE.exec(name)?.[1];
+      if (day !== undefined && day < first.slice(0, 10))
+        await rm(path.join(this.#directory, name), { force: true });
+    }
+  }
+
+  close(): void {
+    this.#database.close();
+  }
+
+  #select(sql: string, ...parameters: readonly (string | number)[]): readonly Row[] {
+    return this.#database.use((connection) => connection.prepare(sql).all(...parameters) as Row[]);
+  }
+}
+
+const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');

@@ -1,0 +1,72 @@
+/** Runs the state machine on a map of rows, without a store. */
+
+import {
+  applyBatch,
+  applyStep,
+  type AppliedBatch,
+  type CommandEntry,
+  type StateFacts,
+} from '../../../kv/apply.js';
+import type { Reading } from '../../../kv/reads.js';
+import { PREVIOUS_SINCE_ROW, decodeCount, type Row } from '../../../kv/rows.js';
+import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
+import { REMAINDER_ROW, decodeRemainder } from '../../../kv/steps/remainder.js';
+import type { KeyChange, WorkingSet } from '../../../kv/working-set.js';
+
+/** Serves the reads of the state machine from a map, and truncates what it may. */
+export function readFrom<T>(rows: ReadonlyMap<Row, Buffer>, reading: Reading<T>): T {
+  for (;;) {
+    const step = reading.next();
+    if (step.done === true) return step.value;
+    const request = step.value;
+    if ('rows' in request) {
+      request.take(request.rows.map((row) => rows.get(row)?.subarray(0, request.headBytes)));
+      continue;
+    }
+    const { range } = request;
+    const found = [...rows]
+      .filter(([row]) => ('gt' in range ? row > range.gt : row >= range.gte) && row < range.lt)
+      .sort(([a], [b]) => (a < b ? -1 : 1));
+    if (range.reverse === true) found.reverse();
+    request.take({ entries: found.slice(0, range.limit), more: found.length > range.limit });
+  }
+}
+
+export function factsOf(rows: ReadonlyMap<Row, Buffer>): StateFacts {
+  return {
+    stateFormat: decodeFormat(rows.get(FORMAT_ROW)),
+    previousSince: decodeCount(rows.get(PREVIOUS_SINCE_ROW)),
+  };
+}
+
+function writeTo(rows: Map<Row, Buffer>, { set }: Pick<AppliedBatch, 'set'>): void {
+  const { puts, deletes } = set.changes();
+  for (const row of deletes) rows.delete(row);
+  for (const [row, value] of puts) rows.set(row, value);
+}
+
+/** Applies entries that may share a batch to the map, with all of their steps. */
+export function applyToRows(
+  rows: Map<Row, Buffer>,
+  entries: readonly CommandEntry[],
+  stepRows?: number,
+): AppliedBatch & { readonly changes: readonly KeyChange[] } {
+  const applied = readFrom(rows, applyBatch(entries, factsOf(rows)));
+  writeTo(rows, applied);
+  const sets = [applied.set, ...finishSteps(rows, stepRows)];
+  const changes = sets.flatMap((set) => set.entryChanges.flatMap((entry) => entry.changes));
+  if (applied.results.length === entries.length) return { ...applied, changes };
+  const rest = applyToRows(rows, entries.slice(applied.results.length), stepRows);
+  return { ...rest, results: [...applied.results, ...rest.results], changes: [...changes, ...rest.changes] };
+}
+
+/** Takes the steps that are left from the rows alone, as after a crash. */
+export function finishSteps(rows: Map<Row, Buffer>, stepRows?: number): WorkingSet[] {
+  const sets: WorkingSet[] = [];
+  for (let record; (record = rows.get(REMAINDER_ROW)) !== undefined;) {
+    const step = readFrom(rows, applyStep(decodeRemainder(record), factsOf(rows), stepRows));
+    writeTo(rows, step);
+    sets.push(step.set);
+  }
+  return sets;
+}

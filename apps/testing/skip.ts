@@ -1,0 +1,69 @@
+/**
+ * Lets a long time pass quickly. Whenever the cluster is idle, all clocks leap to its next
+ * deadline, without the heartbeats and polls that would lie between.
+ */
+
+import { DATE_ROWS, TTL_ROWS, timeLeftMs, timeOfDayMs } from '../../kv/keys/deadlines.js';
+import { LEASE_DEADLINE_ROWS } from '../../kv/keys/leases.js';
+import { SCHEDULE_ROWS, decodeScheduleRow } from '../../kv/queues/indexes.js';
+import { deadlineOfRow, type Row, type RowBounds } from '../../kv/rows.js';
+import { hasLiveLeader } from '../../server/node/log-clock.js';
+import type { Node } from '../../server/node/node.js';
+import type { SimulatedCluster } from './cluster/cluster.js';
+import { position, type MemoryStateDisk } from './memory/state-store.js';
+
+/** The cluster counts as idle after this time without a new entry. */
+const IDLE_MS = 20;
+/** After this time without a leader, the cluster counts as down, so nothing falls due. */
+const ELECTION_MS_MAX = 10_000;
+/** The end passes without a leap, so that what is due by then has run. */
+const LAST_MS = 500;
+
+/** @param run runs the simulation for that time */
+export async function skipTime(
+  cluster: SimulatedCluster,
+  ms: number,
+  run: (ms: number) => Promise<void>,
+): Promise<void> {
+  const { world } = cluster;
+  const endMs = world.nowMs + ms;
+  let leaderlessMs = 0;
+  while (endMs - world.nowMs > LAST_MS) {
+    const storedIndex = cluster.leader()?.disk.state.applied.index;
+    await run(IDLE_MS);
+    const { node: leader, disk } = cluster.leader() ?? {};
+    leaderlessMs = leader === undefined ? leaderlessMs + IDLE_MS : 0;
+    if (leader === undefined ? leaderlessMs < ELECTION_MS_MAX : !isIdle(leader, storedIndex)) continue;
+    const dueMs = leader && disk ? findTimeToDeadline(leader, disk.state) : Infinity;
+    const leapMs = Math.floor(Math.min(dueMs, world.leapMsMax, endMs - LAST_MS - world.nowMs));
+    if (leapMs < IDLE_MS) continue;
+    for (const host of cluster.hostList) host.node?.skipTime(leapMs * host.clockRate);
+    world.leap(leapMs);
+    leaderlessMs = 0;
+  }
+  await run(endMs - world.nowMs);
+}
+
+function isIdle({ state }: Node, storedIndex: number | undefined): boolean {
+  return hasLiveLeader(state) && state.log.lastIndex === storedIndex;
+}
+
+function findTimeToDeadline(leader: Node, { rows }: MemoryStateDisk): number {
+  const now = leader.now();
+  const findFirst = ({ gte, lt }: RowBounds): Row | undefined => {
+    const [row] = rows[position(rows, gte)] ?? [];
+    return row !== undefined && row < lt ? row : undefined;
+  };
+  const findTimeLeft = (bounds: RowBounds): number => {
+    const first = findFirst(bounds);
+    return first === undefined ? Infinity : (timeLeftMs(deadlineOfRow(first), now) ?? 0);
+  };
+  const schedule = findFirst(SCHEDULE_ROWS);
+  return Math.min(
+    schedule === undefined ? Infinity : decodeScheduleRow(schedule).nextAt - timeOfDayMs(now),
+    findTimeLeft(DATE_ROWS),
+    // Only half the way, since these may be locks, leases or claims, which their holders renew.
+    findTimeLeft(TTL_ROWS) / 2,
+    findTimeLeft(LEASE_DEADLINE_ROWS) / 2,
+  );
+}

@@ -1,0 +1,64 @@
+/** Proves that an archive restores: builds its newest moment, and compares the hashes. */
+
+import { createHash } from 'node:crypto';
+import type { Moment } from '../names.js';
+import type { Index } from '../../raft/entry.js';
+import { readBackups, type ArchiveAccess } from './archive-access.js';
+import { replay, type Goal } from './replay.js';
+
+export interface Trial {
+  readonly moment: Moment;
+  readonly keyCount: number;
+  /** The newest hash of the cluster that the restore has reproduced; undefined if it has none. */
+  readonly confirmed: { readonly index: Index; readonly hash: string } | undefined;
+  readonly problems: readonly string[];
+}
+
+/**
+ * The hashes in the log cover the changes, but not the rows of the full backup that they leave
+ * alone. So the newest full backup is compared too, with a replay from the one before it.
+ *
+ * @throws Error if the newest moment can't be restored
+ */
+export async function restoreOnTrial(access: ArchiveAccess): Promise<Trial> {
+  const { fullBackups, spans } = await readBackups(access.target, access.signal);
+  const newest = await restore(access, {});
+  const { moment, keyCount, baseIndex } = newest;
+  const earlier = fullBackups.findLast(({ index }) => index < baseIndex);
+  const isJoined = spans.some(
+    ({ from, to }) => from.index <= (earlier?.index ?? -1) && to.index >= baseIndex,
+  );
+  const second = isJoined ? await restoreFromEarlier(access, moment.index, baseIndex) : undefined;
+  const problems = [...new Set([newest.difference, second?.difference])].filter((one) => one !== undefined);
+  if (second !== undefined && (second.digest !== newest.digest || second.hash !== newest.hash))
+    problems.push(
+      `the full backup of revision ${baseIndex} differs from what the one before it and the changes give`,
+    );
+  const ofFull = second && { index: baseIndex, hash: newest.baseHash };
+  return {
+    moment,
+    keyCount,
+    confirmed: problems.length > 0 ? undefined : (newest.confirmed ?? ofFull),
+    problems,
+  };
+}
+
+/** Undefined if retention has deleted the earlier full backups meanwhile. */
+function restoreFromEarlier(access: ArchiveAccess, index: Index, baseIndex: Index) {
+  return restore(access, { index, baseIndexMax: baseIndex - 1 }).catch(async (error: unknown) => {
+    const { fullBackups } = await readBackups(access.target, access.signal);
+    if (fullBackups.some((full) => full.index < baseIndex)) throw error;
+    return undefined;
+  });
+}
+
+/** Reads every row that a restore writes. */
+function restore(access: ArchiveAccess, goal: Goal) {
+  return replay(access, goal, async ({ state, moment, hashes }) => {
+    const { keyCount } = state;
+    const digest = createHash('sha256');
+    for await (const [row, record] of state.listRows())
+      digest.update(`${row.length} ${record.length} ${row}`).update(record);
+    return { ...hashes, moment, keyCount, digest: digest.digest('hex') };
+  });
+}

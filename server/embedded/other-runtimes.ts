@@ -1,0 +1,32 @@
+/** What a node does differently under Bun and Deno. Its engine is up to `load-engine.ts`. */
+
+import type { Config } from '../../configs/config.js';
+import { ConfigError } from '../../configs/problem.js';
+import { findEngineInUse } from '../../persistence/directory/choose-engine.js';
+import { findOtherRuntime } from '../../persistence/engine/load-engine.js';
+import { StorageError } from '../../persistence/errors.js';
+
+/** @throws ConfigError or StorageError for what needs Node.js; nothing has been changed */
+export async function adaptToRuntime(config: Config): Promise<Config> {
+  const runtime = findOtherRuntime();
+  if (runtime === undefined) return config;
+  const { source, raft, storage, http, etcd, tls } = config;
+  const refuse = (key: string): never => {
+    throw new ConfigError([`${source}: ${key} needs Node.js, and this is ${runtime}; leave it out`]);
+  };
+  // Certificates decide who may do what, and other runtimes check them in ways of their own.
+  if (tls.certFile !== '') refuse('tls');
+  // The node would rebuild its state for LevelDB, which nobody expects from a change of runtime.
+  const engine = await findEngineInUse(raft.dataDir);
+  if (engine !== undefined && engine !== 'classic-level' && storage.engine !== 'classic-level') {
+    const remedy = "run it under Node.js, or set storage.engine: 'classic-level', which converts it";
+    throw new StorageError(
+      'unusable',
+      `${raft.dataDir} needs RocksDB, which ${runtime} can't load: ${remedy}`,
+    );
+  }
+  if (process.versions['bun'] === undefined) return config;
+  // Bun's HTTP server keeps its sockets to itself, and both of these read them directly.
+  if (etcd.addr !== '') refuse('etcd.addr');
+  return { ...config, http: { ...http, fastPath: false } };
+}
