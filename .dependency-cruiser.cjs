@@ -93,7 +93,7 @@ module.exports = {
           '^(test|apps/testing/invariants)/',
           'older-formats',
           // They apply the entries of older releases.
-          '^kv/(commands/table|history/history|keys/keys|steps/step)\\.ts$',
+          '^kv/(commands/table|history/history|keys/keys|large-entries/continuation)\\.ts$',
           // They meet the jobs of state format 6.
           '^kv/(queues/(by-format|claim|expiry|queue)|operations/set)\\.ts$',
           // They read and hash commands in the layouts of older releases.

@@ -33,10 +33,10 @@ import { fingerprintOf } from './sessions/fingerprint.js';
 import { resultBucketOf, resultsRow, sessionRow } from './sessions/session-rows.js';
 import { findAnswer, recordResult } from './sessions/sessions.js';
 import { FORMAT_ROW, STATE_FORMAT, keyOrderOf } from './state-format.js';
-import { PENDING_DELETES_ROW } from './steps/pending-deletes.js';
-import { settlePendingDeletes } from './steps/purge.js';
-import { REMAINDER_ROW, encodeRemainder, type Remainder } from './steps/remainder.js';
-import { STEP_ROWS_MAX, runStep } from './steps/step.js';
+import { PENDING_DELETES_ROW } from './large-entries/pending-deletes.js';
+import { updatePendingDeletes } from './large-entries/purge.js';
+import { REMAINDER_ROW, encodeRemainder, type Remainder } from './large-entries/remainder.js';
+import { CONTINUATION_ROWS_MAX, runTasks } from './large-entries/continuation.js';
 import { WorkingSet } from './working-set.js';
 
 /** A committed entry of the log that holds commands. */
@@ -56,24 +56,26 @@ export interface StateFacts {
   readonly previousSince: number;
   /** Without them, a count reads every row. */
   readonly stretches?: readonly Stretch[];
-  /** The `metadata` of the previous batch, unless the state was replaced or has taken a step. */
+  /** The `metadata` of the previous batch, unless the state was replaced or an entry continued. */
   readonly metadata?: Metadata | undefined;
 }
 
 /** The records of `METADATA_ROWS`. */
 export type Metadata = readonly (Buffer | undefined)[];
 
-export interface AppliedStep {
+export interface AppliedChanges {
   /** Has the changes to write. */
   readonly set: WorkingSet;
-  /** Set if the entry is not finished: once the changes are written, `applyStep` goes on. */
+  /**
+   * Set if the entry is not finished: once the changes are written, `applyContinuation` goes on.
+   */
   readonly remainder: Remainder | undefined;
 }
 
-export interface AppliedBatch extends AppliedStep {
+export interface AppliedBatch extends AppliedChanges {
   /** The results of each entry's commands. Entries without any are left to the next batch. */
   readonly results: readonly (readonly CommandResult[])[];
-  /** Undefined if steps follow, which change it further. */
+  /** Undefined if continuations follow, which change it further. */
   readonly metadata: Metadata | undefined;
 }
 
@@ -176,7 +178,7 @@ export function* applyBatch(entries: readonly CommandEntry[], facts: StateFacts)
     set.revision = entry.index;
     results.push(yield* applyCommands(set, entry.commands));
     appendHistory(set);
-    if (set.pendingDeletes.length > 0) settlePendingDeletes(set);
+    if (set.pendingDeletes.length > 0) updatePendingDeletes(set);
     set.endEntry();
     if (set.recordBytes > bytesMax) break;
   }
@@ -189,22 +191,25 @@ export function* applyBatch(entries: readonly CommandEntry[], facts: StateFacts)
   return { set, results, remainder, metadata };
 }
 
-/** Applies the next step of an unfinished entry. Nobody may read the state between two steps. */
-export function* applyStep(
+/**
+ * Applies the next continuation of an unfinished entry. Nobody may read the state between two
+ * batches.
+ */
+export function* applyContinuation(
   { revision, changeCount, tasks }: Remainder,
   facts: StateFacts,
-  rowsMax = STEP_ROWS_MAX,
-): Reading<AppliedStep> {
+  rowsMax = CONTINUATION_ROWS_MAX,
+): Reading<AppliedChanges> {
   const set = yield* fetchWorkingSet([], facts);
   set.logTimeMs = decodeTime(set.get(CLOCK_ROW));
   set.revision = revision;
   set.firstChangeIndex = changeCount;
   const chain = decodeChain(set.get(CHAIN_ROW));
   set.trackChain(chain);
-  const left = yield* runStep(set, tasks, rowsMax);
+  const left = yield* runTasks(set, tasks, rowsMax);
   yield* updateJobIndexes(set);
   appendHistory(set);
-  set.endStep();
+  set.endContinuation();
   set.putUnchained(CHAIN_ROW, encodeChain(chain));
   if (left.length === 0) set.delete(REMAINDER_ROW);
   return { set, remainder: storeRemainder(set, left) };

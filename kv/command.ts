@@ -157,7 +157,7 @@ export interface Renewal {
   readonly ttlLeftMs?: number;
 }
 
-/** Removes the next rows of the pending delete of that revision (`steps/purge.ts`). */
+/** Removes the next rows of the pending delete of that revision (`large-entries/purge.ts`). */
 export interface PurgeCommand {
   readonly op: 'purge';
   readonly revision: number;

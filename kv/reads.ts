@@ -8,7 +8,7 @@ import { leaseKeysRow } from './keys/leases.js';
 import { blobRowOf, decodeHeader, headerOf, isComplete, leaseOf } from './keys/records.js';
 import { RECORD_HEADER_BYTES_MAX, isKeyRow, type Row, type RowBounds } from './rows.js';
 import { supports } from './state-format.js';
-import { findDelete, overlaps, splitRange } from './steps/pending-deletes.js';
+import { findDelete, overlaps, splitRange } from './large-entries/pending-deletes.js';
 import type { WorkingSet } from './working-set.js';
 
 export type RowWithRecord = readonly [row: Row, record: Buffer];

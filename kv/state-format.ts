@@ -44,8 +44,8 @@ export const FIRST_FORMAT = {
   wallClock: 5,
   /** Keys that are not UTF-8 sort by their bytes. */
   byteOrder: 5,
-  /** An entry may take several steps, and so delete any number of keys. */
-  steps: 5,
+  /** An entry may take several batches, and so delete any number of keys. */
+  continuations: 5,
   /** Transactions scan without a bound and read more; those that only read need no entry. */
   largeReads: 5,
   /** Transactions within transactions, and reads whose result the proposing node supplies. */

@@ -37,8 +37,8 @@ import {
   decodePendingDeletes,
   encodePendingDeletes,
   type PendingDelete,
-} from './steps/pending-deletes.js';
-import type { Task } from './steps/remainder.js';
+} from './large-entries/pending-deletes.js';
+import type { Task } from './large-entries/remainder.js';
 
 /** A change of a key, as recorded in the history. */
 export interface KeyChange {
@@ -108,11 +108,11 @@ export class WorkingSet {
    * The position of the newest change in this batch, from state format 2 on; 0 if there is none.
    */
   readonly newestChange = { revision: 0, commandIndex: 0 };
-  /** What the entry leaves to later steps; it must be applied alone then. */
+  /** What the entry leaves to continuations; it must be applied alone then. */
   readonly tasks: Task[] = [];
   /** The keys that the current entry has purged, with the revisions of their deletes. */
   readonly purged: { readonly revision: number; readonly change: KeyChange }[] = [];
-  /** The number of changes that earlier steps of the entry have made. */
+  /** The number of changes that earlier batches of the entry have made. */
   firstChangeIndex = 0;
   /** What `takeKeyChanges` has returned, for watches. */
   readonly entryChanges: EntryChanges[] = [];
@@ -281,8 +281,11 @@ export class WorkingSet {
     this.#writeBacks = [];
   }
 
-  /** Like `endEntry`, but stops the hash chain first, which must not depend on where steps end. */
-  endStep(): void {
+  /**
+   * Like `endEntry`, but stops the hash chain first, which must not depend on where continuations
+   * end.
+   */
+  endContinuation(): void {
     this.#chain = undefined;
     this.endEntry();
   }

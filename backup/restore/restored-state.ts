@@ -5,7 +5,11 @@ import { blobRowOf, decodeHeader, inlineValue, leaseOf } from '../../kv/keys/rec
 import { restoreFilter } from '../../kv/restore.js';
 import { WALL_CLOCK_ROW, decodeTime, isKeyRow } from '../../kv/rows.js';
 import { FIRST_FORMAT, keyOrderOf } from '../../kv/state-format.js';
-import { PENDING_DELETES_ROW, decodePendingDeletes, findDelete } from '../../kv/steps/pending-deletes.js';
+import {
+  PENDING_DELETES_ROW,
+  decodePendingDeletes,
+  findDelete,
+} from '../../kv/large-entries/pending-deletes.js';
 import type { WrappingKey } from '../../persistence/encryption/key-ring.js';
 import type { Range, StateRow } from '../../persistence/state-store.js';
 import { skippedTables } from '../../snapshot/content/content.js';

@@ -13,7 +13,11 @@ import { chooseQueues } from '../queues/by-format.js';
 import { fetchKeys, scanRows, type Reading } from '../reads.js';
 import type { Row } from '../rows.js';
 import { supports } from '../state-format.js';
-import { FIRST_KEYS_MAX, deferLeaseRest, findLeaseRest } from '../steps/deferred-deletes.js';
+import {
+  FIRST_BATCH_KEYS_MAX,
+  scheduleLeaseKeys,
+  findDeferredLeaseKeys,
+} from '../large-entries/deferred-deletes.js';
 import type { WorkingSet } from '../working-set.js';
 
 /** The running total of the keys that one entry has found in ranges. */
@@ -54,17 +58,20 @@ export function* measurePrefix(set: WorkingSet, prefix: string): Reading<Usage |
 }
 
 export function* endLeaseWithKeys(set: WorkingSet, id: LeaseId, isExpired: boolean): Reading<CommandResult> {
-  const rowsMax = supports(set.format, 'steps') ? FIRST_KEYS_MAX : Infinity;
+  const rowsMax = supports(set.format, 'continuations') ? FIRST_BATCH_KEYS_MAX : Infinity;
   const rows: Row[] = [];
   yield* scanRows(attachedRows(id), (row) => rows.push(keyRowOfAttached(row)) <= rowsMax);
   const [firstDeferred] = rows.splice(rowsMax);
   const attachedCount = set.getCounter(leaseKeysRow(id)) - rows.length;
-  const rest =
-    firstDeferred === undefined ? undefined : yield* findLeaseRest(set, id, firstDeferred, attachedCount);
+  const deferred =
+    firstDeferred === undefined
+      ? undefined
+      : yield* findDeferredLeaseKeys(set, id, firstDeferred, attachedCount);
   yield* fetchKeys(set, rows);
   const kind = isExpired ? 'expired' : 'delete';
-  const result = endLease(set, id, isExpired, () => removeKeys(set, rows, kind) + (rest?.keysLeft ?? 0));
-  if (rest !== undefined && result.status === 'lease-ended') yield* deferLeaseRest(set, rest, kind);
+  const result = endLease(set, id, isExpired, () => removeKeys(set, rows, kind) + (deferred?.keysLeft ?? 0));
+  if (deferred !== undefined && result.status === 'lease-ended')
+    yield* scheduleLeaseKeys(set, deferred, kind);
   return result;
 }
 

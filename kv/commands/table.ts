@@ -63,7 +63,7 @@ import { ARCHIVE_ROW, type Row } from '../rows.js';
 import { SESSION_COUNT_ROW, sessionRow } from '../sessions/session-rows.js';
 import { closeSession, expireSessions, openSession } from '../sessions/sessions.js';
 import { FIRST_FORMAT } from '../state-format.js';
-import { applyPurge } from '../steps/purge.js';
+import { applyPurge } from '../large-entries/purge.js';
 import type { WorkingSet } from '../working-set.js';
 import { LOCK, LOCK_TRAITS, UNLOCK, applyLock, applyUnlock, planHandovers, planLock } from './locks.js';
 import {

@@ -1,6 +1,6 @@
 import { scanKeys, type Reading } from '../reads.js';
 import type { Row, RowBounds } from '../rows.js';
-import { splitRange } from '../steps/pending-deletes.js';
+import { splitRange } from '../large-entries/pending-deletes.js';
 import type { WorkingSet } from '../working-set.js';
 import { addUsage, edgesAround, entryBytes, stretchesWithin, sumUsage, type Usage } from './stretches.js';
 

@@ -39,7 +39,7 @@ export function isHistoryRow(row: Row): boolean {
   return TABLE_LETTERS.includes(row.charAt(0));
 }
 
-/** Appends the changes of the current entry, or of its current step, to the history. */
+/** Appends the changes of the current entry, or of its current continuation, to the history. */
 export function appendHistory(set: WorkingSet): void {
   const changes = set.takeKeyChanges();
   if (changes.length === 0) return;

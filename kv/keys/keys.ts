@@ -6,7 +6,7 @@ import type { LeaseId } from '../codec/integers.js';
 import { asBuffer } from '../codec/cursor.js';
 import { releaseFromKey } from '../older-formats/blobs.js';
 import { supports } from '../state-format.js';
-import { findDelete, markRefilled } from '../steps/pending-deletes.js';
+import { findDelete, markRefilled } from '../large-entries/pending-deletes.js';
 import { addQuotaUsage } from './quotas.js';
 import {
   blobRowOf,
@@ -60,7 +60,7 @@ export function putKey(set: WorkingSet, found: KeyState, write: NewValue): void 
   const previous = releasePrevious(set, found);
   moveLease(set, key, recordBefore, lease);
   // A record has 16 bits for it, and an entry of format 5 may delete any number of keys.
-  const changeIndex = supports(set.format, 'steps') ? set.putCount : set.keyChangeCount;
+  const changeIndex = supports(set.format, 'continuations') ? set.putCount : set.keyChangeCount;
   const { revision, logTimeMs, commandIndex } = set;
   const deadlineMs = (kept && decodeHeader(kept).deadlineMs) || toDeadline(write, logTimeMs);
   const metadata = !supports(set.format, 'keyMetadata')

@@ -20,7 +20,7 @@ import {
   rowsUnder,
   type KeyOrder,
 } from '../rows.js';
-import type { Task } from '../steps/remainder.js';
+import type { Task } from '../large-entries/remainder.js';
 import type { WorkingSet } from '../working-set.js';
 
 const STAGED_PREFIX = 't';

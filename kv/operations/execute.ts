@@ -35,7 +35,7 @@ export function* executeOps(
   const failed = findFailedConditions(set, checks, ops);
   if (failed.length > 0) return { status: 'check-failed', failed };
 
-  // The delete of a range may leave keys to later steps, but never those that are fetched.
+  // The delete of a range may leave keys to continuations, but never those that are fetched.
   if (ops.some(isRange)) yield* fetchNewJobs(set, ops);
   const steps: { readonly step: Step; readonly at: number; readonly isLast: boolean }[] = [];
   let lack: Step['lack'];

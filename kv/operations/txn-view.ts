@@ -13,7 +13,7 @@ import { chooseQueues, type JobOps } from '../queues/by-format.js';
 import { keepKey, scanKeys, type Reading, fetchValues } from '../reads.js';
 import { countBelow, type KeyRange, type Row } from '../rows.js';
 import { supports } from '../state-format.js';
-import { DeferredDeletes } from '../steps/deferred-deletes.js';
+import { DeferredDeletes } from '../large-entries/deferred-deletes.js';
 import type { WorkingSet } from '../working-set.js';
 import type { KeyOrRange, TxnEntry } from './operation.js';
 

@@ -3,7 +3,7 @@
 import { ACTIVITY_MINUTES, JOB_STATES } from '../../api/queues.js';
 import type { JobState, QueueMinute, QueueSettings } from '../../api/types/queues.js';
 import { prefixRows } from '../rows.js';
-import { overlaps, type PendingDelete } from '../steps/pending-deletes.js';
+import { overlaps, type PendingDelete } from '../large-entries/pending-deletes.js';
 import { folderPrefix } from './layout.js';
 
 export type JobCounts = Record<JobState, number>;

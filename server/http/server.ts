@@ -155,7 +155,7 @@ function answerMalformed(
 
 /**
  * Closes a silent connection, unless its client still waits for an answer that has not begun: a
- * range delete in steps takes minutes for millions of keys.
+ * range delete with continuations takes minutes for millions of keys.
  */
 function onTimeout(socket: Socket, connection: Connection | undefined): void {
   const { req, headersSent } = connection?.response ?? {};

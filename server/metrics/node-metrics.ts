@@ -1,7 +1,7 @@
 /** Metrics of consensus, snapshots and storage, updated by events or at each scrape. */
 
 import { Counter, Gauge, type Registry } from 'prom-client';
-import { countKeysLeft } from '../../kv/steps/pending-deletes.js';
+import { countKeysLeft } from '../../kv/large-entries/pending-deletes.js';
 import type { HistoryStatus, SpaceStatus } from '../../api/types.js';
 import type { EngineProperties } from '../../persistence/engine/engine-properties.js';
 import type { LogSize } from '../../persistence/log/files/log-files.js';

@@ -246,8 +246,8 @@ export class Node implements Inbox {
     return this.#applier.totals;
   }
 
-  get steppedIndex(): Index {
-    return this.#applier.steppedIndex;
+  get continuedIndex(): Index {
+    return this.#applier.continuedIndex;
   }
 
   get scanCount(): number {

@@ -8,15 +8,15 @@ import {
   PENDING_DELETES_ROW,
   decodePendingDeletes,
   type PendingDelete,
-} from '../../kv/steps/pending-deletes.js';
+} from '../../kv/large-entries/pending-deletes.js';
 import { applyToRows, factsOf } from '../../apps/testing/invariants/apply-to-rows.js';
 
 /** A state machine on a map of rows, driven like the server's applier. */
 export class Machine {
   readonly rows = new Map<Row, Buffer>();
   index = 0;
-  /** The size of the steps of a large entry; by default that of the server. */
-  stepRows: number | undefined;
+  /** The size of the continuations of a large entry; by default that of the server. */
+  continuationRows: number | undefined;
 
   /** @param format the state format */
   constructor(format = STATE_FORMAT) {
@@ -45,7 +45,7 @@ export class Machine {
 
   #applyBatch(stampMs: number, batch: readonly (readonly Command[])[]): CommandResult[] {
     const entries = batch.map((commands) => ({ commands, index: ++this.index, stampMs }));
-    return applyToRows(this.rows, entries, this.stepRows).results.flat();
+    return applyToRows(this.rows, entries, this.continuationRows).results.flat();
   }
 
   /** Purges all pending deletes, as a leader would. */

@@ -8,7 +8,7 @@ import { formatOf } from '../../kv/commands/table.js';
 import type { KeyOp } from '../../kv/operations/operation.js';
 import { KEY_COUNT_ROW } from '../../kv/rows.js';
 import { FIRST_FORMAT } from '../../kv/state-format.js';
-import { FIRST_KEYS_MAX } from '../../kv/steps/deferred-deletes.js';
+import { FIRST_BATCH_KEYS_MAX } from '../../kv/large-entries/deferred-deletes.js';
 import { fewKeys as key } from './arbitraries.js';
 import { Machine } from './machine.js';
 
@@ -114,11 +114,11 @@ test('only what older members could not read waits for their upgrade', (t) => {
 
 test('a transaction empties a large queue, and enqueues an id that it had', (t) => {
   const machine = new Machine();
-  const jobs = Array.from({ length: FIRST_KEYS_MAX }, (_, at) => ({ ...JOB, id: `a${at}` }));
+  const jobs = Array.from({ length: FIRST_BATCH_KEYS_MAX }, (_, at) => ({ ...JOB, id: `a${at}` }));
   const last = { ...JOB, id: 'z' };
   machine.apply(0, withChecks(...jobs), withChecks(last));
   const [result] = machine.apply(0, withChecks(last, { op: 'delete', start: QUEUE }));
-  t.like(result, { results: [{ duplicate: false }, { deleted: FIRST_KEYS_MAX + 2 }] });
+  t.like(result, { results: [{ duplicate: false }, { deleted: FIRST_BATCH_KEYS_MAX + 2 }] });
   machine.purge();
   t.deepEqual([machine.entries().length, machine.count(KEY_COUNT_ROW)], [2, 2]);
 });

@@ -14,7 +14,7 @@ import {
   countKeysLeft,
   splitRange,
   type PendingDelete,
-} from '../../kv/steps/pending-deletes.js';
+} from '../../kv/large-entries/pending-deletes.js';
 import { changesAt } from '../../apps/testing/invariants/history-rows.js';
 import { Machine } from './machine.js';
 
@@ -197,9 +197,9 @@ test('a large delete removes only its first keys, and a key that is set again is
   });
 });
 
-test('beyond the limit of pending ranges, a delete takes steps, which leave the pending keys alone', (t) => {
-  const chains = [37, 500].map((stepRows) => {
-    const machine = Object.assign(createFilled(), { stepRows });
+test('beyond the limit of pending ranges, a delete takes continuations, which leave the pending keys alone', (t) => {
+  const chains = [37, 500].map((continuationRows) => {
+    const machine = Object.assign(createFilled(), { continuationRows });
     const ranges = Array.from(
       { length: PENDING_RANGES_MAX },
       (_, at) => ({ op: 'delete', start: numbered(3000 + at), end: numbered(3001 + at) }) as const,

@@ -28,7 +28,7 @@ const long = (text: string, bytes = INLINE_BYTES_MAX + 1): string => text.padEnd
 const NODE = {
   appliedIndex: 1,
   isStopped: false,
-  steppedIndex: 0,
+  continuedIndex: 0,
   pendingDeletes: [],
   whenApplied: () => Promise.resolve(true),
   keyCounts: new KeyCounts(),

@@ -1,4 +1,4 @@
-/** Entries that are applied in steps, on the nodes of a cluster. */
+/** Entries that are applied with continuations, on the nodes of a cluster. */
 
 import test from 'ava';
 import { keyFromBytes } from '../../api/byte-keys.js';
@@ -6,7 +6,7 @@ import { encodeCommand } from '../../kv/codec/commands.js';
 import { PREFIX_KEYS_MAX } from '../../kv/command.js';
 import { CHAIN_ROW } from '../../kv/hash-chain.js';
 import { isKeyRow } from '../../kv/rows.js';
-import { REMAINDER_ROW } from '../../kv/steps/remainder.js';
+import { REMAINDER_ROW } from '../../kv/large-entries/remainder.js';
 import type { StateRow, StateView } from '../../persistence/state-store.js';
 import { ServiceError } from '../../server/service/service-error.js';
 import { restrictTo } from './access/restrict.js';
@@ -23,13 +23,13 @@ import { caughtUp, ended, fill, numbered, read, write } from './requests.js';
 const KEY_COUNT = 2600;
 const DELETE = { op: 'delete-prefix', prefix: 'p/' } as const;
 /** From the next format on, large deletes are pending (`pending-deletes.test.ts`). */
-const STEPS_FORMAT = 5;
+const CONTINUATIONS_FORMAT = 5;
 
-async function startInSteps(options: ClusterOptions): Promise<Cluster> {
-  const cluster = await startCluster({ ...options, formats: new Map([['n1', STEPS_FORMAT]]) });
+async function startWithContinuations(options: ClusterOptions): Promise<Cluster> {
+  const cluster = await startCluster({ ...options, formats: new Map([['n1', CONTINUATIONS_FORMAT]]) });
   const { node } = await cluster.leader();
   await cluster.clock.until(
-    node.propose(encodeCommand({ op: 'upgrade', format: STEPS_FORMAT })),
+    node.propose(encodeCommand({ op: 'upgrade', format: CONTINUATIONS_FORMAT })),
     'the upgrade',
   );
   return cluster;
@@ -63,7 +63,7 @@ test('before state format 5, a prefix with too many keys is refused, and none is
 });
 
 test('nobody sees a large delete half applied, and other keys are read meanwhile', async (t) => {
-  const cluster = await startInSteps({ size: 1, stateDelaysMs: new Map([['n1', 10]]) });
+  const cluster = await startWithContinuations({ size: 1, stateDelaysMs: new Map([['n1', 10]]) });
   const keys = numbered(PREFIX_KEYS_MAX + 1);
   const leader = await fill(cluster, [...keys, 'other']);
   const { node, service, stateStore } = leader;
@@ -90,8 +90,8 @@ test('nobody sees a large delete half applied, and other keys are read meanwhile
   );
 });
 
-test('a watch gets every key of an entry in steps once, at one revision, and goes on', async (t) => {
-  const cluster = await startInSteps({ size: 1 });
+test('a watch gets every key of an entry with continuations once, at one revision, and goes on', async (t) => {
+  const cluster = await startWithContinuations({ size: 1 });
   const { clock } = cluster;
   const keys = numbered(KEY_COUNT);
   const leader = await cluster.leader();
@@ -139,7 +139,7 @@ test('a user lists exactly the keys of a prefix, in either order of the state', 
 test('a delete that outlasts the request timeout is answered, also through a follower, and the leader stays', async (t) => {
   for (const role of ['leader', 'follower']) {
     const stateDelaysMs = new Map<string, number>();
-    const cluster = await startInSteps({ stateDelaysMs });
+    const cluster = await startWithContinuations({ stateDelaysMs });
     const leader = await fill(cluster, numbered(KEY_COUNT));
     const { term } = leader.node.state;
     for (const { id } of cluster.nodes) stateDelaysMs.set(id, 400);
@@ -164,8 +164,10 @@ test('a range delete that makes no progress times out', async (t) => {
   t.true(ms <= REQUEST_TIMEOUT_MS + 10, `${ms} ms`);
 });
 
-test('a node that stops between two steps of a delete finishes it at its start, with the chain of the others', async (t) => {
-  const cluster = await startInSteps({ stateDelaysMs: new Map(['n1', 'n2', 'n3'].map((id) => [id, 10])) });
+test('a node that stops between two batches of a delete finishes it at its start, with the chain of the others', async (t) => {
+  const cluster = await startWithContinuations({
+    stateDelaysMs: new Map(['n1', 'n2', 'n3'].map((id) => [id, 10])),
+  });
   const leader = await fill(cluster, [...numbered(KEY_COUNT), 'other']);
   const deleting = leader.service.update(DELETE);
   const stopped = cluster.followers()[0]!;

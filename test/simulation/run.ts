@@ -12,7 +12,7 @@ import type { Fault } from '../../apps/testing/faults/faults.js';
 import { describeFault, drawFaults, inject } from '../../apps/testing/faults/faults.js';
 import type { Host } from '../../apps/testing/cluster/host.js';
 import { isActiveVoter, isMemberFault, isSettled } from '../../apps/testing/faults/member-faults.js';
-import { HistoryWorkload, OLDER_FORMAT, STEPS_FORMAT, drawProfile } from './history/workload.js';
+import { HistoryWorkload, OLDER_FORMAT, CONTINUATIONS_FORMAT, drawProfile } from './history/workload.js';
 import { JobsWorkload } from './jobs/workload.js';
 import { LocksWorkload } from './locks/workload.js';
 import { OrdersWorkload } from './orders/workload.js';
@@ -198,8 +198,8 @@ async function simulateClients({
   );
   const ownClients = createWorkload(workload, cluster, profile, random);
   // The history workload needs time after the upgrade, to read what was written before it.
-  if (profile?.olderFormat === STEPS_FORMAT)
-    startWithOlderReleases(cluster, random.fork(), pace.faultPhaseMs, STEPS_FORMAT);
+  if (profile?.olderFormat === CONTINUATIONS_FORMAT)
+    startWithOlderReleases(cluster, random.fork(), pace.faultPhaseMs, CONTINUATIONS_FORMAT);
   else if (profile?.olderFormat === OLDER_FORMAT)
     startWithOlderReleases(cluster, random.fork(), 0.6 * pace.faultPhaseMs, OLDER_FORMAT);
   else if (workload === 'queues')
@@ -302,7 +302,7 @@ function isCaughtUp(cluster: SimulatedCluster, { node, disk }: Host): boolean {
     node?.appliedIndex === last &&
     node.pendingDeletes.length === 0 &&
     disk.state.applied.index === last &&
-    !disk.isBetweenSteps
+    !disk.hasUnfinishedEntry
   );
 }
 

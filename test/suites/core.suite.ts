@@ -21,7 +21,7 @@ import '../kv/recorded-logs.test.js';
 import '../kv/rows.test.js';
 import '../kv/sessions.test.js';
 import '../kv/state-format.test.js';
-import '../kv/steps.test.js';
+import '../kv/continuations.test.js';
 import '../kv/txn-reads.test.js';
 import '../kv/working-set.test.js';
 import '../kv/writer.test.js';

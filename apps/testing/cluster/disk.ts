@@ -15,7 +15,7 @@ import { memoryWatermarkDisk } from '../memory/watermark.js';
 import type { MemoryLogDisk } from '../memory/log-store.js';
 import { memoryLogDisk } from '../memory/log-store.js';
 import { FORMAT_ROW, decodeFormat, supports } from '../../../kv/state-format.js';
-import { REMAINDER_ROW } from '../../../kv/steps/remainder.js';
+import { REMAINDER_ROW } from '../../../kv/large-entries/remainder.js';
 import { withoutHistoryThrough } from '../invariants/history-rows.js';
 import type { MemoryStateDisk } from '../memory/state-store.js';
 import { memoryStateDisk } from '../memory/state-store.js';
@@ -122,8 +122,8 @@ export class Disk implements Durable {
     this.#logQueue.failWith(failed);
   }
 
-  /** The state has the first steps of a large entry, but not the last. */
-  get isBetweenSteps(): boolean {
+  /** The state has the first batch of a large entry, but not the last. */
+  get hasUnfinishedEntry(): boolean {
     return this.state.rows.some(([row]) => row === REMAINDER_ROW);
   }
 

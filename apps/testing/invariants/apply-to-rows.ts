@@ -2,7 +2,7 @@
 
 import {
   applyBatch,
-  applyStep,
+  applyContinuation,
   type AppliedBatch,
   type CommandEntry,
   type StateFacts,
@@ -10,7 +10,7 @@ import {
 import type { Reading } from '../../../kv/reads.js';
 import { PREVIOUS_SINCE_ROW, decodeCount, type Row } from '../../../kv/rows.js';
 import { FORMAT_ROW, decodeFormat } from '../../../kv/state-format.js';
-import { REMAINDER_ROW, decodeRemainder } from '../../../kv/steps/remainder.js';
+import { REMAINDER_ROW, decodeRemainder } from '../../../kv/large-entries/remainder.js';
 import type { KeyChange, WorkingSet } from '../../../kv/working-set.js';
 
 /** Serves the reads of the state machine from a map, and truncates what it may. */
@@ -45,28 +45,31 @@ function writeTo(rows: Map<Row, Buffer>, { set }: Pick<AppliedBatch, 'set'>): vo
   for (const [row, value] of puts) rows.set(row, value);
 }
 
-/** Applies entries that may share a batch to the map, with all of their steps. */
+/** Applies entries that may share a batch to the map, with all of their continuations. */
 export function applyToRows(
   rows: Map<Row, Buffer>,
   entries: readonly CommandEntry[],
-  stepRows?: number,
+  continuationRows?: number,
 ): AppliedBatch & { readonly changes: readonly KeyChange[] } {
   const applied = readFrom(rows, applyBatch(entries, factsOf(rows)));
   writeTo(rows, applied);
-  const sets = [applied.set, ...finishSteps(rows, stepRows)];
+  const sets = [applied.set, ...finishEntry(rows, continuationRows)];
   const changes = sets.flatMap((set) => set.entryChanges.flatMap((entry) => entry.changes));
   if (applied.results.length === entries.length) return { ...applied, changes };
-  const rest = applyToRows(rows, entries.slice(applied.results.length), stepRows);
+  const rest = applyToRows(rows, entries.slice(applied.results.length), continuationRows);
   return { ...rest, results: [...applied.results, ...rest.results], changes: [...changes, ...rest.changes] };
 }
 
-/** Takes the steps that are left from the rows alone, as after a crash. */
-export function finishSteps(rows: Map<Row, Buffer>, stepRows?: number): WorkingSet[] {
+/** Takes the continuations that are left from the rows alone, as after a crash. */
+export function finishEntry(rows: Map<Row, Buffer>, continuationRows?: number): WorkingSet[] {
   const sets: WorkingSet[] = [];
   for (let record; (record = rows.get(REMAINDER_ROW)) !== undefined;) {
-    const step = readFrom(rows, applyStep(decodeRemainder(record), factsOf(rows), stepRows));
-    writeTo(rows, step);
-    sets.push(step.set);
+    const continuation = readFrom(
+      rows,
+      applyContinuation(decodeRemainder(record), factsOf(rows), continuationRows),
+    );
+    writeTo(rows, continuation);
+    sets.push(continuation.set);
   }
   return sets;
 }

@@ -12,7 +12,7 @@ import { listOwnedRows } from '../../../kv/history/history.js';
 import { HISTORY_TRIMMED_ROW, decodeCount } from '../../../kv/rows.js';
 import { FIRST_FORMAT, FORMAT_ROW, decodeFormat, supports } from '../../../kv/state-format.js';
 import { LOCAL_ROWS, withoutHistoryThrough } from './history-rows.js';
-import { finishSteps } from './apply-to-rows.js';
+import { finishEntry } from './apply-to-rows.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { MemoryStateDisk } from '../memory/state-store.js';
 import type { Entry, Index, Term } from '../../../raft/entry.js';
@@ -275,7 +275,7 @@ export function watchProposals(node: Node, fail: (error: unknown) => void): void
 function checkReplay(id: string, { rows, applied }: MemoryStateDisk, replayed: Rows): void {
   invariant(hasExactStretches(rows), () => `the disk of ${id} has wrong stretches at ${applied.index}`);
   const found = new Map(rows.filter(([row]) => !isStretchRow(row)));
-  finishSteps(found);
+  finishEntry(found);
   let expected = replayed;
   if (supports(decodeFormat(found.get(FORMAT_ROW)), 'versionRows')) {
     // Each node drops old history by itself.

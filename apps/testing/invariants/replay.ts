@@ -13,7 +13,7 @@ import {
   PENDING_DELETES_ROW,
   countAllChanges,
   decodePendingDeletes,
-} from '../../../kv/steps/pending-deletes.js';
+} from '../../../kv/large-entries/pending-deletes.js';
 import type { KeyChange } from '../../../kv/working-set.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { Entry, Index } from '../../../raft/entry.js';

@@ -1,16 +1,16 @@
 /**
  * Applies committed entries to the state machine in batches: reads the rows that they need, applies
- * them, and writes the changes. An entry that is too large for one batch takes further steps, while
+ * them, and writes the changes. An entry that is too large for one batch takes continuations, while
  * the gate of the state is closed.
  */
 
 import { decodeConfiguration, type Configuration } from '../../../membership/configuration.js';
 import {
   applyBatch,
-  applyStep,
+  applyContinuation,
   mustApplyAlone,
   type AppliedBatch,
-  type AppliedStep,
+  type AppliedChanges,
   type CommandEntry,
   type Metadata,
 } from '../../../kv/apply.js';
@@ -35,8 +35,8 @@ import {
   countKeysLeft,
   decodePendingDeletes,
   type PendingDelete,
-} from '../../../kv/steps/pending-deletes.js';
-import { REMAINDER_ROW, decodeRemainder, type Remainder } from '../../../kv/steps/remainder.js';
+} from '../../../kv/large-entries/pending-deletes.js';
+import { REMAINDER_ROW, decodeRemainder, type Remainder } from '../../../kv/large-entries/remainder.js';
 import type { WorkingSet } from '../../../kv/working-set.js';
 import type { StateGate } from '../../../persistence/state/gate.js';
 import type { Applied, Scan, StateBatch, StateStore } from '../../../persistence/state-store.js';
@@ -105,7 +105,7 @@ export class Applier {
   };
   #metadata: Metadata | undefined;
   #scanCount = 0;
-  #steppedIndex = 0;
+  #continuedIndex = 0;
   #stopped = false;
   readonly keyCounts = new KeyCounts();
   listener: ChangeListener | undefined;
@@ -143,11 +143,11 @@ export class Applier {
   }
 
   /** The last large entry, which may still be being written; 0 if there was none. */
-  get steppedIndex(): Index {
-    return this.#steppedIndex;
+  get continuedIndex(): Index {
+    return this.#continuedIndex;
   }
 
-  /** Loads the summary, and finishes an entry that was interrupted between two steps. */
+  /** Loads the summary, and finishes an entry that was interrupted between two batches. */
   open(done: () => void): void {
     this.#metadata = undefined;
     this.#store.scan({ ...STRETCH_ROWS, limit: Infinity, bytesMax: Infinity }, (stretchRows) => {
@@ -198,7 +198,7 @@ export class Applier {
     };
     this.#gate.close(
       () => false,
-      () => this.#takeSteps(remainder, this.#applied, this.#summary, finish),
+      () => this.#continueEntry(remainder, this.#applied, this.#summary, finish),
     );
   }
 
@@ -274,13 +274,13 @@ export class Applier {
   #write(batch: AppliedBatch, applied: Applied, done: () => void): void {
     const { set, remainder } = batch;
     if (remainder !== undefined) {
-      this.#writeInSteps(batch, remainder, applied, done);
+      this.#writeLargeEntry(batch, remainder, applied, done);
       return;
     }
     const newest = set.pendingDeletes.at(-1);
     if (newest?.revision === set.revision) {
       // A scan may see the batch before the summary has its delete, and must then be repeated.
-      this.#steppedIndex = set.revision;
+      this.#continuedIndex = set.revision;
       this.totals.deletes += newest.keysLeft;
     }
     this.#store.write(this.#countBatch(set, applied), () => {
@@ -302,13 +302,14 @@ export class Applier {
   }
 
   /**
-   * The position and the summary stay those from before the entry until its last step is written.
+   * The position and the summary stay those from before the entry until its last continuation is
+   * written.
    */
-  #writeInSteps(first: AppliedBatch, remainder: Remainder, applied: Applied, done: () => void): void {
+  #writeLargeEntry(first: AppliedBatch, remainder: Remainder, applied: Applied, done: () => void): void {
     const { isUnchanged, changedKeys } = describeUnfinished(first.set);
     const finish = (summary: StateSummary): void => {
       this.#applied = applied;
-      this.#steppedIndex = applied.index;
+      this.#continuedIndex = applied.index;
       this.#summary = summary;
       this.keyCounts.settle();
       if (changedKeys === undefined) this.listener?.applied([]);
@@ -319,19 +320,19 @@ export class Applier {
     this.#gate.close(isUnchanged, () => {
       if (this.#stopped) return;
       this.#store.write(this.#countBatch(first.set, applied), () =>
-        this.#takeSteps(remainder, applied, this.#summaryAfter(first), finish),
+        this.#continueEntry(remainder, applied, this.#summaryAfter(first), finish),
       );
     });
   }
 
-  /** Each step has a turn of the event loop of its own, so that consensus goes on. */
-  #takeSteps(
+  /** Each continuation has a turn of the event loop of its own, so that consensus goes on. */
+  #continueEntry(
     first: Remainder,
     applied: Applied,
     before: StateSummary,
     done: (after: StateSummary) => void,
   ): void {
-    const write = ({ set, remainder }: AppliedStep): void =>
+    const write = ({ set, remainder }: AppliedChanges): void =>
       this.#store.write({ ...this.#countBatch(set, applied), isContinued: true }, () => {
         const keyCount = decodeCount(set.get(KEY_COUNT_ROW)) - countKeysLeft(before.pendingDeletes);
         if (remainder === undefined) done({ ...before, keyCount });
@@ -339,7 +340,8 @@ export class Applier {
       });
     const next = (remainder: Remainder): void =>
       this.#clock.soon(() => {
-        if (!this.#stopped) this.#read(this.#gate.bypass, applied.index, applyStep(remainder, before), write);
+        if (!this.#stopped)
+          this.#read(this.#gate.bypass, applied.index, applyContinuation(remainder, before), write);
       });
     next(first);
   }

@@ -1,4 +1,6 @@
-/** Which keys an entry may change that is applied in steps, judging by its first batch. */
+/**
+ * Which keys an entry may change that is applied with continuations, judging by its first batch.
+ */
 
 import { keyRowOfAttached } from '../../../kv/keys/leases.js';
 import {
@@ -10,8 +12,8 @@ import {
   type Row,
   type RowBounds,
 } from '../../../kv/rows.js';
-import { PENDING_DELETES_ROW } from '../../../kv/steps/pending-deletes.js';
-import type { Task } from '../../../kv/steps/remainder.js';
+import { PENDING_DELETES_ROW } from '../../../kv/large-entries/pending-deletes.js';
+import type { Task } from '../../../kv/large-entries/remainder.js';
 import type { WorkingSet } from '../../../kv/working-set.js';
 
 export interface UnfinishedEntry {

@@ -9,7 +9,11 @@ import { KnownKeys } from '../../../kv/operations/plan.js';
 import { isRange } from '../../../kv/operations/table.js';
 import { DATA_BYTES_ROW, decodeCount, type KeyOrder, type KeyRange } from '../../../kv/rows.js';
 import { keyOrderOf } from '../../../kv/state-format.js';
-import { PENDING_DELETES_ROW, decodePendingDeletes, hideDeleted } from '../../../kv/steps/pending-deletes.js';
+import {
+  PENDING_DELETES_ROW,
+  decodePendingDeletes,
+  hideDeleted,
+} from '../../../kv/large-entries/pending-deletes.js';
 import { branchesOf } from '../../../kv/write-sizes.js';
 import type { Scan, StateStore } from '../../../persistence/state-store.js';
 import { sizeOf, type KeyFacts } from './quota-ledger.js';

@@ -20,7 +20,7 @@ import {
   findDelete,
   splitRange,
   type PendingDelete,
-} from '../../../kv/steps/pending-deletes.js';
+} from '../../../kv/large-entries/pending-deletes.js';
 import { boundsOf } from '../../../persistence/state/range.js';
 import type { Range, Scan, StateRow } from '../../../persistence/state-store.js';
 import { ServiceError } from '../service-error.js';

@@ -22,7 +22,7 @@ import type { LeaseInfo, ListQuery, ListResult, ReadResult, StoredEntry } from '
 import { RangeReader } from './ranges/range-reader.js';
 import type { Clock } from '../../common/ports.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import { StateReads, whenStepped, type ReaderNode } from './state-reads.js';
+import { StateReads, whenContinued, type ReaderNode } from './state-reads.js';
 
 interface PendingRead {
   readonly keys: readonly string[];
@@ -95,8 +95,8 @@ export class Reader {
     const records = await this.state.get(keys.map(keyOrderOf(stateFormat).keyRow));
     // An upgrade of the state may have moved the rows. And a read that has waited for a large entry
     // sees its deletions, which no record would show in the revision.
-    if (this.#node.stateFormat !== stateFormat || this.#node.steppedIndex > revision) {
-      await whenStepped(this.#node);
+    if (this.#node.stateFormat !== stateFormat || this.#node.continuedIndex > revision) {
+      await whenContinued(this.#node);
       return this.#read(keys, maySplit);
     }
     const partCount = maySplit ? Math.ceil(sumValueBytes(records) / BATCH_BYTES_MAX) : 1;

@@ -9,7 +9,7 @@ import {
   findDelete,
   hideDeleted,
   type PendingDelete,
-} from '../../../kv/steps/pending-deletes.js';
+} from '../../../kv/large-entries/pending-deletes.js';
 import type { Range, Scan, StateRow, StateStore } from '../../../persistence/state-store.js';
 import type { Node } from '../../node/node.js';
 import type { Blobs } from './entries.js';
@@ -28,16 +28,16 @@ export type ReaderNode = Pick<
   | 'now'
   | 'newestChange'
   | 'stateFormat'
-  | 'steppedIndex'
+  | 'continuedIndex'
   | 'pendingDeletes'
   | 'whenApplied'
 >;
 
-const STEPPED_WAIT_MS = 1000;
+const CONTINUED_WAIT_MS = 1000;
 
 /** For a read that a large entry has overtaken, before it is repeated. */
-export function whenStepped(node: ReaderNode): Promise<unknown> {
-  return node.whenApplied(node.steppedIndex, STEPPED_WAIT_MS);
+export function whenContinued(node: ReaderNode): Promise<unknown> {
+  return node.whenApplied(node.continuedIndex, CONTINUED_WAIT_MS);
 }
 
 /**
@@ -58,7 +58,7 @@ export class StateReads {
     return this.pendingDeletes().then((pending) => this.scanKeys(range, pending));
   }
 
-  /** A large delete that is applied meanwhile may be seen in part; see `Node.steppedIndex`. */
+  /** A large delete that is applied meanwhile may be seen in part; see `Node.continuedIndex`. */
   async scanKeys(range: Range, pending: readonly PendingDelete[]): Promise<Scan> {
     if (pending.length === 0) return this.scanStored(range);
     const entries: StateRow[] = [];

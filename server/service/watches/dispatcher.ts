@@ -6,7 +6,7 @@
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { KeyRange } from '../../../kv/rows.js';
 import { supports } from '../../../kv/state-format.js';
-import { countAllChanges } from '../../../kv/steps/pending-deletes.js';
+import { countAllChanges } from '../../../kv/large-entries/pending-deletes.js';
 import type { EntryChanges, KeyChange } from '../../../kv/working-set.js';
 import { hasLostLeader } from '../../members/announce-address.js';
 import type { ChangeListener } from '../../node/apply/change-listener.js';

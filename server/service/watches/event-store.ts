@@ -5,7 +5,7 @@
 
 import { lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { encodeKey } from '../../../kv/rows.js';
-import { countAllChanges, type PendingDelete } from '../../../kv/steps/pending-deletes.js';
+import { countAllChanges, type PendingDelete } from '../../../kv/large-entries/pending-deletes.js';
 import type { Index } from '../../../raft/entry.js';
 import type { Node } from '../../node/node.js';
 import { shuttingDown } from '../leadership.js';

@@ -2,7 +2,7 @@
 
 import { IntervalTree } from '@flatten-js/interval-tree';
 import { KEY_ROWS, encodeKey, rangeOfPrefix, type KeyRange } from '../../../kv/rows.js';
-import { overlaps, type PendingDelete } from '../../../kv/steps/pending-deletes.js';
+import { overlaps, type PendingDelete } from '../../../kv/large-entries/pending-deletes.js';
 import type { WatchedKeys } from '../service.js';
 
 /** Sorts after every encoded key. */

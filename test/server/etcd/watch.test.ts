@@ -198,7 +198,7 @@ test('a revision that the cluster never had cancels the watch; one that a follow
   t.is(follower!.service.watchStats().watches, 2);
 });
 
-test('a delete that is applied in steps arrives in one response, and spares other watches', async (t) => {
+test('a delete that is applied with continuations arrives in one response, and spares other watches', async (t) => {
   const cluster = await startCluster({ size: 1 });
   const { clock } = cluster;
   const leader = await cluster.leader();

@@ -55,7 +55,7 @@ function openReader(keys: readonly string[], stretchKeys = 2) {
   const reader = new Reader({ ...store, scan }, systemClock, {
     ...node,
     isStopped: false,
-    steppedIndex: 0,
+    continuedIndex: 0,
     pendingDeletes: [],
     whenApplied: () => Promise.resolve(true),
     now: () => ({ logTimeMs: 0, wallClockOffsetMs: 0 }),

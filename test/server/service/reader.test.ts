@@ -75,7 +75,7 @@ test('a listing matches a naive model, and tells whether there is more', async (
       const reader = new Reader(store, systemClock, {
         appliedIndex: all.length,
         isStopped: false,
-        steppedIndex: 0,
+        continuedIndex: 0,
         pendingDeletes: [],
         whenApplied: () => Promise.resolve(true),
         keyCounts: new KeyCounts(),
@@ -102,7 +102,7 @@ test('pages that each start after the last key add up to the whole listing', asy
       const reader = new Reader(storeOf(all), systemClock, {
         appliedIndex: all.length,
         isStopped: false,
-        steppedIndex: 0,
+        continuedIndex: 0,
         pendingDeletes: [],
         whenApplied: () => Promise.resolve(true),
         keyCounts: new KeyCounts(),
@@ -137,7 +137,7 @@ test('a page is limited by the requested bytes', async (t) => {
   const reader = new Reader(storeOf(['a', 'b', 'c']), systemClock, {
     appliedIndex: 3,
     isStopped: false,
-    steppedIndex: 0,
+    continuedIndex: 0,
     pendingDeletes: [],
     whenApplied: () => Promise.resolve(true),
     keyCounts: new KeyCounts(),
@@ -164,7 +164,7 @@ test('reads of one turn share a fetch, and each gets its own keys in order', asy
   const reader = new Reader(counting, systemClock, {
     appliedIndex: 2,
     isStopped: false,
-    steppedIndex: 0,
+    continuedIndex: 0,
     pendingDeletes: [],
     whenApplied: () => Promise.resolve(true),
     keyCounts: new KeyCounts(),
@@ -190,7 +190,7 @@ test('an answer with a newer entry has its revision', async (t) => {
   const reader = new Reader(storeOf(['a', 'b']), systemClock, {
     appliedIndex: 1,
     isStopped: false,
-    steppedIndex: 0,
+    continuedIndex: 0,
     pendingDeletes: [],
     whenApplied: () => Promise.resolve(true),
     keyCounts: new KeyCounts(),

@@ -9,7 +9,7 @@ import { opsOf } from '../../../kv/compare-txn/command.js';
 import { etcdRevisionOf, indexOfRevision, lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { rangeOfPrefix } from '../../../kv/rows.js';
 import { supports } from '../../../kv/state-format.js';
-import { FIRST_KEYS_MAX } from '../../../kv/steps/deferred-deletes.js';
+import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
 import type { Entry, Index } from '../../../raft/entry.js';
 import { HISTORY_TAIL_BYTES } from '../../../snapshot/content/history-tail.js';
 import type { ValueSettings } from '../../../apps/testing/cluster/settings.js';
@@ -107,7 +107,7 @@ export class HistoryModel {
       const keys = inRange.sort().filter((key) => this.get(key, at) !== undefined);
       // The keys beyond the first ones come after all other changes of the revision.
       if (this.upgradedAt < Infinity)
-        deferred = new Set(keys.filter((key) => !named.has(key)).slice(FIRST_KEYS_MAX));
+        deferred = new Set(keys.filter((key) => !named.has(key)).slice(FIRST_BATCH_KEYS_MAX));
       for (const key of keys) if (!deferred.has(key)) this.#change(key, undefined, at);
     }
     const first = this.changes.length;

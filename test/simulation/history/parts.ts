@@ -13,7 +13,7 @@ import type { Change, HistoryModel } from './model.js';
 /** Some extend others, and the upgrade moves the last one, which has a byte that is no UTF-8. */
 export const KEYS = ['h/a', 'h/a\0', 'h/a/1', 'h/a/2', 'h/b', 'h/b/1', 'h/c', 'h/\u{10FEFF}'];
 export const COUNTER = 'h/n';
-/** The range that is filled until its deletion takes steps. */
+/** The range that is filled until its deletion takes continuations. */
 export const BULK = { prefix: 'm/', end: 'm0', keys: 1700 };
 
 export function bulkKey(number: number): string {
@@ -40,8 +40,8 @@ export const CASES = [
   'event of a large delete',
   'watch resumed within a revision',
   'watch compacted',
-  'read between steps',
-  'crash between steps',
+  'read between batches',
+  'crash between batches',
   'read beside a pending delete',
   'crash during a pending delete',
   'write into a pending delete',

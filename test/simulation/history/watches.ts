@@ -8,7 +8,7 @@ import { invariant } from '../../../raft/invariant.js';
 import { ServiceError } from '../../../server/service/service-error.js';
 import type { ChangeEvent, Watch, WatchPosition, WatchQuery } from '../../../server/service/service.js';
 import type { StoreService } from '../../../server/service/store-service.js';
-import { FIRST_KEYS_MAX } from '../../../kv/steps/deferred-deletes.js';
+import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
 import type { Change } from './model.js';
 import { BULK, checkSame, describeWrite, pickKey, pickRevision, type HistoryParts } from './parts.js';
 
@@ -132,7 +132,7 @@ export class WatchClient {
     );
     if (events.length > 0) reached('event');
     if (events.some(({ change }) => change.replaced !== undefined)) reached('previous value');
-    if (events.some(({ change, n }) => change.kind === 'delete' && n > FIRST_KEYS_MAX))
+    if (events.some(({ change, n }) => change.kind === 'delete' && n > FIRST_BATCH_KEYS_MAX))
       reached('event of a large delete');
   }
 

@@ -19,8 +19,8 @@ import { Writes } from './writes.js';
 
 /** The state format of the older release, in the runs that begin with one. */
 export const OLDER_FORMAT = 4;
-/** That of the release in which a large delete takes steps, and is never pending. */
-export const STEPS_FORMAT = 5;
+/** That of the release in which a large delete takes continuations, and is never pending. */
+export const CONTINUATIONS_FORMAT = 5;
 
 const CLIENTS = 4;
 const THINK_MS = 25;
@@ -30,7 +30,7 @@ const PACE = { requestTimeoutMs: 400 };
 export interface Profile {
   readonly values: ValueSettings;
   readonly snapshots: SnapshotSettings;
-  /** Whether a range grows until its deletion takes steps. Such runs take much longer. */
+  /** Whether a range grows until its deletion takes continuations. Such runs take much longer. */
   readonly hasBulk: boolean;
   readonly compactShare: number;
   /** Set if some nodes begin with an older release. */
@@ -43,7 +43,7 @@ export function drawProfile(random: Random): Profile {
   return {
     hasBulk,
     compactShare: random.pick([0, 0.01, 0.04]),
-    olderFormat: random.chance(0.4) ? (hasBulk ? STEPS_FORMAT : OLDER_FORMAT) : undefined,
+    olderFormat: random.chance(0.4) ? (hasBulk ? CONTINUATIONS_FORMAT : OLDER_FORMAT) : undefined,
     values: {
       blobShare: random.pick([0, 0.1, 0.4]),
       historyBytes: random.chance(0.15) ? 20_000 : SMALL_VALUES.historyBytes,

@@ -3,7 +3,7 @@
 import { TXN_OPS_MAX } from '../../../kv/command.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { KeyOp } from '../../../kv/operations/operation.js';
-import { FIRST_KEYS_MAX } from '../../../kv/steps/deferred-deletes.js';
+import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import type { Host } from '../../../apps/testing/cluster/host.js';
@@ -12,7 +12,7 @@ import { BULK, COUNTER, KEYS, bulkKey, pickKey, pickRevision, type HistoryParts 
 import { readCurrentKeys, readCurrentPage, readPastKeys } from './reads.js';
 import { WatchClient } from './watches.js';
 
-/** Shorter than a step of a large delete, which takes a read and a write of the disk. */
+/** Shorter than a continuation of a large delete, which takes a read and a write of the disk. */
 const POLL_MS = 0.1;
 const POLLS = 300;
 /** About the pause between two purges. */
@@ -100,10 +100,10 @@ export class Writes {
       return;
     }
     this.#largeDeletes += 1;
-    // The transaction sets a key again that its later steps pass.
+    // The transaction sets a key again that its continuations pass.
     const ops: KeyOp[] = [
       { op: 'delete', start: BULK.prefix, end: BULK.end },
-      this.#set(bulkKey(random.integer(FIRST_KEYS_MAX, BULK.keys))),
+      this.#set(bulkKey(random.integer(FIRST_BATCH_KEYS_MAX, BULK.keys))),
       this.#set(random.pick(KEYS)),
     ];
     if (random.chance(0.5)) ask((service) => transact(service, ops), then);
@@ -138,22 +138,22 @@ export class Writes {
     else parts.ask((service) => service.update(this.#set(key)), ignore);
   }
 
-  /** Reads through the nodes that are between two steps, and kills some of them. */
+  /** Reads through the nodes that are between two batches, and kills some of them. */
   #interrupt(hosts: readonly Host[], polls: number): void {
     const { cluster, random, reached } = this.#parts;
     if (polls === 0 || hosts.length === 0) return;
     const keys = [bulkKey(0), bulkKey(BULK.keys - 1), random.pick(KEYS)];
-    // The disk shows a step only some time after readers could see it.
+    // The disk shows a continuation only some time after readers could see it.
     for (const host of hosts.filter(isApplying)) readCurrentKeys(this.#parts, keys, host);
-    const caught = hosts.filter((host) => host.isUp && host.disk.isBetweenSteps && random.chance(0.5));
+    const caught = hosts.filter((host) => host.isUp && host.disk.hasUnfinishedEntry && random.chance(0.5));
     for (const host of caught) {
       if (random.chance(0.4)) {
         cluster.crash(host);
-        if (host.disk.isBetweenSteps) reached('crash between steps');
+        if (host.disk.hasUnfinishedEntry) reached('crash between batches');
         cluster.world.after(random.between(1, 100), () => cluster.restart(host));
         continue;
       }
-      reached('read between steps');
+      reached('read between batches');
       readCurrentPage(this.#parts, host);
     }
     const others = hosts.filter((host) => !caught.includes(host));

@@ -88,11 +88,11 @@ const PRUNING_MUTANTS: readonly Mutant[] = [
   },
 ];
 
-const STEP_MUTANTS: readonly Mutant[] = [
+const LARGE_ENTRY_MUTANTS: readonly Mutant[] = [
   {
-    name: 'gate-open-between-steps',
+    name: 'gate-open-between-batches',
     file: 'persistence/state/gate.js',
-    breaks: 'nobody reads the keys of a large entry between its steps',
+    breaks: 'nobody reads the keys of a large entry between its batches',
     original: 'letPass(isUnchanged);',
     replacement: 'letPass(undefined);',
   },
@@ -104,8 +104,8 @@ const STEP_MUTANTS: readonly Mutant[] = [
     replacement: 'return undefined;',
   },
   {
-    name: 'step-deletes-a-newer-key',
-    file: 'kv/steps/step.js',
+    name: 'continuation-deletes-a-newer-key',
+    file: 'kv/large-entries/continuation.js',
     breaks: 'a key that a transaction sets after deleting its range stays',
     original: '.revision < set.revision',
     replacement: '.revision <= set.revision',
@@ -114,14 +114,14 @@ const STEP_MUTANTS: readonly Mutant[] = [
     name: 'read-dated-before-a-large-delete',
     file: 'server/service/reads/reader.js',
     breaks: 'a read that has waited for a large entry names the revision after it',
-    original: ' || this.#node.steppedIndex > revision',
+    original: ' || this.#node.continuedIndex > revision',
     replacement: '',
   },
   {
     name: 'page-dated-before-a-large-delete',
     file: 'server/service/reads/ranges/range-reader.js',
     breaks: 'a page that has waited for a large entry names the etcd revision after it',
-    original: 'this.#node.steppedIndex > appliedIndex',
+    original: 'this.#node.continuedIndex > appliedIndex',
     replacement: 'false',
   },
 ];
@@ -129,7 +129,7 @@ const STEP_MUTANTS: readonly Mutant[] = [
 const PENDING_MUTANTS: readonly Mutant[] = [
   {
     name: 'pending-delete-takes-a-newer-key',
-    file: 'kv/steps/pending-deletes.js',
+    file: 'kv/large-entries/pending-deletes.js',
     breaks: 'a pending delete ends only the records that are older than it',
     original: '.revision < revision &&',
     replacement: '.revision <= revision &&',
@@ -143,14 +143,14 @@ const PENDING_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deleted-key-read-before-its-purge',
-    file: 'kv/steps/pending-deletes.js',
+    file: 'kv/large-entries/pending-deletes.js',
     breaks: 'a read does not return the keys of a pending delete',
     original: 'findDelete(pending, row, records[at]) ? undefined : records[at]',
     replacement: 'records[at]',
   },
   {
     name: 'pending-delete-reaches-back',
-    file: 'kv/steps/pending-deletes.js',
+    file: 'kv/large-entries/pending-deletes.js',
     breaks: 'a read before a pending delete still has its keys',
     original: 'pending.filter((one) => one.revision <= revision)',
     replacement: 'pending',
@@ -220,7 +220,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   ...READ_MUTANTS,
   ...COUNT_MUTANTS,
   ...PRUNING_MUTANTS,
-  ...STEP_MUTANTS,
+  ...LARGE_ENTRY_MUTANTS,
   ...PENDING_MUTANTS,
   ...WATCH_MUTANTS,
 ].map((mutant) => ({ ...mutant, workload: 'history' }));

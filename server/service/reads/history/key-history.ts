@@ -14,7 +14,7 @@ import {
   PENDING_DELETES_ROW,
   decodePendingDeletes,
   findDelete,
-} from '../../../../kv/steps/pending-deletes.js';
+} from '../../../../kv/large-entries/pending-deletes.js';
 import { decodeEntry, retryOnMissingBlob, type MissingBlob } from '../entries.js';
 import { readExtent } from '../past-reads.js';
 import type { KeyHistoryQuery, KeyHistoryCursor, KeyHistoryItem, KeyHistory } from '../queries.js';

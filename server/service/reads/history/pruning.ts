@@ -1,7 +1,7 @@
 /** Waits until this node has deleted what was compacted, for etcd's `physical`. */
 
 import { historyRow } from '../../../../kv/history/change-rows.js';
-import { countKeysLeft, deletesThrough } from '../../../../kv/steps/pending-deletes.js';
+import { countKeysLeft, deletesThrough } from '../../../../kv/large-entries/pending-deletes.js';
 import type { Clock } from '../../../common/ports.js';
 import { ServiceError } from '../../service-error.js';
 import { readExtent } from '../past-reads.js';

@@ -27,12 +27,12 @@ import { isCurrent } from '../../../../kv/history/floor.js';
 import { etcdRevisionOf, indexOfRevision } from '../../../../kv/keys/etcd-revision.js';
 import type { KeyOrder, RowBounds } from '../../../../kv/rows.js';
 import { keyOrderOf, supports } from '../../../../kv/state-format.js';
-import { splitRange } from '../../../../kv/steps/pending-deletes.js';
+import { splitRange } from '../../../../kv/large-entries/pending-deletes.js';
 import type { StateRow } from '../../../../persistence/state-store.js';
 import type { Index } from '../../../../raft/entry.js';
 import { readExtent, toEtcdRevision, walkAt } from '../past-reads.js';
 import type { Moment } from '../queries.js';
-import { whenStepped, type ReaderNode, type StateReads } from '../state-reads.js';
+import { whenContinued, type ReaderNode, type StateReads } from '../state-reads.js';
 
 /** The listings whose stretches are kept; the one that was continued least recently is dropped. */
 const LISTINGS_MAX = 32;
@@ -96,8 +96,8 @@ export class RangeCounter {
       const rewound = isMixed ? undefined : await this.#rewindCurrent(part);
       stretches.push(rewound ?? (await this.#readEdgesAt([], part)));
     }
-    if (this.#node.steppedIndex <= appliedIndex) return stretches.flat();
-    await whenStepped(this.#node);
+    if (this.#node.continuedIndex <= appliedIndex) return stretches.flat();
+    await whenContinued(this.#node);
     return this.#readParts(query);
   }
 

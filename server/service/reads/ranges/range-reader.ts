@@ -7,7 +7,7 @@
 import { etcdRevisionOf } from '../../../../kv/keys/etcd-revision.js';
 import { intersect, rowsUnder, type KeyOrder, type Row, type RowBounds } from '../../../../kv/rows.js';
 import { keyOrderOf } from '../../../../kv/state-format.js';
-import { overlaps } from '../../../../kv/steps/pending-deletes.js';
+import { overlaps } from '../../../../kv/large-entries/pending-deletes.js';
 import type { StateRow } from '../../../../persistence/state-store.js';
 import type { Index } from '../../../../raft/entry.js';
 import { shuttingDown } from '../../leadership.js';
@@ -16,7 +16,7 @@ import { decodeEntries, retryOnMissingBlob, type MissingBlob } from '../entries.
 import { splitAfter } from '../history/versions.js';
 import { scanAt, walkAt } from '../past-reads.js';
 import type { ListQuery, ListResult, Moment } from '../queries.js';
-import { whenStepped, type ReaderNode, type StateReads } from '../state-reads.js';
+import { whenContinued, type ReaderNode, type StateReads } from '../state-reads.js';
 import { Page } from './page.js';
 import { RangeCounter } from './range-counter.js';
 
@@ -100,8 +100,8 @@ export class RangeReader {
     const page = new Page(query, order);
     const revision = await this.#fill(page, ranges, attempt);
     // A scan that a large entry has overtaken sees its deletions, or some of them.
-    if (at === undefined && this.#node.steppedIndex > appliedIndex) {
-      await whenStepped(this.#node);
+    if (at === undefined && this.#node.continuedIndex > appliedIndex) {
+      await whenContinued(this.#node);
       return this.list(query);
     }
     // A count promises its revision to later pages, so the newest change must be the one it saw.

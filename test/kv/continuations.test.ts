@@ -1,4 +1,7 @@
-/** Entries that are applied in steps: large range deletes, and the move of keys to byte order. */
+/**
+ * Entries that are applied with continuations: large range deletes, and the move of keys to byte
+ * order.
+ */
 
 import test from 'ava';
 import fc from 'fast-check';
@@ -12,7 +15,7 @@ import { DATA_BYTES_ROW, KEY_COUNT_ROW, hasPrefix, keyOfExpiryRow } from '../../
 import { Machine } from './machine.js';
 
 /** From the next one on, large deletes are pending (`pending-deletes.test.ts`). */
-const STEPS_FORMAT = 5;
+const CONTINUATIONS_FORMAT = 5;
 const LEASE = 7;
 const value = Buffer.from('v');
 const numbered = (at: number): string => `p/${String(at).padStart(4, '0')}`;
@@ -27,7 +30,11 @@ function setOf(key: string, at: number): Command {
   return { op: 'set', key, value, ...variants[at % variants.length] };
 }
 
-function machineWith(keys: readonly string[], quotas: readonly string[], format = STEPS_FORMAT): Machine {
+function machineWith(
+  keys: readonly string[],
+  quotas: readonly string[],
+  format = CONTINUATIONS_FORMAT,
+): Machine {
   const machine = new Machine(format);
   machine.apply(1, { op: 'grant-lease', id: LEASE, ttlMs: 1000 });
   for (const prefix of quotas) machine.apply(1, { op: 'quota', prefix, keysMax: 1e6, bytesMax: 0 });
@@ -35,8 +42,8 @@ function machineWith(keys: readonly string[], quotas: readonly string[], format 
   return machine;
 }
 
-function copyOf(original: Machine, stepRows: number): Machine {
-  const machine = Object.assign(new Machine(), { index: original.index, stepRows });
+function copyOf(original: Machine, continuationRows: number): Machine {
+  const machine = Object.assign(new Machine(), { index: original.index, continuationRows });
   for (const [row, record] of original.rows) machine.rows.set(row, record);
   return machine;
 }
@@ -61,10 +68,10 @@ function usageOf(machine: Machine): [counted: unknown, expected: unknown] {
 
 const MANY = Array.from({ length: 1400 }, (_, at) => numbered(at));
 
-test('a prefix delete in steps leaves counters, leases and deadlines right, and one chain for any step size', (t) => {
+test('a prefix delete with continuations leaves counters, leases and deadlines right, and one chain for any continuation size', (t) => {
   const before = machineWith(['a', 'b', ...MANY, 'q'], ['p', 'p/13']);
-  const chains = [37, 500].map((stepRows) => {
-    const machine = copyOf(before, stepRows);
+  const chains = [37, 500].map((continuationRows) => {
+    const machine = copyOf(before, continuationRows);
     const [result] = machine.apply(2, { op: 'delete-prefix', prefix: 'p/' });
     t.deepEqual(result, { status: 'prefix-deleted', revision: machine.index, deleted: MANY.length });
     t.deepEqual(keysOf(machine), ['a', 'b', 'q']);
@@ -81,7 +88,7 @@ test('a prefix delete in steps leaves counters, leases and deadlines right, and 
   t.is(chains[0], chains[1]);
 });
 
-test('a lease with many keys ends in steps, unless it was kept alive', (t) => {
+test('a lease with many keys ends with continuations, unless it was kept alive', (t) => {
   const machine = machineWith([], ['p']);
   machine.apply(1, ...MANY.map((key) => ({ op: 'set', key, value, lease: LEASE }) as const), {
     op: 'set',
@@ -109,7 +116,7 @@ test('a large delete that is repeated under its session gets its first result, a
 });
 
 test('the operations of a transaction see large range deletes in order', (t) => {
-  const before = new Machine(STEPS_FORMAT);
+  const before = new Machine(CONTINUATIONS_FORMAT);
   before.apply(
     1,
     ...MANY.filter((_, at) => at % 100 !== 50).map((key) => ({ op: 'set', key, value }) as const),

@@ -1,7 +1,20 @@
 /**
- * Divides the keys that an entry deletes: it removes the first ones itself, and only counts the
- * others. These become a pending delete. Before state format 6, or if there are too many pending
- * ranges already, they are left to steps that hold up later entries.
+ * An entry may delete more keys than one batch of the state can hold. Its *first batch* removes as
+ * many as fit, and decides the result. The other keys are *deferred*, in one of two ways:
+ *
+ * - A *pending delete* hides them at once. Later entries, the *purges*, remove their rows.
+ * - Before state format 6, or if too many ranges are pending, they become the entry's *remainder*.
+ *   Further batches of the same entry, its *continuations*, remove them while later entries wait.
+ *
+ * Say that entry 50 deletes 1,700 keys, and entry 51 sets another key. Each line is one batch:
+ *
+ *     with a pending delete                    with a remainder
+ *     50  removes 1,000 keys, defers 700       50  removes 1,000 keys, defers 700
+ *     51  sets its key                         50  a continuation removes 500
+ *     52  a purge removes 500                  50  a continuation removes 200
+ *     53  a purge removes 200                  51  sets its key
+ *
+ * Either way, all 1,700 keys end at revision 50, and no reader sees only some of them gone.
  */
 
 import { measureKeys } from '../counts/measure.js';
@@ -19,8 +32,8 @@ import { PENDING_RANGES_MAX, findDelete, subtractRanges, type PendingDelete } fr
  * The keys that the first batch takes from ranges, and the size of their rows. Both are part of the
  * format, since they decide the order of the entry's changes.
  */
-export const FIRST_KEYS_MAX = 1000;
-const FIRST_BYTES_MAX = 1024 * 1024;
+export const FIRST_BATCH_KEYS_MAX = 1000;
+const FIRST_BATCH_BYTES_MAX = 1024 * 1024;
 
 /** The keys of the ranges that one entry deletes. */
 export class DeferredDeletes {
@@ -40,8 +53,8 @@ export class DeferredDeletes {
    * that is in the working set, since other operations of a transaction may use it.
    */
   defers(row: Row, record: Buffer): boolean {
-    if (!supports(this.#set.format, 'steps') || this.#set.has(row)) return false;
-    if (this.#keys >= FIRST_KEYS_MAX || this.#bytes >= FIRST_BYTES_MAX) return true;
+    if (!supports(this.#set.format, 'continuations') || this.#set.has(row)) return false;
+    if (this.#keys >= FIRST_BATCH_KEYS_MAX || this.#bytes >= FIRST_BATCH_BYTES_MAX) return true;
     this.#keys += 1;
     this.#bytes += row.length + record.length;
     return false;
@@ -83,7 +96,7 @@ export class DeferredDeletes {
 }
 
 /** The keys of a lease that its end leaves out of the first batch. */
-export interface LeaseRest {
+export interface DeferredLeaseKeys {
   readonly lease: LeaseId;
   readonly bounds: RowBounds;
   readonly keysLeft: number;
@@ -93,12 +106,12 @@ export interface LeaseRest {
  * @param first the row of the first of these keys
  * @param attachedCount the rows that attach keys to the lease from there on
  */
-export function* findLeaseRest(
+export function* findDeferredLeaseKeys(
   set: WorkingSet,
   lease: LeaseId,
   first: Row,
   attachedCount: number,
-): Reading<LeaseRest> {
+): Reading<DeferredLeaseKeys> {
   const { entries } = yield* scanPage(attachedRowsIn(lease, { gte: first, lt: KEY_ROWS.lt }), 1, true);
   const [last = first] = entries.map(([row]) => keyRowOfAttached(row));
   const bounds = { gte: first, lt: `${last}\0` };
@@ -112,8 +125,12 @@ export function* findLeaseRest(
 }
 
 /** Call once it is certain that the lease ends. */
-export function* deferLeaseRest(set: WorkingSet, rest: LeaseRest, kind: PendingDelete['kind']): Reading {
-  const { lease, bounds, keysLeft } = rest;
+export function* scheduleLeaseKeys(
+  set: WorkingSet,
+  keys: DeferredLeaseKeys,
+  kind: PendingDelete['kind'],
+): Reading {
+  const { lease, bounds, keysLeft } = keys;
   if (keysLeft === 0) return;
   if (mayBePending(set, [bounds]))
     yield* addPending(set, { kind, lease, keysLeft }, [bounds], (part) => measureAttached(set, lease, part));

@@ -1,4 +1,4 @@
-/** One step of an entry that is too large for one batch: the next rows of its first task. */
+/** A continuation is a further batch of a large entry. It takes the next rows of the remainder. */
 
 import { findKey, removeKey } from '../keys/keys.js';
 import { keyRowOfAttached } from '../keys/leases.js';
@@ -10,11 +10,15 @@ import type { WorkingSet } from '../working-set.js';
 import { findDelete } from './pending-deletes.js';
 import type { Task } from './remainder.js';
 
-/** The size of a step, for a few ms of CPU time. No result depends on it. */
-export const STEP_ROWS_MAX = 500;
+/** The size of a continuation, for a few ms of CPU time. No result depends on it. */
+export const CONTINUATION_ROWS_MAX = 500;
 
 /** Returns the tasks that are left. */
-export function* runStep(set: WorkingSet, tasks: readonly Task[], rowsMax: number): Reading<readonly Task[]> {
+export function* runTasks(
+  set: WorkingSet,
+  tasks: readonly Task[],
+  rowsMax: number,
+): Reading<readonly Task[]> {
   const [task, ...later] = tasks;
   if (task === undefined) return [];
   const { entries, more } = yield* scanPage(task, rowsMax);
@@ -51,7 +55,8 @@ function* deleteOlderKeys(set: WorkingSet, entries: readonly RowWithRecord[]): R
 
 function* removeKeys(set: WorkingSet, rows: readonly Row[], kind: 'delete' | 'expired'): Reading {
   yield* fetchRows(set, rows);
-  // A purge within a step would make the hash chain depend on the size of the steps.
+  // A purge within a continuation would make the hash chain depend on the size of the
+  // continuations.
   const live = rows.filter((row) => findDelete(set.pendingDeletes, row, set.get(row)) === undefined);
   yield* fetchKeys(set, live);
   for (const row of live) removeKey(set, findKey(set, keyOfRow(row)), kind);

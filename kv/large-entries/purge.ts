@@ -42,27 +42,31 @@ export function* applyPurge(set: WorkingSet, { revision, rowsMax }: PurgeCommand
 }
 
 /** Call at the end of each entry, once its own changes are in the history. */
-export function settlePendingDeletes(set: WorkingSet): void {
+export function updatePendingDeletes(set: WorkingSet): void {
   const purged = set.purged.splice(0);
   const before = set.pendingDeletes;
   const after = before.flatMap((one) => {
     const changes = purged.flatMap(({ revision, change }) => (revision === one.revision ? change : []));
     const isFinished = one.ranges.every(({ next, lt }) => next >= lt);
-    const updated = record(set, one.revision === set.revision ? begin(set, one) : one, changes);
+    const updated = recordPurged(
+      set,
+      one.revision === set.revision ? countFirstBatch(set, one) : one,
+      changes,
+    );
     return isFinished ? [] : updated;
   });
   if (before.some((one, at) => one !== after[at])) set.pendingDeletes = after;
 }
 
 /** The purged keys follow the other changes of the entry. */
-function begin(set: WorkingSet, pending: PendingDelete): PendingDelete {
+function countFirstBatch(set: WorkingSet, pending: PendingDelete): PendingDelete {
   const { revision } = pending;
   Object.assign(set.newestChange, { revision, commandIndex: 0 });
   const own = set.entryChanges.at(-1);
   return { ...pending, changeCount: own?.revision === revision ? own.changes.length : 0 };
 }
 
-function record(set: WorkingSet, pending: PendingDelete, changes: readonly KeyChange[]): PendingDelete {
+function recordPurged(set: WorkingSet, pending: PendingDelete, changes: readonly KeyChange[]): PendingDelete {
   if (changes.length === 0) return pending;
   const { revision, changeCount, keysLeft } = pending;
   // A node that has started from a snapshot may have a floor beyond the delete. Its pruner would
