@@ -4,7 +4,8 @@
  * of an entry may depend on it, but never on the release or settings of a node.
  */
 
-import { BYTE_ORDER, TEXT_ORDER, decodeCount, type KeyOrder, type Row } from './rows.js';
+import { BYTE_ORDER, TEXT_ORDER, type KeyOrder } from './key-order.js';
+import { decodeCount, type Row } from './rows.js';
 
 /** Holds the format; absent in format 1. */
 export const FORMAT_ROW: Row = 'mformat';

@@ -10,6 +10,7 @@
 import type { Stretch, UsageChange } from './counts/stretches.js';
 import { CRC_THRESHOLD_BYTES, extendChain, type ChainState } from './hash-chain.js';
 import { invariant } from './invariant.js';
+import type { KeyOrder } from './key-order.js';
 import { QueueBatch } from './queues/queue-batch.js';
 import {
   PREVIOUS_SINCE_ROW,
@@ -17,7 +18,6 @@ import {
   decodeCount,
   decodeTime,
   encodeCount,
-  type KeyOrder,
   type Row,
   type RowBounds,
 } from './rows.js';

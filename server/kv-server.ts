@@ -18,7 +18,7 @@ import { awaitIdleEngine } from '../persistence/engine/engine-properties.js';
 import type { Storage } from '../persistence/storage.js';
 import { findCertificateFaults } from './common/certificate-faults.js';
 import { certificateWarning, readCredentials } from './common/credentials.js';
-import { readEncryptionKeys } from './common/encryption-keys.js';
+import { readEncryptionKeys } from '../persistence/encryption/key-file.js';
 import { LogOutput } from './log-output.js';
 import { classifyFailure, createLogger, describeFailure, NodeRunner } from './node-runner.js';
 import { packageVersion } from '../configs/version.js';

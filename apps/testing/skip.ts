@@ -3,10 +3,10 @@
  * deadline, without the heartbeats and polls that would lie between.
  */
 
-import { DATE_ROWS, TTL_ROWS, timeLeftMs, timeOfDayMs } from '../../kv/keys/deadlines.js';
+import { DATE_ROWS, TTL_ROWS, timeLeftMs, timeOfDayMs, deadlineOfRow } from '../../kv/keys/deadlines.js';
 import { LEASE_DEADLINE_ROWS } from '../../kv/keys/leases.js';
 import { SCHEDULE_ROWS, decodeScheduleRow } from '../../kv/queues/indexes.js';
-import { deadlineOfRow, type Row, type RowBounds } from '../../kv/rows.js';
+import type { Row, RowBounds } from '../../kv/rows.js';
 import { hasLiveLeader } from '../../server/node/log-clock.js';
 import type { Node } from '../../server/node/node.js';
 import type { SimulatedCluster } from './cluster/cluster.js';

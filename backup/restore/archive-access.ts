@@ -3,13 +3,13 @@
 import { createHash } from 'node:crypto';
 import { open, readFile, rm, type FileHandle } from 'node:fs/promises';
 import path from 'node:path';
+import { ZLIB_CODEC } from '../../snapshot/files/zlib-codec.js';
 import { readCatalog, type Catalog } from '../catalog.js';
 import { ArchiveError } from '../errors.js';
 import type { FullBackup } from '../names.js';
 import type { Target } from '../targets/target.js';
 import type { KeyRing } from '../../persistence/encryption/key-ring.js';
-import { parseKeys } from '../../server/common/encryption-keys.js';
-import { SNAPSHOT_CODEC } from '../../server/snapshots/open.js';
+import { parseKeys } from '../../persistence/encryption/key-file.js';
 import { decryptedBackup } from '../../snapshot/encryption/encrypted-backup.js';
 import { SnapshotError } from '../../snapshot/errors.js';
 import { DIGEST_BYTES, type SnapshotHeader } from '../../snapshot/format.js';
@@ -59,7 +59,7 @@ export async function readFullBackup(
     const bytes = await download(access, full, handle);
     const { header } = await read({
       source: await decryptedBackup(sourceOfFile(handle, bytes), keys),
-      codec: SNAPSHOT_CODEC,
+      codec: ZLIB_CODEC,
       cancelled: () => signal.aborted,
       progress: (done) => progress('reading a full backup', done.bytes / done.totalBytes),
     });

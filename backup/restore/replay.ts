@@ -16,8 +16,8 @@ import type { SnapshotHeader } from '../../snapshot/format.js';
 import { isFaultOfObject, readBackups, readFullBackup, type ArchiveAccess } from './archive-access.js';
 import { findMoment, type FoundMoment } from './find-moment.js';
 import { HashComparison, type Comparison } from './hash-comparison.js';
-import { RestoredState } from './restored-state.js';
-import { ScratchState } from './scratch-state.js';
+import { RestoredState } from '../../store/restored-state.js';
+import { ScratchState } from '../../store/scratch-state.js';
 
 /** The last revision to include, or the latest time; with neither, all that the archive has. */
 export interface Goal {

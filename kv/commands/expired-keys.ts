@@ -6,10 +6,10 @@
 import { isTimedJobKey } from '../../api/queues.js';
 import type { Command } from '../command.js';
 import { partsOf } from '../compare-txn/command.js';
+import { rangeContains } from '../key-order.js';
 import { timeLeftMs } from '../keys/deadlines.js';
 import { findKey } from '../keys/keys.js';
 import type { KeyOrRange } from '../operations/operation.js';
-import { rangeContains } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 

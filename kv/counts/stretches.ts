@@ -4,8 +4,9 @@
  * (`docs/internals/state-machine.md`). Every list of stretches is sorted, and has no gaps.
  */
 
+import type { KeyOrder } from '../key-order.js';
 import { decodeHeader } from '../keys/records.js';
-import type { KeyOrder, Row, RowBounds } from '../rows.js';
+import type { Row, RowBounds } from '../rows.js';
 
 /** The keys of a new stretch. A count reads about as many. No result depends on it. */
 export const STRETCH_KEYS = 256;

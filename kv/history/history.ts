@@ -1,5 +1,6 @@
 /** What applying an entry does to the history (`docs/internals/state-machine.md`). */
 
+import { keyRow } from '../key-order.js';
 import { etcdRevisionOf } from '../keys/etcd-revision.js';
 import { appendFormat4 } from '../older-formats/history.js';
 import {
@@ -8,7 +9,6 @@ import {
   decodeTime,
   encodeCount,
   encodeTime,
-  keyRow,
   type Row,
   type RowBounds,
 } from '../rows.js';

@@ -4,7 +4,9 @@
  * magnitude, so the index by deadline has one range for each kind, with the earliest first.
  */
 
-import { EXPIRY_ROWS, expiryRow, rowsUnder, type RowBounds } from '../rows.js';
+import { INTEGER_BYTES } from '../codec/integers.js';
+import { BYTE_ORDER } from '../key-order.js';
+import { EXPIRY_ROWS, rowsUnder, decodeTime, encodeTime, type RowBounds, type Row } from '../rows.js';
 
 /** One moment, by both clocks of the cluster. */
 export interface ClusterTime {
@@ -50,4 +52,18 @@ export function timeLeftMs(deadlineMs: number, now: ClusterTime): number | undef
 export function dueRows({ gte }: RowBounds, now: ClusterTime): RowBounds {
   const deadlineMs = gte === DATE_ROWS.gte ? -timeOfDayMs(now) : now.logTimeMs;
   return { gte, lt: rowsUnder(expiryRow(deadlineMs, '')).lt };
+}
+
+/** Orders keys by their deadline. */
+export function expiryRow(deadlineMs: number, key: string, order = BYTE_ORDER): Row {
+  return EXPIRY_ROWS.gte + encodeTime(deadlineMs).toString('latin1') + order.encodeKey(key);
+}
+
+export function keyOfExpiryRow(row: Row, order = BYTE_ORDER): string {
+  return order.decodeKey(row.slice(1 + INTEGER_BYTES));
+}
+
+/** For a row of an index by deadline: that of keys, or that of leases. */
+export function deadlineOfRow(row: Row): number {
+  return decodeTime(Buffer.from(row.slice(1, 1 + INTEGER_BYTES), 'latin1'));
 }

@@ -21,9 +21,9 @@ import {
 import { attach, detach } from './leases.js';
 import { invariant } from '../invariant.js';
 import { updateQueueIndexes } from '../queues/indexes.js';
-import { DATA_BYTES_ROW, KEY_COUNT_ROW, encodeCount, expiryRow, blobRowAt, type Row } from '../rows.js';
+import { DATA_BYTES_ROW, KEY_COUNT_ROW, encodeCount, blobRowAt, type Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
-import { toDeadline, type Expiry } from './deadlines.js';
+import { toDeadline, expiryRow, type Expiry } from './deadlines.js';
 
 /** The current state of a key. It is outdated once the key changes. */
 export interface KeyState {

@@ -8,21 +8,11 @@
 
 import { LEASES_MAX } from '../../api/limits.js';
 import type { CommandResult, Renewal } from '../command.js';
+import { BYTE_ORDER, keyRow, type KeyOrder, type KeyRange } from '../key-order.js';
 import type { LeaseFailure } from '../operations/operation.js';
 import { INTEGER_BYTES, int64FromLatin1, int64ToLatin1, type LeaseId } from '../codec/integers.js';
 import { leaseOf } from './records.js';
-import {
-  BYTE_ORDER,
-  KEY_ROWS,
-  encodeCount,
-  encodeTime,
-  keyRow,
-  rowsUnder,
-  type KeyOrder,
-  type KeyRange,
-  type Row,
-  type RowBounds,
-} from '../rows.js';
+import { KEY_ROWS, encodeCount, encodeTime, rowsUnder, type Row, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 

@@ -6,7 +6,8 @@
 
 import { INTEGER, KEY, LENGTH_BYTES, decode, encode, rest, struct, type Field } from '../codec/fields.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from '../codec/integers.js';
-import { TEXT_ORDER, hasPrefix, type Row } from '../rows.js';
+import { TEXT_ORDER, hasPrefix } from '../key-order.js';
+import type { Row } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 

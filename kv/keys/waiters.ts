@@ -7,7 +7,8 @@
  */
 
 import { readInteger, writeInteger } from '../codec/integers.js';
-import { decodeKey, encodeKey, rowsUnder, type Row, type RowBounds } from '../rows.js';
+import { decodeKey, encodeKey } from '../key-order.js';
+import { rowsUnder, type Row, type RowBounds } from '../rows.js';
 
 const WAITERS_PREFIX = 'w';
 

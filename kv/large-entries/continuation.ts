@@ -1,11 +1,12 @@
 /** A continuation is a further batch of a large entry. It takes the next rows of the remainder. */
 
+import { keyOfRow } from '../key-order.js';
 import { findKey, removeKey } from '../keys/keys.js';
 import { keyRowOfAttached } from '../keys/leases.js';
 import { decodeHeader } from '../keys/records.js';
 import { stageKey, unstageKey } from '../older-formats/key-migration.js';
 import { fetchKeys, fetchRows, keepKey, scanPage, type Reading, type RowWithRecord } from '../reads.js';
-import { keyOfRow, type Row } from '../rows.js';
+import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { findDelete } from './pending-deletes.js';
 import type { Task } from './remainder.js';

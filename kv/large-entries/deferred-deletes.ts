@@ -20,10 +20,11 @@
 import { measureKeys } from '../counts/measure.js';
 import { addUsage, entryBytes, type Usage } from '../counts/stretches.js';
 import type { LeaseId } from '../codec/integers.js';
+import { prefixRows } from '../key-order.js';
 import { attachedRowsIn, keyRowOfAttached } from '../keys/leases.js';
 import { QUOTAS_ROW, decodeQuotas, encodeQuotas, type Quota } from '../keys/quotas.js';
 import { readHeaders, scanPage, type Reading } from '../reads.js';
-import { KEY_ROWS, intersect, prefixRows, type Row, type RowBounds } from '../rows.js';
+import { KEY_ROWS, intersect, type Row, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import { PENDING_RANGES_MAX, findDelete, subtractRanges, type PendingDelete } from './pending-deletes.js';

@@ -7,19 +7,13 @@
  * table of their own, and then put in place.
  */
 
+import { BYTE_ORDER, TEXT_ORDER, type KeyOrder } from '../key-order.js';
+import { expiryRow } from '../keys/deadlines.js';
 import { attachedRow } from '../keys/leases.js';
 import { addQuotaUsage } from '../keys/quotas.js';
 import { decodeHeader, leaseOf } from '../keys/records.js';
 import type { RowWithRecord } from '../reads.js';
-import {
-  BYTE_ORDER,
-  KEY_ROWS,
-  TEXT_ORDER,
-  encodeCount,
-  expiryRow,
-  rowsUnder,
-  type KeyOrder,
-} from '../rows.js';
+import { KEY_ROWS, encodeCount, rowsUnder } from '../rows.js';
 import type { Task } from '../large-entries/remainder.js';
 import type { WorkingSet } from '../working-set.js';
 

@@ -2,9 +2,9 @@
 
 import type { MapOptions, WriteName } from '../../api/write-options.js';
 import type { LeaseId } from '../codec/integers.js';
+import type { KeyRange } from '../key-order.js';
 import type { KeyMetadata } from '../keys/records.js';
 import type { JobFull, JobLost, JobOp, JobOpResult } from '../queues/command.js';
-import type { KeyRange } from '../rows.js';
 
 export interface OptionValues {
   flag: boolean;

@@ -3,8 +3,9 @@
  * worst about each key that the leader has not read.
  */
 
+import { countBelow, type KeyRange } from '../key-order.js';
 import { inlineValue } from '../keys/records.js';
-import { countBelow, type KeyRange, type Row } from '../rows.js';
+import type { Row } from '../rows.js';
 import { keyOrderOf } from '../state-format.js';
 import type { DeleteOp, GetOp, SetOp } from './operation.js';
 

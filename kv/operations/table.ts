@@ -3,9 +3,10 @@
 import { variants, type Field } from '../codec/fields.js';
 import type { LeaseId } from '../codec/integers.js';
 import { opsOf, type Branches } from '../compare-txn/command.js';
+import type { KeyOrder } from '../key-order.js';
 import { leaseKeysRow, leaseRow } from '../keys/leases.js';
 import { chooseQueues } from '../queues/by-format.js';
-import type { KeyOrder, Row } from '../rows.js';
+import type { Row } from '../rows.js';
 import { FIRST_FORMAT } from '../state-format.js';
 import type { Access, KeyAccess } from './access.js';
 import { isGiven } from './codec.js';

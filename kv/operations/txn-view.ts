@@ -6,12 +6,13 @@
 import { isTimedJobKey } from '../../api/queues.js';
 import { TXN_WRITE_BYTES_MAX } from '../command.js';
 import { RangeBudget } from '../commands/removals.js';
+import { countBelow, type KeyRange } from '../key-order.js';
 import { timeLeftMs } from '../keys/deadlines.js';
 import { recordOf, valueOf } from '../keys/keys.js';
 import { decodeHeader, decodeMetadata } from '../keys/records.js';
 import { chooseQueues, type JobOps } from '../queues/by-format.js';
 import { keepKey, scanKeys, type Reading, fetchValues } from '../reads.js';
-import { countBelow, type KeyRange, type Row } from '../rows.js';
+import type { Row } from '../rows.js';
 import { supports } from '../state-format.js';
 import { DeferredDeletes } from '../large-entries/deferred-deletes.js';
 import type { WorkingSet } from '../working-set.js';

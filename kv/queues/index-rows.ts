@@ -12,7 +12,8 @@ import { JOB_PRIORITY_MAX } from '../../api/queues.js';
 import type { JobState } from '../../api/types.js';
 import { INTEGER, KEY, decode, encode, struct } from '../codec/fields.js';
 import { integerToLatin1 } from '../codec/integers.js';
-import { encodeKey, rowsUnder, toLatin1, type Row, type RowBounds } from '../rows.js';
+import { encodeKey } from '../key-order.js';
+import { rowsUnder, toLatin1, type Row, type RowBounds } from '../rows.js';
 import { SEQUENCE_MAX } from './records.js';
 
 const LISTS = { waiting: 'w', delayed: 'l', active: 'a', dead: 'd' } as const;

@@ -6,8 +6,9 @@
 
 import { JOB_STATES } from '../../api/queues.js';
 import { INTEGER_BYTES, integerToLatin1, readInteger } from '../codec/integers.js';
+import { decodeKey, encodeKey } from '../key-order.js';
 import { decodeHeader, inlineValue, isBlob } from '../keys/records.js';
-import { decodeKey, encodeKey, rowsUnder, type Row, type RowBounds } from '../rows.js';
+import { rowsUnder, type Row, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import { isQueueKey, keyIn, splitKey } from './layout.js';

@@ -2,7 +2,7 @@
 
 import { ACTIVITY_MINUTES, JOB_STATES } from '../../api/queues.js';
 import type { JobState, QueueMinute, QueueSettings } from '../../api/types/queues.js';
-import { prefixRows } from '../rows.js';
+import { prefixRows } from '../key-order.js';
 import { overlaps, type PendingDelete } from '../large-entries/pending-deletes.js';
 import { folderPrefix } from './layout.js';
 

@@ -35,10 +35,10 @@ import { AUTO_BYTES_MAX, AUTO_BYTES_MIN } from '../../server/node/history/bound.
 import * as largeRequests from '../../server/service/large-request-queue.js';
 import { JOB_WAITERS_MAX } from '../../server/service/queues/polls/polls.js';
 import { LISTED_WORKERS_MAX } from '../../server/service/queues/seen-workers.js';
-import { PAGE_BYTES as HISTORY_PAGE_BYTES } from '../../server/service/reads/history/key-history.js';
-import { SEARCH_LIMITS } from '../../server/service/reads/leases/lock-search.js';
+import { PAGE_BYTES as HISTORY_PAGE_BYTES } from '../../store/history/key-history.js';
+import { SEARCH_LIMITS } from '../../store/leases/lock-search.js';
 import { BACKUPS_MAX } from '../../server/service/snapshots-on-demand.js';
-import { REVISIONS_AHEAD_MAX } from '../../server/service/watches/dispatcher.js';
+import { REVISIONS_AHEAD_MAX } from '../../store/watches/dispatcher.js';
 import { blocks, page, type Block } from './markdown.js';
 
 interface Limit {

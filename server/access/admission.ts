@@ -3,7 +3,7 @@
 import type { BaseLogger } from 'pino';
 import type { RequiredRights } from '../../api/operations/operation.js';
 import type { Config } from '../../configs/config.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Authenticator, AuthRequest } from './authenticator.js';
 import type { Principal } from './principal.js';
 import { throttledWarn } from '../common/throttled-warn.js';

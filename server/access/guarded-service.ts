@@ -14,9 +14,9 @@ import type { LeaseId } from '../../kv/codec/integers.js';
 import type { Update } from '../../kv/command.js';
 import { accessOf } from '../../kv/commands/table.js';
 import { accessOfQueue } from '../../kv/operations/access.js';
-import type { ListQuery, ListResult } from '../service/reads/queries.js';
-import { isReadOnly } from '../service/reads/read-txn.js';
-import { ServiceError } from '../service/service-error.js';
+import type { ListQuery, ListResult } from '../../store/queries.js';
+import { isReadOnly } from '../../store/reads/read-txn.js';
+import { ServiceError } from '../../api/service-error.js';
 import type {
   ClientService,
   PipelineOp,

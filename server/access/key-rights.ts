@@ -4,7 +4,7 @@
  */
 
 import type { AccessRule, RangeRule } from '../../api/types.js';
-import { BYTE_ORDER, type KeyOrder, type KeyRange } from '../../kv/rows.js';
+import { BYTE_ORDER, type KeyOrder, type KeyRange } from '../../kv/key-order.js';
 
 /** `write` includes `read`, as conditions and results of a write reveal the key. */
 type KeyRight = AccessRule['right'];

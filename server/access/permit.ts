@@ -11,7 +11,7 @@
 
 import type { RequiredRights } from '../../api/operations/operation.js';
 import type { Rights } from '../../configs/config.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Authenticator, AuthRequest } from './authenticator.js';
 import { type ClientRights, GuardedService, fixedRights } from './guarded-service.js';
 import { type Principal, hasRights, haveSameRights, includesRights, levelFor } from './principal.js';

@@ -2,14 +2,14 @@
 
 import type { LeaseId } from '../../kv/codec/integers.js';
 import { accessOf } from '../../kv/commands/table.js';
+import { rangeOfPrefix, type KeyOrder, type KeyRange } from '../../kv/key-order.js';
 import type { Access } from '../../kv/operations/access.js';
 import type { KeyOrRange } from '../../kv/operations/operation.js';
 import { accessOfOps } from '../../kv/operations/table.js';
-import { rangeOfPrefix, type KeyOrder, type KeyRange } from '../../kv/rows.js';
 import { keyOrderOf } from '../../kv/state-format.js';
 import type { QueuePageQuery } from '../service/queues/types.js';
-import type { ListQuery, LockPageQuery } from '../service/reads/queries.js';
-import { ServiceError } from '../service/service-error.js';
+import type { ListQuery, LockPageQuery } from '../../store/queries.js';
+import { ServiceError } from '../../api/service-error.js';
 import { FailedKeys, orderKeysOf } from '../service/pipeline-order.js';
 import type { PipelineOp, Service, WatchQuery } from '../service/service.js';
 import { EVERY_KEY, intersection } from './key-rights.js';

@@ -15,10 +15,10 @@ import type {
 } from '../../api/types.js';
 import { AUTH_RECORD_BYTES_MAX, type AuthKind } from '../../kv/auth.js';
 import { PREFIX_KEYS_MAX } from '../../kv/command.js';
+import { rangeOfPrefix, type KeyRange } from '../../kv/key-order.js';
 import { QUOTAS_MAX, type QuotaLimits } from '../../kv/keys/quotas.js';
-import { type KeyRange, rangeOfPrefix } from '../../kv/rows.js';
 import { digestOf } from '../common/bearer.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Caller, ClientService } from '../service/service.js';
 import { hashPassword } from './password.js';
 import {

@@ -7,7 +7,7 @@ import type { BaseLogger } from 'pino';
 import type { AccessRule } from '../../api/types.js';
 import { AUTH_ROWS, type AuthKind, decodeAuthRecord, decodeAuthRow, isAuthRow } from '../../kv/auth.js';
 import type { StateBatch, StateRestore, StateRow, StateStore } from '../../persistence/state-store.js';
-import { StateReads } from '../service/reads/state-reads.js';
+import { StateReads } from '../../store/reads/state-reads.js';
 import { KeyRights } from './key-rights.js';
 import type { Principal } from './principal.js';
 import { type RecordOf, type RoleRecord, type UserRecord, readRecord } from './records.js';

@@ -2,12 +2,12 @@
 
 import { announceAddress } from '../members/announce-address.js';
 import { promoteLearners } from '../members/join.js';
-import { balanceStretches } from '../node/counts/balancer.js';
-import { pruneHistory } from '../node/history/pruner.js';
+import { balanceStretches } from '../../store/counts/balancer.js';
+import { pruneHistory } from '../../store/maintenance/pruner.js';
 import { keepLogTime } from '../node/maintenance/log-time.js';
-import { maintainOlderFormat } from '../node/maintenance/older-formats.js';
+import { maintainOlderFormat } from '../../store/maintenance/older-formats.js';
 import { upgradeState } from '../node/maintenance/state-upgrade.js';
-import { purgeDeletes, sweep } from '../node/maintenance/sweeper.js';
+import { purgeDeletes, sweep } from '../../store/maintenance/sweeper.js';
 import type { NodeParts } from './parts.js';
 import type { Services } from './services.js';
 

@@ -6,7 +6,7 @@ import { Members } from '../members/members.js';
 import { describeMissingPods } from '../members/stateful-set.js';
 import type { Node } from '../node/node.js';
 import { ReadIndexes } from '../service/reads/read-indexes.js';
-import { Reader } from '../service/reads/reader.js';
+import { Reader } from '../../store/reads/reader.js';
 import { createLeaderLink } from '../rpc/leader-link.js';
 import { boundHistory } from '../node/history/bound.js';
 import { trackHistory } from '../node/history/status.js';

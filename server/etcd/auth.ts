@@ -1,7 +1,7 @@
 /** The `Auth` service. etcd's role `root` is the role `admin`. */
 
 import type { AuthResponse } from '../../api/types.js';
-import { rangeOfPrefix } from '../../kv/rows.js';
+import { rangeOfPrefix } from '../../kv/key-order.js';
 import { FIRST_FORMAT, supports } from '../../kv/state-format.js';
 import { isValidName } from '../access/records.js';
 import { type UserAdmin, hasKeys } from '../access/user-admin.js';

@@ -5,7 +5,7 @@
 
 import { crc32 } from 'node:zlib';
 import { positionOfRevision } from '../../kv/keys/etcd-revision.js';
-import type { ListResult } from '../service/reads/queries.js';
+import type { ListResult } from '../../store/queries.js';
 import type { NodeStatusSource } from '../service/service.js';
 import { keyValueOf, reportedRevision } from './kv/entries.js';
 import { futureRevision } from './kv/range.js';

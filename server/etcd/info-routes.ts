@@ -8,7 +8,7 @@ import type { AuthRequest } from '../access/authenticator.js';
 import { unrestricted } from '../access/guarded-service.js';
 import type { AccessCheck } from '../access/admission.js';
 import type { MetricsEndpoint } from '../metrics/metrics.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Service } from '../service/service.js';
 import { isLearner } from './cluster.js';
 import type { InfoRoute } from './protocol/gateway/gateway.js';

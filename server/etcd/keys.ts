@@ -3,8 +3,8 @@
 import { isUtf8 } from 'node:buffer';
 import { keyFromBytes } from '../../api/byte-keys.js';
 import { KEY_BYTES_MAX, keyError } from '../../api/limits.js';
+import { BYTE_ORDER, TEXT_ORDER, characterAtOrAfter } from '../../kv/key-order.js';
 import type { KeyOrRange } from '../../kv/operations/operation.js';
-import { BYTE_ORDER, TEXT_ORDER, characterAtOrAfter } from '../../kv/rows.js';
 import { EtcdError } from './protocol/status.js';
 
 /** Bytes of a range's bound beyond these can't change how it compares with a key. */

@@ -3,7 +3,7 @@
 import { bytesOfKey } from '../../api/byte-keys.js';
 import { TTL_MS_MAX } from '../../api/limits.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import { answerInOrder } from './protocol/answer-in-order.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';

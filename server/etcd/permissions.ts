@@ -2,7 +2,7 @@
 
 import { bytesOfKey } from '../../api/byte-keys.js';
 import type { AccessRule, RangeRule } from '../../api/types.js';
-import { type KeyRange, compareKeys, rangeOfPrefix } from '../../kv/rows.js';
+import { compareKeys, rangeOfPrefix, type KeyRange } from '../../kv/key-order.js';
 import { EVERY_KEY, KeyRights } from '../access/key-rights.js';
 import { ZERO, toRuleKeys } from '../../api/etcd/rule-keys.js';
 import { ENUMS, type Message, type Received } from '../../api/etcd/messages.js';

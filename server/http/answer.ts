@@ -11,8 +11,8 @@ import type {
 } from '../../api/types.js';
 import type { IncrementResult } from '../../kv/command.js';
 import { indexOfRevision } from '../../kv/keys/etcd-revision.js';
-import type { StoredEntry } from '../service/reads/queries.js';
-import { ServiceError } from '../service/service-error.js';
+import type { StoredEntry } from '../../store/queries.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Exchange } from './context.js';
 import { reserveAnswer } from './memory/charges.js';
 import { isLarge, jsonInTurns } from './turns.js';

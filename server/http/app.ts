@@ -13,7 +13,7 @@ import type { UserAdmin } from '../access/user-admin.js';
 import type { ClusterObserver } from '../observability/cluster-observer.js';
 import type { Endpoint } from '../rpc/connection/endpoint.js';
 import type { PeerGate } from '../rpc/connection/gate.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Service } from '../service/service.js';
 import { answerBody } from './answer.js';
 import { drainBeforeClose, readBody } from './body.js';

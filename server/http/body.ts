@@ -5,7 +5,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Readable } from 'node:stream';
 import { duplicateName, hasMoreParts, nestsDeeper } from '../../api/json/scan.js';
 import { isPlainObject } from '../../configs/tree.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { BufferedRequest } from './context.js';
 import { ClientGone, displayName } from './errors.js';
 import { findCharge, outOfMemory } from './memory/charges.js';

@@ -8,7 +8,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { isIP } from 'node:net';
 import { HEADERS } from '../../api/types.js';
 import type { Config } from '../../configs/config.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Exchange } from './context.js';
 
 const METHODS = 'GET, HEAD, PUT, POST, DELETE, PATCH';

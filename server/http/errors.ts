@@ -2,7 +2,7 @@
 
 import { type LeaderHint, type Problem, problemOf } from '../../api/errors.js';
 import { CHALLENGE } from '../common/bearer.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 
 /** A 400 for one field, whose name is followed by `reason`, such as "must be a string". */
 export function badField(field: string, reason: string): ServiceError {

@@ -14,7 +14,7 @@ import type { Config } from '../../configs/config.js';
 import type { Authenticator } from '../access/authenticator.js';
 import { unrestricted } from '../access/guarded-service.js';
 import type { RequestRecorder } from '../metrics/http-metrics.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Service } from '../service/service.js';
 import { accessCheck } from '../access/admission.js';
 import type { Permit } from '../access/permit.js';

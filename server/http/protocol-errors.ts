@@ -2,7 +2,7 @@
 
 import { STATUS_CODES } from 'node:http';
 import { PROBLEM_TYPE } from '../../api/errors.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Service } from '../service/service.js';
 import { problemFor, badField } from './errors.js';
 import { requestIdOf, setNodeHeaders } from './middleware.js';

@@ -11,7 +11,7 @@ import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { RaftStatus } from '../node/raft-status.js';
-import type { WatchStats } from '../service/watches/dispatcher.js';
+import type { WatchStats } from '../../store/watches/dispatcher.js';
 
 const ROLES: readonly Role[] = ['leader', 'follower', 'candidate', 'pre-candidate'];
 

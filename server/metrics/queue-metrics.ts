@@ -6,7 +6,7 @@ import { JOB_STATES } from '../../api/queues.js';
 import type { QueueStats } from '../../api/types.js';
 import { supports } from '../../kv/state-format.js';
 import type { QueuePage } from '../service/queues/types.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Service } from '../service/service.js';
 
 /** Applications name their queues, so the series need a bound. */

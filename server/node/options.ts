@@ -6,7 +6,7 @@ import type { Applied, StateStore } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import type { ChangeRefusal } from '../../raft/membership.js';
 import type { RaftOptions, RaftInitialState } from '../../raft/state.js';
-import type { AppliedEntry } from './apply/applier.js';
+import type { AppliedEntry } from '../../store/apply/applier.js';
 import type { LogTime } from './log-clock.js';
 import type { Clock, Transport } from '../common/ports.js';
 import type { WriteStages } from './proposals/proposals.js';

@@ -15,7 +15,7 @@ import { hasUnsentCommit } from '../../raft/replication/heartbeats.js';
 import { leaderOf, type RaftState } from '../../raft/state.js';
 import type { Clock } from '../common/ports.js';
 import type { NodeSnapshots } from '../snapshots/snapshot-host.js';
-import type { ApplyOrder } from './apply/apply-order.js';
+import type { ApplyOrder } from './apply-order.js';
 import { hasLiveLeader, type LogClock } from './log-clock.js';
 import type { LogWriter } from './log-writer.js';
 import type { NodeOptions } from './options.js';

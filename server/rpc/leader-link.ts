@@ -5,7 +5,7 @@ import type { NodeId } from '../../membership/configuration.js';
 import type { Clock } from '../common/ports.js';
 import type { LeaderLink } from '../service/parts.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../node/proposals/waiters.js';
-import { ServiceError } from '../service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { ControlClient } from './control-client.js';
 import { isRefusal, outcomeOf, RPC_CODES } from './connection/errors.js';
 import { CLUSTER_METHODS, readClusterOutcome } from './methods/membership-wire.js';

@@ -5,7 +5,7 @@
 
 import type { Deadline } from '../common/deadline.js';
 import type { Clock } from '../common/ports.js';
-import { ServiceError } from './service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 
 /** A request with up to this size of keys and values runs at once. */
 export const SMALL_REQUEST_BYTES_MAX = 1024 * 1024;

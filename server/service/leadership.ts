@@ -3,7 +3,7 @@
 import type { NodeId } from '../../membership/configuration.js';
 import type { Deadline } from '../common/deadline.js';
 import type { Node } from '../node/node.js';
-import { ServiceError } from './service-error.js';
+import { ServiceError, shuttingDown } from '../../api/service-error.js';
 
 export interface LeadershipOptions {
   /** How long a request waits for an election before it fails with `no-leader`. */
@@ -60,11 +60,6 @@ export class Leadership {
       gone.cancel();
     }
   }
-}
-
-/** For requests that certainly were not applied. */
-export function shuttingDown(): ServiceError {
-  return new ServiceError('shutting-down', 'the node is shutting down');
 }
 
 export function noLeader(detail: string): ServiceError {

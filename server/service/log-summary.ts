@@ -1,10 +1,10 @@
+import { shuttingDown } from '../../api/service-error.js';
 import type { LogEntrySummary } from '../../api/types.js';
 import { keysOf } from '../../kv/apply.js';
 import { commandsOf } from '../../kv/codec/batch.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import type { Entry } from '../../raft/entry.js';
 import type { Node } from '../node/node.js';
-import { shuttingDown } from './leadership.js';
 
 /** Describes the latest entries applied here, newest first. Rejects with `shutting-down`. */
 export async function summarizeLog(

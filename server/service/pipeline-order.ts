@@ -1,6 +1,6 @@
 /** The order of the operations of a pipeline on their keys. */
 
-import type { ServiceError } from './service-error.js';
+import type { ServiceError } from '../../api/service-error.js';
 import type { PipelineOp } from './service.js';
 
 /** The keys and queues that an operation names. One with a range is ordered with `all` others. */

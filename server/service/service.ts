@@ -14,9 +14,9 @@ import type {
 } from '../../api/types.js';
 import type { AuthCommand, AuthResult } from '../../kv/auth.js';
 import type { CompareTxnCommand } from '../../kv/compare-txn/command.js';
+import type { KeyRange } from '../../kv/key-order.js';
 import type { Quota, QuotaCommand, QuotaResult } from '../../kv/keys/quotas.js';
 import type { ResultOf, Update } from '../../kv/command.js';
-import type { KeyRange } from '../../kv/rows.js';
 import type { KeyChange } from '../../kv/working-set.js';
 import type { ClusterAnswer, ClusterRequest } from '../members/request.js';
 import type { QueueService } from './queues/types.js';
@@ -33,8 +33,8 @@ import type {
   LeasePage,
   LockPageQuery,
   LockPage,
-} from './reads/queries.js';
-import type { ServiceError } from './service-error.js';
+} from '../../store/queries.js';
+import type { ServiceError } from '../../api/service-error.js';
 import type { Authorize } from './writes/authorize.js';
 
 export interface Compaction {

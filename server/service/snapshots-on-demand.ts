@@ -10,7 +10,7 @@ import { backupBytesFor, encryptedBackup } from '../../snapshot/encryption/encry
 import { snapshotErrorOf } from '../../snapshot/errors.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
-import { ServiceError } from './service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { BackupStream } from './service.js';
 import type { Snapshots } from '../snapshots/snapshots.js';
 import { checkReadable } from './reads/fresh-reads.js';

@@ -15,29 +15,28 @@ import type { LogStore } from '../../persistence/log-store.js';
 import type { Index } from '../../raft/entry.js';
 import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import type { Members } from '../members/members.js';
-import { joinListeners } from '../node/apply/change-listener.js';
+import { joinListeners } from '../../store/apply/change-listener.js';
 import { hasLiveLeader } from '../node/log-clock.js';
-import { ServiceError } from './service-error.js';
+import { ServiceError, shuttingDown } from '../../api/service-error.js';
 import { changeCluster } from './writes/cluster-changes.js';
 import { FreshReads, checkReadable } from './reads/fresh-reads.js';
-import { shuttingDown } from './leadership.js';
 import { summarizeLog } from './log-summary.js';
 import { LargeRequestQueue, type SizedOp } from './large-request-queue.js';
-import { readKeyHistory } from './reads/history/key-history.js';
-import { readLeasePage } from './reads/leases/lease-page.js';
-import { readLockPage } from './reads/leases/lock-page.js';
-import { waitForPruning } from './reads/history/pruning.js';
-import { futureRevisionError, readExtent, readPast } from './reads/past-reads.js';
+import { readKeyHistory } from '../../store/history/key-history.js';
+import { readLeasePage } from '../../store/leases/lease-page.js';
+import { readLockPage } from '../../store/leases/lock-page.js';
+import { waitForPruning } from '../../store/history/pruning.js';
+import { futureRevisionError, readExtent, readPast } from '../../store/history/past-reads.js';
 import { Pipeline } from './pipeline.js';
 import { orderKeysOf } from './pipeline-order.js';
 import { deadlineFor, fitToFormat, propose, type ProposerParts } from './writes/proposer.js';
 import { Queues } from './queues/queues.js';
 import type { ScheduleParts } from './queues/schedules.js';
 import type { SeenWorkers } from './queues/seen-workers.js';
-import { isExpired, listWithoutExpired, readWithoutExpired } from './reads/expired-keys.js';
+import { isExpired, listWithoutExpired, readWithoutExpired } from '../../store/reads/expired-keys.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
-import { isReadOnly, readTxn } from './reads/read-txn.js';
-import type { Reader } from './reads/reader.js';
+import { isReadOnly, readTxn } from '../../store/reads/read-txn.js';
+import type { Reader } from '../../store/reads/reader.js';
 import { KeepAlives } from './writes/keep-alives.js';
 import { findSizeError, refusalOf, resultOf, updateResultOf, type ResultWith } from './writes/results.js';
 import { RevocationQueue } from './writes/revocation-queue.js';
@@ -46,9 +45,14 @@ import type { Authorize, Refusals } from './writes/authorize.js';
 import { SnapshotsOnDemand, type SnapshotsOnDemandParts } from './snapshots-on-demand.js';
 import { type StatusReport, membersOfLeader } from './status.js';
 import { upgradePending } from './upgrade-error.js';
-import { Dispatcher, lastRevisionSeen, type WatchLimits, type WatchStats } from './watches/dispatcher.js';
-import { readEventPage } from './watches/event-store.js';
-import { iterateWatch } from './watches/items.js';
+import {
+  Dispatcher,
+  lastRevisionSeen,
+  type WatchLimits,
+  type WatchStats,
+} from '../../store/watches/dispatcher.js';
+import { readEventPage } from '../../store/watches/event-store.js';
+import { iterateWatch } from './watch-items.js';
 
 /** The dependencies of the service. */
 export interface ServiceParts extends ProposerParts {

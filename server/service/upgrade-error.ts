@@ -1,5 +1,5 @@
 import type { MemberStatus } from '../../api/types.js';
-import { ServiceError } from './service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 
 type MemberFormat = Pick<MemberStatus, 'id' | 'role' | 'reachable' | 'stateFormat'>;
 

@@ -10,7 +10,7 @@ import { openSnapshotDirectory } from '../../snapshot/files/directory.js';
 import { ZLIB_CODEC } from '../../snapshot/files/zlib-codec.js';
 import { Throttle } from '../../snapshot/transfer/sender.js';
 import { openSnapshotStore, type SnapshotStore } from '../../snapshot/store.js';
-import type { RestoreParts } from './restore.js';
+import type { RestoreParts } from '../../snapshot/restore-newest.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 import { createSnapshots, type Snapshots } from './snapshots.js';
 

@@ -8,10 +8,12 @@ import fc from 'fast-check';
 import { bytesOfKey, keyFromBytes } from '../../api/byte-keys.js';
 import type { Command } from '../../kv/command.js';
 import { CHAIN_ROW } from '../../kv/hash-chain.js';
+import { hasPrefix } from '../../kv/key-order.js';
+import { keyOfExpiryRow } from '../../kv/keys/deadlines.js';
 import { leaseKeysRow } from '../../kv/keys/leases.js';
 import { QUOTAS_ROW, decodeQuotas } from '../../kv/keys/quotas.js';
 import type { KeyOp } from '../../kv/operations/operation.js';
-import { DATA_BYTES_ROW, KEY_COUNT_ROW, hasPrefix, keyOfExpiryRow } from '../../kv/rows.js';
+import { DATA_BYTES_ROW, KEY_COUNT_ROW } from '../../kv/rows.js';
 import { Machine } from './machine.js';
 
 /** From the next one on, large deletes are pending (`pending-deletes.test.ts`). */

@@ -3,8 +3,8 @@
 import test from 'ava';
 import { accessOf, formatOf } from '../../kv/commands/table.js';
 import type { ExpireCommand } from '../../kv/command.js';
+import { keyRow } from '../../kv/key-order.js';
 import { decodeMetadata, leaseOf } from '../../kv/keys/records.js';
-import { keyRow } from '../../kv/rows.js';
 import { FIRST_FORMAT } from '../../kv/state-format.js';
 import { Machine } from './machine.js';
 

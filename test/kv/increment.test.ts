@@ -1,9 +1,9 @@
 import test from 'ava';
 import fc from 'fast-check';
 import type { Command, IncrementCommand } from '../../kv/command.js';
+import { keyRow } from '../../kv/key-order.js';
 import { leaseOf } from '../../kv/keys/records.js';
 import { decodeCounter, encodeCounter } from '../../kv/operations/increment.js';
-import { keyRow } from '../../kv/rows.js';
 import { Machine } from './machine.js';
 
 const set = (value: string, key = 'n') => ({ op: 'set', key, value: Buffer.from(value) }) as const;

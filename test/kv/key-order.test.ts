@@ -3,8 +3,15 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { bytesOfKey, keyFromBytes } from '../../api/byte-keys.js';
-import { compareKeys, hasPrefix, keyOfRow, keyRow, prefixRows } from '../../kv/rows.js';
-import { rangeContains, rangeOfPrefix } from '../../kv/rows.js';
+import {
+  compareKeys,
+  hasPrefix,
+  keyOfRow,
+  keyRow,
+  prefixRows,
+  rangeContains,
+  rangeOfPrefix,
+} from '../../kv/key-order.js';
 
 const OPTIONS = { seed: 42, numRuns: 1000 };
 const escaped = (byte: number): string => String.fromCodePoint(0x10fe00 + byte);

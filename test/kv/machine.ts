@@ -1,8 +1,9 @@
 import { mustApplyAlone } from '../../kv/apply.js';
 import type { Command, CommandResult } from '../../kv/command.js';
+import type { KeyOrder } from '../../kv/key-order.js';
 import { decodeHeader, inlineValue, blobRowOf } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
-import { decodeCount, encodeCount, type KeyOrder } from '../../kv/rows.js';
+import { decodeCount, encodeCount } from '../../kv/rows.js';
 import { FORMAT_ROW, STATE_FORMAT, keyOrderOf } from '../../kv/state-format.js';
 import {
   PENDING_DELETES_ROW,

@@ -1,6 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { bytesOfKey } from '../../api/byte-keys.js';
+import { keyOfRow, keyRow } from '../../kv/key-order.js';
 import { encodePosition, readPosition } from '../../kv/keys/etcd-revision.js';
 import {
   INLINE_BYTES_MAX,
@@ -17,8 +18,6 @@ import {
   KEY_ROWS,
   decodeCount,
   encodeCount,
-  keyOfRow,
-  keyRow,
   blobRowAt,
 } from '../../kv/rows.js';
 import { keys, values } from './arbitraries.js';

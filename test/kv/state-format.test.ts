@@ -1,9 +1,9 @@
 import test from 'ava';
 import { historyRow } from '../../kv/history/change-rows.js';
+import { keyRow } from '../../kv/key-order.js';
 import { REVISION_ROW, readPosition } from '../../kv/keys/etcd-revision.js';
 import { decodeHeader, decodeMetadata } from '../../kv/keys/records.js';
 import { decodeChanges } from '../../kv/older-formats/history.js';
-import { keyRow } from '../../kv/rows.js';
 import type { Command } from '../../kv/command.js';
 import { changesAt } from '../../apps/testing/invariants/history-rows.js';
 import { Machine } from './machine.js';

@@ -8,7 +8,7 @@ import { CHAIN_ROW } from '../../kv/hash-chain.js';
 import { isKeyRow } from '../../kv/rows.js';
 import { REMAINDER_ROW } from '../../kv/large-entries/remainder.js';
 import type { StateRow, StateView } from '../../persistence/state-store.js';
-import { ServiceError } from '../../server/service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import { restrictTo } from './access/restrict.js';
 import { KeyRights } from '../../server/access/key-rights.js';
 import {

@@ -7,7 +7,7 @@ import type { LeaderHint } from '../../api/errors.js';
 import type { AuthCommand } from '../../kv/auth.js';
 import type { Command } from '../../kv/command.js';
 import type { Users } from '../../server/access/users.js';
-import type { StoredEntry } from '../../server/service/reads/queries.js';
+import type { StoredEntry } from '../../store/queries.js';
 import type { ClientService, Service } from '../../server/service/service.js';
 import type { StoreService } from '../../server/service/store-service.js';
 import { startCluster } from './cluster.js';

@@ -8,7 +8,7 @@ import type { QuotaLimits } from '../../kv/keys/quotas.js';
 import type { KeyOp } from '../../kv/operations/operation.js';
 import { decodeJob, decodeStoredJob } from '../../kv/queues/records.js';
 import { SHORT_DISK_WRITE_BYTES_MAX } from '../../server/node/proposals/quota-ledger.js';
-import { ServiceError } from '../../server/service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import { startCluster } from './cluster.js';
 import { setOf } from './requests.js';
 

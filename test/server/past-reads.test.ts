@@ -15,7 +15,7 @@ import { decode, encode } from '../../api/etcd/codec.js';
 import type { Message, Received } from '../../api/etcd/messages.js';
 import { watchHandlers } from '../../server/etcd/watch/handlers.js';
 import { positionOfRevision } from '../../kv/keys/etcd-revision.js';
-import type { ListQuery, ListResult, Moment, StoredEntry } from '../../server/service/reads/queries.js';
+import type { ListQuery, ListResult, Moment, StoredEntry } from '../../store/queries.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
 import { setOf, write } from './requests.js';
 

@@ -2,9 +2,10 @@
 
 import test from 'ava';
 import { CHAIN_ROW } from '../../kv/hash-chain.js';
+import { keyRow } from '../../kv/key-order.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
-import { isKeyRow, keyRow } from '../../kv/rows.js';
-import type { ListQuery } from '../../server/service/reads/queries.js';
+import { isKeyRow } from '../../kv/rows.js';
+import type { ListQuery } from '../../store/queries.js';
 import type { ChangeEvent, Watch } from '../../server/service/service.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
 import { caughtUp, fill, numbered, read, setOf, write } from './requests.js';

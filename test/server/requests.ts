@@ -2,7 +2,7 @@ import type { ExecutionContext } from 'ava';
 import { commandsOf } from '../../kv/codec/batch.js';
 import type { LeaseId } from '../../kv/codec/integers.js';
 import type { CommandResult, SetCommand } from '../../kv/command.js';
-import { ServiceError } from '../../server/service/service-error.js';
+import { ServiceError } from '../../api/service-error.js';
 import type { Cluster, TestNode } from './cluster.js';
 
 export function setOf(key: string, value: string): SetCommand {

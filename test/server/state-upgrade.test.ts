@@ -8,7 +8,7 @@ import { restoreFilter } from '../../kv/restore.js';
 import { FORMAT_ROW, STATE_FORMAT } from '../../kv/state-format.js';
 import { encodeCount } from '../../kv/rows.js';
 import type { NodeId } from '../../membership/configuration.js';
-import { maintainOlderFormat } from '../../server/node/maintenance/older-formats.js';
+import { maintainOlderFormat } from '../../store/maintenance/older-formats.js';
 import { appliedAt, written } from '../contracts/state-store.js';
 import { temporaryDirectory } from '../persistence/directories.js';
 import { closed, openOn } from '../persistence/test-data.js';

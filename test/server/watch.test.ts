@@ -5,10 +5,10 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { HISTORY_REVISIONS } from '../../server/node/maintenance/older-formats.js';
+import { HISTORY_REVISIONS } from '../../store/maintenance/older-formats.js';
 import type { WatchItem, WatchQuery } from '../../server/service/service.js';
 import type { Cluster, TestNode } from './cluster.js';
-import { REVISIONS_AHEAD_MAX } from '../../server/service/watches/dispatcher.js';
+import { REVISIONS_AHEAD_MAX } from '../../store/watches/dispatcher.js';
 import { startCluster } from './cluster.js';
 import { ended, setOf, write } from './requests.js';
 

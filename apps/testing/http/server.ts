@@ -10,7 +10,7 @@ import { parseWatch } from '../../../server/http/routes/watch/routes.js';
 import { queryOf, type RouteOptions } from '../../../server/http/routes/request.js';
 import { handlerOf } from '../../../server/http/routes/route.js';
 import { params } from '../../../server/http/schema/requests.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService, Service, WatchItem } from '../../../server/service/service.js';
 import { addressesOf } from '../cluster/control-plane.js';
 

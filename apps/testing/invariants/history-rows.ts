@@ -14,9 +14,10 @@ import {
 } from '../../../kv/history/floor.js';
 import { listOwnedRows } from '../../../kv/history/history.js';
 import { VERSION_ROWS, decodeVersion } from '../../../kv/history/version-rows.js';
+import { keyOfRow } from '../../../kv/key-order.js';
 import { blobRowOf, decodeHeader } from '../../../kv/keys/records.js';
 import { blobsOf, decodeChanges } from '../../../kv/older-formats/history.js';
-import { HISTORY_TRIMMED_ROW, blobRowAt, isBlobRow, isKeyRow, keyOfRow, type Row } from '../../../kv/rows.js';
+import { HISTORY_TRIMMED_ROW, blobRowAt, isBlobRow, isKeyRow, type Row } from '../../../kv/rows.js';
 import type { KeyChange } from '../../../kv/working-set.js';
 
 type Rows = ReadonlyMap<Row, Buffer>;

@@ -17,7 +17,7 @@ import {
 import type { KeyChange } from '../../../kv/working-set.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { Entry, Index } from '../../../raft/entry.js';
-import type { ReadResult, StoredEntry } from '../../../server/service/reads/queries.js';
+import type { ReadResult, StoredEntry } from '../../../store/queries.js';
 import type { WatchItem } from '../../../server/service/service.js';
 import { applyToRows } from './apply-to-rows.js';
 

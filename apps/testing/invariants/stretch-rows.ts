@@ -1,6 +1,7 @@
 import { decodeStretches, isStretchRow } from '../../../kv/counts/stretch-rows.js';
+import { keyOfRow } from '../../../kv/key-order.js';
 import { decodeHeader } from '../../../kv/keys/records.js';
-import { isKeyRow, keyOfRow } from '../../../kv/rows.js';
+import { isKeyRow } from '../../../kv/rows.js';
 import type { StateRow } from '../../../persistence/state-store.js';
 
 /** Whether the stretches among the sorted rows, if any, count exactly the keys among them. */

@@ -6,7 +6,7 @@ import type { ObservedNode } from '../invariants/raft-invariants.js';
 import type { RecoveryInput } from '../../../server/startup/data/recovery.js';
 import type { Recovered } from '../../../server/node/options.js';
 import { recoverSeed } from '../../../server/startup/data/recovery.js';
-import { restoreNewest } from '../../../server/snapshots/restore.js';
+import { restoreNewest } from '../../../snapshot/restore-newest.js';
 import type { SnapshotHost, SnapshotsParts } from '../../../server/snapshots/snapshot-host.js';
 import type { Snapshots } from '../../../server/snapshots/snapshots.js';
 import { createSnapshots } from '../../../server/snapshots/snapshots.js';

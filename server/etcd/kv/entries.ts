@@ -2,9 +2,9 @@
 
 import { bytesOfKey } from '../../../api/byte-keys.js';
 import type { WriteResult } from '../../../kv/command.js';
-import { versionOfRecord } from '../../service/reads/entries.js';
+import { versionOfRecord } from '../../../store/reads/entries.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import type { KeyVersion, StoredEntry } from '../../service/reads/queries.js';
+import type { KeyVersion, StoredEntry } from '../../../store/queries.js';
 import type { ChangeEvent } from '../../service/service.js';
 import { bufferOf } from '../keys.js';
 import type { Message } from '../../../api/etcd/messages.js';

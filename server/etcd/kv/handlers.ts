@@ -1,10 +1,10 @@
 /** The `KV` service. */
 
 import type { Message } from '../../../api/etcd/messages.js';
+import type { KeyOrder } from '../../../kv/key-order.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import { type KeyOrder } from '../../../kv/rows.js';
 import { keyOrderOf, supports } from '../../../kv/state-format.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { NodeStatusSource } from '../../service/service.js';
 import { headerFactory } from '../cluster.js';
 import { bufferOf, keyOf, keysOf, prefixOf } from '../keys.js';

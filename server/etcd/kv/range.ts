@@ -1,9 +1,9 @@
 /** `Range`: one key or many, sorted, filtered and limited as requested. */
 
 import type { Consistency } from '../../../api/types.js';
+import type { KeyOrder } from '../../../kv/key-order.js';
 import { positionOfRevision } from '../../../kv/keys/etcd-revision.js';
-import type { KeyOrder } from '../../../kv/rows.js';
-import type { StoredEntry } from '../../service/reads/queries.js';
+import type { StoredEntry } from '../../../store/queries.js';
 import { keysOf } from '../keys.js';
 import type { Call } from '../protocol/call.js';
 import { ENUMS, type Message } from '../../../api/etcd/messages.js';

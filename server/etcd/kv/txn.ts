@@ -6,11 +6,11 @@
  */
 
 import type { Consistency } from '../../../api/types.js';
+import { BYTE_ORDER, type KeyOrder } from '../../../kv/key-order.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { OpOutcome, GetOptions, TxnEntry } from '../../../kv/operations/operation.js';
-import { BYTE_ORDER, type KeyOrder } from '../../../kv/rows.js';
 import { keyOrderOf, supports } from '../../../kv/state-format.js';
-import type { StoredEntry } from '../../service/reads/queries.js';
+import type { StoredEntry } from '../../../store/queries.js';
 import type { ClientService, NodeStatusSource } from '../../service/service.js';
 import { TxnAbortedError } from '../../service/writes/results.js';
 import type { Message } from '../../../api/etcd/messages.js';

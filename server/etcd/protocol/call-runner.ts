@@ -6,7 +6,7 @@
 import type { Logger } from 'pino';
 import { supports } from '../../../kv/state-format.js';
 import { unrestricted } from '../../access/guarded-service.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { Service } from '../../service/service.js';
 import type { Authenticator, AuthRequest } from '../../access/authenticator.js';
 import type { AccessCheck } from '../../access/admission.js';

@@ -1,7 +1,7 @@
 /** gRPC codes and etcd's error messages, by which its clients recognise errors. */
 
 import { ERRORS, type ErrorCode } from '../../../api/errors.js';
-import { ExpectedError, ServiceError } from '../../service/service-error.js';
+import { ExpectedError, ServiceError } from '../../../api/service-error.js';
 
 /** The number of each code, and the HTTP status that etcd's gateway uses for it. */
 const CODES = {

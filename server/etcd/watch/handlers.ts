@@ -6,9 +6,9 @@
 import { once } from 'node:events';
 import { keyFromBytes } from '../../../api/byte-keys.js';
 import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { NodeStatusSource, Watch, WatchedKeys } from '../../service/service.js';
-import { CompactedError } from '../../service/watches/dispatcher.js';
+import { CompactedError } from '../../../store/watches/dispatcher.js';
 import { bufferOf } from '../keys.js';
 import { answerInOrder } from '../protocol/answer-in-order.js';
 import type { Call } from '../protocol/call.js';

@@ -6,7 +6,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { ChangeEvent, CutOff, NodeStatusSource, Watch } from '../../service/service.js';
 import { revisionOfEvent } from '../kv/entries.js';
 import { ENUMS, type Id64, type Message } from '../../../api/etcd/messages.js';

@@ -2,7 +2,7 @@
 
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import { type Account, Charge } from '../../common/memory-budget.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { BufferedRequest, Exchange } from '../context.js';
 import { ClientGone } from '../errors.js';
 import { isLarge } from '../turns.js';

@@ -8,7 +8,7 @@ import path from 'node:path';
 import Router from '@koa/router';
 import { PATHS } from '../../../api/paths.js';
 import type { Config } from '../../../configs/config.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { RequestState } from '../context.js';
 import { findRefusedOrigin } from '../cross-site.js';
 

@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { getHeapSnapshot } from 'node:v8';
 import Router from '@koa/router';
 import { DEBUG_PATHS } from '../../../api/paths.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { answerBody } from '../answer.js';
 import type { Context, RequestState } from '../context.js';
 import { params } from '../schema/requests.js';

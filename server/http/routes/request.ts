@@ -11,7 +11,7 @@ import type { SessionTag } from '../../../kv/sessions/session-rows.js';
 import type { UserAdmin } from '../../access/user-admin.js';
 import type { MetricsEndpoint } from '../../metrics/metrics.js';
 import type { ClusterObserver } from '../../observability/cluster-observer.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { Caller, NodeStatusSource } from '../../service/service.js';
 import { answerJson } from '../answer.js';
 import { type JsonObject, hasBody, isOctetStream, parseJsonObject, readBody } from '../body.js';

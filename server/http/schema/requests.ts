@@ -21,7 +21,7 @@ import { PIPELINE_VERSION } from '../../../api/pipeline-codec.js';
 import { WRITE_OPTIONS } from '../../../api/write-options.js';
 import { OPERATORS } from '../../../kv/compare-txn/command.js';
 import { nameSchema, rangeRuleSchema, ruleSchema } from '../../access/records.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { badField } from '../errors.js';
 import {
   addressField,

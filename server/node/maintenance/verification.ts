@@ -14,7 +14,7 @@ import { StorageError } from '../../../persistence/errors.js';
 import type { StateMarker } from '../../../persistence/state/state-marker.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { Index } from '../../../raft/entry.js';
-import type { AppliedEntry } from '../apply/applier.js';
+import type { AppliedEntry } from '../../../store/apply/applier.js';
 import type { Node } from '../node.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../scheduler.js';
 

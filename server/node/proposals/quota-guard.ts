@@ -26,7 +26,13 @@ import type { Command } from '../../../kv/command.js';
 import { supports } from '../../../kv/state-format.js';
 import { branchesOf } from '../../../kv/write-sizes.js';
 import type { Node } from '../node.js';
-import { RECOUNT_KEYS_MAX, readCount, type Count, type RecountStore, namesRange } from './recount.js';
+import {
+  RECOUNT_KEYS_MAX,
+  readCount,
+  type Count,
+  type RecountStore,
+  namesRange,
+} from '../../../store/reads/recount.js';
 import type { ProposalOutcome } from './waiters.js';
 import { QuotaLedger, assumeProposed, fitsDisk, type DiskState } from './quota-ledger.js';
 

@@ -5,10 +5,10 @@
  */
 
 import type { Command } from '../../../kv/command.js';
+import { hasPrefix } from '../../../kv/key-order.js';
 import type { Quota, QuotaLimits } from '../../../kv/keys/quotas.js';
 import type { KnownKeys } from '../../../kv/operations/plan.js';
 import { isQueueKey } from '../../../kv/queues/layout.js';
-import { hasPrefix } from '../../../kv/rows.js';
 import { branchesOf, listRequiredSets } from '../../../kv/write-sizes.js';
 
 /** What a recount has found out about the keys of its commands. */

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import { createJSONRPCErrorResponse, createJSONRPCRequest, JSONRPCClient } from 'json-rpc-2.0';
 import type { JSONRPCErrorResponse, JSONRPCID, JSONRPCRequest, JSONRPCResponse } from 'json-rpc-2.0';
 import { isPlainObject } from '../../../configs/tree.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { createRpcServer, errorAnswer, idOf, type Logger, type RpcServer } from './rpc-server.js';
 import { type Account, BUFFER_OVERHEAD_BYTES, Charge } from '../../common/memory-budget.js';
 import { PEER_TRAFFIC } from '../../common/traffic.js';

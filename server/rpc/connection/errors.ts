@@ -6,7 +6,7 @@ import { JSONRPCErrorException as RpcError } from 'json-rpc-2.0';
 import { z } from 'zod';
 import { ERRORS, type ErrorCode, type Outcome } from '../../../api/errors.js';
 import { errorCode } from '../../../persistence/files.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 
 /** The codes of JSON-RPC 2.0 (section 5.1), and our own in the range for implementations. */
 export const RPC_CODES = Object.freeze({

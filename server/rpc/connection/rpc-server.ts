@@ -4,7 +4,7 @@ import { createJSONRPCErrorResponse, isJSONRPCID, JSONRPCServer } from 'json-rpc
 import type { JSONRPCErrorResponse, JSONRPCID, JSONRPCRequest } from 'json-rpc-2.0';
 import type { BaseLogger } from 'pino';
 import { isPlainObject } from '../../../configs/tree.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { Channel } from './channel.js';
 import { invalidParams, invalidRequest, RPC_CODES, RpcError, serviceErrorToRpc } from './errors.js';
 

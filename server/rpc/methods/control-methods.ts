@@ -17,7 +17,7 @@ import { joinSchema } from '../../members/request.js';
 import type { Node } from '../../node/node.js';
 import type { Clock } from '../../common/ports.js';
 import type { SeenWorkers } from '../../service/queues/seen-workers.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { deadlineFor, proposeHere, type Space } from '../../service/writes/proposer.js';
 import { withAttachment, type Methods } from '../connection/rpc-server.js';
 import { invalidParams, parseParams } from '../connection/errors.js';

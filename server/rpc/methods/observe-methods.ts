@@ -5,7 +5,7 @@ import { LOCKS_LIMIT_MAX } from '../../../api/inspection/locks.js';
 import { WATCH_CLIENTS_LIMIT_MAX } from '../../../api/inspection/watches.js';
 import { EVENTS_LIMIT_MAX } from '../../../api/limits.js';
 import type { ClusterObserver, ObserveRequest } from '../../observability/cluster-observer.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { ControlClient } from '../control-client.js';
 import type { Methods } from '../connection/rpc-server.js';
 import { identifiedMethod, type Roster } from './identity.js';

@@ -7,7 +7,7 @@ import type { NodeId } from '../../../membership/configuration.js';
 import type { Request, Response } from '../../../raft/messages.js';
 import { systemClock } from '../../common/clock.js';
 import type { Inbox } from '../../common/ports.js';
-import { ServiceError } from '../../service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { CallTimeouts } from '../connection/call-timeouts.js';
 import type { Channel } from '../connection/channel.js';
 import type { Method, Methods } from '../connection/rpc-server.js';

@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import type * as Croner from 'croner';
 import { MISSED_AFTER_MS } from '../../../api/queues.js';
 import type { ScheduleRecord } from '../../../kv/queues/records.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 
 export interface DueTimes {
   /** The first time after this one, and the last one before it; undefined if there is none. */

@@ -12,13 +12,13 @@ import { decodeSettings, encodeSettings } from '../../../kv/queues/records.js';
 import { FIRST_FORMAT, type StateFeature } from '../../../kv/state-format.js';
 import { deadlineAfter } from '../../common/deadline.js';
 import type { LeaderParts } from '../parts.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { Authorize } from '../writes/authorize.js';
-import { readJob, readJobPage, readProgress, readSteps } from './jobs.js';
+import { readJob, readJobPage, readProgress, readSteps } from '../../../store/queues/jobs.js';
 import { Polls } from './polls/polls.js';
 import { PUT_ATTEMPTS_MAX, findScheduleFeature, putSchedule, type ScheduleParts } from './schedules.js';
 import { SeenWorkers, type WorkerReport } from './seen-workers.js';
-import { readMinutes, readQueuePage, readStats, readSupply } from './stats.js';
+import { readMinutes, readQueuePage, readStats, readSupply } from '../../../store/queues/stats.js';
 import type {
   Interest,
   JobPageQuery,

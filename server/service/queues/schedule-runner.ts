@@ -8,9 +8,9 @@ import { timeOfDayMs } from '../../../kv/keys/deadlines.js';
 import { SCHEDULE_ROWS, decodeScheduleRow, scheduleRow } from '../../../kv/queues/indexes.js';
 import { splitKey } from '../../../kv/queues/layout.js';
 import { supports } from '../../../kv/state-format.js';
-import { leads } from '../../node/maintenance/sweeper.js';
+import { leads } from '../../../store/maintenance/sweeper.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../node/scheduler.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { SET_BACK_MS_MAX, rewindSchedules, stepSchedule, type ScheduleParts } from './schedules.js';
 
 /** A job is late by at most this interval plus one commit. */

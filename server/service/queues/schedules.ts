@@ -14,12 +14,12 @@ import { decodeSchedule, encodeSchedule, type ScheduleRecord } from '../../../kv
 import type { StateFeature } from '../../../kv/state-format.js';
 import type { Node } from '../../node/node.js';
 import type { TimeOfDay } from '../../node/time-of-day/time-of-day.js';
-import type { Reader } from '../reads/reader.js';
-import { ServiceError } from '../service-error.js';
+import type { Reader } from '../../../store/reads/reader.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../service.js';
 import type { Authorize } from '../writes/authorize.js';
 import { isStrictCron, parseCron, planStep } from './cron.js';
-import { readProgress } from './jobs.js';
+import { readProgress } from '../../../store/queues/jobs.js';
 import type { NewSchedule } from './types.js';
 
 export interface ScheduleParts {

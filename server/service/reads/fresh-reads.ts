@@ -6,8 +6,7 @@ import type { Index } from '../../../raft/entry.js';
 import { hasOwnVote, type RaftState } from '../../../raft/state.js';
 import type { Deadline } from '../../common/deadline.js';
 import type { Node } from '../../node/node.js';
-import { shuttingDown } from '../leadership.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError, shuttingDown } from '../../../api/service-error.js';
 import type { Freshness } from '../service.js';
 import type { ReadIndexes } from './read-indexes.js';
 

@@ -6,10 +6,9 @@
 import { supports } from '../../../kv/state-format.js';
 import type { Index } from '../../../raft/entry.js';
 import { deadlineAfter, type Deadline } from '../../common/deadline.js';
-import { shuttingDown } from '../leadership.js';
 import type { ReadIndexOutcome } from '../../node/proposals/waiters.js';
 import type { LeaderParts } from '../parts.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError, shuttingDown } from '../../../api/service-error.js';
 
 /**
  * Turns of the event loop in which reads are collected. An idle loop turns within microseconds; a

@@ -3,7 +3,7 @@
 import { supports } from '../../../kv/state-format.js';
 import type { Index } from '../../../raft/entry.js';
 import type { Node } from '../../node/node.js';
-import type { ServiceError } from '../service-error.js';
+import type { ServiceError } from '../../../api/service-error.js';
 
 /** The operations of a pipeline that their client may not execute; undefined: there are none. */
 export type Refusals = ReadonlyMap<object, ServiceError> | undefined;

@@ -3,9 +3,9 @@
 import { deadlineAfter, type Deadline } from '../../common/deadline.js';
 import type { Members } from '../../members/members.js';
 import type { ClusterAnswer, ClusterOutcome, ClusterRequest } from '../../members/request.js';
-import { noLeader, shuttingDown } from '../leadership.js';
+import { noLeader } from '../leadership.js';
 import type { FreshReads } from '../reads/fresh-reads.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError, shuttingDown } from '../../../api/service-error.js';
 import type { Authorize } from './authorize.js';
 import type { LeaderParts } from '../parts.js';
 

@@ -5,7 +5,7 @@
 
 import { RENEWALS_MAX, type Renewal } from '../../../kv/command.js';
 import type { Clock } from '../../common/ports.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { Authorize } from './authorize.js';
 
 /** How long keep-alives wait for the entry before theirs, which may have gone to a lost leader. */

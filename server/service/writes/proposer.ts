@@ -13,7 +13,7 @@ import type { Clock } from '../../common/ports.js';
 import type { QuotaGuard } from '../../node/proposals/quota-guard.js';
 import { noLeader } from '../leadership.js';
 import type { Node } from '../../node/node.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { Decision } from './results.js';
 import { readBarrier } from '../reads/fresh-reads.js';
 import type { ReadIndexes } from '../reads/read-indexes.js';

@@ -22,7 +22,7 @@ import { LEASES_MAX } from '../../../api/limits.js';
 import { JOB_STEPS_BYTES_MAX, JOB_STEPS_MAX } from '../../../api/queues.js';
 import { LEASE_KEYS_MAX } from '../../../kv/keys/leases.js';
 import type { KeyOrRange, KeyOp, IncrementFailure, CheckFailed } from '../../../kv/operations/operation.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 
 /** The result of a command, or why there is none. */
 export type Decision = CommandResult | ServiceError;

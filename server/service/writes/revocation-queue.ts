@@ -6,7 +6,7 @@
 
 import type { Deadline } from '../../common/deadline.js';
 import type { Clock } from '../../common/ports.js';
-import { ServiceError } from '../service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 
 /** The pause after a change, in multiples of its duration: for a refusal, and a second attempt. */
 const PAUSE_FACTOR = 2;

@@ -14,7 +14,7 @@ import { Encryption } from '../../../persistence/encryption/encryption.js';
 import type { WrappingKey, KeyRing } from '../../../persistence/encryption/key-ring.js';
 import { openError, StorageError } from '../../../persistence/errors.js';
 import { readStateMarker } from '../../../persistence/state/state-marker.js';
-import { readEncryptionKeys } from '../../common/encryption-keys.js';
+import { readEncryptionKeys } from '../../../persistence/encryption/key-file.js';
 import { disableCoreDumps, hasCoreLimit } from '../../node/maintenance/core-dumps.js';
 import { convertData, finishConversion, type Conversion } from './convert-data.js';
 

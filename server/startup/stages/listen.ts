@@ -6,7 +6,7 @@ import { systemClock } from '../../common/clock.js';
 import { controlMethods } from '../../rpc/methods/control-methods.js';
 import { observeMethods } from '../../rpc/methods/observe-methods.js';
 import { stopMethods } from '../../rpc/methods/stop-methods.js';
-import { StateReads } from '../../service/reads/state-reads.js';
+import { StateReads } from '../../../store/reads/state-reads.js';
 import type { NodeContext } from '../context.js';
 import { openListeners, type Listeners } from '../listeners.js';
 import type { Monitoring } from '../monitoring.js';

@@ -8,7 +8,7 @@ import { readAwaitedIndex, removeAwaitedIndex } from '../../../persistence/direc
 import { recordClusterId } from '../../../persistence/directory/identity.js';
 import { endRejoin } from '../../../persistence/directory/rejoin.js';
 import { SNAPSHOT_CODEC, restoreEvents } from '../../snapshots/open.js';
-import { restoreNewest } from '../../snapshots/restore.js';
+import { restoreNewest } from '../../../snapshot/restore-newest.js';
 import { ReplayedArchive } from '../auto-restore/replayed-archive.js';
 import { checkGeneration } from '../auto-restore/guards.js';
 import { bootstrap, resumeJoin } from '../cluster/bootstrap.js';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { createRights } from '../../../apps/console/src/access/create-rights.js';
-import { rangeOfPrefix } from '../../../kv/rows.js';
+import { rangeOfPrefix } from '../../../kv/key-order.js';
 import { EVERY_KEY, KeyRights } from '../../../server/access/key-rights.js';
 
 /** UTF-16 orders the last two differently from UTF-8; the escaped byte 0xff ends every range. */

@@ -2,7 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { EMPTY_HEADS_MAX, withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
 import type { Range, StateStore } from '../../../persistence/state-store.js';
-import { StateReads } from '../../../server/service/reads/state-reads.js';
+import { StateReads } from '../../../store/reads/state-reads.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
 import { appliedAt } from '../../contracts/state-store.js';
 

@@ -2,8 +2,8 @@
 
 import test from 'ava';
 import { encodeJob, encodeSchedule } from '../../../kv/queues/records.js';
-import type { ListQuery } from '../../../server/service/reads/queries.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import type { ListQuery } from '../../../store/queries.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { restrictTo } from './restrict.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
 import { startMemoryNode } from '../memory-node.js';

@@ -4,7 +4,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import type { AccessRule } from '../../../api/types.js';
 import { bytesOfKey, keyFromBytes } from '../../../api/byte-keys.js';
-import { BYTE_ORDER, TEXT_ORDER, rangeOfPrefix } from '../../../kv/rows.js';
+import { BYTE_ORDER, TEXT_ORDER, rangeOfPrefix } from '../../../kv/key-order.js';
 import { KeyRights, intersection } from '../../../server/access/key-rights.js';
 
 /** Short, so that prefixes overlap; with characters at the boundaries of UTF-16 and UTF-8. */

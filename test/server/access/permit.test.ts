@@ -8,7 +8,7 @@ import { Authenticator } from '../../../server/access/authenticator.js';
 import { encodeRecord } from '../../../server/access/records.js';
 import { UserAdmin } from '../../../server/access/user-admin.js';
 import { REFUSED_WAITING_MAX, accessCheck } from '../../../server/access/admission.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../../../server/service/service.js';
 import { startCluster } from '../cluster.js';
 import { CONFIG } from '../http/harness.js';

@@ -2,7 +2,7 @@
 
 import test, { type ExecutionContext } from 'ava';
 import type { LeaseId } from '../../../kv/codec/integers.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { restrictTo } from '../access/restrict.js';
 import type { AccessRule } from '../../../api/types.js';
 import { KeyRights } from '../../../server/access/key-rights.js';

@@ -7,7 +7,7 @@ import { leaseHandlers } from '../../../server/etcd/lease.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
 import { decode, encode } from '../../../api/etcd/codec.js';
 import { ENUMS, type Message, type MessageName, type Received } from '../../../api/etcd/messages.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../../../server/service/service.js';
 import { startCluster } from '../cluster.js';
 

@@ -2,7 +2,7 @@
 
 import { PassThrough } from 'node:stream';
 import test, { type ExecutionContext } from 'ava';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { restrictTo } from '../access/restrict.js';
 import { KeyRights } from '../../../server/access/key-rights.js';
 import { revisionOfWrite } from '../../../server/etcd/kv/entries.js';

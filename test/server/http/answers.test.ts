@@ -5,7 +5,7 @@
 
 import test from 'ava';
 import { ERRORS, type ErrorCode } from '../../../api/errors.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { MIB, assertProblem, exchange, postJson, startNode } from './harness.js';
 
 test('an expected failure keeps its code, its outcome and its Retry-After', async (t) => {

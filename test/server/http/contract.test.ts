@@ -12,7 +12,7 @@ import { ROUTES } from '../../../server/http/routes/index.js';
 import type { Route } from '../../../server/http/routes/route.js';
 import { encodeRecord } from '../../../server/access/records.js';
 import { openApiDocument, admissionErrors } from '../../../server/http/schema/openapi.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { type Node, rawConnection, startNode } from './harness.js';
 import { type Example, KEY, addJob, exampleOf, send } from '../../operations/examples.js';
 import { encodeOps } from './binary-pipeline.js';

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { SESSION_WINDOW } from '../../../kv/command.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { assertProblem, startNode } from './harness.js';
 
 test('POST /sessions returns 201 with a client id, a string; it accepts no body and no other parameters', async (t) => {

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../../api/limits.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { VALUE_BYTES_MAX, assertProblem, postJson, startNode } from './harness.js';
 
 test('a transaction is one command, and each operation has the result of a single request', async (t) => {

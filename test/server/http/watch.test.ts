@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import test from 'ava';
 import { WatchStream } from '../../../server/http/routes/watch/watch-stream.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { WatchItem } from '../../../server/service/service.js';
 import { waitFor } from '../../integration/wait-for.js';
 import { assertProblem, rawConnection, startNode } from './harness.js';

@@ -9,7 +9,7 @@ import { KeyRights } from '../../../server/access/key-rights.js';
 import { JOB_WAITERS_MAX } from '../../../server/service/queues/polls/polls.js';
 import { WORKER_SEEN_MS } from '../../../server/service/queues/seen-workers.js';
 import type { Interest, PollQuery } from '../../../server/service/queues/types.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { faultOf } from '../../simulation/workload/exchange.js';
 import { restrictTo } from '../access/restrict.js';
 import { startCluster, type ClusterOptions } from '../cluster.js';

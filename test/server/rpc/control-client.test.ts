@@ -6,7 +6,7 @@ import type { ControlClient } from '../../../server/rpc/control-client.js';
 import type { Methods } from '../../../server/rpc/connection/rpc-server.js';
 import { ChannelError, outcomeOf, RpcError } from '../../../server/rpc/connection/errors.js';
 import { identifiedMethod } from '../../../server/rpc/methods/identity.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { envelope, rejection, rosterOf, serve, silent, until } from './fixtures.js';
 import type { Served } from './fixtures.js';
 

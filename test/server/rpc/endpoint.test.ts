@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava';
 import { createRpcServer } from '../../../server/rpc/connection/rpc-server.js';
 import { endpointOf } from '../../../server/rpc/connection/endpoint.js';
 import { RpcError } from '../../../server/rpc/connection/errors.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { recorder } from './fixtures.js';
 
 const called: unknown[] = [];

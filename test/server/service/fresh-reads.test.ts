@@ -3,7 +3,7 @@ import type { Index } from '../../../raft/entry.js';
 import { deadlineAfter } from '../../../server/common/deadline.js';
 import { FreshReads } from '../../../server/service/reads/fresh-reads.js';
 import { AwaitableValue } from '../../../server/node/awaitable-value.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { virtualClock } from '../virtual-clock.js';
 import type { VirtualClock } from '../virtual-clock.js';
 

@@ -1,7 +1,7 @@
 /** The answers of a node never show less than it has acknowledged, or than a cursor has shown. */
 
 import test from 'ava';
-import type { ListQuery } from '../../../server/service/reads/queries.js';
+import type { ListQuery } from '../../../store/queries.js';
 import { startCluster, type Cluster, type TestNode } from '../cluster.js';
 import { ended, read, setOf, write } from '../requests.js';
 

@@ -3,7 +3,7 @@ import type { Command } from '../../../kv/command.js';
 import { STATE_FORMAT } from '../../../kv/state-format.js';
 import { systemClock } from '../../../server/common/clock.js';
 import { deadlineAfter } from '../../../server/common/deadline.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { propose, type ProposerParts } from '../../../server/service/writes/proposer.js';
 
 test('a skipped transaction holds back later writes on each of its keys', async (t) => {

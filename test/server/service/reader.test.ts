@@ -1,12 +1,13 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { BYTE_ORDER, keyRow } from '../../../kv/key-order.js';
 import { encodeRecord } from '../../../kv/keys/records.js';
-import { BYTE_ORDER, KEY_COUNT_ROW, encodeCount, keyRow } from '../../../kv/rows.js';
-import type { ListQuery } from '../../../server/service/reads/queries.js';
+import { KEY_COUNT_ROW, encodeCount } from '../../../kv/rows.js';
+import type { ListQuery } from '../../../store/queries.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
-import { rowRangesOf } from '../../../server/service/reads/ranges/range-reader.js';
-import { KeyCounts } from '../../../server/node/counts/key-counts.js';
-import { Reader } from '../../../server/service/reads/reader.js';
+import { rowRangesOf } from '../../../store/reads/range-reader.js';
+import { KeyCounts } from '../../../store/counts/key-counts.js';
+import { Reader } from '../../../store/reads/reader.js';
 import { systemClock } from '../../../server/common/clock.js';
 import { keys } from '../../kv/arbitraries.js';
 

@@ -1,4 +1,4 @@
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 
 import test from 'ava';
 

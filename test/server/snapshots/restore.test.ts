@@ -1,5 +1,5 @@
 import test from 'ava';
-import { restoreNewest } from '../../../server/snapshots/restore.js';
+import { restoreNewest } from '../../../snapshot/restore-newest.js';
 import { identityCodec } from '../../../apps/testing/memory/identity-codec.js';
 import type { SnapshotFile } from '../../../snapshot/snapshot-id.js';
 import { SnapshotError } from '../../../snapshot/errors.js';

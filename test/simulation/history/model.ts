@@ -6,8 +6,8 @@
 import { commandsOf } from '../../../kv/codec/batch.js';
 import type { Command, PurgeCommand } from '../../../kv/command.js';
 import { opsOf } from '../../../kv/compare-txn/command.js';
+import { rangeOfPrefix } from '../../../kv/key-order.js';
 import { etcdRevisionOf, indexOfRevision, lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import { rangeOfPrefix } from '../../../kv/rows.js';
 import { supports } from '../../../kv/state-format.js';
 import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
 import type { Entry, Index } from '../../../raft/entry.js';

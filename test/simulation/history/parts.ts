@@ -1,6 +1,6 @@
 /** What the clients of the history workload share. */
 
-import type { StoredEntry } from '../../../server/service/reads/queries.js';
+import type { StoredEntry } from '../../../store/queries.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
 import { invariant } from '../../../raft/invariant.js';

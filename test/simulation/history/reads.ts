@@ -2,12 +2,7 @@
 
 import { etcdRevisionOf, lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { invariant } from '../../../raft/invariant.js';
-import type {
-  KeyHistoryCursor,
-  ListQuery,
-  ListResult,
-  Moment,
-} from '../../../server/service/reads/queries.js';
+import type { KeyHistoryCursor, ListQuery, ListResult, Moment } from '../../../store/queries.js';
 import type { Host } from '../../../apps/testing/cluster/host.js';
 import type { Answer } from '../workload/exchange.js';
 import type { Change } from './model.js';

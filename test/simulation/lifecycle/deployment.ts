@@ -3,7 +3,7 @@
 import { DEFAULTS, type Config } from '../../../configs/config.js';
 import { voters } from '../../../membership/configuration.js';
 import { sleep } from '../../../server/common/clock.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import { addressesOf } from '../../../apps/testing/cluster/control-plane.js';
 import { Machine, type Environment } from './machine.js';
 

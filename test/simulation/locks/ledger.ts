@@ -5,8 +5,9 @@
 
 import { PLACE_MS_MAX, decodeLockHolder, permitKeys } from '../../../api/types/locks.js';
 import type { LockCommand, UnlockCommand } from '../../../kv/command.js';
+import { keyRow } from '../../../kv/key-order.js';
 import { decodeHeader } from '../../../kv/keys/records.js';
-import { CLOCK_ROW, decodeTime, keyRow } from '../../../kv/rows.js';
+import { CLOCK_ROW, decodeTime } from '../../../kv/rows.js';
 import type { Entry } from '../../../raft/entry.js';
 import { invariant } from '../../../raft/invariant.js';
 import { applyEntry, type Rows } from '../../../apps/testing/invariants/replay.js';

@@ -103,7 +103,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'configuration-of-the-state-too-old',
-    file: 'server/node/apply/applier.js',
+    file: 'store/apply/applier.js',
     breaks: 'the configuration is in the same batch of the state as its entry',
     original:
       "const configuration = entry.type === 'configuration' ? decodeConfiguration(entry.data) : applied.configuration;",

@@ -14,6 +14,7 @@ const FOLDERS = [
   'kv',
   'membership',
   'persistence',
+  'store',
   'raft',
   'server',
   'snapshot',

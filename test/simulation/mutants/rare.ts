@@ -113,7 +113,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pruned-beyond-the-compaction',
-    file: 'server/node/history/pruner.js',
+    file: 'store/maintenance/pruner.js',
     breaks: 'the changes from the revision of a compaction on stay readable',
     original: 'const isDue = revision <= lost ||',
     replacement: 'const isDue = revision <= extent.lost + 1 ||',

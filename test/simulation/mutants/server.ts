@@ -27,7 +27,7 @@ const LOOP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'applied-before-written',
-    file: 'server/node/apply/applier.js',
+    file: 'store/apply/applier.js',
     breaks: 'a write is answered, and visible to reads, once it is in the store',
     original:
       'this.#store.write(this.#countBatch(set, applied), () => {\n            this.#applied = applied;',
@@ -149,14 +149,14 @@ const SESSION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'session-results-not-stored',
-    file: 'server/node/apply/applier.js',
+    file: 'store/apply/applier.js',
     breaks: 'the session table survives a restart together with the data',
     original: 'const batch = { applied, puts, deletes };',
     replacement: "const batch = { applied, puts: puts.filter(([row]) => row[0] !== 'r'), deletes };",
   },
   {
     name: 'log-time-of-the-node',
-    file: 'server/node/apply/applier.js',
+    file: 'store/apply/applier.js',
     breaks: 'expiry depends on the stamps in the log, not on the clock of the node',
     original: 'stampMs: readStamp(data)',
     replacement: 'stampMs: readStamp(data) + performance.now()',

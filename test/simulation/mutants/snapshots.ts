@@ -178,7 +178,7 @@ const KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'watch-ahead-of-its-page',
-    file: 'server/service/watches/watcher.js',
+    file: 'store/watches/watcher.js',
     breaks: 'a watch continues after the last change it has read, not after the newest one',
     original: 'if (from.seen < context.dispatched)',
     replacement: 'if (false)',
@@ -242,7 +242,7 @@ const KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prefix-delete-among-others',
-    file: 'server/node/apply/applier.js',
+    file: 'store/apply/applier.js',
     breaks: 'the keys of a prefix are determined after everything before is applied',
     original: 'Math.max(1, alone)',
     replacement: 'alone + 1',

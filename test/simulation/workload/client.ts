@@ -4,7 +4,7 @@
  */
 
 import type { Update, UpdateResult, Write } from '../../../kv/command.js';
-import type { ReadResult } from '../../../server/service/reads/queries.js';
+import type { ReadResult } from '../../../store/queries.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import type { Action, Operation, Outcome } from '../../linearizability/history.js';
 import { exchange, type Answer, type ExchangeParts } from './exchange.js';

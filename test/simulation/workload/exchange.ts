@@ -1,6 +1,6 @@
 /** One request of a client and its response, either of which may be lost. */
 
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import type { Host } from '../../../apps/testing/cluster/host.js';
 import type { Network } from '../../../apps/testing/cluster/network.js';

@@ -7,7 +7,7 @@
 import type { Check, Update, Write } from '../../../kv/command.js';
 import type { Compare } from '../../../kv/compare-txn/command.js';
 import type { KeyOp } from '../../../kv/operations/operation.js';
-import { ServiceError } from '../../../server/service/service-error.js';
+import { ServiceError } from '../../../api/service-error.js';
 import type { PipelineOp, PipelineResult, WatchItem } from '../../../server/service/service.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import type { Operation } from '../../linearizability/history.js';

@@ -6,7 +6,7 @@
 import type { KVEntry } from 'quorumkv-client';
 import { bytesOfKey } from '../../../../api/byte-keys.js';
 import { isTimedJobKey, queueOfKey } from '../../../../api/queues.js';
-import type { RestoredKey } from '../../../../backup/restore/restored-state.js';
+import type { RestoredKey } from '../../../../store/restored-state.js';
 import type { Value } from '../../value.js';
 
 /** `revision` is the one that the key had in the comparison; null: it was missing. */

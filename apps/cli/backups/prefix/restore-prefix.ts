@@ -4,7 +4,7 @@ import path from 'node:path';
 import { formatMoment } from '../../../../backup/describe.js';
 import { messageOf } from '../../../../configs/problem.js';
 import { replay } from '../../../../backup/restore/replay.js';
-import type { RestoredState } from '../../../../backup/restore/restored-state.js';
+import type { RestoredState } from '../../../../store/restored-state.js';
 import { Spool } from '../../../../backup/restore/spool.js';
 import { EXIT, confirm, type Context } from '../../context.js';
 import { jsonLine, print, printLine, warn, write } from '../../output.js';

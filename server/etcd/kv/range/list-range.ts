@@ -4,11 +4,11 @@
  */
 
 import type { Consistency } from '../../../../api/types.js';
+import type { KeyRange } from '../../../../kv/key-order.js';
 import { isBlob } from '../../../../kv/keys/records.js';
-import type { KeyRange } from '../../../../kv/rows.js';
 import { inTurnIfLarge } from '../../../http/turns.js';
-import type { ListQuery, Moment, StoredEntry } from '../../../service/reads/queries.js';
-import { ServiceError } from '../../../service/service-error.js';
+import type { ListQuery, Moment, StoredEntry } from '../../../../store/queries.js';
+import { ServiceError } from '../../../../api/service-error.js';
 import type { Call } from '../../protocol/call.js';
 import { encode } from '../../../../api/etcd/codec.js';
 import { ENUMS, type Message } from '../../../../api/etcd/messages.js';

@@ -1,8 +1,8 @@
 /** What the options of a `Range` request mean: its filters, its order, and its limit. */
 
-import { compareKeys } from '../../../../kv/rows.js';
 import { ENUMS, type Received } from '../../../../api/etcd/messages.js';
-import type { StoredEntry } from '../../../service/reads/queries.js';
+import { compareKeys } from '../../../../kv/key-order.js';
+import type { StoredEntry } from '../../../../store/queries.js';
 import { versionOf } from '../entries.js';
 
 export type RangeRequest = Received<'RangeRequest'>;

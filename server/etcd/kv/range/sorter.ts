@@ -1,7 +1,7 @@
 /** A stable merge sort of entries that arrive in pages, in steps that leave the event loop free. */
 
 import { inTurn } from '../../../http/turns.js';
-import type { StoredEntry } from '../../../service/reads/queries.js';
+import type { StoredEntry } from '../../../../store/queries.js';
 import type { Order } from './options.js';
 
 /** Few, since a comparison of two values may read a megabyte. */

@@ -7,15 +7,9 @@ import type {
   NumberTarget,
   Operator,
 } from '../../../../kv/compare-txn/command.js';
+import { countBelow, keyRow, rangeRows, type KeyOrder } from '../../../../kv/key-order.js';
 import type { KeyOp, GetOptions, KeyOrRange } from '../../../../kv/operations/operation.js';
-import {
-  countBelow,
-  keyRow,
-  rangeRows,
-  type KeyOrder,
-  type Row,
-  type RowBounds,
-} from '../../../../kv/rows.js';
+import type { Row, RowBounds } from '../../../../kv/rows.js';
 import { bufferOf, keyOf, keysOf } from '../../keys.js';
 import { ENUMS, type Received } from '../../../../api/etcd/messages.js';
 import { EtcdError } from '../../protocol/status.js';

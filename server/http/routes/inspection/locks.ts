@@ -9,7 +9,7 @@ import {
 } from '../../../../api/inspection/locks.js';
 import { OPERATIONS } from '../../../../api/operations/table.js';
 import type { KeyWatches } from '../../../observability/watch-report.js';
-import type { LockId } from '../../../service/reads/queries.js';
+import type { LockId } from '../../../../store/queries.js';
 import type { Caller } from '../../../service/service.js';
 import { badField } from '../../errors.js';
 import { hasRights } from '../../../access/principal.js';

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import { StringDecoder } from 'node:string_decoder';
 import type { PreviewEntry } from '../../../../api/inspection/previews.js';
-import type { StoredEntry } from '../../../service/reads/queries.js';
+import type { StoredEntry } from '../../../../store/queries.js';
 import type { ClientService } from '../../../service/service.js';
 import { wireMetadata } from '../../answer.js';
 

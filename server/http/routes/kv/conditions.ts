@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import { CONDITIONS } from '../../../../api/write-options.js';
-import type { StoredEntry } from '../../../service/reads/queries.js';
+import type { StoredEntry } from '../../../../store/queries.js';
 import { mismatch } from '../../answer.js';
 import { badField } from '../../errors.js';
 

@@ -2,7 +2,7 @@
 
 import type { HistoryVersion } from '../../../../api/types/history.js';
 import { etcdRevisionOf } from '../../../../kv/keys/etcd-revision.js';
-import type { KeyHistoryCursor, KeyHistoryItem } from '../../../service/reads/queries.js';
+import type { KeyHistoryCursor, KeyHistoryItem } from '../../../../store/queries.js';
 import { answerValues, wireEntry } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';

@@ -6,7 +6,7 @@ import type { NameWith, Output } from '../../../../api/operations/table.js';
 import type { OP_KINDS } from '../../../../api/pipeline-codec.js';
 import type { KeyUpdate, ResultOf } from '../../../../kv/command.js';
 import { returnedBytes } from '../../../service/pipeline.js';
-import { ServiceError } from '../../../service/service-error.js';
+import { ServiceError } from '../../../../api/service-error.js';
 import { answerValues, keyNotFound, wireIncrement, wireWrite } from '../../answer.js';
 import type { Exchange } from '../../context.js';
 import { withinField } from '../../errors.js';

@@ -11,8 +11,8 @@ import {
   type SetResponse,
 } from '../../../../api/types.js';
 import type { DeleteCommand, SetCommand, Write, WriteResult } from '../../../../kv/command.js';
-import type { StoredEntry } from '../../../service/reads/queries.js';
-import { ServiceError } from '../../../service/service-error.js';
+import type { StoredEntry } from '../../../../store/queries.js';
+import { ServiceError } from '../../../../api/service-error.js';
 import type { ClientService } from '../../../service/service.js';
 import {
   ANSWERED,

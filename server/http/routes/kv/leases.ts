@@ -3,7 +3,7 @@
 import type { LeaseId } from '../../../../kv/codec/integers.js';
 import { LEASES_LIMIT } from '../../../../api/inspection/leases.js';
 import type { LeaseResponse } from '../../../../api/types.js';
-import type { LeaseInfo } from '../../../service/reads/queries.js';
+import type { LeaseInfo } from '../../../../store/queries.js';
 import type { Exchange } from '../../context.js';
 import { validate, leaseBody, leasePath, params } from '../../schema/requests.js';
 import { bodyOf, disconnectSignal, pathParam, refuseBody } from '../request.js';

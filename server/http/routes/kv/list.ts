@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer';
 import { LIST_LIMIT_MAX, keyError } from '../../../../api/limits.js';
 import type { ListResponse } from '../../../../api/types.js';
 import { supports } from '../../../../kv/state-format.js';
-import type { ListQuery } from '../../../service/reads/queries.js';
+import type { ListQuery } from '../../../../store/queries.js';
 import { answerBody, answerValues, wireEntry, wireMetadata } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { params } from '../../schema/requests.js';

@@ -2,7 +2,7 @@
 
 import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { keyOrderOf } from '../../../../kv/state-format.js';
-import { ServiceError } from '../../../service/service-error.js';
+import { ServiceError } from '../../../../api/service-error.js';
 import { answerValues } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { anyTxnBody, params } from '../../schema/requests.js';

@@ -15,7 +15,7 @@ import { isPlainObject } from '../../../../configs/tree.js';
 import type { WriteResult } from '../../../../kv/command.js';
 import type { SessionTag } from '../../../../kv/sessions/session-rows.js';
 import type { OrderKeys } from '../../../service/pipeline-order.js';
-import type { ServiceError } from '../../../service/service-error.js';
+import type { ServiceError } from '../../../../api/service-error.js';
 import type { PipelineOp, PipelineOutcome } from '../../../service/service.js';
 import { keyNotFound, wireEntry } from '../../answer.js';
 import { JSON_PARTS_MAX, type JsonObject, parseJsonObject } from '../../body.js';

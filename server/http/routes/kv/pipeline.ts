@@ -6,7 +6,7 @@ import { HEADERS, type PipelineOpResponse } from '../../../../api/types.js';
 import { keyOrderOf } from '../../../../kv/state-format.js';
 import { returnedBytes } from '../../../service/pipeline.js';
 import { FailedKeys, orderKeysOf } from '../../../service/pipeline-order.js';
-import { ServiceError } from '../../../service/service-error.js';
+import { ServiceError } from '../../../../api/service-error.js';
 import type { PipelineOutcome } from '../../../service/service.js';
 import { ANSWERED, answerBody, answerValues } from '../../answer.js';
 import { isOctetStream, readBody } from '../../body.js';

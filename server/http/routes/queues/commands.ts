@@ -9,7 +9,7 @@ import {
 } from '../../../../api/queues.js';
 import { parseTraceparent } from '../../../../api/types/trace-context.js';
 import type { JobAction } from '../../../../kv/queues/command.js';
-import { ServiceError } from '../../../service/service-error.js';
+import { ServiceError } from '../../../../api/service-error.js';
 import { badField } from '../../errors.js';
 import type { enqueueBody, settleBody } from '../../schema/queue-requests.js';
 import { validateLength, withValue } from '../request.js';

@@ -8,7 +8,7 @@ import { invariant } from '../../../../kv/invariant.js';
 import { folderPrefix, keyIn, splitKey } from '../../../../kv/queues/layout.js';
 import { decodeSchedule } from '../../../../kv/queues/records.js';
 import type { JobQuery } from '../../../service/queues/types.js';
-import { ServiceError } from '../../../service/service-error.js';
+import { ServiceError } from '../../../../api/service-error.js';
 import { answerValues } from '../../answer.js';
 import type { Exchange } from '../../context.js';
 import { badField } from '../../errors.js';

@@ -6,7 +6,7 @@ import { KEY_BYTES_MAX } from '../../../../api/limits.js';
 import { HEADERS } from '../../../../api/types.js';
 import { STREAM_CHANGES_MAX, STREAM_WATCHES_MAX } from '../../../../api/watch-stream.js';
 import { haveSameRights, type Principal } from '../../../access/principal.js';
-import { ServiceError } from '../../../service/service-error.js';
+import { ServiceError } from '../../../../api/service-error.js';
 import type { WatchQuery } from '../../../service/service.js';
 import { ANSWERED } from '../../answer.js';
 import type { Exchange } from '../../context.js';

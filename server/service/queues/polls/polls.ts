@@ -9,10 +9,10 @@ import { decodeJob, decodeStoredJob } from '../../../../kv/queues/records.js';
 import type { EntryChanges } from '../../../../kv/working-set.js';
 import type { Clock } from '../../../common/ports.js';
 import { hasLostLeader } from '../../../members/announce-address.js';
-import type { ChangeListener } from '../../../node/apply/change-listener.js';
+import type { ChangeListener } from '../../../../store/apply/change-listener.js';
 import type { Node } from '../../../node/node.js';
-import { noLeader, shuttingDown } from '../../leadership.js';
-import { ServiceError } from '../../service-error.js';
+import { noLeader } from '../../leadership.js';
+import { ServiceError, shuttingDown } from '../../../../api/service-error.js';
 import type { PollQuery } from '../types.js';
 import { QueueWaiters, listJobIds, type QueueSource, type Waiter } from './queue-waiters.js';
 

@@ -10,8 +10,8 @@ import { memoryStateDisk, openMemoryStateStore } from '../../../../apps/testing/
 import { withGate } from '../../../../persistence/state/gate.js';
 import { NOTHING_APPLIED, type StateBatch, type StateStore } from '../../../../persistence/state-store.js';
 import type { Entry } from '../../../../raft/entry.js';
-import type { AppliedEntry } from '../../../../server/node/apply/applier.js';
-import { Applier } from '../../../../server/node/apply/applier.js';
+import type { AppliedEntry } from '../../../../store/apply/applier.js';
+import { Applier } from '../../../../store/apply/applier.js';
 
 interface Setup {
   readonly applier: Applier;

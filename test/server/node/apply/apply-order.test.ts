@@ -6,7 +6,7 @@
 import test from 'ava';
 import type { Message } from '../../../../raft/messages.js';
 import type { Append, CommittedEntries } from '../../../../raft/ready.js';
-import { ApplyOrder } from '../../../../server/node/apply/apply-order.js';
+import { ApplyOrder } from '../../../../server/node/apply-order.js';
 import { virtualClock } from '../../virtual-clock.js';
 
 const answer = { type: 'appendEntriesResponse' } as Message;

@@ -1,8 +1,8 @@
 /** Nodes with different states detect it, and which of them is wrong. */
 
 import test from 'ava';
+import { keyRow } from '../../../../kv/key-order.js';
 import { encodeRecord } from '../../../../kv/keys/records.js';
-import { keyRow } from '../../../../kv/rows.js';
 import { MARK_EVERY_MS } from '../../../../server/node/maintenance/verification.js';
 import type { Cluster, TestNode } from '../../cluster.js';
 import { startCluster } from '../../cluster.js';

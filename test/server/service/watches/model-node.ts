@@ -1,13 +1,14 @@
 /** A node as a dispatcher sees it, whose state is a plain list of all events. */
 
+import { encodeKey, type KeyRange } from '../../../../kv/key-order.js';
 import { blobRowOf, decodeHeader, encodeRecord } from '../../../../kv/keys/records.js';
-import { encodeKey, type KeyRange, type Row } from '../../../../kv/rows.js';
+import type { Row } from '../../../../kv/rows.js';
 import type { EntryChanges, KeyChange } from '../../../../kv/working-set.js';
 import type { RaftState } from '../../../../raft/state.js';
 import type { ChangeEvent } from '../../../../server/service/service.js';
-import { Dispatcher, type WatchLimits } from '../../../../server/service/watches/dispatcher.js';
-import type { EventPage, PageRequest } from '../../../../server/service/watches/event-store.js';
-import { includes } from '../../../../server/service/watches/watch-index.js';
+import { Dispatcher, type WatchLimits } from '../../../../store/watches/dispatcher.js';
+import type { EventPage, PageRequest } from '../../../../store/watches/event-store.js';
+import { includes } from '../../../../store/watches/watch-index.js';
 
 /** Without a value, a delete. */
 export type Write = readonly [key: string, value?: string];

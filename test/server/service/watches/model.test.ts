@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import { bytesOfKey, keyFromBytes } from '../../../../api/byte-keys.js';
-import { ServiceError } from '../../../../server/service/service-error.js';
+import { ServiceError } from '../../../../api/service-error.js';
 import type {
   ChangeEvent,
   Watch,
@@ -12,7 +12,7 @@ import type {
   WatchQuery,
   WatchedKeys,
 } from '../../../../server/service/service.js';
-import { WatchIndex } from '../../../../server/service/watches/watch-index.js';
+import { WatchIndex } from '../../../../store/watches/watch-index.js';
 import { Random } from '../../../../apps/testing/random.js';
 import { ModelNode, type Write } from './model-node.js';
 

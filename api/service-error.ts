@@ -1,0 +1,53 @@
+/** The errors with which the service refuses or fails a request. */
+
+import { ERRORS, type ErrorCode, type Outcome } from './errors.js';
+
+/**
+ * An error that is a normal answer: a missing key, a failed condition, no leader. Has no stack
+ * trace, which would take 5 % of the CPU time of a node that answers many such requests.
+ */
+export class ExpectedError extends Error {
+  constructor(message: string, options?: ErrorOptions) {
+    const { stackTraceLimit } = Error;
+    Error.stackTraceLimit = 0;
+    super(message, options);
+    Error.stackTraceLimit = stackTraceLimit;
+  }
+}
+
+export interface ErrorDetails {
+  readonly outcome?: Outcome;
+  /** For `Retry-After`. */
+  readonly retryAfterSeconds?: number;
+  /** `revision-compacted`: the first revision that is still complete in the history. */
+  readonly oldestRevision?: number;
+  /** The parameter, header or field at fault. */
+  readonly field?: string;
+  /** `revision-mismatch`: the current revision of the key; null: there is no such key. */
+  readonly currentRevision?: string | null;
+  /** `check-failed`: the keys whose checks failed. */
+  readonly failed?: readonly string[];
+  /** Headers of the HTTP response: `Allow`, `WWW-Authenticate`. */
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly cause?: unknown;
+}
+
+/** A refused or failed request, with its error code. */
+export class ServiceError extends ExpectedError {
+  override readonly name = 'ServiceError';
+  readonly code: ErrorCode;
+  readonly outcome: Outcome;
+  readonly details: Omit<ErrorDetails, 'outcome' | 'cause'>;
+
+  constructor(code: ErrorCode, message: string, { outcome, cause, ...details }: ErrorDetails = {}) {
+    super(message, { cause });
+    this.code = code;
+    this.outcome = outcome ?? ERRORS[code].outcome;
+    this.details = details;
+  }
+}
+
+/** For requests that certainly were not applied. */
+export function shuttingDown(): ServiceError {
+  return new ServiceError('shutting-down', 'the node is shutting down');
+}

@@ -1,0 +1,88 @@
+/** A watch as a sequence of items. */
+
+import type { Clock } from '../common/ports.js';
+import type { Watch, WatchItem } from './service.js';
+
+/** The longest time without an item. */
+const HEARTBEAT_MS = 15_000;
+
+/**
+ * Closes the watch on `end`, on `return`, and after its last item.
+ *
+ * @param marksRevisionEnds If the last change of a revision is not watched, the consumer can't tell
+ * from `n` and `of` that it has all the others. A `progress` item then says so.
+ * @param takeTurn see `ClientService.watch`
+ */
+export function iterateWatch(
+  watch: Watch,
+  clock: Pick<Clock, 'nowMs' | 'after'>,
+  end?: AbortSignal,
+  marksRevisionEnds = false,
+  takeTurn?: () => Promise<() => void>,
+): AsyncGenerator<WatchItem, void> {
+  let isClosed = false;
+  const close = (): void => {
+    isClosed = true;
+    end?.removeEventListener('abort', close);
+    watch.close();
+  };
+  if (end?.aborted === true) close();
+  else end?.addEventListener('abort', close);
+  const start = watch.position;
+
+  async function* items(): AsyncGenerator<WatchItem, void> {
+    let endTurn: (() => void) | undefined;
+    try {
+      yield { type: 'progress', ...start };
+      let lastItemMs = clock.nowMs();
+      /** The revision of the last event, while the consumer may expect more of it. */
+      let unfinished = Infinity;
+      for (;;) {
+        endTurn?.();
+        if (!watch.isReadable) await untilReadable(watch, clock, lastItemMs + HEARTBEAT_MS - clock.nowMs());
+        if (takeTurn !== undefined) endTurn = await takeTurn();
+        const read = await watch.read();
+        if (isClosed) return;
+        if ('type' in read) {
+          yield read;
+          return;
+        }
+        const last = read.at(-1);
+        if (last !== undefined) {
+          unfinished = marksRevisionEnds && last.n < last.of ? last.revision : Infinity;
+          yield* read;
+          lastItemMs = clock.nowMs();
+        }
+        const { position } = watch;
+        if (position.seen < unfinished && clock.nowMs() - lastItemMs < HEARTBEAT_MS) continue;
+        if (position.seen >= unfinished) unfinished = Infinity;
+        yield { type: 'progress', ...position };
+        lastItemMs = clock.nowMs();
+      }
+    } finally {
+      endTurn?.();
+      close();
+    }
+  }
+
+  // On its own, `return` would wait for the next item, and skip `finally` before the first.
+  const generator = items();
+  const finish = generator.return.bind(generator);
+  generator.return = (value) => {
+    close();
+    return finish(value);
+  };
+  return generator;
+}
+
+export function untilReadable(watch: Watch, clock: Pick<Clock, 'after'>, timeoutMs: number): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      watch.onReadable = undefined;
+      stopTimer();
+      resolve();
+    };
+    const stopTimer = clock.after(Math.max(1, timeoutMs), wake);
+    watch.onReadable = wake;
+  });
+}

@@ -1,0 +1,429 @@
+/**
+ * Applies committed entries to the state machine in batches: reads the rows that they need, applies
+ * them, and writes the changes. An entry that is too large for one batch takes continuations, while
+ * the gate of the state is closed.
+ */
+
+import { decodeConfiguration, type Configuration } from '../../membership/configuration.js';
+import {
+  applyBatch,
+  applyContinuation,
+  mustApplyAlone,
+  type AppliedBatch,
+  type AppliedChanges,
+  type CommandEntry,
+  type Metadata,
+} from '../../kv/apply.js';
+import { readStamp } from '../../kv/codec/commands.js';
+import { commandsOf } from '../../kv/codec/batch.js';
+import type { CommandResult } from '../../kv/command.js';
+import { STRETCH_ROWS } from '../../kv/counts/stretch-rows.js';
+import { REVISION_ROW, readPosition, type CommandPosition } from '../../kv/keys/etcd-revision.js';
+import { FORMAT_ROW, decodeFormat } from '../../kv/state-format.js';
+import {
+  CLOCK_ROW,
+  DATA_BYTES_ROW,
+  KEY_COUNT_ROW,
+  PREVIOUS_SINCE_ROW,
+  WALL_CLOCK_ROW,
+  decodeCount,
+  decodeTime,
+} from '../../kv/rows.js';
+import type { Reading } from '../../kv/reads.js';
+import {
+  PENDING_DELETES_ROW,
+  countKeysLeft,
+  decodePendingDeletes,
+  type PendingDelete,
+} from '../../kv/large-entries/pending-deletes.js';
+import { REMAINDER_ROW, decodeRemainder, type Remainder } from '../../kv/large-entries/remainder.js';
+import type { WorkingSet } from '../../kv/working-set.js';
+import type { StateGate } from '../../persistence/state/gate.js';
+import type { Applied, Scan, StateBatch, StateStore } from '../../persistence/state-store.js';
+import { entryBytes, type Entry, type Index } from '../../raft/entry.js';
+import type { Clock } from '../../server/common/ports.js';
+import { KeyCounts } from '../counts/key-counts.js';
+import { AppliedTotals } from './applied-totals.js';
+import type { ChangeListener } from './change-listener.js';
+import { runReading, type RowReader } from './reads.js';
+import { describeUnfinished } from './unfinished-entry.js';
+
+export interface AppliedEntry {
+  readonly entry: Entry;
+  /** The results of its commands, in order; none for an entry without commands. */
+  readonly results: readonly CommandResult[];
+}
+
+/** The facts about the state that are kept in memory. */
+export interface StateSummary {
+  /** Without the keys of pending deletes. */
+  readonly keyCount: number;
+  readonly pendingDeletes: readonly PendingDelete[];
+  /** The log time of the last applied command. */
+  readonly logTimeMs: number;
+  /** See `WALL_CLOCK_ROW`. */
+  readonly wallClockOffsetMs: number;
+  /** See `kv/state-format.ts`. */
+  readonly stateFormat: number;
+  /** See `PREVIOUS_SINCE_ROW`; 0: there is none. */
+  readonly previousSince: number;
+  /** The command that made the latest change, from the second format of the state on. */
+  readonly newestChange: CommandPosition;
+}
+
+/**
+ * The most entries in a batch. Rows in memory are read and written synchronously, so after this
+ * many, other work also gets a turn of the event loop.
+ */
+const BATCH_ENTRIES_MAX = 128;
+
+/** Size of the entries in the log. */
+export function bytesOf(applied: readonly AppliedEntry[]): number {
+  return applied.reduce((sum, { entry }) => sum + entryBytes(entry), 0);
+}
+
+interface ApplierPorts {
+  readonly stateStore: StateStore;
+  readonly stateGate: StateGate;
+  readonly clock: Pick<Clock, 'soon'>;
+}
+
+export class Applier {
+  readonly #store: StateStore;
+  readonly #gate: StateGate;
+  readonly #clock: Pick<Clock, 'soon'>;
+  readonly #onFailure: (index: Index, error: unknown) => void;
+  #applied: Applied;
+  #summary: StateSummary = {
+    keyCount: 0,
+    pendingDeletes: [],
+    logTimeMs: 0,
+    wallClockOffsetMs: 0,
+    stateFormat: 1,
+    previousSince: 0,
+    newestChange: { revision: 0, commandIndex: 0 },
+  };
+  #metadata: Metadata | undefined;
+  #scanCount = 0;
+  #continuedIndex = 0;
+  #stopped = false;
+  readonly keyCounts = new KeyCounts();
+  listener: ChangeListener | undefined;
+  readonly totals = new AppliedTotals();
+
+  /**
+   * @param applied the position up to which the store is applied
+   * @param unappliable called with errors of reading or applying, before they become uncaught
+   * exceptions
+   */
+  constructor(
+    { stateStore, stateGate, clock }: ApplierPorts,
+    applied: Applied,
+    unappliable: (index: Index, error: unknown) => void = () => undefined,
+  ) {
+    this.#store = stateStore;
+    this.#gate = stateGate;
+    this.#clock = clock;
+    this.#applied = applied;
+    this.#onFailure = unappliable;
+  }
+
+  /** The position up to which the store is applied; updated with every batch. */
+  get applied(): Applied {
+    return this.#applied;
+  }
+
+  get summary(): StateSummary {
+    return this.#summary;
+  }
+
+  /** Pages of ranges read since the start. It grows all the while a large entry is applied. */
+  get scanCount(): number {
+    return this.#scanCount;
+  }
+
+  /** The last large entry, which may still be being written; 0 if there was none. */
+  get continuedIndex(): Index {
+    return this.#continuedIndex;
+  }
+
+  /** Loads the summary, and finishes an entry that was interrupted between two batches. */
+  open(done: () => void): void {
+    this.#metadata = undefined;
+    this.#store.scan({ ...STRETCH_ROWS, limit: Infinity, bytesMax: Infinity }, (stretchRows) => {
+      if (!this.#stopped) this.#load(stretchRows, done);
+    });
+  }
+
+  #load({ entries, applied }: Scan, done: () => void): void {
+    const rows = [
+      KEY_COUNT_ROW,
+      FORMAT_ROW,
+      PREVIOUS_SINCE_ROW,
+      REVISION_ROW,
+      REMAINDER_ROW,
+      DATA_BYTES_ROW,
+      PENDING_DELETES_ROW,
+      CLOCK_ROW,
+      WALL_CLOCK_ROW,
+    ];
+    this.#store.getMany(rows, ([count, format, previousSince, newest, record, bytes, pending, ...clocks]) => {
+      const remainder = this.#reportErrors(this.#applied.index, () => {
+        this.#summary = this.#summarize(
+          count,
+          clocks,
+          decodeFormat(format),
+          decodeCount(previousSince),
+          newest,
+          decodePendingDeletes(pending),
+        );
+        return record && decodeRemainder(record);
+      });
+      const finish = (): void => {
+        this.keyCounts.settle();
+        done();
+      };
+      const total = { keys: decodeCount(count), bytes: decodeCount(bytes) };
+      this.keyCounts.load(entries, total, this.#summary.stateFormat, applied.index);
+      if (remainder === undefined) finish();
+      else this.#resume(remainder, finish);
+    });
+  }
+
+  #resume(remainder: Remainder, done: () => void): void {
+    const finish = (summary: StateSummary): void => {
+      this.#summary = summary;
+      this.#gate.open();
+      done();
+    };
+    this.#gate.close(
+      () => false,
+      () => this.#continueEntry(remainder, this.#applied, this.#summary, finish),
+    );
+  }
+
+  /** To be called when the store was restored from a snapshot and reflects `applied`. */
+  reopen(applied: Applied, done: () => void): void {
+    this.open(() => {
+      this.#applied = applied;
+      this.listener?.skipped({});
+      done();
+    });
+  }
+
+  /**
+   * Starts no further operation of the store, so that it can be closed. Pending entries are applied
+   * after the restart.
+   */
+  stop(): void {
+    this.#stopped = true;
+    this.listener?.stopped();
+  }
+
+  /** Applies consecutive entries that follow `applied`. Must not be called again before `done`. */
+  apply(entries: readonly Entry[], done: (applied: readonly AppliedEntry[]) => void): void {
+    const lastIndex = entries.at(-1)?.index ?? this.#applied.index;
+    const decoded = this.#reportErrors(lastIndex, () => entries.map(decodeEntry));
+    const all: AppliedEntry[] = [];
+    let turnStart = 0;
+    const next = (): void => {
+      // Stopping between two batches is safe, since each has its own applied position.
+      if (this.#stopped) return;
+      if (all.length === entries.length) {
+        done(all);
+        return;
+      }
+      const batch = nextBatch(decoded, all.length);
+      this.#applyBatch(batch, (applied) => {
+        all.push(...applied);
+        const isTurnOver = applied.length < batch.length || all.length - turnStart >= BATCH_ENTRIES_MAX;
+        if (isTurnOver) {
+          turnStart = all.length;
+          this.#clock.soon(next);
+        } else next();
+      });
+    };
+    next();
+  }
+
+  /** It may apply only the first entries; see `BATCH_RECORD_BYTES_MAX`. */
+  #applyBatch(entries: readonly DecodedEntry[], done: (applied: readonly AppliedEntry[]) => void): void {
+    const index = entries.at(-1)?.index ?? this.#applied.index;
+    const { stateFormat, previousSince } = this.#summary;
+    const facts = {
+      stateFormat,
+      previousSince,
+      stretches: this.keyCounts.stretches,
+      metadata: this.#metadata,
+    };
+    const commandEntries = entries.filter(({ entry }) => entry.type === 'command');
+    this.#read(this.#store, index, applyBatch(commandEntries, facts), (batch) => {
+      const applied: AppliedEntry[] = [];
+      const remaining = batch.results.values();
+      for (const { entry } of entries) {
+        const results = entry.type === 'command' ? remaining.next().value : [];
+        if (results === undefined) break;
+        applied.push({ entry, results });
+        this.totals.commands += results.length;
+      }
+      this.#metadata = batch.metadata;
+      this.#write(batch, applied.reduce(nextApplied, this.#applied), () => done(applied));
+    });
+  }
+
+  #write(batch: AppliedBatch, applied: Applied, done: () => void): void {
+    const { set, remainder } = batch;
+    if (remainder !== undefined) {
+      this.#writeLargeEntry(batch, remainder, applied, done);
+      return;
+    }
+    const newest = set.pendingDeletes.at(-1);
+    if (newest?.revision === set.revision) {
+      // A scan may see the batch before the summary has its delete, and must then be repeated.
+      this.#continuedIndex = set.revision;
+      this.totals.deletes += newest.keysLeft;
+    }
+    this.#store.write(this.#countBatch(set, applied), () => {
+      this.#applied = applied;
+      this.#summary = this.#summaryAfter(batch);
+      this.keyCounts.settle();
+      this.listener?.applied(set.entryChanges);
+      done();
+    });
+  }
+
+  /** Adds the changes to the stretches, and returns the batch with the rows of both. */
+  #countBatch(set: WorkingSet, applied: Applied): StateBatch {
+    this.totals.addChanges(set.entryChanges);
+    const { puts, deletes } = set.changes();
+    const batch = { applied, puts, deletes };
+    this.keyCounts.addBatch(set.usageChanges, set.format, applied.index, batch);
+    return batch;
+  }
+
+  /**
+   * The position and the summary stay those from before the entry until its last continuation is
+   * written.
+   */
+  #writeLargeEntry(first: AppliedBatch, remainder: Remainder, applied: Applied, done: () => void): void {
+    const { isUnchanged, changedKeys } = describeUnfinished(first.set);
+    const finish = (summary: StateSummary): void => {
+      this.#applied = applied;
+      this.#continuedIndex = applied.index;
+      this.#summary = summary;
+      this.keyCounts.settle();
+      if (changedKeys === undefined) this.listener?.applied([]);
+      else this.listener?.skipped(changedKeys);
+      this.#gate.open();
+      done();
+    };
+    this.#gate.close(isUnchanged, () => {
+      if (this.#stopped) return;
+      this.#store.write(this.#countBatch(first.set, applied), () =>
+        this.#continueEntry(remainder, applied, this.#summaryAfter(first), finish),
+      );
+    });
+  }
+
+  /** Each continuation has a turn of the event loop of its own, so that consensus goes on. */
+  #continueEntry(
+    first: Remainder,
+    applied: Applied,
+    before: StateSummary,
+    done: (after: StateSummary) => void,
+  ): void {
+    const write = ({ set, remainder }: AppliedChanges): void =>
+      this.#store.write({ ...this.#countBatch(set, applied), isContinued: true }, () => {
+        const keyCount = decodeCount(set.get(KEY_COUNT_ROW)) - countKeysLeft(before.pendingDeletes);
+        if (remainder === undefined) done({ ...before, keyCount });
+        else next(remainder);
+      });
+    const next = (remainder: Remainder): void =>
+      this.#clock.soon(() => {
+        if (!this.#stopped)
+          this.#read(this.#gate.bypass, applied.index, applyContinuation(remainder, before), write);
+      });
+    next(first);
+  }
+
+  /** Errors about rows for entries up to `index` are reported. */
+  #read<T>(store: RowReader, index: Index, reading: Reading<T>, done: (result: T) => void): void {
+    const run = (found: () => void): void => this.#reportErrors(index, found);
+    const reader: RowReader = {
+      getHeads: (keys, bytes, found) => store.getHeads(keys, bytes, (values) => run(() => found(values))),
+      getMany: (keys, found) => store.getMany(keys, (values) => run(() => found(values))),
+      scan: (range, found) => {
+        this.#scanCount += 1;
+        store.scan(range, (scan) => run(() => found(scan)));
+      },
+    };
+    run(() => runReading(reader, reading, () => this.#stopped, done));
+  }
+
+  #reportErrors<T>(index: Index, action: () => T): T {
+    try {
+      return action();
+    } catch (error) {
+      this.#onFailure(index, error);
+      throw error;
+    }
+  }
+
+  #summaryAfter({ set }: AppliedBatch): StateSummary {
+    return this.#summarize(
+      set.get(KEY_COUNT_ROW),
+      [set.get(CLOCK_ROW), set.get(WALL_CLOCK_ROW)],
+      set.format,
+      set.previousSince,
+      set.writtenRecord(REVISION_ROW),
+      set.pendingDeletes,
+    );
+  }
+
+  #summarize(
+    count: Buffer | undefined,
+    [clock, wallClock]: readonly (Buffer | undefined)[],
+    stateFormat: number,
+    previousSince: number,
+    newest: Buffer | undefined,
+    pendingDeletes: readonly PendingDelete[],
+  ): StateSummary {
+    const newestChange = newest === undefined ? this.#summary.newestChange : readPosition(newest, 0);
+    const [keyCount, logTimeMs] = [decodeCount(count) - countKeysLeft(pendingDeletes), decodeTime(clock)];
+    const wallClockOffsetMs = decodeTime(wallClock);
+    return {
+      keyCount,
+      pendingDeletes,
+      logTimeMs,
+      wallClockOffsetMs,
+      stateFormat,
+      previousSince,
+      newestChange,
+    };
+  }
+}
+
+interface DecodedEntry extends CommandEntry {
+  readonly entry: Entry;
+}
+
+function decodeEntry(entry: Entry): DecodedEntry {
+  const { type, index, data } = entry;
+  if (type !== 'command') return { entry, index, commands: [], stampMs: 0 };
+  return { entry, index, commands: commandsOf(data), stampMs: readStamp(data) };
+}
+
+/** The entries from `start` on whose changes may be written together. */
+function nextBatch(entries: readonly DecodedEntry[], start: number): readonly DecodedEntry[] {
+  const batch = entries.slice(start, start + BATCH_ENTRIES_MAX);
+  const alone = batch.findIndex(({ commands }) => commands.some(mustApplyAlone));
+  return alone < 0 ? batch : batch.slice(0, Math.max(1, alone));
+}
+
+function nextApplied(applied: Applied, { entry }: AppliedEntry): Applied {
+  const { index, term } = entry;
+  const configuration: Configuration | undefined =
+    entry.type === 'configuration' ? decodeConfiguration(entry.data) : applied.configuration;
+  const configurationIndex = entry.type === 'configuration' ? index : applied.configurationIndex;
+  return { index, term, configuration, configurationIndex };
+}

@@ -1,0 +1,46 @@
+/**
+ * Which keys an entry may change that is applied with continuations, judging by its first batch.
+ */
+
+import { keyOfRow, type KeyRange } from '../../kv/key-order.js';
+import { keyRowOfAttached } from '../../kv/keys/leases.js';
+import { KEY_ROWS, isBlobRow, isKeyRow, type Row, type RowBounds } from '../../kv/rows.js';
+import { PENDING_DELETES_ROW } from '../../kv/large-entries/pending-deletes.js';
+import type { Task } from '../../kv/large-entries/remainder.js';
+import type { WorkingSet } from '../../kv/working-set.js';
+
+export interface UnfinishedEntry {
+  /** Whether the row is the same before, during and after the entry. */
+  readonly isUnchanged: (row: Row) => boolean;
+  /** Covers the keys that it writes or deletes; undefined if it only moves rows. */
+  readonly changedKeys: KeyRange | undefined;
+}
+
+export function describeUnfinished(set: WorkingSet): UnfinishedEntry {
+  const ranges = set.tasks.flatMap(deletedRowsOf);
+  if (ranges.length === 0) return { isUnchanged: () => false, changedKeys: undefined };
+  const { puts, deletes } = set.changes();
+  const written = new Set([...puts.map(([row]) => row), ...deletes].filter(isKeyRow));
+  const isDeleted = (row: Row): boolean => ranges.some(({ gte, lt }) => row >= gte && row < lt);
+  const { gte, lt } = [...ranges, ...Array.from(written, (row) => ({ gte: row, lt: `${row}\0` }))].reduce(
+    cover,
+  );
+  return {
+    // The history keeps the blobs of deleted keys. Every read of keys includes the pending deletes.
+    isUnchanged: (row) =>
+      isBlobRow(row) ||
+      row === PENDING_DELETES_ROW ||
+      (isKeyRow(row) && !written.has(row) && !isDeleted(row)),
+    changedKeys: { start: keyOfRow(gte), end: lt === KEY_ROWS.lt ? undefined : keyOfRow(lt) },
+  };
+}
+
+/** The key rows among which the task deletes; none for the migration, which only moves rows. */
+function deletedRowsOf({ kind, gte, lt }: Task): RowBounds[] {
+  if (kind === 'stage-keys' || kind === 'unstage-keys') return [];
+  return [kind === 'delete-keys' ? { gte, lt } : { gte: keyRowOfAttached(gte), lt: keyRowOfAttached(lt) }];
+}
+
+function cover(one: RowBounds, other: RowBounds): RowBounds {
+  return { gte: one.gte < other.gte ? one.gte : other.gte, lt: one.lt > other.lt ? one.lt : other.lt };
+}

@@ -1,0 +1,94 @@
+/**
+ * Keeps the stretches of `KeyCounts` at their size, in the background. It splits one that has more
+ * than twice the usual number of keys, and joins neighbours that together have half of it or less.
+ */
+
+import {
+  STRETCH_KEYS,
+  StretchCutter,
+  addUsage,
+  findStretch,
+  type Stretch,
+  type UsageChange,
+} from '../../kv/counts/stretches.js';
+import type { Scan, StateStore } from '../../persistence/state-store.js';
+import type { Index } from '../../raft/entry.js';
+import type { Node } from '../../server/node/node.js';
+import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../server/node/scheduler.js';
+import type { KeyCounts } from './key-counts.js';
+
+const INTERVAL_MS = 100;
+/** The stretches that one scan cuts off. It bounds the changes that are kept meanwhile. */
+const PARTS_MAX = 64;
+
+type BalancedNode = Pick<Node, 'isStopped' | 'keyCounts' | 'schedule'>;
+
+export function balanceStretches(
+  node: BalancedNode,
+  store: Pick<StateStore, 'scan'>,
+  stretchKeys = STRETCH_KEYS,
+): void {
+  const counts = node.keyCounts;
+  const isLarge = ({ keys }: Stretch): boolean => keys > 2 * stretchKeys;
+  const splitLarge = async (): Promise<number> => {
+    for (let large = counts.stretches.find(isLarge); large; large = counts.stretches.find(isLarge))
+      if (!(await split(node, store, large, stretchKeys))) return NEXT_INTERVAL;
+    return UNTIL_CHANGE;
+  };
+  node.schedule(INTERVAL_MS, () => {
+    joinSmall(counts, stretchKeys / 2);
+    return counts.stretches.some(isLarge) ? splitLarge() : UNTIL_CHANGE;
+  });
+}
+
+function joinSmall(counts: KeyCounts, keysMax: number): void {
+  const keysAt = (at: number): number => counts.stretches[at]?.keys ?? Infinity;
+  for (let first = 0; first < counts.stretches.length; first += 1) {
+    let last = first;
+    for (let keys = keysAt(first); keys + keysAt(last + 1) <= keysMax; keys += keysAt(last)) last += 1;
+    if (last > first) counts.join(first, last);
+  }
+}
+
+/**
+ * Cuts parts off the start of the stretch; what is left is not read. Writes go on meanwhile, so the
+ * parts get the changes that the scan has not seen. Resolves with false if it has to give up.
+ */
+async function split(
+  node: BalancedNode,
+  store: Pick<StateStore, 'scan'>,
+  stretch: Stretch,
+  stretchKeys: number,
+): Promise<boolean> {
+  const counts = node.keyCounts;
+  const batches: { readonly revision: Index; readonly changes: readonly UsageChange[] }[] = [];
+  counts.onBatch = (revision, changes) => batches.push({ revision, changes });
+  // A batch that is being written is not among those, so the scan must see it.
+  await new Promise<void>((resolve) => counts.whenSettled(0, resolve));
+  if (node.isStopped) return false;
+  const cutter = new StretchCutter(stretch, counts.order, stretchKeys);
+  const partCount = Math.min(Math.floor(stretch.keys / stretchKeys) - 1, PARTS_MAX);
+  const range = {
+    gte: stretch.gte,
+    lt: stretch.lt,
+    limit: Math.max(0, partCount) * stretchKeys + 1,
+    bytesMax: Infinity,
+  };
+  const { applied } = await new Promise<Scan>((resolve) =>
+    store.scan({ ...range, visit: cutter.add }, resolve),
+  );
+  counts.onBatch = undefined;
+  const parts = cutter.finish();
+  // Only a snapshot that is being installed takes the store ahead of the stretches.
+  if (parts.length === 1 || applied.index > counts.revision) return false;
+  for (const { revision, changes } of batches) if (revision > applied.index) addChanges(parts, changes);
+  counts.split(stretch, parts);
+  return true;
+}
+
+function addChanges(parts: readonly Stretch[], changes: readonly UsageChange[]): void {
+  for (const change of changes) {
+    const part = findStretch(parts, change.row);
+    if (part !== undefined) addUsage(part, change);
+  }
+}

@@ -1,0 +1,142 @@
+/**
+ * The stretches of all keys of a node (`kv/counts/stretches.ts`). They are exact at all times: the
+ * applier adds the changes of each batch, and writes the changed stretches with that batch. Only
+ * their size is kept in the background (`balancer.ts`). A state that has none starts with a single
+ * stretch, whose usage is in its counters.
+ */
+
+import { decodeStretches, encodeUsage, stretchRow } from '../../kv/counts/stretch-rows.js';
+import {
+  addUsage,
+  countEndedBy,
+  findStretch,
+  sumUsage,
+  type Stretch,
+  type Usage,
+  type UsageChange,
+} from '../../kv/counts/stretches.js';
+import type { KeyOrder } from '../../kv/key-order.js';
+import { KEY_ROWS, type Row } from '../../kv/rows.js';
+import { STATE_FORMAT, keyOrderOf, supports } from '../../kv/state-format.js';
+import type { StateRow } from '../../persistence/state-store.js';
+import type { Index } from '../../raft/entry.js';
+
+/** The rows of a batch, to which those of the stretches are added. */
+interface BatchRows {
+  readonly puts: [row: Row, value: Buffer, isNew: boolean][];
+  readonly deletes: Row[];
+}
+
+export class KeyCounts {
+  #stretches: Stretch[] = [{ ...KEY_ROWS, keys: 0, bytes: 0 }];
+  #format = STATE_FORMAT;
+  #revision: Index = 0;
+  /** Whether the store has all changes that the stretches have. */
+  #isSettled = true;
+  /** Bounded by the requests that wait for them. */
+  #waiting: { readonly revision: Index; readonly read: () => void }[] = [];
+  /** The starts of the stretches that have changed, or are gone, since the last batch. */
+  readonly #unwritten = new Set<Row>();
+  /** Gets the changes of each batch. */
+  onBatch: ((revision: Index, changes: readonly UsageChange[]) => void) | undefined;
+
+  /** They change with every batch; see `whenSettled`. */
+  get stretches(): readonly Stretch[] {
+    return this.#stretches;
+  }
+
+  /** The last entry whose changes the stretches have. */
+  get revision(): Index {
+    return this.#revision;
+  }
+
+  get order(): KeyOrder {
+    return keyOrderOf(this.#format);
+  }
+
+  /** Starts from the table of stretches, unless it disagrees with the state's `total`. */
+  load(rows: readonly StateRow[], total: Usage, format: number, revision: Index): void {
+    this.#stretches = decodeStretches(rows);
+    this.#format = format;
+    this.#revision = revision;
+    this.#isSettled = false;
+    this.#unwritten.clear();
+    const { keys, bytes } = sumUsage(this.#stretches);
+    if (this.#stretches[0]?.gte !== KEY_ROWS.gte || keys !== total.keys || bytes !== total.bytes)
+      this.#reset(total);
+  }
+
+  /** Adds the changes of a batch that is about to be written, and puts their rows into it. */
+  addBatch(changes: readonly UsageChange[], format: number, revision: Index, rows: BatchRows): void {
+    this.#revision = revision;
+    this.#isSettled = false;
+    if (format !== this.#format) this.#upgrade(format);
+    for (const change of changes) this.#add(change);
+    this.onBatch?.(revision, changes);
+    if (this.#unwritten.size === 0) return;
+    for (const gte of this.#unwritten) {
+      const stretch = this.#stretches.length > 1 ? findStretch(this.#stretches, gte) : undefined;
+      if (stretch?.gte === gte) rows.puts.push([stretchRow(gte), encodeUsage(stretch), false]);
+      else rows.deletes.push(stretchRow(gte));
+    }
+    this.#unwritten.clear();
+  }
+
+  /** To be called when readers see the whole entry of `revision`. */
+  settle(): void {
+    this.#isSettled = true;
+    if (this.#waiting.length === 0) return;
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const { revision, read } of waiting) this.whenSettled(revision, read);
+  }
+
+  /** Calls `read` when the stretches and the store are at the same entry, this one or a later. */
+  whenSettled(revision: Index, read: () => void): void {
+    if (this.#isSettled && this.#revision >= revision) read();
+    else this.#waiting.push({ revision, read });
+  }
+
+  /** Makes one stretch of those from position `first` to `last`. */
+  join(first: number, last: number): void {
+    const parts = this.#stretches.slice(first, last + 1);
+    const [gte, lt] = [parts[0]?.gte, parts.at(-1)?.lt];
+    if (gte === undefined || lt === undefined) return;
+    this.#stretches.splice(first, parts.length, { gte, lt, ...sumUsage(parts) });
+    for (const part of parts) this.#markUnwritten(part);
+  }
+
+  /** Replaces a stretch by its parts, unless it is gone. The last one gets the rest of its keys. */
+  split(stretch: Stretch, parts: readonly Stretch[]): void {
+    const at = countEndedBy(this.#stretches, stretch.gte);
+    const last = parts.at(-1);
+    if (this.#stretches[at] !== stretch || last === undefined) return;
+    addUsage(last, sumUsage(parts), -1);
+    addUsage(last, stretch);
+    this.#stretches.splice(at, 1, ...parts);
+    for (const part of parts) this.#markUnwritten(part);
+  }
+
+  #add(change: UsageChange): void {
+    const stretch = findStretch(this.#stretches, change.row);
+    if (stretch === undefined) return;
+    addUsage(stretch, change);
+    // A single stretch needs no row.
+    if (this.#stretches.length > 1) this.#markUnwritten(stretch);
+  }
+
+  #upgrade(format: number): void {
+    if (keyOrderOf(format) !== this.order) this.#reset(sumUsage(this.#stretches));
+    this.#format = format;
+    if (this.#stretches.length > 1) for (const stretch of this.#stretches) this.#markUnwritten(stretch);
+  }
+
+  #reset({ keys, bytes }: Usage): void {
+    for (const stretch of this.#stretches) this.#markUnwritten(stretch);
+    this.#stretches = [{ ...KEY_ROWS, keys, bytes }];
+  }
+
+  #markUnwritten({ gte }: Stretch): void {
+    if (supports(this.#format, 'stretchRows')) this.#unwritten.add(gte);
+  }
+}

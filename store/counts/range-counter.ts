@@ -1,0 +1,180 @@
+/**
+ * Counts the keys of a range at a revision (`docs/internals/state-machine.md`). It takes the node's
+ * current stretches, reads the two edges, and undoes the changes that the history has since that
+ * revision.
+ */
+
+import {
+  STRETCH_KEYS,
+  StretchCutter,
+  addUsage,
+  edgesAround,
+  findStretch,
+  keyNameBytes,
+  stretchesWithin,
+  sumUsage,
+  type Stretch,
+  type Usage,
+} from '../../kv/counts/stretches.js';
+import {
+  decodeChangeRow,
+  historyRow,
+  isFormat5,
+  revisionOfHistoryRow,
+  type StoredChange,
+} from '../../kv/history/change-rows.js';
+import { isCurrent } from '../../kv/history/floor.js';
+import type { KeyOrder } from '../../kv/key-order.js';
+import { etcdRevisionOf, indexOfRevision } from '../../kv/keys/etcd-revision.js';
+import type { RowBounds } from '../../kv/rows.js';
+import { keyOrderOf, supports } from '../../kv/state-format.js';
+import { splitRange } from '../../kv/large-entries/pending-deletes.js';
+import type { StateRow } from '../../persistence/state-store.js';
+import type { Index } from '../../raft/entry.js';
+import { readExtent, toEtcdRevision, walkAt } from '../history/past-reads.js';
+import type { Moment } from '../queries.js';
+import { whenContinued, type ReaderNode, type StateReads } from '../reads/state-reads.js';
+
+/** The listings whose stretches are kept; the one that was continued least recently is dropped. */
+const LISTINGS_MAX = 32;
+const ALL_ROWS = { limit: Infinity, bytesMax: Infinity };
+
+export interface CountQuery {
+  readonly bounds: RowBounds;
+  readonly at: Moment;
+  /** The end of the range, if its further pages will be counted at the same moment. */
+  readonly pagedTo?: string | undefined;
+  /** Ends the reading of rows; the result is then of no use. */
+  readonly isAbandoned: () => boolean;
+}
+
+/** A stretch as it was after the entry `revision`. */
+interface DatedStretch extends Stretch {
+  readonly revision: Index;
+}
+
+export class RangeCounter {
+  readonly #state: StateReads;
+  readonly #node: ReaderNode;
+  /** So that each page of a long listing need not undo all changes since the first one. */
+  readonly #listings = new Map<string, readonly Stretch[]>();
+
+  constructor(state: StateReads, node: ReaderNode) {
+    this.#state = state;
+    this.#node = node;
+  }
+
+  /** Whether a count of the range would read fewer rows than it has now. */
+  savesRows(bounds: RowBounds): boolean {
+    return sumUsage(stretchesWithin(this.#node.keyCounts.stretches, bounds)).keys > 0;
+  }
+
+  /** Rejects with `revision-compacted` if the history lacks that moment. */
+  async count(query: CountQuery): Promise<Usage> {
+    const { at, pagedTo } = query;
+    const id =
+      pagedTo === undefined ? undefined : `${toEtcdRevision(at)} ${this.#node.stateFormat} ${pagedTo}`;
+    const known = id === undefined ? undefined : this.#listings.get(id);
+    const stretches = await (known === undefined ? this.#readParts(query) : this.#readEdgesAt(known, query));
+    if (id !== undefined && !query.isAbandoned()) this.#keep(id, stretches);
+    return sumUsage(stretches);
+  }
+
+  #keep(id: string, stretches: readonly Stretch[]): void {
+    this.#listings.delete(id);
+    if (stretches.length > 2) this.#listings.set(id, stretches);
+    const [oldest] = this.#listings.keys();
+    if (this.#listings.size > LISTINGS_MAX && oldest !== undefined) this.#listings.delete(oldest);
+  }
+
+  /** The node's stretches and the history only agree where a pending delete has no rows left. */
+  async #readParts(query: CountQuery): Promise<Stretch[]> {
+    const { appliedIndex } = this.#node;
+    const parts = splitRange(await this.#state.pendingDeletes(), query.bounds, query.at.revision);
+    const stretches: Stretch[][] = [];
+    for (const { gte, lt, isMixed } of parts) {
+      const part = { ...query, bounds: { gte, lt } };
+      const rewound = isMixed ? undefined : await this.#rewindCurrent(part);
+      stretches.push(rewound ?? (await this.#readEdgesAt([], part)));
+    }
+    if (this.#node.continuedIndex <= appliedIndex) return stretches.flat();
+    await whenContinued(this.#node);
+    return this.#readParts(query);
+  }
+
+  /** Completes stretches that are of the query's moment already. */
+  async #readEdgesAt(known: readonly Stretch[], { bounds, at, isAbandoned }: CountQuery): Promise<Stretch[]> {
+    const inner = stretchesWithin(known, bounds);
+    return withEdges(inner, bounds, async (edge) => {
+      const cutter = new StretchCutter(edge, keyOrderOf(this.#node.stateFormat));
+      const visit = (row: StateRow): boolean => !isAbandoned() && cutter.add(row);
+      await walkAt(this.#state, { ...edge, ...ALL_ROWS, visit }, at, STRETCH_KEYS);
+      return cutter.finish();
+    });
+  }
+
+  /** Undefined if the history lacks the changes, or has more of them than the range has keys. */
+  async #rewindCurrent({ bounds, at, isAbandoned }: CountQuery): Promise<Stretch[] | undefined> {
+    const { keyCounts } = this.#node;
+    const inner = await new Promise<DatedStretch[]>((resolve) =>
+      keyCounts.whenSettled(at.revision, () => {
+        const { stretches, revision } = keyCounts;
+        resolve(stretchesWithin(stretches, bounds).map((stretch) => ({ ...stretch, revision })));
+      }),
+    );
+    const since = this.#node.newestChange.revision - at.revision;
+    if (since > sumUsage(inner).keys + STRETCH_KEYS) return undefined;
+    const { order } = keyCounts;
+    const stretches = await withEdges(inner, bounds, async (edge) => {
+      const cutter = new StretchCutter(edge, order);
+      const visit = (row: StateRow): boolean => !isAbandoned() && cutter.add(row);
+      const { applied } = await this.#state.scanStored({ ...edge, ...ALL_ROWS, visit });
+      return cutter.finish().map((stretch) => ({ ...stretch, revision: applied.index }));
+    });
+    return (await this.#undoChanges(stretches, toEtcdRevision(at), order)) ? stretches : undefined;
+  }
+
+  /** Takes the stretches back to that etcd revision; false if the history does not reach it. */
+  async #undoChanges(stretches: readonly DatedStretch[], at: number, order: KeyOrder): Promise<boolean> {
+    if (isCurrent(await readExtent(this.#state), at)) return true;
+    if (!supports(this.#node.stateFormat, 'versionRows')) return false;
+    const isKept = async (): Promise<boolean> => {
+      const { oldestReadable, versionsSince } = await readExtent(this.#state);
+      return at >= oldestReadable && at >= versionsSince;
+    };
+    if (!(await isKept())) return false;
+    const newest = stretches.reduce((most, { revision }) => Math.max(most, revision), 0);
+    const rows = { gte: historyRow(indexOfRevision(at + 1)), lt: historyRow(newest + 1) };
+    await this.#state.forEach(rows, ([row, record]) => {
+      // The entry of `at` may be the last one before the upgrade; it has no change after `at`.
+      if (!isFormat5(record)) return;
+      const revision = revisionOfHistoryRow(row);
+      for (const change of decodeChangeRow(record)) {
+        const stretch = findStretch(stretches, change.keyRow);
+        if (stretch === undefined || revision > stretch.revision) continue;
+        if (etcdRevisionOf({ revision, commandIndex: change.commandIndex }) > at)
+          addUsage(stretch, usageAddedBy(change, order), -1);
+      }
+    });
+    // Rows may have been pruned meanwhile.
+    return isKept();
+  }
+}
+
+/** The stretches of the whole range, given the inner ones. */
+async function withEdges<T extends Stretch>(
+  inner: readonly T[],
+  bounds: RowBounds,
+  read: (edge: RowBounds) => Promise<T[]>,
+): Promise<T[]> {
+  const [before = [], after = []] = await Promise.all(
+    edgesAround(inner, bounds).map(async (edge) => (edge.gte < edge.lt ? read(edge) : [])),
+  );
+  return before.concat(inner, after);
+}
+
+function usageAddedBy({ keyRow, written, replaced }: StoredChange, order: KeyOrder): Usage {
+  const keys = Number(written !== undefined) - Number(replaced !== undefined);
+  const valueBytes = (written?.valueBytes ?? 0) - (replaced?.valueBytes ?? 0);
+  return { keys, bytes: keys * keyNameBytes(keyRow, order) + valueBytes };
+}

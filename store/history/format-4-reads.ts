@@ -1,0 +1,191 @@
+/**
+ * Reads at a revision for which there are no version rows (`kv/older-formats/history.ts`). A key's
+ * record at that revision is the previous record of its first change since then. Without a change,
+ * it is the current one or, after the upgrade to format 5, the one that the key had at the upgrade.
+ */
+
+import { HISTORY_ROWS, historyRow, isFormat5, revisionOfHistoryRow } from '../../kv/history/change-rows.js';
+import { TEXT_ORDER, type KeyOrder } from '../../kv/key-order.js';
+import { REVISION_ROW, readPosition, type CommandPosition } from '../../kv/keys/etcd-revision.js';
+import { decodeHeader } from '../../kv/keys/records.js';
+import { decodeChanges, type HistoryChange } from '../../kv/older-formats/history.js';
+import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW, decodeCount, type Row } from '../../kv/rows.js';
+import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
+import type { Index } from '../../raft/entry.js';
+import { ServiceError } from '../../api/service-error.js';
+import type { Moment } from '../queries.js';
+import type { StateReads } from '../reads/state-reads.js';
+
+/** A page of the history or of the current keys, which is decoded in one turn. */
+const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
+
+type Rows = Pick<Scan, 'entries' | 'more'>;
+
+/** The state whose changes are undone. */
+export interface LaterState {
+  readonly order: KeyOrder;
+  /** Its rows, which include no changes after the entry `through`. */
+  readonly scan: (range: Range) => Promise<Rows & { readonly through: Index }>;
+}
+
+/** `scanAt` for a state of format 4, from its current rows. */
+export async function scanFormat4At(state: StateReads, range: Range, at: Moment): Promise<Rows> {
+  const rows = await undoChanges(state, range, at, {
+    order: TEXT_ORDER,
+    async scan(part) {
+      const { entries, more, applied } = await state.scan(part);
+      return { entries, more, through: applied.index };
+    },
+  });
+  // Read after everything else, to detect changes that were trimmed in the meantime.
+  const [lost, newest] = await state.get([HISTORY_TRIMMED_ROW, REVISION_ROW]);
+  const hasChanged = newest !== undefined && isAfter(at, readPosition(newest, 0));
+  if (hasChanged && decodeCount(lost) > lastCompleteIndex(at)) throw await readCompactedError(state);
+  return rows;
+}
+
+/**
+ * Rejects with `revision-compacted` if a change lacks its previous record. The caller checks
+ * afterwards that no changes were deleted.
+ */
+export async function undoChanges(
+  state: StateReads,
+  range: Range,
+  at: Moment,
+  later: LaterState,
+): Promise<Rows> {
+  const replaced = new PreviousRecords(range, at, state, later);
+  const { rows, more } = await inTurn(state, () => replaced.page());
+  if (replaced.isUnknown) throw await readCompactedError(state);
+  return { entries: rows, more };
+}
+
+const WAITING_MAX = 1000;
+const queues = new WeakMap<StateReads, { size: number; last: Promise<unknown> }>();
+
+/** One read at a time, since each may hold as many records as the history has. */
+async function inTurn<T>(state: StateReads, read: () => Promise<T>): Promise<T> {
+  const queue = queues.get(state) ?? { size: 0, last: Promise.resolve() };
+  queues.set(state, queue);
+  if (queue.size >= WAITING_MAX)
+    throw new ServiceError('overloaded', `${WAITING_MAX} reads wait for the history; try again later`);
+  const result = queue.last.then(read);
+  queue.size += 1;
+  queue.last = Promise.allSettled([result]).then(() => undefined);
+  try {
+    return await result;
+  } finally {
+    queue.size -= 1;
+  }
+}
+
+function isAfter({ revision, commandIndex = Infinity }: Moment, command: CommandPosition): boolean {
+  return (
+    command.revision > revision || (command.revision === revision && command.commandIndex > commandIndex)
+  );
+}
+
+/** The last entry that was completely applied at that moment. */
+function lastCompleteIndex({ revision, commandIndex }: Moment): Index {
+  return commandIndex === undefined ? revision : Math.max(0, revision - 1);
+}
+
+async function readCompactedError(state: StateReads): Promise<ServiceError> {
+  const [lost = 0, since = 0] = (await state.get([HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW])).map(decodeCount);
+  if (since === 0)
+    return new ServiceError(
+      'revision-compacted',
+      'this cluster does not keep the values of earlier revisions; watch.previousValues: true changes that from then on',
+    );
+  const oldestRevision = Math.max(lost, since) + 1;
+  const message = `values are kept from revision ${oldestRevision} on`;
+  return new ServiceError('revision-compacted', message, { oldestRevision });
+}
+
+/** The records of a range that were replaced since a moment, as far as the history was read. */
+class PreviousRecords {
+  /** Whether the history lacks one of these records. */
+  isUnknown = false;
+  readonly #range: Range;
+  readonly #at: Moment;
+  readonly #state: StateReads;
+  readonly #later: LaterState;
+  /** By the row of the key; empty: there was no such key. */
+  readonly #records = new Map<Row, Buffer>();
+  #seen: Index;
+
+  constructor(range: Range, at: Moment, state: StateReads, later: LaterState) {
+    this.#range = range;
+    this.#at = at;
+    this.#state = state;
+    this.#later = later;
+    this.#seen = lastCompleteIndex(at);
+  }
+
+  /** The keys that existed then, in the order of the query, up to its limits. */
+  async page(): Promise<{ readonly rows: readonly StateRow[]; readonly more: boolean }> {
+    const { limit, bytesMax, reverse } = this.#range;
+    const rows: StateRow[] = [];
+    let bytes = 0;
+    let range: Range = { ...this.#range, limit: Math.max(limit, PAGE.limit) };
+    for (;;) {
+      const { entries, more, through } = await this.#later.scan(range);
+      await this.#readTo(through);
+      const last = more ? entries.at(-1)?.[0] : undefined;
+      const part = last === undefined ? range : { ...range, ...(reverse ? { gte: last } : { lte: last }) };
+      for (const row of this.#merge(entries, part)) {
+        if (rows.length === limit || bytes >= bytesMax) return { rows, more: true };
+        rows.push(row);
+        bytes += row[0].length + decodeHeader(row[1]).valueBytes;
+      }
+      if (last === undefined) return { rows, more: false };
+      range = { ...range, ...(reverse ? { lt: last } : { gt: last }) };
+    }
+  }
+
+  /** The earlier rows of a part of the range, given its current rows. */
+  #merge(entries: readonly StateRow[], part: Range): readonly StateRow[] {
+    const same = entries.filter(([row]) => !this.#records.has(row));
+    const others = [...this.#records].filter(([row, record]) => record.length > 0 && isWithin(part, row));
+    if (others.length === 0) return same;
+    const sorted = [...same, ...others].sort(([one], [other]) => (one < other ? -1 : 1));
+    return this.#range.reverse ? sorted.reverse() : sorted;
+  }
+
+  /** Reads the history up to this entry at least. */
+  async #readTo(index: Index): Promise<void> {
+    while (this.#seen < index) {
+      const range = { gt: historyRow(this.#seen), lt: HISTORY_ROWS.lt, ...PAGE };
+      const { entries, more, applied } = await this.#state.scan(range);
+      for (const [row, record] of entries) {
+        // The old rows end here. A read that the upgrade has overtaken is repeated by its caller.
+        if (isFormat5(record)) {
+          this.#seen = Infinity;
+          return;
+        }
+        this.#seen = revisionOfHistoryRow(row);
+        for (const change of decodeChanges(this.#seen, record)) this.#take(this.#seen, change);
+      }
+      if (!more) this.#seen = Math.max(this.#seen, applied.index);
+    }
+  }
+
+  /** Only the first change of a key counts. */
+  #take(revision: Index, { key, commandIndex = 0, previous }: HistoryChange): void {
+    const row = this.#later.order.keyRow(key);
+    if (this.#records.has(row) || !isWithin(this.#range, row)) return;
+    if (!isAfter(this.#at, { revision, commandIndex })) return;
+    if (previous === undefined) this.isUnknown = true;
+    // A copy, so that it does not keep all of the entry's changes in memory.
+    else this.#records.set(row, Buffer.from(previous));
+  }
+}
+
+function isWithin({ gte = '', gt, lt, lte }: Range, row: Row): boolean {
+  return (
+    row >= gte &&
+    (gt === undefined || row > gt) &&
+    (lt === undefined || row < lt) &&
+    (lte === undefined || row <= lte)
+  );
+}

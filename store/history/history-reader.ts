@@ -1,0 +1,142 @@
+/** Reads changes from the history in the state, page by page, with their values. */
+
+import {
+  HISTORY_ROWS,
+  countChanges,
+  countChangesBefore,
+  historyRow,
+  revisionOfHistoryRow,
+} from '../../kv/history/change-rows.js';
+import { isCurrent, type HistoryExtent } from '../../kv/history/floor.js';
+import { lastEtcdRevisionOf } from '../../kv/keys/etcd-revision.js';
+import type { StateRow } from '../../persistence/state-store.js';
+import type { Index } from '../../raft/entry.js';
+import type { WatchChange } from '../../server/service/service.js';
+import { fetchValues, listChanges, type ListedChange } from './change-values.js';
+import { readExtent } from './past-reads.js';
+import type { StateReads } from '../reads/state-reads.js';
+
+/** The rows of one page. */
+const SCAN = { limit: 256, bytesMax: 64 * 1024 };
+/** A page ends between two revisions at the first size, and within a revision at the second. */
+const PAGE_BYTES = 256 * 1024;
+const REVISION_BYTES_MAX = 4 * 1024 * 1024;
+
+export interface HistoryQuery {
+  /** The page starts after this revision, and after the first `n` changes of the next one. */
+  readonly after: Index;
+  readonly n?: number | undefined;
+  /** Leaves out the changes before this etcd revision, which must not have been compacted. */
+  readonly from?: number | undefined;
+  readonly withPrevious?: boolean;
+  /** The changes of other keys are left out, and their values are not read. */
+  readonly isWanted?: (key: string) => boolean;
+}
+
+/** Number `n` of the `of` changes of one entry, from 1. */
+export interface HistoryEvent {
+  readonly change: WatchChange;
+  readonly revision: Index;
+  readonly n: number;
+  readonly of: number;
+}
+
+/** All revisions up to `through` are covered, and the first `n` changes of the next one. */
+interface PageEnd {
+  readonly through: Index;
+  readonly n: number;
+}
+
+export type HistoryPage =
+  | ({ readonly status: 'complete'; readonly events: readonly HistoryEvent[] } & PageEnd)
+  /** Some of these changes are gone from the history; `oldest` is the first complete revision. */
+  | { readonly status: 'compacted'; readonly oldest: Index; readonly oldestEtcdRevision: number };
+
+/** Rejects with `shutting-down` when the store is closed. */
+export async function readHistory(state: StateReads, query: HistoryQuery): Promise<HistoryPage> {
+  const { after, n = 0, withPrevious = false } = query;
+  const first = n === 0 ? undefined : await findRow(state, after + 1, n);
+  const gte = first?.[0] ?? historyRow(after + 1);
+  const { entries, more, applied } = await state.scan({ gte, lt: HISTORY_ROWS.lt, ...SCAN });
+  const totals = await countTotals(state, entries, more);
+  const { changes, cut } = select(entries, query);
+  const values = await fetchValues(state, changes, withPrevious);
+  // Read after everything else, to detect changes that were removed in the meantime.
+  const extent = await readExtent(state);
+  if (isCompacted(extent, query)) {
+    const oldestEtcdRevision = Math.max(extent.compacted, extent.lost && lastEtcdRevisionOf(extent.lost) + 1);
+    return { status: 'compacted', oldest: extent.lost + 1, oldestEtcdRevision };
+  }
+  const events = changes.map(({ revision, n: number }, at) => {
+    const change = values[at];
+    if (change === undefined) throw new Error('the history refers to a value that is gone');
+    return { change, revision, n: number, of: totals.get(revision) ?? number };
+  });
+  const last = entries.at(-1);
+  const end = cut ?? (last === undefined ? { through: after, n } : endOfRow(last, totals));
+  const isAll = cut === undefined && !more && applied.index > end.through;
+  return { status: 'complete', events, ...(isAll ? { through: applied.index, n: 0 } : end) };
+}
+
+function isCompacted(extent: HistoryExtent, { after, from }: HistoryQuery): boolean {
+  const first = Math.max(from ?? 0, lastEtcdRevisionOf(after) + 1);
+  if (isCurrent(extent, first - 1)) return false;
+  return extent.lost > after || (from !== undefined && first < extent.compacted);
+}
+
+/** The last row of a revision that has no more than `n` changes before it. */
+async function findRow(state: StateReads, revision: Index, n: number): Promise<StateRow | undefined> {
+  const range = { gte: historyRow(revision), lte: historyRow(revision, n), reverse: true };
+  return (await state.scan({ ...range, limit: 1, bytesMax: 1 })).entries[0];
+}
+
+function countChangesThrough([row, record]: StateRow): number {
+  return countChangesBefore(row) + countChanges(record);
+}
+
+/** The number of changes of each revision, of which the last may have further rows. */
+async function countTotals(
+  state: StateReads,
+  rows: readonly StateRow[],
+  more: boolean,
+): Promise<Map<Index, number>> {
+  const last = more ? rows.at(-1) : undefined;
+  const final = last && (await findRow(state, revisionOfHistoryRow(last[0]), Number.MAX_SAFE_INTEGER));
+  const all = final === undefined ? rows : [...rows, final];
+  return new Map(all.map((row) => [revisionOfHistoryRow(row[0]), countChangesThrough(row)]));
+}
+
+function endOfRow(row: StateRow, totals: ReadonlyMap<Index, number>): PageEnd {
+  const revision = revisionOfHistoryRow(row[0]);
+  const n = countChangesThrough(row);
+  return n === totals.get(revision) ? { through: revision, n: 0 } : { through: revision - 1, n };
+}
+
+/** The wanted changes that fit into a page; `cut` is where it ends, if before the last row does. */
+function select(
+  rows: readonly StateRow[],
+  { after, n = 0, from = 0, withPrevious = false, isWanted }: HistoryQuery,
+): { readonly changes: readonly ListedChange[]; readonly cut?: PageEnd } {
+  const changes: ListedChange[] = [];
+  const bytesOf = (change: ListedChange): number =>
+    change.valueBytes + (withPrevious ? change.previousBytes : 0);
+  let bytes = 0;
+  for (const row of rows) {
+    const revision = revisionOfHistoryRow(row[0]);
+    const wanted = listChanges(row).filter(
+      (change) =>
+        (revision > after + 1 || change.n > n) &&
+        change.etcdRevision >= from &&
+        isWanted?.(change.key) !== false,
+    );
+    const isNew = changes.length > 0 && countChangesBefore(row[0]) === 0;
+    if (isNew && wanted.reduce((sum, change) => sum + bytesOf(change), bytes) > PAGE_BYTES)
+      return { changes, cut: { through: revision - 1, n: 0 } };
+    for (const change of wanted) {
+      if (bytes >= REVISION_BYTES_MAX) return { changes, cut: { through: revision - 1, n: change.n - 1 } };
+      changes.push(change);
+      bytes += bytesOf(change);
+    }
+  }
+  return { changes };
+}

@@ -1,0 +1,227 @@
+/**
+ * Reads keys as they were at an earlier revision, from their current records and their versions
+ * (`docs/internals/state-machine.md`). A record only ever moves from `k` to the history, where it
+ * never changes. So reading `k` first, then the history, and the floor last, needs no common view.
+ */
+
+import {
+  EXTENT_ROWS,
+  VERSIONS_SINCE_ROW,
+  decodeExtent,
+  isCurrent,
+  type HistoryExtent,
+} from '../../kv/history/floor.js';
+import { BYTE_ORDER, keyRow } from '../../kv/key-order.js';
+import { etcdRevisionOf, indexOfRevision, lastEtcdRevisionOf } from '../../kv/keys/etcd-revision.js';
+import { decodeMetadata, identifyRecord } from '../../kv/keys/records.js';
+import { decodeCount, type Row, type RowBounds } from '../../kv/rows.js';
+import { FORMAT_ROW, decodeFormat, supports } from '../../kv/state-format.js';
+import {
+  deletesThrough,
+  findDelete,
+  splitRange,
+  type PendingDelete,
+} from '../../kv/large-entries/pending-deletes.js';
+import { boundsOf } from '../../persistence/state/range.js';
+import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
+import { ServiceError } from '../../api/service-error.js';
+import { decodeEntry } from '../reads/entries.js';
+import { scanFormat4At, undoChanges } from './format-4-reads.js';
+import { findDeletedKeys, findVersions, splitAfter } from './versions.js';
+import type { ListQuery, ListResult, Moment, ReadResult, StoredEntry } from '../queries.js';
+import type { ReaderNode, StateReads } from '../reads/state-reads.js';
+
+interface PastReadParts {
+  readonly node: ReaderNode;
+  readonly reader: { readonly state: StateReads; list(query: ListQuery): Promise<ListResult> };
+}
+
+type Rows = Pick<Scan, 'entries' | 'more'>;
+
+/** Keys that are scanned at a time, once the first ones were all too new. */
+const STEP_ROWS = 1000;
+
+/** The most that is read from the history at a time: the largest page, and the row after it. */
+const WALK_STEP = { limit: 1001, bytesMax: 1024 * 1024 };
+/**
+ * After the first step, a page most often lacks only the row that tells whether there are more. So
+ * the second step reads this many rows, and each further one this many times as many.
+ */
+const WALK_STEP_GROWTH = 8;
+
+export async function readExtent(state: StateReads): Promise<HistoryExtent> {
+  return decodeExtent(await state.get(EXTENT_ROWS));
+}
+
+/**
+ * The first rows of a range of keys as they were at that moment, which must be applied here: at
+ * least one if there is any, and `limit` at most. Rejects with `revision-compacted` if the history
+ * lacks them.
+ */
+export async function scanAt(state: StateReads, range: Range, moment: Moment): Promise<Rows> {
+  const [format, since] = await state.get([FORMAT_ROW, VERSIONS_SINCE_ROW]);
+  if (!supports(decodeFormat(format), 'versionRows')) return scanFormat4At(state, range, moment);
+  const at = toEtcdRevision(moment);
+  const upgrade = decodeCount(since);
+  if (at >= upgrade) return scanVersionsAt(state, range, at);
+  await checkKept(state, at);
+  const through = indexOfRevision(upgrade);
+  const rows = await undoChanges(state, range, moment, {
+    order: BYTE_ORDER,
+    scan: async (part) => ({ through, ...(await scanVersionsAt(state, part, upgrade)) }),
+  });
+  await checkKept(state, at);
+  return rows;
+}
+
+/** Like a scan with `visit`, at an earlier moment. It reads `firstRows` at first. */
+export async function walkAt(state: StateReads, range: Range, at: Moment, firstRows: number): Promise<void> {
+  const { visit, ...bounds } = range;
+  let rest: Range = { ...bounds, ...WALK_STEP, limit: Math.min(firstRows, WALK_STEP.limit) };
+  for (let limit = WALK_STEP_GROWTH; ; limit = Math.min(WALK_STEP_GROWTH * limit, WALK_STEP.limit)) {
+    const { entries, more } = await scanAt(state, rest, at);
+    if (entries.some((row) => visit?.(row) === false)) return;
+    const last: Row | undefined = entries.at(-1)?.[0];
+    if (!more || last === undefined) return;
+    rest = { ...rest, limit, ...(range.reverse === true ? { lt: last } : { gt: last }) };
+  }
+}
+
+async function scanVersionsAt(state: StateReads, range: Range, at: number): Promise<Rows> {
+  const { from, end = '' } = boundsOf(range);
+  // Read before the keys, so that none of a delete is met that has ended meanwhile.
+  const pending = deletesThrough(await state.pendingDeletes(), indexOfRevision(at));
+  const parts = splitRange(pending, { gte: from, lt: end });
+  if (range.reverse === true) parts.reverse();
+  for (const [index, { gte, lt }] of parts.entries()) {
+    const { entries, more } = await scanPartAt(state, { gte, lt }, range, { at, pending });
+    if (entries.length > 0) return { entries, more: more || index < parts.length - 1 };
+  }
+  await checkKept(state, at);
+  return { entries: [], more: false };
+}
+
+async function scanPartAt(
+  state: StateReads,
+  bounds: RowBounds,
+  range: Pick<Range, 'reverse' | 'limit' | 'bytesMax'>,
+  { at, pending }: { readonly at: number; readonly pending: readonly PendingDelete[] },
+): Promise<Rows> {
+  const { reverse = false, bytesMax } = range;
+  let rest: RowBounds | undefined = bounds;
+  for (let { limit } = range; rest !== undefined; limit = STEP_ROWS) {
+    const current = await state.scanStored({ ...rest, reverse, limit, bytesMax });
+    const isUnchanged = isCurrent(await checkKept(state, at), at);
+    const last = current.more ? current.entries.at(-1)?.[0] : undefined;
+    let entries = current.entries.filter((row) => findDelete(pending, ...row) === undefined);
+    let through = last;
+    if (!isUnchanged) {
+      const scanned = last === undefined ? rest : splitAfter(rest, last, reverse).passed;
+      const deleted = await findDeletedKeys(state, scanned, { at, reverse, limit });
+      const covered =
+        deleted.through === undefined ? scanned : splitAfter(scanned, deleted.through, reverse).passed;
+      const within = entries.filter(([row]) => row >= covered.gte && row < covered.lt);
+      const found = await rewind(state, within, deleted.keyRows, at);
+      entries = reverse ? found.reverse() : found;
+      through = deleted.through ?? last;
+    }
+    rest = through === undefined ? undefined : splitAfter(rest, through, reverse).rest;
+    if (entries.length > 0)
+      return {
+        entries: entries.slice(0, range.limit),
+        more: rest !== undefined || entries.length > range.limit,
+      };
+  }
+  return { entries: [], more: false };
+}
+
+/** The rows at `at`, in ascending order, given the current ones and the keys deleted since. */
+async function rewind(
+  state: StateReads,
+  current: readonly StateRow[],
+  deleted: readonly Row[],
+  at: number,
+): Promise<StateRow[]> {
+  const unchanged: StateRow[] = [];
+  const changed = new Set(deleted);
+  for (const entry of current) {
+    const [row, record] = entry;
+    if (identifyRecord(record).etcdRevision <= at) {
+      unchanged.push(entry);
+      // It may have been deleted after it was read.
+      changed.delete(row);
+    } else if (etcdRevisionOf(decodeMetadata(record).created) <= at) changed.add(row);
+  }
+  const versions = await findVersions(state, [...changed], at);
+  await checkKept(state, at);
+  return [...unchanged, ...versions].sort(([one], [other]) => (one < other ? -1 : 1));
+}
+
+/** Rejects with `revision-compacted` if the history lacks that moment. */
+export async function readPast(
+  parts: PastReadParts,
+  keys: readonly string[],
+  moment: Moment,
+): Promise<ReadResult> {
+  const { node, reader } = parts;
+  const { revision } = moment;
+  if (revision > node.appliedIndex) throw futureRevisionError(revision, node.appliedIndex);
+  const at = toEtcdRevision(moment);
+  const hasVersions =
+    supports(node.stateFormat, 'versionRows') && at >= (await readExtent(reader.state)).versionsSince;
+  const entries = await (hasVersions ? getAt(reader.state, keys, at) : listEach(reader, keys, moment));
+  return { entries, revision, etcdRevision: etcdRevisionOf(node.newestChange) };
+}
+
+async function getAt(state: StateReads, keys: readonly string[], at: number): Promise<ReadResult['entries']> {
+  const rows = keys.map(keyRow);
+  const current = (await state.get(rows, indexOfRevision(at))).map((record) =>
+    record !== undefined && identifyRecord(record).etcdRevision <= at ? record : undefined,
+  );
+  const versions = await findVersions(
+    state,
+    rows.filter((_, index) => current[index] === undefined),
+    at,
+  );
+  const records = rows.map((row, index) => current[index] ?? versions.get(row));
+  const blobs = await state.blobs(records);
+  await checkKept(state, at);
+  return keys.map((key, index) => {
+    const record = records[index];
+    const entry = record && decodeEntry(key, record, blobs);
+    if (entry !== undefined && 'missingBlob' in entry)
+      throw new Error('the history refers to a value that is gone');
+    return entry;
+  });
+}
+
+async function listEach(
+  reader: PastReadParts['reader'],
+  keys: readonly string[],
+  at: Moment,
+): Promise<ReadResult['entries']> {
+  const one = { limit: 1, bytesMax: Infinity, reverse: false, keysOnly: false, at };
+  const entries: (StoredEntry | undefined)[] = [];
+  for (const key of keys)
+    entries.push((await reader.list({ ...one, start: key, end: `${key}\0` })).entries[0]);
+  return entries;
+}
+
+export function toEtcdRevision({ revision, commandIndex }: Moment): number {
+  return commandIndex === undefined
+    ? lastEtcdRevisionOf(revision)
+    : etcdRevisionOf({ revision, commandIndex });
+}
+
+/** Everything that was read before this call is complete, unless it rejects. */
+async function checkKept(state: StateReads, at: number): Promise<HistoryExtent> {
+  const extent = await readExtent(state);
+  if (at >= extent.oldestReadable || isCurrent(extent, at)) return extent;
+  const oldestRevision = indexOfRevision(extent.oldestReadable);
+  const message = `values are kept from revision ${oldestRevision} on`;
+  throw new ServiceError('revision-compacted', message, { oldestRevision });
+}
+
+export function futureRevisionError(revision: number, newest: number): ServiceError {
+  return new ServiceError('bad-request', `there is no revision ${revision} yet; the newest is ${newest}`);
+}

@@ -1,0 +1,40 @@
+/** Waits until this node has deleted what was compacted, for etcd's `physical`. */
+
+import { historyRow } from '../../kv/history/change-rows.js';
+import { countKeysLeft, deletesThrough } from '../../kv/large-entries/pending-deletes.js';
+import type { Clock } from '../../server/common/ports.js';
+import { ServiceError } from '../../api/service-error.js';
+import { readExtent } from './past-reads.js';
+import type { StateReads } from '../reads/state-reads.js';
+
+const POLL_MS = 20;
+
+/**
+ * That includes the rows of large deletes that were compacted before their last purge. Nothing is
+ * deleted while a snapshot is written, so its `snapshotBytes` count as progress. Rejects with
+ * `timeout` after `stallMs` without any.
+ */
+export async function waitForPruning(
+  state: StateReads,
+  clock: Clock,
+  stallMs: number,
+  snapshotBytes: () => number | undefined,
+): Promise<void> {
+  const { lost } = await readExtent(state);
+  let progress = { counts: '', atMs: 0 };
+  for (;;) {
+    // First, since each purge adds rows to the history.
+    const keysLeft = countKeysLeft(deletesThrough(await state.pendingDeletes(), lost));
+    const { trimmed, pruned } = await readExtent(state);
+    const range = { gte: historyRow(trimmed), lt: historyRow(lost + 1), limit: 1, bytesMax: 1 };
+    if (keysLeft === 0 && (trimmed > lost || (await state.scan(range)).entries.length === 0)) return;
+    const counts = [pruned.bytes, keysLeft, snapshotBytes()].join();
+    if (counts !== progress.counts) progress = { counts, atMs: clock.nowMs() };
+    if (clock.nowMs() - progress.atMs >= stallMs)
+      throw new ServiceError(
+        'timeout',
+        'the history is compacted, but its deletion is paused; it continues by itself',
+      );
+    await new Promise<void>((resolve) => void clock.after(POLL_MS, resolve));
+  }
+}

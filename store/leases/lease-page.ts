@@ -1,0 +1,93 @@
+/** Reads the leases a page at a time, in the order of their rows, each with its first keys. */
+
+import type { LeaseId } from '../../kv/codec/integers.js';
+import type { KeyOrder } from '../../kv/key-order.js';
+import { timeLeftMs } from '../../kv/keys/deadlines.js';
+import {
+  ATTACHED_ROWS,
+  LEASE_ROWS,
+  attachedRows,
+  decodeLease,
+  idOfLeaseRow,
+  keyRowOfAttached,
+  leaseKeysRow,
+  leaseRow,
+} from '../../kv/keys/leases.js';
+import { decodeCount, rowsUnder } from '../../kv/rows.js';
+import { keyOrderOf } from '../../kv/state-format.js';
+import type { StateRow } from '../../persistence/state-store.js';
+import { ServiceError } from '../../api/service-error.js';
+import type { LeasePageQuery, LeasePage } from '../queries.js';
+import type { ReaderNode, StateReads } from '../reads/state-reads.js';
+
+const FIRST_KEYS_MAX = 3;
+
+interface LeaseKeys {
+  readonly id: LeaseId;
+  keyCount: number;
+  readonly firstKeys: string[];
+}
+
+interface FoundLeases {
+  readonly found: readonly LeaseKeys[];
+  readonly more: boolean;
+}
+
+export async function readLeasePage(
+  state: StateReads,
+  node: ReaderNode,
+  query: LeasePageQuery,
+): Promise<LeasePage> {
+  const order = keyOrderOf(node.stateFormat);
+  const { found, more } = await (query.isVisible === undefined ? findAll : findVisible)(state, order, query);
+  const records = await state.get(found.map(({ id }) => leaseRow(id)));
+  const leases = found.flatMap((lease, at) => {
+    const record = records[at];
+    // It has ended since the scan.
+    if (record === undefined) return [];
+    const { ttlMs, deadlineMs } = decodeLease(record);
+    return [{ ...lease, ttlMs, ttlLeftMs: timeLeftMs(deadlineMs, node.now()) ?? 0 }];
+  });
+  return { leases, next: more ? found.at(-1)?.id : undefined };
+}
+
+async function findAll(state: StateReads, order: KeyOrder, query: LeasePageQuery): Promise<FoundLeases> {
+  const { after, limit } = query;
+  const gte = after === undefined ? LEASE_ROWS.gte : rowsUnder(leaseRow(after)).lt;
+  const { entries, more } = await state.scan({ ...LEASE_ROWS, gte, limit, bytesMax: Infinity });
+  const ids = entries.map(([row]) => idOfLeaseRow(row));
+  const counts = await state.get(ids.map(leaseKeysRow));
+  const found: LeaseKeys[] = [];
+  for (const [at, id] of ids.entries()) {
+    const first = await state.scan({ ...attachedRows(id), limit: FIRST_KEYS_MAX, bytesMax: Infinity });
+    const firstKeys = first.entries.map(([row]) => order.keyOfRow(keyRowOfAttached(row)));
+    found.push({ id, keyCount: decodeCount(counts[at]), firstKeys });
+  }
+  return { found, more };
+}
+
+/** A page ends only at a visible lease, so that its cursor reveals no other. */
+async function findVisible(state: StateReads, order: KeyOrder, query: LeasePageQuery): Promise<FoundLeases> {
+  const { after, limit, isVisible, signal } = query;
+  const found: LeaseKeys[] = [];
+  const visit = ([row]: StateRow): boolean => {
+    if (signal?.aborted === true) return false;
+    const key = order.keyOfRow(keyRowOfAttached(row));
+    if (isVisible?.(key) === false) return true;
+    const id = idOfLeaseRow(row);
+    let lease = found.at(-1);
+    if (lease?.id !== id) {
+      if (found.length === limit) return false;
+      lease = { id, keyCount: 0, firstKeys: [] };
+      found.push(lease);
+    }
+    lease.keyCount += 1;
+    if (lease.firstKeys.length < FIRST_KEYS_MAX) lease.firstKeys.push(key);
+    return true;
+  };
+  const gte = after === undefined ? ATTACHED_ROWS.gte : attachedRows(after).lt;
+  const { more } = await state.scan({ ...ATTACHED_ROWS, gte, limit: Infinity, bytesMax: Infinity, visit });
+  if (signal?.aborted === true)
+    throw new ServiceError('timeout', 'the client no longer waits for the leases');
+  return { found, more };
+}

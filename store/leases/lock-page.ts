@@ -1,0 +1,124 @@
+/** Reads a page of locks, with their holders and the waiters that the state knows. */
+
+import { isUtf8 } from 'node:buffer';
+import { LOCK_WAITERS_MAX, type LockContender, type LockSummary } from '../../api/inspection/locks.js';
+import { HOLDER_LENGTH_MAX, decodeLockHolder } from '../../api/types/locks.js';
+import { compareKeys } from '../../kv/key-order.js';
+import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
+import { timeLeftMs } from '../../kv/keys/deadlines.js';
+import { decodeLease, leaseRow } from '../../kv/keys/leases.js';
+import { decodeHeader, decodeMetadata, inlineValue, isBlob } from '../../kv/keys/records.js';
+import { decodeWaiters, waitersRow } from '../../kv/keys/waiters.js';
+import { keyOrderOf } from '../../kv/state-format.js';
+import { readTimes } from '../history/key-history.js';
+import { readExtent } from '../history/past-reads.js';
+import type { LockId, LockPageQuery, LockPage } from '../queries.js';
+import type { ReaderNode, StateReads } from '../reads/state-reads.js';
+import { findSdkHolder, searchLocks } from './lock-search.js';
+
+/** The most keys of one lock of etcd, as in its `Lock` service. A page ends after as many. */
+const CONTENDERS_MAX = 10_000;
+
+export async function readLockPage(
+  state: StateReads,
+  node: ReaderNode,
+  { prefix, limit, after, isVisible = () => true }: LockPageQuery,
+): Promise<LockPage> {
+  const order = keyOrderOf(node.stateFormat);
+  const { sdk, etcd, ...search } = await searchLocks(state, order, prefix);
+  const ids = [
+    ...[...sdk].map((name): LockId => ({ name, kind: 'sdk' })),
+    ...[...etcd].map((folder): LockId => ({ name: folder.slice(0, -1), kind: 'etcd' })),
+  ]
+    .filter((id) => after === undefined || compareLocks(id, after) > 0)
+    .filter(({ name, kind }) =>
+      isVisible(kind === 'sdk' ? { start: name, end: `${name}\0` } : order.rangeOfPrefix(`${name}/`)),
+    )
+    .sort(compareLocks);
+  const locks: LockSummary[] = [];
+  let { isComplete } = search;
+  let contenders = 0;
+  for (const [at, { name, kind }] of ids.entries()) {
+    if (at === limit || contenders >= CONTENDERS_MAX)
+      return { locks: await addTimes(state, locks), next: ids[at - 1], isComplete };
+    const lock = await (kind === 'sdk' ? readSdkLock : readEtcdLock)(state, node, name);
+    if (lock === 'too-many') {
+      isComplete = false;
+      contenders += CONTENDERS_MAX;
+    } else if (lock !== 'released') {
+      locks.push(lock);
+      contenders += 1 + lock.waiterCount;
+    }
+  }
+  return { locks: await addTimes(state, locks), next: undefined, isComplete };
+}
+
+/** Adds when the key of each holder was created. */
+async function addTimes(state: StateReads, locks: readonly LockSummary[]): Promise<LockSummary[]> {
+  const revisions = locks.map(({ holder }) => Number(holder.createRevision));
+  const { lost } = await readExtent(state);
+  const times = await readTimes(
+    state,
+    revisions.filter((revision) => revision > lost),
+  );
+  return locks.map((lock) => {
+    const timeMs = times.get(Number(lock.holder.createRevision));
+    if (timeMs === undefined) return lock;
+    return { ...lock, holder: { ...lock.holder, created: new Date(timeMs).toISOString() } };
+  });
+}
+
+function compareLocks(one: LockId, other: LockId): number {
+  return compareKeys(one.name, other.name) || compareKeys(one.kind, other.kind);
+}
+
+/** `too-many`: the keys below the name are more than a lock can have. */
+type LockRead = LockSummary | 'released' | 'too-many';
+
+async function readSdkLock(state: StateReads, node: ReaderNode, key: string): Promise<LockRead> {
+  const [record, queue] = await state.get([keyOrderOf(node.stateFormat).keyRow(key), waitersRow(key)]);
+  const name = findSdkHolder(record);
+  if (record === undefined || name === undefined) return 'released';
+  const holder = {
+    key,
+    name: shorten(name),
+    ttlLeftMs: timeLeftMs(decodeHeader(record).deadlineMs, node.now()) ?? 0,
+    createRevision: String(decodeMetadata(record).created.revision),
+  };
+  const queued = decodeWaiters(queue, node.now().logTimeMs);
+  const waiters = queued
+    .slice(0, LOCK_WAITERS_MAX)
+    .map(({ value }) => ({ name: decodeLockHolder(value.toString()) ?? '' }));
+  return { name: key, kind: 'sdk', holder, waiters, waiterCount: queued.length };
+}
+
+/** As for etcd's clients, any key below the name is a contender, and the oldest one holds it. */
+async function readEtcdLock(state: StateReads, node: ReaderNode, name: string): Promise<LockRead> {
+  const order = keyOrderOf(node.stateFormat);
+  const range = { ...order.prefixRows(`${name}/`), limit: CONTENDERS_MAX, bytesMax: Infinity };
+  const { entries, more } = await state.scan(range);
+  if (more) return 'too-many';
+  const first = entries
+    .map(([row, record]) => ({ row, record, ...decodeMetadata(record) }))
+    .sort((one, other) => etcdRevisionOf(one.created) - etcdRevisionOf(other.created))
+    .slice(0, 1 + LOCK_WAITERS_MAX);
+  const leases = await state.get(first.map(({ lease }) => leaseRow(lease)));
+  const [holder, ...waiters] = first.map(({ row, record, created, lease }, at): LockContender => {
+    const leaseRecord = leases[at];
+    const left = leaseRecord && timeLeftMs(decodeLease(leaseRecord).deadlineMs, node.now());
+    const value = isBlob(decodeHeader(record).valueBytes) ? Buffer.alloc(0) : inlineValue(record);
+    return {
+      key: order.keyOfRow(row),
+      ...(value.length > 0 && isUtf8(value) && { name: shorten(value.toString()) }),
+      ...(lease !== 0 && { lease: String(lease) }),
+      ...(left !== undefined && { ttlLeftMs: left }),
+      createRevision: String(created.revision),
+    };
+  });
+  if (holder === undefined) return 'released';
+  return { name, kind: 'etcd', holder, waiters, waiterCount: entries.length - 1 };
+}
+
+function shorten(name: string): string {
+  return name.slice(0, HOLDER_LENGTH_MAX).toWellFormed();
+}

@@ -1,0 +1,98 @@
+/**
+ * Finds the names of locks. The state has no list of them: a lock is a pattern of keys.
+ *
+ * - The SDK sets one key, with a time to live and a value that marks it.
+ * - In etcd's recipe, each contender sets `<name>/<id of its lease>`, attached to that lease.
+ */
+
+import { decodeLockHolder } from '../../api/types/locks.js';
+import type { LeaseId } from '../../kv/codec/integers.js';
+import type { KeyOrder } from '../../kv/key-order.js';
+import { TTL_ROWS, keyOfExpiryRow } from '../../kv/keys/deadlines.js';
+import { ATTACHED_ROWS, idOfLeaseRow, keyRowOfAttached } from '../../kv/keys/leases.js';
+import { decodeHeader, inlineValue, isBlob, leaseOf } from '../../kv/keys/records.js';
+import type { RowBounds } from '../../kv/rows.js';
+import type { StateRow } from '../../persistence/state-store.js';
+import type { StateReads } from '../reads/state-reads.js';
+
+export interface SearchLimits {
+  /** The keys with a prefix, or those on leases, that one search reads. */
+  readonly scannedMax: number;
+  /** The keys with a time to live that it reads. Fewer, since each needs a read of its own. */
+  readonly expiringMax: number;
+}
+
+export const SEARCH_LIMITS: SearchLimits = { scannedMax: 200_000, expiringMax: 10_000 };
+const GET_ROWS_MAX = 1000;
+
+export interface LockSearch {
+  /** The key of each lock of the SDK, and `<name>/` of each lock of etcd. */
+  readonly sdk: ReadonlySet<string>;
+  readonly etcd: ReadonlySet<string>;
+  /** False if a limit has ended the search. */
+  readonly isComplete: boolean;
+}
+
+/** With a prefix, it reads the keys that have it. Without, it reads only keys that can expire. */
+export async function searchLocks(
+  state: StateReads,
+  order: KeyOrder,
+  prefix: string,
+  { scannedMax, expiringMax } = SEARCH_LIMITS,
+): Promise<LockSearch> {
+  const [sdk, etcd] = [new Set<string>(), new Set<string>()];
+  const inspectLeased = (key: string, lease: LeaseId): void => {
+    const folder = key.slice(0, key.lastIndexOf('/') + 1);
+    const id = key.slice(folder.length);
+    // The npm package etcd3 writes the id in decimal.
+    if (folder !== '' && (id === lease.toString(16) || id === String(lease))) etcd.add(folder);
+  };
+  if (prefix !== '') {
+    const isComplete = await scanUpTo(state, order.prefixRows(prefix), scannedMax, ([row, record]) => {
+      const lease = leaseOf(record);
+      if (lease !== 0) inspectLeased(order.keyOfRow(row), lease);
+      else if (findSdkHolder(record) !== undefined) sdk.add(order.keyOfRow(row));
+    });
+    return { sdk, etcd, isComplete };
+  }
+  const hasAllLeased = await scanUpTo(state, ATTACHED_ROWS, scannedMax, ([row]) =>
+    inspectLeased(order.keyOfRow(keyRowOfAttached(row)), idOfLeaseRow(row)),
+  );
+  // These come in the order of their deadlines, and those of locks are seconds away.
+  const expiring: string[] = [];
+  const hasAllExpiring = await scanUpTo(state, TTL_ROWS, expiringMax, ([row]) => {
+    expiring.push(keyOfExpiryRow(row, order));
+  });
+  for (let from = 0; from < expiring.length; from += GET_ROWS_MAX) {
+    const keys = expiring.slice(from, from + GET_ROWS_MAX);
+    const records = await state.get(keys.map(order.keyRow));
+    for (const [at, key] of keys.entries()) if (findSdkHolder(records[at]) !== undefined) sdk.add(key);
+  }
+  return { sdk, etcd, isComplete: hasAllLeased && hasAllExpiring };
+}
+
+/** The name of the holder, if this is the record of a lock of the SDK. */
+export function findSdkHolder(record: Buffer | undefined): string | undefined {
+  if (record === undefined) return undefined;
+  const { deadlineMs, valueBytes } = decodeHeader(record);
+  if (deadlineMs <= 0 || isBlob(valueBytes)) return undefined;
+  return decodeLockHolder(inlineValue(record).toString());
+}
+
+/** Resolves with whether it has visited all rows. */
+async function scanUpTo(
+  state: StateReads,
+  bounds: RowBounds,
+  rowsMax: number,
+  inspect: (row: StateRow) => void,
+): Promise<boolean> {
+  let rows = 0;
+  const visit = (row: StateRow): boolean => {
+    if (rows === rowsMax) return false;
+    rows += 1;
+    inspect(row);
+    return true;
+  };
+  const { more } = await state.scan({ ...bounds, limit: Infinity, bytesMax: Infinity, visit });
+  return !more;
+}

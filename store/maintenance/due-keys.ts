@@ -1,0 +1,73 @@
+/**
+ * Chooses the keys that the sweeper deletes next: the oldest that are due. If more are due than one
+ * round takes, it also reads ahead in the index, which is far quicker than deleting. There it takes
+ * the keys of every group that has only few, so a backlog delays no group but its own. Within a
+ * group the order stays that of the deadlines, in which delayed jobs must join their queue.
+ */
+
+import type { Check } from '../../kv/command.js';
+import type { KeyOrder } from '../../kv/key-order.js';
+import { keyOfExpiryRow } from '../../kv/keys/deadlines.js';
+import { splitKey } from '../../kv/queues/layout.js';
+import { decodeCount, type Row, type RowBounds } from '../../kv/rows.js';
+import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
+
+/** The oldest keys of a round. It takes as many from further ahead. */
+const ROUND_KEYS = 256;
+/** A group with more keys in one round has a backlog. */
+const GROUP_KEYS_MAX = 64;
+const PAGES_AHEAD = 16;
+const PAGE = { limit: 1024, bytesMax: 256 * 1024 };
+
+type ScanRows = (range: Range) => Promise<Pick<Scan, 'entries' | 'more'>>;
+
+/** Lasts for one backlog. The keys of each round must be deleted before the next. */
+export class DueKeys {
+  readonly #scan: ScanRows;
+  readonly #order: KeyOrder;
+  /** Up to here, only the rows of `#backlogs` are left. */
+  #readTo: Row = '';
+  readonly #backlogs = new Set<string>();
+
+  constructor(scan: ScanRows, order: KeyOrder) {
+    this.#scan = scan;
+    this.#order = order;
+  }
+
+  async nextRound(due: RowBounds): Promise<{ readonly keys: readonly Check[]; readonly more: boolean }> {
+    const { entries, more } = await this.#scan({ ...due, ...PAGE, limit: ROUND_KEYS, isHead: true });
+    const oldest = entries.map((row) => this.#decode(row));
+    const last = entries.at(-1)?.[0] ?? '';
+    if (last > this.#readTo) this.#readTo = last;
+    return { keys: more ? [...oldest, ...(await this.#readAhead(due.lt))] : oldest, more };
+  }
+
+  async #readAhead(lt: Row): Promise<readonly Check[]> {
+    const keys: Check[] = [];
+    const counts = new Map<string, number>();
+    for (let page = 0; page < PAGES_AHEAD && this.#readTo < lt; page += 1) {
+      const { entries, more } = await this.#scan({ gt: this.#readTo, lt, ...PAGE });
+      for (const row of entries) {
+        [this.#readTo] = row;
+        const found = this.#decode(row);
+        const group = findGroup(found.key);
+        const count = (counts.get(group) ?? 0) + 1;
+        counts.set(group, count);
+        if (count > GROUP_KEYS_MAX) this.#backlogs.add(group);
+        if (!this.#backlogs.has(group) && keys.push(found) === ROUND_KEYS) return keys;
+      }
+      if (!more) break;
+    }
+    return keys;
+  }
+
+  #decode([row, revision]: StateRow): Check {
+    return { key: keyOfExpiryRow(row, this.#order), revision: decodeCount(revision) };
+  }
+}
+
+/** The folder of a queue, or else the first part of the key, such as `sessions/` or `cache:`. */
+function findGroup(key: string): string {
+  const parts = splitKey(key);
+  return parts === undefined ? (/^.[^/:]*[/:]/.exec(key)?.[0] ?? '') : parts.queue + parts.folder;
+}

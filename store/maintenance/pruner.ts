@@ -1,0 +1,230 @@
+/**
+ * Deletes the history that is compacted or beyond the retention, on every node by itself and in
+ * small steps (`docs/internals/state-machine.md`).
+ */
+
+import {
+  HISTORY_ROWS,
+  countChanges,
+  countChangesBefore,
+  decodeTimes,
+  historyBytesOf,
+  historyRow,
+  isFormat5,
+  revisionOfHistoryRow,
+} from '../../kv/history/change-rows.js';
+import {
+  EXTENT_ROWS,
+  PRUNED_BYTES_ROW,
+  PRUNED_COUNT_ROW,
+  decodeExtent,
+  type HistoryExtent,
+} from '../../kv/history/floor.js';
+import { listOwnedRows } from '../../kv/history/history.js';
+import { versionsFrom, decodeVersion, versionRowsOf } from '../../kv/history/version-rows.js';
+import { keyRow } from '../../kv/key-order.js';
+import { lastEtcdRevisionOf } from '../../kv/keys/etcd-revision.js';
+import { decodeHeader, type BlobRef } from '../../kv/keys/records.js';
+import { blobsOf } from '../../kv/older-formats/history.js';
+import { HISTORY_TRIMMED_ROW, blobRowAt, encodeCount, type Row } from '../../kv/rows.js';
+import { supports } from '../../kv/state-format.js';
+import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
+import type { Node } from '../../server/node/node.js';
+import { UNTIL_CHANGE } from '../../server/node/scheduler.js';
+import type { LocalBatch, LocallyWritableStore } from '../../server/node/history/local-writes.js';
+
+export interface Retention {
+  /** A revision is kept while it is younger than this, or among the newest `revisions`. */
+  readonly timeMs: number;
+  readonly revisions: number;
+  /** The bound, which takes precedence, given the current size. */
+  readonly bytes: (usedBytes: number) => number;
+}
+
+type PrunerNode = Pick<
+  Node,
+  'schedule' | 'wakeTasks' | 'isStopped' | 'stateFormat' | 'appliedIndex' | 'logTimeMs' | 'pendingDeletes'
+>;
+
+const EVERY_MS = 100;
+/** The pause after a step that a snapshot or a restore has prevented. */
+const RETRY_MS = 1000;
+/** One step reads this much, and deletes the rows of about `STEP_CHANGES` changes. */
+const STEP = { limit: 512, bytesMax: 64 * 1024 };
+const STEP_CHANGES = 2000;
+/** A revision may stay this much longer, so that a step is worth its scan. */
+const SLACK_MS = 1000;
+/** Beyond its bound, the history is cut to this share below it, or by `SLACK_BYTES_MAX`. */
+const SLACK_SHARE = 1 / 16;
+const SLACK_BYTES_MAX = 1024 * 1024;
+
+/** Runs until the node stops. */
+export function pruneHistory(node: PrunerNode, store: LocallyWritableStore, retention: Retention): void {
+  const pruner = new Pruner(node, store, retention);
+  node.schedule(EVERY_MS, async () => {
+    if (!supports(node.stateFormat, 'versionRows')) return UNTIL_CHANGE;
+    let idleMs = RETRY_MS;
+    const prepare = async (): Promise<LocalBatch | undefined> => {
+      const batch = await pruner.prepareStep();
+      if (batch === undefined) idleMs = pruner.dueAtMs - node.logTimeMs();
+      return batch;
+    };
+    while (await store.writeLocally(prepare)) {
+      // The state has changed without an entry.
+      node.wakeTasks();
+      if (!pruner.isBehind) break;
+    }
+    return idleMs;
+  });
+}
+
+/** A row of format 4 has no time, and was kept by number and size alone. */
+function readLogTimeMs(record: Buffer): number {
+  return decodeTimes(record)?.logTimeMs ?? -Infinity;
+}
+
+export class Pruner {
+  readonly #node: Omit<PrunerNode, 'schedule' | 'wakeTasks'>;
+  readonly #store: Pick<LocallyWritableStore, 'getMany' | 'scan'>;
+  readonly #retention: Retention;
+  /**
+   * The oldest row that the last step has left, given that the pruned bytes are as it has set them.
+   * Until that row is due, nothing needs to be scanned.
+   */
+  #oldest:
+    | { readonly revision: number; readonly logTimeMs: number; readonly prunedBytes: number }
+    | undefined;
+  /** Whether the last step has left rows that may be due. */
+  isBehind = false;
+  /** The log time at which the oldest row is due by its age, as of the last step. */
+  dueAtMs = Infinity;
+
+  constructor(
+    node: Omit<PrunerNode, 'schedule' | 'wakeTasks'>,
+    store: Pick<LocallyWritableStore, 'getMany' | 'scan'>,
+    retention: Retention,
+  ) {
+    this.#node = node;
+    this.#store = store;
+    this.#retention = retention;
+  }
+
+  /** Undefined if nothing is due. The floor rises in the same batch in which the rows go. */
+  async prepareStep(): Promise<LocalBatch | undefined> {
+    const extent = decodeExtent(await this.#get(EXTENT_ROWS));
+    this.dueAtMs = this.#findDueTime(extent);
+    if (!this.#isDue(extent)) return undefined;
+    const newest = this.#findNewestToDrop(extent);
+    const isPurging = this.#node.pendingDeletes.length > 0;
+    // Not from the first row, since the engine would have to skip all that it has deleted.
+    const { entries } = await this.#scan({ gte: historyRow(extent.trimmed), lt: HISTORY_ROWS.lt, ...STEP });
+    const dropped = this.#choose(extent, entries, newest);
+    const deletes: Row[] = [];
+    let { revisions, bytes } = extent.pruned;
+    for (const [row, record] of dropped) {
+      const owned = isFormat5(record) ? listOwnedRows(row, record) : await this.#findOrphans(row, record);
+      deletes.push(row, ...owned);
+      if (countChangesBefore(row) === 0) revisions += 1;
+      bytes += historyBytesOf(record);
+    }
+    // A purge may add a row before the next one.
+    const next = this.isBehind || isPurging ? undefined : entries[dropped.length];
+    this.#oldest = next && {
+      revision: revisionOfHistoryRow(next[0]),
+      logTimeMs: readLogTimeMs(next[1]),
+      prunedBytes: bytes,
+    };
+    this.dueAtMs = this.#findDueTime(extent);
+    const last = dropped.at(-1);
+    if (last === undefined) return undefined;
+    const puts = [
+      [HISTORY_TRIMMED_ROW, encodeCount(revisionOfHistoryRow(last[0]))],
+      [PRUNED_COUNT_ROW, encodeCount(revisions)],
+      [PRUNED_BYTES_ROW, encodeCount(bytes)],
+    ] as const;
+    return { puts, deletes };
+  }
+
+  /**
+   * Purges add rows at the revision of their delete. The next scan starts at the floor, so it would
+   * miss them if the floor passed that revision.
+   */
+  #findNewestToDrop({ trimmed }: HistoryExtent): number {
+    const { pendingDeletes, appliedIndex } = this.#node;
+    return pendingDeletes.find(({ revision }) => revision >= trimmed)?.revision ?? appliedIndex;
+  }
+
+  #isDue({ lost, bytes, pruned }: HistoryExtent): boolean {
+    const oldest = this.#oldest;
+    if (bytes === 0) return false;
+    if (
+      oldest?.prunedBytes !== pruned.bytes ||
+      oldest.revision <= lost ||
+      bytes > this.#retention.bytes(bytes)
+    )
+      return true;
+    return this.#node.logTimeMs() >= this.dueAtMs;
+  }
+
+  #findDueTime({ revisions }: HistoryExtent): number {
+    const { timeMs } = this.#retention;
+    if (this.#oldest === undefined || revisions <= this.#retention.revisions) return Infinity;
+    return this.#oldest.logTimeMs + timeMs + Math.min(timeMs, SLACK_MS);
+  }
+
+  /** The first of these rows, as far as they are due. */
+  #choose(extent: HistoryExtent, rows: readonly StateRow[], newest: number): readonly StateRow[] {
+    const bytesMax = this.#retention.bytes(extent.bytes);
+    const slackBytes = extent.bytes > bytesMax ? Math.min(SLACK_BYTES_MAX, bytesMax * SLACK_SHARE) : 0;
+    const keptFromMs = this.#node.logTimeMs() - this.#retention.timeMs;
+    let { lost, revisions, bytes } = extent;
+    let changes = 0;
+    const kept = rows.findIndex(([row, record]) => {
+      const revision = revisionOfHistoryRow(row);
+      const isOld = revisions > this.#retention.revisions && readLogTimeMs(record) <= keptFromMs;
+      const isDue = revision <= lost || isOld || bytes > bytesMax - slackBytes;
+      if (!isDue || revision > newest || changes >= STEP_CHANGES) return true;
+      lost = Math.max(lost, revision);
+      if (countChangesBefore(row) === 0) revisions -= 1;
+      bytes -= historyBytesOf(record);
+      changes += countChanges(record);
+      return false;
+    });
+    this.isBehind = kept < 0 || changes >= STEP_CHANGES;
+    return kept < 0 ? rows : rows.slice(0, kept);
+  }
+
+  /** The blobs of a row of format 4 that neither their key nor a version refers to. */
+  async #findOrphans(row: Row, record: Buffer): Promise<Row[]> {
+    const blobs = blobsOf(revisionOfHistoryRow(row), record);
+    const areUsed = await Promise.all(blobs.map((blob) => this.#isUsed(blob)));
+    return blobs.flatMap(({ revision, changeIndex }, at) =>
+      areUsed[at] === true ? [] : blobRowAt(revision, changeIndex),
+    );
+  }
+
+  /** A record moves from its key to a version, so they are read in this order. */
+  async #isUsed({ key, revision, changeIndex }: BlobRef): Promise<boolean> {
+    const row = keyRow(key);
+    const [current] = await this.#get([row]);
+    const bounds = { gte: versionsFrom(row, lastEtcdRevisionOf(revision)), lt: versionRowsOf(row).lt };
+    const { entries } = await this.#scan({ ...bounds, limit: 1, bytesMax: 1 });
+    return [current, ...entries.map(([, stored]) => decodeVersion(stored).record)].some((record) => {
+      const header = record && decodeHeader(record);
+      return header?.revision === revision && header.changeIndex === changeIndex;
+    });
+  }
+
+  /** Like `#scan`, never settles once the node has stopped, since the store may be closed. */
+  #get(rows: readonly Row[]): Promise<readonly (Buffer | undefined)[]> {
+    return new Promise((resolve) => {
+      if (!this.#node.isStopped) this.#store.getMany(rows, resolve);
+    });
+  }
+
+  #scan(range: Range): Promise<Scan> {
+    return new Promise((resolve) => {
+      if (!this.#node.isStopped) this.#store.scan(range, resolve);
+    });
+  }
+}

@@ -1,0 +1,207 @@
+/**
+ * On the leader: finds expired keys, leases, sessions and waiters of locks, and proposes to delete
+ * them. Nothing is deleted until that entry is applied. It also proposes the purges of pending
+ * deletes, and the conversion of jobs from state format 6.
+ */
+
+import { encodeCommand } from '../../kv/codec/commands.js';
+import { KEY_BYTES_MAX } from '../../kv/codec/cursor.js';
+import { EXPIRE_KEYS_MAX } from '../../kv/command.js';
+import type { Check, Command } from '../../kv/command.js';
+import { DATE_ROWS, TTL_ROWS, dueRows, timeLeftMs, deadlineOfRow } from '../../kv/keys/deadlines.js';
+import { LEASE_DEADLINE_ROWS, dueLeaseRows, idOfDeadlineRow, leaseKeysRow } from '../../kv/keys/leases.js';
+import { WAITERS_ROWS, decodeWaiters, keyOfWaitersRow } from '../../kv/keys/waiters.js';
+import { CONVERSION_ROWS, queueOfRow } from '../../kv/queues/indexes.js';
+import { decodeCount, type Row, type RowBounds } from '../../kv/rows.js';
+import { SESSION_ROWS, clientIdOfRow, decodeSession } from '../../kv/sessions/session-rows.js';
+import { hasExpired } from '../../kv/sessions/sessions.js';
+import { keyOrderOf } from '../../kv/state-format.js';
+import type { Scan, StateStore } from '../../persistence/state-store.js';
+import type { Node } from '../../server/node/node.js';
+import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../server/node/scheduler.js';
+import { DueKeys } from './due-keys.js';
+
+/** A key expires late by at most this interval plus one commit. */
+const EVERY_MS = 100;
+const SESSIONS_EVERY_MS = 5000;
+const WAITERS_EVERY_MS = 5000;
+/** Sessions per entry: each has up to `SESSION_WINDOW` results, which are deleted as well. */
+const SESSIONS_MAX = 64;
+/** Keys of leases that are proposed before further ones are searched. */
+const KEYS_MAX = 1024;
+const PAGE_BYTES = 256 * 1024;
+const PAGE = { limit: KEYS_MAX, bytesMax: PAGE_BYTES };
+const LEASES_AT_ONCE = 16;
+/** The rows of one purge, for which a write may have to wait. */
+export const PURGE_ROWS = 500;
+/**
+ * The pause after each purge. It takes about as long itself, so a follower keeps up even if it is
+ * much slower than its leader.
+ */
+const PURGE_PAUSE_MS = 20;
+
+/** Runs until the node stops. */
+export function sweep(node: Node, store: StateStore, sessionsEveryMs = SESSIONS_EVERY_MS): void {
+  const propose = async (command: Command): Promise<boolean> =>
+    (await node.propose(encodeCommand(command))).status === 'applied';
+  const parts = { node, store, propose };
+  /** @param search returns whether there is more to do at once */
+  const sweepIndex = (rows: RowBounds, search: () => Promise<boolean>): void => {
+    node.schedule(EVERY_MS, async () => {
+      while (leads(node)) {
+        // A scan of the due rows alone would step over the deleted ones after them, time and again.
+        const waitMs = await findTimeToDeadline(parts, rows);
+        if (waitMs > 0) return waitMs;
+        if (!leads(node) || !(await search())) return NEXT_INTERVAL;
+      }
+      return UNTIL_CHANGE;
+    });
+  };
+  for (const rows of [TTL_ROWS, DATE_ROWS]) sweepIndex(rows, () => sweepKeys(parts, rows));
+  sweepIndex(LEASE_DEADLINE_ROWS, () => sweepLeases(parts));
+  node.schedule(sessionsEveryMs, () => (leads(node) ? sweepSessions(parts) : UNTIL_CHANGE));
+  node.schedule(WAITERS_EVERY_MS, () => (leads(node) ? sweepWaiters(parts) : UNTIL_CHANGE));
+  node.schedule(EVERY_MS, () => (leads(node) ? convertJobs(parts) : UNTIL_CHANGE));
+}
+
+/** Proposes one step at a time, so that clients are served in between. */
+async function convertJobs({ node, store, propose }: Parts): Promise<number> {
+  while (leads(node)) {
+    const { entries } = await scan(store, { ...CONVERSION_ROWS, ...PAGE, isHead: true });
+    if (entries.length === 0) break;
+    for (const [row] of entries)
+      if (!leads(node) || !(await propose({ op: 'convert-jobs', key: queueOfRow(row) })))
+        return NEXT_INTERVAL;
+  }
+  return UNTIL_CHANGE;
+}
+
+/** Proposes the purges of pending deletes, one at a time. Runs until the node stops. */
+export function purgeDeletes(node: Node, rowsMax = PURGE_ROWS): void {
+  let revision = 0;
+  node.schedule(PURGE_PAUSE_MS, () => {
+    const { pendingDeletes } = node;
+    // They take turns, so that a small one does not wait for a large one.
+    const next = pendingDeletes.find((one) => one.revision > revision) ?? pendingDeletes[0];
+    if (next === undefined || !leads(node)) return UNTIL_CHANGE;
+    ({ revision } = next);
+    return node.propose(encodeCommand({ op: 'purge', revision, rowsMax })).then(() => NEXT_INTERVAL);
+  });
+}
+
+/**
+ * 0 if a row is still there although it is due, so that a refused proposal is repeated. Log
+ * time may stand still meanwhile: then the sweeper wakes too early, and asks again.
+ */
+async function findTimeToDeadline({ node, store }: Parts, rows: RowBounds): Promise<number> {
+  const [first] = (await scan(store, { ...rows, limit: 1, bytesMax: 1, isHead: true })).entries;
+  if (first === undefined) return UNTIL_CHANGE;
+  if (rows === DATE_ROWS) await node.timekeeper?.prepareRead();
+  return timeLeftMs(deadlineOfRow(first[0]), node.now()) ?? 0;
+}
+
+/** One entry each: all keys of a lease are deleted at one revision. */
+async function sweepLeases({ node, store, propose }: Parts): Promise<boolean> {
+  const range = { ...dueLeaseRows(node.logTimeMs()), limit: LEASES_AT_ONCE, bytesMax: PAGE_BYTES };
+  const { entries, more } = await scan(store, range);
+  if (!leads(node)) return false;
+  const due = entries.map(([row]) => idOfDeadlineRow(row));
+  const counts = await new Promise<readonly (Buffer | undefined)[]>((resolve) =>
+    due.length === 0 ? resolve([]) : store.getMany(due.map(leaseKeysRow), resolve),
+  );
+  if (!leads(node)) return false;
+  // A write waits for all of these entries, so they end with the one that reaches `KEYS_MAX`.
+  let keys = 0;
+  const last = counts.findIndex((count) => (keys += decodeCount(count)) >= KEYS_MAX);
+  const ids = last < 0 ? due : due.slice(0, last + 1);
+  const areApplied = await Promise.all(ids.map((id) => propose({ op: 'end-lease', id, isExpired: true })));
+  return (more || ids.length < due.length) && areApplied.every(Boolean);
+}
+
+interface Parts {
+  readonly node: Node;
+  readonly store: StateStore;
+  /**
+   * Resolves with whether the command was applied; if not, the next search proposes it again.
+   */
+  readonly propose: (command: Command) => Promise<boolean>;
+}
+
+export function leads(node: Node): boolean {
+  return !node.isStopped && node.raftStatus.role === 'leader';
+}
+
+/**
+ * In rounds, each after the one before was decided, so that clients are served even if many keys
+ * expire at once.
+ */
+async function sweepKeys({ node, store, propose }: Parts, rows: RowBounds): Promise<boolean> {
+  const due = new DueKeys(
+    async (range) => (leads(node) ? scan(store, range) : { entries: [], more: false }),
+    keyOrderOf(node.stateFormat),
+  );
+  for (;;) {
+    const { keys, more } = await due.nextRound(dueRows(rows, node.now()));
+    const areApplied = await Promise.all(planExpiry(keys).map(propose));
+    if (!more || !areApplied.every(Boolean)) return false;
+  }
+}
+
+/** Entries stay far below the size of a message, even with the longest keys. */
+export function planExpiry(keys: readonly Check[]): Command[] {
+  const commands: Command[] = [];
+  const perEntry = Math.min(EXPIRE_KEYS_MAX, Math.floor(PAGE.bytesMax / KEY_BYTES_MAX));
+  for (let from = 0; from < keys.length; from += perEntry)
+    commands.push({ op: 'expire-keys', keys: keys.slice(from, from + perEntry) });
+  return commands;
+}
+
+/** Resolves with the time until the next session expires. */
+async function sweepSessions({ node, store, propose }: Parts): Promise<number> {
+  let firstEndMs = Infinity;
+  let from: { readonly gte: Row } | { readonly gt: Row } = SESSION_ROWS;
+  for (;;) {
+    const { entries, more } = await scan(store, { ...from, lt: SESSION_ROWS.lt, ...PAGE });
+    if (!leads(node)) return UNTIL_CHANGE;
+    const nowMs = node.logTimeMs();
+    const sessions = entries.map(([row, record]) => [row, decodeSession(record)] as const);
+    for (const [, { lastActiveMs, ttlMs }] of sessions)
+      firstEndMs = Math.min(firstEndMs, lastActiveMs + ttlMs);
+    const expired = sessions.filter(([, session]) => hasExpired(session, nowMs));
+    for (let at = 0; at < expired.length; at += SESSIONS_MAX) {
+      const clientIds = expired.slice(at, at + SESSIONS_MAX).map(([row]) => clientIdOfRow(row));
+      await propose({ op: 'expire-sessions', clientIds });
+      if (!leads(node)) return UNTIL_CHANGE;
+    }
+    const last = entries.at(-1);
+    if (!more || last === undefined) return firstEndMs - node.logTimeMs();
+    from = { gt: last[0] };
+  }
+}
+
+/**
+ * Only frees the rows of queues whose waiters are all dead, since every command of a lock skips
+ * such waiters anyway. Resolves with the time until the next queue may end.
+ */
+async function sweepWaiters({ node, store, propose }: Parts): Promise<number> {
+  let firstEndMs = Infinity;
+  let from: { readonly gte: Row } | { readonly gt: Row } = WAITERS_ROWS;
+  for (;;) {
+    const { entries, more } = await scan(store, { ...from, lt: WAITERS_ROWS.lt, ...PAGE });
+    if (!leads(node)) return UNTIL_CHANGE;
+    const ended: Command[] = [];
+    for (const [row, record] of entries) {
+      const endMs = Math.max(0, ...decodeWaiters(record, 0).map(({ deadlineMs }) => deadlineMs));
+      firstEndMs = Math.min(firstEndMs, endMs);
+      if (endMs <= node.logTimeMs()) ended.push({ op: 'unlock', key: keyOfWaitersRow(row) });
+    }
+    await Promise.all(ended.map(propose));
+    const last = entries.at(-1);
+    if (!more || last === undefined || !leads(node)) return firstEndMs - node.logTimeMs();
+    from = { gt: last[0] };
+  }
+}
+
+function scan(store: StateStore, range: Parameters<StateStore['scan']>[0]): Promise<Scan> {
+  return new Promise((resolve) => store.scan(range, resolve));
+}

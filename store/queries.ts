@@ -1,0 +1,174 @@
+/** What the reads of the service take, and what they return. */
+
+import type { LockSummary } from '../api/inspection/locks.js';
+import type { LeaseId } from '../kv/codec/integers.js';
+import type { KeyRange } from '../kv/key-order.js';
+import type { KeyChange } from '../kv/working-set.js';
+
+export interface StoredEntry {
+  readonly key: string;
+  readonly value: Buffer;
+  readonly revision: number;
+  /** Time left, as known here; absent: never expires; 0: about to expire. */
+  readonly ttlMs?: number;
+  /** Only if the key expires at a date; in ms since 1970. */
+  readonly expiresAt?: number;
+  /** Absent: only the revision is known. */
+  readonly version?: KeyVersion;
+  /** The size of a blob that was not read (`keysOnly`); `value` is empty then. */
+  readonly unreadBytes?: number;
+}
+
+/** The version of a key, as etcd's clients see it. */
+export interface KeyVersion {
+  /** The etcd revision of the latest write. */
+  readonly etcdRevision: number;
+  /** The etcd revision of the write that created the key. */
+  readonly etcdCreateRevision: number;
+  /** The writes of the key since it was created, 1 for a new key. */
+  readonly version: number;
+  /** The lease that the key is attached to; 0: none. */
+  readonly lease: LeaseId;
+}
+
+export interface LeaseInfo {
+  readonly id: LeaseId;
+  readonly ttlMs: number;
+  /** In log time; 0: its keys are about to be deleted. */
+  readonly ttlLeftMs: number;
+  readonly keyCount: number;
+}
+
+export interface ReadResult {
+  /** One for each key, in order; undefined if it does not exist. */
+  readonly entries: ReadonlyArray<StoredEntry | undefined>;
+  /** The applied index that the result reflects. */
+  readonly revision: number;
+  /** The result reflects all changes up to this etcd revision, and no entry in it is newer. */
+  readonly etcdRevision: number;
+}
+
+/** After this entry was applied or, with `commandIndex`, after this command of it. */
+export interface Moment {
+  readonly revision: number;
+  readonly commandIndex?: number;
+}
+
+export interface ListQuery {
+  readonly prefix?: string | undefined;
+  /** Inclusive. */
+  readonly start?: string | undefined;
+  /** Exclusive. */
+  readonly end?: string | undefined;
+  readonly limit: number;
+  readonly reverse: boolean;
+  /** Blobs are not read; see `unreadBytes`. */
+  readonly keysOnly: boolean;
+  /** Start after this key, in the direction of the listing. */
+  readonly after?: string | undefined;
+  /** The page ends with the entry by which keys and values reach this size, or at `limit`. */
+  readonly bytesMax: number;
+  /** Refuse the listing if the client may not read all of it, instead of leaving out the rest. */
+  readonly requiresFullAccess?: boolean;
+  /** The keys as they were then; `revision-compacted` if that is no longer known. */
+  readonly at?: Moment | undefined;
+  /** Without `at`: the keys at this revision if this node has it, else the current ones. */
+  readonly preferredRevision?: number | undefined;
+  /** Only the keys in these ranges, which are sorted and disjoint. */
+  readonly within?: readonly KeyRange[];
+  /** Keys that contain this after the prefix are returned as folders, which `limit` includes. */
+  readonly delimiter?: string | undefined;
+  /** The page ends after this many keys in folders, if need be within a folder. */
+  readonly countMax?: number | undefined;
+  /** Also count the keys, from the start of the page to the end of the range. `limit` may be 0. */
+  readonly count?: boolean;
+  /** Ends a long count whose client has left. */
+  readonly signal?: Pick<AbortSignal, 'aborted'>;
+}
+
+/** The keys of a listing that are the same up to the first delimiter after its prefix. */
+export interface Folder {
+  /** Ends with the delimiter. */
+  readonly prefix: string;
+  readonly count: number;
+  /** The size of their keys and values. */
+  readonly bytes: number;
+  /** The page ends within it (`countMax`). */
+  readonly partial?: true;
+}
+
+export interface ListResult extends Omit<ReadResult, 'entries'> {
+  readonly entries: readonly StoredEntry[];
+  /** With `delimiter`. */
+  readonly folders?: readonly Folder[] | undefined;
+  readonly more: boolean;
+  /** The `after` of the next page; undefined if this one is empty. */
+  readonly lastKey?: string | undefined;
+  /** With `count`. */
+  readonly count?: number | undefined;
+}
+
+export interface KeyHistoryQuery {
+  readonly key: string;
+  readonly limit: number;
+  /** The `next` of an earlier page. */
+  readonly from?: KeyHistoryCursor | undefined;
+}
+
+/** Names a version, and whether the page begins with its deletion. */
+export interface KeyHistoryCursor {
+  readonly etcdRevision: number;
+  readonly changeIndex: number;
+  readonly withDeletion: boolean;
+}
+
+export interface KeyHistoryItem extends Pick<KeyChange, 'kind'> {
+  readonly revision: number;
+  /** The wall-clock time, if the history still has that revision. */
+  readonly timeMs: number | undefined;
+  /** Only for a `put`. */
+  readonly entry: StoredEntry | undefined;
+}
+
+export interface KeyHistory {
+  readonly items: readonly KeyHistoryItem[];
+  /** Undefined on the last page. */
+  readonly next: KeyHistoryCursor | undefined;
+}
+
+export interface LeasePageQuery {
+  readonly limit: number;
+  /** The last lease of the previous page. */
+  readonly after?: LeaseId | undefined;
+  /** Only such keys are counted, and leases without one are left out. */
+  readonly isVisible?: ((key: string) => boolean) | undefined;
+  /** Ends the search for such keys, which may read all that are on leases, once its client left. */
+  readonly signal?: Pick<AbortSignal, 'aborted'>;
+}
+
+export interface LeasePage {
+  readonly leases: readonly (LeaseInfo & { readonly firstKeys: readonly string[] })[];
+  /** The `after` of the next page; undefined on the last one. */
+  readonly next: LeaseId | undefined;
+}
+
+/** Names a lock; one of each kind may have the same name. */
+export type LockId = Pick<LockSummary, 'name' | 'kind'>;
+
+export interface LockPageQuery {
+  /** Of the keys of the locks. */
+  readonly prefix: string;
+  readonly limit: number;
+  /** The last lock of the previous page. */
+  readonly after?: LockId | undefined;
+  /** A lock is left out unless this holds for all keys that decide who holds it. */
+  readonly isVisible?: ((keys: KeyRange) => boolean) | undefined;
+}
+
+export interface LockPage {
+  readonly locks: readonly LockSummary[];
+  /** The `after` of the next page; undefined on the last one. */
+  readonly next: LockId | undefined;
+  /** False if the search has met a limit, or if a lock with too many keys was left out. */
+  readonly isComplete: boolean;
+}

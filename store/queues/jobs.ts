@@ -1,0 +1,150 @@
+/** Reads jobs: one by its id, its steps, and those in one state. */
+
+import { keyRow } from '../../kv/key-order.js';
+import { decodeListed, listRows } from '../../kv/queues/index-rows.js';
+import { keyIn } from '../../kv/queues/layout.js';
+import { decodeFailures, decodeStoredJob, hasEnded } from '../../kv/queues/records.js';
+import { decodeSteps, stepKeys, type StepRecord } from '../../kv/queues/step-records.js';
+import type { StoredEntry } from '../queries.js';
+import type { Reader } from '../reads/reader.js';
+import { ServiceError } from '../../api/service-error.js';
+import { isOlderCursor, listOlderJobs, readOlderClaims, type Listed } from './older-jobs.js';
+import type { JobProgress } from '../../server/service/queues/polls/queue-waiters.js';
+import { readSummary, type ReadParts } from './stats.js';
+import type {
+  FoundJob,
+  JobPage,
+  JobPageQuery,
+  JobQuery,
+  JobWithFailures,
+} from '../../server/service/queues/types.js';
+
+/** A page ends once the values of its jobs have this size. */
+const PAGE_BYTES = 1024 * 1024;
+/** Keys are read a few at a time, since their sizes are not known before. */
+const KEYS_AT_ONCE = 32;
+
+function decodeFound(id: string, entry: StoredEntry | undefined): FoundJob | undefined {
+  const job = entry && decodeStoredJob(id, entry.value);
+  if (job === undefined || (hasEnded(job) && entry?.ttlMs === 0)) return undefined;
+  return { ...job, ttlMs: entry?.ttlMs, expiresAt: entry?.expiresAt };
+}
+
+async function readRecords(reader: Reader, queue: string, ids: readonly string[]) {
+  const { entries } = await reader.get(ids.map((id) => keyIn(queue, 'records', id)));
+  return ids.map((id, at) => decodeFound(id, entries[at]));
+}
+
+export async function readJob(parts: ReadParts, { key, id }: JobQuery): Promise<JobWithFailures | undefined> {
+  const { hasOlderKeys } = await readSummary(parts, key);
+  const keys = (['records', 'jobs', 'results', 'failures'] as const).map((folder) => keyIn(key, folder, id));
+  const [record, value, result, failures] = (await parts.reader.get(keys)).entries;
+  if (hasOlderKeys && record === undefined && value !== undefined)
+    throw new ServiceError(
+      'upgrade-pending',
+      'this job of an earlier release is not converted yet; try again',
+    );
+  const job = decodeFound(id, record);
+  return (
+    job && {
+      ...job,
+      ...(job.hasValueKey === true && { value: value?.value }),
+      ...(job.hasResultKey === true && { result: result?.value }),
+      failures: job.hasFailures === true ? decodeFailures(failures?.value) : [],
+    }
+  );
+}
+
+/** The record names the keys of the steps, so it is read again together with them. */
+export async function readSteps({ reader }: ReadParts, { key, id }: JobQuery): Promise<StepRecord[]> {
+  for (let keys: string[] = []; ;) {
+    const [record, ...buckets] = (await reader.get([keyIn(key, 'records', id), ...keys])).entries;
+    const job = decodeFound(id, record);
+    const named = job === undefined ? [] : stepKeys(key, job);
+    if (named.join() === keys.join())
+      return buckets.flatMap((bucket) => decodeSteps(bucket?.value)).sort((a, b) => a.number - b.number);
+    keys = named;
+  }
+}
+
+export async function readProgress(
+  parts: ReadParts,
+  queue: string,
+  ids: readonly string[],
+): Promise<JobProgress[]> {
+  const { reader } = parts;
+  const { hasOlderKeys } = await readSummary(parts, queue);
+  const progress: JobProgress[] = [];
+  for (let from = 0; from < ids.length; from += KEYS_AT_ONCE) {
+    const some = ids.slice(from, from + KEYS_AT_ONCE);
+    // In this order, so that a job that is converted meanwhile is found.
+    const claims = hasOlderKeys ? await readOlderClaims(reader, queue, some) : [];
+    const values = hasOlderKeys
+      ? await reader.state.get(some.map((id) => keyRow(keyIn(queue, 'jobs', id))))
+      : [];
+    for (const [at, job] of (await readRecords(reader, queue, some)).entries())
+      progress.push(
+        job === undefined
+          ? { claim: claims[at], hasEnded: values[at] === undefined }
+          : { claim: job.claim, hasEnded: hasEnded(job) || job.state === 'dead' },
+      );
+  }
+  return progress;
+}
+
+/** Jobs that are not converted yet come first. So none is missed, but one may be listed twice. */
+export async function readJobPage(parts: ReadParts, query: JobPageQuery): Promise<JobPage> {
+  const { reader } = parts;
+  const { key, state } = query;
+  let { after } = query;
+  let isOlder =
+    after === undefined ? (await readSummary(parts, key)).hasOlderKeys : isOlderCursor(key, state, after);
+  const jobs: FoundJob[] = [];
+  for (let [left, bytes] = [query.limit, 0]; left > 0 && bytes < PAGE_BYTES;) {
+    const part = { key, state, after, limit: Math.min(left, KEYS_AT_ONCE / 2) };
+    const { listed, more } = await (isOlder ? listOlderJobs : listJobs)(reader, part);
+    for (const job of await addValues(
+      reader,
+      key,
+      listed.flatMap((one) => one.job ?? []),
+    )) {
+      jobs.push(job);
+      bytes += job.value?.length ?? 0;
+    }
+    left -= listed.length;
+    if (more) after = listed.at(-1)?.next;
+    else if (isOlder && (await readSummary(parts, key)).counts[state] > 0)
+      [isOlder, after] = [false, INDEX_CURSOR];
+    else return { jobs, next: undefined };
+  }
+  return { jobs, next: after };
+}
+
+/** A cursor within the index is this mark, and then the end of a row in hexadecimal. */
+const INDEX_CURSOR = '#';
+
+async function listJobs(reader: Reader, { key, state, limit, after = INDEX_CURSOR }: JobPageQuery) {
+  const rows = listRows(key, state);
+  const suffix = Buffer.from(after.slice(INDEX_CURSOR.length), 'hex').toString('latin1');
+  const from = suffix === '' ? { isHead: true } : { gt: rows.gte + suffix };
+  const { entries, more } = await reader.state.scan({ ...rows, ...from, limit, bytesMax: Infinity });
+  const jobs = await readRecords(
+    reader,
+    key,
+    entries.map(([, record]) => decodeListed(record).id),
+  );
+  const listed = entries.map(([row], at): Listed => ({
+    job: jobs[at]?.state === state ? jobs[at] : undefined,
+    next: INDEX_CURSOR + Buffer.from(row.slice(rows.gte.length), 'latin1').toString('hex'),
+  }));
+  return { listed, more };
+}
+
+/** A dead job without its value is still listed, since somebody has to remove it. */
+async function addValues(reader: Reader, queue: string, jobs: readonly FoundJob[]): Promise<FoundJob[]> {
+  const large = jobs.filter(({ hasValueKey }) => hasValueKey === true);
+  const { entries } = await reader.get(large.map(({ id }) => keyIn(queue, 'jobs', id)));
+  return jobs
+    .map((job) => ({ ...job, value: job.value ?? entries[large.indexOf(job)]?.value }))
+    .filter(({ value, state }) => value !== undefined || state === 'dead');
+}

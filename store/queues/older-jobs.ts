@@ -1,0 +1,35 @@
+/**
+ * Reads the jobs in the layout of state format 6: during an upgrade, and until they are converted.
+ */
+
+import type { JobState } from '../../api/types.js';
+import { folderPrefix, keyIn } from '../../kv/queues/layout.js';
+import { decodeJob } from '../../kv/queues/records.js';
+import type { Reader } from '../reads/reader.js';
+import type { FoundJob, JobPageQuery } from '../../server/service/queues/types.js';
+
+export interface Listed {
+  /** Undefined if it has left the list meanwhile. */
+  readonly job: FoundJob | undefined;
+  /** Where the list goes on after it. */
+  readonly next: string;
+}
+
+export async function listOlderJobs(reader: Reader, { key, state, limit, after }: JobPageQuery) {
+  const page = { prefix: folderPrefix(key, state), after, limit, bytesMax: 1024 * 1024 };
+  const { entries, more } = await reader.list({ ...page, reverse: false, keysOnly: false });
+  const listed = entries.map(({ key: next, value, ttlMs, expiresAt }): Listed => {
+    const record = decodeJob(value);
+    return { job: record && { ...record, state, ttlMs, expiresAt, hasValueKey: true }, next };
+  });
+  return { listed, more };
+}
+
+export function isOlderCursor(queue: string, state: JobState, cursor: string): boolean {
+  return cursor.startsWith(folderPrefix(queue, state));
+}
+
+export async function readOlderClaims(reader: Reader, queue: string, ids: readonly string[]) {
+  const { entries } = await reader.get(ids.map((id) => keyIn(queue, 'active', id)));
+  return entries.map((entry) => entry && decodeJob(entry.value)?.claim);
+}

@@ -1,0 +1,141 @@
+/** Finds queues, and counts their jobs. */
+
+import { JOBS_MAX, JOB_STATES } from '../../api/queues.js';
+import type { QueueMinute, QueueStats } from '../../api/types.js';
+import { keyRow, prefixRows } from '../../kv/key-order.js';
+import { decodeListed, minutesRow, readyRows, summaryRow } from '../../kv/queues/index-rows.js';
+import { queueOfRow, queueRow, queueRows } from '../../kv/queues/indexes.js';
+import { folderPrefix, type Folder } from '../../kv/queues/layout.js';
+import {
+  countJobs,
+  decodeSummary,
+  findCapacity,
+  findUnpurged,
+  listMinutes,
+  type QueueSummary,
+} from '../../kv/queues/summary.js';
+import { supports } from '../../kv/state-format.js';
+import type { Node } from '../../server/node/node.js';
+import type { TimeOfDay } from '../../server/node/time-of-day/time-of-day.js';
+import type { Reader } from '../reads/reader.js';
+import { listOlderJobs } from './older-jobs.js';
+import type { Supply } from '../../server/service/queues/polls/queue-waiters.js';
+import type { QueuePage, QueuePageQuery } from '../../server/service/queues/types.js';
+
+export interface ReadParts {
+  readonly node: Pick<Node, 'stateFormat' | 'pendingDeletes' | 'logTimeMs'>;
+  readonly reader: Reader;
+  readonly timeOfDay: Pick<TimeOfDay, 'read'>;
+}
+
+/** A purge changes what can be claimed, without a change of any key. */
+const PURGE_RECOUNT_MS = 250;
+const QUEUES_AT_ONCE = 16;
+
+export async function readSummary({ node, reader }: ReadParts, queue: string): Promise<QueueSummary> {
+  if (!supports(node.stateFormat, 'jobRecords')) return { ...decodeSummary(undefined), hasOlderKeys: true };
+  const [record, ownKey] = await reader.state.get([summaryRow(queue), keyRow(queue)]);
+  const summary = decodeSummary(record);
+  // The summary learns of a large delete only later.
+  return summary.hasKey && ownKey === undefined ? decodeSummary(undefined) : summary;
+}
+
+/** Also tells the store where the folder begins, so that later scans skip its deleted rows. */
+async function countUpTo({ state }: Reader, prefix: string, limit: number): Promise<number> {
+  return (await state.scan({ ...prefixRows(prefix), limit, bytesMax: Infinity })).entries.length;
+}
+
+async function countKeys(reader: Reader, queue: string, folder: Folder): Promise<number> {
+  const prefix = folderPrefix(queue, folder);
+  if ((await countUpTo(reader, prefix, 1)) === 0) return 0;
+  const page = await reader.list({
+    prefix,
+    limit: 0,
+    count: true,
+    reverse: false,
+    keysOnly: true,
+    bytesMax: 1,
+  });
+  return page.count ?? 0;
+}
+
+export async function readSupply(parts: ReadParts, queue: string): Promise<Supply> {
+  const { node, reader } = parts;
+  const summary = await readSummary(parts, queue);
+  const counts = countJobs(summary, queue, node.pendingDeletes);
+  const older = summary.hasOlderKeys ? await countUpTo(reader, folderPrefix(queue, 'waiting'), JOBS_MAX) : 0;
+  counts.waiting += older;
+  const { count, waitMs } = findCapacity(
+    { ...summary, counts, ready: [...summary.ready, [0, older]] },
+    node.logTimeMs(),
+  );
+  const isPurging = node.pendingDeletes.length > 0 && counts.waiting > 0;
+  return { count, growsInMs: isPurging ? PURGE_RECOUNT_MS : waitMs };
+}
+
+export async function readStats(parts: ReadParts, key: string): Promise<QueueStats> {
+  const { node, reader, timeOfDay } = parts;
+  const summary = await readSummary(parts, key);
+  const { completed, failed, settings, hasOlderKeys } = summary;
+  const counts = countJobs(summary, key, node.pendingDeletes);
+  if (hasOlderKeys) for (const state of JOB_STATES) counts[state] += await countKeys(reader, key, state);
+  const queuedAt = await findOldest(parts, key, summary);
+  return {
+    key,
+    ...counts,
+    schedules: await countKeys(reader, key, 'schedules'),
+    oldestAgeMs: queuedAt === Infinity ? null : Math.max(0, Math.round((await timeOfDay.read()) - queuedAt)),
+    ...(supports(node.stateFormat, 'jobRecords') && { completed, failed }),
+    ...settings,
+  };
+}
+
+/** Of the first ready job of each priority, the time at which the earliest began to wait. */
+async function findOldest({ node, reader }: ReadParts, key: string, summary: QueueSummary): Promise<number> {
+  const after = findUnpurged(summary, key, node.pendingDeletes)?.lastSequence;
+  let queuedAt = Infinity;
+  for (const [priority] of summary.ready) {
+    const range = { ...readyRows(key, priority, after), limit: 1, bytesMax: 1, isHead: true };
+    const [first] = (await reader.state.scan(range)).entries;
+    if (first !== undefined) queuedAt = Math.min(queuedAt, decodeListed(first[1]).queuedAt);
+  }
+  if (!summary.hasOlderKeys) return queuedAt;
+  const { listed } = await listOlderJobs(reader, { key, state: 'waiting', limit: 1 });
+  return Math.min(queuedAt, listed[0]?.job?.queuedAt ?? Infinity);
+}
+
+export async function readMinutes(parts: ReadParts, key: string): Promise<QueueMinute[]> {
+  const summary = await readSummary(parts, key);
+  const [record] = summary.minute === null ? [] : await parts.reader.state.get([minutesRow(key)]);
+  return listMinutes(summary, record, await parts.timeOfDay.read());
+}
+
+export async function readQueuePage(
+  parts: ReadParts,
+  { prefix, limit, after, isVisible = () => true }: QueuePageQuery,
+): Promise<QueuePage> {
+  const { state } = parts.reader;
+  const keys: string[] = [];
+  let from = after === undefined ? {} : { gt: queueRow(after) };
+  while (keys.length <= limit) {
+    const { entries, more } = await state.scan({
+      ...queueRows(prefix),
+      ...from,
+      limit: 1000,
+      bytesMax: Infinity,
+    });
+    const visible = entries.map(([row]) => queueOfRow(row)).filter(isVisible);
+    // The index learns of a large delete only later.
+    const records = await state.get(visible.map(keyRow));
+    keys.push(...visible.filter((_, at) => records[at] !== undefined));
+    const last = entries.at(-1);
+    if (!more || last === undefined) break;
+    from = { gt: last[0] };
+  }
+  const queues: QueueStats[] = [];
+  for (let at = 0; at < limit && at < keys.length; at += QUEUES_AT_ONCE) {
+    const some = keys.slice(at, Math.min(at + QUEUES_AT_ONCE, limit));
+    queues.push(...(await Promise.all(some.map((key) => readStats(parts, key)))));
+  }
+  return { queues, more: keys.length > limit };
+}

@@ -1,0 +1,220 @@
+/**
+ * Reads ranges of keys for every API: a page, its folders, and the count, at the current revision
+ * or an earlier one. Rows stream past; only those of the page are kept
+ * (`docs/internals/state-machine.md`).
+ */
+
+import type { KeyOrder } from '../../kv/key-order.js';
+import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
+import { intersect, rowsUnder, type Row, type RowBounds } from '../../kv/rows.js';
+import { keyOrderOf } from '../../kv/state-format.js';
+import { overlaps } from '../../kv/large-entries/pending-deletes.js';
+import type { StateRow } from '../../persistence/state-store.js';
+import type { Index } from '../../raft/entry.js';
+import { ServiceError, shuttingDown } from '../../api/service-error.js';
+import { decodeEntries, retryOnMissingBlob, type MissingBlob } from './entries.js';
+import { splitAfter } from '../history/versions.js';
+import { scanAt, walkAt } from '../history/past-reads.js';
+import type { ListQuery, ListResult, Moment } from '../queries.js';
+import { whenContinued, type ReaderNode, type StateReads } from './state-reads.js';
+import { Page } from './page.js';
+import { RangeCounter } from '../counts/range-counter.js';
+
+/** The rows of the query, as disjoint ranges in the order in which they are read. */
+export function rowRangesOf(query: ListQuery, order: KeyOrder): readonly RowBounds[] {
+  const { prefix = '', after, reverse, within = [{}] } = query;
+  const bounds = [order.prefixRows(prefix), order.rangeRows(query)];
+  if (after !== undefined) bounds.push(order.rangeRows(reverse ? { end: after } : { start: `${after}\0` }));
+  const ranges = within
+    .map((part) => bounds.reduce(intersect, order.rangeRows(part)))
+    .filter(({ gte, lt }) => gte < lt);
+  return reverse ? ranges.reverse() : ranges;
+}
+
+/** One attempt at a query. */
+interface Attempt {
+  readonly query: ListQuery;
+  /** Undefined: the current keys. */
+  readonly at: Moment | undefined;
+  /** Counts by reading every row with the page, which is slow, but needs no history. */
+  readonly isPlain: boolean;
+}
+
+/** Where the rows that were offered to a page have ended. */
+interface Walk {
+  readonly at: Moment;
+  /** The unread rows of the last folder, if it is quicker to count them. */
+  readonly largeFolder: RowBounds | undefined;
+}
+
+export class RangeReader {
+  readonly #state: StateReads;
+  readonly #node: ReaderNode;
+  readonly #counter: RangeCounter;
+
+  constructor(state: StateReads, node: ReaderNode) {
+    this.#state = state;
+    this.#node = node;
+    this.#counter = new RangeCounter(state, node);
+  }
+
+  async list(query: ListQuery): Promise<ListResult> {
+    const { at, within = [] } = query;
+    const { appliedIndex } = this.#node;
+    if (at !== undefined) {
+      if (at.revision <= appliedIndex) return this.#listAt(query, at);
+      const message = `there is no revision ${at.revision} yet; the newest is ${appliedIndex}`;
+      throw new ServiceError('bad-request', message);
+    }
+    // Several ranges are several scans, which only a revision holds together. That goes for the
+    // parts around a pending delete, too.
+    const preferred =
+      query.preferredRevision ?? (within.length > 1 || this.#meetsDelete(query) ? appliedIndex : Infinity);
+    const listCurrent = (isPlain: boolean): Promise<ListResult> =>
+      retryOnMissingBlob(() => this.#read({ query, at: undefined, isPlain }));
+    const found =
+      (preferred <= appliedIndex
+        ? await unlessCompacted(this.#listAt(query, { revision: preferred }))
+        : undefined) ?? (await unlessCompacted(listCurrent(false)));
+    return found ?? listCurrent(true);
+  }
+
+  #meetsDelete(query: ListQuery): boolean {
+    const { pendingDeletes, stateFormat } = this.#node;
+    return pendingDeletes.some((one) =>
+      rowRangesOf(query, keyOrderOf(stateFormat)).some((range) => overlaps(one, range)),
+    );
+  }
+
+  async #listAt(query: ListQuery, at: Moment): Promise<ListResult> {
+    const found = await this.#read({ query, at, isPlain: false });
+    if (!('missingBlob' in found)) return found;
+    throw new ServiceError('revision-compacted', `a value of revision ${at.revision} is no longer kept`);
+  }
+
+  async #read(attempt: Attempt): Promise<ListResult | MissingBlob> {
+    const { query, at, isPlain } = attempt;
+    const { appliedIndex, newestChange, stateFormat } = this.#node;
+    const order = keyOrderOf(stateFormat);
+    const ranges = rowRangesOf(query, order);
+    const page = new Page(query, order);
+    const revision = await this.#fill(page, ranges, attempt);
+    // A scan that a large entry has overtaken sees its deletions, or some of them.
+    if (at === undefined && this.#node.continuedIndex > appliedIndex) {
+      await whenContinued(this.#node);
+      return this.list(query);
+    }
+    // A count promises its revision to later pages, so the newest change must be the one it saw.
+    if (query.count === true && at === undefined && revision > appliedIndex && newestChange.revision > 0)
+      return this.list({ ...query, preferredRevision: this.#node.appliedIndex });
+    let count = query.count === true ? page.keysSeen : undefined;
+    if (count !== undefined && page.more && !isPlain)
+      count = await this.#count(query, ranges, at ?? { revision });
+    this.#checkWanted(query);
+    // An upgrade of the state may have reordered the rows.
+    if (this.#node.stateFormat !== stateFormat) return this.#read(attempt);
+
+    const { rows, more, lastKey } = page;
+    const blobs = query.keysOnly ? undefined : await this.#state.blobs(rows.map(([, record]) => record));
+    const entries = decodeEntries(rows, order, blobs, query.at ? undefined : this.#node.now());
+    if ('missingBlob' in entries) return entries;
+    const etcdRevision = entries.reduce(
+      (newest, { version }) => Math.max(newest, version?.etcdRevision ?? 0),
+      etcdRevisionOf(newestChange),
+    );
+    const folders = query.delimiter === undefined ? undefined : page.folders;
+    return { entries, folders, more, lastKey, count, revision, etcdRevision };
+  }
+
+  /** Resolves with the oldest revision that was read. */
+  async #fill(page: Page, ranges: readonly RowBounds[], attempt: Attempt): Promise<Index> {
+    let revision: Index | undefined;
+    for (const bounds of ranges) {
+      // One more row than the page tells whether there are more.
+      let part = await this.#walk(page, bounds, attempt, attempt.query.limit + 1);
+      revision ??= part.at.revision;
+      while (part.largeFolder !== undefined) {
+        const { at, largeFolder } = part;
+        await this.#countFolder(page, largeFolder, attempt.query, at);
+        const rest = attempt.query.reverse
+          ? { ...bounds, lt: largeFolder.gte }
+          : { ...bounds, gte: largeFolder.lt };
+        if (rest.gte >= rest.lt) break;
+        // The next folder may be large as well, and then takes one row.
+        part = await this.#walk(page, rest, { ...attempt, at }, 1);
+      }
+      if (page.more && !readsAllRows(attempt)) break;
+    }
+    return revision ?? this.#node.appliedIndex;
+  }
+
+  /** Offers rows to the page until it is full, or until it has begun a large folder. */
+  async #walk(page: Page, bounds: RowBounds, attempt: Attempt, firstRows: number): Promise<Walk> {
+    const { query, at, isPlain } = attempt;
+    const { reverse } = query;
+    const readsAll = readsAllRows(attempt);
+    const skipsFolders = !isPlain && query.countMax === undefined;
+    let folder: Row | undefined;
+    let largeFolder: RowBounds | undefined;
+    const visit = (row: StateRow): boolean => {
+      if (this.#isAbandoned(query)) return false;
+      const before = folder;
+      folder = page.add(row);
+      if (folder !== undefined && folder !== before && skipsFolders) {
+        const unread = intersect(rowsUnder(folder), splitAfter(bounds, row[0], reverse).rest);
+        if (this.#counter.savesRows(unread)) largeFolder = unread;
+      }
+      return largeFolder === undefined && (readsAll || !page.more);
+    };
+    const limit = readsAll || query.delimiter !== undefined ? Infinity : firstRows;
+    const range = { ...bounds, reverse, limit, bytesMax: Infinity, visit };
+    if (at !== undefined) await walkAt(this.#state, range, at, firstRows);
+    const moment = at ?? {
+      revision: (await this.#state.scanKeys(range, this.#node.pendingDeletes)).applied.index,
+    };
+    this.#checkWanted(query);
+    return { at: moment, largeFolder };
+  }
+
+  /** A cursor names a key, so the last one of the folder is read too. */
+  async #countFolder(page: Page, bounds: RowBounds, query: ListQuery, at: Moment): Promise<void> {
+    const [usage, { entries }] = await Promise.all([
+      this.#counter.count({ bounds, at, isAbandoned: () => this.#isAbandoned(query) }),
+      scanAt(this.#state, { ...bounds, reverse: !query.reverse, limit: 1, bytesMax: 1 }, at),
+    ]);
+    page.addRest(usage, entries[0]?.[0]);
+  }
+
+  async #count(query: ListQuery, ranges: readonly RowBounds[], at: Moment): Promise<number> {
+    const isAbandoned = (): boolean => this.#isAbandoned(query);
+    let count = 0;
+    for (const bounds of ranges) {
+      const pagedTo = query.limit === 0 ? undefined : query.reverse ? bounds.gte : bounds.lt;
+      count += (await this.#counter.count({ bounds, at, pagedTo, isAbandoned })).keys;
+    }
+    return count;
+  }
+
+  #isAbandoned({ signal }: ListQuery): boolean {
+    return this.#node.isStopped || signal?.aborted === true;
+  }
+
+  #checkWanted(query: ListQuery): void {
+    if (this.#node.isStopped) throw shuttingDown();
+    if (this.#isAbandoned(query))
+      throw new ServiceError('timeout', 'the client no longer waits for the listing');
+  }
+}
+
+function readsAllRows({ query, isPlain }: Attempt): boolean {
+  return isPlain && query.count === true;
+}
+
+async function unlessCompacted<T>(read: Promise<T>): Promise<T | undefined> {
+  try {
+    return await read;
+  } catch (error) {
+    if (error instanceof ServiceError && error.code === 'revision-compacted') return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,132 @@
+/** Reads rows of the state. */
+
+import { shuttingDown } from '../../api/service-error.js';
+import { blobRowOf, decodeHeader } from '../../kv/keys/records.js';
+import { isKeyRow, type Row, type RowBounds } from '../../kv/rows.js';
+import {
+  PENDING_DELETES_ROW,
+  decodePendingDeletes,
+  deletesThrough,
+  findDelete,
+  hideDeleted,
+  type PendingDelete,
+} from '../../kv/large-entries/pending-deletes.js';
+import type { Range, Scan, StateRow, StateStore } from '../../persistence/state-store.js';
+import type { Node } from '../../server/node/node.js';
+import type { Blobs } from './entries.js';
+
+type Values = ReadonlyArray<Buffer | undefined>;
+
+const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
+
+/** The parts of a node that a reader needs. */
+export type ReaderNode = Pick<
+  Node,
+  | 'appliedIndex'
+  | 'isStopped'
+  | 'keyCounts'
+  | 'now'
+  | 'newestChange'
+  | 'stateFormat'
+  | 'continuedIndex'
+  | 'pendingDeletes'
+  | 'whenApplied'
+>;
+
+const CONTINUED_WAIT_MS = 1000;
+
+/** For a read that a large entry has overtaken, before it is repeated. */
+export function whenContinued(node: ReaderNode): Promise<unknown> {
+  return node.whenApplied(node.continuedIndex, CONTINUED_WAIT_MS);
+}
+
+/**
+ * Leaves out the keys of pending deletes, except in the methods for stored rows. Rejects with
+ * `shutting-down` once the node has stopped, since the store may be closed then.
+ */
+export class StateReads {
+  readonly #store: Pick<StateStore, 'scan' | 'getMany'>;
+  readonly #node: Pick<Node, 'isStopped'>;
+
+  constructor(store: Pick<StateStore, 'scan' | 'getMany'>, node: Pick<Node, 'isStopped'>) {
+    this.#store = store;
+    this.#node = node;
+  }
+
+  scan(range: Range): Promise<Scan> {
+    if (!isKeyRow(range.gte ?? range.gt ?? '')) return this.scanStored(range);
+    return this.pendingDeletes().then((pending) => this.scanKeys(range, pending));
+  }
+
+  /** A large delete that is applied meanwhile may be seen in part; see `Node.continuedIndex`. */
+  async scanKeys(range: Range, pending: readonly PendingDelete[]): Promise<Scan> {
+    if (pending.length === 0) return this.scanStored(range);
+    const entries: StateRow[] = [];
+    const { limit, bytesMax, visit: take = (row) => entries.push(row) > 0 } = range;
+    let [rows, bytes] = [0, 0];
+    const visit = (row: StateRow): boolean => {
+      if (findDelete(pending, ...row) !== undefined) return true;
+      if (rows >= limit || bytes >= bytesMax) return false;
+      rows += 1;
+      bytes += row[0].length + row[1].length;
+      return take(row);
+    };
+    return { ...(await this.scanStored({ ...range, limit: Infinity, bytesMax: Infinity, visit })), entries };
+  }
+
+  /** @param revision the keys of later deletes are not left out */
+  get(rows: readonly Row[], revision = Infinity): Promise<Values> {
+    if (!rows.some(isKeyRow)) return this.getStored(rows);
+    return this.#ask((done) =>
+      this.#store.getMany([...rows, PENDING_DELETES_ROW], (records) =>
+        done(hideDeleted(deletesThrough(decodePendingDeletes(records.at(-1)), revision), rows, records)),
+      ),
+    );
+  }
+
+  async pendingDeletes(): Promise<readonly PendingDelete[]> {
+    return decodePendingDeletes((await this.getStored([PENDING_DELETES_ROW]))[0]);
+  }
+
+  scanStored(range: Range): Promise<Scan> {
+    // Any range of keys may be somebody's queue, or begin with a prefix that was deleted.
+    const hinted = isKeyRow(range.gte ?? '') ? { ...range, isHead: true } : range;
+    return this.#ask((done) => this.#store.scan(hinted, done));
+  }
+
+  getStored(rows: readonly Row[]): Promise<Values> {
+    return this.#ask((done) => (rows.length === 0 ? done([]) : this.#store.getMany(rows, done)));
+  }
+
+  /** The blobs that these records refer to. */
+  async blobs(records: Values): Promise<Blobs> {
+    const all = records
+      .map((record) => record && blobRowOf(decodeHeader(record)))
+      .filter((row) => row !== undefined);
+    // The store would make a copy for each request that reads the same key.
+    const rows = all.length > 1 ? [...new Set(all)] : all;
+    const values = await this.get(rows);
+    return new Map(rows.map((row, at) => [row, values[at]]));
+  }
+
+  async all(bounds: RowBounds): Promise<readonly StateRow[]> {
+    const found: StateRow[] = [];
+    await this.forEach(bounds, (row) => found.push(row));
+    return found;
+  }
+
+  /** Holds only one page of the rows in memory. */
+  async forEach({ gte, lt }: RowBounds, visit: (row: StateRow) => void): Promise<void> {
+    for (let range: Range = { gte, lt, ...PAGE }; ;) {
+      const { entries, more } = await this.scan(range);
+      for (const row of entries) visit(row);
+      const last = entries.at(-1);
+      if (!more || last === undefined) return;
+      range = { ...range, gt: last[0] };
+    }
+  }
+
+  #ask<T>(begin: (done: (answer: T) => void) => void): Promise<T> {
+    return this.#node.isStopped ? Promise.reject(shuttingDown()) : new Promise(begin);
+  }
+}

@@ -1,0 +1,160 @@
+/** Reads the state that a replay has built: as a backup for new nodes, or as keys. */
+
+import { dateOfDeadline } from '../kv/keys/deadlines.js';
+import { blobRowOf, decodeHeader, inlineValue, leaseOf } from '../kv/keys/records.js';
+import { restoreFilter } from '../kv/restore.js';
+import { WALL_CLOCK_ROW, decodeTime, isKeyRow } from '../kv/rows.js';
+import { FIRST_FORMAT, keyOrderOf } from '../kv/state-format.js';
+import {
+  PENDING_DELETES_ROW,
+  decodePendingDeletes,
+  findDelete,
+} from '../kv/large-entries/pending-deletes.js';
+import type { WrappingKey } from '../persistence/encryption/key-ring.js';
+import type { Range, StateRow } from '../persistence/state-store.js';
+import { skippedTables } from '../snapshot/content/content.js';
+import { encryptedBackup } from '../snapshot/encryption/encrypted-backup.js';
+import { SnapshotEncoder, encodeRows, type SnapshotHeader } from '../snapshot/format.js';
+import type { ScratchState } from './scratch-state.js';
+
+const BLOCK_BYTES = 256 * 1024;
+const READ_BYTES = 1024 * 1024;
+/** How far the wall clock of a state may be from that of its leader. */
+const DRIFT_MS_MAX = 1000;
+
+interface RowWithBlob {
+  readonly row: StateRow;
+  readonly blob?: StateRow;
+}
+
+export interface RestoredKey {
+  readonly key: string;
+  readonly value: Buffer;
+  /** By the wall clock; undefined if it does not expire. */
+  readonly expiresAtMs: number | undefined;
+  /** It was given that time as a date, and not as a time to live. */
+  readonly hasDate?: boolean;
+  readonly isLeased: boolean;
+}
+
+export class RestoredState {
+  readonly #state: ScratchState;
+  readonly #clusterId: string;
+  /** Wall-clock time minus log time. */
+  readonly #offsetMs: number;
+
+  /** @param base the header of the full backup that the replay began with */
+  static async read(state: ScratchState, base: SnapshotHeader): Promise<RestoredState> {
+    const [offset] = await state.getMany([WALL_CLOCK_ROW]);
+    // Before format 5, the state has no wall clock. An earlier time only lengthens the jump.
+    const offsetMs = offset === undefined ? base.createdAtMs - state.logTimeMs : decodeTime(offset);
+    return new RestoredState(state, base.clusterId, offsetMs);
+  }
+
+  private constructor(state: ScratchState, clusterId: string, offsetMs: number) {
+    this.#state = state;
+    this.#clusterId = clusterId;
+    this.#offsetMs = offsetMs;
+  }
+
+  get keyCount(): number {
+    return this.#state.keyCount;
+  }
+
+  /**
+   * A file like that of `kv backup`.
+   *
+   * @param key undefined: it is not encrypted
+   * @param progress gets the number of keys so far
+   */
+  encodeBackup(key: WrappingKey | undefined, progress: (keys: number) => void): AsyncIterable<Buffer> {
+    const snapshot = this.#encodeSnapshot(progress);
+    return key === undefined ? snapshot : encryptedBackup(snapshot, key);
+  }
+
+  /**
+   * Nodes form a cluster only from snapshots with the same digest, so the bytes depend on nothing
+   * but the revision: not on the full backup that the replay began with, whose history differs, not
+   * on the time of the restore, and not on the machine's zlib.
+   */
+  async *#encodeSnapshot(progress: (keys: number) => void): AsyncGenerator<Buffer> {
+    const { applied, logTimeMs, stateFormat } = this.#state;
+    const encoder = new SnapshotEncoder(stateFormat);
+    // The jump of the revisions counts from this time, so it must not be too late.
+    const createdAtMs = logTimeMs + this.#offsetMs - DRIFT_MS_MAX;
+    yield encoder.header({ clusterId: this.#clusterId, nodeId: 'restore', createdAtMs, applied, codec: 0 });
+    let block: StateRow[] = [];
+    let bytes = 0;
+    let keys = 0;
+    for await (const row of this.listRows()) {
+      block.push(row);
+      bytes += row[0].length + row[1].length;
+      if (isKeyRow(row[0])) keys += 1;
+      if (bytes < BLOCK_BYTES) continue;
+      yield encoder.block(encodeRows(block));
+      progress(keys);
+      block = [];
+      bytes = 0;
+    }
+    if (block.length > 0) yield encoder.block(encodeRows(block));
+    yield encoder.footer().data;
+  }
+
+  /** The rows that a new cluster starts with. Each blob follows its key. */
+  async *listRows(): AsyncGenerator<StateRow> {
+    const isKept = restoreFilter();
+    const skipped = skippedTables(FIRST_FORMAT.versionRows);
+    for (const [at, gte] of ['', ...skipped.map(({ lt }) => lt)].entries()) {
+      const lt = skipped[at]?.gte;
+      for await (const { row, blob } of this.#scanWithBlobs({ gte, ...(lt !== undefined && { lt }) })) {
+        if (isKept(row)) yield row;
+        if (blob !== undefined) yield blob;
+      }
+    }
+  }
+
+  /** In the order of a listing. */
+  async *listKeys(prefix: string): AsyncGenerator<RestoredKey> {
+    const { prefixRows, keyOfRow } = keyOrderOf(this.#state.stateFormat);
+    const pending = decodePendingDeletes((await this.#state.getMany([PENDING_DELETES_ROW]))[0]);
+    for await (const { row, blob } of this.#scanWithBlobs(prefixRows(prefix))) {
+      const [name, record] = row;
+      if (findDelete(pending, name, record) !== undefined) continue;
+      const { deadlineMs } = decodeHeader(record);
+      yield {
+        key: keyOfRow(name),
+        value: blob?.[1] ?? inlineValue(record),
+        expiresAtMs: deadlineMs > 0 ? deadlineMs + this.#offsetMs : dateOfDeadline(deadlineMs),
+        ...(deadlineMs < 0 && { hasDate: true }),
+        isLeased: leaseOf(record) !== 0,
+      };
+    }
+  }
+
+  /** Reads the blobs of many keys with one call to the engine. */
+  async *#scanWithBlobs(bounds: Pick<Range, 'gte' | 'lt'>): AsyncGenerator<RowWithBlob> {
+    let rows: StateRow[] = [];
+    let bytes = 0;
+    for await (const row of this.#state.scan(bounds)) {
+      rows.push(row);
+      bytes += row[0].length + row[1].length + (isKeyRow(row[0]) ? decodeHeader(row[1]).valueBytes : 0);
+      if (bytes < READ_BYTES) continue;
+      yield* await this.#addBlobs(rows);
+      rows = [];
+      bytes = 0;
+    }
+    yield* await this.#addBlobs(rows);
+  }
+
+  async #addBlobs(rows: readonly StateRow[]): Promise<RowWithBlob[]> {
+    const names = rows.map(([row, record]) => (isKeyRow(row) ? blobRowOf(decodeHeader(record)) : undefined));
+    const values = (await this.#state.getMany(names.filter((name) => name !== undefined))).values();
+    return rows.map((row, at) => {
+      const name = names[at];
+      if (name === undefined) return { row };
+      const value = values.next().value;
+      if (value === undefined) throw new Error('the restored state lacks the value of a key');
+      return { row, blob: [name, value] };
+    });
+  }
+}

@@ -1,0 +1,246 @@
+/**
+ * The watches of a node. The applier hands over each change, and an index finds the watches that it
+ * concerns, so the others cost a write nothing. See "Watches" in `docs/internals/state-machine.md`.
+ */
+
+import type { KeyRange } from '../../kv/key-order.js';
+import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
+import { supports } from '../../kv/state-format.js';
+import { countAllChanges } from '../../kv/large-entries/pending-deletes.js';
+import type { EntryChanges, KeyChange } from '../../kv/working-set.js';
+import { hasLostLeader } from '../../server/members/announce-address.js';
+import type { ChangeListener } from '../apply/change-listener.js';
+import type { Node } from '../../server/node/node.js';
+import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../server/node/scheduler.js';
+import { ServiceError, shuttingDown } from '../../api/service-error.js';
+import type { ChangeEvent, Watch, WatchPosition, WatchQuery } from '../../server/service/service.js';
+import { Backlog } from './backlog.js';
+import { EventStore, type EventStoreParts } from './event-store.js';
+import { WatchIndex, type Group } from './watch-index.js';
+import { Watcher, type WatcherContext } from './watcher.js';
+
+const BACKLOG_BYTES_MAX = 64 * 1024 * 1024;
+/** Watches end if the node has no leader at two checks in a row; one may fall into an election. */
+const LEADER_CHECK_MS = 15_000;
+/**
+ * A watch may start this many revisions after the newest one, and waits for it. A client that asks
+ * for more has probably come from another cluster, and would miss every change in silence.
+ */
+export const REVISIONS_AHEAD_MAX = 1000;
+
+export interface WatchLimits {
+  readonly max: number;
+  readonly maxPerClient: number;
+  readonly backlogBytesMax?: number;
+}
+
+export interface DispatcherParts extends EventStoreParts {
+  readonly node: EventStoreParts['node'] &
+    Pick<Node, 'newestChange' | 'stateFormat' | 'schedule' | 'wakeTasks'>;
+  readonly limits: WatchLimits;
+}
+
+export interface WatchStats {
+  readonly watches: number;
+  /** Those of them that read the history. */
+  readonly lagging: number;
+  readonly backlogBytes: number;
+  /** Since the start: events that watches have read, and queues that they have lost. */
+  readonly events: number;
+  readonly evictions: number;
+}
+
+/** The history begins after the start of a watch. */
+export class CompactedError extends ServiceError {
+  readonly oldestEtcdRevision: number;
+
+  constructor(oldestRevision: number, oldestEtcdRevision: number) {
+    const message = `changes are kept from revision ${oldestRevision} on; read the keys again and watch from there`;
+    super('revision-compacted', message, { oldestRevision });
+    this.oldestEtcdRevision = oldestEtcdRevision;
+  }
+}
+
+export class Dispatcher implements ChangeListener {
+  readonly #node: DispatcherParts['node'];
+  readonly #limits: WatchLimits;
+  readonly #context: WatcherContext;
+  readonly #watchers = new Set<Watcher>();
+  readonly #countByClient = new Map<string, number>();
+  #hadLostLeader = false;
+  #isStopped = false;
+
+  constructor(parts: DispatcherParts) {
+    const { node, limits } = parts;
+    this.#node = node;
+    this.#limits = limits;
+    this.#context = {
+      dispatched: node.appliedIndex,
+      pendingDeletes: node.pendingDeletes,
+      index: new WatchIndex(),
+      backlog: new Backlog(limits.backlogBytesMax ?? BACKLOG_BYTES_MAX),
+      store: new EventStore(parts),
+      totals: { events: 0, evictions: 0 },
+      onEnd: (watcher) => {
+        this.#watchers.delete(watcher);
+        this.#count(watcher.query, -1);
+      },
+    };
+    node.schedule(LEADER_CHECK_MS, () => {
+      this.#checkLeader();
+      this.#context.store.dropPages();
+      return this.isWaiting ? NEXT_INTERVAL : UNTIL_CHANGE;
+    });
+  }
+
+  /**
+   * Watches the changes after `from`, or after those that are applied here. Rejects with
+   * `revision-compacted`, with `overloaded`, or with `bad-request` if `from` is too far ahead, or
+   * within a revision that this node has not applied.
+   */
+  async open(query: WatchQuery, from: WatchPosition = { seen: this.#context.dispatched }): Promise<Watch> {
+    const { dispatched } = this.#context;
+    if (this.#isStopped || this.#node.isStopped) throw shuttingDown();
+    const aheadMax = (from.n ?? 0) > 0 ? 0 : REVISIONS_AHEAD_MAX - 1;
+    if (lastRevisionSeen(from) > dispatched + aheadMax)
+      throw new ServiceError(
+        'bad-request',
+        `this cluster has never had revision ${lastRevisionSeen(from)}: its newest is ${dispatched}; read the keys again and watch from there`,
+        { field: 'fromRevision' },
+      );
+    this.#checkRoom(query);
+    const watcher = new Watcher(this.#context, query, from, etcdRevisionOf(this.#node.newestChange));
+    if (!this.isWaiting) this.#node.wakeTasks();
+    this.#watchers.add(watcher);
+    this.#count(query, 1);
+    if (!watcher.isLagging) return watcher;
+    try {
+      const page = await watcher.readPage(from, dispatched);
+      if (page.status === 'complete') return watcher;
+      throw new CompactedError(page.oldest, page.oldestEtcdRevision);
+    } catch (error) {
+      watcher.close();
+      throw error;
+    }
+  }
+
+  get watchers(): Iterable<Pick<Watcher, 'query' | 'isLagging'>> {
+    return this.#watchers;
+  }
+
+  get isWaiting(): boolean {
+    return this.#watchers.size > 0;
+  }
+
+  applied(entries: readonly EntryChanges[]): void {
+    const { backlog, dispatched } = this.#context;
+    // A delete is the only entry of its batch.
+    const begun = this.#node.pendingDeletes.find(({ revision }) => revision > dispatched);
+    this.#advance();
+    if (this.#watchers.size === 0) return;
+    for (const [{ members }, events] of this.#match(entries)) {
+      const readers =
+        begun === undefined ? [...members] : [...members].filter((one) => !one.isAffectedBy(begun));
+      if (readers.length > 0) backlog.add(events, readers);
+    }
+    backlog.trim();
+  }
+
+  skipped(range: KeyRange): void {
+    const { appliedIndex } = this.#node;
+    if (appliedIndex === this.#context.dispatched) return;
+    for (const { members } of this.#context.index.overlapping(range))
+      for (const watcher of members) watcher.fallBehind(appliedIndex);
+    this.#advance();
+  }
+
+  /** A pending delete gives its watches a gap, which they can read once it has ended. */
+  #advance(): void {
+    const context = this.#context;
+    const { appliedIndex, pendingDeletes } = this.#node;
+    const begun = pendingDeletes.filter(({ revision }) => revision > context.dispatched);
+    const hasEnded = pendingDeletes.length < context.pendingDeletes.length + begun.length;
+    context.pendingDeletes = pendingDeletes;
+    if (hasEnded) context.store.dropPages();
+    if (hasEnded || begun.length > 0) {
+      for (const watcher of this.#watchers) {
+        if (begun.some((one) => watcher.isAffectedBy(one))) watcher.fallBehind(appliedIndex);
+        else if (watcher.isLagging) watcher.onReadable?.();
+      }
+    }
+    context.dispatched = appliedIndex;
+  }
+
+  /** Ends all watches, and refuses new ones. */
+  stopped(): void {
+    this.#isStopped = true;
+    for (const watcher of this.#watchers) watcher.cutOff('shutting-down');
+  }
+
+  stats(): WatchStats {
+    const { backlog, totals } = this.#context;
+    let lagging = 0;
+    for (const { isLagging } of this.#watchers) if (isLagging) lagging += 1;
+    return { watches: this.#watchers.size, lagging, backlogBytes: backlog.bytes, ...totals };
+  }
+
+  #match(entries: readonly EntryChanges[]): ReadonlyMap<Group<Watcher>, readonly ChangeEvent[]> {
+    const matched = new Map<Group<Watcher>, ChangeEvent[]>();
+    for (const { revision, changes } of entries) {
+      const of = countAllChanges(this.#context.pendingDeletes, revision) ?? changes.length;
+      for (const [at, change] of changes.entries()) {
+        let event: ChangeEvent | undefined;
+        for (const group of this.#context.index.find(change.key)) {
+          event ??= {
+            type: 'event',
+            change: this.#asInHistory(change),
+            revision,
+            n: at + 1,
+            of,
+          };
+          const events = matched.get(group);
+          if (events === undefined) matched.set(group, [event]);
+          else events.push(event);
+        }
+      }
+    }
+    return matched;
+  }
+
+  /** An event must not depend on its source, and the history of state format 1 has no versions. */
+  #asInHistory(change: KeyChange): KeyChange {
+    if (supports(this.#node.stateFormat, 'keyMetadata')) return change;
+    const { kind, key, value } = change;
+    return value === undefined ? { kind, key } : { kind, key, value };
+  }
+
+  #checkRoom({ client }: WatchQuery): void {
+    const { max, maxPerClient } = this.#limits;
+    if (this.#watchers.size >= max)
+      throw new ServiceError('overloaded', `there are ${max} watches on this node already (watch.max)`);
+    if (client !== undefined && (this.#countByClient.get(client) ?? 0) >= maxPerClient)
+      throw new ServiceError(
+        'overloaded',
+        `${client} has ${maxPerClient} watches on this node already (watch.maxPerClient)`,
+      );
+  }
+
+  #count({ client }: WatchQuery, change: number): void {
+    if (client === undefined) return;
+    const count = (this.#countByClient.get(client) ?? 0) + change;
+    if (count === 0) this.#countByClient.delete(client);
+    else this.#countByClient.set(client, count);
+  }
+
+  /** Without a leader this node gets no changes, while the rest of the cluster may. */
+  #checkLeader(): void {
+    const isLost = this.isWaiting && hasLostLeader(this.#node);
+    if (isLost && this.#hadLostLeader) for (const watcher of this.#watchers) watcher.cutOff('no-leader');
+    this.#hadLostLeader = isLost && this.isWaiting;
+  }
+}
+
+/** The newest revision that must exist for a consumer to be at this position. */
+export function lastRevisionSeen({ seen, n = 0 }: WatchPosition): number {
+  return n > 0 ? seen + 1 : seen;
+}

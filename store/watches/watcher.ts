@@ -1,0 +1,191 @@
+/**
+ * One watch. The dispatcher queues its events from the moment it opens. What comes before the
+ * queue, because the watch began in the past or has lost an earlier queue, is a gap that it reads
+ * from the history first. The end of a gap is fixed, so a watch catches up under any load.
+ * Before a pending delete of its keys it waits, until the history has all of them.
+ */
+
+import type { PendingDelete } from '../../kv/large-entries/pending-deletes.js';
+import type { Index } from '../../raft/entry.js';
+import { ServiceError } from '../../api/service-error.js';
+import type { ChangeEvent, CutOff, Watch, WatchPosition, WatchQuery } from '../../server/service/service.js';
+import { eventBytes, type Backlog, type Chunk, type ChunkReader } from './backlog.js';
+import type { DatedPage, EventStore } from './event-store.js';
+import { includes, isAffectedBy, type Group, type WatchIndex } from './watch-index.js';
+
+/** A read of the queue ends with the event that reaches this size. */
+const READ_BYTES_MAX = 256 * 1024;
+
+/** What all watches of a dispatcher share. */
+export interface WatcherContext {
+  /** The changes up to this index have been queued. */
+  dispatched: Index;
+  /** As of that index. */
+  pendingDeletes: readonly PendingDelete[];
+  readonly index: WatchIndex<Watcher>;
+  readonly backlog: Backlog;
+  readonly store: EventStore;
+  readonly totals: { events: number; evictions: number };
+  readonly onEnd: (watcher: Watcher) => void;
+}
+
+export class Watcher implements Watch, ChunkReader {
+  readonly query: WatchQuery;
+  readonly etcdRevision: number;
+  onReadable: (() => void) | undefined;
+  readonly #context: WatcherContext;
+  readonly #group: Group<Watcher>;
+  /** The changes up to this revision are left out, also if they are still to come. */
+  readonly #after: Index;
+  /** The changes from `from` up to the revision `through` are not in the queue. */
+  #gap: { from: WatchPosition; through: Index } | undefined;
+  #queue: Chunk[] = [];
+  /** The events of the first chunk that have been read. */
+  #offset = 0;
+  #end: Omit<CutOff, 'type' | keyof WatchPosition> | undefined;
+
+  /** @param from between two revisions, if it is beyond `context.dispatched` */
+  constructor(context: WatcherContext, query: WatchQuery, from: WatchPosition, etcdRevision: number) {
+    this.#context = context;
+    this.query = query;
+    this.etcdRevision = etcdRevision;
+    this.#group = context.index.add(query, this);
+    this.#after = from.seen;
+    if (from.seen < context.dispatched) this.#gap = { from, through: context.dispatched };
+  }
+
+  get isLagging(): boolean {
+    return this.#gap !== undefined;
+  }
+
+  get isReadable(): boolean {
+    if (this.#gap === undefined) return this.#queue.length > 0;
+    return (
+      this.#end !== undefined || this.#gap.from.seen < this.#findLastReadable(this.#context.pendingDeletes)
+    );
+  }
+
+  isAffectedBy(pending: PendingDelete): boolean {
+    return this.query.needsOnlyPuts !== true && isAffectedBy(this.#group, pending);
+  }
+
+  #findLastReadable(pendingDeletes: readonly PendingDelete[]): Index {
+    const next = pendingDeletes.find((one) => one.revision > this.position.seen && this.isAffectedBy(one));
+    return (next?.revision ?? Infinity) - 1;
+  }
+
+  get position(): WatchPosition {
+    if (this.#gap !== undefined) return this.#gap.from;
+    const next = this.#queue[0]?.events[this.#offset];
+    const position = next === undefined ? { seen: this.#context.dispatched } : positionBefore(next);
+    return position.seen < this.#after ? { seen: this.#after } : position;
+  }
+
+  enqueue(chunk: Chunk): void {
+    if (this.#queue.push(chunk) === 1) this.onReadable?.();
+  }
+
+  evict(chunk: Chunk): void {
+    if (this.#queue[0] !== chunk) return;
+    this.#context.totals.evictions += 1;
+    this.fallBehind(this.#context.dispatched);
+  }
+
+  /** Drops the queue: the changes up to `through` are to be read from the history. */
+  fallBehind(through: Index, from = this.position): void {
+    this.#gap = from.seen < through ? { from, through } : undefined;
+    for (const chunk of this.#queue) this.#context.backlog.release(chunk);
+    this.#queue = [];
+    this.#offset = 0;
+    this.onReadable?.();
+  }
+
+  cutOff(why: CutOff['why'], kept?: Pick<CutOff, 'oldest' | 'oldestEtcdRevision'>): void {
+    if (this.#end !== undefined) return;
+    this.#end = { why, ...kept };
+    this.#context.index.delete(this.#group, this);
+    this.#context.onEnd(this);
+    // A gap that is never read keeps the position where it is.
+    this.fallBehind(Infinity);
+  }
+
+  close(): void {
+    this.cutOff('shutting-down');
+  }
+
+  async read(through: Index = Infinity): Promise<readonly ChangeEvent[] | CutOff> {
+    if (this.#end !== undefined) return { type: 'cut-off', ...this.#end, ...this.position };
+    const from = this.position;
+    if (from.seen >= through || !this.isReadable) return [];
+    let events;
+    try {
+      events = await (this.#gap === undefined ? this.#readQueue(through) : this.#readGap(from, through));
+    } catch (error) {
+      if (!(error instanceof ServiceError)) throw error;
+      this.cutOff('shutting-down');
+    }
+    if (events === undefined) {
+      this.fallBehind(this.#context.dispatched, from);
+      return this.read(through);
+    }
+    this.#context.totals.events += events.length;
+    return events;
+  }
+
+  /** See `EventStore.page`. */
+  readPage(from: WatchPosition, notBefore?: Index): Promise<DatedPage> {
+    const { previous: withPrevious = false, startEtcdRevision = 0 } = this.query;
+    return this.#context.store.page({ from, withPrevious, startEtcdRevision, group: this.#group }, notBefore);
+  }
+
+  /** Undefined if a previous value is gone. */
+  #readQueue(through: Index): readonly ChangeEvent[] | Promise<readonly ChangeEvent[] | undefined> {
+    const events: ChangeEvent[] = [];
+    let [finished, bytes] = [0, 0];
+    while (bytes < READ_BYTES_MAX) {
+      const chunk = this.#queue[finished];
+      const event = chunk?.events[this.#offset];
+      if (chunk === undefined || event === undefined || event.revision > through) break;
+      if (event.revision > this.#after && this.#isVisible(event)) events.push(event);
+      bytes += eventBytes(event);
+      this.#offset += 1;
+      if (this.#offset < chunk.events.length) continue;
+      this.#context.backlog.release(chunk);
+      this.#offset = 0;
+      finished += 1;
+    }
+    this.#queue.splice(0, finished);
+    return this.query.previous === true ? this.#context.store.addPrevious(events) : events;
+  }
+
+  /** Undefined if the watch has ended. */
+  async #readGap(from: WatchPosition, through: Index): Promise<readonly ChangeEvent[] | undefined> {
+    const page = await this.readPage(from);
+    if (page.status === 'compacted') {
+      const { oldest, oldestEtcdRevision } = page;
+      this.cutOff('revision-compacted', { oldest, oldestEtcdRevision });
+    }
+    // The gap may have grown meanwhile.
+    const gap = this.#gap;
+    if (page.status === 'compacted' || this.#end !== undefined || gap === undefined) return undefined;
+    const last = Math.min(gap.through, through, page.at, this.#findLastReadable(page.pendingDeletes));
+    if (last <= from.seen) return [];
+    gap.from = page.end.seen < last ? page.end : { seen: last };
+    if (gap.from.seen === gap.through) this.#gap = undefined;
+    const events: ChangeEvent[] = [];
+    for (const { encodedKey, event } of page.events) {
+      if (event.revision > last) break;
+      const isNew = event.revision > from.seen + 1 || event.n > (from.n ?? 0);
+      if (isNew && includes(this.#group, encodedKey) && this.#isVisible(event)) events.push(event);
+    }
+    return events;
+  }
+
+  #isVisible({ change }: ChangeEvent): boolean {
+    return this.query.isVisible?.(change.key) ?? true;
+  }
+}
+
+function positionBefore({ revision, n }: ChangeEvent): WatchPosition {
+  return n === 1 ? { seen: revision - 1 } : { seen: revision - 1, n: n - 1 };
+}
