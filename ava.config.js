@@ -1,35 +1,48 @@
-import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
+import { writeSuites } from './scripts/suites.mjs';
 
 const SEED = './dist/test/seed.js';
 
-/**
- * A process costs more than a second of CPU time, so `npm test` sets SUITES, and runs the files
- * that a suite imports in that suite's process. Every other file has a process of its own.
- */
+/** These suites take minutes. They start first, so that none runs on alone at the end. */
+const LONGEST = [
+  'integration',
+  'server/backups',
+  'server/startup',
+  'simulation',
+  'cli',
+  'server',
+  'client',
+  'server/http',
+];
+
+function rank(suite) {
+  const at = LONGEST.findIndex((folder) => suite.endsWith(path.join('test', `${folder}.js`)));
+  return at < 0 ? LONGEST.length : at;
+}
+
+/** `npm test` without arguments sets SUITES. Otherwise each test file has a process of its own. */
 function suiteOptions() {
-  const folder = path.join(import.meta.dirname, 'test/suites');
-  const imported = readdirSync(folder).flatMap((name) => [
-    ...readFileSync(path.join(folder, name), 'utf8').matchAll(/^import '\.\.\/(.+)';$/gm),
-  ]);
   return {
-    files: [
-      'dist/test/suites/*.suite.js',
-      'dist/test/**/*.test.js',
-      '!dist/test/real/**',
-      ...imported.map(([, file]) => `!dist/test/${file}`),
-    ],
+    files: writeSuites(import.meta.dirname),
     // It has a top-level await, and ava needs all tests of a process declared in one tick.
     require: [SEED, './dist/test/persistence/engines.js'],
     // A suite runs one test at a time, and often waits.
     concurrency: 4,
+    sortTestFiles: (a, b) => rank(a) - rank(b) || a.localeCompare(b),
   };
 }
 
-/** The long tests run first, so that none runs alone at the end while other CPUs are idle. */
-const LONG = /[\\/](bench|cli|integration|main|simulation|suites)\b/;
-/** By name, so that simulations, which never wait, run beside tests of clusters, which often do. */
-const byName = (a, b) => (path.basename(a) < path.basename(b) ? -1 : 1);
+/**
+ * Sends ava's own counts to `scripts/test.mjs`. Its TAP output won't do: that lacks the line of a
+ * failed assertion, and ends the whole run at an error without a stack, such as a `ServiceError`.
+ */
+async function sendCounts({ events }) {
+  for await (const { type, stats } of events) {
+    if (type !== 'stats') continue;
+    const failed = stats.failedTests + stats.failedHooks;
+    process.send({ passed: stats.passedTests, failed, skipped: stats.skippedTests });
+  }
+}
 
 export default {
   files: ['dist/test/**/*.test.js'],
@@ -45,7 +58,9 @@ export default {
     : [],
   // One more than a small machine has CPUs, since tests of clusters often wait.
   concurrency: 3,
-  sortTestFiles: (a, b) => LONG.test(b) - LONG.test(a) || byName(a, b),
+  // By name, so that the sweeps, which never wait, run beside tests that often do.
+  sortTestFiles: (a, b) => (path.basename(a) < path.basename(b) ? -1 : 1),
   failWithoutAssertions: true,
+  ...(process.connected && { nonSemVerExperiments: { observeRunsFromConfig: true }, observeRun: sendCounts }),
   ...(process.env.SUITES === 'true' && suiteOptions()),
 };

@@ -173,8 +173,8 @@ export function removeOrphans(outputs) {
     const stem = /^(.+?)(\.d\.ts|\.js|\.js\.map)$/.exec(entry.name)?.[1];
     if (!entry.isFile() || stem === undefined) continue;
     const folder = path.relative(outputs, entry.parentPath);
-    // These folders are cleaned by the tools that write them.
-    if (/^(bundle|ui)\b/.test(folder) || existsSync(path.join(ROOT, folder, `${stem}.ts`))) continue;
+    // These folders are left to the tools that write them.
+    if (/^(bundle|suites|ui)\b/.test(folder) || existsSync(path.join(ROOT, folder, `${stem}.ts`))) continue;
     rmSync(path.join(entry.parentPath, entry.name));
     found = true;
   }

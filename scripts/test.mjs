@@ -7,8 +7,6 @@
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import path from 'node:path';
-import { createInterface } from 'node:readline';
-import { stripVTControlCharacters } from 'node:util';
 import { ensureBuilt, ensureInstalled, npmCommand, PrepareError, ROOT, run } from './prepare.mjs';
 
 const KILL_AFTER_MS = 5_000;
@@ -110,10 +108,10 @@ async function runTests(args, env) {
   // Hundreds of processes load the same files: Node.js 22 and later keep what V8 compiled.
   const compileCache = path.join(ROOT, 'dist/compile-cache');
   rmSync(compileCache, { recursive: true, force: true });
-  const counts = { passed: 0, failed: 0 };
+  let counts = { passed: 0, failed: 0, skipped: 0 };
   const code = await run([bin('ava'), ...filters], {
     env: { ...process.env, NODE_COMPILE_CACHE: compileCache, ...env },
-    stdio: ['ignore', 'pipe', 'inherit'],
+    stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     detached: true,
     onSpawn(child) {
       track(child);
@@ -126,17 +124,16 @@ async function runTests(args, env) {
         killGroup(child, 'SIGKILL');
       }, STALL_TIMEOUT_MS);
       child.once('exit', () => clearTimeout(watchdog));
-      createInterface({ input: child.stdout }).on('line', (line) => {
+      child.stdout.pipe(process.stdout);
+      // From `sendCounts` in ava.config.js.
+      child.on('message', (latest) => {
+        counts = latest;
         watchdog.refresh();
-        console.log(line);
-        // Ava prints a symbol for each test, and a cross for each file that exits early.
-        const [, symbol] = /^ *([✔√✘×]) /.exec(stripVTControlCharacters(line)) ?? [];
-        if (/^ *- \[skip\] /.test(stripVTControlCharacters(line))) skipped += 1;
-        if (symbol !== undefined) counts[/[✔√]/.test(symbol) ? 'passed' : 'failed'] += 1;
       });
     },
   });
   passed += counts.passed;
+  skipped += counts.skipped;
   // Crashes and errors outside of tests only show in the exit code.
   failed += code === 0 ? 0 : Math.max(counts.failed, 1);
 }

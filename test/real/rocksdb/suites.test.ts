@@ -4,7 +4,9 @@ import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { withEngine } from '../../persistence/engines.js';
 import { programIn, run } from '../programs.js';
 
-const SUITES = ['persistence', 'server'].map((name) => `dist/test/suites/${name}.suite.js`);
+const SUITES = ['persistence', 'persistence/*', 'server', 'server/startup'].map(
+  (name) => `dist/suites/test/${name}.js`,
+);
 const ONLY_ROCKSDB = ['--match=*rocksdb*', '--match=!*rocksdb-native*'];
 
 withEngine('rocksdb')('the package rocksdb passes the suites of engines', async (t) => {

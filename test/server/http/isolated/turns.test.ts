@@ -1,10 +1,10 @@
 import type { RequestListener } from 'node:http';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
-import type { WatchItem } from '../../../server/service/service.js';
-import { inTurn, jsonInTurns } from '../../../server/http/turns.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { longestStallFraction, rawConnection, startNode } from './harness.js';
+import type { WatchItem } from '../../../../server/service/service.js';
+import { inTurn, jsonInTurns } from '../../../../server/http/turns.js';
+import { waitFor } from '../../../integration/wait-for.js';
+import { longestStallFraction, rawConnection, startNode } from '../harness.js';
 
 /** Keeps the event loop busy. */
 function work(ms: number): void {

@@ -3,13 +3,13 @@
 import { getHeapSpaceStatistics } from 'node:v8';
 import test from 'ava';
 import fc from 'fast-check';
-import type { BufferOptions } from '../../../persistence/state/cache/buffer-options.js';
-import type { RowCounter } from '../../../persistence/state/cache/buffered-state-store.js';
-import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
-import { withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
-import type { Range, StateBatch, StateStore } from '../../../persistence/state-store.js';
-import { EVERYTHING, batchOf, scanOf, valuesOf, written } from '../../contracts/state-store.js';
+import type { BufferOptions } from '../../../../persistence/state/cache/buffer-options.js';
+import type { RowCounter } from '../../../../persistence/state/cache/buffered-state-store.js';
+import { BufferedStateStore } from '../../../../persistence/state/cache/buffered-state-store.js';
+import { withEmptyHeads } from '../../../../persistence/state/cache/empty-heads.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../../../apps/testing/memory/state-store.js';
+import type { Range, StateBatch, StateStore } from '../../../../persistence/state-store.js';
+import { EVERYTHING, batchOf, scanOf, valuesOf, written } from '../../../contracts/state-store.js';
 
 const OPTIONS = {
   pendingBytesMax: 400,
