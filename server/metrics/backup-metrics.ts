@@ -1,21 +1,14 @@
 /** Metrics of the automatic backups. They have no value on a node without `backups.to`. */
 
-import { Counter, Gauge, type Registry } from 'prom-client';
+import type { Registry } from 'prom-client';
 import type { Backups } from '../backups/backups.js';
+import { addCounter, addGauge } from './collected.js';
 
 export function backupMetrics(registry: Registry, backups: () => Backups | undefined): void {
-  const registers = [registry];
-  const gauge = (name: string, help: string, read: (source: Backups) => number | null): Gauge =>
-    new Gauge({
-      name,
-      help,
-      registers,
-      collect() {
-        const source = backups();
-        const value = source === undefined ? null : read(source);
-        if (value === null) this.remove();
-        else this.set(value);
-      },
+  const gauge = (name: string, help: string, read: (source: Backups) => number | null): void =>
+    addGauge(registry, name, help, () => {
+      const source = backups();
+      return source && (read(source) ?? undefined);
     });
   gauge(
     'kv_backup_lag_seconds',
@@ -42,13 +35,10 @@ export function backupMetrics(registry: Registry, backups: () => Backups | undef
     'The newest revision that the archive can restore',
     (source) => source.report(false).status.archivedRevision,
   );
-  new Counter({
-    name: 'kv_backup_failures_total',
-    help: 'Failed attempts of this node, as the leader, to read or write the backup target',
-    registers,
-    collect() {
-      this.reset();
-      this.inc(backups()?.failures ?? 0);
-    },
-  });
+  addCounter(
+    registry,
+    'kv_backup_failures_total',
+    'Failed attempts of this node, as the leader, to read or write the backup target',
+    () => backups()?.failures,
+  );
 }

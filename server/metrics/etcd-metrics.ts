@@ -7,6 +7,7 @@ import { PEER_TRAFFIC, Traffic } from '../common/traffic.js';
 import type { FinishedCall } from '../observability/call-log.js';
 import { DURATION_BUCKETS } from './http-metrics.js';
 import type { MetricsEndpoint } from './metrics.js';
+import { addCounter, addGauge, addLabelledCounter } from './collected.js';
 
 /** Metrics of this product that mean the same as one of etcd. */
 const ALIASES = {
@@ -165,32 +166,11 @@ interface CallCounts {
   readonly end: EndCall;
 }
 
-type Rows = readonly (readonly [labels: Readonly<Record<string, string>>, value: number])[];
-
-function addCounter(
-  registry: Registry,
-  name: string,
-  help: string,
-  labelNames: readonly string[],
-  read: () => Rows,
-): void {
-  new Counter({
-    name,
-    help,
-    labelNames,
-    registers: [registry],
-    collect() {
-      this.reset();
-      for (const [labels, value] of read()) this.inc(labels, value);
-    },
-  });
-}
-
 function callCounters(registry: Registry, calls: ReadonlyMap<string, CallCounts>): void {
-  addCounter(registry, 'grpc_server_started_total', 'Calls that have begun', CALL_LABELS, () =>
+  addLabelledCounter(registry, 'grpc_server_started_total', 'Calls that have begun', CALL_LABELS, () =>
     [...calls.values()].map(({ labels, started }) => [labels, started]),
   );
-  addCounter(
+  addLabelledCounter(
     registry,
     'grpc_server_handled_total',
     'Calls that have ended',
@@ -200,7 +180,7 @@ function callCounters(registry: Registry, calls: ReadonlyMap<string, CallCounts>
         [...handled].map(([code, count]) => [{ ...labels, grpc_code: code }, count] as const),
       ),
   );
-  addCounter(
+  addLabelledCounter(
     registry,
     'etcd_server_proposals_failed_total',
     'Writes and transactions that ended with Unavailable',
@@ -216,7 +196,7 @@ function callTotals(registry: Registry, calls: ReadonlyMap<string, CallCounts>):
   const countsOf = (methods: readonly string[]): readonly CallCounts[] =>
     [...calls.values()].filter(({ labels }) => methods.includes(labels.grpc_method));
   for (const [name, what, methods] of CALL_TOTALS)
-    addCounter(registry, name, `${what} that clients of this node have requested`, [], () =>
+    addLabelledCounter(registry, name, `${what} that clients of this node have requested`, [], () =>
       countsOf(methods).map(({ handled }) => [{}, handled.get('OK') ?? 0]),
     );
   addGauge(registry, 'etcd_debugging_mvcc_watch_stream_total', 'Open streams of watches', () => {
@@ -246,27 +226,13 @@ function trafficCounters(registry: Registry, clientTraffic: Traffic): void {
     ['client_grpc', 'clients of the etcd API', clientTraffic],
     ['peer', 'other nodes', PEER_TRAFFIC],
   ] as const) {
-    addCounter(registry, `etcd_network_${name}_received_bytes_total`, `Bytes from ${others}`, [], () => [
-      [{}, traffic.total('bytesRead')],
-    ]);
-    addCounter(registry, `etcd_network_${name}_sent_bytes_total`, `Bytes to ${others}`, [], () => [
-      [{}, traffic.total('bytesWritten')],
-    ]);
+    addCounter(registry, `etcd_network_${name}_received_bytes_total`, `Bytes from ${others}`, () =>
+      traffic.total('bytesRead'),
+    );
+    addCounter(registry, `etcd_network_${name}_sent_bytes_total`, `Bytes to ${others}`, () =>
+      traffic.total('bytesWritten'),
+    );
   }
-}
-
-/** @param read undefined: there is no value */
-function addGauge(registry: Registry, name: string, help: string, read: () => number | undefined): void {
-  new Gauge({
-    name,
-    help,
-    registers: [registry],
-    collect() {
-      const value = read();
-      if (value === undefined) this.remove();
-      else this.set(value);
-    },
-  });
 }
 
 function nodeGauges(registry: Registry, sources: EtcdMetricSources): void {

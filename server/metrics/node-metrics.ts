@@ -1,6 +1,6 @@
 /** Metrics of consensus, snapshots and storage, updated by events or at each scrape. */
 
-import { Counter, Gauge, type Registry } from 'prom-client';
+import { Counter, type Registry } from 'prom-client';
 import { countKeysLeft } from '../../kv/large-entries/pending-deletes.js';
 import type { HistoryStatus, SpaceStatus } from '../../api/types.js';
 import type { EngineProperties } from '../../persistence/engine/engine-properties.js';
@@ -12,6 +12,7 @@ import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { RaftStatus } from '../node/raft-status.js';
 import type { WatchStats } from '../../store/watches/dispatcher.js';
+import { addCounter, addGauge, addLabelledGauge } from './collected.js';
 
 const ROLES: readonly Role[] = ['leader', 'follower', 'candidate', 'pre-candidate'];
 
@@ -63,35 +64,11 @@ function watchMetrics(gauge: Register, total: Register, { watches }: NodeSources
 
 type Register = (name: string, help: string, read: () => number | undefined) => unknown;
 
-/** Values by labels. */
-type Rows = readonly (readonly [labels: Readonly<Record<string, string>>, value: number])[];
-
 /** Registers the metrics that are read at each scrape. */
 export function nodeMetrics(registry: Registry, sources: NodeSources): void {
   const { node, snapshots, log, space } = sources;
-  const registers = [registry];
-  /** Undefined counts as 0; null: there is no value. */
-  const gauge = (name: string, help: string, read: () => number | null | undefined): Gauge =>
-    new Gauge({
-      name,
-      help,
-      registers,
-      collect() {
-        const value = read();
-        if (value === null) this.remove();
-        else this.set(value ?? 0);
-      },
-    });
-  const total = (name: string, help: string, read: () => number | undefined): Counter =>
-    new Counter({
-      name,
-      help,
-      registers,
-      collect() {
-        this.reset();
-        this.inc(read() ?? 0);
-      },
-    });
+  const gauge: Register = (name, help, read) => addGauge(registry, name, help, () => read() ?? 0);
+  const total = addCounter.bind(undefined, registry);
   watchMetrics(gauge, total, sources);
   gauge('kv_raft_term', 'The current term', () => node()?.state.term);
   gauge('kv_raft_has_leader', '1 while a leader is known', () => (node()?.raftStatus.leader ? 1 : 0));
@@ -124,15 +101,17 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
   );
   gauge('kv_log_files', 'Files of the log', () => log().files);
   gauge('kv_log_disk_bytes', 'Size of the log files', () => log().bytes);
-  gauge(
+  addGauge(
+    registry,
     'kv_disk_free_bytes',
     'Free space on the disk of the data, where limits.freeBytes is set',
-    () => space()?.freeBytes ?? null,
+    () => space()?.freeBytes ?? undefined,
   );
-  gauge(
+  addGauge(
+    registry,
     'kv_data_bytes',
     'Bytes of all keys and values, where limits.dataBytes is set',
-    () => space()?.dataBytes ?? null,
+    () => space()?.dataBytes ?? undefined,
   );
   for (const [name, help, field] of HISTORY_GAUGES) gauge(name, help, () => sources.history?.()?.[field]);
   labelledMetrics(registry, sources);
@@ -153,19 +132,9 @@ const HISTORY_GAUGES = [
 ] as const;
 
 function labelledMetrics(registry: Registry, { node, engine, space }: NodeSources): void {
-  const gauge = (name: string, help: string, labelNames: readonly string[], read: () => Rows): Gauge =>
-    new Gauge({
-      name,
-      help,
-      labelNames,
-      registers: [registry],
-      collect() {
-        this.reset();
-        for (const [labels, value] of read()) this.set(labels, value);
-      },
-    });
+  const gauge = addLabelledGauge.bind(undefined, registry);
   /** Only on the leader. Members that have left are not reported. */
-  const follower = (name: string, help: string, read: (of: Progress, state: RaftState) => number): Gauge =>
+  const follower = (name: string, help: string, read: (of: Progress, state: RaftState) => number): void =>
     gauge(name, help, ['peer'], () => {
       const state = node()?.state;
       if (state?.current.role !== 'leader') return [];
