@@ -2,7 +2,9 @@
  * A bounded cache of rows in one block of memory, used as a ring: new rows overwrite the oldest
  * ones. A row that is read before it is overwritten moves to the front.
  * Rows are not objects of their own, since garbage collections would have to visit a hundred
- * thousand of them. Memory that was never used is never taken from the system.
+ * thousand of them. Memory that was never used is never taken from the system, and the ring takes
+ * more of the block only for rows that still exist. So short-lived keys, such as jobs, don't fill
+ * it.
  */
 
 import { crc32 } from 'node:zlib';
@@ -31,6 +33,10 @@ const HEADER_WORDS = 5;
 const MISSING = -1;
 /** In place of the value's length: the row is outdated and in no bucket. */
 const DROPPED = -2;
+
+const RING_BYTES_MIN = 16 * 1024 * 1024;
+/** A full ring doubles if at least this part of it holds current values. */
+const LIVE_SHARE_TO_GROW = 1 / 4;
 
 /** Determines the largest number of buckets: one per row of this size. */
 const BYTES_PER_BUCKET = 128;
@@ -72,12 +78,22 @@ export class RowCache {
   #newEnd = FIRST_ADDRESS;
   #oldStart = FIRST_ADDRESS;
   #oldEnd = FIRST_ADDRESS;
+  /** Where a round ends. */
+  #ringEnd: Address;
+  /** Size of the rows that have a value. */
+  #liveWords = 0;
 
   /** @param bytesMax size of the rows; the hash table takes 3 % more. 0 disables the cache. */
   constructor(bytesMax: number) {
     this.#words = new Int32Array(Math.floor(bytesMax / 4));
+    this.#ringEnd = Math.min(this.#words.length, RING_BYTES_MIN / 4);
     this.#bytes = Buffer.from(this.#words.buffer);
     this.#buckets = new Int32Array(2 ** Math.ceil(Math.log2(Math.max(1, bytesMax / BYTES_PER_BUCKET))));
+  }
+
+  /** The part of the block that may have been written. */
+  get ringBytes(): number {
+    return 4 * this.#ringEnd;
   }
 
   /**
@@ -125,6 +141,7 @@ export class RowCache {
     this.#bucketCount = 1;
     this.#hashMask = 0;
     this.#copies.clear();
+    this.#liveWords = 0;
     this.#newEnd = FIRST_ADDRESS;
     this.#oldStart = FIRST_ADDRESS;
     this.#oldEnd = FIRST_ADDRESS;
@@ -138,6 +155,7 @@ export class RowCache {
     }
     const wasMissing = this.#isMissingAt(address);
     if (wordsFor(key, row) <= this.#word(address + SIZE_WORDS)) {
+      this.#release(address);
       this.#fill(address, row);
     } else {
       this.#drop(address);
@@ -167,7 +185,7 @@ export class RowCache {
     const sizeWords = wordsFor(key, row);
     if (sizeWords * ROWS_MIN > this.#words.length) return;
     const address = this.#reserve(sizeWords);
-    if (this.#bucketCount < this.#buckets.length) this.#addBucket();
+    if (this.#bucketCount < this.ringBytes / BYTES_PER_BUCKET) this.#addBucket();
     this.#putInBucket(address, hash);
     this.#words[address + HASH] = hash;
     this.#words[address + SIZE_WORDS] = sizeWords;
@@ -200,7 +218,9 @@ export class RowCache {
   }
 
   #reserve(sizeWords: number): Address {
-    if (this.#newEnd + sizeWords > this.#words.length) {
+    while (this.#newEnd + sizeWords > this.#ringEnd && this.#shouldGrow(sizeWords))
+      this.#ringEnd = Math.min(2 * this.#ringEnd, this.#words.length);
+    if (this.#newEnd + sizeWords > this.#ringEnd) {
       while (this.#oldStart < this.#oldEnd) this.#evictOldest();
       this.#oldStart = FIRST_ADDRESS;
       this.#oldEnd = this.#newEnd;
@@ -210,6 +230,11 @@ export class RowCache {
     this.#newEnd += sizeWords;
     while (this.#oldStart < this.#oldEnd && this.#oldStart < this.#newEnd) this.#evictOldest();
     return address;
+  }
+
+  #shouldGrow(sizeWords: number): boolean {
+    const ringEnd = this.#ringEnd;
+    return ringEnd < this.#words.length && this.#liveWords + sizeWords >= ringEnd * LIVE_SHARE_TO_GROW;
   }
 
   #evictOldest(): void {
@@ -222,8 +247,8 @@ export class RowCache {
   #drop(address: Address): void {
     const bucket = this.#bucketOf(this.#word(address + HASH));
     const next = this.#word(address + NEXT);
+    this.#release(address);
     this.#words[address + VALUE_BYTES] = DROPPED;
-    this.#copies.delete(address);
     let before = this.#word(bucket, this.#buckets);
     if (before === address) {
       this.#buckets[bucket] = next;
@@ -235,8 +260,16 @@ export class RowCache {
 
   #fill(address: Address, row: CachedRow): void {
     this.#words[address + VALUE_BYTES] = row?.length ?? MISSING;
+    if (row === null) return;
+    this.#liveWords += this.#word(address + SIZE_WORDS);
+    this.#bytes.set(row, keyStart(address) + this.#word(address + KEY_BYTES));
+  }
+
+  /** Forgets the value of a row that is about to be dropped or filled again. */
+  #release(address: Address): void {
+    if (this.#isMissingAt(address)) return;
+    this.#liveWords -= this.#word(address + SIZE_WORDS);
     this.#copies.delete(address);
-    if (row !== null) this.#bytes.set(row, keyStart(address) + this.#word(address + KEY_BYTES));
   }
 
   #rowAt(address: Address, bytesMax: number): CachedRow {

@@ -104,3 +104,29 @@ test('a cache of size 0 stores nothing', (t) => {
   cache.keep('a', Buffer.from('a'));
   t.is(cache.get('a'), undefined);
 });
+
+const MIB = 1024 * 1024;
+
+test('rows that are soon deleted take no more memory', (t) => {
+  const cache = new RowCache(256 * MIB);
+  const { ringBytes } = cache;
+  const [waiting, active] = [Buffer.alloc(3000), Buffer.alloc(4000)];
+  for (let number = 0; number < 20_000; number += 1) {
+    for (const row of [null, waiting, active, waiting]) cache.keep(`job${number}`, row);
+    cache.update(`job${number}`, null);
+  }
+  t.is(cache.ringBytes, ringBytes);
+  t.is(ringBytes, 16 * MIB);
+});
+
+test('the ring grows to its limit for rows that last, and for one that is larger than it', (t) => {
+  const cache = new RowCache(40 * MIB);
+  const keys = Array.from({ length: 600 }, (_, number) => `key${number}`);
+  for (const key of keys) cache.keep(key, Buffer.alloc(64 * 1024, key));
+  t.is(cache.ringBytes, 40 * MIB);
+  t.true(keys.every((key) => cache.get(key, key.length)?.toString() === key));
+
+  const large = new RowCache(512 * MIB);
+  large.keep('key', Buffer.alloc(20 * MIB));
+  t.is(large.get('key')?.length, 20 * MIB);
+});
