@@ -7,6 +7,7 @@ import { convertNextJobs } from '../older-formats/queues/conversion.js';
 import { scanCurrent, type Reading } from '../reads.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
+import { READY_HEAD_ROWS_MAX } from './cache/ready-heads.js';
 import type { ClaimCommand, ClaimResult } from './command.js';
 import { decodeListed, readyRows } from './index-rows.js';
 import { updateJobIndexes } from './job-indexes.js';
@@ -15,6 +16,8 @@ import { decodeJob, encodeJob, type StoredJob } from './records.js';
 import { stepKeys } from './step-records.js';
 import { addStarts, countJobs, findCapacity, findUnpurged, type QueueSummary } from './summary.js';
 
+/** A scan reads the jobs of so many claims of the same size. */
+const CLAIMS_AHEAD = 32;
 const NO_RECORD = Buffer.alloc(0);
 const INCOMPLETE = 'the value or a step of this job was missing when its turn came';
 
@@ -72,15 +75,19 @@ function* scanReady(
   limit: number,
   after?: number,
 ): Reading<string[]> {
+  const heads = after === undefined ? set.queues.readyHeads : undefined;
   const ids: string[] = [];
   for (const [priority, count] of ready) {
-    const rows = yield* scanCurrent(
-      set,
-      readyRows(key, priority, after),
-      Math.min(count, limit - ids.length),
-      true,
-    );
-    for (const [, record] of rows) ids.push(decodeListed(record).id);
+    const rows = readyRows(key, priority, after);
+    const wanted = Math.min(count, limit - ids.length);
+    let jobs = heads?.find(rows.gte, wanted);
+    if (jobs === undefined) {
+      const ahead = heads === undefined ? 0 : Math.min(count, wanted * CLAIMS_AHEAD, READY_HEAD_ROWS_MAX);
+      const found = yield* scanCurrent(set, rows, Math.max(wanted, ahead), true);
+      jobs = found.map(([row, record]) => ({ row, id: decodeListed(record).id }));
+      heads?.keep(rows.gte, jobs);
+    }
+    for (const { id } of jobs.slice(0, wanted)) ids.push(id);
     if (ids.length === limit) break;
   }
   return ids;

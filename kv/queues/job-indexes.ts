@@ -17,6 +17,7 @@ import {
   memberRow,
   memberRows,
   minutesRow,
+  readyPrefix,
   readyRow,
   summaryRow,
   type IndexedJob,
@@ -25,7 +26,7 @@ import {
 import { conversionRow } from './indexes.js';
 import type { QueueChange } from './queue-batch.js';
 import { JOB_RECORD_BYTES_MAX, decodeSettings, decodeStoredJob, type StoredJob } from './records.js';
-import { addReady, decodeSummary, hasJobs, type QueueSummary } from './summary.js';
+import { addReady, countReady, decodeSummary, hasJobs, type QueueSummary } from './summary.js';
 
 /** The summary may be changed, until `updateJobIndexes` stores it. */
 export function* loadSummary(set: WorkingSet, queue: string): Reading<QueueSummary> {
@@ -192,7 +193,11 @@ class QueueIndex {
   }
 
   #listReady([job, sign]: Move, turn?: Turn): void {
-    this.#write(readyRow(this.#queue, job, turn), sign > 0 ? encodeListed(job) : undefined);
+    const [list, row] = [readyPrefix(this.#queue, job.priority), readyRow(this.#queue, job, turn)];
+    this.#write(row, sign > 0 ? encodeListed(job) : undefined);
+    const { readyHeads } = this.#set.queues;
+    if (sign > 0) readyHeads?.add(list, { row, id: job.id }, countReady(this.#summary, job.priority));
+    else readyHeads?.remove(list, row);
     addReady(this.#summary, job.priority, sign);
   }
 

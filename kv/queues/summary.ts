@@ -91,6 +91,10 @@ export function countJobs(
   return counts;
 }
 
+export function countReady({ ready }: QueueSummary, priority: number): number {
+  return ready.find(([other]) => other === priority)?.[1] ?? 0;
+}
+
 export function addReady({ ready }: QueueSummary, priority: number, change: number): void {
   const found = ready.findIndex(([other]) => other <= priority);
   const at = found < 0 ? ready.length : found;

@@ -1,4 +1,4 @@
-import { mustApplyAlone } from '../../kv/apply.js';
+import { mustApplyAlone, type Metadata } from '../../kv/apply.js';
 import type { Command, CommandResult } from '../../kv/command.js';
 import type { KeyOrder } from '../../kv/key-order.js';
 import { decodeHeader, inlineValue, blobRowOf } from '../../kv/keys/records.js';
@@ -18,6 +18,10 @@ export class Machine {
   index = 0;
   /** The size of the continuations of a large entry; by default that of the server. */
   continuationRows: number | undefined;
+
+  /** Whether a batch gets what the last one has cached. Only entries may change `rows` then. */
+  usesCaches = false;
+  #metadata: Metadata | undefined;
 
   /** @param format the state format */
   constructor(format = STATE_FORMAT) {
@@ -46,7 +50,9 @@ export class Machine {
 
   #applyBatch(stampMs: number, batch: readonly (readonly Command[])[]): CommandResult[] {
     const entries = batch.map((commands) => ({ commands, index: ++this.index, stampMs }));
-    return applyToRows(this.rows, entries, this.continuationRows).results.flat();
+    const { results, metadata } = applyToRows(this.rows, entries, this.continuationRows, this.#metadata);
+    if (this.usesCaches) this.#metadata = metadata;
+    return results.flat();
   }
 
   /** Purges all pending deletes, as a leader would. */

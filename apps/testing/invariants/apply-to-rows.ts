@@ -50,8 +50,9 @@ export function applyToRows(
   rows: Map<Row, Buffer>,
   entries: readonly CommandEntry[],
   continuationRows?: number,
+  metadata?: StateFacts['metadata'],
 ): AppliedBatch & { readonly changes: readonly KeyChange[] } {
-  const applied = readFrom(rows, applyBatch(entries, factsOf(rows)));
+  const applied = readFrom(rows, applyBatch(entries, { ...factsOf(rows), metadata }));
   writeTo(rows, applied);
   const sets = [applied.set, ...finishEntry(rows, continuationRows)];
   const changes = sets.flatMap((set) => set.entryChanges.flatMap((entry) => entry.changes));

@@ -146,6 +146,7 @@ test('the indexes follow the records, whoever writes them and however entries ar
   fc.assert(
     fc.property(fc.array(fc.array(anyMove, { minLength: 6 }), { minLength: 6 }), (rounds) => {
       const [queue, batched] = [new TestQueue(), new Machine()];
+      batched.usesCaches = true;
       for (const moves of rounds) {
         queue.nowMs += 10;
         const commands = moves.map((move) => {
