@@ -1,4 +1,31 @@
 // Who may import whom (`npm run modules`, part of `npm test`).
+
+/** The folders at the top, from the bottom up, as in the picture of docs/internals/architecture.md. */
+const FOLDERS = [
+  ['membership', 'api'],
+  ['raft', 'kv', 'configs', 'client'],
+  ['persistence'],
+  ['snapshot'],
+  ['store'],
+  ['backup'],
+  ['server'],
+  ['apps'],
+  ['bin', 'deploy', 'docs', 'examples'],
+  ['scripts'],
+  ['test'],
+];
+
+const folderRules = FOLDERS.flatMap((level, at) =>
+  level.map((name) => ({
+    name: `folder-${name}`,
+    severity: 'error',
+    comment: `${name}/ imports only folders below it, so that no two import each other`,
+    from: { path: `^${name}/` },
+    to: { path: `^(${FOLDERS.slice(at).flat().join('|')})/`, pathNot: `^${name}/` },
+  })),
+);
+
+/** Which of the folders below it each module uses. */
 const MODULES = {
   membership: [],
   api: [],
@@ -7,11 +34,11 @@ const MODULES = {
   raft: ['membership'],
   persistence: ['raft', 'membership', 'kv', 'configs'],
   snapshot: ['raft', 'membership', 'kv', 'persistence'],
+  store: ['raft', 'membership', 'kv', 'api', 'persistence', 'snapshot'],
   backup: ['raft', 'membership', 'kv', 'api', 'persistence', 'snapshot', 'store'],
   server: ['raft', 'membership', 'kv', 'api', 'configs', 'persistence', 'snapshot', 'store', 'backup'],
-  'backup/restore': ['raft', 'kv', 'persistence', 'snapshot', 'store', 'backup', 'server'],
   client: ['api'],
-  'apps/cli': ['client', 'api', 'configs', 'backup'],
+  'apps/cli': ['client', 'api', 'configs', 'store', 'backup'],
   'apps/gateway': ['client', 'api', 'configs'],
   'apps/manager': ['apps/gateway', 'client', 'api', 'configs'],
   'server/embedded': ['client', 'api', 'configs', 'persistence', 'server'],
@@ -61,17 +88,57 @@ const levelRules = SERVER_LEVELS.flat().map((name, at, all) => ({
   to: { path: '^server/', pathNot: all.slice(0, at + 1).map((lower) => `^server/${lower}/`) },
 }));
 
+/** What says nothing about rows: commands, their results and encodings, keys, and the values of jobs. */
+const KV_VOCABULARY = [
+  '^kv/(command|key-order|write-sizes|invariant)\\.ts$',
+  '^kv/(codec|operations)/',
+  '^kv/(commands/(table|auth)|compare-txn/command|keys/etcd-revision)\\.ts$',
+  '^kv/queues/(command|hints|layout|records|step-records)\\.ts$',
+];
+
+const storeRules = [
+  {
+    name: 'store-behind-its-face',
+    comment: 'Ask store/store.ts, or add a method to it.',
+    from: { path: '^(server|backup|apps)/', pathNot: '^server/assembly/store\\.ts$' },
+    to: {
+      path: '^store/',
+      pathNot: '^store/(store|queries|changes|host|users|snapshots|scratch-state|restored-state)\\.ts$',
+    },
+  },
+  {
+    name: 'rows-belong-to-the-store',
+    comment: 'Only store/ knows the layout of rows, and which of them are visible.',
+    from: { path: '^(server|backup)/' },
+    to: {
+      path: '^kv/',
+      dependencyTypesNot: ['type-only'],
+      pathNot: [...KV_VOCABULARY, '^kv/state-format\\.ts$'],
+    },
+  },
+  {
+    name: 'state-belongs-to-the-store',
+    comment: 'The start opens and repairs the state, and the assembly hands it to the store.',
+    from: { path: '^(server|backup)/', pathNot: '^server/(startup/data/|assembly/parts\\.ts$)' },
+    to: { path: '^persistence/(state-store|state/(shared-state|gate))\\.ts$' },
+  },
+  {
+    name: 'formats-belong-to-the-store',
+    comment: 'Ask Store.hasFeature. Only the upgrade, and its reports, know formats by their numbers.',
+    from: {
+      path: '^(server|backup)/',
+      pathNot: '^server/.*/(state-upgrade|upgrade-error|store-service|address-book|status|alarms)\\.ts$',
+    },
+    to: { path: '^kv/state-format\\.ts$' },
+  },
+].map((rule) => ({ severity: 'error', ...rule }));
+
 module.exports = {
   forbidden: [
+    ...folderRules,
     ...moduleRules,
     ...levelRules,
-    {
-      name: 'restore-between-the-levels-of-the-server',
-      severity: 'error',
-      comment: 'backup/restore/ uses the applier of a node, and the start of a node uses backup/restore/.',
-      from: { path: '^backup/restore/' },
-      to: { path: '^server/', pathNot: '^server/(common|snapshots|node)/' },
-    },
+    ...storeRules,
     {
       name: 'no-circular',
       severity: 'error',
@@ -82,7 +149,7 @@ module.exports = {
       name: 'no-circular-types',
       severity: 'error',
       comment: 'In these modules, not even the imports of types form a circle.',
-      from: { path: '^(kv|api|configs|membership|persistence|snapshot|backup|server/service)/' },
+      from: { path: '^(kv|api|configs|membership|persistence|snapshot|store|backup|server/service)/' },
       to: { circular: true },
     },
     {
@@ -100,7 +167,7 @@ module.exports = {
           // They read and hash commands in the layouts of older releases.
           '^kv/(codec/commands|sessions/fingerprint)\\.ts$',
           // They meet history rows from before the upgrade.
-          '^(kv/restore|server/node/history/pruner|store/history/(change-values|format-4-reads))\\.ts$',
+          '^(kv/restore|store/maintenance/pruner|store/history/(change-values|format-4-reads))\\.ts$',
         ],
       },
       to: { path: '^kv/older-formats/' },
@@ -155,16 +222,9 @@ module.exports = {
       comment: 'Only the commands that read an archive pay for loading it: use import().',
       from: { path: '^apps/cli/', pathNot: '^apps/cli/backups/(?!commands)' },
       to: {
-        path: '^(backup/|apps/cli/backups/(?!commands))',
+        path: '^(store/|backup/|apps/cli/backups/(?!commands))',
         dependencyTypesNot: ['dynamic-import', 'type-only'],
       },
-    },
-    {
-      name: 'not-to-test',
-      severity: 'error',
-      comment: 'What is published imports nothing from test/. The simulated cluster is in apps/testing/.',
-      from: { pathNot: '^test/' },
-      to: { path: '^test/' },
     },
   ],
   options: {

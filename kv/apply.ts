@@ -7,7 +7,7 @@
 import { AUTH_REVISION_ROW, haveRightsChanged } from './auth.js';
 import type { Command, CommandResult, LoggedCommand } from './command.js';
 import { findExpiredKeys } from './commands/expired-keys.js';
-import { definitionOf } from './commands/table.js';
+import { definitionOf, keysOf } from './commands/table.js';
 import type { Stretch } from './counts/stretches.js';
 import { CHAIN_ROW, decodeChain, encodeChain } from './hash-chain.js';
 import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from './history/floor.js';
@@ -89,16 +89,6 @@ export interface AppliedBatch extends AppliedChanges {
  * measure of that: a short `expire` writes a value of any size again.
  */
 export const BATCH_RECORD_BYTES_MAX = 4 * 1024 * 1024;
-
-/** Whether the command must be the only one of its batch. */
-export function mustApplyAlone(command: Command): boolean {
-  return definitionOf(command).isAlone?.(command) === true;
-}
-
-/** The keys that the command names: in a state of this format, or else in any. */
-export function keysOf(command: Command, format?: number): readonly string[] {
-  return definitionOf(command).keys?.(command, format) ?? [];
-}
 
 /** Any entry may read these, and nothing but entries changes them. */
 export const METADATA_ROWS: readonly Row[] = [

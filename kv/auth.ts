@@ -10,6 +10,13 @@ import { CommandFormatError } from './codec/cursor.js';
 import { INTEGER, KEY, concat, struct, type Field } from './codec/fields.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from './codec/integers.js';
 import {
+  AUTH_RECORD_BYTES_MAX,
+  mayRevoke,
+  type AuthCommand,
+  type AuthKind,
+  type AuthResult,
+} from './commands/auth.js';
+import {
   decodeCount,
   encodeCount,
   fromLatin1,
@@ -23,36 +30,11 @@ import type { WorkingSet } from './working-set.js';
 
 /** The letters are part of the format. */
 const KINDS = { user: 'u', role: 'r', setting: 's' } as const;
-export type AuthKind = keyof typeof KINDS;
-
-/** The size limit of one record, since every node keeps all of them in memory. */
-export const AUTH_RECORD_BYTES_MAX = 64 * 1024;
-
-export interface AuthCommand {
-  readonly op: 'auth';
-  readonly kind: AuthKind;
-  readonly name: string;
-  /** If absent, the record is deleted. */
-  readonly record?: Uint8Array;
-  /** The record must be at this revision; 0 requires that it does not exist. */
-  readonly ifRevision: number;
-}
-
-export type AuthResult =
-  | { readonly status: 'set'; readonly revision: number }
-  | { readonly status: 'deleted'; readonly revision: number }
-  | { readonly status: 'revision-mismatch'; readonly currentRevision: number };
-
 const AUTH_PREFIX = 'u';
 export const AUTH_ROWS: RowBounds = rowsUnder(AUTH_PREFIX);
 
 /** Holds the revision of the latest change that may have taken a right away. */
 export const AUTH_REVISION_ROW: Row = 'mauth';
-
-/** Only a new user certainly takes nothing away: even a new role may deny a key. */
-export function mayRevoke({ kind, ifRevision }: AuthCommand): boolean {
-  return kind !== 'user' || ifRevision !== 0;
-}
 
 /** Whether rights that were checked at this revision may have been taken away since. */
 export function haveRightsChanged(set: WorkingSet, authRevision: number): boolean {

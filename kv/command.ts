@@ -2,7 +2,7 @@
 
 import type { LockRequest, UnlockRequest } from '../api/types/locks.js';
 import type { LeaseId } from './codec/integers.js';
-import type { AuthCommand, AuthResult } from './auth.js';
+import type { AuthCommand, AuthResult } from './commands/auth.js';
 import type { ChainHash } from './hash-chain.js';
 import type { CompareTxnCommand, CompareTxnResult } from './compare-txn/command.js';
 import type { QuotaCommand, QuotaResult } from './keys/quotas.js';

@@ -17,3 +17,7 @@ export function listRequiredSets(command: Command, known?: KnownKeys): readonly 
     for (const op of ops) if (op.op === 'set' && op.ifRoom !== true) sets.push(op);
   return sets;
 }
+
+export function sizeOf(key: string, valueBytes: number): number {
+  return Buffer.byteLength(key) + valueBytes;
+}

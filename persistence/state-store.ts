@@ -191,3 +191,16 @@ export const NOTHING_APPLIED: Applied = Object.freeze({
 export function headOf<T extends Buffer | undefined>(value: T, bytesMax: number): T | Buffer {
   return value === undefined || value.length <= bytesMax ? value : Buffer.from(value.subarray(0, bytesMax));
 }
+
+/** `getMany`, as a promise of what `decode` makes of the values. */
+export function fetchDecoded<T>(
+  store: Pick<StateStore, 'getMany'>,
+  keys: readonly RowKey[],
+  decode: (...values: (Buffer | undefined)[]) => T,
+): Promise<T> {
+  return new Promise((resolve) => store.getMany(keys, (values) => resolve(decode(...values))));
+}
+
+export function fetchRange(store: Pick<StateStore, 'scan'>, range: Range): Promise<Scan> {
+  return new Promise((resolve) => store.scan(range, resolve));
+}

@@ -19,12 +19,11 @@ import { withWatermark } from './log/with-watermark.js';
 import { BufferedStateStore, type RowCounter } from './state/cache/buffered-state-store.js';
 import { withEmptyHeads } from './state/cache/empty-heads.js';
 import { openDiskStateStore } from './state/disk-state-store.js';
-import { withFormatTracking } from './state/format-tracking.js';
 import { stateFolder, stateFolders } from './directory/choose-engine.js';
-import { withGate, type StateGate } from './state/gate.js';
+import { trackFormat } from './state/format-tracking.js';
 import { openOrResetState, removeFormerStates } from './state/open-state.js';
+import { SharedState } from './state/shared-state.js';
 import { writeStateMarker } from './state/state-marker.js';
-import type { StateStore } from './state-store.js';
 import { openWatermarkFile } from './log/watermark-file.js';
 
 export interface StorageOptions {
@@ -51,8 +50,7 @@ export interface Storage {
    * in memory after the core has evicted them.
    */
   readonly releaseTail: () => void;
-  readonly state: StateStore;
-  readonly stateGate: StateGate;
+  readonly state: SharedState;
   /** Counts the rows of `state` that are read and written. */
   readonly rows: RowCounter;
   /** The damage for which the state was set aside; undefined if it is intact. */
@@ -175,10 +173,10 @@ async function openState(options: StorageOptions, identity: Identity, engine: En
     recordStateFormat(dataDir, format);
     stateFormat = format;
   };
-  const { store, gate } = withGate(withFormatTracking(withEmptyHeads(rows), stateFormat, record, fatal));
+  const shared = new SharedState(withEmptyHeads(rows), failure.signal);
+  shared.listen(trackFormat(stateFormat, record, fatal));
   return {
-    state: store,
-    stateGate: gate,
+    state: shared,
     rows,
     stateDamage: removed,
     engineWarning: isRebuilt

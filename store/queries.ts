@@ -1,8 +1,13 @@
-/** What the reads of the service take, and what they return. */
+/** What the reads of a store take, and what they return. */
 
 import type { LockSummary } from '../api/inspection/locks.js';
+import { ServiceError } from '../api/service-error.js';
+import type { FailedAttempt, JobState, QueueStats } from '../api/types/queues.js';
 import type { LeaseId } from '../kv/codec/integers.js';
 import type { KeyRange } from '../kv/key-order.js';
+import type { Quota } from '../kv/keys/quotas.js';
+import type { KnownKeys } from '../kv/operations/plan.js';
+import type { StoredJob } from '../kv/queues/records.js';
 import type { KeyChange } from '../kv/working-set.js';
 
 export interface StoredEntry {
@@ -37,6 +42,10 @@ export interface LeaseInfo {
   /** In log time; 0: its keys are about to be deleted. */
   readonly ttlLeftMs: number;
   readonly keyCount: number;
+}
+
+export interface LeaseWithKeys extends LeaseInfo {
+  readonly keys: readonly string[];
 }
 
 export interface ReadResult {
@@ -171,4 +180,81 @@ export interface LockPage {
   readonly next: LockId | undefined;
   /** False if the search has met a limit, or if a lock with too many keys was left out. */
   readonly isComplete: boolean;
+}
+
+export interface QueuePageQuery {
+  /** Of the keys of the queues. */
+  readonly prefix: string;
+  readonly limit: number;
+  /** The last queue of the previous page. */
+  readonly after?: string | undefined;
+  /** Other queues are left out. */
+  readonly isVisible?: ((queue: string) => boolean) | undefined;
+}
+
+export interface QueuePage {
+  readonly queues: readonly QueueStats[];
+  readonly more: boolean;
+}
+
+export interface JobQuery {
+  /** The key of the queue, as in the other queries. */
+  readonly key: string;
+  readonly id: string;
+}
+
+export interface FoundJob extends StoredJob {
+  /** The time until the deadline of its record, and that deadline if it is a date. */
+  readonly ttlMs?: number | undefined;
+  readonly expiresAt?: number | undefined;
+}
+
+export interface JobWithFailures extends FoundJob {
+  readonly failures: readonly FailedAttempt[];
+}
+
+export interface JobPageQuery {
+  readonly key: string;
+  readonly state: JobState;
+  readonly limit: number;
+  /** The `next` of the previous page. */
+  readonly after?: string | undefined;
+}
+
+export interface JobPage {
+  readonly jobs: readonly FoundJob[];
+  /** Undefined for the last page. */
+  readonly next: string | undefined;
+}
+
+export interface Supply {
+  /** The jobs that can be claimed now, within the limits of the queue. */
+  readonly count: number;
+  /** Its rate allows more after this time. */
+  readonly growsInMs?: number | undefined;
+}
+
+export interface JobProgress {
+  /** While it is active. */
+  readonly claim?: number | undefined;
+  readonly hasEnded: boolean;
+}
+
+/** What a recount has found out about the keys of its commands. */
+export interface KeyFacts {
+  /** The size of existing keys with their values. A key that is not listed counts as new. */
+  readonly sizes: ReadonlyMap<string, number>;
+  readonly known?: KnownKeys | undefined;
+}
+
+export interface Count extends KeyFacts {
+  readonly quotas: readonly Quota[];
+  readonly dataBytes: number;
+}
+
+/** A recount takes commands until they have this many keys. It reads as many from ranges. */
+export const RECOUNT_KEYS_MAX = 1024;
+
+export function futureRevisionError(revision: number, newest: number): ServiceError {
+  return new ServiceError('bad-request', `there is no revision ${revision} yet; the newest is ${newest}`);
 }

@@ -21,10 +21,10 @@ import {
 } from '../persistence/state-store.js';
 import { openStorage, type Storage } from '../persistence/storage.js';
 import type { Entry } from '../raft/entry.js';
-import { systemClock } from '../server/common/clock.js';
-import { Applier, type AppliedEntry } from './apply/applier.js';
+import { Applier, type GatedState } from './apply/applier.js';
 import type { ReadOptions, ReadSnapshot } from '../snapshot/read.js';
 import { restoreSnapshot } from '../snapshot/restore.js';
+import type { AppliedEntry } from './store.js';
 
 const CACHE_BYTES = 16 * 1024 * 1024;
 const PAGE = Object.freeze({ limit: 1000, bytesMax: 256 * 1024 });
@@ -63,7 +63,7 @@ export class ScratchState {
     this.#claim = claim;
     this.#storage = storage;
     this.#failure = failure;
-    const { state, stateGate } = storage;
+    const state: GatedState = storage.state;
     // A restore drops the history. From format 5 on, no command reads it.
     const write: StateStore['write'] = (batch, done) =>
       state.write(
@@ -72,8 +72,8 @@ export class ScratchState {
           : { ...batch, puts: batch.puts.filter(([row]) => !isHistoryRow(row)) },
         done,
       );
-    const ports = { stateStore: { ...state, write }, stateGate, clock: systemClock };
-    this.#applier = new Applier(ports, NOTHING_APPLIED);
+    const host = { clock: { soon: setImmediate }, applyFailed: () => undefined };
+    this.#applier = new Applier({ ...state, write }, NOTHING_APPLIED, host);
   }
 
   get applied(): Applied {

@@ -5,7 +5,7 @@
 
 import type { ChainHash } from '../../kv/hash-chain.js';
 import type { Index } from '../../raft/entry.js';
-import type { AppliedEntry } from '../../store/apply/applier.js';
+import type { AppliedEntry } from '../../store/store.js';
 
 export interface Comparison {
   /** The newest mark at which the hashes agree. */

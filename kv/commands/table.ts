@@ -415,3 +415,13 @@ export function formatOf(command: Command): number {
   const layout = chooseLayout(command);
   return Math.max(layout.format, layout.formatOfOptions?.(command) ?? FIRST_FORMAT.base);
 }
+
+/** Whether the command must be the only one of its batch. */
+export function mustApplyAlone(command: Command): boolean {
+  return definitionOf(command).isAlone?.(command) === true;
+}
+
+/** The keys that the command names: in a state of this format, or else in any. */
+export function keysOf(command: Command, format?: number): readonly string[] {
+  return definitionOf(command).keys?.(command, format) ?? [];
+}

@@ -6,7 +6,7 @@
  * orders leases by deadline.
  */
 
-import { LEASES_MAX } from '../../api/limits.js';
+import { LEASES_MAX, LEASE_KEYS_MAX } from '../../api/limits.js';
 import type { CommandResult, Renewal } from '../command.js';
 import { BYTE_ORDER, keyRow, type KeyOrder, type KeyRange } from '../key-order.js';
 import type { LeaseFailure } from '../operations/operation.js';
@@ -15,9 +15,6 @@ import { leaseOf } from './records.js';
 import { KEY_ROWS, encodeCount, encodeTime, rowsUnder, type Row, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
-
-/** The most keys of one lease in a state without `largeLeases`. */
-export const LEASE_KEYS_MAX = 10_000;
 
 const LEASE_PREFIX = 'l';
 const ATTACHED_PREFIX = 'a';

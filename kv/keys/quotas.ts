@@ -4,6 +4,7 @@
  * (`server/node/proposals/quota-guard.ts`); a committed write is never refused.
  */
 
+import { QUOTAS_MAX } from '../../api/limits.js';
 import { INTEGER, KEY, LENGTH_BYTES, decode, encode, rest, struct, type Field } from '../codec/fields.js';
 import { INTEGER_BYTES, readInteger, writeInteger } from '../codec/integers.js';
 import { TEXT_ORDER, hasPrefix } from '../key-order.js';
@@ -13,9 +14,6 @@ import type { WorkingSet } from '../working-set.js';
 
 /** Holds all quotas; absent if there are none. */
 export const QUOTAS_ROW: Row = 'mquotas';
-
-/** Limited, since every write is compared with each prefix. */
-export const QUOTAS_MAX = 100;
 
 export interface QuotaLimits {
   readonly prefix: string;

@@ -4,6 +4,7 @@
  */
 
 import { LOCK_WAITERS_MAX, LOCKS_LIMIT_MAX } from '../../api/inspection/locks.js';
+import { QUOTAS_MAX } from '../../api/limits.js';
 import { HOLDER_LENGTH_MAX, PERMITS_MAX, PLACE_MS_MAX, WAITERS_MAX } from '../../api/types/locks.js';
 import * as api from '../../api/limits.js';
 import * as queues from '../../api/queues.js';
@@ -13,10 +14,9 @@ import { TTL_MS_MIN } from '../../client/operations/renewer.js';
 import { DEFAULTS } from '../../configs/config.js';
 import { ETCD_REQUEST_BYTES_MAX } from '../../configs/resolve.js';
 import * as gateway from '../../apps/gateway/listener.js';
-import { AUTH_RECORD_BYTES_MAX } from '../../kv/auth.js';
 import * as command from '../../kv/command.js';
 import * as compareTxn from '../../kv/compare-txn/command.js';
-import { QUOTAS_MAX } from '../../kv/keys/quotas.js';
+import { AUTH_RECORD_BYTES_MAX } from '../../kv/commands/auth.js';
 import { ENTRIES_MAX } from '../../server/access/records.js';
 import { RECORDS_MAX } from '../../server/access/user-admin.js';
 import { CONTENDERS_MAX } from '../../server/etcd/concurrency.js';

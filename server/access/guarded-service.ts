@@ -13,9 +13,10 @@ import type { Consistency, QueueUpdate } from '../../api/types.js';
 import type { LeaseId } from '../../kv/codec/integers.js';
 import type { Update } from '../../kv/command.js';
 import { accessOf } from '../../kv/commands/table.js';
+import { isReadOnly } from '../../kv/compare-txn/command.js';
 import { accessOfQueue } from '../../kv/operations/access.js';
+import type { WatchQuery } from '../../store/changes.js';
 import type { ListQuery, ListResult } from '../../store/queries.js';
-import { isReadOnly } from '../../store/reads/read-txn.js';
 import { ServiceError } from '../../api/service-error.js';
 import type {
   ClientService,
@@ -23,7 +24,6 @@ import type {
   PipelineOutcome,
   PipelineResult,
   Service,
-  WatchQuery,
 } from '../service/service.js';
 import type { Authorize, Refusals } from '../service/writes/authorize.js';
 import type { RightsCheck } from './rights-check.js';

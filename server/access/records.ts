@@ -2,7 +2,7 @@
 
 import { z } from 'zod';
 import { NAME_PATTERN } from '../../api/limits.js';
-import type { AuthKind } from '../../kv/auth.js';
+import type { AuthKind } from '../../kv/commands/auth.js';
 
 export const nameSchema = z.string().regex(NAME_PATTERN, {
   error: 'must be 1 to 64 letters, digits, ".", "_", "@" and "-", a letter or digit first',

@@ -6,12 +6,11 @@ import { rangeOfPrefix, type KeyOrder, type KeyRange } from '../../kv/key-order.
 import type { Access } from '../../kv/operations/access.js';
 import type { KeyOrRange } from '../../kv/operations/operation.js';
 import { accessOfOps } from '../../kv/operations/table.js';
-import { keyOrderOf } from '../../kv/state-format.js';
-import type { QueuePageQuery } from '../service/queues/types.js';
-import type { ListQuery, LockPageQuery } from '../../store/queries.js';
+import type { WatchQuery } from '../../store/changes.js';
+import type { ListQuery, LockPageQuery, QueuePageQuery } from '../../store/queries.js';
 import { ServiceError } from '../../api/service-error.js';
 import { FailedKeys, orderKeysOf } from '../service/pipeline-order.js';
-import type { PipelineOp, Service, WatchQuery } from '../service/service.js';
+import type { PipelineOp, Service } from '../service/service.js';
 import { EVERY_KEY, intersection } from './key-rights.js';
 import type { Principal } from './principal.js';
 
@@ -19,11 +18,11 @@ import type { Principal } from './principal.js';
 export type Refusal = (needs: 'read' | 'write' | 'admin', where?: string) => ServiceError;
 
 export class RightsCheck {
-  readonly #service: Pick<Service, 'serving' | 'stateFormat'>;
+  readonly #service: Pick<Service, 'serving' | 'keyOrder'>;
   readonly #principal: Principal;
   readonly #refusal: Refusal;
 
-  constructor(service: Pick<Service, 'serving' | 'stateFormat'>, principal: Principal, refusal: Refusal) {
+  constructor(service: Pick<Service, 'serving' | 'keyOrder'>, principal: Principal, refusal: Refusal) {
     this.#service = service;
     this.#principal = principal;
     this.#refusal = refusal;
@@ -31,7 +30,7 @@ export class RightsCheck {
 
   /** That of the state, which decides what a range contains. Watches always compare bytes. */
   get order(): KeyOrder {
-    return keyOrderOf(this.#service.stateFormat());
+    return this.#service.keyOrder();
   }
 
   get client(): string {

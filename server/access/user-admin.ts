@@ -5,6 +5,7 @@
 
 import { randomBytes } from 'node:crypto';
 import type { BaseLogger } from 'pino';
+import { QUOTAS_MAX } from '../../api/limits.js';
 import type {
   AuthResponse,
   RangeRule,
@@ -13,10 +14,10 @@ import type {
   TokenResponse,
   UserChange,
 } from '../../api/types.js';
-import { AUTH_RECORD_BYTES_MAX, type AuthKind } from '../../kv/auth.js';
 import { PREFIX_KEYS_MAX } from '../../kv/command.js';
+import { AUTH_RECORD_BYTES_MAX, type AuthKind } from '../../kv/commands/auth.js';
 import { rangeOfPrefix, type KeyRange } from '../../kv/key-order.js';
-import { QUOTAS_MAX, type QuotaLimits } from '../../kv/keys/quotas.js';
+import type { QuotaLimits } from '../../kv/keys/quotas.js';
 import { digestOf } from '../common/bearer.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { Caller, ClientService } from '../service/service.js';

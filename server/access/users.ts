@@ -5,9 +5,8 @@
 
 import type { BaseLogger } from 'pino';
 import type { AccessRule } from '../../api/types.js';
-import { AUTH_ROWS, type AuthKind, decodeAuthRecord, decodeAuthRow, isAuthRow } from '../../kv/auth.js';
-import type { StateBatch, StateRestore, StateRow, StateStore } from '../../persistence/state-store.js';
-import { StateReads } from '../../store/reads/state-reads.js';
+import type { AuthKind } from '../../kv/commands/auth.js';
+import type { AuthListener, AuthRecord } from '../../store/users.js';
 import { KeyRights } from './key-rights.js';
 import type { Principal } from './principal.js';
 import { type RecordOf, type RoleRecord, type UserRecord, readRecord } from './records.js';
@@ -27,7 +26,7 @@ export interface StoredRecord<T> {
 
 type Tables = { readonly [Kind in AuthKind]: Map<string, StoredRecord<RecordOf[Kind]>> };
 
-export class Users {
+export class Users implements AuthListener {
   readonly #logger: Pick<BaseLogger, 'error'>;
   #tables: Tables = newTables();
   /** Names of users by the SHA-256 of their tokens, in hex. */
@@ -43,60 +42,14 @@ export class Users {
     this.#logger = logger;
   }
 
-  /** Loads all records. Nothing may write to the store meanwhile. */
-  async load(store: Pick<StateStore, 'scan' | 'getMany'>): Promise<void> {
-    this.#replace(await new StateReads(store, { isStopped: false }).all(AUTH_ROWS));
-  }
-
-  /**
-   * Wraps the store to which a node applies entries and snapshots. Readers may see a write before
-   * it is done, so its records take effect here before it begins: no data is ever newer than the
-   * rights that it is checked against. Being early is safe, since the write is committed.
-   */
-  track(store: StateStore): StateStore {
-    return {
-      ...store,
-      write: (batch, done) => {
-        this.update(batch);
-        store.write(batch, done);
-      },
-      beginRestore: (done) => store.beginRestore((restore) => done(this.#trackRestore(restore))),
-    };
-  }
-
-  #trackRestore(restore: StateRestore): StateRestore {
-    const records: StateRow[] = [];
-    return {
-      ...restore,
-      write(rows, done) {
-        // Copied, since the caller may reuse the buffers.
-        for (const [row, stored] of rows) if (isAuthRow(row)) records.push([row, Buffer.from(stored)]);
-        restore.write(rows, done);
-      },
-      finish: (applied, done) => {
-        this.#replace(records);
-        restore.finish(applied, done);
-      },
-    };
-  }
-
-  /** Takes over the records that the batch changes, if any. */
-  update({ puts, deletes }: Pick<StateBatch, 'puts' | 'deletes'>): void {
-    const written = puts.filter(([row]) => isAuthRow(row));
-    const deleted = deletes.filter(isAuthRow).map(decodeAuthRow);
-    if (written.length === 0 && deleted.length === 0) return;
-    for (const { kind, name } of deleted) this.#tables[kind].delete(name);
-    this.#put(written);
-  }
-
-  #replace(rows: readonly StateRow[]): void {
+  replace(records: readonly AuthRecord[]): void {
     this.#tables = newTables();
-    this.#put(rows);
+    this.update(records, []);
   }
 
-  #put(rows: StateBatch['puts']): void {
-    for (const [row, stored] of rows) {
-      const { kind, name, record, revision } = decodeAuthRecord(row, stored);
+  update(written: readonly AuthRecord[], deleted: readonly Pick<AuthRecord, 'kind' | 'name'>[]): void {
+    for (const { kind, name } of deleted) this.#tables[kind].delete(name);
+    for (const { kind, name, record, revision } of written) {
       const table: Map<string, StoredRecord<unknown>> = this.#tables[kind];
       const read = readRecord(kind, record);
       if (read !== undefined) table.set(name, { revision, record: read });

@@ -4,6 +4,7 @@
  * reads a clock of its own.
  */
 
+import type { Store } from '../../store/store.js';
 import type { Backups } from '../backups/backups.js';
 import { Node } from '../node/node.js';
 import type { NodeEvents, Recovered } from '../node/options.js';
@@ -14,6 +15,7 @@ import { startMaintenance, type TaskName } from './maintenance.js';
 import type { NodeParts } from './parts.js';
 import { createServices, type Services } from './services.js';
 import { stopNode, type Drain, type Stopped } from './stop-node.js';
+import { createStore } from './store.js';
 
 export interface AssembledNode extends Services {
   readonly snapshots: Snapshots;
@@ -30,7 +32,9 @@ export interface AssembledNode extends Services {
 }
 
 export function assembleNode(parts: NodeParts, recovered: Recovered): AssembledNode {
-  const { node, snapshots } = createNode(parts, recovered, (applied) =>
+  const readTimeOfDay = (): Promise<number> => services.timeOfDay.read();
+  const store = createStore(parts, recovered.applied, (): Node => node, readTimeOfDay);
+  const { node, snapshots } = createNode(parts, store, recovered, (applied) =>
     services.verification.applied(applied),
   );
   const services = createServices(parts, node, snapshots);
@@ -51,7 +55,8 @@ export function assembleNode(parts: NodeParts, recovered: Recovered): AssembledN
 
 function createNode(
   { settings: { config }, raft, clock, disk, peers, events }: NodeParts,
-  recovered: Recovered,
+  store: Store,
+  { seed }: Recovered,
   applied: NonNullable<NodeEvents['applied']>,
 ): { readonly node: Node; readonly snapshots: Snapshots } {
   // The constructor of the node creates them.
@@ -61,8 +66,7 @@ function createNode(
       clock,
       transport: peers.transport,
       logStore: disk.logStore,
-      stateStore: disk.state,
-      stateGate: disk.stateGate,
+      store,
       snapshots: (host) => (created.snapshots = disk.createSnapshots(host)),
     },
     {
@@ -72,7 +76,7 @@ function createNode(
       watchdog: config.raft,
       logTime: disk.logTime.saved,
     },
-    recovered,
+    seed,
     { ...events, applied },
   );
   if (created.snapshots === undefined) throw new Error('the node has not created its snapshots');

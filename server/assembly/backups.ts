@@ -5,7 +5,6 @@ import type { Target } from '../../backup/targets/target.js';
 import { readDurationMs } from '../../api/units.js';
 import type { Config } from '../../configs/config.js';
 import { openArchiveRecord } from '../backups/archive-record.js';
-import { supports } from '../../kv/state-format.js';
 import { Backups } from '../backups/backups.js';
 import { openCommittedLog } from '../backups/committed-log.js';
 import { TIMING } from '../backups/parts.js';
@@ -25,7 +24,7 @@ export function createBackups(parts: NodeParts, node: Node, snapshots: Snapshots
   const { config } = settings;
   const isRestoring = config.backups.restore !== 'never';
   const { clusterId } = node.configuration;
-  const log = openCommittedLog(node, disk.logStore, disk.state, wallMs);
+  const log = openCommittedLog(node, disk.logStore, wallMs);
   // Not through the service, which refuses all calls once the node has begun to stop.
   const onDemand = new SnapshotsOnDemand(onDemandParts(parts, snapshots), node.state);
   return new Backups({
@@ -35,7 +34,7 @@ export function createBackups(parts: NodeParts, node: Node, snapshots: Snapshots
     archiver: {
       target,
       log,
-      record: openArchiveRecord({ node, log, state: disk.state }, clusterId, target.location),
+      record: openArchiveRecord({ node, log }, clusterId, target.location),
       clusterId,
       clusterName: parts.clusterName ?? peers.roster.clusterName,
       keys: () => disk.keys?.(),
@@ -43,7 +42,7 @@ export function createBackups(parts: NodeParts, node: Node, snapshots: Snapshots
       everyMs: config.backups.everyMs,
       retention: parseRetention(config.backups),
       answersProbes: isRestoring,
-      mayMerge: () => supports(node.stateFormat, 'mergedSegments'),
+      mayMerge: () => node.store.hasFeature('mergedSegments'),
       clock,
       wallMs,
       timing: parts.tuning?.archive?.timing ?? TIMING,

@@ -2,27 +2,23 @@
 
 import { announceAddress } from '../members/announce-address.js';
 import { promoteLearners } from '../members/join.js';
-import { balanceStretches } from '../../store/counts/balancer.js';
-import { pruneHistory } from '../../store/maintenance/pruner.js';
 import { keepLogTime } from '../node/maintenance/log-time.js';
-import { maintainOlderFormat } from '../../store/maintenance/older-formats.js';
 import { upgradeState } from '../node/maintenance/state-upgrade.js';
-import { purgeDeletes, sweep } from '../../store/maintenance/sweeper.js';
 import type { NodeParts } from './parts.js';
 import type { Services } from './services.js';
 
 const TASKS = {
   space: ({ space }) => space.start(),
   verification: ({ verification }, { tuning }) => verification.start(tuning?.markEveryMs),
-  history({ node, historyBound }, { disk, settings }) {
+  history({ node, historyBound }, { settings }) {
     const { historyTimeMs: timeMs, historyRevisions: revisions } = settings.config.watch;
-    pruneHistory(node, disk.state, { timeMs, revisions, bytes: historyBound.bytes });
+    node.store.maintenance.prune({ timeMs, revisions, bytes: historyBound.bytes });
   },
-  expiry: ({ node }, { disk, tuning }) => sweep(node, disk.state, tuning?.sessionsEveryMs),
-  deletes: ({ node }, { tuning }) => purgeDeletes(node, tuning?.purgeRows),
-  counts: ({ node }, { disk, tuning }) => balanceStretches(node, disk.state, tuning?.stretchKeys),
-  olderFormat: ({ node, service, historyBound }, { disk, settings }) =>
-    maintainOlderFormat(node, disk.state, {
+  expiry: ({ node }, { tuning }) => node.store.maintenance.sweep(tuning?.sessionsEveryMs),
+  deletes: ({ node }, { tuning }) => node.store.maintenance.purge(tuning?.purgeRows),
+  counts: ({ node }, { tuning }) => node.store.maintenance.balance(tuning?.stretchKeys),
+  olderFormat: ({ node, service, historyBound }, { settings }) =>
+    node.store.maintenance.trimOlderHistory({
       historyBytes: historyBound.format4Bytes,
       keepPrevious: settings.config.watch.previousValues
         ? () => service.maintain({ op: 'keep-previous' })
@@ -31,7 +27,6 @@ const TASKS = {
   logTime: ({ node, service }, { disk, peers }) =>
     keepLogTime({
       node,
-      store: disk.state,
       save: (time) => disk.logTime.save(time),
       stamp: () => service.maintain({ op: 'expire-keys', keys: [] }),
       needsStamps: () => !peers.addressBook.haveFeature('log-time'),

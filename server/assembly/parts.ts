@@ -7,14 +7,14 @@ import type { DEFAULTS } from '../../configs/config.js';
 import type { Member } from '../../membership/configuration.js';
 import type { KeyRing } from '../../persistence/encryption/key-ring.js';
 import type { LogStore } from '../../persistence/log-store.js';
-import type { StateGate } from '../../persistence/state/gate.js';
+import type { SharedState } from '../../persistence/state/shared-state.js';
 import type { RaftOptions } from '../../raft/state.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
+import type { WatchLimits } from '../../store/changes.js';
 import type { ArchiverParts } from '../backups/parts.js';
 import type { Clock, Transport } from '../common/ports.js';
 import type { AddressBook } from '../members/address-book.js';
 import type { MembersParts } from '../members/members.js';
-import type { LocallyWritableStore } from '../node/history/local-writes.js';
 import type { LogTimeFile } from '../node/maintenance/log-time-file.js';
 import type { VerificationParts } from '../node/maintenance/verification.js';
 import type { NodeEvents } from '../node/options.js';
@@ -49,8 +49,8 @@ export interface NodeParts extends Pick<ServiceParts, 'randomInt'> {
 
 export interface DiskParts {
   readonly logStore: LogStore;
-  readonly state: LocallyWritableStore;
-  readonly stateGate: StateGate;
+  /** Only the store reads and writes it. */
+  readonly state: SharedState;
   readonly snapshotStore: SnapshotStore;
   readonly createSnapshots: (host: SnapshotHost) => Snapshots;
   readonly logTime: Pick<LogTimeFile, 'saved' | 'save'>;
@@ -90,5 +90,5 @@ export interface Tuning {
   readonly archive?: Pick<ArchiverParts, 'timing' | 'segmentCodec'>;
   readonly purgeRows?: number;
   readonly stretchKeys?: number;
-  readonly watches?: Pick<ServiceParts['watches'], 'backlogBytesMax'>;
+  readonly watches?: Pick<WatchLimits, 'backlogBytesMax'>;
 }

@@ -6,7 +6,6 @@ import { Members } from '../members/members.js';
 import { describeMissingPods } from '../members/stateful-set.js';
 import type { Node } from '../node/node.js';
 import { ReadIndexes } from '../service/reads/read-indexes.js';
-import { Reader } from '../../store/reads/reader.js';
 import { createLeaderLink } from '../rpc/leader-link.js';
 import { boundHistory } from '../node/history/bound.js';
 import { trackHistory } from '../node/history/status.js';
@@ -28,7 +27,7 @@ const LEADER_WAIT_TIMEOUTS = 4;
 export type Services = ReturnType<typeof createServices>;
 
 export function createServices(parts: NodeParts, node: Node, snapshots: Snapshots) {
-  const { clock, disk, tuning, wallMs, randomInt } = parts;
+  const { clock, disk, wallMs, randomInt } = parts;
   const { config } = parts.settings;
   const { roster, control, addressBook, transport, handshake } = parts.peers;
   const { addresses, version, etcd } = roster.introduction();
@@ -64,9 +63,8 @@ export function createServices(parts: NodeParts, node: Node, snapshots: Snapshot
       transport.refusal?.() ?? describeMissingPods(config.kubernetes, node.configuration, addressBook),
     snapshots,
     space: () => space.status,
-    history: trackHistory(node, disk.state, historyBound),
+    history: trackHistory(node, historyBound),
   });
-  const reader = new Reader(disk.state, clock, node);
   const timeOfDay = new TimeOfDay({ node, clock, link, wallMs });
   const service = new StoreService({
     ...readOptions,
@@ -74,16 +72,14 @@ export function createServices(parts: NodeParts, node: Node, snapshots: Snapshot
     logStore: disk.logStore,
     readIndexes,
     leaseIndexes: new ReadIndexes(readOptions, true),
-    reader,
     report,
     members,
     snapshots: onDemandParts(parts, snapshots),
     sessions: config.sessions,
-    watches: { ...config.watch, ...tuning?.watches },
     timeOfDay,
     ...(randomInt && { randomInt }),
   });
-  const schedules = new ScheduleRunner({ node, reader, service, timeOfDay });
+  const schedules = new ScheduleRunner({ node, service, timeOfDay });
   return {
     node,
     space,
@@ -115,7 +111,6 @@ function createSpaceGuard({ settings, disk, peers, clock, logger }: NodeParts, n
   };
   const quotas = new QuotaGuard({
     node,
-    store: disk.state,
     dataBytesMax: () => limits.dataBytes,
     full: () => space.reportRefusal(),
     waitingMax: { commands: config.limits.pendingRequests, bytes: config.raft.uncommittedBytesMax },
@@ -124,7 +119,7 @@ function createSpaceGuard({ settings, disk, peers, clock, logger }: NodeParts, n
   const space: SpaceGuard = new SpaceGuard({
     quotas,
     node,
-    store: disk.state,
+    metadata: node.store.metadata,
     limits,
     diskFreeBytes: disk.freeBytes,
     handOver: spaceHandover({ node, clock, link: createLeaderLink(peers.control, clock) }),
@@ -141,13 +136,12 @@ function createSpaceGuard({ settings, disk, peers, clock, logger }: NodeParts, n
 
 /** Regularly compares the states of the nodes. */
 function createVerification(
-  { disk, target, logger, events }: NodeParts,
+  { target, logger, events }: NodeParts,
   node: Node,
   service: StoreService,
 ): Verification {
   return new Verification({
     node,
-    store: disk.state,
     isArchived: target !== undefined,
     attest: (command) => void service.maintain(command),
     events: {

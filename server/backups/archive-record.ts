@@ -5,9 +5,6 @@
 
 import { createHash } from 'node:crypto';
 import { encodeCommand } from '../../kv/codec/commands.js';
-import { ARCHIVE_ROW } from '../../kv/rows.js';
-import { supports } from '../../kv/state-format.js';
-import type { StateStore } from '../../persistence/state-store.js';
 import type { Node } from '../node/node.js';
 import type { CommittedLog } from './committed-log.js';
 
@@ -18,19 +15,14 @@ export interface ArchiveRecord {
 }
 
 export function openArchiveRecord(
-  { node, log, state }: { node: Node; log: CommittedLog; state: Pick<StateStore, 'getMany'> },
+  { node, log }: { node: Node; log: CommittedLog },
   clusterId: string,
   location: string,
 ): ArchiveRecord {
   // A restored cluster inherits the row, but not the archive.
   const id = createHash('sha256').update(`${clusterId} ${location}`).digest('hex').slice(0, 32);
   let isRecorded = false;
-  const read = async (): Promise<boolean> => {
-    const [row] = await new Promise<readonly (Buffer | undefined)[]>((done) =>
-      node.isStopped ? done([]) : state.getMany([ARCHIVE_ROW], done),
-    );
-    return (isRecorded = row?.toString() === id);
-  };
+  const read = async (): Promise<boolean> => (isRecorded = (await node.store.metadata.archiveId()) === id);
   return {
     async exists() {
       if (await read()) return true;
@@ -38,7 +30,7 @@ export function openArchiveRecord(
       return read();
     },
     async write() {
-      if (isRecorded || !supports(node.stateFormat, 'archiveRecord') || (await read())) return;
+      if (isRecorded || !node.store.hasFeature('archiveRecord') || (await read())) return;
       await node.propose(encodeCommand({ op: 'record-archive', id }));
     },
   };

@@ -1,9 +1,7 @@
 /** The committed part of a node's own log, from which the archive is written. */
 
-import { WALL_CLOCK_ROW, decodeTime } from '../../kv/rows.js';
 import type { Configuration } from '../../membership/configuration.js';
 import type { LogStore } from '../../persistence/log-store.js';
-import type { StateStore } from '../../persistence/state-store.js';
 import { bytesOfEntries, type Entry, type Index, type Term } from '../../raft/entry.js';
 import type { Node } from '../node/node.js';
 
@@ -36,7 +34,7 @@ const APPLY_MS_MAX = 10_000;
 export function openCommittedLog(
   node: Node,
   logStore: Pick<LogStore, 'read'>,
-  stateStore: Pick<StateStore, 'getMany'>,
+
   wallMs: () => number,
 ): CommittedLog {
   const { state } = node;
@@ -74,11 +72,9 @@ export function openCommittedLog(
         throw new Error(`${state.id} could not confirm that it is the leader`);
     },
     async readOffsetMs() {
-      const [record] = await new Promise<readonly (Buffer | undefined)[]>((done) =>
-        node.isStopped ? done([]) : stateStore.getMany([WALL_CLOCK_ROW], done),
-      );
+      const offsetMs = await node.store.metadata.wallClockOffsetMs();
       // The state has none before format 5.
-      return decodeTime(record) || Math.max(0, Math.round(wallMs() - node.logTimeMs()));
+      return offsetMs || Math.max(0, Math.round(wallMs() - node.logTimeMs()));
     },
   };
 }

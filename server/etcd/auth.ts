@@ -2,12 +2,11 @@
 
 import type { AuthResponse } from '../../api/types.js';
 import { rangeOfPrefix } from '../../kv/key-order.js';
-import { FIRST_FORMAT, supports } from '../../kv/state-format.js';
 import { isValidName } from '../access/records.js';
 import { type UserAdmin, hasKeys } from '../access/user-admin.js';
 import { ADMIN_ROLE } from '../access/users.js';
 import type { Service } from '../service/service.js';
-import { upgradePending } from '../service/upgrade-error.js';
+import { featurePending } from '../service/upgrade-error.js';
 import { membersOf } from './cluster.js';
 import { toRuleKeys } from '../../api/etcd/rule-keys.js';
 import {
@@ -128,9 +127,9 @@ function roleHandlers(users: UserAdmin, service: Service): Handlers {
       if (role === ROOT) return;
       const rule = toRangeRule(perm);
       const { name } = roleNamed(users, role);
-      if (!supports(service.status().stateFormat ?? 1, 'rangeRules')) {
+      if (!service.hasFeature('rangeRules')) {
         const older = asPrefixRule(rule);
-        if (older === undefined) throw upgradePending(FIRST_FORMAT.rangeRules, await membersOf(service));
+        if (older === undefined) throw featurePending('rangeRules', await membersOf(service));
         await users.changeRole(call, name, { grant: [older] });
         return;
       }

@@ -7,9 +7,9 @@
 import type { LeaseId } from '../../kv/codec/integers.js';
 import { bytesOfKey } from '../../api/byte-keys.js';
 import type { Compare } from '../../kv/compare-txn/command.js';
+import type { WatchedKeys } from '../../store/changes.js';
 import type { ListResult, StoredEntry } from '../../store/queries.js';
 import { ServiceError } from '../../api/service-error.js';
-import type { WatchedKeys } from '../service/service.js';
 import { bufferOf, keyOf } from './keys.js';
 import { keyValueOf, revisionOfWrite, versionOf } from './kv/entries.js';
 import { execute } from './kv/txn.js';

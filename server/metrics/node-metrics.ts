@@ -1,17 +1,16 @@
 /** Metrics of consensus, snapshots and storage, updated by events or at each scrape. */
 
 import { Counter, type Registry } from 'prom-client';
-import { countKeysLeft } from '../../kv/large-entries/pending-deletes.js';
 import type { HistoryStatus, SpaceStatus } from '../../api/types.js';
 import type { EngineProperties } from '../../persistence/engine/engine-properties.js';
 import type { LogSize } from '../../persistence/log/files/log-files.js';
 import type { Progress } from '../../raft/replication/progress.js';
 import type { RaftState, Role } from '../../raft/state.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
+import type { WatchStats } from '../../store/changes.js';
 import type { Node } from '../node/node.js';
 import { TICK_MS } from '../node/raft-options.js';
 import type { RaftStatus } from '../node/raft-status.js';
-import type { WatchStats } from '../../store/watches/dispatcher.js';
 import { addCounter, addGauge, addLabelledGauge } from './collected.js';
 
 const ROLES: readonly Role[] = ['leader', 'follower', 'candidate', 'pre-candidate'];
@@ -83,15 +82,18 @@ export function nodeMetrics(registry: Registry, sources: NodeSources): void {
     () => node()?.waitingReads,
   );
   gauge('kv_keys', 'Keys in the store', () => node()?.keyCount);
-  gauge('kv_unpurged_keys', 'Keys of large deletes whose rows are still to be removed', () =>
-    countKeysLeft(node()?.pendingDeletes ?? []),
+  gauge(
+    'kv_unpurged_keys',
+    'Keys of large deletes whose rows are still to be removed',
+    () => node()?.store.stats().unpurgedKeys ?? 0,
   );
   total(
     'kv_raft_proposals_total',
     'Commands that this node has appended as the leader',
     () => node()?.proposalCount,
   );
-  for (const [name, help, field] of APPLIED_TOTALS) total(name, help, () => node()?.appliedTotals[field]);
+  for (const [name, help, field] of APPLIED_TOTALS)
+    total(name, help, () => node()?.store.stats().totals[field]);
   gauge('kv_snapshots', 'Complete snapshots on disk', () => snapshots().length);
   gauge('kv_snapshot_newest_bytes', 'Size of the newest snapshot', () => snapshots().at(-1)?.bytes);
   gauge(

@@ -4,9 +4,8 @@ import { Counter, Gauge, type Registry } from 'prom-client';
 import { sortTroubledFirst } from '../../api/queue-trouble.js';
 import { JOB_STATES } from '../../api/queues.js';
 import type { QueueStats } from '../../api/types.js';
-import { supports } from '../../kv/state-format.js';
-import type { QueuePage } from '../service/queues/types.js';
 import { ServiceError } from '../../api/service-error.js';
+import type { QueuePage } from '../../store/queries.js';
 import type { Service } from '../service/service.js';
 
 /** Applications name their queues, so the series need a bound. */
@@ -62,7 +61,7 @@ export type QueueSource = (limit: number) => Promise<QueuePage | undefined>;
 
 /** One node reports, so that sums over a cluster are right. A scrape never fails because of it. */
 export async function queuesOfLeader(service: Service, limit: number): Promise<QueuePage | undefined> {
-  if (!service.isLeader() || !supports(service.stateFormat(), 'queues')) return undefined;
+  if (!service.isLeader() || !service.hasFeature('queues')) return undefined;
   try {
     return await service.serving().queuePage({ prefix: '', limit }, 'stale');
   } catch (error) {

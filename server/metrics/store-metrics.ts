@@ -1,8 +1,7 @@
-/** Measures the latency of the disk, with wrappers around the stores. */
+/** Measures the latency of the disk. */
 
 import { Counter, Histogram, type Registry } from 'prom-client';
 import type { LogStore } from '../../persistence/log-store.js';
-import type { StateStore } from '../../persistence/state-store.js';
 import { bytesOfEntries } from '../../raft/entry.js';
 
 const BUCKETS = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
@@ -31,6 +30,7 @@ export function storeMetrics(registry: Registry) {
     buckets: BUCKETS,
     registers,
   });
+  let writeStartMs = 0;
   return {
     log: (store: LogStore): LogStore => ({
       ...store,
@@ -44,15 +44,9 @@ export function storeMetrics(registry: Registry) {
         });
       },
     }),
-    state: (store: StateStore): StateStore => ({
-      ...store,
-      write(batch, done) {
-        const startMs = performance.now();
-        store.write(batch, () => {
-          applies.observe((performance.now() - startMs) / 1000);
-          done();
-        });
-      },
-    }),
+    state: {
+      beforeWrite: () => void (writeStartMs = performance.now()),
+      afterWrite: () => applies.observe((performance.now() - writeStartMs) / 1000),
+    },
   };
 }

@@ -8,16 +8,14 @@
 import type { ClusterTime } from '../../kv/keys/deadlines.js';
 import type { MembershipChange } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
-import type { Entry, Index, Snapshot } from '../../raft/entry.js';
+import { entryBytes, type Entry, type Index, type Snapshot } from '../../raft/entry.js';
 import type { Message } from '../../raft/messages.js';
 import { Raft } from '../../raft/raft.js';
-import type { Applied } from '../../persistence/state-store.js';
 import type { ReadSender } from '../../raft/reads.js';
 import type { Append, CommittedEntries, Fetch } from '../../raft/ready.js';
 import type { RaftInitialState, RaftState } from '../../raft/state.js';
-import { Applier, bytesOf, type AppliedEntry, type StateSummary } from '../../store/apply/applier.js';
+import type { AppliedEntry, Store } from '../../store/store.js';
 import { ApplyOrder } from './apply-order.js';
-import type { ChangeListener } from '../../store/apply/change-listener.js';
 import { LogClock, hasLiveLeader, lastStamp, type LogTime } from './log-clock.js';
 import { LogWriter } from './log-writer.js';
 import type { ChangeOutcome, NodeEvents, NodeOptions, NodePorts, Timekeeper } from './options.js';
@@ -32,11 +30,11 @@ import { Watchdog } from './watchdog.js';
 import { AwaitableValue, type Watch } from './awaitable-value.js';
 
 export class Node implements Inbox {
+  readonly store: Store;
   readonly #ports: NodePorts;
   readonly #options: NodeOptions;
   readonly #events: NodeEvents;
   readonly #core: Raft;
-  readonly #applier: Applier;
   readonly #applyOrder: ApplyOrder;
   readonly #logWriter: LogWriter;
   readonly #ticker: Ticker;
@@ -55,26 +53,19 @@ export class Node implements Inbox {
   /** Undefined until the node has its service. */
   timekeeper: Timekeeper | undefined;
 
-  constructor(
-    ports: NodePorts,
-    options: NodeOptions,
-    recovered: { readonly seed: RaftInitialState; readonly applied: Applied },
-    events: NodeEvents,
-  ) {
+  constructor(ports: NodePorts, options: NodeOptions, seed: RaftInitialState, events: NodeEvents) {
     this.#ports = ports;
     this.#options = options;
     this.#events = events;
     this.#scheduler = new Scheduler(ports.clock);
-    this.#core = new Raft(options.raft, recovered.seed);
-    this.#applier = new Applier(ports, recovered.applied, (index, error) =>
-      events.applyFailed?.(index, error),
-    );
+    this.#core = new Raft(options.raft, seed);
+    this.store = ports.store;
     this.#applyOrder = new ApplyOrder(
       ports.clock,
       (committed) => this.#apply(this.#core.extendCommitted(committed)),
       {
         requests: () => this.waitingReads > 0,
-        watches: () => this.#applier.listener?.isWaiting === true,
+        watches: () => this.store.isWatched,
       },
     );
     this.#proposals = new Proposals({
@@ -86,7 +77,7 @@ export class Node implements Inbox {
       stages: events.stages,
     });
     this.#logClock = new LogClock(ports.clock, options.raft.electionTicks[1] * options.tickMs);
-    this.#startStampMs = lastStamp(recovered.seed.log.tail);
+    this.#startStampMs = lastStamp(seed.log.tail);
     this.#logWriter = new LogWriter(ports.logStore, ports.clock);
     this.#status = new AwaitableValue(ports.clock, raftStatusOf(this.#core));
     this.#appliedTo = new AwaitableValue(ports.clock, this.appliedIndex);
@@ -111,8 +102,8 @@ export class Node implements Inbox {
 
   /** Calls `done` when the state is readable; then consensus starts. */
   start(done: () => void): void {
-    this.#applier.open(() => {
-      this.#logClock.start(this.#startStampMs ?? this.#applier.summary.logTimeMs, this.#options.logTime);
+    this.store.open(() => {
+      this.#logClock.start(this.#startStampMs ?? this.store.stampMs, this.#options.logTime);
       if (!this.#stopped) this.#ticker.start();
       this.#wake();
       done();
@@ -127,7 +118,7 @@ export class Node implements Inbox {
     this.#stopped = true;
     this.#scheduler.stop();
     this.#ticker.stop();
-    this.#applier.stop();
+    this.store.stop();
     this.#logWriter.stop();
     this.#snapshots.stop();
     this.abandon();
@@ -166,12 +157,12 @@ export class Node implements Inbox {
     this.#scheduler.runAll();
   }
 
-  setChangeListener(listener: ChangeListener): void {
-    this.#applier.listener = listener;
-  }
-
   get isStopped(): boolean {
     return this.#stopped;
+  }
+
+  isLeader(): boolean {
+    return !this.#stopped && this.raftStatus.role === 'leader';
   }
 
   get isAbandoned(): boolean {
@@ -206,31 +197,15 @@ export class Node implements Inbox {
 
   /** The state machine reflects the log up to here. */
   get appliedIndex(): Index {
-    return this.#applier.applied.index;
+    return this.store.applied.index;
   }
 
-  get keyCount(): StateSummary['keyCount'] {
-    return this.#applier.summary.keyCount;
-  }
-
-  get pendingDeletes(): StateSummary['pendingDeletes'] {
-    return this.#applier.summary.pendingDeletes;
-  }
-
-  get newestChange(): StateSummary['newestChange'] {
-    return this.#applier.summary.newestChange;
+  get keyCount(): number {
+    return this.store.keyCount;
   }
 
   get stateFormat(): number {
-    return this.#applier.summary.stateFormat;
-  }
-
-  get previousSince(): number {
-    return this.#applier.summary.previousSince;
-  }
-
-  get keyCounts(): Applier['keyCounts'] {
-    return this.#applier.keyCounts;
+    return this.store.stateFormat;
   }
 
   get pendingProposals(): number {
@@ -240,18 +215,6 @@ export class Node implements Inbox {
   /** Proposals appended since the start. */
   get proposalCount(): number {
     return this.#proposals.appended.added;
-  }
-
-  get appliedTotals(): Applier['totals'] {
-    return this.#applier.totals;
-  }
-
-  get continuedIndex(): Index {
-    return this.#applier.continuedIndex;
-  }
-
-  get scanCount(): number {
-    return this.#applier.scanCount;
   }
 
   /** Requests that wait for an index to be applied here. */
@@ -347,7 +310,7 @@ export class Node implements Inbox {
 
   /** The time by which deadlines pass, as far as this node knows it. */
   now(): ClusterTime {
-    return { logTimeMs: this.#logClock.nowMs, wallClockOffsetMs: this.#applier.summary.wallClockOffsetMs };
+    return this.store.now();
   }
 
   /** See `LogClock.lagMs`. */
@@ -447,10 +410,10 @@ export class Node implements Inbox {
         return;
       }
       if (this.#stopped) return;
-      this.#applier.reopen(applied, () => {
+      this.store.reopen(applied, () => {
         if (this.#stopped) return;
         this.#drive(() => this.#core.installed());
-        this.#logClock.follow(this.#applier.summary.logTimeMs);
+        this.#logClock.follow(this.store.stampMs);
         this.#proposals.appended.skipped(applied.index);
         this.#appliedTo.set(applied.index);
         this.wakeTasks();
@@ -469,7 +432,7 @@ export class Node implements Inbox {
     if (this.#stopped) return;
     this.#events.stages?.committed(to);
     const apply = (all: readonly Entry[]): void => {
-      if (!this.#stopped) this.#applier.apply(all, (applied) => this.#onApplied(applied));
+      if (!this.#stopped) this.store.apply(all, (applied) => this.#onApplied(applied));
     };
     if (entries !== undefined) apply(entries);
     else this.#ports.logStore.read(from, to, this.#options.raft.applyBytesMax, apply);
@@ -478,7 +441,7 @@ export class Node implements Inbox {
   #onApplied(applied: readonly AppliedEntry[]): void {
     this.#core.applied(this.appliedIndex);
     this.#events.stages?.applied(this.appliedIndex);
-    this.#snapshots.applied(this.#applier.applied, bytesOf(applied));
+    this.#snapshots.applied(this.store.applied, bytesOf(applied));
     for (const { entry, results } of applied)
       this.#proposals.appended.applied(entry.index, entry.term, results);
     this.#appliedTo.set(this.appliedIndex);
@@ -492,4 +455,9 @@ export class Node implements Inbox {
       this.#drive(() => this.#core.fetched(fetch, entries)),
     );
   }
+}
+
+/** Size of the entries in the log. */
+function bytesOf(applied: readonly AppliedEntry[]): number {
+  return applied.reduce((sum, { entry }) => sum + entryBytes(entry), 0);
 }

@@ -1,12 +1,10 @@
 /** The parts and events of a node's event loop (`node.ts`). */
 
 import type { LogStore } from '../../persistence/log-store.js';
-import type { StateGate } from '../../persistence/state/gate.js';
-import type { Applied, StateStore } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import type { ChangeRefusal } from '../../raft/membership.js';
 import type { RaftOptions, RaftInitialState } from '../../raft/state.js';
-import type { AppliedEntry } from '../../store/apply/applier.js';
+import type { AppliedEntry, Store, Applied } from '../../store/store.js';
 import type { LogTime } from './log-clock.js';
 import type { Clock, Transport } from '../common/ports.js';
 import type { WriteStages } from './proposals/proposals.js';
@@ -23,9 +21,7 @@ export interface NodePorts {
   readonly clock: Clock;
   readonly transport: Transport;
   readonly logStore: LogStore;
-  readonly stateStore: StateStore;
-  /** Everybody who reads the state must do so through this gate. */
-  readonly stateGate: StateGate;
+  readonly store: Store;
   /** Created together with the loop, since each calls the other. */
   readonly snapshots: (host: SnapshotHost) => NodeSnapshots;
 }

@@ -12,15 +12,10 @@
  *     5100 ms    it finds no deadline, and returns `UNTIL_CHANGE`
  */
 
+import { NEXT_INTERVAL, UNTIL_CHANGE, type Task } from '../../store/host.js';
 import type { Clock } from '../common/ports.js';
 
-/** Returns for how many milliseconds it has nothing to do, unless the node changes. */
-export type Task = () => number | Promise<number>;
-
-/** The task runs again after its interval. */
-export const NEXT_INTERVAL = 0;
-/** The task has no deadline. */
-export const UNTIL_CHANGE = Infinity;
+export { NEXT_INTERVAL, UNTIL_CHANGE, type Task };
 
 /** A timer of Node.js fires at once if its delay is above 24 days. */
 export const SLEEP_MS_MAX = 24 * 60 * 60 * 1000;

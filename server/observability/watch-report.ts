@@ -4,7 +4,8 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LOCK_WAITERS_MAX } from '../../api/inspection/locks.js';
 import type { ClientWatches, NodeWatches, WatchTarget } from '../../api/inspection/watches.js';
 import { rangeOfPrefix } from '../../kv/key-order.js';
-import type { Caller, WatchQuery } from '../service/service.js';
+import type { WatchQuery } from '../../store/changes.js';
+import type { Caller } from '../service/service.js';
 
 const TARGETS_MAX = 5;
 /** All watches of a full node in one turn of the event loop would take an election timeout. */

@@ -9,11 +9,10 @@ import { PIPELINE_READ_BYTES_MAX } from '../../api/limits.js';
 import type { Consistency } from '../../api/types.js';
 import type { Update } from '../../kv/command.js';
 import type { Index } from '../../raft/entry.js';
+import type { Expire } from '../../store/store.js';
 import type { Deadline } from '../common/deadline.js';
 import { FailedKeys, orderKeysOf, returnsValues, splitIntoRounds, type Step } from './pipeline-order.js';
-import { isExpired, readWithoutExpired } from '../../store/reads/expired-keys.js';
 import type { FreshReads } from './reads/fresh-reads.js';
-import type { Reader } from '../../store/reads/reader.js';
 import { ServiceError } from '../../api/service-error.js';
 import { propose, skippedError, type ProposerParts } from './writes/proposer.js';
 import { type Decision, updateResultOf } from './writes/results.js';
@@ -25,7 +24,7 @@ const READ_KEYS_MAX = 64;
 /** Claims per round, for the same reason. */
 const CLAIMS_MAX = 16;
 
-type PipelineParts = ProposerParts & { readonly reader: Reader };
+type PipelineParts = ProposerParts & { readonly expire: Expire };
 
 type Read = Step & { readonly op: { readonly key: string } };
 
@@ -128,10 +127,8 @@ export class Pipeline {
     try {
       if (this.#readBytes >= PIPELINE_READ_BYTES_MAX) throw new ServiceError('too-large', TOO_MUCH);
       const keys = steps.map(({ op }) => op.key);
-      let found = await this.#parts.reader.get(keys);
-      if (this.#consistency !== 'stale' && found.entries.some(isExpired))
-        found = await readWithoutExpired(this.#parts, keys, found);
-      const { entries, revision } = found;
+      const expire = this.#consistency === 'stale' ? undefined : this.#parts.expire;
+      const { entries, revision } = await this.#parts.node.store.get(keys, expire);
       this.#revision = Math.max(this.#revision, revision);
       steps.forEach(({ op, at }, position) => {
         const entry = entries[position];

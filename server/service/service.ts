@@ -12,12 +12,13 @@ import type {
   SnapshotInfo,
   StatusResponse,
 } from '../../api/types.js';
-import type { AuthCommand, AuthResult } from '../../kv/auth.js';
+import type { AuthCommand, AuthResult } from '../../kv/commands/auth.js';
 import type { CompareTxnCommand } from '../../kv/compare-txn/command.js';
-import type { KeyRange } from '../../kv/key-order.js';
+import type { KeyRange, KeyOrder } from '../../kv/key-order.js';
 import type { Quota, QuotaCommand, QuotaResult } from '../../kv/keys/quotas.js';
 import type { ResultOf, Update } from '../../kv/command.js';
-import type { KeyChange } from '../../kv/working-set.js';
+import type { ChangeEvent, CutOff, Watch, WatchPosition, WatchQuery } from '../../store/changes.js';
+import type { StateFeature } from '../../store/store.js';
 import type { ClusterAnswer, ClusterRequest } from '../members/request.js';
 import type { QueueService } from './queues/types.js';
 import type {
@@ -33,6 +34,7 @@ import type {
   LeasePage,
   LockPageQuery,
   LockPage,
+  LeaseWithKeys,
 } from '../../store/queries.js';
 import type { ServiceError } from '../../api/service-error.js';
 import type { Authorize } from './writes/authorize.js';
@@ -58,72 +60,8 @@ export interface PipelineResult {
   readonly revision: number;
 }
 
-/** An empty prefix matches every key. */
-export type WatchedKeys =
-  | { readonly key: string }
-  | { readonly prefix: string }
-  | { readonly range: KeyRange };
-
-export type WatchQuery = WatchedKeys & {
-  /** Events include the previous value if it is known, as it always is from state format 5 on. */
-  readonly previous?: boolean;
-  /** Deletions may be left out, so that it never waits for the purges of a large one. */
-  readonly needsOnlyPuts?: boolean;
-  /** Events of other keys are left out. */
-  readonly isVisible?: (key: string) => boolean;
-  /** It must not be compacted; earlier events may be left out. */
-  readonly startEtcdRevision?: number;
-  /** Whose share of the node's watches it takes (`watch.maxPerClient`). */
-  readonly client?: string;
-  /** Who has opened it, for `GET /cluster/watches`. */
-  readonly by?: Caller;
-};
-
-export interface WatchChange extends KeyChange {
-  /** The previous entry, if it was requested and is known; absent if the key was new. */
-  readonly replaced?: StoredEntry;
-}
-
-/** Number `n` of the `of` changes of one entry, from 1. All watches of its key share the object. */
-export interface ChangeEvent {
-  readonly type: 'event';
-  readonly change: WatchChange;
-  readonly revision: number;
-  readonly n: number;
-  readonly of: number;
-}
-
-/** After all events up to the revision `seen`, and after the first `n` changes of the next one. */
-export interface WatchPosition {
-  readonly seen: number;
-  readonly n?: number;
-}
-
-/** The end of a watch. Later changes must be requested again, from `oldest` on if some are lost. */
-export interface CutOff extends WatchPosition {
-  readonly type: 'cut-off';
-  readonly why: 'revision-compacted' | 'shutting-down' | 'no-leader';
-  readonly oldest?: number;
-  readonly oldestEtcdRevision?: number;
-}
-
 /** `progress` comes first, and after a while without events. */
 export type WatchItem = ChangeEvent | (WatchPosition & { readonly type: 'progress' }) | CutOff;
-
-/** An open watch. It must be closed, unless it was cut off. */
-export interface Watch {
-  /** The etcd revision of the newest change when it opened. */
-  readonly etcdRevision: number;
-  /** How far it has been read. */
-  readonly position: WatchPosition;
-  /** False if it has returned all changes that this node has applied. */
-  readonly isReadable: boolean;
-  /** Called when it becomes readable, possibly by the applier: only schedule the read. */
-  onReadable: (() => void) | undefined;
-  /** Some of the next events, possibly none, up to the revision `through`. One call at a time. */
-  read(through?: number): Promise<readonly ChangeEvent[] | CutOff>;
-  close(): void;
-}
 
 /** A snapshot that is being sent to a client. It stays on disk until the stream has ended. */
 export interface BackupStream extends SnapshotInfo {
@@ -161,8 +99,9 @@ export interface NodeStatusSource {
   revision(): number;
   /** The etcd revision of the newest change that is applied here. */
   etcdRevision(): number;
-  /** The format of the state that is applied here (`kv/state-format.ts`). */
-  stateFormat(): number;
+  /** See `Store.hasFeature`. A node that is starting has none. */
+  hasFeature(feature: StateFeature): boolean;
+  keyOrder(): KeyOrder;
   /** False while the state may be older than this node's disk, as after a join. */
   hasClusterState(): boolean;
   /** Tries to apply all that was acknowledged before this call. Never rejects. */
@@ -252,7 +191,7 @@ export interface ClientService extends QueueService {
   /** With `isVisible`, only such keys are counted, and leases without one are left out. */
   leases(isVisible?: (key: string) => boolean): Promise<readonly LeaseInfo[]>;
   /** With `probed`, `keys` may be incomplete, but has one of each range in which there are any. */
-  lease(id: LeaseId, probed?: readonly KeyRange[]): Promise<LeaseInfo & { readonly keys: readonly string[] }>;
+  lease(id: LeaseId, probed?: readonly KeyRange[]): Promise<LeaseWithKeys>;
   leasePage(query: LeasePageQuery): Promise<LeasePage>;
   lockPage(query: LockPageQuery): Promise<LockPage>;
   /** @param at see `ListQuery` */

@@ -3,40 +3,32 @@
 import { randomInt } from 'node:crypto';
 import type { LeaderHint } from '../../api/errors.js';
 import type { Consistency } from '../../api/types.js';
-import { mayRevoke } from '../../kv/auth.js';
 import type { Command, CommandResult } from '../../kv/command.js';
+import { mayRevoke } from '../../kv/commands/auth.js';
 import { formatOf } from '../../kv/commands/table.js';
-import { TTL_ROWS } from '../../kv/keys/deadlines.js';
-import { etcdRevisionOf, indexOfRevision } from '../../kv/keys/etcd-revision.js';
-import { LEASE_DEADLINE_ROWS } from '../../kv/keys/leases.js';
-import { FIRST_FORMAT, STATE_FORMAT, supports } from '../../kv/state-format.js';
+import { indexOfRevision } from '../../kv/keys/etcd-revision.js';
+import { FIRST_FORMAT, STATE_FORMAT } from '../../kv/state-format.js';
 import { branchesOf } from '../../kv/write-sizes.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import type { Index } from '../../raft/entry.js';
+import { futureRevisionError } from '../../store/queries.js';
+import type { Expire, Store, Watches } from '../../store/store.js';
 import { deadlineAfter, type Deadline } from '../common/deadline.js';
 import type { Members } from '../members/members.js';
-import { joinListeners } from '../../store/apply/change-listener.js';
+import { lastRevisionSeen, type WatchStats } from '../../store/changes.js';
 import { hasLiveLeader } from '../node/log-clock.js';
 import { ServiceError, shuttingDown } from '../../api/service-error.js';
 import { changeCluster } from './writes/cluster-changes.js';
 import { FreshReads, checkReadable } from './reads/fresh-reads.js';
 import { summarizeLog } from './log-summary.js';
 import { LargeRequestQueue, type SizedOp } from './large-request-queue.js';
-import { readKeyHistory } from '../../store/history/key-history.js';
-import { readLeasePage } from '../../store/leases/lease-page.js';
-import { readLockPage } from '../../store/leases/lock-page.js';
-import { waitForPruning } from '../../store/history/pruning.js';
-import { futureRevisionError, readExtent, readPast } from '../../store/history/past-reads.js';
 import { Pipeline } from './pipeline.js';
 import { orderKeysOf } from './pipeline-order.js';
-import { deadlineFor, fitToFormat, propose, type ProposerParts } from './writes/proposer.js';
+import { deadlineFor, fitToFormat, propose, proposeExpiry, type ProposerParts } from './writes/proposer.js';
 import { Queues } from './queues/queues.js';
 import type { ScheduleParts } from './queues/schedules.js';
 import type { SeenWorkers } from './queues/seen-workers.js';
-import { isExpired, listWithoutExpired, readWithoutExpired } from '../../store/reads/expired-keys.js';
 import type { ReadIndexes } from './reads/read-indexes.js';
-import { isReadOnly, readTxn } from '../../store/reads/read-txn.js';
-import type { Reader } from '../../store/reads/reader.js';
 import { KeepAlives } from './writes/keep-alives.js';
 import { findSizeError, refusalOf, resultOf, updateResultOf, type ResultWith } from './writes/results.js';
 import { RevocationQueue } from './writes/revocation-queue.js';
@@ -45,27 +37,18 @@ import type { Authorize, Refusals } from './writes/authorize.js';
 import { SnapshotsOnDemand, type SnapshotsOnDemandParts } from './snapshots-on-demand.js';
 import { type StatusReport, membersOfLeader } from './status.js';
 import { upgradePending } from './upgrade-error.js';
-import {
-  Dispatcher,
-  lastRevisionSeen,
-  type WatchLimits,
-  type WatchStats,
-} from '../../store/watches/dispatcher.js';
-import { readEventPage } from '../../store/watches/event-store.js';
 import { iterateWatch } from './watch-items.js';
 
 /** The dependencies of the service. */
 export interface ServiceParts extends ProposerParts {
   readonly logStore: Pick<LogStore, 'read'>;
   readonly leaseIndexes: ReadIndexes;
-  readonly reader: Reader;
   readonly report: StatusReport;
   /** Absent: no snapshots on request. */
   readonly snapshots?: SnapshotsOnDemandParts;
   readonly members: Members;
   /** The limits of sessions that are opened here. */
   readonly sessions: { readonly ttlMs: number; readonly max: number };
-  readonly watches: WatchLimits;
   /** For the ids of leases. Default: that of `node:crypto`. */
   readonly randomInt?: (min: number, max: number) => number;
   readonly timeOfDay: ScheduleParts['timeOfDay'];
@@ -86,9 +69,9 @@ const LEASE_IDS_MAX = 2 ** 47;
 
 /** The methods of its interfaces are own properties, which `startup/startup-service.ts` copies. */
 export class StoreService implements Service, ClientService {
-  readonly #parts: ServiceParts;
+  readonly #parts: ServiceParts & { readonly expire: Expire };
   readonly #freshReads: FreshReads;
-  readonly #watches: Dispatcher;
+  readonly #store: Store;
   readonly #largeRequests: LargeRequestQueue;
   readonly #keepAlives: KeepAlives;
   readonly #revocations: RevocationQueue;
@@ -98,8 +81,8 @@ export class StoreService implements Service, ClientService {
   #state: 'serving' | 'leaving' | 'stopped' = 'serving';
 
   constructor(parts: ServiceParts) {
-    this.#parts = parts;
-    const { node, clock, reader, snapshots } = parts;
+    this.#parts = { ...parts, expire: (commands) => proposeExpiry(parts, commands) };
+    const { node, clock, snapshots } = parts;
     this.#freshReads = new FreshReads(parts);
     this.#largeRequests = new LargeRequestQueue(clock);
     this.#keepAlives = new KeepAlives(clock, async (renewals, authorize) => {
@@ -108,19 +91,14 @@ export class StoreService implements Service, ClientService {
     });
     this.#revocations = new RevocationQueue(clock);
     this.#onDemand = snapshots && new SnapshotsOnDemand(snapshots, node.state);
-    this.#watches = new Dispatcher({
-      node,
-      limits: parts.watches,
-      readPage: (request) => readEventPage(reader.state, request),
-      readBlobs: (records) => reader.state.blobs(records),
-    });
+    this.#store = node.store;
     this.#queues = new Queues({
       ...parts,
       service: this,
       waitUntilFresh: (consistency) => this.#fresh(consistency),
-      requireFormat: (format) => this.requireFormat(format),
+      requireFeature: (feature) => this.requireFormat(FIRST_FORMAT[feature]),
     });
-    node.setChangeListener(joinListeners(this.#watches, this.#queues.polls));
+    this.#store.listen(this.#queues.polls);
   }
 
   /** Makes the node not ready, so that no new clients come; requests are still served. */
@@ -133,7 +111,7 @@ export class StoreService implements Service, ClientService {
   /** From now on, new requests fail with `shutting-down`. */
   stop(): void {
     this.#state = 'stopped';
-    this.#watches.stopped();
+    this.#store.watches.stopped();
     this.#queues.polls.stopped();
   }
 
@@ -156,13 +134,12 @@ export class StoreService implements Service, ClientService {
    * so a restore would give each key the time that it had left at the last write.
    */
   async recordLogTime(): Promise<void> {
-    const { node, clock, reader } = this.#parts;
+    const { node, clock } = this.#parts;
     const { timeMs, stampMs } = node.logTime;
     if (node.isAbandoned || timeMs - stampMs < RECORD_TIME_MS || !hasLiveLeader(node.state)) return;
-    const pages = await Promise.all(
-      [TTL_ROWS, LEASE_DEADLINE_ROWS].map((rows) => reader.state.scan({ ...rows, limit: 1, bytesMax: 1 })),
-    );
-    if (pages.every(({ entries }) => entries.length === 0)) return;
+    const { metadata } = this.#store;
+    const found = await Promise.all([metadata.hasDeadlines('ttls'), metadata.hasDeadlines('leases')]);
+    if (!found.includes(true)) return;
     await propose(this.#parts, [{ op: 'expire-keys', keys: [] }], deadlineAfter(clock, RECORD_TIME_MS));
   }
 
@@ -185,11 +162,11 @@ export class StoreService implements Service, ClientService {
   }
 
   watchStats(): WatchStats {
-    return this.#watches.stats();
+    return this.#store.watches.stats();
   }
 
-  openWatches(): Dispatcher['watchers'] {
-    return this.#watches.watchers;
+  openWatches(): Watches['watchers'] {
+    return this.#store.watches.watchers;
   }
 
   seenWorkers(): SeenWorkers {
@@ -232,9 +209,9 @@ export class StoreService implements Service, ClientService {
   };
 
   readonly readTxn: ClientService['readTxn'] = async (txn, consistency, authorize) => {
-    if (supports(this.#parts.node.stateFormat, 'largeReads') && isReadOnly(txn)) {
+    if (this.#store.canRead(txn)) {
       await this.#fresh(consistency);
-      const result = await readTxn(this.#parts, txn, consistency === 'stale');
+      const result = await this.#store.readTxn(txn, consistency === 'stale');
       if (result !== undefined) return updateResultOf(txn, result);
     }
     return this.update(txn, authorize);
@@ -288,7 +265,7 @@ export class StoreService implements Service, ClientService {
 
   readonly quotas: ClientService['quotas'] = async () => {
     await this.#fresh('linearizable');
-    return this.#parts.reader.quotas();
+    return this.#store.quotas.all();
   };
 
   readonly grantLease: ClientService['grantLease'] = (
@@ -299,7 +276,7 @@ export class StoreService implements Service, ClientService {
 
   readonly keepAlive: ClientService['keepAlive'] = async (id, ttlLeftMs, authorize) => {
     if (ttlLeftMs !== undefined) await this.requireFormat(FIRST_FORMAT.leaseRenewals);
-    if (!supports(this.#parts.node.stateFormat, 'leaseRenewals')) {
+    if (!this.#store.hasFeature('leaseRenewals')) {
       const { ttlMs } = await this.#decide({ op: 'keep-alive', id }, ['kept-alive'], authorize);
       return { ttlMs };
     }
@@ -317,24 +294,24 @@ export class StoreService implements Service, ClientService {
 
   readonly leases: ClientService['leases'] = async (isVisible) => {
     await this.#fresh('linearizable');
-    return this.#parts.reader.leases(isVisible);
+    return this.#store.leases.all(isVisible);
   };
 
   readonly lease: ClientService['lease'] = async (id, probed) => {
     await this.#fresh('linearizable');
-    const found = await this.#parts.reader.lease(id, probed);
+    const found = await this.#store.leases.get(id, probed);
     if (found === undefined) throw new ServiceError('lease-not-found', `there is no lease ${id}`);
     return found;
   };
 
   readonly leasePage: ClientService['leasePage'] = async (query) => {
     await this.#fresh('linearizable');
-    return readLeasePage(this.#parts.reader.state, this.#parts.node, query);
+    return this.#store.leases.page(query);
   };
 
   readonly lockPage: ClientService['lockPage'] = async (query) => {
     await this.#fresh('linearizable');
-    return readLockPage(this.#parts.reader.state, this.#parts.node, query);
+    return this.#store.leases.lockPage(query);
   };
 
   readonly queueStats: ClientService['queueStats'] = (...args) => this.#queues.queueStats(...args);
@@ -356,7 +333,7 @@ export class StoreService implements Service, ClientService {
     // Only the leader knows whether a revision that this node lacks exists.
     if (position === undefined || lastRevisionSeen(position) > node.appliedIndex)
       await this.#fresh('linearizable');
-    return this.#watches.open(query, position);
+    return this.#store.watch(query, position);
   };
 
   readonly watch: ClientService['watch'] = async (query, from, end, takeTurn) =>
@@ -366,33 +343,31 @@ export class StoreService implements Service, ClientService {
 
   readonly read: ClientService['read'] = async (keys, consistency, at) => {
     await this.#fresh(consistency);
-    if (at !== undefined) return readPast(this.#parts, keys, at);
-    const found = await this.#parts.reader.get(keys);
-    if (consistency === 'stale' || !found.entries.some(isExpired)) return found;
-    return readWithoutExpired(this.#parts, keys, found);
+    if (at !== undefined) return this.#store.getAt(keys, at);
+    return await this.#store.get(keys, consistency === 'stale' ? undefined : this.#parts.expire);
   };
 
   readonly list: ClientService['list'] = async (query, consistency) => {
     await this.#freshReads.waitForCursor(query.preferredRevision ?? 0, consistency, this.#begin());
-    return consistency === 'stale' ? this.#parts.reader.list(query) : listWithoutExpired(this.#parts, query);
+    return this.#store.list(query, consistency === 'stale' ? undefined : this.#parts.expire);
   };
 
   readonly keyHistory: ClientService['keyHistory'] = async (query, consistency) => {
     const revision = indexOfRevision(query.from?.etcdRevision ?? 0);
     await this.#freshReads.waitForCursor(revision, consistency, this.#begin());
     await this.requireFormat(FIRST_FORMAT.versionRows);
-    return readKeyHistory(this.#parts.reader.state, query);
+    return this.#store.history.ofKey(query);
   };
 
   readonly compact: ClientService['compact'] = async (etcdRevision, physical = false, authorize) => {
-    const { node, reader, clock, requestTimeoutMs, snapshots } = this.#parts;
+    const { node, requestTimeoutMs, snapshots } = this.#parts;
     await this.#fresh('linearizable');
     const revision = indexOfRevision(etcdRevision);
     if (revision > node.appliedIndex) throw futureRevisionError(revision, node.appliedIndex);
     const { isRaised } = await this.#decide({ op: 'compact', etcdRevision }, ['compacted'], authorize);
     const snapshotBytes = (): number | undefined => snapshots?.creator.progress(undefined)?.bytes;
-    if (physical) await waitForPruning(reader.state, clock, requestTimeoutMs, snapshotBytes);
-    const { lost, compacted } = await readExtent(reader.state);
+    if (physical) await this.#store.history.whenPruned(requestTimeoutMs, snapshotBytes);
+    const { lost, compacted } = await this.#store.history.extent();
     return { isRepeated: !isRaised && compacted > 0, oldestRevision: lost + 1 };
   };
 
@@ -429,8 +404,9 @@ export class StoreService implements Service, ClientService {
   readonly membersIndex: Service['membersIndex'] = () => this.#parts.report.membersIndex();
   readonly isLeader: Service['isLeader'] = () => this.#parts.node.raftStatus.role === 'leader';
   readonly term: Service['term'] = () => this.#parts.node.state.term;
-  readonly etcdRevision: Service['etcdRevision'] = () => etcdRevisionOf(this.#parts.node.newestChange);
-  readonly stateFormat: Service['stateFormat'] = () => this.#parts.node.stateFormat;
+  readonly etcdRevision: Service['etcdRevision'] = () => this.#store.etcdRevision;
+  readonly hasFeature: Service['hasFeature'] = (feature) => this.#store.hasFeature(feature);
+  readonly keyOrder: Service['keyOrder'] = () => this.#store.keyOrder;
   readonly hasClusterState: Service['hasClusterState'] = () => this.#freshReads.hasClusterState;
   readonly catchUp: Service['catchUp'] = (timeoutMs) =>
     this.#freshReads.catchUp(deadlineAfter(this.#parts.clock, timeoutMs));

@@ -1,5 +1,6 @@
 import type { MemberStatus } from '../../api/types.js';
 import { ServiceError } from '../../api/service-error.js';
+import { FIRST_FORMAT, type StateFeature } from '../../kv/state-format.js';
 
 type MemberFormat = Pick<MemberStatus, 'id' | 'role' | 'reachable' | 'stateFormat'>;
 
@@ -31,4 +32,9 @@ export function pendingMembers(format: number, members: readonly MemberFormat[])
 
 function idsOf(members: readonly Pick<MemberStatus, 'id'>[]): string {
   return members.map(({ id }) => id).join(', ');
+}
+
+/** The same for a request that needs a feature. */
+export function featurePending(feature: StateFeature, members: readonly MemberFormat[]): ServiceError {
+  return upgradePending(FIRST_FORMAT[feature], members);
 }

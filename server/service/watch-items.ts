@@ -1,7 +1,8 @@
 /** A watch as a sequence of items. */
 
+import type { Watch } from '../../store/changes.js';
 import type { Clock } from '../common/ports.js';
-import type { Watch, WatchItem } from './service.js';
+import type { WatchItem } from './service.js';
 
 /** The longest time without an item. */
 const HEARTBEAT_MS = 15_000;

@@ -3,11 +3,6 @@
  * the node.
  */
 
-import { EXTENT_ROWS, decodeExtent } from '../../kv/history/floor.js';
-import { DATA_BYTES_ROW, KEY_COUNT_ROW, decodeCount, type Row } from '../../kv/rows.js';
-import { FORMAT_ROW, decodeFormat, supports } from '../../kv/state-format.js';
-import type { StateStore } from '../../persistence/state-store.js';
-import { HISTORY_TAIL_BYTES } from '../../snapshot/content/history-tail.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import { snapshotsToRemove } from '../../snapshot/policy.js';
 import type { ReadSnapshot } from '../../snapshot/read.js';
@@ -19,25 +14,6 @@ import type { SnapshotStore } from '../../snapshot/store.js';
  * The share suffices for followers and watches that were interrupted for a moment.
  */
 export const LOW_DISK_SHARE = 1 / 8;
-
-/** About what the record of a key takes beside key and value. */
-const RECORD_BYTES = 32;
-
-/** The size of a snapshot by the state's counters; shared values count twice. */
-export function estimateStateBytes(state: Pick<StateStore, 'getMany'>): Promise<number> {
-  const rows = [DATA_BYTES_ROW, KEY_COUNT_ROW, FORMAT_ROW, ...EXTENT_ROWS];
-  return new Promise((resolve) =>
-    state.getMany(rows, ([data, keys, format, ...extent]) => {
-      const historyBytesMax = !supports(decodeFormat(format), 'versionRows') ? Infinity : HISTORY_TAIL_BYTES;
-      const historyBytes = Math.min(decodeExtent(extent).bytes, historyBytesMax);
-      resolve(decodeCount(data) + historyBytes + RECORD_BYTES * decodeCount(keys));
-    }),
-  );
-}
-
-export function readCount(state: Pick<StateStore, 'getMany'>, row: Row): Promise<number> {
-  return new Promise((resolve) => state.getMany([row], ([count]) => resolve(decodeCount(count))));
-}
 
 /** More than a snapshot grows between two checks. */
 const RESERVE_BYTES_MIN = 8 * 1024 * 1024;

@@ -50,7 +50,7 @@ export function connectSnapshots(
     logger,
     onCreated,
     ...stores
-  }: Pick<SnapshotsParts, 'stateStore' | 'rows' | 'store' | 'log'> & {
+  }: Pick<SnapshotsParts, 'content' | 'rows' | 'store' | 'log'> & {
     readonly config: Pick<Config, 'raft' | 'snapshots' | 'limits'>;
     readonly logger: Logger;
     readonly onCreated: (durationMs: number, bytes: number) => void;

@@ -1,10 +1,8 @@
 /** Creates snapshots when they are due, and truncates the log after them. */
 
-import { PRUNED_BYTES_ROW } from '../../kv/history/floor.js';
-import { FORMAT_ROW } from '../../kv/state-format.js';
 import type { Index, Position } from '../../raft/entry.js';
 import { isInactive } from '../../raft/reads.js';
-import { createSnapshot, type CreationProgress } from '../../snapshot/create.js';
+import type { CreationProgress } from '../../snapshot/create.js';
 import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import {
@@ -15,7 +13,7 @@ import {
   trailingBytesWithin,
 } from '../../snapshot/policy.js';
 import { readSnapshot, sourceOf } from '../../snapshot/read.js';
-import { LOW_DISK_SHARE, estimateStateBytes, freeUpSpace, readCount, spaceCheck } from './disk-space.js';
+import { LOW_DISK_SHARE, freeUpSpace, spaceCheck } from './disk-space.js';
 import { LogSizes } from './log-sizes.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
@@ -130,16 +128,13 @@ export class SnapshotCreator {
 
   /** Frees what the disk has no room for; resolves with whether a snapshot should free more. */
   async #checkSpace(reserveBytes: number, isRegular: boolean): Promise<boolean> {
-    const { store, stateStore, creator } = this.#parts;
+    const { store, content, creator } = this.#parts;
     const { applied } = this.#host.state.log;
     const hasChanged = applied !== this.#watchedIndex;
     if (!isRegular && !hasChanged && this.#spareBytes >= 0) return false;
     this.#watchedIndex = applied;
     // Pruning the history changes the state without an entry.
-    const [prunedBytes, estimate] = await Promise.all([
-      readCount(stateStore, PRUNED_BYTES_ROW),
-      estimateStateBytes(stateStore),
-    ]);
+    const [prunedBytes, estimate] = await Promise.all([content.readPrunedBytes(), content.estimateBytes()]);
     if (hasChanged || prunedBytes !== this.#prunedBytes) this.#syncsLeft = SYNCS_AFTER_CHANGE;
     this.#prunedBytes = prunedBytes;
     const lastBytes = this.newest()?.bytes ?? 0;
@@ -166,8 +161,7 @@ export class SnapshotCreator {
   async #syncState(): Promise<void> {
     if (this.#syncsLeft === 0 || this.#stopped) return;
     this.#syncsLeft -= 1;
-    const { stateStore } = this.#parts;
-    await new Promise((resolve) => stateStore.persist(resolve));
+    await this.#parts.content.persist();
   }
 
   /**
@@ -199,18 +193,17 @@ export class SnapshotCreator {
   }
 
   async #create(): Promise<SnapshotFile> {
-    const { stateStore: state, store, codec, wallMs, creator, events } = this.#parts;
+    const { content, store, codec, wallMs, creator, events } = this.#parts;
     const { freeBytes = 0, intervalMs } = creator;
     const createdAtMs = wallMs();
     const { id: nodeId, configuration } = this.#host.state;
     const logBytes = this.#sizes.totalBytes;
     const [stateFormat, estimate] = await Promise.all([
-      readCount(state, FORMAT_ROW),
-      freeBytes > 0 ? estimateStateBytes(state) : 0,
+      content.readFormat(),
+      freeBytes > 0 ? content.estimateBytes() : 0,
     ]);
     try {
-      const file = await createSnapshot({
-        state,
+      const file = await content.save({
         store,
         codec,
         stateFormat,
@@ -336,7 +329,7 @@ export class SnapshotCreator {
   async #compact(): Promise<void> {
     if (this.#compacting || this.#compactionIndex(Infinity) === undefined) return;
     this.#compacting = true;
-    const durable = await new Promise<Position>((resolve) => this.#parts.stateStore.persist(resolve));
+    const durable = await this.#parts.content.persist();
     const index = this.#compactionIndex(durable.index);
     if (index !== undefined && !this.#stopped) {
       await new Promise<void>((resolve) => this.#host.compact(index, resolve));

@@ -1,7 +1,6 @@
 /** The interface between a node and its snapshots. */
 
 import type { NodeId } from '../../membership/configuration.js';
-import type { Applied, StateStore } from '../../persistence/state-store.js';
 import type { RowCounter } from '../../persistence/state/cache/buffered-state-store.js';
 import type { Index, Position, Snapshot } from '../../raft/entry.js';
 import type { Raft } from '../../raft/raft.js';
@@ -12,6 +11,8 @@ import type { SnapshotError } from '../../snapshot/errors.js';
 import type { SnapshotFile } from '../../snapshot/snapshot-id.js';
 import type { SenderOptions, SendResult, Throttle } from '../../snapshot/transfer/sender.js';
 import type { SnapshotStore } from '../../snapshot/store.js';
+import type { StoreContent } from '../../store/snapshots.js';
+import type { Applied } from '../../store/store.js';
 import type { Clock } from '../common/ports.js';
 
 export interface CreatorOptions {
@@ -35,7 +36,7 @@ export interface LogExtent {
 }
 
 export interface SnapshotsParts {
-  readonly stateStore: StateStore;
+  readonly content: StoreContent;
   /** Shows whether clients use the state. Absent: they are assumed to. */
   readonly rows?: RowCounter;
   readonly store: SnapshotStore;

@@ -2,7 +2,6 @@
  * The follower's side of transfers: receives a snapshot, and restores the state machine from it.
  */
 
-import type { Applied } from '../../persistence/state-store.js';
 import type { Index, Snapshot } from '../../raft/entry.js';
 import type { InstallSnapshot } from '../../raft/messages.js';
 import type { ChunkResult } from '../../raft/replication/snapshots.js';
@@ -11,7 +10,7 @@ import { SnapshotError, snapshotErrorOf } from '../../snapshot/errors.js';
 import type { SnapshotId } from '../../snapshot/snapshot-id.js';
 import { sourceOf, type ReadSnapshot, type SnapshotProgress } from '../../snapshot/read.js';
 import { SnapshotReceiver } from '../../snapshot/transfer/receiver.js';
-import { restoreSnapshot } from '../../snapshot/restore.js';
+import type { Applied } from '../../store/store.js';
 import { checkSpaceForState } from './disk-space.js';
 import type { SnapshotHost, SnapshotsParts } from './snapshot-host.js';
 
@@ -81,20 +80,21 @@ export class SnapshotInstaller {
 
   /** Undefined if it failed, and the state machine is unchanged. */
   async restore({ index, term }: Snapshot): Promise<Applied | undefined> {
-    const { store, codec, stateStore: state, events } = this.#parts;
+    const { store, codec, content, events } = this.#parts;
     const file = store.list().find(({ id }) => id === this.#offered?.id);
     if (file?.position.index !== index || file.position.term !== term) return undefined;
     const unpin = store.pin(file.id);
-    const restored = await restoreSnapshot({
-      source: sourceOf(store, file),
-      codec,
-      state,
-      identity: file,
-      verified: this.#verified?.digest === file.digest ? this.#verified : undefined,
-      progress: (progress) => (this.restoring = progress),
-      cancelled: () => this.#stopped,
-      checkSpace: (verified) => checkSpaceForState(store, verified),
-    }).catch(snapshotErrorOf);
+    const restored = await content
+      .restore({
+        source: sourceOf(store, file),
+        codec,
+        identity: file,
+        verified: this.#verified?.digest === file.digest ? this.#verified : undefined,
+        progress: (progress) => (this.restoring = progress),
+        cancelled: () => this.#stopped,
+        checkSpace: (verified) => checkSpaceForState(store, verified),
+      })
+      .catch(snapshotErrorOf);
     unpin?.();
     this.restoring = undefined;
     if (!(restored instanceof SnapshotError)) {

@@ -4,8 +4,6 @@ import { readdir, stat, statfs } from 'node:fs/promises';
 import path from 'node:path';
 import { OPERATION_LIST } from '../../api/operations/table.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
-import { DATA_BYTES_ROW, decodeCount } from '../../kv/rows.js';
-import type { StateStore } from '../../persistence/state-store.js';
 import { initialStatus } from '../backups/backups.js';
 import { certificateEndMs, isSecretMissing } from '../common/credentials.js';
 import { isLearner, numericId } from '../etcd/cluster.js';
@@ -38,7 +36,7 @@ interface DiskUsage {
 const UNKNOWN_DISK: DiskUsage = { freeBytes: null, dataBytes: null };
 
 export function startMonitoring(context: NodeContext): Monitoring {
-  const { data, local, control, events, calls, settings, metrics, startup } = context;
+  const { local, control, events, calls, settings, metrics, startup } = context;
   const { nodeId } = local.identity;
   let disk = UNKNOWN_DISK;
   const checkDisk = async (): Promise<void> => {
@@ -80,7 +78,7 @@ export function startMonitoring(context: NodeContext): Monitoring {
         members,
         reserveBytes: settings.config.limits.freeBytes,
         quotaBytes: settings.config.limits.dataBytes,
-        storedBytes: settings.config.limits.dataBytes === 0 ? 0 : await storedBytes(data.storage.state),
+        storedBytes: settings.config.limits.dataBytes === 0 ? 0 : await node.store.metadata.dataBytes(),
         isPeerSecretMissing: isSecretMissing(settings.credentials),
         stateFormat: node.stateFormat,
         backups: local.running?.backups?.report(false),
@@ -171,8 +169,4 @@ async function directoryBytes(directory: string): Promise<number> {
     ),
   );
   return sizes.reduce((sum, size) => sum + size, 0);
-}
-
-function storedBytes(state: StateStore): Promise<number> {
-  return new Promise((resolve) => state.getMany([DATA_BYTES_ROW], ([bytes]) => resolve(decodeCount(bytes))));
 }

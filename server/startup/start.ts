@@ -4,6 +4,7 @@ import path from 'node:path';
 import { openTarget } from '../../backup/targets/open-target.js';
 import type { Target } from '../../backup/targets/target.js';
 import { recordedEngine } from '../../persistence/directory/identity.js';
+import { loadUsers } from '../../store/users.js';
 import { checkAddresses, missingAddresses } from './addresses.js';
 import { configuredPeers } from './cluster/configured-peers.js';
 import { createContext, type NodeContext } from './context.js';
@@ -66,7 +67,7 @@ async function openAndRun(
   try {
     const context = createContext(options, settings, data);
     // Before any client can connect, since the state may require credentials.
-    await context.users.load(data.storage.state);
+    await loadUsers(data.storage.state, context.users);
     return await listenAndRun(context);
   } catch (error) {
     await closeData(data);

@@ -4,11 +4,11 @@
  * the gate of the state is closed.
  */
 
+import { mustApplyAlone } from '../../kv/commands/table.js';
 import { decodeConfiguration, type Configuration } from '../../membership/configuration.js';
 import {
   applyBatch,
   applyContinuation,
-  mustApplyAlone,
   type AppliedBatch,
   type AppliedChanges,
   type CommandEntry,
@@ -16,7 +16,6 @@ import {
 } from '../../kv/apply.js';
 import { readStamp } from '../../kv/codec/commands.js';
 import { commandsOf } from '../../kv/codec/batch.js';
-import type { CommandResult } from '../../kv/command.js';
 import { STRETCH_ROWS } from '../../kv/counts/stretch-rows.js';
 import { REVISION_ROW, readPosition, type CommandPosition } from '../../kv/keys/etcd-revision.js';
 import { FORMAT_ROW, decodeFormat } from '../../kv/state-format.js';
@@ -38,21 +37,16 @@ import {
 } from '../../kv/large-entries/pending-deletes.js';
 import { REMAINDER_ROW, decodeRemainder, type Remainder } from '../../kv/large-entries/remainder.js';
 import type { WorkingSet } from '../../kv/working-set.js';
-import type { StateGate } from '../../persistence/state/gate.js';
 import type { Applied, Scan, StateBatch, StateStore } from '../../persistence/state-store.js';
-import { entryBytes, type Entry, type Index } from '../../raft/entry.js';
-import type { Clock } from '../../server/common/ports.js';
+import type { SharedState } from '../../persistence/state/shared-state.js';
+import type { Entry, Index } from '../../raft/entry.js';
 import { KeyCounts } from '../counts/key-counts.js';
+import type { StoreHost } from '../host.js';
+import type { AppliedEntry } from '../store.js';
 import { AppliedTotals } from './applied-totals.js';
-import type { ChangeListener } from './change-listener.js';
+import type { ChangeListener } from '../changes.js';
 import { runReading, type RowReader } from './reads.js';
 import { describeUnfinished } from './unfinished-entry.js';
-
-export interface AppliedEntry {
-  readonly entry: Entry;
-  /** The results of its commands, in order; none for an entry without commands. */
-  readonly results: readonly CommandResult[];
-}
 
 /** The facts about the state that are kept in memory. */
 export interface StateSummary {
@@ -77,22 +71,13 @@ export interface StateSummary {
  */
 const BATCH_ENTRIES_MAX = 128;
 
-/** Size of the entries in the log. */
-export function bytesOf(applied: readonly AppliedEntry[]): number {
-  return applied.reduce((sum, { entry }) => sum + entryBytes(entry), 0);
-}
+export type GatedState = StateStore & Pick<SharedState, 'gate'>;
 
-interface ApplierPorts {
-  readonly stateStore: StateStore;
-  readonly stateGate: StateGate;
-  readonly clock: Pick<Clock, 'soon'>;
-}
+type ApplierHost = Pick<StoreHost, 'applyFailed'> & { readonly clock: Pick<StoreHost['clock'], 'soon'> };
 
 export class Applier {
-  readonly #store: StateStore;
-  readonly #gate: StateGate;
-  readonly #clock: Pick<Clock, 'soon'>;
-  readonly #onFailure: (index: Index, error: unknown) => void;
+  readonly #state: GatedState;
+  readonly #host: ApplierHost;
   #applied: Applied;
   #summary: StateSummary = {
     keyCount: 0,
@@ -108,24 +93,17 @@ export class Applier {
   #continuedIndex = 0;
   #stopped = false;
   readonly keyCounts = new KeyCounts();
-  listener: ChangeListener | undefined;
+  readonly listeners: ChangeListener[] = [];
   readonly totals = new AppliedTotals();
 
-  /**
-   * @param applied the position up to which the store is applied
-   * @param unappliable called with errors of reading or applying, before they become uncaught
-   * exceptions
-   */
-  constructor(
-    { stateStore, stateGate, clock }: ApplierPorts,
-    applied: Applied,
-    unappliable: (index: Index, error: unknown) => void = () => undefined,
-  ) {
-    this.#store = stateStore;
-    this.#gate = stateGate;
-    this.#clock = clock;
+  constructor(state: GatedState, applied: Applied, host: ApplierHost) {
+    this.#state = state;
     this.#applied = applied;
-    this.#onFailure = unappliable;
+    this.#host = host;
+  }
+
+  get isStopped(): boolean {
+    return this.#stopped;
   }
 
   /** The position up to which the store is applied; updated with every batch. */
@@ -150,7 +128,7 @@ export class Applier {
   /** Loads the summary, and finishes an entry that was interrupted between two batches. */
   open(done: () => void): void {
     this.#metadata = undefined;
-    this.#store.scan({ ...STRETCH_ROWS, limit: Infinity, bytesMax: Infinity }, (stretchRows) => {
+    this.#state.scan({ ...STRETCH_ROWS, limit: Infinity, bytesMax: Infinity }, (stretchRows) => {
       if (!this.#stopped) this.#load(stretchRows, done);
     });
   }
@@ -167,7 +145,7 @@ export class Applier {
       CLOCK_ROW,
       WALL_CLOCK_ROW,
     ];
-    this.#store.getMany(rows, ([count, format, previousSince, newest, record, bytes, pending, ...clocks]) => {
+    this.#state.getMany(rows, ([count, format, previousSince, newest, record, bytes, pending, ...clocks]) => {
       const remainder = this.#reportErrors(this.#applied.index, () => {
         this.#summary = this.#summarize(
           count,
@@ -193,10 +171,10 @@ export class Applier {
   #resume(remainder: Remainder, done: () => void): void {
     const finish = (summary: StateSummary): void => {
       this.#summary = summary;
-      this.#gate.open();
+      this.#state.gate.open();
       done();
     };
-    this.#gate.close(
+    this.#state.gate.close(
       () => false,
       () => this.#continueEntry(remainder, this.#applied, this.#summary, finish),
     );
@@ -206,7 +184,7 @@ export class Applier {
   reopen(applied: Applied, done: () => void): void {
     this.open(() => {
       this.#applied = applied;
-      this.listener?.skipped({});
+      for (const listener of this.listeners) listener.skipped({});
       done();
     });
   }
@@ -217,7 +195,7 @@ export class Applier {
    */
   stop(): void {
     this.#stopped = true;
-    this.listener?.stopped();
+    for (const listener of this.listeners) listener.stopped();
   }
 
   /** Applies consecutive entries that follow `applied`. Must not be called again before `done`. */
@@ -239,7 +217,7 @@ export class Applier {
         const isTurnOver = applied.length < batch.length || all.length - turnStart >= BATCH_ENTRIES_MAX;
         if (isTurnOver) {
           turnStart = all.length;
-          this.#clock.soon(next);
+          this.#host.clock.soon(next);
         } else next();
       });
     };
@@ -257,7 +235,7 @@ export class Applier {
       metadata: this.#metadata,
     };
     const commandEntries = entries.filter(({ entry }) => entry.type === 'command');
-    this.#read(this.#store, index, applyBatch(commandEntries, facts), (batch) => {
+    this.#read(this.#state, index, applyBatch(commandEntries, facts), (batch) => {
       const applied: AppliedEntry[] = [];
       const remaining = batch.results.values();
       for (const { entry } of entries) {
@@ -283,11 +261,11 @@ export class Applier {
       this.#continuedIndex = set.revision;
       this.totals.deletes += newest.keysLeft;
     }
-    this.#store.write(this.#countBatch(set, applied), () => {
+    this.#state.write(this.#countBatch(set, applied), () => {
       this.#applied = applied;
       this.#summary = this.#summaryAfter(batch);
       this.keyCounts.settle();
-      this.listener?.applied(set.entryChanges);
+      for (const listener of this.listeners) listener.applied(set.entryChanges);
       done();
     });
   }
@@ -312,14 +290,16 @@ export class Applier {
       this.#continuedIndex = applied.index;
       this.#summary = summary;
       this.keyCounts.settle();
-      if (changedKeys === undefined) this.listener?.applied([]);
-      else this.listener?.skipped(changedKeys);
-      this.#gate.open();
+      for (const listener of this.listeners) {
+        if (changedKeys === undefined) listener.applied([]);
+        else listener.skipped(changedKeys);
+      }
+      this.#state.gate.open();
       done();
     };
-    this.#gate.close(isUnchanged, () => {
+    this.#state.gate.close(isUnchanged, () => {
       if (this.#stopped) return;
-      this.#store.write(this.#countBatch(first.set, applied), () =>
+      this.#state.write(this.#countBatch(first.set, applied), () =>
         this.#continueEntry(remainder, applied, this.#summaryAfter(first), finish),
       );
     });
@@ -333,15 +313,15 @@ export class Applier {
     done: (after: StateSummary) => void,
   ): void {
     const write = ({ set, remainder }: AppliedChanges): void =>
-      this.#store.write({ ...this.#countBatch(set, applied), isContinued: true }, () => {
+      this.#state.write({ ...this.#countBatch(set, applied), isContinued: true }, () => {
         const keyCount = decodeCount(set.get(KEY_COUNT_ROW)) - countKeysLeft(before.pendingDeletes);
         if (remainder === undefined) done({ ...before, keyCount });
         else next(remainder);
       });
     const next = (remainder: Remainder): void =>
-      this.#clock.soon(() => {
+      this.#host.clock.soon(() => {
         if (!this.#stopped)
-          this.#read(this.#gate.bypass, applied.index, applyContinuation(remainder, before), write);
+          this.#read(this.#state.gate.bypass, applied.index, applyContinuation(remainder, before), write);
       });
     next(first);
   }
@@ -364,7 +344,7 @@ export class Applier {
     try {
       return action();
     } catch (error) {
-      this.#onFailure(index, error);
+      this.#host.applyFailed(index, error);
       throw error;
     }
   }

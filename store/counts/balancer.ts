@@ -11,31 +11,29 @@ import {
   type Stretch,
   type UsageChange,
 } from '../../kv/counts/stretches.js';
-import type { Scan, StateStore } from '../../persistence/state-store.js';
+import { fetchRange, type StateStore } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
-import type { Node } from '../../server/node/node.js';
-import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../server/node/scheduler.js';
+import { NEXT_INTERVAL, UNTIL_CHANGE } from '../host.js';
+import type { StoreInternals } from '../internals.js';
 import type { KeyCounts } from './key-counts.js';
 
 const INTERVAL_MS = 100;
 /** The stretches that one scan cuts off. It bounds the changes that are kept meanwhile. */
 const PARTS_MAX = 64;
 
-type BalancedNode = Pick<Node, 'isStopped' | 'keyCounts' | 'schedule'>;
-
 export function balanceStretches(
-  node: BalancedNode,
-  store: Pick<StateStore, 'scan'>,
+  store: StoreInternals,
+  state: Pick<StateStore, 'scan'>,
   stretchKeys = STRETCH_KEYS,
 ): void {
-  const counts = node.keyCounts;
+  const counts = store.keyCounts;
   const isLarge = ({ keys }: Stretch): boolean => keys > 2 * stretchKeys;
   const splitLarge = async (): Promise<number> => {
     for (let large = counts.stretches.find(isLarge); large; large = counts.stretches.find(isLarge))
-      if (!(await split(node, store, large, stretchKeys))) return NEXT_INTERVAL;
+      if (!(await split(store, state, large, stretchKeys))) return NEXT_INTERVAL;
     return UNTIL_CHANGE;
   };
-  node.schedule(INTERVAL_MS, () => {
+  store.host.schedule(INTERVAL_MS, () => {
     joinSmall(counts, stretchKeys / 2);
     return counts.stretches.some(isLarge) ? splitLarge() : UNTIL_CHANGE;
   });
@@ -55,17 +53,17 @@ function joinSmall(counts: KeyCounts, keysMax: number): void {
  * parts get the changes that the scan has not seen. Resolves with false if it has to give up.
  */
 async function split(
-  node: BalancedNode,
-  store: Pick<StateStore, 'scan'>,
+  store: StoreInternals,
+  state: Pick<StateStore, 'scan'>,
   stretch: Stretch,
   stretchKeys: number,
 ): Promise<boolean> {
-  const counts = node.keyCounts;
+  const counts = store.keyCounts;
   const batches: { readonly revision: Index; readonly changes: readonly UsageChange[] }[] = [];
   counts.onBatch = (revision, changes) => batches.push({ revision, changes });
   // A batch that is being written is not among those, so the scan must see it.
   await new Promise<void>((resolve) => counts.whenSettled(0, resolve));
-  if (node.isStopped) return false;
+  if (store.isStopped) return false;
   const cutter = new StretchCutter(stretch, counts.order, stretchKeys);
   const partCount = Math.min(Math.floor(stretch.keys / stretchKeys) - 1, PARTS_MAX);
   const range = {
@@ -74,9 +72,7 @@ async function split(
     limit: Math.max(0, partCount) * stretchKeys + 1,
     bytesMax: Infinity,
   };
-  const { applied } = await new Promise<Scan>((resolve) =>
-    store.scan({ ...range, visit: cutter.add }, resolve),
-  );
+  const { applied } = await fetchRange(state, { ...range, visit: cutter.add });
   counts.onBatch = undefined;
   const parts = cutter.finish();
   // Only a snapshot that is being installed takes the store ahead of the stretches.

@@ -33,7 +33,7 @@ import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
 import { readExtent, toEtcdRevision, walkAt } from '../history/past-reads.js';
 import type { Moment } from '../queries.js';
-import { whenContinued, type ReaderNode, type StateReads } from '../reads/state-reads.js';
+import { whenContinued, type StateReads, type ReadInternals } from '../reads/state-reads.js';
 
 /** The listings whose stretches are kept; the one that was continued least recently is dropped. */
 const LISTINGS_MAX = 32;
@@ -55,25 +55,25 @@ interface DatedStretch extends Stretch {
 
 export class RangeCounter {
   readonly #state: StateReads;
-  readonly #node: ReaderNode;
+  readonly #store: ReadInternals;
   /** So that each page of a long listing need not undo all changes since the first one. */
   readonly #listings = new Map<string, readonly Stretch[]>();
 
-  constructor(state: StateReads, node: ReaderNode) {
+  constructor(state: StateReads, store: ReadInternals) {
     this.#state = state;
-    this.#node = node;
+    this.#store = store;
   }
 
   /** Whether a count of the range would read fewer rows than it has now. */
   savesRows(bounds: RowBounds): boolean {
-    return sumUsage(stretchesWithin(this.#node.keyCounts.stretches, bounds)).keys > 0;
+    return sumUsage(stretchesWithin(this.#store.keyCounts.stretches, bounds)).keys > 0;
   }
 
   /** Rejects with `revision-compacted` if the history lacks that moment. */
   async count(query: CountQuery): Promise<Usage> {
     const { at, pagedTo } = query;
     const id =
-      pagedTo === undefined ? undefined : `${toEtcdRevision(at)} ${this.#node.stateFormat} ${pagedTo}`;
+      pagedTo === undefined ? undefined : `${toEtcdRevision(at)} ${this.#store.stateFormat} ${pagedTo}`;
     const known = id === undefined ? undefined : this.#listings.get(id);
     const stretches = await (known === undefined ? this.#readParts(query) : this.#readEdgesAt(known, query));
     if (id !== undefined && !query.isAbandoned()) this.#keep(id, stretches);
@@ -89,7 +89,7 @@ export class RangeCounter {
 
   /** The node's stretches and the history only agree where a pending delete has no rows left. */
   async #readParts(query: CountQuery): Promise<Stretch[]> {
-    const { appliedIndex } = this.#node;
+    const { appliedIndex } = this.#store;
     const parts = splitRange(await this.#state.pendingDeletes(), query.bounds, query.at.revision);
     const stretches: Stretch[][] = [];
     for (const { gte, lt, isMixed } of parts) {
@@ -97,8 +97,8 @@ export class RangeCounter {
       const rewound = isMixed ? undefined : await this.#rewindCurrent(part);
       stretches.push(rewound ?? (await this.#readEdgesAt([], part)));
     }
-    if (this.#node.continuedIndex <= appliedIndex) return stretches.flat();
-    await whenContinued(this.#node);
+    if (this.#store.continuedIndex <= appliedIndex) return stretches.flat();
+    await whenContinued(this.#store);
     return this.#readParts(query);
   }
 
@@ -106,7 +106,7 @@ export class RangeCounter {
   async #readEdgesAt(known: readonly Stretch[], { bounds, at, isAbandoned }: CountQuery): Promise<Stretch[]> {
     const inner = stretchesWithin(known, bounds);
     return withEdges(inner, bounds, async (edge) => {
-      const cutter = new StretchCutter(edge, keyOrderOf(this.#node.stateFormat));
+      const cutter = new StretchCutter(edge, keyOrderOf(this.#store.stateFormat));
       const visit = (row: StateRow): boolean => !isAbandoned() && cutter.add(row);
       await walkAt(this.#state, { ...edge, ...ALL_ROWS, visit }, at, STRETCH_KEYS);
       return cutter.finish();
@@ -115,14 +115,14 @@ export class RangeCounter {
 
   /** Undefined if the history lacks the changes, or has more of them than the range has keys. */
   async #rewindCurrent({ bounds, at, isAbandoned }: CountQuery): Promise<Stretch[] | undefined> {
-    const { keyCounts } = this.#node;
+    const { keyCounts } = this.#store;
     const inner = await new Promise<DatedStretch[]>((resolve) =>
       keyCounts.whenSettled(at.revision, () => {
         const { stretches, revision } = keyCounts;
         resolve(stretchesWithin(stretches, bounds).map((stretch) => ({ ...stretch, revision })));
       }),
     );
-    const since = this.#node.newestChange.revision - at.revision;
+    const since = this.#store.newestChange.revision - at.revision;
     if (since > sumUsage(inner).keys + STRETCH_KEYS) return undefined;
     const { order } = keyCounts;
     const stretches = await withEdges(inner, bounds, async (edge) => {
@@ -137,7 +137,7 @@ export class RangeCounter {
   /** Takes the stretches back to that etcd revision; false if the history does not reach it. */
   async #undoChanges(stretches: readonly DatedStretch[], at: number, order: KeyOrder): Promise<boolean> {
     if (isCurrent(await readExtent(this.#state), at)) return true;
-    if (!supports(this.#node.stateFormat, 'versionRows')) return false;
+    if (!supports(this.#store.stateFormat, 'versionRows')) return false;
     const isKept = async (): Promise<boolean> => {
       const { oldestReadable, versionsSince } = await readExtent(this.#state);
       return at >= oldestReadable && at >= versionsSince;

@@ -21,7 +21,7 @@ import {
 import { decodeChanges, type HistoryChange } from '../../kv/older-formats/history.js';
 import type { Row } from '../../kv/rows.js';
 import type { StateRow } from '../../persistence/state-store.js';
-import type { WatchChange } from '../../server/service/service.js';
+import type { WatchChange } from '../changes.js';
 import { decodeEntry } from '../reads/entries.js';
 import type { StateReads } from '../reads/state-reads.js';
 

@@ -11,7 +11,7 @@ import { isCurrent, type HistoryExtent } from '../../kv/history/floor.js';
 import { lastEtcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import type { Index } from '../../raft/entry.js';
-import type { WatchChange } from '../../server/service/service.js';
+import type { WatchChange } from '../changes.js';
 import { fetchValues, listChanges, type ListedChange } from './change-values.js';
 import { readExtent } from './past-reads.js';
 import type { StateReads } from '../reads/state-reads.js';

@@ -26,14 +26,15 @@ import { boundsOf } from '../../persistence/state/range.js';
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 import { ServiceError } from '../../api/service-error.js';
 import { decodeEntry } from '../reads/entries.js';
+import type { Store } from '../store.js';
 import { scanFormat4At, undoChanges } from './format-4-reads.js';
 import { findDeletedKeys, findVersions, splitAfter } from './versions.js';
-import type { ListQuery, ListResult, Moment, ReadResult, StoredEntry } from '../queries.js';
-import type { ReaderNode, StateReads } from '../reads/state-reads.js';
+import { futureRevisionError, type Moment, type ReadResult, type StoredEntry } from '../queries.js';
+import type { StateReads, ReadInternals } from '../reads/state-reads.js';
 
-interface PastReadParts {
-  readonly node: ReaderNode;
-  readonly reader: { readonly state: StateReads; list(query: ListQuery): Promise<ListResult> };
+interface PastReader extends Pick<Store, 'list'> {
+  readonly store: ReadInternals;
+  readonly state: StateReads;
 }
 
 type Rows = Pick<Scan, 'entries' | 'more'>;
@@ -159,18 +160,18 @@ async function rewind(
 
 /** Rejects with `revision-compacted` if the history lacks that moment. */
 export async function readPast(
-  parts: PastReadParts,
+  reader: PastReader,
   keys: readonly string[],
   moment: Moment,
 ): Promise<ReadResult> {
-  const { node, reader } = parts;
+  const { store } = reader;
   const { revision } = moment;
-  if (revision > node.appliedIndex) throw futureRevisionError(revision, node.appliedIndex);
+  if (revision > store.appliedIndex) throw futureRevisionError(revision, store.appliedIndex);
   const at = toEtcdRevision(moment);
   const hasVersions =
-    supports(node.stateFormat, 'versionRows') && at >= (await readExtent(reader.state)).versionsSince;
+    supports(store.stateFormat, 'versionRows') && at >= (await readExtent(reader.state)).versionsSince;
   const entries = await (hasVersions ? getAt(reader.state, keys, at) : listEach(reader, keys, moment));
-  return { entries, revision, etcdRevision: etcdRevisionOf(node.newestChange) };
+  return { entries, revision, etcdRevision: etcdRevisionOf(store.newestChange) };
 }
 
 async function getAt(state: StateReads, keys: readonly string[], at: number): Promise<ReadResult['entries']> {
@@ -196,7 +197,7 @@ async function getAt(state: StateReads, keys: readonly string[], at: number): Pr
 }
 
 async function listEach(
-  reader: PastReadParts['reader'],
+  reader: PastReader,
   keys: readonly string[],
   at: Moment,
 ): Promise<ReadResult['entries']> {
@@ -220,8 +221,4 @@ async function checkKept(state: StateReads, at: number): Promise<HistoryExtent> 
   const oldestRevision = indexOfRevision(extent.oldestReadable);
   const message = `values are kept from revision ${oldestRevision} on`;
   throw new ServiceError('revision-compacted', message, { oldestRevision });
-}
-
-export function futureRevisionError(revision: number, newest: number): ServiceError {
-  return new ServiceError('bad-request', `there is no revision ${revision} yet; the newest is ${newest}`);
 }

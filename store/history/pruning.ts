@@ -2,8 +2,8 @@
 
 import { historyRow } from '../../kv/history/change-rows.js';
 import { countKeysLeft, deletesThrough } from '../../kv/large-entries/pending-deletes.js';
-import type { Clock } from '../../server/common/ports.js';
 import { ServiceError } from '../../api/service-error.js';
+import type { StoreHost } from '../host.js';
 import { readExtent } from './past-reads.js';
 import type { StateReads } from '../reads/state-reads.js';
 
@@ -16,7 +16,7 @@ const POLL_MS = 20;
  */
 export async function waitForPruning(
   state: StateReads,
-  clock: Clock,
+  clock: StoreHost['clock'],
   stallMs: number,
   snapshotBytes: () => number | undefined,
 ): Promise<void> {

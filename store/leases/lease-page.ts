@@ -18,7 +18,7 @@ import { keyOrderOf } from '../../kv/state-format.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { LeasePageQuery, LeasePage } from '../queries.js';
-import type { ReaderNode, StateReads } from '../reads/state-reads.js';
+import type { StateReads, ReadInternals } from '../reads/state-reads.js';
 
 const FIRST_KEYS_MAX = 3;
 
@@ -35,10 +35,10 @@ interface FoundLeases {
 
 export async function readLeasePage(
   state: StateReads,
-  node: ReaderNode,
+  store: ReadInternals,
   query: LeasePageQuery,
 ): Promise<LeasePage> {
-  const order = keyOrderOf(node.stateFormat);
+  const order = keyOrderOf(store.stateFormat);
   const { found, more } = await (query.isVisible === undefined ? findAll : findVisible)(state, order, query);
   const records = await state.get(found.map(({ id }) => leaseRow(id)));
   const leases = found.flatMap((lease, at) => {
@@ -46,7 +46,7 @@ export async function readLeasePage(
     // It has ended since the scan.
     if (record === undefined) return [];
     const { ttlMs, deadlineMs } = decodeLease(record);
-    return [{ ...lease, ttlMs, ttlLeftMs: timeLeftMs(deadlineMs, node.now()) ?? 0 }];
+    return [{ ...lease, ttlMs, ttlLeftMs: timeLeftMs(deadlineMs, store.now()) ?? 0 }];
   });
   return { leases, next: more ? found.at(-1)?.id : undefined };
 }

@@ -13,7 +13,7 @@ import { keyOrderOf } from '../../kv/state-format.js';
 import { readTimes } from '../history/key-history.js';
 import { readExtent } from '../history/past-reads.js';
 import type { LockId, LockPageQuery, LockPage } from '../queries.js';
-import type { ReaderNode, StateReads } from '../reads/state-reads.js';
+import type { StateReads, ReadInternals } from '../reads/state-reads.js';
 import { findSdkHolder, searchLocks } from './lock-search.js';
 
 /** The most keys of one lock of etcd, as in its `Lock` service. A page ends after as many. */
@@ -21,10 +21,10 @@ const CONTENDERS_MAX = 10_000;
 
 export async function readLockPage(
   state: StateReads,
-  node: ReaderNode,
+  store: ReadInternals,
   { prefix, limit, after, isVisible = () => true }: LockPageQuery,
 ): Promise<LockPage> {
-  const order = keyOrderOf(node.stateFormat);
+  const order = keyOrderOf(store.stateFormat);
   const { sdk, etcd, ...search } = await searchLocks(state, order, prefix);
   const ids = [
     ...[...sdk].map((name): LockId => ({ name, kind: 'sdk' })),
@@ -41,7 +41,7 @@ export async function readLockPage(
   for (const [at, { name, kind }] of ids.entries()) {
     if (at === limit || contenders >= CONTENDERS_MAX)
       return { locks: await addTimes(state, locks), next: ids[at - 1], isComplete };
-    const lock = await (kind === 'sdk' ? readSdkLock : readEtcdLock)(state, node, name);
+    const lock = await (kind === 'sdk' ? readSdkLock : readEtcdLock)(state, store, name);
     if (lock === 'too-many') {
       isComplete = false;
       contenders += CONTENDERS_MAX;
@@ -75,17 +75,17 @@ function compareLocks(one: LockId, other: LockId): number {
 /** `too-many`: the keys below the name are more than a lock can have. */
 type LockRead = LockSummary | 'released' | 'too-many';
 
-async function readSdkLock(state: StateReads, node: ReaderNode, key: string): Promise<LockRead> {
-  const [record, queue] = await state.get([keyOrderOf(node.stateFormat).keyRow(key), waitersRow(key)]);
+async function readSdkLock(state: StateReads, store: ReadInternals, key: string): Promise<LockRead> {
+  const [record, queue] = await state.get([keyOrderOf(store.stateFormat).keyRow(key), waitersRow(key)]);
   const name = findSdkHolder(record);
   if (record === undefined || name === undefined) return 'released';
   const holder = {
     key,
     name: shorten(name),
-    ttlLeftMs: timeLeftMs(decodeHeader(record).deadlineMs, node.now()) ?? 0,
+    ttlLeftMs: timeLeftMs(decodeHeader(record).deadlineMs, store.now()) ?? 0,
     createRevision: String(decodeMetadata(record).created.revision),
   };
-  const queued = decodeWaiters(queue, node.now().logTimeMs);
+  const queued = decodeWaiters(queue, store.now().logTimeMs);
   const waiters = queued
     .slice(0, LOCK_WAITERS_MAX)
     .map(({ value }) => ({ name: decodeLockHolder(value.toString()) ?? '' }));
@@ -93,8 +93,8 @@ async function readSdkLock(state: StateReads, node: ReaderNode, key: string): Pr
 }
 
 /** As for etcd's clients, any key below the name is a contender, and the oldest one holds it. */
-async function readEtcdLock(state: StateReads, node: ReaderNode, name: string): Promise<LockRead> {
-  const order = keyOrderOf(node.stateFormat);
+async function readEtcdLock(state: StateReads, store: ReadInternals, name: string): Promise<LockRead> {
+  const order = keyOrderOf(store.stateFormat);
   const range = { ...order.prefixRows(`${name}/`), limit: CONTENDERS_MAX, bytesMax: Infinity };
   const { entries, more } = await state.scan(range);
   if (more) return 'too-many';
@@ -105,7 +105,7 @@ async function readEtcdLock(state: StateReads, node: ReaderNode, name: string): 
   const leases = await state.get(first.map(({ lease }) => leaseRow(lease)));
   const [holder, ...waiters] = first.map(({ row, record, created, lease }, at): LockContender => {
     const leaseRecord = leases[at];
-    const left = leaseRecord && timeLeftMs(decodeLease(leaseRecord).deadlineMs, node.now());
+    const left = leaseRecord && timeLeftMs(decodeLease(leaseRecord).deadlineMs, store.now());
     const value = isBlob(decodeHeader(record).valueBytes) ? Buffer.alloc(0) : inlineValue(record);
     return {
       key: order.keyOfRow(row),

@@ -1,9 +1,8 @@
 /**
  * What a node does only while its state has no version rows, because the upgrade waits for a
- * member. Afterwards, each node prunes its own history (`../history/pruner.ts`).
+ * member. Afterwards, each node prunes its own history (`pruner.ts`).
  */
 
-import { encodeCommand } from '../../kv/codec/commands.js';
 import { TRIM_REVISIONS_MAX } from '../../kv/command.js';
 import {
   HISTORY_ROWS,
@@ -14,18 +13,13 @@ import {
 import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from '../../kv/history/floor.js';
 import type { BlobRef } from '../../kv/keys/records.js';
 import { blobsOf } from '../../kv/older-formats/history.js';
-import { HISTORY_TRIMMED_ROW, decodeCount, type Row } from '../../kv/rows.js';
+import { HISTORY_TRIMMED_ROW, decodeCount } from '../../kv/rows.js';
 import { supports } from '../../kv/state-format.js';
-import type { Scan, StateStore } from '../../persistence/state-store.js';
-import type { Node } from '../../server/node/node.js';
-import { leads } from './sweeper.js';
-
-export interface OlderFormatOptions {
-  /** The current size limit of the history. */
-  readonly historyBytes: () => number;
-  /** Proposes `keep-previous` through the leader; undefined without `watch.previousValues`. */
-  readonly keepPrevious?: (() => Promise<unknown>) | undefined;
-}
+import { fetchDecoded, fetchRange, type StateStore } from '../../persistence/state-store.js';
+import type { StateSummary } from '../apply/applier.js';
+import { NEXT_INTERVAL } from '../host.js';
+import type { StoreInternals } from '../internals.js';
+import type { OlderFormatOptions } from '../store.js';
 
 const EVERY_MS = 100;
 /** Size of the history that one entry trims; only the leader reads it. */
@@ -39,26 +33,29 @@ const TRIM_SHARE = 1 / 16;
 export const HISTORY_REVISIONS = 10_000;
 
 /** Runs until the state is upgraded, or the node stops. */
-export function maintainOlderFormat(node: Node, store: StateStore, options: OlderFormatOptions): void {
-  const isUpgraded = (): boolean => supports(node.stateFormat, 'versionRows');
-  const stop = node.every(EVERY_MS, async () => {
+export function maintainOlderFormat(
+  store: StoreInternals & Pick<StateSummary, 'previousSince'>,
+  state: StateStore,
+  options: OlderFormatOptions,
+): void {
+  const isUpgraded = (): boolean => supports(store.stateFormat, 'versionRows');
+  const stop = store.host.schedule(EVERY_MS, async () => {
     if (isUpgraded()) stop();
-    else if (node.previousSince === 0 && supports(node.stateFormat, 'previousValues'))
+    else if (store.previousSince === 0 && supports(store.stateFormat, 'previousValues'))
       await options.keepPrevious?.();
     let isMore = true;
-    while (isMore && leads(node) && !isUpgraded())
-      isMore = await trimHistory(node, store, options.historyBytes());
+    while (isMore && store.host.isLeader() && !isUpgraded())
+      isMore = await trimHistory(store, state, options.historyBytes());
+    return NEXT_INTERVAL;
   });
 }
 
 /** Keeps a number of revisions, or fewer if they are too large. False if nothing was trimmed. */
-async function trimHistory(node: Node, store: StateStore, bytesMax: number): Promise<boolean> {
-  const [count, bytes, lost] = await counters(store, [
-    HISTORY_COUNT_ROW,
-    HISTORY_BYTES_ROW,
-    HISTORY_TRIMMED_ROW,
-  ]);
-  if (!leads(node) || (count <= HISTORY_REVISIONS + TRIM_REVISIONS_MAX && bytes <= bytesMax)) return false;
+async function trimHistory(store: StoreInternals, state: StateStore, bytesMax: number): Promise<boolean> {
+  const rows = [HISTORY_COUNT_ROW, HISTORY_BYTES_ROW, HISTORY_TRIMMED_ROW];
+  const [count = 0, bytes = 0, lost = 0] = await fetchDecoded(state, rows, (...all) => all.map(decodeCount));
+  if (!store.host.isLeader() || (count <= HISTORY_REVISIONS + TRIM_REVISIONS_MAX && bytes <= bytesMax))
+    return false;
   // Not from the first row, since the engine would have to skip all deleted rows that it has not
   // removed yet.
   const range = {
@@ -67,8 +64,8 @@ async function trimHistory(node: Node, store: StateStore, bytesMax: number): Pro
     limit: TRIM_REVISIONS_MAX,
     bytesMax: TRIM_BYTES,
   };
-  const { entries } = await new Promise<Scan>((resolve) => store.scan(range, resolve));
-  if (!leads(node)) return false;
+  const { entries } = await fetchRange(state, range);
+  if (!store.host.isLeader()) return false;
   const slackBytes = bytes <= bytesMax ? 0 : Math.min(TRIM_BYTES, bytesMax * TRIM_SHARE);
   const goalBytes = bytesMax - slackBytes;
   let left = { count, bytes };
@@ -82,12 +79,5 @@ async function trimHistory(node: Node, store: StateStore, bytesMax: number): Pro
     values.push(...blobsOf(revision, record));
   }
   if (revisions.length === 0) return false;
-  const command = encodeCommand({ op: 'trim-history', revisions, bytes: bytes - left.bytes, values });
-  return (await node.propose(command)).status === 'applied';
-}
-
-function counters(store: StateStore, rows: readonly [Row, Row, Row]): Promise<[number, number, number]> {
-  return new Promise((resolve) =>
-    store.getMany(rows, ([a, b, c]) => resolve([decodeCount(a), decodeCount(b), decodeCount(c)])),
-  );
+  return store.host.propose({ op: 'trim-history', revisions, bytes: bytes - left.bytes, values });
 }

@@ -29,22 +29,10 @@ import { blobsOf } from '../../kv/older-formats/history.js';
 import { HISTORY_TRIMMED_ROW, blobRowAt, encodeCount, type Row } from '../../kv/rows.js';
 import { supports } from '../../kv/state-format.js';
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
-import type { Node } from '../../server/node/node.js';
-import { UNTIL_CHANGE } from '../../server/node/scheduler.js';
-import type { LocalBatch, LocallyWritableStore } from '../../server/node/history/local-writes.js';
-
-export interface Retention {
-  /** A revision is kept while it is younger than this, or among the newest `revisions`. */
-  readonly timeMs: number;
-  readonly revisions: number;
-  /** The bound, which takes precedence, given the current size. */
-  readonly bytes: (usedBytes: number) => number;
-}
-
-type PrunerNode = Pick<
-  Node,
-  'schedule' | 'wakeTasks' | 'isStopped' | 'stateFormat' | 'appliedIndex' | 'logTimeMs' | 'pendingDeletes'
->;
+import type { RowChanges, SharedState } from '../../persistence/state/shared-state.js';
+import { UNTIL_CHANGE } from '../host.js';
+import type { StoreInternals } from '../internals.js';
+import type { Retention } from '../store.js';
 
 const EVERY_MS = 100;
 /** The pause after a step that a snapshot or a restore has prevented. */
@@ -59,19 +47,19 @@ const SLACK_SHARE = 1 / 16;
 const SLACK_BYTES_MAX = 1024 * 1024;
 
 /** Runs until the node stops. */
-export function pruneHistory(node: PrunerNode, store: LocallyWritableStore, retention: Retention): void {
-  const pruner = new Pruner(node, store, retention);
-  node.schedule(EVERY_MS, async () => {
-    if (!supports(node.stateFormat, 'versionRows')) return UNTIL_CHANGE;
+export function pruneHistory(store: StoreInternals, state: SharedState, retention: Retention): void {
+  const pruner = new Pruner(store, state, retention);
+  store.host.schedule(EVERY_MS, async () => {
+    if (!supports(store.stateFormat, 'versionRows')) return UNTIL_CHANGE;
     let idleMs = RETRY_MS;
-    const prepare = async (): Promise<LocalBatch | undefined> => {
+    const prepare = async (): Promise<RowChanges | undefined> => {
       const batch = await pruner.prepareStep();
-      if (batch === undefined) idleMs = pruner.dueAtMs - node.logTimeMs();
+      if (batch === undefined) idleMs = pruner.dueAtMs - store.host.logTimeMs();
       return batch;
     };
-    while (await store.writeLocally(prepare)) {
+    while (await state.writeLocally(prepare)) {
       // The state has changed without an entry.
-      node.wakeTasks();
+      store.host.wakeTasks();
       if (!pruner.isBehind) break;
     }
     return idleMs;
@@ -83,9 +71,9 @@ function readLogTimeMs(record: Buffer): number {
   return decodeTimes(record)?.logTimeMs ?? -Infinity;
 }
 
-export class Pruner {
-  readonly #node: Omit<PrunerNode, 'schedule' | 'wakeTasks'>;
-  readonly #store: Pick<LocallyWritableStore, 'getMany' | 'scan'>;
+class Pruner {
+  readonly #store: StoreInternals;
+  readonly #state: SharedState;
   readonly #retention: Retention;
   /**
    * The oldest row that the last step has left, given that the pruned bytes are as it has set them.
@@ -99,23 +87,19 @@ export class Pruner {
   /** The log time at which the oldest row is due by its age, as of the last step. */
   dueAtMs = Infinity;
 
-  constructor(
-    node: Omit<PrunerNode, 'schedule' | 'wakeTasks'>,
-    store: Pick<LocallyWritableStore, 'getMany' | 'scan'>,
-    retention: Retention,
-  ) {
-    this.#node = node;
+  constructor(store: StoreInternals, state: SharedState, retention: Retention) {
     this.#store = store;
+    this.#state = state;
     this.#retention = retention;
   }
 
   /** Undefined if nothing is due. The floor rises in the same batch in which the rows go. */
-  async prepareStep(): Promise<LocalBatch | undefined> {
+  async prepareStep(): Promise<RowChanges | undefined> {
     const extent = decodeExtent(await this.#get(EXTENT_ROWS));
     this.dueAtMs = this.#findDueTime(extent);
     if (!this.#isDue(extent)) return undefined;
     const newest = this.#findNewestToDrop(extent);
-    const isPurging = this.#node.pendingDeletes.length > 0;
+    const isPurging = this.#store.pendingDeletes.length > 0;
     // Not from the first row, since the engine would have to skip all that it has deleted.
     const { entries } = await this.#scan({ gte: historyRow(extent.trimmed), lt: HISTORY_ROWS.lt, ...STEP });
     const dropped = this.#choose(extent, entries, newest);
@@ -150,7 +134,7 @@ export class Pruner {
    * miss them if the floor passed that revision.
    */
   #findNewestToDrop({ trimmed }: HistoryExtent): number {
-    const { pendingDeletes, appliedIndex } = this.#node;
+    const { pendingDeletes, appliedIndex } = this.#store;
     return pendingDeletes.find(({ revision }) => revision >= trimmed)?.revision ?? appliedIndex;
   }
 
@@ -163,7 +147,7 @@ export class Pruner {
       bytes > this.#retention.bytes(bytes)
     )
       return true;
-    return this.#node.logTimeMs() >= this.dueAtMs;
+    return this.#store.host.logTimeMs() >= this.dueAtMs;
   }
 
   #findDueTime({ revisions }: HistoryExtent): number {
@@ -176,7 +160,7 @@ export class Pruner {
   #choose(extent: HistoryExtent, rows: readonly StateRow[], newest: number): readonly StateRow[] {
     const bytesMax = this.#retention.bytes(extent.bytes);
     const slackBytes = extent.bytes > bytesMax ? Math.min(SLACK_BYTES_MAX, bytesMax * SLACK_SHARE) : 0;
-    const keptFromMs = this.#node.logTimeMs() - this.#retention.timeMs;
+    const keptFromMs = this.#store.host.logTimeMs() - this.#retention.timeMs;
     let { lost, revisions, bytes } = extent;
     let changes = 0;
     const kept = rows.findIndex(([row, record]) => {
@@ -218,13 +202,13 @@ export class Pruner {
   /** Like `#scan`, never settles once the node has stopped, since the store may be closed. */
   #get(rows: readonly Row[]): Promise<readonly (Buffer | undefined)[]> {
     return new Promise((resolve) => {
-      if (!this.#node.isStopped) this.#store.getMany(rows, resolve);
+      if (!this.#store.isStopped) this.#state.getMany(rows, resolve);
     });
   }
 
   #scan(range: Range): Promise<Scan> {
     return new Promise((resolve) => {
-      if (!this.#node.isStopped) this.#store.scan(range, resolve);
+      if (!this.#store.isStopped) this.#state.scan(range, resolve);
     });
   }
 }

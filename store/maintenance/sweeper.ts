@@ -4,10 +4,7 @@
  * deletes, and the conversion of jobs from state format 6.
  */
 
-import { encodeCommand } from '../../kv/codec/commands.js';
-import { KEY_BYTES_MAX } from '../../kv/codec/cursor.js';
-import { EXPIRE_KEYS_MAX } from '../../kv/command.js';
-import type { Check, Command } from '../../kv/command.js';
+import type { Command } from '../../kv/command.js';
 import { DATE_ROWS, TTL_ROWS, dueRows, timeLeftMs, deadlineOfRow } from '../../kv/keys/deadlines.js';
 import { LEASE_DEADLINE_ROWS, dueLeaseRows, idOfDeadlineRow, leaseKeysRow } from '../../kv/keys/leases.js';
 import { WAITERS_ROWS, decodeWaiters, keyOfWaitersRow } from '../../kv/keys/waiters.js';
@@ -16,9 +13,10 @@ import { decodeCount, type Row, type RowBounds } from '../../kv/rows.js';
 import { SESSION_ROWS, clientIdOfRow, decodeSession } from '../../kv/sessions/session-rows.js';
 import { hasExpired } from '../../kv/sessions/sessions.js';
 import { keyOrderOf } from '../../kv/state-format.js';
-import type { Scan, StateStore } from '../../persistence/state-store.js';
-import type { Node } from '../../server/node/node.js';
-import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../server/node/scheduler.js';
+import { fetchRange, type StateStore } from '../../persistence/state-store.js';
+import { NEXT_INTERVAL, UNTIL_CHANGE, type StoreHost } from '../host.js';
+import type { StoreInternals } from '../internals.js';
+import { planExpiry } from '../reads/expired-keys.js';
 import { DueKeys } from './due-keys.js';
 
 /** A key expires late by at most this interval plus one commit. */
@@ -40,52 +38,58 @@ export const PURGE_ROWS = 500;
  */
 const PURGE_PAUSE_MS = 20;
 
-/** Runs until the node stops. */
-export function sweep(node: Node, store: StateStore, sessionsEveryMs = SESSIONS_EVERY_MS): void {
-  const propose = async (command: Command): Promise<boolean> =>
-    (await node.propose(encodeCommand(command))).status === 'applied';
-  const parts = { node, store, propose };
+interface Parts {
+  readonly store: StoreInternals;
+  readonly state: StateStore;
+  readonly host: StoreHost;
+}
+
+/** What is not applied is proposed again by the next search. */
+export function sweep(store: StoreInternals, state: StateStore, sessionsEveryMs = SESSIONS_EVERY_MS): void {
+  const { host } = store;
+  const parts = { store, state, host };
   /** @param search returns whether there is more to do at once */
   const sweepIndex = (rows: RowBounds, search: () => Promise<boolean>): void => {
-    node.schedule(EVERY_MS, async () => {
-      while (leads(node)) {
+    host.schedule(EVERY_MS, async () => {
+      while (host.isLeader()) {
         // A scan of the due rows alone would step over the deleted ones after them, time and again.
         const waitMs = await findTimeToDeadline(parts, rows);
         if (waitMs > 0) return waitMs;
-        if (!leads(node) || !(await search())) return NEXT_INTERVAL;
+        if (!host.isLeader() || !(await search())) return NEXT_INTERVAL;
       }
       return UNTIL_CHANGE;
     });
   };
   for (const rows of [TTL_ROWS, DATE_ROWS]) sweepIndex(rows, () => sweepKeys(parts, rows));
   sweepIndex(LEASE_DEADLINE_ROWS, () => sweepLeases(parts));
-  node.schedule(sessionsEveryMs, () => (leads(node) ? sweepSessions(parts) : UNTIL_CHANGE));
-  node.schedule(WAITERS_EVERY_MS, () => (leads(node) ? sweepWaiters(parts) : UNTIL_CHANGE));
-  node.schedule(EVERY_MS, () => (leads(node) ? convertJobs(parts) : UNTIL_CHANGE));
+  host.schedule(sessionsEveryMs, () => (host.isLeader() ? sweepSessions(parts) : UNTIL_CHANGE));
+  host.schedule(WAITERS_EVERY_MS, () => (host.isLeader() ? sweepWaiters(parts) : UNTIL_CHANGE));
+  host.schedule(EVERY_MS, () => (host.isLeader() ? convertJobs(parts) : UNTIL_CHANGE));
 }
 
 /** Proposes one step at a time, so that clients are served in between. */
-async function convertJobs({ node, store, propose }: Parts): Promise<number> {
-  while (leads(node)) {
-    const { entries } = await scan(store, { ...CONVERSION_ROWS, ...PAGE, isHead: true });
+async function convertJobs({ state, host }: Parts): Promise<number> {
+  while (host.isLeader()) {
+    const { entries } = await fetchRange(state, { ...CONVERSION_ROWS, ...PAGE, isHead: true });
     if (entries.length === 0) break;
     for (const [row] of entries)
-      if (!leads(node) || !(await propose({ op: 'convert-jobs', key: queueOfRow(row) })))
+      if (!host.isLeader() || !(await host.propose({ op: 'convert-jobs', key: queueOfRow(row) })))
         return NEXT_INTERVAL;
   }
   return UNTIL_CHANGE;
 }
 
 /** Proposes the purges of pending deletes, one at a time. Runs until the node stops. */
-export function purgeDeletes(node: Node, rowsMax = PURGE_ROWS): void {
+export function purgeDeletes(store: StoreInternals, rowsMax = PURGE_ROWS): void {
+  const { host } = store;
   let revision = 0;
-  node.schedule(PURGE_PAUSE_MS, () => {
-    const { pendingDeletes } = node;
+  host.schedule(PURGE_PAUSE_MS, () => {
+    const { pendingDeletes } = store;
     // They take turns, so that a small one does not wait for a large one.
     const next = pendingDeletes.find((one) => one.revision > revision) ?? pendingDeletes[0];
-    if (next === undefined || !leads(node)) return UNTIL_CHANGE;
+    if (next === undefined || !host.isLeader()) return UNTIL_CHANGE;
     ({ revision } = next);
-    return node.propose(encodeCommand({ op: 'purge', revision, rowsMax })).then(() => NEXT_INTERVAL);
+    return host.propose({ op: 'purge', revision, rowsMax }).then(() => NEXT_INTERVAL);
   });
 }
 
@@ -93,88 +97,68 @@ export function purgeDeletes(node: Node, rowsMax = PURGE_ROWS): void {
  * 0 if a row is still there although it is due, so that a refused proposal is repeated. Log
  * time may stand still meanwhile: then the sweeper wakes too early, and asks again.
  */
-async function findTimeToDeadline({ node, store }: Parts, rows: RowBounds): Promise<number> {
-  const [first] = (await scan(store, { ...rows, limit: 1, bytesMax: 1, isHead: true })).entries;
+async function findTimeToDeadline({ store, state, host }: Parts, rows: RowBounds): Promise<number> {
+  const [first] = (await fetchRange(state, { ...rows, limit: 1, bytesMax: 1, isHead: true })).entries;
   if (first === undefined) return UNTIL_CHANGE;
-  if (rows === DATE_ROWS) await node.timekeeper?.prepareRead();
-  return timeLeftMs(deadlineOfRow(first[0]), node.now()) ?? 0;
+  if (rows === DATE_ROWS) await host.updateTimeOfDay();
+  return timeLeftMs(deadlineOfRow(first[0]), store.now()) ?? 0;
 }
 
 /** One entry each: all keys of a lease are deleted at one revision. */
-async function sweepLeases({ node, store, propose }: Parts): Promise<boolean> {
-  const range = { ...dueLeaseRows(node.logTimeMs()), limit: LEASES_AT_ONCE, bytesMax: PAGE_BYTES };
-  const { entries, more } = await scan(store, range);
-  if (!leads(node)) return false;
+async function sweepLeases({ state, host }: Parts): Promise<boolean> {
+  const range = { ...dueLeaseRows(host.logTimeMs()), limit: LEASES_AT_ONCE, bytesMax: PAGE_BYTES };
+  const { entries, more } = await fetchRange(state, range);
+  if (!host.isLeader()) return false;
   const due = entries.map(([row]) => idOfDeadlineRow(row));
   const counts = await new Promise<readonly (Buffer | undefined)[]>((resolve) =>
-    due.length === 0 ? resolve([]) : store.getMany(due.map(leaseKeysRow), resolve),
+    due.length === 0 ? resolve([]) : state.getMany(due.map(leaseKeysRow), resolve),
   );
-  if (!leads(node)) return false;
+  if (!host.isLeader()) return false;
   // A write waits for all of these entries, so they end with the one that reaches `KEYS_MAX`.
   let keys = 0;
   const last = counts.findIndex((count) => (keys += decodeCount(count)) >= KEYS_MAX);
   const ids = last < 0 ? due : due.slice(0, last + 1);
-  const areApplied = await Promise.all(ids.map((id) => propose({ op: 'end-lease', id, isExpired: true })));
+  const areApplied = await Promise.all(
+    ids.map((id) => host.propose({ op: 'end-lease', id, isExpired: true })),
+  );
   return (more || ids.length < due.length) && areApplied.every(Boolean);
-}
-
-interface Parts {
-  readonly node: Node;
-  readonly store: StateStore;
-  /**
-   * Resolves with whether the command was applied; if not, the next search proposes it again.
-   */
-  readonly propose: (command: Command) => Promise<boolean>;
-}
-
-export function leads(node: Node): boolean {
-  return !node.isStopped && node.raftStatus.role === 'leader';
 }
 
 /**
  * In rounds, each after the one before was decided, so that clients are served even if many keys
  * expire at once.
  */
-async function sweepKeys({ node, store, propose }: Parts, rows: RowBounds): Promise<boolean> {
+async function sweepKeys({ store, state, host }: Parts, rows: RowBounds): Promise<boolean> {
   const due = new DueKeys(
-    async (range) => (leads(node) ? scan(store, range) : { entries: [], more: false }),
-    keyOrderOf(node.stateFormat),
+    async (range) => (host.isLeader() ? fetchRange(state, range) : { entries: [], more: false }),
+    keyOrderOf(store.stateFormat),
   );
   for (;;) {
-    const { keys, more } = await due.nextRound(dueRows(rows, node.now()));
-    const areApplied = await Promise.all(planExpiry(keys).map(propose));
+    const { keys, more } = await due.nextRound(dueRows(rows, store.now()));
+    const areApplied = await Promise.all(planExpiry(keys).map(host.propose));
     if (!more || !areApplied.every(Boolean)) return false;
   }
 }
 
-/** Entries stay far below the size of a message, even with the longest keys. */
-export function planExpiry(keys: readonly Check[]): Command[] {
-  const commands: Command[] = [];
-  const perEntry = Math.min(EXPIRE_KEYS_MAX, Math.floor(PAGE.bytesMax / KEY_BYTES_MAX));
-  for (let from = 0; from < keys.length; from += perEntry)
-    commands.push({ op: 'expire-keys', keys: keys.slice(from, from + perEntry) });
-  return commands;
-}
-
 /** Resolves with the time until the next session expires. */
-async function sweepSessions({ node, store, propose }: Parts): Promise<number> {
+async function sweepSessions({ state, host }: Parts): Promise<number> {
   let firstEndMs = Infinity;
   let from: { readonly gte: Row } | { readonly gt: Row } = SESSION_ROWS;
   for (;;) {
-    const { entries, more } = await scan(store, { ...from, lt: SESSION_ROWS.lt, ...PAGE });
-    if (!leads(node)) return UNTIL_CHANGE;
-    const nowMs = node.logTimeMs();
+    const { entries, more } = await fetchRange(state, { ...from, lt: SESSION_ROWS.lt, ...PAGE });
+    if (!host.isLeader()) return UNTIL_CHANGE;
+    const nowMs = host.logTimeMs();
     const sessions = entries.map(([row, record]) => [row, decodeSession(record)] as const);
     for (const [, { lastActiveMs, ttlMs }] of sessions)
       firstEndMs = Math.min(firstEndMs, lastActiveMs + ttlMs);
     const expired = sessions.filter(([, session]) => hasExpired(session, nowMs));
     for (let at = 0; at < expired.length; at += SESSIONS_MAX) {
       const clientIds = expired.slice(at, at + SESSIONS_MAX).map(([row]) => clientIdOfRow(row));
-      await propose({ op: 'expire-sessions', clientIds });
-      if (!leads(node)) return UNTIL_CHANGE;
+      await host.propose({ op: 'expire-sessions', clientIds });
+      if (!host.isLeader()) return UNTIL_CHANGE;
     }
     const last = entries.at(-1);
-    if (!more || last === undefined) return firstEndMs - node.logTimeMs();
+    if (!more || last === undefined) return firstEndMs - host.logTimeMs();
     from = { gt: last[0] };
   }
 }
@@ -183,25 +167,21 @@ async function sweepSessions({ node, store, propose }: Parts): Promise<number> {
  * Only frees the rows of queues whose waiters are all dead, since every command of a lock skips
  * such waiters anyway. Resolves with the time until the next queue may end.
  */
-async function sweepWaiters({ node, store, propose }: Parts): Promise<number> {
+async function sweepWaiters({ state, host }: Parts): Promise<number> {
   let firstEndMs = Infinity;
   let from: { readonly gte: Row } | { readonly gt: Row } = WAITERS_ROWS;
   for (;;) {
-    const { entries, more } = await scan(store, { ...from, lt: WAITERS_ROWS.lt, ...PAGE });
-    if (!leads(node)) return UNTIL_CHANGE;
+    const { entries, more } = await fetchRange(state, { ...from, lt: WAITERS_ROWS.lt, ...PAGE });
+    if (!host.isLeader()) return UNTIL_CHANGE;
     const ended: Command[] = [];
     for (const [row, record] of entries) {
       const endMs = Math.max(0, ...decodeWaiters(record, 0).map(({ deadlineMs }) => deadlineMs));
       firstEndMs = Math.min(firstEndMs, endMs);
-      if (endMs <= node.logTimeMs()) ended.push({ op: 'unlock', key: keyOfWaitersRow(row) });
+      if (endMs <= host.logTimeMs()) ended.push({ op: 'unlock', key: keyOfWaitersRow(row) });
     }
-    await Promise.all(ended.map(propose));
+    await Promise.all(ended.map(host.propose));
     const last = entries.at(-1);
-    if (!more || last === undefined || !leads(node)) return firstEndMs - node.logTimeMs();
+    if (!more || last === undefined || !host.isLeader()) return firstEndMs - host.logTimeMs();
     from = { gt: last[0] };
   }
-}
-
-function scan(store: StateStore, range: Parameters<StateStore['scan']>[0]): Promise<Scan> {
-  return new Promise((resolve) => store.scan(range, resolve));
 }

@@ -5,19 +5,19 @@ import { decodeListed, listRows } from '../../kv/queues/index-rows.js';
 import { keyIn } from '../../kv/queues/layout.js';
 import { decodeFailures, decodeStoredJob, hasEnded } from '../../kv/queues/records.js';
 import { decodeSteps, stepKeys, type StepRecord } from '../../kv/queues/step-records.js';
-import type { StoredEntry } from '../queries.js';
-import type { Reader } from '../reads/reader.js';
-import { ServiceError } from '../../api/service-error.js';
-import { isOlderCursor, listOlderJobs, readOlderClaims, type Listed } from './older-jobs.js';
-import type { JobProgress } from '../../server/service/queues/polls/queue-waiters.js';
-import { readSummary, type ReadParts } from './stats.js';
 import type {
+  StoredEntry,
   FoundJob,
   JobPage,
   JobPageQuery,
   JobQuery,
   JobWithFailures,
-} from '../../server/service/queues/types.js';
+  JobProgress,
+} from '../queries.js';
+import type { Reader } from '../reads/reader.js';
+import { ServiceError } from '../../api/service-error.js';
+import { isOlderCursor, listOlderJobs, readOlderClaims, type Listed } from './older-jobs.js';
+import { readSummary } from './stats.js';
 
 /** A page ends once the values of its jobs have this size. */
 const PAGE_BYTES = 1024 * 1024;
@@ -35,10 +35,10 @@ async function readRecords(reader: Reader, queue: string, ids: readonly string[]
   return ids.map((id, at) => decodeFound(id, entries[at]));
 }
 
-export async function readJob(parts: ReadParts, { key, id }: JobQuery): Promise<JobWithFailures | undefined> {
-  const { hasOlderKeys } = await readSummary(parts, key);
+export async function readJob(reader: Reader, { key, id }: JobQuery): Promise<JobWithFailures | undefined> {
+  const { hasOlderKeys } = await readSummary(reader, key);
   const keys = (['records', 'jobs', 'results', 'failures'] as const).map((folder) => keyIn(key, folder, id));
-  const [record, value, result, failures] = (await parts.reader.get(keys)).entries;
+  const [record, value, result, failures] = (await reader.get(keys)).entries;
   if (hasOlderKeys && record === undefined && value !== undefined)
     throw new ServiceError(
       'upgrade-pending',
@@ -56,7 +56,7 @@ export async function readJob(parts: ReadParts, { key, id }: JobQuery): Promise<
 }
 
 /** The record names the keys of the steps, so it is read again together with them. */
-export async function readSteps({ reader }: ReadParts, { key, id }: JobQuery): Promise<StepRecord[]> {
+export async function readSteps(reader: Reader, { key, id }: JobQuery): Promise<StepRecord[]> {
   for (let keys: string[] = []; ;) {
     const [record, ...buckets] = (await reader.get([keyIn(key, 'records', id), ...keys])).entries;
     const job = decodeFound(id, record);
@@ -68,12 +68,11 @@ export async function readSteps({ reader }: ReadParts, { key, id }: JobQuery): P
 }
 
 export async function readProgress(
-  parts: ReadParts,
+  reader: Reader,
   queue: string,
   ids: readonly string[],
 ): Promise<JobProgress[]> {
-  const { reader } = parts;
-  const { hasOlderKeys } = await readSummary(parts, queue);
+  const { hasOlderKeys } = await readSummary(reader, queue);
   const progress: JobProgress[] = [];
   for (let from = 0; from < ids.length; from += KEYS_AT_ONCE) {
     const some = ids.slice(from, from + KEYS_AT_ONCE);
@@ -93,12 +92,11 @@ export async function readProgress(
 }
 
 /** Jobs that are not converted yet come first. So none is missed, but one may be listed twice. */
-export async function readJobPage(parts: ReadParts, query: JobPageQuery): Promise<JobPage> {
-  const { reader } = parts;
+export async function readJobPage(reader: Reader, query: JobPageQuery): Promise<JobPage> {
   const { key, state } = query;
   let { after } = query;
   let isOlder =
-    after === undefined ? (await readSummary(parts, key)).hasOlderKeys : isOlderCursor(key, state, after);
+    after === undefined ? (await readSummary(reader, key)).hasOlderKeys : isOlderCursor(key, state, after);
   const jobs: FoundJob[] = [];
   for (let [left, bytes] = [query.limit, 0]; left > 0 && bytes < PAGE_BYTES;) {
     const part = { key, state, after, limit: Math.min(left, KEYS_AT_ONCE / 2) };
@@ -113,7 +111,7 @@ export async function readJobPage(parts: ReadParts, query: JobPageQuery): Promis
     }
     left -= listed.length;
     if (more) after = listed.at(-1)?.next;
-    else if (isOlder && (await readSummary(parts, key)).counts[state] > 0)
+    else if (isOlder && (await readSummary(reader, key)).counts[state] > 0)
       [isOlder, after] = [false, INDEX_CURSOR];
     else return { jobs, next: undefined };
   }

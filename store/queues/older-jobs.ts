@@ -5,8 +5,8 @@
 import type { JobState } from '../../api/types.js';
 import { folderPrefix, keyIn } from '../../kv/queues/layout.js';
 import { decodeJob } from '../../kv/queues/records.js';
+import type { FoundJob, JobPageQuery } from '../queries.js';
 import type { Reader } from '../reads/reader.js';
-import type { FoundJob, JobPageQuery } from '../../server/service/queues/types.js';
 
 export interface Listed {
   /** Undefined if it has left the list meanwhile. */

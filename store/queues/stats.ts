@@ -15,26 +15,18 @@ import {
   type QueueSummary,
 } from '../../kv/queues/summary.js';
 import { supports } from '../../kv/state-format.js';
-import type { Node } from '../../server/node/node.js';
-import type { TimeOfDay } from '../../server/node/time-of-day/time-of-day.js';
+import type { StoreHost } from '../host.js';
+import type { QueuePage, QueuePageQuery, Supply } from '../queries.js';
 import type { Reader } from '../reads/reader.js';
 import { listOlderJobs } from './older-jobs.js';
-import type { Supply } from '../../server/service/queues/polls/queue-waiters.js';
-import type { QueuePage, QueuePageQuery } from '../../server/service/queues/types.js';
-
-export interface ReadParts {
-  readonly node: Pick<Node, 'stateFormat' | 'pendingDeletes' | 'logTimeMs'>;
-  readonly reader: Reader;
-  readonly timeOfDay: Pick<TimeOfDay, 'read'>;
-}
 
 /** A purge changes what can be claimed, without a change of any key. */
 const PURGE_RECOUNT_MS = 250;
 const QUEUES_AT_ONCE = 16;
 
-export async function readSummary({ node, reader }: ReadParts, queue: string): Promise<QueueSummary> {
-  if (!supports(node.stateFormat, 'jobRecords')) return { ...decodeSummary(undefined), hasOlderKeys: true };
-  const [record, ownKey] = await reader.state.get([summaryRow(queue), keyRow(queue)]);
+export async function readSummary({ store, state }: Reader, queue: string): Promise<QueueSummary> {
+  if (!supports(store.stateFormat, 'jobRecords')) return { ...decodeSummary(undefined), hasOlderKeys: true };
+  const [record, ownKey] = await state.get([summaryRow(queue), keyRow(queue)]);
   const summary = decodeSummary(record);
   // The summary learns of a large delete only later.
   return summary.hasKey && ownKey === undefined ? decodeSummary(undefined) : summary;
@@ -59,40 +51,41 @@ async function countKeys(reader: Reader, queue: string, folder: Folder): Promise
   return page.count ?? 0;
 }
 
-export async function readSupply(parts: ReadParts, queue: string): Promise<Supply> {
-  const { node, reader } = parts;
-  const summary = await readSummary(parts, queue);
-  const counts = countJobs(summary, queue, node.pendingDeletes);
+export async function readSupply(reader: Reader, queue: string): Promise<Supply> {
+  const { store } = reader;
+  const summary = await readSummary(reader, queue);
+  const counts = countJobs(summary, queue, store.pendingDeletes);
   const older = summary.hasOlderKeys ? await countUpTo(reader, folderPrefix(queue, 'waiting'), JOBS_MAX) : 0;
   counts.waiting += older;
   const { count, waitMs } = findCapacity(
     { ...summary, counts, ready: [...summary.ready, [0, older]] },
-    node.logTimeMs(),
+    store.now().logTimeMs,
   );
-  const isPurging = node.pendingDeletes.length > 0 && counts.waiting > 0;
+  const isPurging = store.pendingDeletes.length > 0 && counts.waiting > 0;
   return { count, growsInMs: isPurging ? PURGE_RECOUNT_MS : waitMs };
 }
 
-export async function readStats(parts: ReadParts, key: string): Promise<QueueStats> {
-  const { node, reader, timeOfDay } = parts;
-  const summary = await readSummary(parts, key);
+export async function readStats(reader: Reader, host: StoreHost, key: string): Promise<QueueStats> {
+  const { store } = reader;
+  const summary = await readSummary(reader, key);
   const { completed, failed, settings, hasOlderKeys } = summary;
-  const counts = countJobs(summary, key, node.pendingDeletes);
+  const counts = countJobs(summary, key, store.pendingDeletes);
   if (hasOlderKeys) for (const state of JOB_STATES) counts[state] += await countKeys(reader, key, state);
-  const queuedAt = await findOldest(parts, key, summary);
+  const queuedAt = await findOldest(reader, key, summary);
   return {
     key,
     ...counts,
     schedules: await countKeys(reader, key, 'schedules'),
-    oldestAgeMs: queuedAt === Infinity ? null : Math.max(0, Math.round((await timeOfDay.read()) - queuedAt)),
-    ...(supports(node.stateFormat, 'jobRecords') && { completed, failed }),
+    oldestAgeMs:
+      queuedAt === Infinity ? null : Math.max(0, Math.round((await host.readTimeOfDay()) - queuedAt)),
+    ...(supports(store.stateFormat, 'jobRecords') && { completed, failed }),
     ...settings,
   };
 }
 
 /** Of the first ready job of each priority, the time at which the earliest began to wait. */
-async function findOldest({ node, reader }: ReadParts, key: string, summary: QueueSummary): Promise<number> {
-  const after = findUnpurged(summary, key, node.pendingDeletes)?.lastSequence;
+async function findOldest(reader: Reader, key: string, summary: QueueSummary): Promise<number> {
+  const after = findUnpurged(summary, key, reader.store.pendingDeletes)?.lastSequence;
   let queuedAt = Infinity;
   for (const [priority] of summary.ready) {
     const range = { ...readyRows(key, priority, after), limit: 1, bytesMax: 1, isHead: true };
@@ -104,17 +97,18 @@ async function findOldest({ node, reader }: ReadParts, key: string, summary: Que
   return Math.min(queuedAt, listed[0]?.job?.queuedAt ?? Infinity);
 }
 
-export async function readMinutes(parts: ReadParts, key: string): Promise<QueueMinute[]> {
-  const summary = await readSummary(parts, key);
-  const [record] = summary.minute === null ? [] : await parts.reader.state.get([minutesRow(key)]);
-  return listMinutes(summary, record, await parts.timeOfDay.read());
+export async function readMinutes(reader: Reader, host: StoreHost, key: string): Promise<QueueMinute[]> {
+  const summary = await readSummary(reader, key);
+  const [record] = summary.minute === null ? [] : await reader.state.get([minutesRow(key)]);
+  return listMinutes(summary, record, await host.readTimeOfDay());
 }
 
 export async function readQueuePage(
-  parts: ReadParts,
+  reader: Reader,
+  host: StoreHost,
   { prefix, limit, after, isVisible = () => true }: QueuePageQuery,
 ): Promise<QueuePage> {
-  const { state } = parts.reader;
+  const { state } = reader;
   const keys: string[] = [];
   let from = after === undefined ? {} : { gt: queueRow(after) };
   while (keys.length <= limit) {
@@ -135,7 +129,7 @@ export async function readQueuePage(
   const queues: QueueStats[] = [];
   for (let at = 0; at < limit && at < keys.length; at += QUEUES_AT_ONCE) {
     const some = keys.slice(at, Math.min(at + QUEUES_AT_ONCE, limit));
-    queues.push(...(await Promise.all(some.map((key) => readStats(parts, key)))));
+    queues.push(...(await Promise.all(some.map((key) => readStats(reader, host, key)))));
   }
   return { queues, more: keys.length > limit };
 }

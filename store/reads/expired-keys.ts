@@ -5,14 +5,14 @@
  */
 
 import { isTimedJobKey } from '../../api/queues.js';
-import { deadlineAfter } from '../../server/common/deadline.js';
-import { planExpiry } from '../maintenance/sweeper.js';
-import { ServiceError } from '../../api/service-error.js';
-import { propose, type ProposerParts } from '../../server/service/writes/proposer.js';
+import { KEY_BYTES_MAX } from '../../kv/codec/cursor.js';
+import { EXPIRE_KEYS_MAX, type Check, type Command } from '../../kv/command.js';
 import type { ListQuery, ListResult, ReadResult, StoredEntry } from '../queries.js';
-import type { Reader } from './reader.js';
+import type { Expire, Store } from '../store.js';
 
-type Parts = ProposerParts & { readonly reader: Reader };
+type KeyReader = Pick<Store, 'get' | 'list'>;
+
+const ENTRY_BYTES_MAX = 256 * 1024;
 
 /** A page in the midst of a backlog would fill with further expired keys for a long time. */
 const LISTINGS_MAX = 3;
@@ -24,36 +24,41 @@ export function isExpired(entry: StoredEntry | undefined): entry is StoredEntry 
 
 /** What the second read still finds was alive at some moment of the request, or written since. */
 export async function readWithoutExpired(
-  parts: Parts,
+  reader: KeyReader,
+  expire: Expire,
   keys: readonly string[],
   { entries }: ReadResult,
 ): Promise<ReadResult> {
-  await deleteExpired(parts, entries.filter(isExpired));
-  return parts.reader.get(keys);
+  await expire(planExpiry(entries.filter(isExpired)));
+  return reader.get(keys);
 }
 
 /** A page that can't be read again, as that of a cursor with its revision, gets shorter instead. */
-export async function listWithoutExpired(parts: Parts, query: ListQuery): Promise<ListResult> {
+export async function listWithoutExpired(
+  reader: KeyReader,
+  expire: Expire,
+  query: ListQuery,
+): Promise<ListResult> {
   for (let listings = 1; ; listings += 1) {
-    const page = await parts.reader.list(query);
+    const page = await reader.list(query);
     const expired = page.entries.filter(isExpired);
     if (expired.length === 0) return page;
-    await deleteExpired(parts, expired);
+    await expire(planExpiry(expired));
     if (query.preferredRevision === undefined && listings < LISTINGS_MAX) continue;
     // A key may have got a later deadline since the revision of the page.
-    const current = await parts.reader.get(expired.map(({ key }) => key));
+    const current = await reader.get(expired.map(({ key }) => key));
     const gone = new Set(expired.filter((_, at) => current.entries[at] === undefined));
     const entries = page.entries.filter((entry) => !gone.has(entry));
     return { ...page, entries, count: page.count && page.count - gone.size };
   }
 }
 
-async function deleteExpired(parts: Parts, entries: readonly StoredEntry[]): Promise<void> {
-  const commands = planExpiry(entries.map(({ key, revision }) => ({ key, revision })));
-  const deadline = deadlineAfter(parts.clock, parts.requestTimeoutMs);
-  const cause = (await propose(parts, commands, deadline)).find((one) => one instanceof ServiceError);
-  if (cause === undefined) return;
-  // The client has sent no write, so it must not hear that one may have been applied.
-  if (cause.outcome === 'not-applied') throw cause;
-  throw new ServiceError('no-quorum', 'no majority confirmed in time that a key has expired', { cause });
+/** Entries stay far below the size of a message, even with the longest keys. */
+export function planExpiry(expired: readonly Check[]): Command[] {
+  const keys = expired.map(({ key, revision }) => ({ key, revision }));
+  const commands: Command[] = [];
+  const perEntry = Math.min(EXPIRE_KEYS_MAX, Math.floor(ENTRY_BYTES_MAX / KEY_BYTES_MAX));
+  for (let from = 0; from < keys.length; from += perEntry)
+    commands.push({ op: 'expire-keys', keys: keys.slice(from, from + perEntry) });
+  return commands;
 }

@@ -15,8 +15,8 @@ import { ServiceError, shuttingDown } from '../../api/service-error.js';
 import { decodeEntries, retryOnMissingBlob, type MissingBlob } from './entries.js';
 import { splitAfter } from '../history/versions.js';
 import { scanAt, walkAt } from '../history/past-reads.js';
-import type { ListQuery, ListResult, Moment } from '../queries.js';
-import { whenContinued, type ReaderNode, type StateReads } from './state-reads.js';
+import { futureRevisionError, type ListQuery, type ListResult, type Moment } from '../queries.js';
+import { whenContinued, type StateReads, type ReadInternals } from './state-reads.js';
 import { Page } from './page.js';
 import { RangeCounter } from '../counts/range-counter.js';
 
@@ -49,22 +49,21 @@ interface Walk {
 
 export class RangeReader {
   readonly #state: StateReads;
-  readonly #node: ReaderNode;
+  readonly #store: ReadInternals;
   readonly #counter: RangeCounter;
 
-  constructor(state: StateReads, node: ReaderNode) {
+  constructor(state: StateReads, store: ReadInternals) {
     this.#state = state;
-    this.#node = node;
-    this.#counter = new RangeCounter(state, node);
+    this.#store = store;
+    this.#counter = new RangeCounter(state, store);
   }
 
   async list(query: ListQuery): Promise<ListResult> {
     const { at, within = [] } = query;
-    const { appliedIndex } = this.#node;
+    const { appliedIndex } = this.#store;
     if (at !== undefined) {
       if (at.revision <= appliedIndex) return this.#listAt(query, at);
-      const message = `there is no revision ${at.revision} yet; the newest is ${appliedIndex}`;
-      throw new ServiceError('bad-request', message);
+      throw futureRevisionError(at.revision, appliedIndex);
     }
     // Several ranges are several scans, which only a revision holds together. That goes for the
     // parts around a pending delete, too.
@@ -80,7 +79,7 @@ export class RangeReader {
   }
 
   #meetsDelete(query: ListQuery): boolean {
-    const { pendingDeletes, stateFormat } = this.#node;
+    const { pendingDeletes, stateFormat } = this.#store;
     return pendingDeletes.some((one) =>
       rowRangesOf(query, keyOrderOf(stateFormat)).some((range) => overlaps(one, range)),
     );
@@ -94,29 +93,29 @@ export class RangeReader {
 
   async #read(attempt: Attempt): Promise<ListResult | MissingBlob> {
     const { query, at, isPlain } = attempt;
-    const { appliedIndex, newestChange, stateFormat } = this.#node;
+    const { appliedIndex, newestChange, stateFormat } = this.#store;
     const order = keyOrderOf(stateFormat);
     const ranges = rowRangesOf(query, order);
     const page = new Page(query, order);
     const revision = await this.#fill(page, ranges, attempt);
     // A scan that a large entry has overtaken sees its deletions, or some of them.
-    if (at === undefined && this.#node.continuedIndex > appliedIndex) {
-      await whenContinued(this.#node);
+    if (at === undefined && this.#store.continuedIndex > appliedIndex) {
+      await whenContinued(this.#store);
       return this.list(query);
     }
     // A count promises its revision to later pages, so the newest change must be the one it saw.
     if (query.count === true && at === undefined && revision > appliedIndex && newestChange.revision > 0)
-      return this.list({ ...query, preferredRevision: this.#node.appliedIndex });
+      return this.list({ ...query, preferredRevision: this.#store.appliedIndex });
     let count = query.count === true ? page.keysSeen : undefined;
     if (count !== undefined && page.more && !isPlain)
       count = await this.#count(query, ranges, at ?? { revision });
     this.#checkWanted(query);
     // An upgrade of the state may have reordered the rows.
-    if (this.#node.stateFormat !== stateFormat) return this.#read(attempt);
+    if (this.#store.stateFormat !== stateFormat) return this.#read(attempt);
 
     const { rows, more, lastKey } = page;
     const blobs = query.keysOnly ? undefined : await this.#state.blobs(rows.map(([, record]) => record));
-    const entries = decodeEntries(rows, order, blobs, query.at ? undefined : this.#node.now());
+    const entries = decodeEntries(rows, order, blobs, query.at ? undefined : this.#store.now());
     if ('missingBlob' in entries) return entries;
     const etcdRevision = entries.reduce(
       (newest, { version }) => Math.max(newest, version?.etcdRevision ?? 0),
@@ -145,7 +144,7 @@ export class RangeReader {
       }
       if (page.more && !readsAllRows(attempt)) break;
     }
-    return revision ?? this.#node.appliedIndex;
+    return revision ?? this.#store.appliedIndex;
   }
 
   /** Offers rows to the page until it is full, or until it has begun a large folder. */
@@ -170,7 +169,7 @@ export class RangeReader {
     const range = { ...bounds, reverse, limit, bytesMax: Infinity, visit };
     if (at !== undefined) await walkAt(this.#state, range, at, firstRows);
     const moment = at ?? {
-      revision: (await this.#state.scanKeys(range, this.#node.pendingDeletes)).applied.index,
+      revision: (await this.#state.scanKeys(range, this.#store.pendingDeletes)).applied.index,
     };
     this.#checkWanted(query);
     return { at: moment, largeFolder };
@@ -196,11 +195,11 @@ export class RangeReader {
   }
 
   #isAbandoned({ signal }: ListQuery): boolean {
-    return this.#node.isStopped || signal?.aborted === true;
+    return this.#store.isStopped || signal?.aborted === true;
   }
 
   #checkWanted(query: ListQuery): void {
-    if (this.#node.isStopped) throw shuttingDown();
+    if (this.#store.isStopped) throw shuttingDown();
     if (this.#isAbandoned(query))
       throw new ServiceError('timeout', 'the client no longer waits for the listing');
   }

@@ -7,37 +7,27 @@ import { METADATA_ROWS, rowsToFetch } from '../../kv/apply.js';
 import type { CommandResult } from '../../kv/command.js';
 import { findExpiredKeys } from '../../kv/commands/expired-keys.js';
 import { applyCompareTxn, newestBefore } from '../../kv/compare-txn/apply.js';
-import { opsOf, type CompareTxnCommand } from '../../kv/compare-txn/command.js';
+import type { CompareTxnCommand } from '../../kv/compare-txn/command.js';
 import { WorkingSet } from '../../kv/working-set.js';
-import type { Node } from '../../server/node/node.js';
 import { ServiceError } from '../../api/service-error.js';
 import { scanAt } from '../history/past-reads.js';
-import type { StateReads } from './state-reads.js';
-
-interface Parts {
-  readonly node: Pick<Node, 'appliedIndex' | 'logTimeMs'>;
-  readonly reader: { readonly state: StateReads };
-}
-
-export function isReadOnly(txn: CompareTxnCommand): boolean {
-  return txn.session === undefined && opsOf(txn).every(({ op }) => op === 'get');
-}
+import type { Reader } from './reader.js';
 
 /**
  * Requires state format 5. Undefined if it needs an entry after all: it names an expired key, or
  * the history lost the revision during the read.
  */
 export async function readTxn(
-  { node, reader: { state } }: Parts,
+  { store, state }: Reader,
   txn: CompareTxnCommand,
-  isStale = false,
+  isStale: boolean,
 ): Promise<CommandResult | undefined> {
   // One read has the keys that it names and the newest revision, so they are of one view.
   const rows = [...METADATA_ROWS, ...rowsToFetch([{ commands: [txn], index: 0 }])];
   const set = new WorkingSet(rows, await state.get(rows));
   const at = newestBefore(set);
-  set.revision = Math.max(node.appliedIndex, at.revision);
-  set.logTimeMs = node.logTimeMs();
+  set.revision = Math.max(store.appliedIndex, at.revision);
+  set.logTimeMs = store.now().logTimeMs;
   if (!isStale && findExpiredKeys(set, txn).length > 0) return undefined;
   const reading = applyCompareTxn(set, txn);
   try {

@@ -1,40 +1,26 @@
-/** Reads keys and everything else from the state machine. */
+/** Reads the current keys. The gets of one turn of the event loop share one read of the state. */
 
-import type { LeaseId } from '../../kv/codec/integers.js';
-import type { KeyRange } from '../../kv/key-order.js';
-import { timeLeftMs } from '../../kv/keys/deadlines.js';
-import {
-  ATTACHED_ROWS,
-  LEASE_ROWS,
-  attachedRows,
-  decodeLease,
-  idOfLeaseRow,
-  keyRowOfAttached,
-  leaseKeysRow,
-  leaseRow,
-} from '../../kv/keys/leases.js';
 import { decodeHeader } from '../../kv/keys/records.js';
-import { type Quota, QUOTAS_ROW, decodeQuotas } from '../../kv/keys/quotas.js';
-import { decodeCount, type Row } from '../../kv/rows.js';
 import { keyOrderOf } from '../../kv/state-format.js';
-import type { Scan, StateStore } from '../../persistence/state-store.js';
+import type { StateStore } from '../../persistence/state-store.js';
+import type { StoreHost } from '../host.js';
+import type { Expire } from '../store.js';
 import { decodeEntry, retryOnMissingBlob, type MissingBlob } from './entries.js';
-import type { LeaseInfo, ListQuery, ListResult, ReadResult, StoredEntry } from '../queries.js';
+import type { ListQuery, ListResult, ReadResult, StoredEntry } from '../queries.js';
+import { isExpired, listWithoutExpired, readWithoutExpired } from './expired-keys.js';
 import { RangeReader } from './range-reader.js';
-import type { Clock } from '../../server/common/ports.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
-import { StateReads, whenContinued, type ReaderNode } from './state-reads.js';
+import { StateReads, whenContinued, type ReadInternals } from './state-reads.js';
 
 interface PendingRead {
   readonly keys: readonly string[];
-  readonly resolve: (result: ReadResult) => void;
+  readonly expire: Expire | undefined;
+  readonly resolve: (result: ReadResult | Promise<ReadResult>) => void;
   readonly reject: (error: unknown) => void;
 }
 
 /** The values that are read together, unless they belong to one request. */
 export const BATCH_BYTES_MAX = 64 * 1024 * 1024;
-
-const ROWS_PER_READ = 1000;
 
 /** The requests of a batch must be read in this many parts, one after the other. */
 interface TooLarge {
@@ -43,22 +29,22 @@ interface TooLarge {
 
 export class Reader {
   readonly state: StateReads;
-  readonly #clock: Clock;
-  readonly #node: ReaderNode;
+  readonly #clock: StoreHost['clock'];
+  readonly store: ReadInternals;
   readonly #ranges: RangeReader;
   /** Requests of one turn of the event loop, which are read from the store together. */
   #pending: PendingRead[] = [];
 
-  constructor(store: StateStore, clock: Clock, node: ReaderNode) {
-    this.state = new StateReads(store, node);
+  constructor(state: StateStore, clock: StoreHost['clock'], store: ReadInternals) {
+    this.state = new StateReads(state, store);
     this.#clock = clock;
-    this.#node = node;
-    this.#ranges = new RangeReader(this.state, node);
+    this.store = store;
+    this.#ranges = new RangeReader(this.state, store);
   }
 
-  get(keys: readonly string[]): Promise<ReadResult> {
+  get(keys: readonly string[], expire?: Expire): Promise<ReadResult> {
     return new Promise((resolve, reject) => {
-      this.#pending.push({ keys, resolve, reject });
+      this.#pending.push({ keys, expire, resolve, reject });
       if (this.#pending.length === 1) this.#clock.soon(() => void this.#flush());
     });
   }
@@ -82,28 +68,31 @@ export class Reader {
       }
       const { entries, revision, etcdRevision } = read;
       let at = 0;
-      for (const { keys, resolve } of requests)
-        resolve({ entries: entries.slice(at, (at += keys.length)), revision, etcdRevision });
+      for (const { keys, expire, resolve } of requests) {
+        const found = { entries: entries.slice(at, (at += keys.length)), revision, etcdRevision };
+        const mustExpire = expire !== undefined && found.entries.some(isExpired);
+        resolve(mustExpire ? readWithoutExpired(this, expire, keys, found) : found);
+      }
     } catch (error) {
       for (const { reject } of requests) reject(error);
     }
   }
 
   async #read(keys: readonly string[], maySplit: boolean): Promise<ReadResult | MissingBlob | TooLarge> {
-    let revision = this.#node.appliedIndex;
-    let etcdRevision = etcdRevisionOf(this.#node.newestChange);
-    const { stateFormat } = this.#node;
+    let revision = this.store.appliedIndex;
+    let etcdRevision = etcdRevisionOf(this.store.newestChange);
+    const { stateFormat } = this.store;
     const records = await this.state.get(keys.map(keyOrderOf(stateFormat).keyRow));
     // An upgrade of the state may have moved the rows. And a read that has waited for a large entry
     // sees its deletions, which no record would show in the revision.
-    if (this.#node.stateFormat !== stateFormat || this.#node.continuedIndex > revision) {
-      await whenContinued(this.#node);
+    if (this.store.stateFormat !== stateFormat || this.store.continuedIndex > revision) {
+      await whenContinued(this.store);
       return this.#read(keys, maySplit);
     }
     const partCount = maySplit ? Math.ceil(sumValueBytes(records) / BATCH_BYTES_MAX) : 1;
     if (partCount > 1) return { partCount };
     const blobs = await this.state.blobs(records);
-    const now = this.#node.now();
+    const now = this.store.now();
     const entries: (StoredEntry | undefined)[] = [];
     for (const key of keys) {
       const record = records[entries.length];
@@ -117,71 +106,8 @@ export class Reader {
     return { entries, revision, etcdRevision };
   }
 
-  list(query: ListQuery): Promise<ListResult> {
-    return this.#ranges.list(query);
-  }
-
-  async quotas(): Promise<readonly Quota[]> {
-    const [record] = await this.state.get([QUOTAS_ROW]);
-    return decodeQuotas(record);
-  }
-
-  /** By id; see `Service.leases`. */
-  async leases(isVisible?: (key: string) => boolean): Promise<readonly LeaseInfo[]> {
-    const rows = await this.state.all(LEASE_ROWS);
-    const counts = await this.state.get(rows.map(([row]) => leaseKeysRow(idOfLeaseRow(row))));
-    const all = rows.map(([row, record], at) => this.#leaseOf(idOfLeaseRow(row), record, counts[at]));
-    if (isVisible === undefined) return all;
-    const { keyOfRow } = keyOrderOf(this.#node.stateFormat);
-    const visible = new Map<LeaseId, number>();
-    await this.state.forEach(ATTACHED_ROWS, ([row]) => {
-      const id = idOfLeaseRow(row);
-      if (isVisible(keyOfRow(keyRowOfAttached(row)))) visible.set(id, (visible.get(id) ?? 0) + 1);
-    });
-    return all
-      .map((lease) => ({ ...lease, keyCount: visible.get(lease.id) ?? 0 }))
-      .filter(({ keyCount }) => keyCount > 0);
-  }
-
-  /** With its keys, in order; undefined if there is no such lease. See `Service.lease`. */
-  async lease(
-    id: LeaseId,
-    probed?: readonly KeyRange[],
-  ): Promise<(LeaseInfo & { readonly keys: readonly string[] }) | undefined> {
-    const hadPending = this.#node.pendingDeletes.length > 0;
-    const [record, count] = await this.state.get([leaseRow(id), leaseKeysRow(id)]);
-    if (record === undefined) return undefined;
-    const lease = this.#leaseOf(id, record, count);
-    const order = keyOrderOf(this.#node.stateFormat);
-    const firstIn = async (range: KeyRange): Promise<Scan['entries']> =>
-      (await this.state.scan({ ...attachedRows(id, range, order), limit: 1, bytesMax: 1 })).entries;
-    const attached =
-      probed === undefined || lease.keyCount <= probed.length
-        ? await this.state.all(attachedRows(id))
-        : (await Promise.all(probed.map(firstIn))).flat();
-    const { keyOfRow } = keyOrderOf(this.#node.stateFormat);
-    const rows = attached.map(([row]) => keyRowOfAttached(row));
-    // Rights are probed by a few keys, which must stand for their ranges even if they are deleted.
-    if (probed !== undefined || !hadPending) return { ...lease, keys: rows.map(keyOfRow) };
-    const keys = (await this.#dropDeleted(rows)).map(keyOfRow);
-    return { ...lease, keyCount: keys.length, keys };
-  }
-
-  /** A key of a pending delete stays attached until it is purged. */
-  async #dropDeleted(rows: readonly Row[]): Promise<Row[]> {
-    const live: Row[] = [];
-    for (let from = 0; from < rows.length; from += ROWS_PER_READ) {
-      const some = rows.slice(from, from + ROWS_PER_READ);
-      const records = await this.state.get(some);
-      live.push(...some.filter((_, at) => records[at] !== undefined));
-    }
-    return live;
-  }
-
-  #leaseOf(id: LeaseId, record: Buffer, count: Buffer | undefined): LeaseInfo {
-    const { ttlMs, deadlineMs } = decodeLease(record);
-    const left = timeLeftMs(deadlineMs, this.#node.now()) ?? 0;
-    return { id, ttlMs, ttlLeftMs: left, keyCount: decodeCount(count) };
+  list(query: ListQuery, expire?: Expire): Promise<ListResult> {
+    return expire === undefined ? this.#ranges.list(query) : listWithoutExpired(this, expire, query);
   }
 }
 

@@ -1,13 +1,11 @@
 /** What the leader reads to judge commands by the real usage, once all earlier ones are applied. */
 
-import { keysOf } from '../../kv/apply.js';
 import type { Command } from '../../kv/command.js';
-import { comparesOf, opsOf } from '../../kv/compare-txn/command.js';
+import { keysOf } from '../../kv/commands/table.js';
 import type { KeyOrder, KeyRange } from '../../kv/key-order.js';
 import { QUOTAS_ROW, decodeQuotas, type Quota } from '../../kv/keys/quotas.js';
 import { decodeHeader } from '../../kv/keys/records.js';
 import { KnownKeys } from '../../kv/operations/plan.js';
-import { isRange } from '../../kv/operations/table.js';
 import { DATA_BYTES_ROW, decodeCount } from '../../kv/rows.js';
 import { keyOrderOf } from '../../kv/state-format.js';
 import {
@@ -15,23 +13,15 @@ import {
   decodePendingDeletes,
   hideDeleted,
 } from '../../kv/large-entries/pending-deletes.js';
-import { branchesOf } from '../../kv/write-sizes.js';
-import type { Scan, StateStore } from '../../persistence/state-store.js';
-import { sizeOf, type KeyFacts } from '../../server/node/proposals/quota-ledger.js';
+import { branchesOf, sizeOf } from '../../kv/write-sizes.js';
+import { fetchRange, type StateStore } from '../../persistence/state-store.js';
+import { RECOUNT_KEYS_MAX, type Count } from '../queries.js';
+import type { StateReads } from './state-reads.js';
 
-/** A recount takes commands until they have this many keys. It reads as many from ranges. */
-export const RECOUNT_KEYS_MAX = 1024;
+type RecountStore = Pick<StateStore, 'getMany' | 'scan'>;
 
-export type RecountStore = Pick<StateStore, 'getMany' | 'scan'>;
-
-export interface Count extends KeyFacts {
-  readonly quotas: readonly Quota[];
-  readonly dataBytes: number;
-}
-
-export function namesRange(command: Command): boolean {
-  if (command.op === 'compare-txn') return [...comparesOf(command), ...opsOf(command)].some(isRange);
-  return command.op === 'txn' ? command.ops.some(isRange) : command.op === 'delete-prefix';
+export async function readQuotas(state: StateReads): Promise<readonly Quota[]> {
+  return decodeQuotas((await state.get([QUOTAS_ROW]))[0]);
 }
 
 function listDeletedRanges(command: Command): KeyRange[] {
@@ -42,7 +32,7 @@ function listDeletedRanges(command: Command): KeyRange[] {
 
 /** @param revision about that of the commands, which decides how long the ids of new jobs are */
 export async function readCount(
-  store: RecountStore,
+  state: RecountStore,
   format: number,
   commands: readonly Command[],
   revision: number,
@@ -50,12 +40,12 @@ export async function readCount(
   const order = keyOrderOf(format);
   const keys = [
     ...commands.flatMap((command) => keysOf(command)),
-    ...(await findFirstKeys(store, order, commands.flatMap(listDeletedRanges))),
+    ...(await findFirstKeys(state, order, commands.flatMap(listDeletedRanges))),
   ];
   const rows = keys.map(order.keyRow);
   // From one view, so that the usage and the sizes agree.
   const [quotas, dataBytes, pending, ...stored] = await new Promise<readonly (Buffer | undefined)[]>(
-    (resolve) => store.getMany([QUOTAS_ROW, DATA_BYTES_ROW, PENDING_DELETES_ROW, ...rows], resolve),
+    (resolve) => state.getMany([QUOTAS_ROW, DATA_BYTES_ROW, PENDING_DELETES_ROW, ...rows], resolve),
   );
   const live = hideDeleted(decodePendingDeletes(pending), rows, stored);
   const records = new Map(keys.map((key, at) => [key, live[at]]));
@@ -67,7 +57,7 @@ export async function readCount(
 }
 
 async function findFirstKeys(
-  store: RecountStore,
+  state: RecountStore,
   order: KeyOrder,
   ranges: readonly KeyRange[],
 ): Promise<string[]> {
@@ -75,9 +65,7 @@ async function findFirstKeys(
   for (const { gte, lt } of ranges.map(order.rangeRows)) {
     const limit = RECOUNT_KEYS_MAX - keys.length;
     if (limit === 0 || gte >= lt) continue;
-    const { entries } = await new Promise<Scan>((resolve) =>
-      store.scan({ gte, lt, limit, bytesMax: Infinity }, resolve),
-    );
+    const { entries } = await fetchRange(state, { gte, lt, limit, bytesMax: Infinity });
     for (const [row] of entries) keys.push(order.keyOfRow(row));
   }
   return keys;

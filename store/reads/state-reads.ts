@@ -12,45 +12,34 @@ import {
   type PendingDelete,
 } from '../../kv/large-entries/pending-deletes.js';
 import type { Range, Scan, StateRow, StateStore } from '../../persistence/state-store.js';
-import type { Node } from '../../server/node/node.js';
+import type { StoreInternals } from '../internals.js';
 import type { Blobs } from './entries.js';
 
 type Values = ReadonlyArray<Buffer | undefined>;
 
 const PAGE = { limit: 1000, bytesMax: 1024 * 1024 };
 
-/** The parts of a node that a reader needs. */
-export type ReaderNode = Pick<
-  Node,
-  | 'appliedIndex'
-  | 'isStopped'
-  | 'keyCounts'
-  | 'now'
-  | 'newestChange'
-  | 'stateFormat'
-  | 'continuedIndex'
-  | 'pendingDeletes'
-  | 'whenApplied'
->;
+/** Of the host, a read needs only to wait. */
+export type ReadInternals = StoreInternals<'whenApplied'>;
 
 const CONTINUED_WAIT_MS = 1000;
 
 /** For a read that a large entry has overtaken, before it is repeated. */
-export function whenContinued(node: ReaderNode): Promise<unknown> {
-  return node.whenApplied(node.continuedIndex, CONTINUED_WAIT_MS);
+export function whenContinued(store: ReadInternals): Promise<unknown> {
+  return store.host.whenApplied(store.continuedIndex, CONTINUED_WAIT_MS);
 }
 
 /**
  * Leaves out the keys of pending deletes, except in the methods for stored rows. Rejects with
- * `shutting-down` once the node has stopped, since the store may be closed then.
+ * `shutting-down` once the store has stopped, since the state may be closed then.
  */
 export class StateReads {
-  readonly #store: Pick<StateStore, 'scan' | 'getMany'>;
-  readonly #node: Pick<Node, 'isStopped'>;
+  readonly #state: Pick<StateStore, 'scan' | 'getMany'>;
+  readonly #store: Pick<StoreInternals, 'isStopped'>;
 
-  constructor(store: Pick<StateStore, 'scan' | 'getMany'>, node: Pick<Node, 'isStopped'>) {
+  constructor(state: Pick<StateStore, 'scan' | 'getMany'>, store: Pick<StoreInternals, 'isStopped'>) {
+    this.#state = state;
     this.#store = store;
-    this.#node = node;
   }
 
   scan(range: Range): Promise<Scan> {
@@ -58,7 +47,7 @@ export class StateReads {
     return this.pendingDeletes().then((pending) => this.scanKeys(range, pending));
   }
 
-  /** A large delete that is applied meanwhile may be seen in part; see `Node.continuedIndex`. */
+  /** A large delete that is applied meanwhile may be seen in part; see `Applier.continuedIndex`. */
   async scanKeys(range: Range, pending: readonly PendingDelete[]): Promise<Scan> {
     if (pending.length === 0) return this.scanStored(range);
     const entries: StateRow[] = [];
@@ -78,7 +67,7 @@ export class StateReads {
   get(rows: readonly Row[], revision = Infinity): Promise<Values> {
     if (!rows.some(isKeyRow)) return this.getStored(rows);
     return this.#ask((done) =>
-      this.#store.getMany([...rows, PENDING_DELETES_ROW], (records) =>
+      this.#state.getMany([...rows, PENDING_DELETES_ROW], (records) =>
         done(hideDeleted(deletesThrough(decodePendingDeletes(records.at(-1)), revision), rows, records)),
       ),
     );
@@ -91,11 +80,11 @@ export class StateReads {
   scanStored(range: Range): Promise<Scan> {
     // Any range of keys may be somebody's queue, or begin with a prefix that was deleted.
     const hinted = isKeyRow(range.gte ?? '') ? { ...range, isHead: true } : range;
-    return this.#ask((done) => this.#store.scan(hinted, done));
+    return this.#ask((done) => this.#state.scan(hinted, done));
   }
 
   getStored(rows: readonly Row[]): Promise<Values> {
-    return this.#ask((done) => (rows.length === 0 ? done([]) : this.#store.getMany(rows, done)));
+    return this.#ask((done) => (rows.length === 0 ? done([]) : this.#state.getMany(rows, done)));
   }
 
   /** The blobs that these records refer to. */
@@ -127,6 +116,6 @@ export class StateReads {
   }
 
   #ask<T>(begin: (done: (answer: T) => void) => void): Promise<T> {
-    return this.#node.isStopped ? Promise.reject(shuttingDown()) : new Promise(begin);
+    return this.#store.isStopped ? Promise.reject(shuttingDown()) : new Promise(begin);
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import { decodeHeader } from '../../kv/keys/records.js';
-import type { ChangeEvent } from '../../server/service/service.js';
+import type { ChangeEvent } from '../changes.js';
 
 /** Estimates of the memory for the objects of an event, and for queueing a chunk for one watch. */
 const EVENT_BYTES = 256;

@@ -8,12 +8,19 @@ import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import { supports } from '../../kv/state-format.js';
 import { countAllChanges } from '../../kv/large-entries/pending-deletes.js';
 import type { EntryChanges, KeyChange } from '../../kv/working-set.js';
-import { hasLostLeader } from '../../server/members/announce-address.js';
-import type { ChangeListener } from '../apply/change-listener.js';
-import type { Node } from '../../server/node/node.js';
-import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../server/node/scheduler.js';
+import {
+  CompactedError,
+  lastRevisionSeen,
+  type ChangeListener,
+  type ChangeEvent,
+  type Watch,
+  type WatchPosition,
+  type WatchQuery,
+  type WatchLimits,
+  type WatchStats,
+} from '../changes.js';
 import { ServiceError, shuttingDown } from '../../api/service-error.js';
-import type { ChangeEvent, Watch, WatchPosition, WatchQuery } from '../../server/service/service.js';
+import { NEXT_INTERVAL, UNTIL_CHANGE } from '../host.js';
 import { Backlog } from './backlog.js';
 import { EventStore, type EventStoreParts } from './event-store.js';
 import { WatchIndex, type Group } from './watch-index.js';
@@ -28,41 +35,12 @@ const LEADER_CHECK_MS = 15_000;
  */
 export const REVISIONS_AHEAD_MAX = 1000;
 
-export interface WatchLimits {
-  readonly max: number;
-  readonly maxPerClient: number;
-  readonly backlogBytesMax?: number;
-}
-
 export interface DispatcherParts extends EventStoreParts {
-  readonly node: EventStoreParts['node'] &
-    Pick<Node, 'newestChange' | 'stateFormat' | 'schedule' | 'wakeTasks'>;
   readonly limits: WatchLimits;
 }
 
-export interface WatchStats {
-  readonly watches: number;
-  /** Those of them that read the history. */
-  readonly lagging: number;
-  readonly backlogBytes: number;
-  /** Since the start: events that watches have read, and queues that they have lost. */
-  readonly events: number;
-  readonly evictions: number;
-}
-
-/** The history begins after the start of a watch. */
-export class CompactedError extends ServiceError {
-  readonly oldestEtcdRevision: number;
-
-  constructor(oldestRevision: number, oldestEtcdRevision: number) {
-    const message = `changes are kept from revision ${oldestRevision} on; read the keys again and watch from there`;
-    super('revision-compacted', message, { oldestRevision });
-    this.oldestEtcdRevision = oldestEtcdRevision;
-  }
-}
-
 export class Dispatcher implements ChangeListener {
-  readonly #node: DispatcherParts['node'];
+  readonly #store: DispatcherParts['store'];
   readonly #limits: WatchLimits;
   readonly #context: WatcherContext;
   readonly #watchers = new Set<Watcher>();
@@ -71,24 +49,27 @@ export class Dispatcher implements ChangeListener {
   #isStopped = false;
 
   constructor(parts: DispatcherParts) {
-    const { node, limits } = parts;
-    this.#node = node;
+    const { store, limits } = parts;
+    this.#store = store;
     this.#limits = limits;
     this.#context = {
-      dispatched: node.appliedIndex,
-      pendingDeletes: node.pendingDeletes,
+      dispatched: store.appliedIndex,
+      pendingDeletes: store.pendingDeletes,
       index: new WatchIndex(),
       backlog: new Backlog(limits.backlogBytesMax ?? BACKLOG_BYTES_MAX),
-      store: new EventStore(parts),
+      events: new EventStore(parts),
       totals: { events: 0, evictions: 0 },
       onEnd: (watcher) => {
         this.#watchers.delete(watcher);
         this.#count(watcher.query, -1);
       },
     };
-    node.schedule(LEADER_CHECK_MS, () => {
+  }
+
+  start(): void {
+    this.#store.host.schedule(LEADER_CHECK_MS, () => {
       this.#checkLeader();
-      this.#context.store.dropPages();
+      this.#context.events.dropPages();
       return this.isWaiting ? NEXT_INTERVAL : UNTIL_CHANGE;
     });
   }
@@ -100,7 +81,7 @@ export class Dispatcher implements ChangeListener {
    */
   async open(query: WatchQuery, from: WatchPosition = { seen: this.#context.dispatched }): Promise<Watch> {
     const { dispatched } = this.#context;
-    if (this.#isStopped || this.#node.isStopped) throw shuttingDown();
+    if (this.#isStopped || this.#store.isStopped) throw shuttingDown();
     const aheadMax = (from.n ?? 0) > 0 ? 0 : REVISIONS_AHEAD_MAX - 1;
     if (lastRevisionSeen(from) > dispatched + aheadMax)
       throw new ServiceError(
@@ -109,8 +90,8 @@ export class Dispatcher implements ChangeListener {
         { field: 'fromRevision' },
       );
     this.#checkRoom(query);
-    const watcher = new Watcher(this.#context, query, from, etcdRevisionOf(this.#node.newestChange));
-    if (!this.isWaiting) this.#node.wakeTasks();
+    const watcher = new Watcher(this.#context, query, from, etcdRevisionOf(this.#store.newestChange));
+    if (!this.isWaiting) this.#store.host.wakeTasks();
     this.#watchers.add(watcher);
     this.#count(query, 1);
     if (!watcher.isLagging) return watcher;
@@ -135,7 +116,7 @@ export class Dispatcher implements ChangeListener {
   applied(entries: readonly EntryChanges[]): void {
     const { backlog, dispatched } = this.#context;
     // A delete is the only entry of its batch.
-    const begun = this.#node.pendingDeletes.find(({ revision }) => revision > dispatched);
+    const begun = this.#store.pendingDeletes.find(({ revision }) => revision > dispatched);
     this.#advance();
     if (this.#watchers.size === 0) return;
     for (const [{ members }, events] of this.#match(entries)) {
@@ -147,7 +128,7 @@ export class Dispatcher implements ChangeListener {
   }
 
   skipped(range: KeyRange): void {
-    const { appliedIndex } = this.#node;
+    const { appliedIndex } = this.#store;
     if (appliedIndex === this.#context.dispatched) return;
     for (const { members } of this.#context.index.overlapping(range))
       for (const watcher of members) watcher.fallBehind(appliedIndex);
@@ -157,11 +138,11 @@ export class Dispatcher implements ChangeListener {
   /** A pending delete gives its watches a gap, which they can read once it has ended. */
   #advance(): void {
     const context = this.#context;
-    const { appliedIndex, pendingDeletes } = this.#node;
+    const { appliedIndex, pendingDeletes } = this.#store;
     const begun = pendingDeletes.filter(({ revision }) => revision > context.dispatched);
     const hasEnded = pendingDeletes.length < context.pendingDeletes.length + begun.length;
     context.pendingDeletes = pendingDeletes;
-    if (hasEnded) context.store.dropPages();
+    if (hasEnded) context.events.dropPages();
     if (hasEnded || begun.length > 0) {
       for (const watcher of this.#watchers) {
         if (begun.some((one) => watcher.isAffectedBy(one))) watcher.fallBehind(appliedIndex);
@@ -209,7 +190,7 @@ export class Dispatcher implements ChangeListener {
 
   /** An event must not depend on its source, and the history of state format 1 has no versions. */
   #asInHistory(change: KeyChange): KeyChange {
-    if (supports(this.#node.stateFormat, 'keyMetadata')) return change;
+    if (supports(this.#store.stateFormat, 'keyMetadata')) return change;
     const { kind, key, value } = change;
     return value === undefined ? { kind, key } : { kind, key, value };
   }
@@ -234,13 +215,8 @@ export class Dispatcher implements ChangeListener {
 
   /** Without a leader this node gets no changes, while the rest of the cluster may. */
   #checkLeader(): void {
-    const isLost = this.isWaiting && hasLostLeader(this.#node);
+    const isLost = this.isWaiting && this.#store.host.isCutOff();
     if (isLost && this.#hadLostLeader) for (const watcher of this.#watchers) watcher.cutOff('no-leader');
     this.#hadLostLeader = isLost && this.isWaiting;
   }
-}
-
-/** The newest revision that must exist for a consumer to be at this position. */
-export function lastRevisionSeen({ seen, n = 0 }: WatchPosition): number {
-  return n > 0 ? seen + 1 : seen;
 }

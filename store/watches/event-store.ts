@@ -8,12 +8,11 @@ import { encodeKey } from '../../kv/key-order.js';
 import { lastEtcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import { countAllChanges, type PendingDelete } from '../../kv/large-entries/pending-deletes.js';
 import type { Index } from '../../raft/entry.js';
-import type { Node } from '../../server/node/node.js';
+import type { ChangeEvent, WatchPosition } from '../changes.js';
+import type { StoreInternals } from '../internals.js';
 import { decodeEntry } from '../reads/entries.js';
-import { unreadableReason } from '../../server/service/reads/fresh-reads.js';
 import { readHistory, type HistoryPage } from '../history/history-reader.js';
 import type { StateReads } from '../reads/state-reads.js';
-import type { ChangeEvent, WatchPosition } from '../../server/service/service.js';
 import { includes, type Group } from './watch-index.js';
 
 /** Pages that are kept for other watches at the same position. */
@@ -61,9 +60,9 @@ interface KeptPage {
 }
 
 export interface EventStoreParts {
-  readonly node: Pick<
-    Node,
-    'appliedIndex' | 'whenApplied' | 'isStopped' | 'isAbandoned' | 'state' | 'pendingDeletes'
+  readonly store: Omit<
+    StoreInternals<'whenApplied' | 'isAbandoned' | 'awaitsSnapshot' | 'isCutOff' | 'schedule' | 'wakeTasks'>,
+    'continuedIndex' | 'keyCounts' | 'now'
   >;
   readonly readPage: (request: PageRequest) => Promise<EventPage>;
   readonly readBlobs: StateReads['blobs'];
@@ -99,7 +98,7 @@ export class EventStore {
     const reads = (kept?.reads ?? 0) + 1;
     const group = reads <= OWN_PAGES_MAX ? request.group : undefined;
     const query = { from, withPrevious, startEtcdRevision: start, ...(group && { group }) };
-    const { appliedIndex: at, pendingDeletes } = this.#parts.node;
+    const { appliedIndex: at, pendingDeletes } = this.#parts.store;
     const page = this.#read(() => this.#parts.readPage(query)).then((read) =>
       addDate(read, { at, pendingDeletes }),
     );
@@ -148,14 +147,14 @@ export class EventStore {
 
   /** While a snapshot is installed, missing rows would pass for revisions without changes. */
   async #readWholeState<T>(read: () => Promise<T>): Promise<T> {
-    const { node } = this.#parts;
+    const { store } = this.#parts;
     for (;;) {
-      if (node.isStopped || node.isAbandoned) throw shuttingDown();
-      if (unreadableReason(node.state) === undefined) {
+      if (store.isStopped || store.host.isAbandoned()) throw shuttingDown();
+      if (!store.host.awaitsSnapshot()) {
         const result = await read();
-        if (unreadableReason(node.state) === undefined) return result;
+        if (!store.host.awaitsSnapshot()) return result;
       }
-      await node.whenApplied(node.appliedIndex + 1, INSTALL_POLL_MS);
+      await store.host.whenApplied(store.appliedIndex + 1, INSTALL_POLL_MS);
     }
   }
 }

@@ -8,7 +8,7 @@
 import type { PendingDelete } from '../../kv/large-entries/pending-deletes.js';
 import type { Index } from '../../raft/entry.js';
 import { ServiceError } from '../../api/service-error.js';
-import type { ChangeEvent, CutOff, Watch, WatchPosition, WatchQuery } from '../../server/service/service.js';
+import type { ChangeEvent, CutOff, Watch, WatchPosition, WatchQuery } from '../changes.js';
 import { eventBytes, type Backlog, type Chunk, type ChunkReader } from './backlog.js';
 import type { DatedPage, EventStore } from './event-store.js';
 import { includes, isAffectedBy, type Group, type WatchIndex } from './watch-index.js';
@@ -24,7 +24,7 @@ export interface WatcherContext {
   pendingDeletes: readonly PendingDelete[];
   readonly index: WatchIndex<Watcher>;
   readonly backlog: Backlog;
-  readonly store: EventStore;
+  readonly events: EventStore;
   readonly totals: { events: number; evictions: number };
   readonly onEnd: (watcher: Watcher) => void;
 }
@@ -135,7 +135,10 @@ export class Watcher implements Watch, ChunkReader {
   /** See `EventStore.page`. */
   readPage(from: WatchPosition, notBefore?: Index): Promise<DatedPage> {
     const { previous: withPrevious = false, startEtcdRevision = 0 } = this.query;
-    return this.#context.store.page({ from, withPrevious, startEtcdRevision, group: this.#group }, notBefore);
+    return this.#context.events.page(
+      { from, withPrevious, startEtcdRevision, group: this.#group },
+      notBefore,
+    );
   }
 
   /** Undefined if a previous value is gone. */
@@ -155,7 +158,7 @@ export class Watcher implements Watch, ChunkReader {
       finished += 1;
     }
     this.#queue.splice(0, finished);
-    return this.query.previous === true ? this.#context.store.addPrevious(events) : events;
+    return this.query.previous === true ? this.#context.events.addPrevious(events) : events;
   }
 
   /** Undefined if the watch has ended. */

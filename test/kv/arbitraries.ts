@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { toInt64 } from '../../kv/codec/integers.js';
-import type { AuthCommand } from '../../kv/auth.js';
 import type { Command, Update, Write } from '../../kv/command.js';
+import type { AuthCommand } from '../../kv/commands/auth.js';
 import type { Compare, CompareTxnCommand } from '../../kv/compare-txn/command.js';
 import { NUMBER_TARGETS, OPERATORS } from '../../kv/compare-txn/command.js';
 import { INLINE_BYTES_MAX } from '../../kv/keys/records.js';

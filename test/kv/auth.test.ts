@@ -2,9 +2,10 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { AUTH_RECORD_BYTES_MAX, type AuthCommand, decodeAuthRecord, authRow } from '../../kv/auth.js';
+import { decodeAuthRecord, authRow } from '../../kv/auth.js';
 import { decodeCommand, encodeCommand } from '../../kv/codec/commands.js';
 import { CommandFormatError } from '../../kv/codec/cursor.js';
+import { AUTH_RECORD_BYTES_MAX, type AuthCommand } from '../../kv/commands/auth.js';
 import { authCommands } from './arbitraries.js';
 import { Machine } from './machine.js';
 

@@ -1,8 +1,9 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { LEASE_KEYS_MAX } from '../../api/limits.js';
 import type { LeaseId } from '../../kv/codec/integers.js';
 import type { Command } from '../../kv/command.js';
-import { LEASE_COUNT_ROW, LEASE_KEYS_MAX, leaseKeysRow } from '../../kv/keys/leases.js';
+import { LEASE_COUNT_ROW, leaseKeysRow } from '../../kv/keys/leases.js';
 import { QUOTAS_ROW, decodeQuotas } from '../../kv/keys/quotas.js';
 import { restoreFilter } from '../../kv/restore.js';
 import { FIRST_FORMAT } from '../../kv/state-format.js';

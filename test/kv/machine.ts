@@ -1,5 +1,6 @@
-import { mustApplyAlone, type Metadata } from '../../kv/apply.js';
+import type { Metadata } from '../../kv/apply.js';
 import type { Command, CommandResult } from '../../kv/command.js';
+import { mustApplyAlone } from '../../kv/commands/table.js';
 import type { KeyOrder } from '../../kv/key-order.js';
 import { decodeHeader, inlineValue, blobRowOf } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';

@@ -31,7 +31,7 @@ const NODE = {
   isStopped: false,
   continuedIndex: 0,
   pendingDeletes: [],
-  whenApplied: () => Promise.resolve(true),
+  host: { whenApplied: () => Promise.resolve(true) },
   keyCounts: new KeyCounts(),
   stateFormat: 5,
   newestChange: { revision: 0, commandIndex: 0 },

@@ -17,10 +17,10 @@ import {
   openMemoryStateStore,
   type MemoryStateDisk,
 } from '../../apps/testing/memory/state-store.js';
-import { withGate } from '../../persistence/state/gate.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import type { LogStore } from '../../persistence/log-store.js';
 import { ClusterInvariants } from '../../apps/testing/invariants/raft-invariants.js';
+import { SharedState } from '../../persistence/state/shared-state.js';
 import type { RaftOptions } from '../../raft/state.js';
 import { firstBatch } from '../../server/startup/cluster/first-configuration.js';
 import { Users } from '../../server/access/users.js';
@@ -38,9 +38,10 @@ import {
 } from '../../apps/testing/memory/snapshots.js';
 import type { ControlClient } from '../../server/rpc/control-client.js';
 import type { Methods } from '../../server/rpc/connection/rpc-server.js';
+import type { NodeStore } from '../../store/node-store.js';
+import { followUsers } from '../../store/users.js';
 import { callOver } from './call-over.js';
 import { envelopeTo, type Roster } from '../../server/rpc/methods/identity.js';
-import { withLocalWrites } from '../../server/node/history/local-writes.js';
 import { Network, firstOf, raftOptions } from './network.js';
 import { virtualClock, type VirtualClock } from './virtual-clock.js';
 import type { Message } from '../../raft/messages.js';
@@ -66,6 +67,8 @@ export interface TestNode extends AssembledNode {
   readonly id: NodeId;
   readonly logStore: LogStore;
   readonly stateStore: StateStore;
+  /** That of `node`, with what lies behind its face. */
+  readonly store: NodeStore;
   /** Messages that the core refused as those of no correct peer. */
   readonly refusals: string[];
   readonly stateDisk: MemoryStateDisk;
@@ -261,8 +264,8 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
   }
   const { store: logStore, recovered } = openMemoryLogStore({ disk: logDisk, tailBytesMax: 65_536, defer });
   const users = new Users({ error: () => undefined });
-  const { store, gate: stateGate } = withGate(openMemoryStateStore({ disk: stateDisk, defer: deferState }));
-  const stateStore = withLocalWrites(users.track(store));
+  const stateStore = new SharedState(openMemoryStateStore({ disk: stateDisk, defer: deferState }));
+  followUsers(stateStore, users);
   if (isFresh(recovered, stateStore.recovered)) throw new Error('the disk is empty');
   const snapshots = await clock.until(
     openMemorySnapshots(on.snapshotDisk, defer),
@@ -322,7 +325,7 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
         void found.push(`others differ: ${(fields as { nodes: string[] }).nodes.join()}`),
     },
     disk: {
-      ...{ logStore, state: stateStore, stateGate, snapshotStore: snapshots.store, createSnapshots },
+      ...{ logStore, state: stateStore, snapshotStore: snapshots.store, createSnapshots },
       logTime: { saved: on.logTime, save: (time) => void (on.logTime = time) },
       freeBytes: () =>
         Promise.resolve(options.fullDisks?.has(id) === true ? (options.fullDiskBytes ?? 0) : Infinity),
@@ -348,7 +351,17 @@ async function bootNode(on: Machine, boot: Boot): Promise<TestNode> {
   const without = [...(options.sweeping === true ? [] : SWEEPING_TASKS), ...(options.without ?? [])];
   if (formatOf(id) !== STATE_FORMAT) without.push('upgrade');
   await clock.until(assembled.start(without), `${id} starts`);
-  return { ...assembled, id, users, logStore, stateStore, stateDisk, refusals, found };
+  return {
+    ...assembled,
+    store: assembled.node.store as NodeStore,
+    id,
+    users,
+    logStore,
+    stateStore,
+    stateDisk,
+    refusals,
+    found,
+  };
 }
 
 function createConfig({

@@ -4,8 +4,8 @@
  */
 
 import type { LeaderHint } from '../../api/errors.js';
-import type { AuthCommand } from '../../kv/auth.js';
 import type { Command } from '../../kv/command.js';
+import type { AuthCommand } from '../../kv/commands/auth.js';
 import type { Users } from '../../server/access/users.js';
 import type { StoredEntry } from '../../store/queries.js';
 import type { ClientService, Service } from '../../server/service/service.js';
@@ -111,7 +111,8 @@ export async function startMemoryNode(): Promise<MemoryNode> {
 const STATUS_METHODS: Record<keyof Service, true> = {
   ...{ status: true, clusterStatus: true, leaderMembers: true, health: true, notReady: true },
   ...{ leader: true, membersIndex: true, isLeader: true, term: true, serving: true },
-  ...{ revision: true, etcdRevision: true, stateFormat: true, hasClusterState: true, catchUp: true },
+  ...{ revision: true, etcdRevision: true, hasFeature: true, keyOrder: true },
+  ...{ hasClusterState: true, catchUp: true },
 };
 
 function isCommand(value: unknown): value is Command {

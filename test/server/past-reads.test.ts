@@ -52,7 +52,7 @@ test.serial('before previous values are kept, only the newest revision can be re
   });
   await clock.until(service.maintain({ op: 'keep-previous' }), 'previous values');
   const since = node.appliedIndex;
-  t.is(node.previousSince, since);
+  t.is(cluster.node('n1').store.previousSince, since);
   await t.throwsAsync(list({ at: { revision } }), {
     message: `values are kept from revision ${since + 1} on`,
   });

@@ -5,8 +5,8 @@ import { CHAIN_ROW } from '../../kv/hash-chain.js';
 import { keyRow } from '../../kv/key-order.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import { isKeyRow } from '../../kv/rows.js';
+import type { ChangeEvent, Watch } from '../../store/changes.js';
 import type { ListQuery } from '../../store/queries.js';
-import type { ChangeEvent, Watch } from '../../server/service/service.js';
 import { startCluster, type Cluster, type TestNode } from './cluster.js';
 import { caughtUp, fill, numbered, read, setOf, write } from './requests.js';
 
@@ -21,7 +21,7 @@ const chainOf = ({ stateDisk }: TestNode): unknown => stateDisk.rows.find(([row]
 async function purged(cluster: Cluster): Promise<void> {
   await caughtUp(cluster);
   await cluster.clock.when(
-    () => cluster.nodes.every(({ node }) => node.pendingDeletes.length === 0),
+    () => cluster.nodes.every(({ store }) => store.pendingDeletes.length === 0),
     'all is purged',
   );
 }
@@ -144,7 +144,7 @@ test('a new leader goes on with the purge, also on a node that has restarted', a
   await cluster.clock.until(leader.service.update(DELETE), 'the delete');
   await cluster.stop(leader.id);
   const started = await cluster.start(leader.id);
-  t.deepEqual([started.node.pendingDeletes.length, started.node.keyCount], [1, 1]);
+  t.deepEqual([started.store.pendingDeletes.length, started.node.keyCount], [1, 1]);
   await cluster.leader();
   await purged(cluster);
   for (const one of cluster.nodes)
@@ -159,7 +159,7 @@ test('a physical compaction beyond a pending delete ends once its rows and its h
     const { service } = leader;
     await clock.until(service.update(DELETE), 'the delete');
     for (const key of [...between, 'z']) await write(cluster, leader, key, 'v');
-    await clock.until(service.compact(etcdRevisionOf(leader.node.newestChange), true), 'the compaction');
+    await clock.until(service.compact(etcdRevisionOf(leader.store.newestChange), true), 'the compaction');
     t.deepEqual(rowsOf(leader).filter(isKeyRow), [...between, 'z'].map(keyRow));
     t.is(rowsOf(leader).filter((row) => 'dhp'.includes(row[0]!)).length, 1);
   }

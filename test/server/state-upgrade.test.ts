@@ -8,7 +8,6 @@ import { restoreFilter } from '../../kv/restore.js';
 import { FORMAT_ROW, STATE_FORMAT } from '../../kv/state-format.js';
 import { encodeCount } from '../../kv/rows.js';
 import type { NodeId } from '../../membership/configuration.js';
-import { maintainOlderFormat } from '../../store/maintenance/older-formats.js';
 import { appliedAt, written } from '../contracts/state-store.js';
 import { temporaryDirectory } from '../persistence/directories.js';
 import { closed, openOn } from '../persistence/test-data.js';
@@ -103,8 +102,8 @@ test('a state of the third format is upgraded, node by node, with all that it ha
   const cluster = await startCluster({ formats });
   await raiseTo(3, cluster);
   const before = await cluster.leader();
-  const keepIn = ({ node, service, stateStore }: TestNode): void =>
-    maintainOlderFormat(node, stateStore, {
+  const keepIn = ({ store, service }: TestNode): void =>
+    store.maintenance.trimOlderHistory({
       historyBytes: () => Infinity,
       keepPrevious: () => service.maintain({ op: 'keep-previous' }),
     });
@@ -113,7 +112,7 @@ test('a state of the third format is upgraded, node by node, with all that it ha
   const { id } = await cluster.clock.until(before.service.grantLease(1_000_000), 'a lease');
   for (const node of ['n1', 'n2', 'n3']) {
     t.true(formatsOf(cluster).every((format) => format === 3));
-    t.true(cluster.nodes.every((one) => one.node.previousSince === 0));
+    t.true(cluster.nodes.every((one) => one.store.previousSince === 0));
     await t.throwsAsync(cluster.clock.until(before.service.requireFormat(4), 'an answer'));
     formats.delete(node);
     keepIn(await restart(cluster, node));
@@ -122,7 +121,7 @@ test('a state of the third format is upgraded, node by node, with all that it ha
   const leader = await cluster.leader();
   t.is(await read(cluster, leader, 'a'), '1');
   t.like(await cluster.clock.until(leader.service.lease(id), 'the lease'), { id });
-  const since = (): readonly number[] => cluster.nodes.map((one) => one.node.previousSince);
+  const since = (): readonly number[] => cluster.nodes.map((one) => one.store.previousSince);
   await cluster.clock.when(() => since().every((revision) => revision > 0), 'previous values');
   const [first = 0] = since();
   t.deepEqual(since(), [first, first, first]);
@@ -131,7 +130,7 @@ test('a state of the third format is upgraded, node by node, with all that it ha
   const { entries } = await cluster.clock.until(leader.service.read(['a'], 'stale', at), 'a read');
   t.is(entries[0]?.value.toString(), '1');
   const restarted = await restart(cluster, 'n1');
-  t.is(restarted.node.previousSince, first);
+  t.is(restarted.store.previousSince, first);
 });
 
 test('a node that was away gets a snapshot of either format, and reaches the newest', async (t) => {

@@ -5,8 +5,9 @@
 
 import test from 'ava';
 import fc from 'fast-check';
+import type { WatchQuery } from '../../store/changes.js';
 import { HISTORY_REVISIONS } from '../../store/maintenance/older-formats.js';
-import type { WatchItem, WatchQuery } from '../../server/service/service.js';
+import type { WatchItem } from '../../server/service/service.js';
 import type { Cluster, TestNode } from './cluster.js';
 import { REVISIONS_AHEAD_MAX } from '../../store/watches/dispatcher.js';
 import { startCluster } from './cluster.js';

@@ -4,6 +4,7 @@
  */
 
 import { messageOf } from '../../configs/problem.js';
+import type { NodeStore } from '../../store/node-store.js';
 import { checkHistory } from '../linearizability/checker.js';
 import type { Operation } from '../linearizability/history.js';
 import { describeOperation } from '../linearizability/history.js';
@@ -300,7 +301,7 @@ function isCaughtUp(cluster: SimulatedCluster, { node, disk }: Host): boolean {
   return (
     last !== undefined &&
     node?.appliedIndex === last &&
-    node.pendingDeletes.length === 0 &&
+    (node.store as NodeStore).pendingDeletes.length === 0 &&
     disk.state.applied.index === last &&
     !disk.hasUnfinishedEntry
   );

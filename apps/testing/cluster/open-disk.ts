@@ -6,14 +6,14 @@ import { checkLog, latestHardState } from '../../../persistence/log/check-log.js
 import type { Timers } from '../../../persistence/state/cache/buffer-options.js';
 import { BufferedStateStore } from '../../../persistence/state/cache/buffered-state-store.js';
 import { withEmptyHeads } from '../../../persistence/state/cache/empty-heads.js';
+import { SharedState } from '../../../persistence/state/shared-state.js';
 import type { Storage } from '../../../persistence/storage.js';
 import { withWatermark } from '../../../persistence/log/with-watermark.js';
+import { findAuthRecords, followUsers } from '../../../store/users.js';
 import { openMemoryLogStore } from '../memory/log-store.js';
 import { openMemoryStateStore } from '../memory/state-store.js';
 import { openMemoryWatermark } from '../memory/watermark.js';
-import { withGate } from '../../../persistence/state/gate.js';
 import { Users } from '../../../server/access/users.js';
-import { withLocalWrites } from '../../../server/node/history/local-writes.js';
 import type { Recovered } from '../../../server/node/options.js';
 import {
   isFresh,
@@ -90,10 +90,10 @@ export async function openDisk(
   const defer = deferTo((task) => disk.deferState(task));
   const written = disk.guard(openMemoryStateStore({ disk: disk.state, defer }));
   const buffered = new BufferedStateStore(written, { ...BUFFER, timers });
-  const { store: gated, gate: stateGate } = withGate(withEmptyHeads(buffered));
+  const state = new SharedState(withEmptyHeads(buffered));
   const users = new Users({ error: () => undefined });
-  users.update({ puts: disk.state.rows, deletes: [] });
-  const state = withLocalWrites(users.track(gated));
+  users.replace(findAuthRecords(disk.state.rows));
+  followUsers(state, users);
   const snapshots = await openMemorySnapshots(
     disk.snapshots,
     deferTo((task) => disk.deferSnapshot(task)),
@@ -125,7 +125,7 @@ export async function openDisk(
   if (recovered === undefined) return undefined;
   const note = (what: string): void => journal.note(`${id} ${what}`);
   return {
-    ...{ logStore, state, stateGate, users, recovered },
+    ...{ logStore, state, users, recovered },
     snapshotStore: snapshots.store,
     createSnapshots: bindSnapshots(snapshots, state, recovered.log, settings, note),
     logTime: { saved: disk.logTime, save: (logTime) => void (disk.logTime = logTime) },

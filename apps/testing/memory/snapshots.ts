@@ -1,5 +1,6 @@
 /** Snapshots of a node whose disk is in memory: the real thing, but for files and compression. */
 
+import { openContent } from '../../../store/snapshots.js';
 import type { MemoryLogDisk } from './log-store.js';
 import type { StateStore } from '../../../persistence/state-store.js';
 import type { ObservedNode } from '../invariants/raft-invariants.js';
@@ -71,7 +72,8 @@ export function bindSnapshots(
     failed: (what, { message }) => note(`${what}: ${message}`),
   };
   const throttle = new Throttle(bytesPerSecond, bytesPerSecond / 10);
-  const parts = { stateStore, store, codec, throttle, creator, senders, wallMs: () => 0, log, events };
+  const content = openContent(stateStore);
+  const parts = { content, store, codec, throttle, creator, senders, wallMs: () => 0, log, events };
   return (host) => createSnapshots(parts, host);
 }
 

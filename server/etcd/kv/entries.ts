@@ -2,10 +2,9 @@
 
 import { bytesOfKey } from '../../../api/byte-keys.js';
 import type { WriteResult } from '../../../kv/command.js';
-import { versionOfRecord } from '../../../store/reads/entries.js';
+import { versionOfEvent, type ChangeEvent } from '../../../store/changes.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { KeyVersion, StoredEntry } from '../../../store/queries.js';
-import type { ChangeEvent } from '../../service/service.js';
 import { bufferOf } from '../keys.js';
 import type { Message } from '../../../api/etcd/messages.js';
 
@@ -43,10 +42,11 @@ export function revisionOfEvent({ revision, n, change }: ChangeEvent): number {
 
 /** The key after the change; undefined if it was deleted. */
 export function entryOf(event: ChangeEvent): StoredEntry | undefined {
-  const { kind, key, value = new Uint8Array(), record } = event.change;
+  const { kind, key, value = new Uint8Array() } = event.change;
   if (kind !== 'put') return undefined;
   const entry = { key, value: bufferOf(value), revision: event.revision };
-  return record === undefined ? entry : { ...entry, version: versionOfRecord(event.revision, record) };
+  const version = versionOfEvent(event);
+  return version === undefined ? entry : { ...entry, version };
 }
 
 /** The etcd revision of a write, or that of the key if the condition failed. */

@@ -3,7 +3,6 @@
 import type { Message } from '../../../api/etcd/messages.js';
 import type { KeyOrder } from '../../../kv/key-order.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
-import { keyOrderOf, supports } from '../../../kv/state-format.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { NodeStatusSource } from '../../service/service.js';
 import { headerFactory } from '../cluster.js';
@@ -16,7 +15,7 @@ import { futureRevision, readRange, streamRange } from './range.js';
 import { runOne, runTxn, type TxnCall } from './txn.js';
 
 export function kvHandlers(service: NodeStatusSource): Handlers {
-  const order = (): KeyOrder => keyOrderOf(service.stateFormat());
+  const order = (): KeyOrder => service.keyOrder();
   const headerOf = headerFactory(service);
   const txnCallOf = (call: Call): TxnCall => ({
     service: call.service,
@@ -67,7 +66,7 @@ export function kvHandlers(service: NodeStatusSource): Handlers {
       const { etcdRevision } = await call.service.read([], 'linearizable');
       if (revision > reportedRevision(etcdRevision)) throw futureRevision();
       // Until the cluster is upgraded, it only trims its history by itself.
-      if (!supports(service.stateFormat(), 'versionRows')) return {};
+      if (!service.hasFeature('versionRows')) return {};
       if (revision < 0 || (await call.service.compact(revision, physical)).isRepeated)
         throw new ServiceError('revision-compacted', 'the history was compacted that far already');
       return {};

@@ -9,7 +9,6 @@ import type { Consistency } from '../../../api/types.js';
 import { BYTE_ORDER, type KeyOrder } from '../../../kv/key-order.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { OpOutcome, GetOptions, TxnEntry } from '../../../kv/operations/operation.js';
-import { keyOrderOf, supports } from '../../../kv/state-format.js';
 import type { StoredEntry } from '../../../store/queries.js';
 import type { ClientService, NodeStatusSource } from '../../service/service.js';
 import { TxnAbortedError } from '../../service/writes/results.js';
@@ -30,7 +29,7 @@ export interface TxnOutcome {
 
 export interface TxnCall {
   readonly service: ClientService;
-  readonly node: Pick<NodeStatusSource, 'stateFormat' | 'etcdRevision'>;
+  readonly node: Pick<NodeStatusSource, 'hasFeature' | 'keyOrder' | 'etcdRevision'>;
   readonly readRange: (request: RangeRequest) => Promise<RangeResponse>;
 }
 
@@ -38,7 +37,7 @@ export async function runTxn(call: TxnCall, request: TxnRequest): Promise<TxnOut
   const ops = flattenOps(request);
   const ranges = ops.map(({ request_range: range }) => range).filter((range) => range !== null);
   for (const range of ranges) checkOptions(range);
-  if (ranges.length < ops.length || !supports(call.node.stateFormat(), 'largeReads'))
+  if (ranges.length < ops.length || !call.node.hasFeature('largeReads'))
     return writeTxn(call, request, ranges);
   const isSerializable = ranges.length > 0 && ranges.every(({ serializable }) => serializable);
   const consistency = isSerializable ? 'stale' : 'linearizable';
@@ -90,7 +89,7 @@ async function writeTxn(
       external.set(range, { isExternal: true, failureId: failures.push(error) - 1 });
     }
   }
-  const order = keyOrderOf(call.node.stateFormat());
+  const order = call.node.keyOrder();
   try {
     return await execute(call.service, request, {
       order,

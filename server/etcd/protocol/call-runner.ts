@@ -4,7 +4,6 @@
  */
 
 import type { Logger } from 'pino';
-import { supports } from '../../../kv/state-format.js';
 import { unrestricted } from '../../access/guarded-service.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { Service } from '../../service/service.js';
@@ -136,7 +135,7 @@ export class CallRunner {
 
   /** The etcd API needs the versions of keys, which the first format of the state lacks. */
   #checkFormat(): void {
-    this.#hasVersions ||= supports(this.#options.service.status().stateFormat ?? 1, 'keyMetadata');
+    this.#hasVersions ||= this.#options.service.hasFeature('keyMetadata');
     if (!this.#hasVersions)
       throw new EtcdError('UNAVAILABLE', 'quorumkv: every node must run a release that supports this API');
   }

@@ -1,7 +1,7 @@
 /** Collects the events of one watch into responses. Each event is encoded once for all watches. */
 
 import { bytesOfKey } from '../../../api/byte-keys.js';
-import type { ChangeEvent } from '../../service/service.js';
+import type { ChangeEvent } from '../../../store/changes.js';
 import { entryOf, keyValueOf, revisionOfEvent } from '../kv/entries.js';
 import { encode } from '../../../api/etcd/codec.js';
 import { ENUMS, type Id64, type Message } from '../../../api/etcd/messages.js';

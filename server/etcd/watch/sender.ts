@@ -7,7 +7,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { indexOfRevision } from '../../../kv/keys/etcd-revision.js';
 import { ServiceError } from '../../../api/service-error.js';
-import type { ChangeEvent, CutOff, NodeStatusSource, Watch } from '../../service/service.js';
+import type { ChangeEvent, CutOff, Watch } from '../../../store/changes.js';
+import type { NodeStatusSource } from '../../service/service.js';
 import { revisionOfEvent } from '../kv/entries.js';
 import { ENUMS, type Id64, type Message } from '../../../api/etcd/messages.js';
 import { Responses } from './responses.js';

@@ -1,11 +1,11 @@
 /** Users, roles and tokens of the cluster: `/auth`, and `/whoami`. */
 
 import type { ChangeResponse } from '../../../api/types.js';
-import { FIRST_FORMAT, supports, type StateFeature } from '../../../kv/state-format.js';
+import type { StateFeature } from '../../../store/store.js';
 import { EVERY_KEY } from '../../access/key-rights.js';
 import type { Requester } from '../../access/user-admin.js';
 import type { NodeStatusSource } from '../../service/service.js';
-import { upgradePending } from '../../service/upgrade-error.js';
+import { featurePending } from '../../service/upgrade-error.js';
 import type { Exchange } from '../context.js';
 import { authBody, validate, namePath, params, quotaBody, roleBody, userBody } from '../schema/requests.js';
 import { bodyOf, callerOf, pathParam, refuseBody } from './request.js';
@@ -103,8 +103,8 @@ export const userRoutes = [
 
 /** An older node could not read a record that uses the feature, which would then give no rights. */
 async function requireFeature(service: NodeStatusSource, feature: StateFeature): Promise<void> {
-  if (!supports(service.stateFormat(), feature))
-    throw upgradePending(FIRST_FORMAT[feature], (await service.leaderMembers())?.members ?? []);
+  if (!service.hasFeature(feature))
+    throw featurePending(feature, (await service.leaderMembers())?.members ?? []);
 }
 
 async function done(change: Promise<void>): Promise<ChangeResponse> {

@@ -1,8 +1,7 @@
 /** The extent of this node's history, for status and metrics, which can't wait for a read. */
 
 import type { HistoryStatus } from '../../../api/types.js';
-import { EXTENT_ROWS, decodeExtent, type HistoryExtent } from '../../../kv/history/floor.js';
-import type { StateStore } from '../../../persistence/state-store.js';
+import type { History } from '../../../store/store.js';
 import type { Node } from '../node.js';
 import { UNTIL_CHANGE } from '../scheduler.js';
 import type { HistoryBound } from './bound.js';
@@ -11,16 +10,12 @@ const EVERY_MS = 500;
 
 /** The result is undefined until the first read. */
 export function trackHistory(
-  node: Pick<Node, 'schedule'>,
-  store: Pick<StateStore, 'getMany'>,
+  node: Pick<Node, 'schedule' | 'store'>,
   bound: HistoryBound,
 ): () => HistoryStatus | undefined {
-  let extent: HistoryExtent | undefined;
+  let extent: Awaited<ReturnType<History['extent']>> | undefined;
   const read = async (): Promise<number> => {
-    const records = await new Promise<readonly (Buffer | undefined)[]>((done) =>
-      store.getMany(EXTENT_ROWS, done),
-    );
-    extent = decodeExtent(records);
+    extent = await node.store.history.extent();
     return UNTIL_CHANGE;
   };
   void read();

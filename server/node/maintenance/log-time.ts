@@ -6,11 +6,6 @@
  * expires.
  */
 
-import { DATE_ROWS, TTL_ROWS } from '../../../kv/keys/deadlines.js';
-import { LEASE_DEADLINE_ROWS } from '../../../kv/keys/leases.js';
-import type { RowBounds } from '../../../kv/rows.js';
-import { SESSION_ROWS } from '../../../kv/sessions/session-rows.js';
-import type { StateStore } from '../../../persistence/state-store.js';
 import type { LogTime } from '../log-clock.js';
 import type { Node } from '../node.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../scheduler.js';
@@ -27,6 +22,7 @@ export interface LogTimeParts {
     | 'schedule'
     | 'isStopped'
     | 'state'
+    | 'store'
     | 'raftStatus'
     | 'appliedIndex'
     | 'logTime'
@@ -34,7 +30,6 @@ export interface LogTimeParts {
     | 'configuration'
     | 'reportNothingExpires'
   >;
-  readonly store: Pick<StateStore, 'scan'>;
   /** Saves the time for the next start of this node. */
   readonly save: (logTime: LogTime) => void;
   /**
@@ -50,18 +45,11 @@ export interface LogTimeParts {
 }
 
 /** Runs until the node stops. */
-export function keepLogTime({ node, store, save, stamp, needsStamps }: LogTimeParts): void {
+export function keepLogTime({ node, save, stamp, needsStamps }: LogTimeParts): void {
   let isInSync = false;
   let appliedIndex = 0;
   let starts = 0;
-
-  const hasNoRows = async (rows: RowBounds): Promise<boolean> => {
-    if (node.isStopped) return true;
-    const { entries } = await new Promise<{ readonly entries: readonly unknown[] }>((resolve) =>
-      store.scan({ ...rows, limit: 1, bytesMax: 1 }, resolve),
-    );
-    return entries.length === 0;
-  };
+  const { metadata } = node.store;
 
   node.schedule(EVERY_MS, async () => {
     const { leader } = node.raftStatus;
@@ -69,11 +57,11 @@ export function keepLogTime({ node, store, save, stamp, needsStamps }: LogTimePa
     if (node.logClockStarts !== starts) isInSync = false;
     starts = node.logClockStarts;
     const scannedIndex = node.appliedIndex;
-    const isCounting = !(await hasNoRows(TTL_ROWS)) || !(await hasNoRows(LEASE_DEADLINE_ROWS));
-    if (!isCounting && node.configuration.members.length === 1 && (await hasNoRows(SESSION_ROWS)))
+    const isCounting = (await metadata.hasDeadlines('ttls')) || (await metadata.hasDeadlines('leases'));
+    if (!isCounting && node.configuration.members.length === 1 && !(await metadata.hasDeadlines('sessions')))
       node.reportNothingExpires(scannedIndex);
     // Dates need no saved time, but a follower needs log time to tell how far away they are.
-    if ((!isCounting && (await hasNoRows(DATE_ROWS))) || node.isStopped) return UNTIL_CHANGE;
+    if ((!isCounting && !(await metadata.hasDeadlines('dates'))) || node.isStopped) return UNTIL_CHANGE;
     if (isCounting) save(node.logTime);
     const leads = leader === node.state.id;
     const isIdle = node.appliedIndex === appliedIndex;

@@ -5,15 +5,7 @@
 
 import type { Shortage, SpaceStatus } from '../../../api/types.js';
 import type { Command } from '../../../kv/command.js';
-import { DATA_BYTES_ROW, decodeCount } from '../../../kv/rows.js';
-import {
-  ResultBucket,
-  decodeSession,
-  resultBucketOf,
-  resultsRow,
-  sessionRow,
-} from '../../../kv/sessions/session-rows.js';
-import type { StateStore } from '../../../persistence/state-store.js';
+import type { StoreMetadata } from '../../../store/store.js';
 import { LOW_DISK_SHARE } from '../../snapshots/disk-space.js';
 import type { Node } from '../node.js';
 import type { QuotaGuard } from '../proposals/quota-guard.js';
@@ -36,7 +28,7 @@ export interface SpaceGuardOptions {
     Node,
     'schedule' | 'wakeTasks' | 'isStopped' | 'state' | 'appliedIndex' | 'whenApplied'
   >;
-  readonly store: Pick<StateStore, 'getMany'>;
+  readonly metadata: Pick<StoreMetadata, 'dataBytes' | 'isDecided'>;
   readonly limits: {
     /** Size of all keys and values; 0: no limit. */
     readonly dataBytes: number;
@@ -134,20 +126,13 @@ export class SpaceGuard {
    * time.
    */
   async isDecided(command: Command): Promise<boolean | undefined> {
-    const { node, store } = this.#options;
+    const { node, metadata } = this.#options;
     const tag = 'session' in command ? command.session : undefined;
     if (tag === undefined) return false;
     // The first attempt may be in the log.
     const isApplied = await node.whenApplied(node.state.log.lastIndex, APPLIED_MS_MAX);
     if (!isApplied || node.isStopped) return undefined;
-    const { clientId, seq } = tag;
-    const part = resultBucketOf(seq);
-    return new Promise((resolve) =>
-      store.getMany([sessionRow(clientId), resultsRow(clientId, part)], ([session, kept]) => {
-        const isOver = session === undefined || seq < decodeSession(session).lowestPending;
-        resolve(isOver || new ResultBucket(part, kept).get(seq) !== undefined);
-      }),
-    );
+    return metadata.isDecided(tag);
   }
 
   get #isDiskShort(): boolean {
@@ -161,10 +146,10 @@ export class SpaceGuard {
   }
 
   async #check(): Promise<void> {
-    const { node, store, limits, diskFreeBytes, unknown } = this.#options;
+    const { node, metadata, limits, diskFreeBytes, unknown } = this.#options;
     if (this.#checksUntilLog > 0) this.#checksUntilLog -= 1;
     if (this.#readAt !== node.appliedIndex)
-      store.getMany([DATA_BYTES_ROW], ([bytes]) => void (this.#dataBytes = decodeCount(bytes)));
+      void metadata.dataBytes().then((bytes) => (this.#dataBytes = bytes));
     this.#readAt = node.appliedIndex;
     if (limits.freeBytes === 0) return;
     try {

@@ -6,15 +6,14 @@
  */
 
 import { encodeCommand } from '../../../kv/codec/commands.js';
-import { CHAIN_ROW, chainToHex, decodeChain, type ChainHash } from '../../../kv/hash-chain.js';
+import type { ChainHash } from '../../../kv/hash-chain.js';
 import type { AttestCommand } from '../../../kv/command.js';
 import { voters, type NodeId } from '../../../membership/configuration.js';
 import { majority } from '../../../membership/quorum.js';
 import { StorageError } from '../../../persistence/errors.js';
 import type { StateMarker } from '../../../persistence/state/state-marker.js';
-import type { StateStore } from '../../../persistence/state-store.js';
 import type { Index } from '../../../raft/entry.js';
-import type { AppliedEntry } from '../../../store/apply/applier.js';
+import type { AppliedEntry } from '../../../store/store.js';
 import type { Node } from '../node.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../scheduler.js';
 
@@ -25,7 +24,6 @@ const MARKS_MAX = 8;
 
 export interface VerificationParts {
   readonly node: Node;
-  readonly store: Pick<StateStore, 'getMany'>;
   /** Whether a trial restore of the backups needs the hashes, even those of a single voter. */
   readonly isArchived: boolean;
   /** Proposes the command through the leader; failures are ignored. */
@@ -71,12 +69,10 @@ export class Verification {
   }
 
   async #proposeMark(): Promise<number> {
-    const { node, store, isArchived } = this.#parts;
+    const { node, isArchived } = this.#parts;
     if (node.raftStatus.role !== 'leader' || (this.#voters().length < 2 && !isArchived)) return UNTIL_CHANGE;
-    const record = await new Promise<Buffer | undefined>((resolve) =>
-      store.getMany([CHAIN_ROW], ([found]) => resolve(found)),
-    );
-    const isUnchanged = this.#marks.at(-1)?.own === chainToHex(decodeChain(record));
+    const hash = await node.store.metadata.hash();
+    const isUnchanged = this.#marks.at(-1)?.own === hash;
     if (isUnchanged || node.isStopped) return UNTIL_CHANGE;
     await node.propose(encodeCommand({ op: 'mark' }));
     return NEXT_INTERVAL;

@@ -20,19 +20,14 @@
  * does every command that sets a key while the disk is short of space.
  */
 
-import { keysOf } from '../../../kv/apply.js';
 import { decodeCommand, encodeCommand } from '../../../kv/codec/commands.js';
 import type { Command } from '../../../kv/command.js';
-import { supports } from '../../../kv/state-format.js';
+import { keysOf } from '../../../kv/commands/table.js';
+import { comparesOf, opsOf } from '../../../kv/compare-txn/command.js';
+import { isRange } from '../../../kv/operations/table.js';
 import { branchesOf } from '../../../kv/write-sizes.js';
+import { RECOUNT_KEYS_MAX, type Count } from '../../../store/queries.js';
 import type { Node } from '../node.js';
-import {
-  RECOUNT_KEYS_MAX,
-  readCount,
-  type Count,
-  type RecountStore,
-  namesRange,
-} from '../../../store/reads/recount.js';
 import type { ProposalOutcome } from './waiters.js';
 import { QuotaLedger, assumeProposed, fitsDisk, type DiskState } from './quota-ledger.js';
 
@@ -44,7 +39,6 @@ const RETRY: ProposalOutcome = { status: 'refused', why: 'not-leader' };
 
 export interface QuotaGuardOptions {
   readonly node: Node;
-  readonly store: RecountStore;
   /** The limit for all keys and values together; 0: none. */
   readonly dataBytesMax: () => number;
   /** A command was refused because of that limit, or of the disk. */
@@ -143,7 +137,7 @@ export class QuotaGuard {
   }
 
   async #recount(): Promise<void> {
-    const { node, store, dataBytesMax } = this.#options;
+    const { node, dataBytesMax } = this.#options;
     const { term } = node.state;
     const basis = {
       term,
@@ -155,7 +149,7 @@ export class QuotaGuard {
     const isDrained = this.#leads() && (await this.#drain(term)) && !node.isStopped;
     const commands = batch.map(({ command }) => command);
     const revision = node.state.log.lastIndex + batch.length;
-    const count = isDrained ? await readCount(store, node.stateFormat, commands, revision) : undefined;
+    const count = isDrained ? await node.store.quotas.recount(commands, revision) : undefined;
     if (count === undefined || node.state.term !== term) {
       for (const waiting of this.#waiting) this.#remove(waiting).settle(RETRY);
       return;
@@ -242,7 +236,7 @@ export class QuotaGuard {
   #refuse({ command, bytes, settle }: WaitingCommand): void {
     const { node } = this.#options;
     if (command.op === 'settle') {
-      const isFull = supports(node.stateFormat, 'jobRecords');
+      const isFull = node.store.hasFeature('jobRecords');
       node.submit(encodeCommand({ ...command, isFull }, decodeCommand(bytes).authRevision), settle);
     } else settle({ status: 'refused', why: 'disk-full' });
   }
@@ -257,4 +251,9 @@ export class QuotaGuard {
     this.#waitingBytes -= waiting.bytes.length;
     return waiting;
   }
+}
+
+function namesRange(command: Command): boolean {
+  if (command.op === 'compare-txn') return [...comparesOf(command), ...opsOf(command)].some(isRange);
+  return command.op === 'txn' ? command.ops.some(isRange) : command.op === 'delete-prefix';
 }

@@ -7,16 +7,9 @@
 import type { Command } from '../../../kv/command.js';
 import { hasPrefix } from '../../../kv/key-order.js';
 import type { Quota, QuotaLimits } from '../../../kv/keys/quotas.js';
-import type { KnownKeys } from '../../../kv/operations/plan.js';
 import { isQueueKey } from '../../../kv/queues/layout.js';
-import { branchesOf, listRequiredSets } from '../../../kv/write-sizes.js';
-
-/** What a recount has found out about the keys of its commands. */
-export interface KeyFacts {
-  /** The size of existing keys with their values. A key that is not listed counts as new. */
-  readonly sizes: ReadonlyMap<string, number>;
-  readonly known?: KnownKeys | undefined;
-}
+import { branchesOf, listRequiredSets, sizeOf } from '../../../kv/write-sizes.js';
+import type { KeyFacts } from '../../../store/queries.js';
 
 const NO_FACTS: KeyFacts = { sizes: new Map() };
 
@@ -135,10 +128,6 @@ function changesOf(command: Command, { sizes, known }: KeyFacts): Branches {
       ...optional,
     ];
   });
-}
-
-export function sizeOf(key: string, valueBytes: number): number {
-  return Buffer.byteLength(key) + valueBytes;
 }
 
 /**

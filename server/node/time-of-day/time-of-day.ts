@@ -8,8 +8,6 @@
  */
 
 import { encodeCommand } from '../../../kv/codec/commands.js';
-import { timeOfDayMs } from '../../../kv/keys/deadlines.js';
-import { supports } from '../../../kv/state-format.js';
 import { sleep } from '../../common/clock.js';
 import type { Clock } from '../../common/ports.js';
 import type { Node } from '../node.js';
@@ -92,7 +90,7 @@ export class TimeOfDay implements Timekeeper {
   /** The time of day, on any node. A follower's log time is behind after a restart or a pause. */
   async read(): Promise<number> {
     const { node, clock } = this.#parts;
-    const loggedMs = timeOfDayMs(node.now());
+    const loggedMs = node.store.timeOfDayMs();
     if (Math.abs(this.readOwnClockMs() - loggedMs) <= SAME_TIME_MS) return loggedMs;
     let poll = this.#update()?.poll ?? this.#lastRead;
     if (poll === undefined || this.#isOutdated(poll)) poll = await this.#poll();
@@ -119,7 +117,7 @@ export class TimeOfDay implements Timekeeper {
     const { node, clock, wallMs } = this.#parts;
     // Among several members, the time in the log may be that of the one wrong clock.
     const isAlone = node.configuration.members.length === 1;
-    return (this.#steadyClock ??= new SteadyClock(clock, wallMs, isAlone ? timeOfDayMs(node.now()) : 0));
+    return (this.#steadyClock ??= new SteadyClock(clock, wallMs, isAlone ? node.store.timeOfDayMs() : 0));
   }
 
   /** Polls and proposes what is due. Undefined unless this node leads. */
@@ -127,12 +125,12 @@ export class TimeOfDay implements Timekeeper {
     const { node } = this.#parts;
     const { term } = node.state;
     if (!this.#leadsIn(term)) return undefined;
-    const hasDates = supports(node.stateFormat, 'dates');
+    const hasDates = node.store.hasFeature('dates');
     if (this.#leaderTime?.term !== term || this.#leaderTime.hasDates !== hasDates)
       this.#leaderTime = { term, hasDates };
     const time = this.#leaderTime;
     if (time.poll === undefined || this.#isOutdated(time.poll)) time.polling ??= this.#refresh(time);
-    if (time.poll !== undefined && supports(node.stateFormat, 'wallClock')) this.#correct(time, time.poll);
+    if (time.poll !== undefined && node.store.hasFeature('wallClock')) this.#correct(time, time.poll);
     return time;
   }
 
@@ -176,17 +174,17 @@ export class TimeOfDay implements Timekeeper {
     const { lastIndex } = node.state.log;
     while (node.appliedIndex < lastIndex && this.#leadsIn(term))
       await node.whenApplied(lastIndex, RECHECK_EVERY_MS);
-    return timeOfDayMs(node.now()) - clock.nowMs();
+    return node.store.timeOfDayMs() - clock.nowMs();
   }
 
   /** @param current the origin so far, which moves only as far as a majority demands */
   async #poll(current?: number | Promise<number>): Promise<Poll> {
     const { node, clock } = this.#parts;
     const ownOriginMs = this.#own.readOriginMs();
-    const range = supports(node.stateFormat, 'dates')
+    const range = node.store.hasFeature('dates')
       ? await pollClocks(this.#parts, node.state, ownOriginMs)
       : { minMs: ownOriginMs, maxMs: ownOriginMs };
-    const currentMs = (await current) ?? timeOfDayMs(node.now()) - clock.nowMs();
+    const currentMs = (await current) ?? node.store.timeOfDayMs() - clock.nowMs();
     const originMs =
       range === undefined ? currentMs : Math.min(Math.max(currentMs, range.minMs), range.maxMs);
     return { originMs, ownOriginMs, hasMajority: range !== undefined, atMs: clock.nowMs() };

@@ -83,7 +83,8 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
           );
           // The caller answers its clients only when it has applied their writes.
           node.sendCommit(from.id);
-          return outcomes.flat().map((one) => wireOutcome(one ?? { status: 'unresolved' }, node.stateFormat));
+          const isEncoded = node.store.hasFeature('encodedResults');
+          return outcomes.flat().map((one) => wireOutcome(one ?? { status: 'unresolved' }, isEncoded));
         },
       ),
     ),

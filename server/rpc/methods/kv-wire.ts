@@ -7,7 +7,6 @@ import { z } from 'zod';
 import { JOBS_MAX } from '../../../api/queues.js';
 import type { MembersReport, SpaceStatus } from '../../../api/types.js';
 import { decodeResult, encodeResult } from '../../../kv/codec/results.js';
-import { STATE_FORMAT, supports } from '../../../kv/state-format.js';
 import { dataSchema } from './entries-wire.js';
 import { jsonResultSchema, toJsonResult } from './json-results.js';
 import type { ProposalOutcome, ReadIndexOutcome } from '../../node/proposals/waiters.js';
@@ -27,16 +26,14 @@ export const COMMANDS_MAX = 1024;
 
 const index = z.int().nonnegative();
 
-/** @param stateFormat that of the leader: from format 5 on, every member reads encoded results */
-export function wireOutcome(outcome: ProposalOutcome, stateFormat = STATE_FORMAT): object {
+/** @param isEncoded whether every member reads encoded results */
+export function wireOutcome(outcome: ProposalOutcome, isEncoded = true): object {
   if (outcome.status === 'overwritten') return { status: 'displaced' };
   if (outcome.status !== 'applied') return outcome;
   const { result } = outcome;
   return {
     ...outcome,
-    result: supports(stateFormat, 'encodedResults')
-      ? encodeResult(result).toString('base64')
-      : toJsonResult(result),
+    result: isEncoded ? encodeResult(result).toString('base64') : toJsonResult(result),
   };
 }
 

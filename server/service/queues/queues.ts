@@ -9,68 +9,53 @@ import type {
   WorkerInfo,
 } from '../../../api/types.js';
 import { decodeSettings, encodeSettings } from '../../../kv/queues/records.js';
-import { FIRST_FORMAT, type StateFeature } from '../../../kv/state-format.js';
+import type { JobPageQuery, JobQuery, QueuePageQuery } from '../../../store/queries.js';
+import type { QueueReads, StateFeature } from '../../../store/store.js';
 import { deadlineAfter } from '../../common/deadline.js';
 import type { LeaderParts } from '../parts.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { Authorize } from '../writes/authorize.js';
-import { readJob, readJobPage, readProgress, readSteps } from '../../../store/queues/jobs.js';
 import { Polls } from './polls/polls.js';
 import { PUT_ATTEMPTS_MAX, findScheduleFeature, putSchedule, type ScheduleParts } from './schedules.js';
 import { SeenWorkers, type WorkerReport } from './seen-workers.js';
-import { readMinutes, readQueuePage, readStats, readSupply } from '../../../store/queues/stats.js';
-import type {
-  Interest,
-  JobPageQuery,
-  JobQuery,
-  NewSchedule,
-  PollQuery,
-  QueuePageQuery,
-  QueueService,
-  WaitQuery,
-} from './types.js';
+import type { Interest, NewSchedule, PollQuery, QueueService, WaitQuery } from './types.js';
 
 /** After this time, the counts of a queue are answered without its workers. */
 const WORKERS_TIMEOUT_MS = 500;
 
 export interface QueuesParts extends ScheduleParts, Pick<LeaderParts, 'clock' | 'link'> {
   readonly waitUntilFresh: (consistency: Consistency) => Promise<unknown>;
-  readonly requireFormat: (format: number) => Promise<void>;
+  readonly requireFeature: (feature: StateFeature) => Promise<void>;
 }
 
 export class Queues implements QueueService {
   readonly polls: Polls;
   readonly workers: SeenWorkers;
   readonly #parts: QueuesParts;
+  readonly #reads: QueueReads;
 
   constructor(parts: QueuesParts) {
     const { node, clock } = parts;
     this.#parts = parts;
     this.workers = new SeenWorkers(clock);
-    this.polls = new Polls({
-      node,
-      clock,
-      source: {
-        readSupply: (queue) => readSupply(parts, queue),
-        readProgress: (queue, ids) => readProgress(parts, queue, ids),
-      },
-    });
+    this.#reads = node.store.queues;
+    this.polls = new Polls({ node, clock, source: this.#reads });
   }
 
   async #prepareRead(consistency: Consistency, feature: StateFeature = 'queues'): Promise<void> {
     await this.#parts.waitUntilFresh(consistency);
-    await this.#parts.requireFormat(FIRST_FORMAT[feature]);
+    await this.#parts.requireFeature(feature);
   }
 
   async queueStats(key: string, consistency: Consistency) {
     await this.#prepareRead(consistency);
     const [report] = await this.#findWorkers([key], 0);
-    return withWorkers(await readStats(this.#parts, key), report);
+    return withWorkers(await this.#reads.stats(key), report);
   }
 
   async queuePage(query: QueuePageQuery, consistency: Consistency) {
     await this.#prepareRead(consistency);
-    const { queues, more } = await readQueuePage(this.#parts, query);
+    const { queues, more } = await this.#reads.page(query);
     const reports = await this.#findWorkers(
       queues.map(({ key }) => key),
       0,
@@ -81,7 +66,7 @@ export class Queues implements QueueService {
   async queueActivity(key: string, consistency: Consistency) {
     await this.#prepareRead(consistency);
     const [report] = await this.#findWorkers([key], JOBS_MAX);
-    return { workers: report?.listed ?? [], minutes: await readMinutes(this.#parts, key) };
+    return { workers: report?.listed ?? [], minutes: await this.#reads.minutes(key) };
   }
 
   /** Workers turn to the leader. Those behind a load balancer may have asked only this node. */
@@ -98,23 +83,23 @@ export class Queues implements QueueService {
 
   async job(query: JobQuery, consistency: Consistency) {
     await this.#prepareRead(consistency, 'jobRecords');
-    return readJob(this.#parts, query);
+    return this.#reads.job(query);
   }
 
   async jobPage(query: JobPageQuery, consistency: Consistency) {
     await this.#prepareRead(consistency);
-    return readJobPage(this.#parts, query);
+    return this.#reads.jobPage(query);
   }
 
   async jobSteps(query: JobQuery, consistency: Consistency) {
     await this.#prepareRead(consistency, 'jobRecords');
-    return readSteps(this.#parts, query);
+    return this.#reads.steps(query);
   }
 
   /** It knows no shares, so it also reports jobs for which others have just been woken. */
   async waitForJobs({ key, ...waiting }: WaitQuery) {
     await this.#prepareRead('linearizable');
-    if ((await readSupply(this.#parts, key)).count > 0) return true;
+    if ((await this.#reads.supply(key)).count > 0) return true;
     return (await this.#poll({ ...waiting, queues: [{ key, slots: 1, worker: '' }] })).length > 0;
   }
 
@@ -138,8 +123,8 @@ export class Queues implements QueueService {
   }
 
   async configureQueue({ key, ...change }: ConfigureRequest, authorize?: Authorize): Promise<QueueSettings> {
-    const { service, requireFormat } = this.#parts;
-    await requireFormat(FIRST_FORMAT.jobRecords);
+    const { service, requireFeature } = this.#parts;
+    await requireFeature('jobRecords');
     for (let attempt = 0; attempt < PUT_ATTEMPTS_MAX; attempt += 1) {
       const [entry] = (await service.read([key], 'linearizable')).entries;
       const { concurrency, rate, paused } = { ...decodeSettings(entry?.value), ...change };
@@ -161,7 +146,7 @@ export class Queues implements QueueService {
   }
 
   async putSchedule(schedule: NewSchedule, authorize?: Authorize) {
-    await this.#parts.requireFormat(FIRST_FORMAT[findScheduleFeature(schedule)]);
+    await this.#parts.requireFeature(findScheduleFeature(schedule));
     return putSchedule(this.#parts, schedule, authorize);
   }
 }

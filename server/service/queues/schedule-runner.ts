@@ -4,11 +4,7 @@
  * group rests, and only one of its schedules is tried each second.
  */
 
-import { timeOfDayMs } from '../../../kv/keys/deadlines.js';
-import { SCHEDULE_ROWS, decodeScheduleRow, scheduleRow } from '../../../kv/queues/indexes.js';
 import { splitKey } from '../../../kv/queues/layout.js';
-import { supports } from '../../../kv/state-format.js';
-import { leads } from '../../../store/maintenance/sweeper.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../node/scheduler.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { SET_BACK_MS_MAX, rewindSchedules, stepSchedule, type ScheduleParts } from './schedules.js';
@@ -72,19 +68,19 @@ export class ScheduleRunner {
   /** Resolves with the time until there is more to do. Each step wakes this task again. */
   async #run(): Promise<number> {
     const { node } = this.#parts;
-    while (leads(node) && supports(node.stateFormat, 'queues')) {
-      const firstAt = await this.#findNextAt(0);
+    while (node.isLeader() && node.store.hasFeature('queues')) {
+      const firstAt = await node.store.queues.nextScheduleAt(0);
       if (firstAt === Infinity) break;
       if ((await node.timekeeper?.prepareRead()) === false) return NEXT_INTERVAL;
-      const nowMs = Math.floor(timeOfDayMs(node.now()));
+      const nowMs = Math.floor(node.store.timeOfDayMs());
       this.#due = firstAt > nowMs ? new Map<string, DueGroup>() : await this.#findDue(firstAt, nowMs);
       const hasStepped = await this.#step([...this.#planRetries(), ...this.#planTurns()], nowMs);
       await this.#rewind(nowMs);
       if (hasStepped && [...this.#due.values()].some(({ count }) => count > GROUP_SCHEDULES_MAX)) continue;
-      const nextAt = firstAt > nowMs ? firstAt : await this.#findNextAt(nowMs + 1);
+      const nextAt = firstAt > nowMs ? firstAt : await node.store.queues.nextScheduleAt(nowMs + 1);
       return Math.min(
         this.#resting.size > 0 ? RETRY_EVERY_MS : SLEEP_MS_MAX,
-        nextAt - timeOfDayMs(node.now()),
+        nextAt - node.store.timeOfDayMs(),
       );
     }
     this.#resting.clear();
@@ -98,18 +94,11 @@ export class ScheduleRunner {
     if (isSetBack || nowMs > this.#latestMs) this.#latestMs = nowMs;
   }
 
-  async #findNextAt(fromMs: number): Promise<number> {
-    const range = { ...SCHEDULE_ROWS, gte: scheduleRow(fromMs), limit: 1, bytesMax: 1, isHead: fromMs === 0 };
-    const [first] = (await this.#parts.reader.state.scan(range)).entries;
-    return first === undefined ? Infinity : decodeScheduleRow(first[0]).nextAt;
-  }
-
   async #findDue(firstAt: number, nowMs: number): Promise<Map<string, DueGroup>> {
-    const { reader } = this.#parts;
-    const quotas = (await reader.quotas()).map(({ prefix }) => prefix).sort((a, b) => b.length - a.length);
+    const { store } = this.#parts.node;
+    const quotas = (await store.quotas.all()).map(({ prefix }) => prefix).sort((a, b) => b.length - a.length);
     const groups = new Map<string, DueGroup>();
-    await reader.state.forEach({ gte: scheduleRow(firstAt), lt: scheduleRow(nowMs + 1) }, ([row]) => {
-      const { key } = decodeScheduleRow(row);
+    await store.queues.forEachSchedule(firstAt, nowMs, (key) => {
       const prefix = quotas.find((one) => key.startsWith(one)) ?? splitKey(key)?.queue ?? '';
       const group = groups.get(prefix) ?? { keys: [], count: 0 };
       groups.set(prefix, group);
@@ -153,7 +142,7 @@ export class ScheduleRunner {
       refused.add(prefix);
       this.#resting.set(prefix, refusals + 1);
     };
-    for (let at = 0; at < turns.length && leads(this.#parts.node); at += SCHEDULES_AT_ONCE)
+    for (let at = 0; at < turns.length && this.#parts.node.isLeader(); at += SCHEDULES_AT_ONCE)
       await Promise.all(turns.slice(at, at + SCHEDULES_AT_ONCE).map(take));
     return hasStepped;
   }

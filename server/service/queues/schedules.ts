@@ -8,23 +8,19 @@ import { JOB_ERROR_LENGTH_MAX, scheduleNameError } from '../../../api/queues.js'
 import type { RunOptions } from '../../../api/types.js';
 import type { TxnCommand } from '../../../kv/command.js';
 import type { JobOp } from '../../../kv/queues/command.js';
-import { SCHEDULE_ROWS, decodeScheduleRow, scheduleRow } from '../../../kv/queues/indexes.js';
 import { keyIn, splitKey } from '../../../kv/queues/layout.js';
 import { decodeSchedule, encodeSchedule, type ScheduleRecord } from '../../../kv/queues/records.js';
-import type { StateFeature } from '../../../kv/state-format.js';
+import type { StateFeature } from '../../../store/store.js';
 import type { Node } from '../../node/node.js';
 import type { TimeOfDay } from '../../node/time-of-day/time-of-day.js';
-import type { Reader } from '../../../store/reads/reader.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../service.js';
 import type { Authorize } from '../writes/authorize.js';
 import { isStrictCron, parseCron, planStep } from './cron.js';
-import { readProgress } from '../../../store/queues/jobs.js';
 import type { NewSchedule } from './types.js';
 
 export interface ScheduleParts {
   readonly node: Node;
-  readonly reader: Reader;
   readonly service: Pick<ClientService, 'read' | 'update'>;
   readonly timeOfDay: Pick<TimeOfDay, 'read'>;
 }
@@ -83,14 +79,15 @@ export async function putSchedule(
 }
 
 /** Restarts the schedules that a wrong time of day has moved far into the future. */
-export async function rewindSchedules({ reader, service }: ScheduleParts, nowMs: number): Promise<void> {
+export async function rewindSchedules({ node, service }: ScheduleParts, nowMs: number): Promise<void> {
   const horizonMs = nowMs + SET_BACK_MS_MAX;
-  const rows = await reader.state.all({ ...SCHEDULE_ROWS, gte: scheduleRow(horizonMs) });
+  const ahead: string[] = [];
+  await node.store.queues.forEachSchedule(horizonMs, Infinity, (key) => ahead.push(key));
   // Parsing is slow, and many schedules have the same times.
   const plans = new Map<string, Rewind | undefined>();
-  for (let at = 0; at < rows.length; at += REWIND_KEYS) {
-    const keys = rows.slice(at, at + REWIND_KEYS).map(([row]) => decodeScheduleRow(row).key);
-    for (const entry of (await reader.get(keys)).entries) {
+  for (let at = 0; at < ahead.length; at += REWIND_KEYS) {
+    const keys = ahead.slice(at, at + REWIND_KEYS);
+    for (const entry of (await node.store.get(keys)).entries) {
       const schedule = entry && decodeSchedule(entry.value);
       if (entry === undefined || schedule?.nextAt === undefined) continue;
       const times = `${schedule.timeZone} ${schedule.cron}`;
@@ -125,15 +122,15 @@ export async function stepSchedule(
   key: string,
   nowMs: number,
 ): Promise<'stepped' | 'not-due' | 'refused'> {
-  const { reader, service } = parts;
+  const { node, service } = parts;
   const { queue = '', name = '' } = splitKey(key) ?? {};
-  const [entry, template] = (await reader.get([key, keyIn(queue, 'schedule-values', name)])).entries;
+  const [entry, template] = (await node.store.get([key, keyIn(queue, 'schedule-values', name)])).entries;
   const schedule = entry && decodeSchedule(entry.value);
   if (entry === undefined || schedule?.nextAt === undefined || schedule.nextAt > nowMs) return 'not-due';
   const { overlap, lastAt } = schedule;
   const [last] =
     overlap === 'skip' && lastAt !== undefined
-      ? await readProgress(parts, queue, [formatJobId(name, lastAt)])
+      ? await node.store.queues.progress(queue, [formatJobId(name, lastAt)])
       : [];
   const isSkipped = last?.hasEnded === false;
   try {

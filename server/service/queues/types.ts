@@ -3,8 +3,6 @@
 import type {
   ConfigureRequest,
   Consistency,
-  FailedAttempt,
-  JobState,
   PolledQueue,
   QueueActivity,
   QueueSettings,
@@ -12,54 +10,17 @@ import type {
   QueueUpdate,
 } from '../../../api/types.js';
 import type { Claim } from '../../../kv/queues/command.js';
-import type { ScheduleRecord, StoredJob } from '../../../kv/queues/records.js';
+import type { ScheduleRecord } from '../../../kv/queues/records.js';
 import type { StepRecord } from '../../../kv/queues/step-records.js';
+import type {
+  JobPage,
+  JobPageQuery,
+  JobQuery,
+  JobWithFailures,
+  QueuePage,
+  QueuePageQuery,
+} from '../../../store/queries.js';
 import type { Authorize } from '../writes/authorize.js';
-
-export interface QueuePageQuery {
-  /** Of the keys of the queues. */
-  readonly prefix: string;
-  readonly limit: number;
-  /** The last queue of the previous page. */
-  readonly after?: string | undefined;
-  /** Other queues are left out. */
-  readonly isVisible?: ((queue: string) => boolean) | undefined;
-}
-
-export interface QueuePage {
-  readonly queues: readonly QueueStats[];
-  readonly more: boolean;
-}
-
-export interface JobQuery {
-  /** The key of the queue, as in the other queries. */
-  readonly key: string;
-  readonly id: string;
-}
-
-export interface FoundJob extends StoredJob {
-  /** The time until the deadline of its record, and that deadline if it is a date. */
-  readonly ttlMs?: number | undefined;
-  readonly expiresAt?: number | undefined;
-}
-
-export interface JobWithFailures extends FoundJob {
-  readonly failures: readonly FailedAttempt[];
-}
-
-export interface JobPageQuery {
-  readonly key: string;
-  readonly state: JobState;
-  readonly limit: number;
-  /** The `next` of the previous page. */
-  readonly after?: string | undefined;
-}
-
-export interface JobPage {
-  readonly jobs: readonly FoundJob[];
-  /** Undefined for the last page. */
-  readonly next: string | undefined;
-}
 
 interface Waiting {
   readonly waitMs: number;

@@ -3,7 +3,6 @@
  * reads that arrive meanwhile share the next one (thesis §6.4).
  */
 
-import { supports } from '../../../kv/state-format.js';
 import type { Index } from '../../../raft/entry.js';
 import { deadlineAfter, type Deadline } from '../../common/deadline.js';
 import type { ReadIndexOutcome } from '../../node/proposals/waiters.js';
@@ -58,7 +57,7 @@ export class ReadIndexes {
     const { node, leadership, link } = this.#parts;
     for (;;) {
       const leader = await leadership.leader(deadline);
-      const term = supports(node.stateFormat, 'readTerm') ? node.state.term : undefined;
+      const term = node.store.hasFeature('readTerm') ? node.state.term : undefined;
       const asked =
         leader === node.state.id
           ? node.readIndex(this.#lease)

@@ -1,6 +1,5 @@
 /** How the proposer asks whether a client may still write. */
 
-import { supports } from '../../../kv/state-format.js';
 import type { Index } from '../../../raft/entry.js';
 import type { Node } from '../../node/node.js';
 import type { ServiceError } from '../../../api/service-error.js';
@@ -18,6 +17,6 @@ export type Authorize = () => Refusals | Promise<Refusals>;
  * For rights that are checked after this call: they are at least as new as the applied index.
  * Undefined while some member could not compare it with its own rights.
  */
-export function authRevisionOf({ stateFormat, appliedIndex }: Node): Index | undefined {
-  return supports(stateFormat, 'authRevision') ? appliedIndex : undefined;
+export function authRevisionOf({ store, appliedIndex }: Node): Index | undefined {
+  return store.hasFeature('authRevision') ? appliedIndex : undefined;
 }

@@ -1,12 +1,11 @@
 /** Proposes commands, here or through the leader, and retries while that is safe. */
 
 import type { ErrorCode } from '../../../api/errors.js';
-import { keysOf, mustApplyAlone } from '../../../kv/apply.js';
 import { decodeCommand, encodeCommand } from '../../../kv/codec/commands.js';
 import { CommandFormatError } from '../../../kv/codec/cursor.js';
 import type { Command } from '../../../kv/command.js';
+import { keysOf, mustApplyAlone } from '../../../kv/commands/table.js';
 import { withoutHints } from '../../../kv/queues/hints.js';
-import { supports } from '../../../kv/state-format.js';
 import type { Index } from '../../../raft/entry.js';
 import { deadlineAfter, deadlineWithoutProgress, type Deadline } from '../../common/deadline.js';
 import type { Clock } from '../../common/ports.js';
@@ -45,8 +44,8 @@ interface Attempt extends Proposable {
 }
 
 /** A cluster that is not upgraded yet takes a command on jobs without its hints. */
-export function fitToFormat(command: Command, { stateFormat }: Pick<Node, 'stateFormat'>): Command {
-  return supports(stateFormat, 'jobRecords') ? command : withoutHints(command);
+export function fitToFormat(command: Command, { store }: Node): Command {
+  return store.hasFeature('jobRecords') ? command : withoutHints(command);
 }
 
 /** Decodes rarer commands again as a last check: an entry that can't be applied stops all nodes. */
@@ -65,11 +64,11 @@ function encodeChecked(command: Command, authRevision: Index | undefined): Buffe
 /** A command that scans ranges takes as long as they are large, so only a standstill times out. */
 export function deadlineFor(
   commands: readonly Command[],
-  { node, clock }: { readonly node: Pick<Node, 'scanCount'>; readonly clock: Clock },
+  { node, clock }: { readonly node: Pick<Node, 'store'>; readonly clock: Clock },
   timeoutMs: number,
 ): Deadline {
   if (!commands.some(mustApplyAlone)) return deadlineAfter(clock, timeoutMs);
-  return deadlineWithoutProgress(clock, timeoutMs, () => node.scanCount);
+  return deadlineWithoutProgress(clock, timeoutMs, () => node.store.stats().scanCount);
 }
 
 /**
@@ -340,3 +339,13 @@ const REFUSALS: { readonly [why: string]: readonly [ErrorCode, string] | undefin
   overloaded: ['overloaded', 'too many writes wait for consensus'],
   stopping: ['shutting-down', 'the node is shutting down'],
 };
+
+/** Deletes the expired keys that a read has met; see `Expire`. */
+export async function proposeExpiry(parts: ProposerParts, commands: readonly Command[]): Promise<void> {
+  const deadline = deadlineAfter(parts.clock, parts.requestTimeoutMs);
+  const cause = (await propose(parts, commands, deadline)).find((one) => one instanceof ServiceError);
+  if (cause === undefined) return;
+  // The client has sent no write, so it must not hear that one may have been applied.
+  if (cause.outcome === 'not-applied') throw cause;
+  throw new ServiceError('no-quorum', 'no majority confirmed in time that a key has expired', { cause });
+}

@@ -18,9 +18,8 @@ import {
   LARGE_TXN_READ_BYTES_MAX,
   opsOf,
 } from '../../../kv/compare-txn/command.js';
-import { LEASES_MAX } from '../../../api/limits.js';
+import { LEASES_MAX, LEASE_KEYS_MAX } from '../../../api/limits.js';
 import { JOB_STEPS_BYTES_MAX, JOB_STEPS_MAX } from '../../../api/queues.js';
-import { LEASE_KEYS_MAX } from '../../../kv/keys/leases.js';
 import type { KeyOrRange, KeyOp, IncrementFailure, CheckFailed } from '../../../kv/operations/operation.js';
 import { ServiceError } from '../../../api/service-error.js';
 

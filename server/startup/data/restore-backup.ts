@@ -6,23 +6,17 @@
 import path from 'node:path';
 import { open, rm, type FileHandle } from 'node:fs/promises';
 import { messageOf } from '../../../configs/problem.js';
-import { restoreFilter, rowsAddedOnRestore } from '../../../kv/restore.js';
 import type { Configuration } from '../../../membership/configuration.js';
 import type { KeyRing } from '../../../persistence/encryption/key-ring.js';
 import { StorageError } from '../../../persistence/errors.js';
 import { errorCode, syncDirectory } from '../../../persistence/files.js';
-import {
-  NOTHING_APPLIED,
-  type Applied,
-  type StateRestore,
-  type StateStore,
-} from '../../../persistence/state-store.js';
+import { NOTHING_APPLIED } from '../../../persistence/state-store.js';
 import type { Index } from '../../../raft/entry.js';
 import type { SnapshotSource } from '../../../snapshot/decoder.js';
 import { decryptedBackup } from '../../../snapshot/encryption/encrypted-backup.js';
 import { readSnapshot, sourceOfFile, type ReadSnapshot } from '../../../snapshot/read.js';
-import { restoreSnapshot } from '../../../snapshot/restore.js';
 import { TRAILER_END_BYTES, snapshotBytesIn } from '../../../snapshot/trailer.js';
+import { restoreForNewCluster } from '../../../store/snapshots.js';
 import type { Recovered } from '../../node/options.js';
 import { SNAPSHOT_CODEC } from '../../snapshots/open.js';
 import type { Storage } from '../../../persistence/storage.js';
@@ -89,8 +83,7 @@ export async function restoreBackup(
   const index = calculateFirstRevision(backup, first.members);
   const position = { index, term: verified.header.applied.term + 1 };
   const base = { ...position, configuration: first, configurationIndex: position.index };
-  const target = { beginRestore: beginRestore(state, base) };
-  const restored = await restoreSnapshot({ source, codec: SNAPSHOT_CODEC, state: target }).catch(
+  const restored = await restoreForNewCluster({ source, codec: SNAPSHOT_CODEC, state }, base).catch(
     (error: unknown) => {
       throw restoreError(file, error);
     },
@@ -100,20 +93,6 @@ export async function restoreBackup(
   const hardState = { term: position.term, vote: undefined, commit: position.index };
   await new Promise<void>((resolve) => log.store.reset(base, hardState, resolve));
   return startFrom(emptyLog(base, hardState), hardState, base);
-}
-
-function beginRestore(state: StateStore, applied: Applied): StateStore['beginRestore'] {
-  return (done) =>
-    state.beginRestore((target) => {
-      const isKept = restoreFilter();
-      const filtered: StateRestore = {
-        write: (rows, written) => target.write(rows.filter(isKept), written),
-        finish: (_, finished) =>
-          target.write(rowsAddedOnRestore(applied.index), () => target.finish(applied, finished)),
-        abandon: (ended) => target.abandon(ended),
-      };
-      done(filtered);
-    });
 }
 
 /** The size of the snapshot, without the trailer that `etcdctl snapshot save` leaves. */

@@ -4,13 +4,10 @@
  * and sessions, which would break clients that use them for fencing.
  */
 
-import { CHAIN_ROW } from '../../../kv/hash-chain.js';
 import { isClientCommand } from '../../../backup/client-commands.js';
-import { KEY_COUNT_ROW, decodeCount } from '../../../kv/rows.js';
-import { SESSION_COUNT_ROW } from '../../../kv/sessions/session-rows.js';
-import type { StateStore } from '../../../persistence/state-store.js';
 import type { Storage } from '../../../persistence/storage.js';
 import { isClusterOfOne } from '../../../membership/configuration.js';
+import { isEmptyState } from '../../../store/snapshots.js';
 
 /** Whether the directory contains only such a cluster. */
 export async function isUnusedCluster({ identity, log, state, logCheck }: Storage): Promise<boolean> {
@@ -23,14 +20,4 @@ export async function isUnusedCluster({ identity, log, state, logCheck }: Storag
   const unapplied = tail.filter(({ index }) => index > appliedIndex);
   if (unapplied.length < lastIndex - appliedIndex || unapplied.some(isClientCommand)) return false;
   return isEmptyState(state);
-}
-
-/** Whether the state never had any keys, and has no sessions. */
-export function isEmptyState(state: Pick<StateStore, 'getMany'>): Promise<boolean> {
-  return new Promise((resolve) =>
-    state.getMany([CHAIN_ROW, KEY_COUNT_ROW, SESSION_COUNT_ROW], ([chain, ...counts]) =>
-      // A restored state may have keys, but no chain yet.
-      resolve(chain === undefined && counts.every((row) => decodeCount(row) === 0)),
-    ),
-  );
 }

@@ -1,12 +1,10 @@
 /** The second stage of a start: the node listens, but does not take part in consensus yet. */
 
-import { AUTH_REVISION_ROW } from '../../../kv/auth.js';
-import { decodeCount } from '../../../kv/rows.js';
+import { readAuthRevision } from '../../../store/users.js';
 import { systemClock } from '../../common/clock.js';
 import { controlMethods } from '../../rpc/methods/control-methods.js';
 import { observeMethods } from '../../rpc/methods/observe-methods.js';
 import { stopMethods } from '../../rpc/methods/stop-methods.js';
-import { StateReads } from '../../../store/reads/state-reads.js';
 import type { NodeContext } from '../context.js';
 import { openListeners, type Listeners } from '../listeners.js';
 import type { Monitoring } from '../monitoring.js';
@@ -50,7 +48,9 @@ export async function listen(
         },
       }),
       ...stopMethods(roster, () => local.running?.backups?.stoppedMembers),
-      ...observeMethods(roster, observer, () => readAuthRevision(context)),
+      ...observeMethods(roster, observer, () =>
+        readAuthRevision(context.data.storage.state, local.running?.node),
+      ),
     },
   });
   // From now on, since a node may wait for its peers because of its certificate.
@@ -62,9 +62,4 @@ export async function listen(
       return listeners.close();
     },
   };
-}
-
-async function readAuthRevision({ data, local }: NodeContext): Promise<number> {
-  const state = new StateReads(data.storage.state, local.running?.node ?? { isStopped: false });
-  return decodeCount((await state.get([AUTH_REVISION_ROW]))[0]);
 }

@@ -2,6 +2,7 @@
 
 import { statfs } from 'node:fs/promises';
 import { writeStateMarker } from '../../../persistence/state/state-marker.js';
+import { openContent } from '../../../store/snapshots.js';
 import type { DiskParts, ExitEvents, NodeParts } from '../../assembly/parts.js';
 import { unusableState } from '../../node/maintenance/verification.js';
 import type { Recovered } from '../../node/options.js';
@@ -15,7 +16,7 @@ import { currentKeys } from '../data/claim-data.js';
 import { flagSuspectState } from '../data/suspect-state.js';
 import { nodeEvents } from '../status-log.js';
 
-type OpenedDisk = Pick<DiskParts, 'state' | 'logTime'>;
+type OpenedDisk = Pick<DiskParts, 'logTime'>;
 
 export function createNodeParts(
   context: NodeContext,
@@ -71,7 +72,7 @@ function createDiskParts(
   const snapshotOptions = {
     config,
     logger,
-    stateStore: opened.state,
+    content: openContent(storage.state),
     rows: storage.rows,
     store: data.snapshots,
     log,
@@ -80,7 +81,7 @@ function createDiskParts(
   return {
     ...opened,
     logStore: metrics.stores.log(storage.log.store),
-    stateGate: storage.stateGate,
+    state: storage.state,
     snapshotStore: data.snapshots,
     createSnapshots: (host) => connectSnapshots(snapshotOptions, host),
     async freeBytes() {

@@ -4,12 +4,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { Target } from '../../../backup/targets/target.js';
 import type { Config } from '../../../configs/config.js';
-import { supports } from '../../../kv/state-format.js';
+import { isEmptyState } from '../../../store/snapshots.js';
+import { followUsers, loadUsers } from '../../../store/users.js';
 import { systemClock } from '../../common/clock.js';
 import type { Recovered } from '../../node/options.js';
 import { leaveIfScaledAway, removeScaledAwayPods } from '../../members/stateful-set.js';
 import type { ClusterRequest } from '../../members/request.js';
-import { withLocalWrites } from '../../node/history/local-writes.js';
 import type { Node } from '../../node/node.js';
 import { NEXT_INTERVAL } from '../../node/scheduler.js';
 import { openLogTimeFile } from '../../node/maintenance/log-time-file.js';
@@ -28,7 +28,6 @@ import { stopServer } from '../stop.js';
 import { isClusterOfOne } from '../../../membership/configuration.js';
 import type { OtherCluster, OtherClusters } from '../cluster/other-clusters.js';
 import { watchAdminFile } from '../data/add-admin.js';
-import { isEmptyState } from '../data/unused-cluster.js';
 import { assembleNode } from '../../assembly/assemble-node.js';
 import type { Stopped } from '../../assembly/stop-node.js';
 import { createNodeParts } from './node-parts.js';
@@ -63,18 +62,20 @@ export async function run(
   const { config, logger } = options;
   const { storage } = data;
   const logTime = await openLogTimeFile(config.raft.dataDir, storage.identity.incarnation, logger);
-  const state = withLocalWrites(users.track(metrics.stores.state(storage.state)));
+  const { state } = storage;
+  followUsers(state, users);
+  state.listen(metrics.stores.state);
   let isRemoved = false;
   const removed = (): void => {
     isRemoved = true;
     void redirectClients(settings.credentials, node, running.service).then(options.onRemoved);
   };
-  const parts = createNodeParts(context, recovered, { state, logTime, target, removed });
+  const parts = createNodeParts(context, recovered, { logTime, target, removed });
   const running = assembleNode(parts, recovered);
   const { node, backups } = running;
   warnAboutPeers(options, node.raftStatus.configuration);
   storage.releaseTail();
-  await users.load(state);
+  await loadUsers(state, users);
   await running.start();
   local.running = running;
   const stopWatching = watchAdminFile(context, running);
@@ -114,7 +115,7 @@ const ANNOUNCE_RETRY_MS = 100;
  * knows nothing of a node's tokens. Deleting a setting that never exists counts as such a change.
  */
 async function announceRightsChange({ node, service }: Services): Promise<void> {
-  if (!supports(node.stateFormat, 'lockQueues')) return;
+  if (!node.store.hasFeature('lockQueues')) return;
   const propose = () => service.maintain({ op: 'auth', kind: 'setting', name: 'reload', ifRevision: 0 });
   if (await propose()) return;
   const cancel = node.schedule(ANNOUNCE_RETRY_MS, async () => {

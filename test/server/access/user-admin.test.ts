@@ -1,7 +1,7 @@
 /** Changes of users and roles that are refused. */
 
 import test from 'ava';
-import { FIRST_FORMAT } from '../../../kv/state-format.js';
+import { FIRST_FORMAT, supports } from '../../../kv/state-format.js';
 import { startMemoryNode } from '../memory-node.js';
 import { assertProblem, startNode, userAdmin } from '../http/harness.js';
 
@@ -43,10 +43,10 @@ test('a token gets no label while a member may be unable to read it', async (t) 
   const create = (query: string) => fetch(`${url}/auth/users/alice/tokens${query}`, { method: 'POST' });
   const listFields = () =>
     service.users.users.get('alice')!.record.tokens.map((token) => Object.keys(token).join());
-  service.stateFormat = () => FIRST_FORMAT.tokenLabels - 1;
+  service.hasFeature = (feature) => supports(FIRST_FORMAT.tokenLabels - 1, feature);
   await assertProblem(t, await create('?label=CI'), 503, 'upgrade-pending');
   t.is((await create('')).status, 201);
-  service.stateFormat = () => FIRST_FORMAT.tokenLabels;
+  service.hasFeature = (feature) => supports(FIRST_FORMAT.tokenLabels, feature);
   t.is((await create('?label=CI')).status, 201);
   t.deepEqual(listFields(), ['id,sha256,createdMs', 'id,sha256,createdMs,label']);
 });
@@ -63,9 +63,9 @@ test('the ranges of a role add up, and are refused while a member may be unable 
       body: JSON.stringify({ ranges }),
       headers: { 'content-type': 'application/json' },
     });
-  service.stateFormat = () => FIRST_FORMAT.rangeRules - 1;
+  service.hasFeature = (feature) => supports(FIRST_FORMAT.rangeRules - 1, feature);
   await assertProblem(t, await put(), 503, 'upgrade-pending');
-  service.stateFormat = () => FIRST_FORMAT.rangeRules;
+  service.hasFeature = (feature) => supports(FIRST_FORMAT.rangeRules, feature);
   t.is((await put()).status, 200);
   await userAdmin(service).changeUser({ service, by: {} }, 'alice', { roles: ['app'] });
   const { keys } = service.users.byName('alice')!;

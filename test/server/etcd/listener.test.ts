@@ -11,6 +11,7 @@ import { type ChannelCredentials, credentials, Client, Metadata, type ServiceErr
 import test, { type ExecutionContext } from 'ava';
 import { pino } from 'pino';
 import { loadConfig } from '../../../configs/load.js';
+import { supports } from '../../../kv/state-format.js';
 import { createEtcdListener } from '../../../server/etcd/listener.js';
 import { decode, encode } from '../../../api/etcd/codec.js';
 import { toJson } from '../../../server/etcd/protocol/gateway/json.js';
@@ -236,9 +237,8 @@ test('users log in with passwords, and may do what their roles allow', async (t)
 
 test('permissions become rules for ranges, but stay prefixes until the state has format 5', async (t) => {
   const service = await startMemoryNode();
-  const statusBefore = service.status();
   let stateFormat = 4;
-  service.status = () => ({ ...statusBefore, stateFormat });
+  service.hasFeature = (feature) => supports(stateFormat, feature);
   const address = await listen(t, {}, undefined, service);
   const ask = async (route: string, body: object): Promise<Record<string, unknown>> =>
     (await post(address, `/v3/auth/role/${route}`, JSON.stringify(body))).json() as Promise<

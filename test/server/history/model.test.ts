@@ -106,7 +106,7 @@ async function checkReads(run: Run, on: TestNode, state: StateReads): Promise<vo
     (await reads.catch((error: unknown) => void t.like(error, { code: 'revision-compacted' }))) ?? [];
   if (read === undefined) {
     seen.compacted += 1;
-    const isUnknown = indexOfRevision(etcdRevision) < on.node.previousSince && !keepsPrevious;
+    const isUnknown = indexOfRevision(etcdRevision) < on.store.previousSince && !keepsPrevious;
     t.true(isUnknown || etcdRevision < (await readExtent(state)).oldestReadable);
     return;
   }
@@ -142,7 +142,7 @@ async function checkChanges({ t, random, model }: Run, on: TestNode, state: Stat
         [change.key, change.value && textOf(change.value), revision],
         [key, value, indexOfRevision(etcdRevision)],
       );
-      if (revision > on.node.previousSince) t.is(change.replaced && textOf(change.replaced.value), previous);
+      if (revision > on.store.previousSince) t.is(change.replaced && textOf(change.replaced.value), previous);
     }
     query = { after: page.through, n: page.n };
   }

@@ -25,7 +25,7 @@ async function start(options: ClusterOptions = {}) {
   const commit = async (ops: readonly KeyOp[], perTxn = 1000): Promise<number> => {
     for (let from = 0; from < ops.length; from += perTxn)
       await run(leader.service.update({ op: 'txn', checks: [], ops: ops.slice(from, from + perTxn) }));
-    return leader.node.newestChange.revision;
+    return leader.store.newestChange.revision;
   };
   return { ...leader, cluster, run, commit, state: new StateReads(leader.stateStore, leader.node) };
 }
@@ -39,7 +39,7 @@ async function startWithLargeRevision(valueBytes = 1) {
   await commit(KEYS.map((key) => setOf(key, 'v'.repeat(valueBytes))));
   const { revision } = await run(service.update({ op: 'delete-prefix', prefix: 'a/' }));
   await commit([setOf('b', 'v')]);
-  await started.cluster.clock.when(() => started.node.pendingDeletes.length === 0, 'the keys are purged');
+  await started.cluster.clock.when(() => started.store.pendingDeletes.length === 0, 'the keys are purged');
   return { ...started, revision };
 }
 

@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { ListResponse } from '../../../api/types.js';
+import { supports } from '../../../kv/state-format.js';
 import { assertProblem, startNode } from './harness.js';
 
 const KEYS = ['a', 'a/1', 'a/2', 'b', 'é', '😀'];
@@ -98,8 +99,8 @@ test('a cursor carries its revision only once every member can read it', async (
   const { url, service } = await startFilled(t);
   const nextCursor = async (): Promise<string> =>
     Buffer.from((await list(`${url}/kv?limit=1`)).cursor ?? '', 'base64url').toString();
-  service.stateFormat = () => 5;
+  service.hasFeature = (feature) => supports(5, feature);
   t.is(await nextCursor(), '9>a');
-  service.stateFormat = () => 4;
+  service.hasFeature = (feature) => supports(4, feature);
   t.is(await nextCursor(), '>a');
 });

@@ -26,8 +26,8 @@ async function fill(cluster: Cluster, from: number, to: number): Promise<void> {
   }
 }
 
-function balanced({ clock }: Cluster, { node }: TestNode): Promise<unknown> {
-  const isBalanced = (): boolean => node.keyCounts.stretches.every(({ keys }) => keys <= 2 * STRETCH_KEYS);
+function balanced({ clock }: Cluster, { store }: TestNode): Promise<unknown> {
+  const isBalanced = (): boolean => store.keyCounts.stretches.every(({ keys }) => keys <= 2 * STRETCH_KEYS);
   return clock.when(isBalanced, 'the stretches are split');
 }
 
@@ -46,7 +46,7 @@ async function startFilled(options: ClusterOptions = {}) {
 /** @param beforeScan may delay each scan of keys */
 async function count(
   { clock }: Cluster,
-  { node, stateStore }: TestNode,
+  { store, stateStore }: TestNode,
   query: Partial<ListQuery> = {},
   beforeScan: (range: Range) => Promise<unknown> | undefined = () => undefined,
 ) {
@@ -61,7 +61,7 @@ async function count(
       stateStore.scan({ ...range, visit }, (found) => done({ ...found, entries })),
     );
   };
-  const listed = new Reader({ ...stateStore, scan }, clock, node).list({ ...COUNT, ...query });
+  const listed = new Reader({ ...stateStore, scan }, clock, store).list({ ...COUNT, ...query });
   const { count: keys, revision } = await clock.until(listed, 'a count');
   return { keys, revision, isQuick: rowsRead <= 4 * STRETCH_KEYS };
 }
@@ -139,7 +139,7 @@ test('a count is exact at the last revision before the history has got versions'
     cluster.clock.until(leader.node.propose(encodeCommand({ op: 'upgrade', format })), 'an upgrade');
   await upgrade(FIRST_FORMAT.versionRows - 1);
   await fill(cluster, 0, 10);
-  const { revision } = leader.node.newestChange;
+  const { revision } = leader.store.newestChange;
   await upgrade(FIRST_FORMAT.versionRows);
   await fill(cluster, 10, 20);
   // Such a revision may lie within its entry, so the row of that entry is read too.
@@ -149,7 +149,7 @@ test('a count is exact at the last revision before the history has got versions'
 test('the stretches of deleted keys are joined, and their rows go', async (t) => {
   const { cluster, leader } = await startFilled();
   await cluster.clock.until(leader.service.update({ op: 'delete-prefix', prefix: 'p/' }), 'a delete');
-  await cluster.clock.when(() => leader.node.keyCounts.stretches.length === 1, 'one stretch');
+  await cluster.clock.when(() => leader.store.keyCounts.stretches.length === 1, 'one stretch');
   await write(cluster, leader, 'z', 'w');
   t.false(leader.stateDisk.rows.some(([row]) => isStretchRow(row)));
 });

@@ -12,11 +12,13 @@ import { controlMethods } from '../../../server/rpc/methods/control-methods.js';
 import { RpcError } from '../../../server/rpc/connection/errors.js';
 import { KV_METHODS, readProposalOutcomes, wireOutcome } from '../../../server/rpc/methods/kv-wire.js';
 import type { ProposalOutcome } from '../../../server/node/proposals/waiters.js';
+import type { Store, StoreStats } from '../../../store/store.js';
 import { updates } from '../../kv/arbitraries.js';
 import { envelope, rosterOf } from './fixtures.js';
 
 const VALUE_BYTES_MAX = 8;
 const APPLIED: ProposalOutcome = { status: 'applied', index: 1, result: { status: 'set', revision: 1 } };
+const STORE: Partial<Store> = { hasFeature: () => true, stats: () => ({ scanCount: 0 }) as StoreStats };
 const SENT = wireOutcome(APPLIED);
 
 function leader(): {
@@ -34,7 +36,7 @@ function leader(): {
   const methods = controlMethods({
     roster: rosterOf('n1'),
     clock: systemClock,
-    node: () => node as Node,
+    node: () => ({ ...node, store: STORE }) as Node,
     members: () => undefined,
     space: () => ({
       disk: 'roomy',

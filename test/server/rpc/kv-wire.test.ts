@@ -1,5 +1,6 @@
 import test from 'ava';
 import type { CommandResult } from '../../../kv/command.js';
+import { supports } from '../../../kv/state-format.js';
 import { readProposalOutcomes, wireOutcome } from '../../../server/rpc/methods/kv-wire.js';
 import type { ProposalOutcome } from '../../../server/node/proposals/waiters.js';
 
@@ -94,7 +95,9 @@ test('every result of a command is returned unchanged by the leader, whatever sh
     const outcomes = Object.values(RESULTS)
       .filter(({ status }) => format === 5 || !SINCE_FORMAT_5.includes(status))
       .map((result): ProposalOutcome => ({ status: 'applied', index: 1, result }));
-    const sent: unknown = JSON.parse(JSON.stringify(outcomes.map((one) => wireOutcome(one, format))));
+    const sent: unknown = JSON.parse(
+      JSON.stringify(outcomes.map((one) => wireOutcome(one, supports(format, 'encodedResults')))),
+    );
     t.deepEqual(readProposalOutcomes(sent, outcomes.length), outcomes);
   }
 });

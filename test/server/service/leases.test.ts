@@ -5,6 +5,7 @@ import { encodeLockValue } from '../../../api/types/locks.js';
 import type { AccessRule } from '../../../api/types.js';
 import type { LeaseId } from '../../../kv/codec/integers.js';
 import { BYTE_ORDER } from '../../../kv/key-order.js';
+import type { WatchQuery } from '../../../store/changes.js';
 import type { LeasePage, LockPage } from '../../../store/queries.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { restrictTo } from '../access/restrict.js';
@@ -14,7 +15,7 @@ import { Call } from '../../../server/etcd/protocol/call.js';
 import { summarizeByClient, summarizeByKey } from '../../../server/observability/watch-report.js';
 import { searchLocks } from '../../../store/leases/lock-search.js';
 import { StateReads } from '../../../store/reads/state-reads.js';
-import type { ClientService, WatchQuery } from '../../../server/service/service.js';
+import type { ClientService } from '../../../server/service/service.js';
 import { startCluster } from '../cluster.js';
 
 const TTL_MS = 600_000;

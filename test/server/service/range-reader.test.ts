@@ -50,7 +50,7 @@ function openReader(keys: readonly string[], stretchKeys = 2) {
     isStopped: false,
     continuedIndex: 0,
     pendingDeletes: [],
-    whenApplied: () => Promise.resolve(true),
+    host: { whenApplied: () => Promise.resolve(true) },
     now: () => ({ logTimeMs: 0, wallClockOffsetMs: 0 }),
   });
   return { reader, rowsRead: () => rowsRead };

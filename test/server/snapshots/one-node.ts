@@ -12,6 +12,7 @@ import type { MemorySnapshotDisk } from '../../../apps/testing/memory/snapshot-d
 import { memorySnapshotDisk } from '../../../apps/testing/memory/snapshot-directory.js';
 import type { SnapshotStore } from '../../../snapshot/store.js';
 import { Throttle } from '../../../snapshot/transfer/sender.js';
+import { openContent } from '../../../store/snapshots.js';
 import { written } from '../../contracts/state-store.js';
 import { APPLIED, PLAIN, defer, rowsOf, stateOf, storeInMemory } from '../../snapshot/samples.js';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
@@ -84,11 +85,11 @@ export async function oneNode(
   const events = { created: nothing, sending: nothing, sent: nothing, received: nothing, restored: nothing };
   const snapshots = createSnapshots(
     {
-      stateStore: {
+      content: openContent({
         ...stateStore,
         persist: (done) =>
           stateStore.persist(({ index, term }) => done({ index: Math.min(index, node.durableIndex), term })),
-      },
+      }),
       ...(counter && { rows: counter }),
       store,
       codec: PLAIN,

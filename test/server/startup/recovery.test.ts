@@ -5,8 +5,9 @@ import { StorageError } from '../../../persistence/errors.js';
 import type { LogBatch, LogStore, RecoveredLog } from '../../../persistence/log-store.js';
 import { memoryLogDisk, openMemoryLogStore } from '../../../apps/testing/memory/log-store.js';
 import type { LogCheck } from '../../../persistence/log/check-log.js';
-import type { Applied, StateStore } from '../../../persistence/state-store.js';
+import type { Applied } from '../../../persistence/state-store.js';
 import { NOTHING_APPLIED } from '../../../persistence/state-store.js';
+import type { SharedState } from '../../../persistence/state/shared-state.js';
 import { firstBatch } from '../../../server/startup/cluster/first-configuration.js';
 import type { Snapshot } from '../../../raft/entry.js';
 import type { RecoveryInput } from '../../../server/startup/data/recovery.js';
@@ -279,7 +280,7 @@ test("a node's votes are lost with its log or its watermark, unless it has no cl
     clusterId: string | null = 'c1',
     applied = NOTHING_APPLIED,
   ): StorageError | undefined => {
-    const state = { recovered: applied } as StateStore;
+    const state = { recovered: applied } as SharedState;
     const storage = {
       identity: { ...identity, clusterId },
       log: { store: LOG.store, recovered: log },

@@ -6,6 +6,7 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { configuration } from '../../../membership/configuration.js';
 import { createIncarnation } from '../../../persistence/directory/incarnation.js';
+import { SharedState } from '../../../persistence/state/shared-state.js';
 import { deriveConfiguration } from '../../../server/startup/cluster/first-configuration.js';
 import { BUMP_FILE } from '../../../server/startup/data/revision-jump.js';
 import { RESTORE_FILE, openBackup, restoreBackup } from '../../../server/startup/data/restore-backup.js';
@@ -44,7 +45,7 @@ async function restoreAt(
   t.teardown(() => backup.handle.close());
   const defer = (task: () => void): void => void setImmediate(task);
   const log = openMemoryLogStore({ disk: memoryLogDisk(), tailBytesMax: 65_536, defer });
-  const state = openMemoryStateStore({ disk: memoryStateDisk(), defer });
+  const state = new SharedState(openMemoryStateStore({ disk: memoryStateDisk(), defer }));
   return (await restoreBackup(backup, members, { log, state })).applied.index;
 }
 

@@ -6,9 +6,9 @@
 import { lastEtcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import { invariant } from '../../../raft/invariant.js';
 import { ServiceError } from '../../../api/service-error.js';
-import type { ChangeEvent, Watch, WatchPosition, WatchQuery } from '../../../server/service/service.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
+import type { ChangeEvent, Watch, WatchPosition, WatchQuery } from '../../../store/changes.js';
 import type { Change } from './model.js';
 import { BULK, checkSame, describeWrite, pickKey, pickRevision, type HistoryParts } from './parts.js';
 

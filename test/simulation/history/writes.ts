@@ -8,6 +8,7 @@ import { invariant } from '../../../raft/invariant.js';
 import type { StoreService } from '../../../server/service/store-service.js';
 import type { Host } from '../../../apps/testing/cluster/host.js';
 import { BLOB_VALUE_BYTES } from '../../../apps/testing/cluster/settings.js';
+import type { NodeStore } from '../../../store/node-store.js';
 import { BULK, COUNTER, KEYS, bulkKey, pickKey, pickRevision, type HistoryParts } from './parts.js';
 import { readCurrentKeys, readCurrentPage, readPastKeys } from './reads.js';
 import { WatchClient } from './watches.js';
@@ -120,7 +121,7 @@ export class Writes {
     cluster.world.after(PENDING_POLL_MS, () => this.#disturbPurges(polls - 1));
     if (model.earlyPurges > 0) reached('write into a pending delete');
     const host = random.pick(cluster.hostList);
-    const pending = host.node?.pendingDeletes[0];
+    const pending = (host.node?.store as NodeStore | undefined)?.pendingDeletes[0];
     if (!host.isUp || pending === undefined) return;
     const key = bulkKey(random.integer(0, BULK.keys));
     const before = pending.revision - 1;

@@ -114,14 +114,14 @@ const LARGE_ENTRY_MUTANTS: readonly Mutant[] = [
     name: 'read-dated-before-a-large-delete',
     file: 'store/reads/reader.js',
     breaks: 'a read that has waited for a large entry names the revision after it',
-    original: ' || this.#node.continuedIndex > revision',
+    original: ' || this.store.continuedIndex > revision',
     replacement: '',
   },
   {
     name: 'page-dated-before-a-large-delete',
     file: 'store/reads/range-reader.js',
     breaks: 'a page that has waited for a large entry names the etcd revision after it',
-    original: 'this.#node.continuedIndex > appliedIndex',
+    original: 'this.#store.continuedIndex > appliedIndex',
     replacement: 'false',
   },
 ];
@@ -197,8 +197,8 @@ const WATCH_MUTANTS: readonly Mutant[] = [
     name: 'large-delete-not-watched',
     file: 'store/apply/applier.js',
     breaks: 'the watches that a large entry concerns get a gap',
-    original: 'this.listener?.skipped(changedKeys);',
-    replacement: 'this.listener?.applied([]);',
+    original: 'listener.skipped(changedKeys);',
+    replacement: 'listener.applied([]);',
   },
   {
     name: 'watch-skips-what-is-pruned',

@@ -12,7 +12,7 @@ const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'enabling-revokes-nothing',
-    file: 'kv/auth.js',
+    file: 'kv/commands/auth.js',
     breaks: 'enabling authentication is a change of rights',
     original: "kind !== 'user' || ifRevision !== 0",
     replacement: 'ifRevision !== 0',

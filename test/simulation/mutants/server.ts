@@ -30,9 +30,9 @@ const LOOP_MUTANTS: readonly Mutant[] = [
     file: 'store/apply/applier.js',
     breaks: 'a write is answered, and visible to reads, once it is in the store',
     original:
-      'this.#store.write(this.#countBatch(set, applied), () => {\n            this.#applied = applied;',
+      'this.#state.write(this.#countBatch(set, applied), () => {\n            this.#applied = applied;',
     replacement:
-      'this.#applied = applied;\n        this.#store.write(this.#countBatch(set, applied), () => {',
+      'this.#applied = applied;\n        this.#state.write(this.#countBatch(set, applied), () => {',
   },
   {
     name: 'applied-index-not-atomic',

@@ -37,8 +37,8 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     name: 'compaction-beyond-the-durable-state',
     file: 'server/snapshots/snapshot-creator.js',
     breaks: 'the log is only compacted up to what the state holds durably',
-    original: 'await new Promise((resolve) => this.#parts.stateStore.persist(resolve));',
-    replacement: '{ index: Infinity };',
+    original: '= await this.#parts.content.persist();',
+    replacement: '= { index: Infinity };',
   },
   {
     name: 'applied-index-not-in-the-snapshot',

@@ -1,6 +1,6 @@
 /** Creates users, takes their rights away again, and at some point enables authentication. */
 
-import type { AuthCommand, AuthResult } from '../../../kv/auth.js';
+import type { AuthCommand, AuthResult } from '../../../kv/commands/auth.js';
 import { encodeRecord, type UserRecord } from '../../../server/access/records.js';
 import { REQUIRED_SETTING } from '../../../server/access/users.js';
 import { digestOf } from '../../../server/common/bearer.js';

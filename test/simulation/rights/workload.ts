@@ -178,7 +178,7 @@ export class RightsWorkload {
     this.#checks.set(process, admit);
     attempt.disk = host.disk.incarnation;
     attempt.wasKnown = caller.token === undefined ? !users.isRequired : users.users.has(caller.name);
-    const isOrdered = service.stateFormat() > UNCHECKED_FORMAT;
+    const isOrdered = service.hasFeature('authRevision');
     const headers = caller.token === undefined ? {} : { authorization: `Bearer ${caller.token}` };
     let answer: Answer<number>;
     try {

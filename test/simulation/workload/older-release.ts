@@ -14,7 +14,7 @@ export function upgradeAsOlderRelease(
   then: () => void,
 ): void {
   const service = cluster.leader()?.service;
-  if (service !== undefined && service.stateFormat() >= format) then();
+  if (service !== undefined && (cluster.leader()?.node?.stateFormat ?? 0) >= format) then();
   else if (!isStopped()) {
     if (cluster.hostList.some(({ knownFormat }) => knownFormat === format))
       service?.maintain({ op: 'upgrade', format }).catch(faultOf);

@@ -5,7 +5,6 @@
 
 import type { Consistency } from '../../../../api/types.js';
 import type { KeyRange } from '../../../../kv/key-order.js';
-import { isBlob } from '../../../../kv/keys/records.js';
 import { inTurnIfLarge } from '../../../http/turns.js';
 import type { ListQuery, Moment, StoredEntry } from '../../../../store/queries.js';
 import { ServiceError } from '../../../../api/service-error.js';
@@ -184,12 +183,14 @@ function encodePage(page: readonly StoredEntry[], request: RangeRequest): Uint8A
   return inTurnIfLarge(work, () => encode('RangeResponse', { kvs }));
 }
 
+const COPIED_BYTES_MAX = 2048;
+
 /**
  * A value from the engine has memory of its own, with a finalizer. Freeing many thousands of them
  * at once holds the event loop, whereas short copies share their memory.
  */
 function copyEntry(entry: StoredEntry): StoredEntry {
-  return isBlob(entry.value.length) ? entry : { ...entry, value: Buffer.from(entry.value) };
+  return entry.value.length > COPIED_BYTES_MAX ? entry : { ...entry, value: Buffer.from(entry.value) };
 }
 
 function sumBytes(entries: readonly StoredEntry[]): number {

@@ -3,7 +3,6 @@
 import { isUtf8 } from 'node:buffer';
 import { LIST_LIMIT_MAX, keyError } from '../../../../api/limits.js';
 import type { ListResponse } from '../../../../api/types.js';
-import { supports } from '../../../../kv/state-format.js';
 import type { ListQuery } from '../../../../store/queries.js';
 import { answerBody, answerValues, wireEntry, wireMetadata } from '../../answer.js';
 import { badField } from '../../errors.js';
@@ -50,7 +49,7 @@ export const listRoute = route('list', {
       query,
       consistency,
     );
-    const carried = supports(service.stateFormat(), 'cursorRevision') ? revision : undefined;
+    const carried = service.hasFeature('cursorRevision') ? revision : undefined;
     const previews =
       previewBytes === undefined
         ? undefined

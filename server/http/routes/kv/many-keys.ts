@@ -1,7 +1,6 @@
 /** `DELETE /kv?prefix=`, `POST /txn` and `/sessions`. */
 
 import { batchBodyBytesMax } from '../../../../api/limits.js';
-import { keyOrderOf } from '../../../../kv/state-format.js';
 import { ServiceError } from '../../../../api/service-error.js';
 import { answerValues } from '../../answer.js';
 import { badField } from '../../errors.js';
@@ -38,7 +37,7 @@ export const manyKeysRoutes = [
       const session = sessionOf(ctx.req.headers);
       const body = await readJson(ctx, batchBodyBytesMax(valueBytesMax));
       const queue = ctx.state.inTurn ?? inTurn;
-      const order = keyOrderOf(options.service.stateFormat());
+      const order = options.service.keyOrder();
       const txn = await queue(() => parseTxn(body, { valueBytesMax, order }));
       const result = await ctx.state.service.update({ ...txn.command, ...session });
       if ('revision' in result) ctx.state.revision = result.revision;

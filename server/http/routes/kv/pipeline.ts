@@ -3,7 +3,6 @@
 import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { BinaryWriter, RESULT_KINDS } from '../../../../api/pipeline-codec.js';
 import { HEADERS, type PipelineOpResponse } from '../../../../api/types.js';
-import { keyOrderOf } from '../../../../kv/state-format.js';
 import { returnedBytes } from '../../../service/pipeline.js';
 import { FailedKeys, orderKeysOf } from '../../../service/pipeline-order.js';
 import { ServiceError } from '../../../../api/service-error.js';
@@ -55,7 +54,7 @@ export const pipelineRoute = route('pipeline', {
     const isBinary = isOctetStream(req);
     const body = await readBody(req, batchBodyBytesMax(valueBytesMax));
     const parse = isBinary ? binaryOps : jsonOps;
-    const order = keyOrderOf(service.stateFormat());
+    const order = service.keyOrder();
     const ops = await inTurnIfLarge(body.length, () => parse(body, { valueBytesMax, order }), state.inTurn);
     const opsOrErrors = await inTurnIfLarge(body.length, () => checkAll(ops), state.inTurn);
     const valid = opsOrErrors

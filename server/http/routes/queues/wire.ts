@@ -6,7 +6,7 @@ import { invariant } from '../../../../kv/invariant.js';
 import type { ClaimResult, JobOpResult } from '../../../../kv/queues/command.js';
 import { decodeJob, type JobRecord, type ScheduleRecord } from '../../../../kv/queues/records.js';
 import type { StepRecord } from '../../../../kv/queues/step-records.js';
-import type { FoundJob, JobWithFailures } from '../../../service/queues/types.js';
+import type { FoundJob, JobWithFailures } from '../../../../store/queries.js';
 import { wireValue } from '../../answer.js';
 
 type Defined<T> = { [Name in keyof T]: Exclude<T[Name], undefined> };

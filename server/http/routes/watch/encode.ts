@@ -2,7 +2,8 @@
 
 import type { WatchCutOff, WatchEvent } from '../../../../api/types.js';
 import { progressComment, SWITCH_EVENT } from '../../../../api/watch-stream.js';
-import type { ChangeEvent, WatchItem } from '../../../service/service.js';
+import type { ChangeEvent } from '../../../../store/changes.js';
+import type { WatchItem } from '../../../service/service.js';
 import { wireEntry, wireValue } from '../../answer.js';
 import { inTurn, isLarge, jsonInTurns } from '../../turns.js';
 

@@ -9,7 +9,7 @@ import { decodeJob, decodeStoredJob } from '../../../../kv/queues/records.js';
 import type { EntryChanges } from '../../../../kv/working-set.js';
 import type { Clock } from '../../../common/ports.js';
 import { hasLostLeader } from '../../../members/announce-address.js';
-import type { ChangeListener } from '../../../../store/apply/change-listener.js';
+import type { ChangeListener } from '../../../../store/changes.js';
 import type { Node } from '../../../node/node.js';
 import { noLeader } from '../../leadership.js';
 import { ServiceError, shuttingDown } from '../../../../api/service-error.js';
@@ -26,7 +26,7 @@ export const JOB_WAITERS_MAX = 200_000;
 const SWEEP_EVERY_MS = 1000;
 
 export interface PollsParts {
-  readonly node: Pick<Node, 'state' | 'pendingDeletes'>;
+  readonly node: Pick<Node, 'state'>;
   readonly clock: Clock;
   readonly source: QueueSource;
 }
@@ -42,7 +42,7 @@ export class Polls implements ChangeListener {
   readonly #polls = new Map<string | symbol, Poll>();
   readonly #itemsByClient = new Map<string, number>();
   #items = 0;
-  #newestDelete = 0;
+  #epoch = 0;
   #cancelSweep: (() => void) | undefined;
   #isStopped = false;
 
@@ -91,11 +91,9 @@ export class Polls implements ChangeListener {
 
   applied(entries: readonly EntryChanges[]): void {
     if (this.#queues.size === 0) return;
-    const { node } = this.#parts;
-    // A large delete does not list its keys.
-    const newestDelete = Math.max(0, ...node.pendingDeletes.map(({ revision }) => revision));
-    if (newestDelete !== this.#newestDelete) this.skipped();
-    this.#newestDelete = newestDelete;
+    const epoch = this.#parts.source.epoch();
+    if (epoch !== this.#epoch) this.skipped();
+    this.#epoch = epoch;
     for (const { revision, changes } of entries)
       for (const { key, value } of changes) {
         if (!key.includes('queues/')) continue;

@@ -6,6 +6,7 @@
 
 import { JOBS_MAX } from '../../../../api/queues.js';
 import type { QueueUpdate } from '../../../../api/types.js';
+import type { QueueReads } from '../../../../store/store.js';
 import type { Clock } from '../../../common/ports.js';
 import type { Interest } from '../types.js';
 
@@ -14,24 +15,8 @@ const HEAD_START_MS = 250;
 /** For this long, later polls rely on the last count of a queue that has not changed. */
 const RECOUNT_MS = 10_000;
 
-export interface Supply {
-  /** The jobs that can be claimed now, within the limits of the queue. */
-  readonly count: number;
-  /** Its rate allows more after this time. */
-  readonly growsInMs?: number | undefined;
-}
-
-export interface JobProgress {
-  /** While it is active. */
-  readonly claim?: number | undefined;
-  readonly hasEnded: boolean;
-}
-
 /** Reads the state of this node. */
-export interface QueueSource {
-  readSupply(queue: string): Promise<Supply>;
-  readProgress(queue: string, ids: readonly string[]): Promise<readonly JobProgress[]>;
-}
+export type QueueSource = Pick<QueueReads, 'supply' | 'progress' | 'epoch'>;
 
 /** The part of a poll that concerns one queue. */
 export interface Waiter {
@@ -146,7 +131,7 @@ export class QueueWaiters {
     this.#changedJobs.clear();
     // Before the read: a waiter that comes later may know of a claim that the read does not show.
     const waiters = new Set(ids.flatMap((id) => [...(this.#byJob.get(id) ?? [])]));
-    const found = await this.#source.readProgress(this.#key, ids);
+    const found = await this.#source.progress(this.#key, ids);
     const jobs = new Map(ids.map((id, at) => [id, found[at]]));
     for (const { interest, report } of waiters) {
       const { claims = [], results = [] } = interest;
@@ -160,7 +145,7 @@ export class QueueWaiters {
   async #recount(): Promise<void> {
     this.#recountAtMs = this.#clock.nowMs() + RECOUNT_MS;
     const claims = this.#claims;
-    const { count, growsInMs = Infinity } = await this.#source.readSupply(this.#key);
+    const { count, growsInMs = Infinity } = await this.#source.supply(this.#key);
     // The read may have missed claims that came meanwhile. Another read follows them.
     this.#count = Math.max(0, count - (this.#claims - claims));
     this.#reserved = Math.min(this.#reserved, count);

@@ -7,11 +7,11 @@ import type { Command } from '../../../../kv/command.js';
 import { STATE_FORMAT } from '../../../../kv/state-format.js';
 import { BufferedStateStore } from '../../../../persistence/state/cache/buffered-state-store.js';
 import { memoryStateDisk, openMemoryStateStore } from '../../../../apps/testing/memory/state-store.js';
-import { withGate } from '../../../../persistence/state/gate.js';
-import { NOTHING_APPLIED, type StateBatch, type StateStore } from '../../../../persistence/state-store.js';
+import { NOTHING_APPLIED, type StateBatch } from '../../../../persistence/state-store.js';
+import { SharedState } from '../../../../persistence/state/shared-state.js';
 import type { Entry } from '../../../../raft/entry.js';
-import type { AppliedEntry } from '../../../../store/apply/applier.js';
-import { Applier } from '../../../../store/apply/applier.js';
+import { Applier, type GatedState } from '../../../../store/apply/applier.js';
+import type { AppliedEntry } from '../../../../store/store.js';
 
 interface Setup {
   readonly applier: Applier;
@@ -34,10 +34,10 @@ async function openApplier(): Promise<Setup> {
     cacheBytes: 1024 ** 2,
     isLikelyRead: () => true,
   });
-  const { store: gated, gate: stateGate } = withGate(store);
+  const gated: GatedState = new SharedState(store);
   const fetches: Setup['fetches'] = [];
   const writes: StateBatch[] = [];
-  const stateStore: StateStore = {
+  const stateStore: GatedState = {
     ...gated,
     getMany(rows, done) {
       fetches.push(rows);
@@ -48,11 +48,10 @@ async function openApplier(): Promise<Setup> {
       gated.write(batch, done);
     },
   };
-  const applier = new Applier(
-    { stateStore, stateGate, clock: { soon: setImmediate } },
-    NOTHING_APPLIED,
-    (index) => failures.push(index),
-  );
+  const applier = new Applier(stateStore, NOTHING_APPLIED, {
+    clock: { soon: setImmediate },
+    applyFailed: (index) => void failures.push(index),
+  });
   await new Promise<void>((done) => applier.open(done));
   return { applier, failures, fetches, writes };
 }

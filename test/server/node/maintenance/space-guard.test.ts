@@ -5,6 +5,7 @@ import type { Node } from '../../../../server/node/node.js';
 import type { SpaceGuardOptions } from '../../../../server/node/maintenance/space-guard.js';
 import { SpaceGuard } from '../../../../server/node/maintenance/space-guard.js';
 import { fitsDisk } from '../../../../server/node/proposals/quota-ledger.js';
+import { openMetadata } from '../../../../store/reads/metadata.js';
 
 interface Disk {
   dataBytes: number;
@@ -50,13 +51,17 @@ async function guardOf(
       state: { log: { lastIndex: 3 } } as unknown as Node['state'],
       whenApplied: () => Promise.resolve(disk.isApplied),
     },
-    store: {
-      getMany(keys, done) {
-        if (disk.isStopped) throw new Error('the store is closed');
-        const found = keys.map((key) => (key === DATA_BYTES_ROW ? encodeCount(disk.dataBytes) : undefined));
-        setImmediate(() => done(found));
+    metadata: openMetadata(
+      {
+        scan: () => undefined,
+        getMany(keys, done) {
+          if (disk.isStopped) throw new Error('the store is closed');
+          const found = keys.map((key) => (key === DATA_BYTES_ROW ? encodeCount(disk.dataBytes) : undefined));
+          setImmediate(() => done(found));
+        },
       },
-    },
+      { isStopped: false },
+    ),
     limits,
     diskFreeBytes: () => disk.free(),
     unknown: (error) => void disk.unknown.push(error),

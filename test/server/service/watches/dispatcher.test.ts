@@ -2,8 +2,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../../../server/node/scheduler.js';
-import type { ChangeEvent } from '../../../../server/service/service.js';
 import { iterateWatch } from '../../../../server/service/watch-items.js';
+import type { ChangeEvent } from '../../../../store/changes.js';
 import { virtualClock } from '../../virtual-clock.js';
 import { ModelNode, stateOf } from './model-node.js';
 

@@ -1,12 +1,13 @@
-/** A node as a dispatcher sees it, whose state is a plain list of all events. */
+/** A store and its host as a dispatcher sees them, whose state is a plain list of all events. */
 
 import { encodeKey, type KeyRange } from '../../../../kv/key-order.js';
 import { blobRowOf, decodeHeader, encodeRecord } from '../../../../kv/keys/records.js';
 import type { Row } from '../../../../kv/rows.js';
 import type { EntryChanges, KeyChange } from '../../../../kv/working-set.js';
 import type { RaftState } from '../../../../raft/state.js';
-import type { ChangeEvent } from '../../../../server/service/service.js';
-import { Dispatcher, type WatchLimits } from '../../../../store/watches/dispatcher.js';
+import { hasLostLeader } from '../../../../server/members/announce-address.js';
+import type { ChangeEvent, WatchLimits } from '../../../../store/changes.js';
+import { Dispatcher } from '../../../../store/watches/dispatcher.js';
 import type { EventPage, PageRequest } from '../../../../store/watches/event-store.js';
 import { includes } from '../../../../store/watches/watch-index.js';
 
@@ -16,7 +17,7 @@ export type Write = readonly [key: string, value?: string];
 export class ModelNode {
   appliedIndex = 0;
   isStopped = false;
-  readonly isAbandoned = false;
+  readonly host = this;
   readonly stateFormat = 5;
   readonly pendingDeletes = [];
   newestChange = { revision: 0, commandIndex: 0 };
@@ -40,12 +41,17 @@ export class ModelNode {
 
   constructor(limits: Partial<WatchLimits> = {}) {
     this.dispatcher = new Dispatcher({
-      node: this,
+      store: this,
       limits: { max: 100_000, maxPerClient: 100_000, ...limits },
       readPage: (request) => this.#read(() => this.#page(request)),
       readBlobs: (records) => this.#read(() => this.#blobs(records)),
     });
+    this.dispatcher.start();
   }
+
+  readonly isAbandoned = (): boolean => false;
+  readonly isCutOff = (): boolean => hasLostLeader(this);
+  readonly awaitsSnapshot = (): boolean => this.#isInstalling;
 
   schedule(_intervalMs: number, task: () => unknown): () => void {
     this.tick = task;
@@ -75,7 +81,6 @@ export class ModelNode {
   /** While a snapshot is installed, the history looks empty. */
   setInstalling(isInstalling: boolean): void {
     this.#isInstalling = isInstalling;
-    this.state = { ...this.state, pendingSnapshot: isInstalling ? {} : undefined } as RaftState;
   }
 
   #applyEntry(writes: readonly Write[]): EntryChanges {

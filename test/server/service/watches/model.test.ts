@@ -11,7 +11,7 @@ import type {
   WatchPosition,
   WatchQuery,
   WatchedKeys,
-} from '../../../../server/service/service.js';
+} from '../../../../store/changes.js';
 import { WatchIndex } from '../../../../store/watches/watch-index.js';
 import { Random } from '../../../../apps/testing/random.js';
 import { ModelNode, type Write } from './model-node.js';
@@ -75,7 +75,7 @@ class Run {
     const { node } = this;
     const random = this.#random;
     const entries = (keys = KEYS) => Array.from({ length: random.integer(1, 3) }, () => this.#writes(keys));
-    if (node.state.pendingSnapshot !== undefined) {
+    if (node.awaitsSnapshot()) {
       if (random.chance(0.7)) return;
       node.skip({}, ...entries());
       node.setInstalling(false);
@@ -175,7 +175,7 @@ test('a watch has read exactly the events up to its position, whatever happens m
   for (let seed = 1; seed <= 20; seed += 1) {
     const run = new Run(seed);
     const { node } = run;
-    for (let step = 0; step < 150 || node.state.pendingSnapshot !== undefined; step += 1) {
+    for (let step = 0; step < 150 || node.awaitsSnapshot(); step += 1) {
       run.change();
       await run.consume(false);
     }

@@ -1,0 +1,122 @@
+/** How others follow the changes of a store: by a listener, or by a watch. */
+
+import { ServiceError } from '../api/service-error.js';
+import type { KeyRange } from '../kv/key-order.js';
+import type { EntryChanges, KeyChange } from '../kv/working-set.js';
+import type { KeyVersion, StoredEntry } from './queries.js';
+import { versionOfRecord } from './reads/entries.js';
+
+/**
+ * Learns of every change of a key. Whenever the applied index moves, the applier calls `applied` or
+ * `skipped` before anybody else can see the new index.
+ */
+export interface ChangeListener {
+  /** Whether somebody waits for changes, so that a follower does not defer applying them. */
+  readonly isWaiting: boolean;
+  /** All changes since the last call, in order. */
+  applied(entries: readonly EntryChanges[]): void;
+  /** Keys of this range may have changed, by a snapshot or by an entry with too many changes. */
+  skipped(range: KeyRange): void;
+  stopped(): void;
+}
+
+/** An empty prefix matches every key. */
+export type WatchedKeys =
+  | { readonly key: string }
+  | { readonly prefix: string }
+  | { readonly range: KeyRange };
+
+export type WatchQuery = WatchedKeys & {
+  /** Events include the previous value if it is known, as it always is from state format 5 on. */
+  readonly previous?: boolean;
+  /** Deletions may be left out, so that it never waits for the purges of a large one. */
+  readonly needsOnlyPuts?: boolean;
+  /** Events of other keys are left out. */
+  readonly isVisible?: (key: string) => boolean;
+  /** It must not be compacted; earlier events may be left out. */
+  readonly startEtcdRevision?: number;
+  /** Whose share of the node's watches it takes (`watch.maxPerClient`). */
+  readonly client?: string;
+  /** Who has opened it, for `GET /cluster/watches`. */
+  readonly by?: { readonly client?: string | undefined; readonly remote?: string | undefined };
+};
+
+export interface WatchChange extends KeyChange {
+  /** The previous entry, if it was requested and is known; absent if the key was new. */
+  readonly replaced?: StoredEntry;
+}
+
+/** Number `n` of the `of` changes of one entry, from 1. All watches of its key share the object. */
+export interface ChangeEvent {
+  readonly type: 'event';
+  readonly change: WatchChange;
+  readonly revision: number;
+  readonly n: number;
+  readonly of: number;
+}
+
+/** After all events up to the revision `seen`, and after the first `n` changes of the next one. */
+export interface WatchPosition {
+  readonly seen: number;
+  readonly n?: number;
+}
+
+/** The end of a watch. Later changes must be requested again, from `oldest` on if some are lost. */
+export interface CutOff extends WatchPosition {
+  readonly type: 'cut-off';
+  readonly why: 'revision-compacted' | 'shutting-down' | 'no-leader';
+  readonly oldest?: number;
+  readonly oldestEtcdRevision?: number;
+}
+
+/** An open watch. It must be closed, unless it was cut off. */
+export interface Watch {
+  /** The etcd revision of the newest change when it opened. */
+  readonly etcdRevision: number;
+  /** How far it has been read. */
+  readonly position: WatchPosition;
+  /** False if it has returned all changes that this node has applied. */
+  readonly isReadable: boolean;
+  /** Called when it becomes readable, possibly by the applier: only schedule the read. */
+  onReadable: (() => void) | undefined;
+  /** Some of the next events, possibly none, up to the revision `through`. One call at a time. */
+  read(through?: number): Promise<readonly ChangeEvent[] | CutOff>;
+  close(): void;
+}
+
+export interface WatchLimits {
+  readonly max: number;
+  readonly maxPerClient: number;
+  readonly backlogBytesMax?: number;
+}
+
+export interface WatchStats {
+  readonly watches: number;
+  /** Those of them that read the history. */
+  readonly lagging: number;
+  readonly backlogBytes: number;
+  /** Since the start: events that watches have read, and queues that they have lost. */
+  readonly events: number;
+  readonly evictions: number;
+}
+
+/** The history begins after the start of a watch. */
+export class CompactedError extends ServiceError {
+  readonly oldestEtcdRevision: number;
+
+  constructor(oldestRevision: number, oldestEtcdRevision: number) {
+    const message = `changes are kept from revision ${oldestRevision} on; read the keys again and watch from there`;
+    super('revision-compacted', message, { oldestRevision });
+    this.oldestEtcdRevision = oldestEtcdRevision;
+  }
+}
+
+/** The newest revision that must exist for a consumer to be at this position. */
+export function lastRevisionSeen({ seen, n = 0 }: WatchPosition): number {
+  return n > 0 ? seen + 1 : seen;
+}
+
+/** The version that a put has written; undefined in state format 1. */
+export function versionOfEvent({ revision, change: { record } }: ChangeEvent): KeyVersion | undefined {
+  return record && versionOfRecord(revision, record);
+}

@@ -1,0 +1,41 @@
+/** What a store needs of its node. It knows nothing else of consensus, and has no timers. */
+
+import type { Command } from '../kv/command.js';
+import type { Index } from '../raft/entry.js';
+
+export interface StoreHost {
+  readonly clock: {
+    nowMs(): number;
+    soon(task: () => void): void;
+    after(delayMs: number, task: () => void): unknown;
+  };
+  logTimeMs(): number;
+  readTimeOfDay(): Promise<number>;
+  /** Undefined if `Store.now` has the time of day. Otherwise it resolves once it may have it. */
+  updateTimeOfDay(): Promise<unknown> | undefined;
+  /** False once the node has stopped. */
+  isLeader(): boolean;
+  /** Whether the node has heard of no leader for a long time. */
+  isCutOff(): boolean;
+  /** Whether the node waits for nothing any more, since it stops or was removed. */
+  isAbandoned(): boolean;
+  /** Whether a snapshot has yet to replace the content of the store. */
+  awaitsSnapshot(): boolean;
+  /** On the leader. Resolves with whether the command was applied. */
+  readonly propose: (command: Command) => Promise<boolean>;
+  whenApplied(index: Index, timeoutMs: number): Promise<boolean>;
+  /** Runs the task after changes, at most once per interval. The result removes it. */
+  schedule(intervalMs: number, task: Task): () => void;
+  wakeTasks(): void;
+  /** Gets the errors of applying the entries up to `index`, before they end the process. */
+  applyFailed(index: Index, error: unknown): void;
+}
+
+/** Returns for how many milliseconds it has nothing to do, unless the node changes. */
+export type Task = () => number | Promise<number>;
+
+/** The task runs again after its interval. */
+export const NEXT_INTERVAL = 0;
+
+/** The task has no deadline. */
+export const UNTIL_CHANGE = Infinity;

@@ -1,0 +1,183 @@
+/** Puts the store of a node (`store.ts`) together from its applier, its readers and its watches. */
+
+import { isReadOnly } from '../kv/compare-txn/command.js';
+import type { KeyOrder } from '../kv/key-order.js';
+import { timeOfDayMs, type ClusterTime } from '../kv/keys/deadlines.js';
+import { etcdRevisionOf, type CommandPosition } from '../kv/keys/etcd-revision.js';
+import { countKeysLeft, type PendingDelete } from '../kv/large-entries/pending-deletes.js';
+import { keyOrderOf, supports } from '../kv/state-format.js';
+import type { Applied } from '../persistence/state-store.js';
+import type { SharedState } from '../persistence/state/shared-state.js';
+import type { Index } from '../raft/entry.js';
+import { Applier } from './apply/applier.js';
+import type { WatchLimits } from './changes.js';
+import { balanceStretches } from './counts/balancer.js';
+import type { KeyCounts } from './counts/key-counts.js';
+import { readKeyHistory } from './history/key-history.js';
+import { readExtent, readPast } from './history/past-reads.js';
+import { waitForPruning } from './history/pruning.js';
+import type { StoreHost } from './host.js';
+import type { StoreInternals } from './internals.js';
+import { readLeasePage } from './leases/lease-page.js';
+import { readLease, readLeases } from './leases/leases.js';
+import { readLockPage } from './leases/lock-page.js';
+import { maintainOlderFormat } from './maintenance/older-formats.js';
+import { pruneHistory } from './maintenance/pruner.js';
+import { purgeDeletes, sweep } from './maintenance/sweeper.js';
+import { readJob, readJobPage, readProgress, readSteps } from './queues/jobs.js';
+import { findNextScheduleAt, forEachSchedule } from './queues/schedules.js';
+import { readMinutes, readQueuePage, readStats, readSupply } from './queues/stats.js';
+import { openMetadata } from './reads/metadata.js';
+import { readTxn } from './reads/read-txn.js';
+import { Reader } from './reads/reader.js';
+import { readCount, readQuotas } from './reads/recount.js';
+import type { StoreMetadata, Store, StoreStats } from './store.js';
+import { Dispatcher } from './watches/dispatcher.js';
+import { readEventPage } from './watches/event-store.js';
+
+export class NodeStore implements Store, StoreInternals {
+  readonly host: StoreHost;
+  readonly watches: Dispatcher;
+  readonly metadata: StoreMetadata;
+  readonly keyCounts: KeyCounts;
+  readonly #state: SharedState;
+  readonly #applier: Applier;
+  readonly #reader: Reader;
+
+  /** @param applied the position up to which `state` is applied */
+  constructor(state: SharedState, applied: Applied, host: StoreHost, limits: WatchLimits) {
+    this.host = host;
+    this.#state = state;
+    this.#applier = new Applier(state, applied, host);
+    this.#reader = new Reader(state, host.clock, this);
+    this.keyCounts = this.#applier.keyCounts;
+    this.metadata = openMetadata(state, this);
+    this.watches = new Dispatcher({
+      store: this,
+      limits,
+      readPage: (request) => readEventPage(this.#reader.state, request),
+      readBlobs: (records) => this.#reader.state.blobs(records),
+    });
+    this.listen(this.watches);
+  }
+
+  open(done: () => void): void {
+    this.watches.start();
+    this.#applier.open(done);
+  }
+
+  readonly apply: Store['apply'] = (entries, done) => this.#applier.apply(entries, done);
+  readonly reopen: Store['reopen'] = (applied, done) => this.#applier.reopen(applied, done);
+  readonly stop: Store['stop'] = () => this.#applier.stop();
+
+  readonly get: Store['get'] = (keys, expire) => this.#reader.get(keys, expire);
+  readonly getAt: Store['getAt'] = (keys, at) => readPast(this.#reader, keys, at);
+  readonly list: Store['list'] = (query, expire) => this.#reader.list(query, expire);
+  readonly canRead: Store['canRead'] = (txn) => this.hasFeature('largeReads') && isReadOnly(txn);
+  readonly readTxn: Store['readTxn'] = (txn, isStale) => readTxn(this.#reader, txn, isStale);
+  readonly watch: Store['watch'] = (query, from) => this.watches.open(query, from);
+  readonly listen: Store['listen'] = (listener) => void this.#applier.listeners.push(listener);
+  readonly timeOfDayMs: Store['timeOfDayMs'] = () => timeOfDayMs(this.now());
+  readonly hasFeature: Store['hasFeature'] = (feature) => supports(this.stateFormat, feature);
+
+  readonly history: Store['history'] = {
+    ofKey: (query) => readKeyHistory(this.#reader.state, query),
+    extent: () => readExtent(this.#reader.state),
+    whenPruned: (...args) => waitForPruning(this.#reader.state, this.host.clock, ...args),
+  };
+
+  readonly leases: Store['leases'] = {
+    get: (id, probed) => readLease(this.#reader, id, probed),
+    all: (isVisible) => readLeases(this.#reader, isVisible),
+    page: (query) => readLeasePage(this.#reader.state, this, query),
+    lockPage: (query) => readLockPage(this.#reader.state, this, query),
+  };
+
+  readonly quotas: Store['quotas'] = {
+    all: () => readQuotas(this.#reader.state),
+    recount: (commands, revision) => readCount(this.#state, this.stateFormat, commands, revision),
+  };
+
+  readonly queues: Store['queues'] = {
+    stats: (queue) => readStats(this.#reader, this.host, queue),
+    page: (query) => readQueuePage(this.#reader, this.host, query),
+    minutes: (queue) => readMinutes(this.#reader, this.host, queue),
+    supply: (queue) => readSupply(this.#reader, queue),
+    job: (query) => readJob(this.#reader, query),
+    jobPage: (query) => readJobPage(this.#reader, query),
+    steps: (query) => readSteps(this.#reader, query),
+    progress: (queue, ids) => readProgress(this.#reader, queue, ids),
+    epoch: () => Math.max(0, ...this.pendingDeletes.map(({ revision }) => revision)),
+    nextScheduleAt: (fromMs) => findNextScheduleAt(this.#reader.state, fromMs),
+    forEachSchedule: (...args) => forEachSchedule(this.#reader.state, ...args),
+  };
+
+  readonly maintenance: Store['maintenance'] = {
+    sweep: (sessionsEveryMs) => sweep(this, this.#state, sessionsEveryMs),
+    purge: (rowsMax) => purgeDeletes(this, rowsMax),
+    prune: (retention) => pruneHistory(this, this.#state, retention),
+    balance: (stretchKeys) => balanceStretches(this, this.#state, stretchKeys),
+    trimOlderHistory: (options) => maintainOlderFormat(this, this.#state, options),
+  };
+
+  now(): ClusterTime {
+    return { logTimeMs: this.host.logTimeMs(), wallClockOffsetMs: this.#applier.summary.wallClockOffsetMs };
+  }
+
+  stats(): StoreStats {
+    const { totals, scanCount } = this.#applier;
+    return { totals, scanCount, unpurgedKeys: countKeysLeft(this.pendingDeletes) };
+  }
+
+  get applied(): Applied {
+    return this.#applier.applied;
+  }
+
+  get appliedIndex(): Index {
+    return this.#applier.applied.index;
+  }
+
+  get etcdRevision(): number {
+    return etcdRevisionOf(this.newestChange);
+  }
+
+  get stampMs(): number {
+    return this.#applier.summary.logTimeMs;
+  }
+
+  get stateFormat(): number {
+    return this.#applier.summary.stateFormat;
+  }
+
+  get keyOrder(): KeyOrder {
+    return keyOrderOf(this.stateFormat);
+  }
+
+  get keyCount(): number {
+    return this.#applier.summary.keyCount;
+  }
+
+  get isWatched(): boolean {
+    return this.#applier.listeners.some(({ isWaiting }) => isWaiting);
+  }
+
+  get isStopped(): boolean {
+    return this.#applier.isStopped;
+  }
+
+  get continuedIndex(): Index {
+    return this.#applier.continuedIndex;
+  }
+
+  get newestChange(): CommandPosition {
+    return this.#applier.summary.newestChange;
+  }
+
+  get pendingDeletes(): readonly PendingDelete[] {
+    return this.#applier.summary.pendingDeletes;
+  }
+
+  get previousSince(): number {
+    return this.#applier.summary.previousSince;
+  }
+}

@@ -1,0 +1,54 @@
+/** Reads single facts of the state. */
+
+import { CHAIN_ROW, chainToHex, decodeChain } from '../../kv/hash-chain.js';
+import { DATE_ROWS, TTL_ROWS } from '../../kv/keys/deadlines.js';
+import { LEASE_DEADLINE_ROWS } from '../../kv/keys/leases.js';
+import {
+  ARCHIVE_ROW,
+  DATA_BYTES_ROW,
+  WALL_CLOCK_ROW,
+  decodeCount,
+  decodeTime,
+  type Row,
+} from '../../kv/rows.js';
+import {
+  ResultBucket,
+  SESSION_ROWS,
+  decodeSession,
+  resultBucketOf,
+  resultsRow,
+  sessionRow,
+} from '../../kv/sessions/session-rows.js';
+import { fetchDecoded, fetchRange, type StateStore } from '../../persistence/state-store.js';
+import type { StoreMetadata } from '../store.js';
+
+const DEADLINE_ROWS = {
+  ttls: TTL_ROWS,
+  dates: DATE_ROWS,
+  leases: LEASE_DEADLINE_ROWS,
+  sessions: SESSION_ROWS,
+};
+
+export function openMetadata(
+  state: Pick<StateStore, 'getMany' | 'scan'>,
+  store: { readonly isStopped: boolean },
+): StoreMetadata {
+  const read = <T>(rows: readonly Row[], decode: (...records: (Buffer | undefined)[]) => T): Promise<T> =>
+    store.isStopped ? Promise.resolve(decode()) : fetchDecoded(state, rows, decode);
+  return {
+    dataBytes: () => read([DATA_BYTES_ROW], decodeCount),
+    hash: () => read([CHAIN_ROW], (record) => chainToHex(decodeChain(record))),
+    archiveId: () => read([ARCHIVE_ROW], (record) => record?.toString()),
+    wallClockOffsetMs: () => read([WALL_CLOCK_ROW], decodeTime),
+    isDecided({ clientId, seq }) {
+      const part = resultBucketOf(seq);
+      return read([sessionRow(clientId), resultsRow(clientId, part)], (session, kept) => {
+        const isOver = session === undefined || seq < decodeSession(session).lowestPending;
+        return isOver || new ResultBucket(part, kept).get(seq) !== undefined;
+      });
+    },
+    hasDeadlines: async (kind) =>
+      !store.isStopped &&
+      (await fetchRange(state, { ...DEADLINE_ROWS[kind], limit: 1, bytesMax: 1 })).entries.length > 0,
+  };
+}

@@ -1,0 +1,82 @@
+/** The face for snapshots and backups, which copy or replace the content as a whole. */
+
+import { CHAIN_ROW } from '../kv/hash-chain.js';
+import { EXTENT_ROWS, PRUNED_BYTES_ROW, decodeExtent } from '../kv/history/floor.js';
+import { restoreFilter, rowsAddedOnRestore } from '../kv/restore.js';
+import { DATA_BYTES_ROW, KEY_COUNT_ROW, decodeCount } from '../kv/rows.js';
+import { SESSION_COUNT_ROW } from '../kv/sessions/session-rows.js';
+import { FORMAT_ROW, decodeFormat, supports } from '../kv/state-format.js';
+import { fetchDecoded, type Applied, type StateStore } from '../persistence/state-store.js';
+import type { Position } from '../raft/entry.js';
+import { HISTORY_TAIL_BYTES } from '../snapshot/content/history-tail.js';
+import { createSnapshot, type CreateOptions } from '../snapshot/create.js';
+import type { ReadSnapshot } from '../snapshot/read.js';
+import { restoreSnapshot, type RestoreOptions } from '../snapshot/restore.js';
+import type { SnapshotFile } from '../snapshot/snapshot-id.js';
+
+export interface StoreContent {
+  save(options: Omit<CreateOptions, 'state'>): Promise<SnapshotFile>;
+  /** An open store must be reopened afterwards. */
+  restore(options: Omit<RestoreOptions, 'state'>): Promise<ReadSnapshot>;
+  /** Resolves with a position that survives a crash. The log must keep all later entries. */
+  persist(): Promise<Position>;
+  /** For `CreateOptions.stateFormat`. */
+  readFormat(): Promise<number>;
+  /** The size of a snapshot; shared values count twice. */
+  estimateBytes(): Promise<number>;
+  /** It grows whenever the history shrinks, which takes no entry. */
+  readPrunedBytes(): Promise<number>;
+}
+
+/** About what the record of a key takes beside key and value. */
+const RECORD_BYTES = 32;
+
+export function openContent(state: StateStore): StoreContent {
+  return {
+    save: (options) => createSnapshot({ ...options, state }),
+    restore: (options) => restoreSnapshot({ ...options, state }),
+    persist: () => new Promise((resolve) => state.persist(resolve)),
+    readFormat: () => fetchDecoded(state, [FORMAT_ROW], decodeCount),
+    estimateBytes: () =>
+      fetchDecoded(
+        state,
+        [DATA_BYTES_ROW, KEY_COUNT_ROW, FORMAT_ROW, ...EXTENT_ROWS],
+        (data, keys, format, ...extent) => {
+          const historyBytesMax = supports(decodeFormat(format), 'versionRows')
+            ? HISTORY_TAIL_BYTES
+            : Infinity;
+          const historyBytes = Math.min(decodeExtent(extent).bytes, historyBytesMax);
+          return decodeCount(data) + historyBytes + RECORD_BYTES * decodeCount(keys);
+        },
+      ),
+    readPrunedBytes: () => fetchDecoded(state, [PRUNED_BYTES_ROW], decodeCount),
+  };
+}
+
+/** Restores what a new cluster inherits from a backup. It starts at `applied`. */
+export function restoreForNewCluster(
+  { state, ...options }: RestoreOptions,
+  applied: Applied,
+): Promise<ReadSnapshot> {
+  const isKept = restoreFilter();
+  const beginRestore: StateStore['beginRestore'] = (done) =>
+    state.beginRestore((target) =>
+      done({
+        ...target,
+        write: (rows, written) => target.write(rows.filter(isKept), written),
+        finish: (_, finished) =>
+          target.write(rowsAddedOnRestore(applied.index), () => target.finish(applied, finished)),
+      }),
+    );
+  return restoreSnapshot({ ...options, state: { beginRestore } });
+}
+
+/** Whether the state never had any keys, and has no sessions. */
+export function isEmptyState(state: Pick<StateStore, 'getMany'>): Promise<boolean> {
+  return new Promise((resolve) =>
+    state.getMany([CHAIN_ROW, KEY_COUNT_ROW, SESSION_COUNT_ROW], ([chain, ...counts]) =>
+      // A restored state may have keys, but no chain yet.
+      resolve(chain === undefined && counts.every((row) => decodeCount(row) === 0)),
+    ),
+  );
+}

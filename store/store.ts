@@ -1,0 +1,215 @@
+/**
+ * The store of one node: it applies committed entries, and answers for the keys at each revision.
+ * How they lie in rows, and which rows are visible, is its own business.
+ *
+ * It answers from what it has applied; the caller decides whether that is fresh enough. Its reads
+ * reject with a `ServiceError`: `revision-compacted` for a moment that the history no longer has,
+ * and `shutting-down` after `stop`.
+ */
+
+import type { QueueMinute, QueueStats } from '../api/types.js';
+import type { LeaseId } from '../kv/codec/integers.js';
+import type { Command, CommandResult } from '../kv/command.js';
+import type { CompareTxnCommand } from '../kv/compare-txn/command.js';
+import type { ChainHash } from '../kv/hash-chain.js';
+import type { HistoryExtent } from '../kv/history/floor.js';
+import type { KeyOrder, KeyRange } from '../kv/key-order.js';
+import type { ClusterTime } from '../kv/keys/deadlines.js';
+import type { Quota } from '../kv/keys/quotas.js';
+import type { StepRecord } from '../kv/queues/step-records.js';
+import type { SessionTag } from '../kv/sessions/session-rows.js';
+import type { StateFeature } from '../kv/state-format.js';
+import type { Applied } from '../persistence/state-store.js';
+import type { Entry, Index } from '../raft/entry.js';
+import type { AppliedTotals } from './apply/applied-totals.js';
+import type { ChangeListener, Watch, WatchPosition, WatchQuery, WatchStats } from './changes.js';
+import type {
+  Count,
+  JobPage,
+  JobPageQuery,
+  JobProgress,
+  JobQuery,
+  JobWithFailures,
+  KeyHistory,
+  KeyHistoryQuery,
+  LeaseInfo,
+  LeasePage,
+  LeasePageQuery,
+  LeaseWithKeys,
+  ListQuery,
+  ListResult,
+  LockPage,
+  LockPageQuery,
+  Moment,
+  QueuePage,
+  QueuePageQuery,
+  ReadResult,
+  Supply,
+} from './queries.js';
+
+export type { Applied, StateFeature };
+
+export interface Store {
+  /** Finishes an entry that a crash has interrupted. Nothing is readable before `done`. */
+  open(done: () => void): void;
+  /** Applies consecutive entries that follow `applied`. Must not be called again before `done`. */
+  apply(entries: readonly Entry[], done: (applied: readonly AppliedEntry[]) => void): void;
+  /** Goes on from a snapshot that has replaced the content (`snapshots.ts`). */
+  reopen(applied: Applied, done: () => void): void;
+  /** Ends all watches, and starts no further operation on the disk. */
+  stop(): void;
+
+  /** The current entries of these keys, all of one revision. */
+  get(keys: readonly string[], expire?: Expire): Promise<ReadResult>;
+  getAt(keys: readonly string[], at: Moment): Promise<ReadResult>;
+  /** Lists or counts a range of keys, now or at an earlier moment. */
+  list(query: ListQuery, expire?: Expire): Promise<ListResult>;
+  /** Whether the transaction only reads, so that `readTxn` may answer it. */
+  canRead(txn: CompareTxnCommand): boolean;
+  /** Undefined if it needs an entry after all, as when it names an expired key. */
+  readTxn(txn: CompareTxnCommand, isStale: boolean): Promise<CommandResult | undefined>;
+  /**
+   * Follows the changes of some keys after `from`, or from now on. Also rejects with `overloaded`,
+   * and with `bad-request` if `from` is too far ahead.
+   */
+  watch(query: WatchQuery, from?: WatchPosition): Promise<Watch>;
+  /** Follows the changes of all keys as they are applied, without a queue. */
+  listen(listener: ChangeListener): void;
+  /** Whether a watch or a listener waits for changes. */
+  readonly isWatched: boolean;
+
+  /** The last applied entry. Its index is the current revision. */
+  readonly applied: Applied;
+  /** The etcd revision of the newest change. */
+  readonly etcdRevision: number;
+  /** The log time of the last applied command. */
+  readonly stampMs: number;
+  /** The time by which deadlines pass. */
+  now(): ClusterTime;
+  timeOfDayMs(): number;
+  /** Whether the cluster is upgraded far enough, so that every member has the feature. */
+  hasFeature(feature: StateFeature): boolean;
+  /** For the upgrade and the status. Other code asks `hasFeature`. */
+  readonly stateFormat: number;
+  readonly keyOrder: KeyOrder;
+  readonly keyCount: number;
+  stats(): StoreStats;
+
+  readonly history: History;
+  readonly watches: Watches;
+  readonly leases: Leases;
+  readonly quotas: Quotas;
+  readonly queues: QueueReads;
+  readonly metadata: StoreMetadata;
+  readonly maintenance: Maintenance;
+}
+
+export interface AppliedEntry {
+  readonly entry: Entry;
+  /** The results of its commands, in order; none for an entry without commands. */
+  readonly results: readonly CommandResult[];
+}
+
+/**
+ * Commits the commands that delete expired keys, and resolves once they are applied here. A read
+ * without it returns such keys, with no time left.
+ */
+export type Expire = (commands: readonly Command[]) => Promise<void>;
+
+export interface StoreStats {
+  readonly totals: AppliedTotals;
+  /** Deleted keys that still take space. */
+  readonly unpurgedKeys: number;
+  /** It grows all the while a large entry is applied. */
+  readonly scanCount: number;
+}
+
+export interface History {
+  /** The kept writes and deletions of a key, the newest first. */
+  ofKey(query: KeyHistoryQuery): Promise<KeyHistory>;
+  extent(): Promise<Pick<HistoryExtent, 'lost' | 'compacted' | 'revisions' | 'bytes'>>;
+  /** Waits until what was compacted is deleted. A growing snapshot counts as progress. */
+  whenPruned(stallMs: number, snapshotBytes: () => number | undefined): Promise<void>;
+}
+
+export interface Watches {
+  readonly watchers: Iterable<{ readonly query: WatchQuery; readonly isLagging: boolean }>;
+  stats(): WatchStats;
+  /** Ends all watches, and refuses new ones. */
+  stopped(): void;
+}
+
+export interface Leases {
+  /** With `probed`, `keys` may be incomplete, but has one of each range in which there are any. */
+  get(id: LeaseId, probed?: readonly KeyRange[]): Promise<LeaseWithKeys | undefined>;
+  /** With `isVisible`, only such keys are counted, and leases without one are left out. */
+  all(isVisible?: (key: string) => boolean): Promise<readonly LeaseInfo[]>;
+  page(query: LeasePageQuery): Promise<LeasePage>;
+  lockPage(query: LockPageQuery): Promise<LockPage>;
+}
+
+export interface Quotas {
+  all(): Promise<readonly Quota[]>;
+  /** The usage, and the keys that these commands would meet at about that revision. */
+  recount(commands: readonly Command[], revision: Index): Promise<Count>;
+}
+
+export interface QueueReads {
+  stats(queue: string): Promise<QueueStats>;
+  page(query: QueuePageQuery): Promise<QueuePage>;
+  minutes(queue: string): Promise<readonly QueueMinute[]>;
+  supply(queue: string): Promise<Supply>;
+  job(query: JobQuery): Promise<JobWithFailures | undefined>;
+  jobPage(query: JobPageQuery): Promise<JobPage>;
+  steps(query: JobQuery): Promise<readonly StepRecord[]>;
+  progress(queue: string, ids: readonly string[]): Promise<readonly JobProgress[]>;
+  /** It changes when jobs may have gone without a listener hearing of their keys. */
+  epoch(): number;
+  /** The first time from `fromMs` on at which a schedule is due; Infinity if there is none. */
+  nextScheduleAt(fromMs: number): Promise<number>;
+  /** Visits the schedules that are due from `fromMs` through `toMs`, the earliest first. */
+  forEachSchedule(fromMs: number, toMs: number, visit: (key: string) => void): Promise<void>;
+}
+
+/** These reads never reject. After `stop`, they answer as for an empty store. */
+export interface StoreMetadata {
+  /** The size of all keys and values. */
+  dataBytes(): Promise<number>;
+  /** The hash of all changes so far. */
+  hash(): Promise<ChainHash>;
+  /** The archive that the cluster has last begun to write. */
+  archiveId(): Promise<string | undefined>;
+  /** The time of day minus log time; 0 if no leader has reported it. */
+  wallClockOffsetMs(): Promise<number>;
+  /** Whether this write of a session was applied already, or can't be applied any more. */
+  isDecided(tag: SessionTag): Promise<boolean>;
+  hasDeadlines(kind: 'ttls' | 'dates' | 'leases' | 'sessions'): Promise<boolean>;
+}
+
+/** Each method starts a background task on the host, which runs until the node stops. */
+export interface Maintenance {
+  /** On the leader: ends the keys, leases, sessions and waiters whose time is over. */
+  sweep(sessionsEveryMs?: number): void;
+  /** On the leader: frees the space of large deletes. */
+  purge(rowsMax?: number): void;
+  prune(retention: Retention): void;
+  /** Keeps counts quick. */
+  balance(stretchKeys?: number): void;
+  /** Takes the place of `prune` while an upgrade from state format 4 or earlier waits. */
+  trimOlderHistory(options: OlderFormatOptions): void;
+}
+
+export interface Retention {
+  /** A revision is kept while it is younger than this, or among the newest `revisions`. */
+  readonly timeMs: number;
+  readonly revisions: number;
+  /** The bound, which takes precedence, given the current size. */
+  readonly bytes: (usedBytes: number) => number;
+}
+
+export interface OlderFormatOptions {
+  /** The current size limit of the history. */
+  readonly historyBytes: () => number;
+  /** Proposes `keep-previous` through the leader; undefined without `watch.previousValues`. */
+  readonly keepPrevious?: (() => Promise<unknown>) | undefined;
+}

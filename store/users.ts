@@ -1,0 +1,53 @@
+/** The face for users and roles. A node needs them before its store opens, to admit clients. */
+
+import { AUTH_REVISION_ROW, AUTH_ROWS, decodeAuthRecord, decodeAuthRow, isAuthRow } from '../kv/auth.js';
+import { decodeCount } from '../kv/rows.js';
+import type { RowChanges, SharedState } from '../persistence/state/shared-state.js';
+import { StateReads } from './reads/state-reads.js';
+
+export type AuthRecord = ReturnType<typeof decodeAuthRecord>;
+
+export interface AuthListener {
+  replace(records: readonly AuthRecord[]): void;
+  update(written: readonly AuthRecord[], deleted: readonly Pick<AuthRecord, 'kind' | 'name'>[]): void;
+}
+
+/** Nothing may write to the state meanwhile. */
+export async function loadUsers(state: SharedState, listener: AuthListener): Promise<void> {
+  listener.replace(findAuthRecords(await new StateReads(state, { isStopped: false }).all(AUTH_ROWS)));
+}
+
+/**
+ * Readers may see a write before it is done, so the listener gets its records before it begins: no
+ * data is ever newer than the rights that it is checked against. Being early is safe, since the
+ * write is committed.
+ */
+export function followUsers(state: SharedState, listener: AuthListener): void {
+  state.listen({
+    beforeWrite({ puts, deletes }) {
+      const written = findAuthRecords(puts);
+      const deleted = deletes.filter(isAuthRow);
+      if (written.length > 0 || deleted.length > 0) listener.update(written, deleted.map(decodeAuthRow));
+    },
+    beforeRestore() {
+      const records: AuthRecord[][] = [];
+      return {
+        beforeWrite: (rows) => void records.push(findAuthRecords(rows)),
+        beforeFinish: () => listener.replace(records.flat()),
+      };
+    },
+  });
+}
+
+/** They are copies, since a restore reuses its buffers. */
+export function findAuthRecords(rows: RowChanges['puts']): AuthRecord[] {
+  const records: AuthRecord[] = [];
+  for (const [row, stored] of rows)
+    if (isAuthRow(row)) records.push(decodeAuthRecord(row, Buffer.from(stored)));
+  return records;
+}
+
+/** The revision of the latest change that may have taken a right away. */
+export async function readAuthRevision(state: SharedState, node = { isStopped: false }): Promise<number> {
+  return decodeCount((await new StateReads(state, node).get([AUTH_REVISION_ROW]))[0]);
+}
