@@ -1,6 +1,6 @@
 /**
- * Limits that server and client share. `kv/command.ts` repeats those that the state machine checks,
- * since neither module imports the other.
+ * Limits that server and client share. Those that `kv/` imports are part of the state format: they
+ * decide which commands of a log are valid.
  */
 
 /** Keys have 1 to this many bytes in UTF-8. */
@@ -19,11 +19,17 @@ export const LOG_LIMIT_MAX = 1000;
  */
 export const SESSION_WINDOW = 1024;
 
-/** The longest time to live, in milliseconds: 100 years. */
+/** The longest time to live, in milliseconds: 100 years, so that a deadline stays exact. */
 export const TTL_MS_MAX = 100 * 365 * 24 * 3_600_000;
 
 /** The leases of a cluster. */
 export const LEASES_MAX = 100_000;
+
+/** The keys of one lock or election of etcd. */
+export const CONTENDERS_MAX = 10_000;
+
+/** The longest delay of a timer in Node.js. */
+export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** The names of users and roles. */
 export const NAME_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$/;

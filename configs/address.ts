@@ -14,7 +14,7 @@ export interface Address {
   readonly port: number;
 }
 
-const PORT_MAX = 65_535;
+export const PORT_MAX = 65_535;
 /** RFC 1123 does not allow underscores, but container platforms use them. */
 const HOST_NAME = /^(?!-)[A-Za-z0-9_-]{1,63}(\.[A-Za-z0-9_-]{1,63})*\.?$/;
 const HOST_NAME_LENGTH_MAX = 253;

@@ -321,12 +321,6 @@ export type CommandResult =
   /** The number of sessions, keys or revisions that were removed. */
   | { readonly status: 'expired'; readonly count: number };
 
-/** The most pending updates of one session: `seq` must be below `lowestPending` plus this. */
-export const SESSION_WINDOW = 1024;
-
-export const TXN_CHECKS_MAX = 1000;
-export const TXN_OPS_MAX = 1000;
-
 /** The total size of the values that a transaction may read, since they are part of its result. */
 export const TXN_READ_BYTES_MAX = 1024 * 1024;
 

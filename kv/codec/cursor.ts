@@ -4,13 +4,8 @@
  */
 
 import { isUtf8 } from 'node:buffer';
+import { KEY_BYTES_MAX, TTL_MS_MAX } from '../../api/limits.js';
 import { INTEGER_BYTES, readInt64, readInteger, type Int64, type LeaseId } from './integers.js';
-
-/** A key has 1 to this many bytes in UTF-8. */
-export const KEY_BYTES_MAX = 4096;
-
-/** A hundred years, so that adding a TTL to a log time stays exact. */
-export const TTL_MS_MAX = 100 * 365 * 24 * 3_600_000;
 
 /** The bytes are not a valid command. */
 export class CommandFormatError extends Error {

@@ -3,7 +3,8 @@
  * and its decoding. Integers are big-endian.
  */
 
-import { CommandFormatError, Cursor, KEY_BYTES_MAX } from './cursor.js';
+import { KEY_BYTES_MAX } from '../../api/limits.js';
+import { CommandFormatError, Cursor } from './cursor.js';
 import { encodePosition, readPosition, type CommandPosition } from '../keys/etcd-revision.js';
 import { INTEGER_BYTES, writeInt64, writeInteger, type Int64, type LeaseId } from './integers.js';
 import { writeBytes, type Writer } from './writer.js';

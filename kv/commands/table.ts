@@ -1,5 +1,6 @@
 /** The commands of the state machine, one row each. Their types are in `../command.ts`. */
 
+import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../api/limits.js';
 import type { LeaseId } from '../codec/integers.js';
 import { AUTH, applyAuth, authRow } from '../auth.js';
 import { CHAIN, CHECK, FLAG_SESSION, SESSION, TAGGED, UPGRADE, type Layout } from '../codec/bodies.js';
@@ -17,13 +18,7 @@ import {
   VALUE,
 } from '../codec/fields.js';
 import type { Command, CommandResult, ResultOf, Update, SetCommand, TxnCommand } from '../command.js';
-import {
-  EXPIRE_KEYS_MAX,
-  RENEWALS_MAX,
-  TRIM_REVISIONS_MAX,
-  TXN_CHECKS_MAX,
-  TXN_OPS_MAX,
-} from '../command.js';
+import { EXPIRE_KEYS_MAX, RENEWALS_MAX, TRIM_REVISIONS_MAX } from '../command.js';
 import { applyCompareTxn } from '../compare-txn/apply.js';
 import { COMPARE_TXN } from '../compare-txn/codec.js';
 import { comparesOf, opsOf, partsOf } from '../compare-txn/command.js';

@@ -1,6 +1,6 @@
 /** The binary encoding of a transaction with compares. */
 
-import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../command.js';
+import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../api/limits.js';
 import { CommandFormatError } from '../codec/cursor.js';
 import {
   INT64,

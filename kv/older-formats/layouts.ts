@@ -6,6 +6,7 @@
  * after the upgrade. Any other command has the layout that follows from `operations/table.ts`.
  */
 
+import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../api/limits.js';
 import { JOBS_MAX } from '../../api/queues.js';
 import { CHECK, FLAG_SESSION, SAFE_INTEGER, SESSION, TAGGED, type Layout } from '../codec/bodies.js';
 import { CommandFormatError } from '../codec/cursor.js';
@@ -25,7 +26,7 @@ import {
   type Field,
 } from '../codec/fields.js';
 import { isPlainInteger, type LeaseId } from '../codec/integers.js';
-import { TXN_CHECKS_MAX, TXN_OPS_MAX, type Command, type TxnCommand } from '../command.js';
+import type { Command, TxnCommand } from '../command.js';
 import { branchesField } from '../compare-txn/codec.js';
 import { opsOf, partsOf, type NestedTxn, type TxnPart } from '../compare-txn/command.js';
 import { KEYS, NAMED_KEY, isGiven, withKeptLease, type StoredSet } from '../operations/codec.js';

@@ -5,8 +5,9 @@
  * A session has one row of its own, and further ones for its results (`session-rows.ts`).
  */
 
+import { SESSION_WINDOW } from '../../api/limits.js';
 import { decodeResult, encodeResult } from '../codec/results.js';
-import { SESSION_WINDOW, type CommandResult } from '../command.js';
+import type { CommandResult } from '../command.js';
 import { invariant } from '../invariant.js';
 import { fetchRows, type Reading } from '../reads.js';
 import { supports } from '../state-format.js';

@@ -4,7 +4,7 @@
  */
 
 import { LOCK_WAITERS_MAX, LOCKS_LIMIT_MAX } from '../../api/inspection/locks.js';
-import { QUOTAS_MAX } from '../../api/limits.js';
+import { CONTENDERS_MAX, QUOTAS_MAX } from '../../api/limits.js';
 import { HOLDER_LENGTH_MAX, PERMITS_MAX, PLACE_MS_MAX, WAITERS_MAX } from '../../api/types/locks.js';
 import * as api from '../../api/limits.js';
 import * as queues from '../../api/queues.js';
@@ -19,7 +19,6 @@ import * as compareTxn from '../../kv/compare-txn/command.js';
 import { AUTH_RECORD_BYTES_MAX } from '../../kv/commands/auth.js';
 import { ENTRIES_MAX } from '../../server/access/records.js';
 import { RECORDS_MAX } from '../../server/access/user-admin.js';
-import { CONTENDERS_MAX } from '../../server/etcd/concurrency.js';
 import * as memory from '../../server/common/memory-budget.js';
 import { LIMITS as RANGE_LIMITS } from '../../server/etcd/kv/range/reserve.js';
 import { BUSY_FACTOR } from '../../server/etcd/protocol/grpc/arrival.js';

@@ -4,6 +4,7 @@
  * holds the lock, or leads.
  */
 
+import { CONTENDERS_MAX } from '../../api/limits.js';
 import type { LeaseId } from '../../kv/codec/integers.js';
 import { bytesOfKey } from '../../api/byte-keys.js';
 import type { Compare } from '../../kv/compare-txn/command.js';
@@ -21,7 +22,6 @@ import { EtcdError } from './protocol/status.js';
 
 /** For the lease that a call without one gets, as in etcd. Nobody keeps it alive. */
 const LEASE_TTL_MS = 60_000;
-export const CONTENDERS_MAX = 10_000;
 const BYTES_MAX = 16 * 1024 * 1024;
 
 export const concurrencyHandlers: Handlers = {

@@ -1,6 +1,7 @@
 /** Reads a page of locks, with their holders and the waiters that the state knows. */
 
 import { isUtf8 } from 'node:buffer';
+import { CONTENDERS_MAX } from '../../api/limits.js';
 import { LOCK_WAITERS_MAX, type LockContender, type LockSummary } from '../../api/inspection/locks.js';
 import { HOLDER_LENGTH_MAX, decodeLockHolder } from '../../api/types/locks.js';
 import { compareKeys } from '../../kv/key-order.js';
@@ -15,9 +16,6 @@ import { readExtent } from '../history/past-reads.js';
 import type { LockId, LockPageQuery, LockPage } from '../queries.js';
 import type { StateReads, ReadInternals } from '../reads/state-reads.js';
 import { findSdkHolder, searchLocks } from './lock-search.js';
-
-/** The most keys of one lock of etcd, as in its `Lock` service. A page ends after as many. */
-const CONTENDERS_MAX = 10_000;
 
 export async function readLockPage(
   state: StateReads,

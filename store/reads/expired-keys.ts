@@ -4,8 +4,8 @@
  * leader, so it returns such a key, with no time left.
  */
 
+import { KEY_BYTES_MAX } from '../../api/limits.js';
 import { isTimedJobKey } from '../../api/queues.js';
-import { KEY_BYTES_MAX } from '../../kv/codec/cursor.js';
 import { EXPIRE_KEYS_MAX, type Check, type Command } from '../../kv/command.js';
 import type { ListQuery, ListResult, ReadResult, StoredEntry } from '../queries.js';
 import type { Expire, Store } from '../store.js';

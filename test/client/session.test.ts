@@ -12,7 +12,6 @@ import {
   TimeoutError,
 } from 'quorumkv-client';
 import { SESSION_WINDOW } from '../../api/limits.js';
-import { SESSION_WINDOW as WINDOW_OF_STATE } from '../../kv/command.js';
 import { startProxiedNode } from './proxied-node.js';
 import {
   byValue,
@@ -39,10 +38,6 @@ import {
   written,
   type Step,
 } from './scripted-server.js';
-
-test('client and state machine use the same window', (t) => {
-  t.is(SESSION_WINDOW, WINDOW_OF_STATE);
-});
 
 test('the first write opens a session, without a body; reads need none', async (t) => {
   const node = await scripted(t, found());

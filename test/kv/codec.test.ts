@@ -1,5 +1,6 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { KEY_BYTES_MAX, TTL_MS_MAX, TXN_OPS_MAX } from '../../api/limits.js';
 import { commandsOf, encodeBatch } from '../../kv/codec/batch.js';
 import {
   decodeCommand,
@@ -9,8 +10,7 @@ import {
   writeStamp,
 } from '../../kv/codec/commands.js';
 import type { Command } from '../../kv/command.js';
-import { TXN_OPS_MAX } from '../../kv/command.js';
-import { CommandFormatError, KEY_BYTES_MAX, TTL_MS_MAX } from '../../kv/codec/cursor.js';
+import { CommandFormatError } from '../../kv/codec/cursor.js';
 import { allCommands, commands, keys } from './arbitraries.js';
 
 /** Converts bytes to strings, so that Buffers and other arrays compare equal. */

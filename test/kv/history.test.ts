@@ -1,8 +1,8 @@
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
 import fc from 'fast-check';
+import { TTL_MS_MAX } from '../../api/limits.js';
 import type { Command } from '../../kv/command.js';
-import { TTL_MS_MAX } from '../../kv/codec/cursor.js';
 import { historyBytesOf, revisionOfHistoryRow } from '../../kv/history/change-rows.js';
 import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from '../../kv/history/floor.js';
 import { INLINE_BYTES_MAX, decodeHeader, blobRowOf, inlineValue } from '../../kv/keys/records.js';

@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
+import { SESSION_WINDOW } from '../../api/limits.js';
 import type { Command, CommandResult, Update, Write } from '../../kv/command.js';
-import { SESSION_WINDOW } from '../../kv/command.js';
 import {
   RESULTS_PER_ROW,
   ResultBucket,

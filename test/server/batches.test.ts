@@ -5,9 +5,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
-import { PIPELINE_READ_BYTES_MAX } from '../../api/limits.js';
-import { KEY_BYTES_MAX } from '../../kv/codec/cursor.js';
-import { TXN_OPS_MAX } from '../../kv/command.js';
+import { KEY_BYTES_MAX, PIPELINE_READ_BYTES_MAX, TXN_OPS_MAX } from '../../api/limits.js';
 import { SMALL_REQUEST_BYTES_MAX } from '../../server/service/large-request-queue.js';
 import type { PipelineOp, PipelineOutcome } from '../../server/service/service.js';
 import type { Cluster, TestNode } from './cluster.js';

@@ -2,11 +2,10 @@
 
 import type { IncomingHttpHeaders } from 'node:http';
 import type { z } from 'zod';
-import { bodyBytesMax, keyError } from '../../../api/limits.js';
+import { SESSION_WINDOW, bodyBytesMax, keyError } from '../../../api/limits.js';
 import type { OperationName, PathParam } from '../../../api/operations/table.js';
 import { HEADERS } from '../../../api/types.js';
 import type { Config } from '../../../configs/config.js';
-import { SESSION_WINDOW } from '../../../kv/command.js';
 import type { SessionTag } from '../../../kv/sessions/session-rows.js';
 import type { UserAdmin } from '../../access/user-admin.js';
 import type { MetricsEndpoint } from '../../metrics/metrics.js';

@@ -4,6 +4,7 @@
  */
 
 import { z } from 'zod';
+import { PORT_MAX } from '../../../configs/address.js';
 import { KEY_BYTES_MAX, TTL_MS_MAX, keyError, ttlError } from '../../../api/limits.js';
 import { CONSISTENCIES } from '../../../api/types.js';
 import { DATE_MS_MAX, dateError } from '../../../api/write-options.js';
@@ -162,7 +163,6 @@ export const nodeIdField = text((id) =>
 
 /** `host:port` or `[v6]:port`, with a port above 0. */
 const ADDRESS = /^(?:\[[0-9a-f:.]+\]|[A-Za-z0-9._-]+):([1-9]\d{0,4})$/i;
-const PORT_MAX = 65_535;
 
 export const addressField = text((address) =>
   Number(ADDRESS.exec(address)?.[1] ?? Infinity) <= PORT_MAX

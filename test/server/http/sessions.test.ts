@@ -1,5 +1,5 @@
 import test from 'ava';
-import { SESSION_WINDOW } from '../../../kv/command.js';
+import { SESSION_WINDOW } from '../../../api/limits.js';
 import { ServiceError } from '../../../api/service-error.js';
 import { assertProblem, startNode } from './harness.js';
 

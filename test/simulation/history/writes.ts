@@ -1,6 +1,6 @@
 /** The writes of the history workload. The model learns their effects from the log. */
 
-import { TXN_OPS_MAX } from '../../../kv/command.js';
+import { TXN_OPS_MAX } from '../../../api/limits.js';
 import { etcdRevisionOf } from '../../../kv/keys/etcd-revision.js';
 import type { KeyOp } from '../../../kv/operations/operation.js';
 import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';

@@ -1,6 +1,7 @@
 /** The header fields that gRPC defines: the deadline of a call, and its status. */
 
 import type { IncomingHttpHeaders } from 'node:http';
+import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import { FIELD_OVERHEAD_BYTES, type Fields } from '../http2/http2.js';
 import { EtcdError } from '../status.js';
 
@@ -50,10 +51,10 @@ export function parseTimeout(text: string): number | undefined {
     : undefined;
 }
 
-/** The longest delay of a timer. A later deadline counts as none. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
-
-/** Calls `fail` at the deadline of a call, if it has one, and at once if that is malformed. */
+/**
+ * Calls `fail` at the deadline of a call, if it has one, and at once if that is malformed. A
+ * deadline too late for a timer counts as none.
+ */
 export function startDeadline(
   { 'grpc-timeout': timeout }: IncomingHttpHeaders,
   fail: (failure: EtcdError) => void,
