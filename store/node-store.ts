@@ -89,8 +89,8 @@ export class NodeStore implements Store, StoreInternals {
   readonly leases: Store['leases'] = {
     get: (id, probed) => readLease(this.#reader, id, probed),
     all: (isVisible) => readLeases(this.#reader, isVisible),
-    page: (query) => readLeasePage(this.#reader.state, this, query),
-    lockPage: (query) => readLockPage(this.#reader.state, this, query),
+    page: (query) => readLeasePage(this.#reader, query),
+    lockPage: (query) => readLockPage(this.#reader, query),
   };
 
   readonly quotas: Store['quotas'] = {

@@ -30,6 +30,13 @@ export interface StoreContent {
 
 /** About what the record of a key takes beside key and value. */
 const RECORD_BYTES = 32;
+const SIZE_ROWS = [DATA_BYTES_ROW, KEY_COUNT_ROW, FORMAT_ROW, ...EXTENT_ROWS];
+
+function estimateBytes(...[data, keys, format, ...extent]: (Buffer | undefined)[]): number {
+  const historyBytesMax = supports(decodeFormat(format), 'versionRows') ? HISTORY_TAIL_BYTES : Infinity;
+  const historyBytes = Math.min(decodeExtent(extent).bytes, historyBytesMax);
+  return decodeCount(data) + historyBytes + RECORD_BYTES * decodeCount(keys);
+}
 
 export function openContent(state: StateStore): StoreContent {
   return {
@@ -37,18 +44,7 @@ export function openContent(state: StateStore): StoreContent {
     restore: (options) => restoreSnapshot({ ...options, state }),
     persist: () => new Promise((resolve) => state.persist(resolve)),
     readFormat: () => fetchDecoded(state, [FORMAT_ROW], decodeCount),
-    estimateBytes: () =>
-      fetchDecoded(
-        state,
-        [DATA_BYTES_ROW, KEY_COUNT_ROW, FORMAT_ROW, ...EXTENT_ROWS],
-        (data, keys, format, ...extent) => {
-          const historyBytesMax = supports(decodeFormat(format), 'versionRows')
-            ? HISTORY_TAIL_BYTES
-            : Infinity;
-          const historyBytes = Math.min(decodeExtent(extent).bytes, historyBytesMax);
-          return decodeCount(data) + historyBytes + RECORD_BYTES * decodeCount(keys);
-        },
-      ),
+    estimateBytes: () => fetchDecoded(state, SIZE_ROWS, estimateBytes),
     readPrunedBytes: () => fetchDecoded(state, [PRUNED_BYTES_ROW], decodeCount),
   };
 }
@@ -73,10 +69,7 @@ export function restoreForNewCluster(
 
 /** Whether the state never had any keys, and has no sessions. */
 export function isEmptyState(state: Pick<StateStore, 'getMany'>): Promise<boolean> {
-  return new Promise((resolve) =>
-    state.getMany([CHAIN_ROW, KEY_COUNT_ROW, SESSION_COUNT_ROW], ([chain, ...counts]) =>
-      // A restored state may have keys, but no chain yet.
-      resolve(chain === undefined && counts.every((row) => decodeCount(row) === 0)),
-    ),
-  );
+  const rows = [CHAIN_ROW, KEY_COUNT_ROW, SESSION_COUNT_ROW];
+  // A restored state may have keys, but no chain yet.
+  return fetchDecoded(state, rows, (chain, ...counts) => chain === undefined && !counts.some(decodeCount));
 }

@@ -1,9 +1,42 @@
 /** Rules of the source that the linter has no word for. */
 
 import { readdirSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import path from 'node:path';
 import test from 'ava';
 import { ROOT } from '../scripts/launcher/cluster.js';
+
+const FOLDERS = readdirSync(ROOT, { withFileTypes: true })
+  .filter((entry) => entry.isDirectory() && !/^(\.|data$|dist|node_modules$)/.test(entry.name))
+  .map(({ name }) => name);
+
+test('the picture of the architecture has every folder, above those that it may import', (t) => {
+  const [, picture = ''] = readFileSync(path.join(ROOT, 'docs/internals/architecture.md'), 'utf8').split(
+    '```',
+  );
+  const rows = picture.split('\n').map((line): string[] => line.match(/\w+(?=\/ )/g) ?? []);
+  // A checkout may have further folders, such as those of backups or coverage.
+  const hasSource = (name: string): boolean =>
+    readdirSync(path.join(ROOT, name), { recursive: true, encoding: 'utf8' }).some((file) =>
+      file.endsWith('.ts'),
+    );
+  t.deepEqual(
+    rows.flat().sort(),
+    FOLDERS.filter((name) => rows.flat().includes(name) || hasSource(name)).sort(),
+  );
+  const { forbidden } = createRequire(import.meta.url)(path.join(ROOT, '.dependency-cruiser.cjs')) as {
+    forbidden: { name: string; to: { path: string } }[];
+  };
+  for (const [at, row] of rows.entries())
+    for (const folder of row) {
+      const refused = new RegExp(forbidden.find(({ name }) => name === `folder-${folder}`)!.to.path);
+      t.deepEqual(
+        rows.flat().filter((other) => !refused.test(`${other}/`)),
+        rows.slice(at + 1).flat(),
+        folder,
+      );
+    }
+});
 
 test('the core is synchronous: same inputs, same outputs, in one step', (t) => {
   for (const folder of ['raft', 'membership', 'kv']) {
@@ -17,11 +50,8 @@ test('the core is synchronous: same inputs, same outputs, in one step', (t) => {
 });
 
 test('a folder of the source has at most twenty files of code', (t) => {
-  const sources = readdirSync(ROOT, { withFileTypes: true }).filter(
-    (entry) => entry.isDirectory() && !/^(\.|data$|dist|node_modules$|test$)/.test(entry.name),
-  );
   const counts = new Map<string, number>();
-  for (const { name: top } of sources) {
+  for (const top of FOLDERS.filter((name) => name !== 'test')) {
     for (const file of readdirSync(path.join(ROOT, top), { recursive: true, encoding: 'utf8' })) {
       if (!/\.(tsx?|m?js)$/.test(file) || /^(dist|node_modules)\b/.test(file)) continue;
       const folder = path.join(top, path.dirname(file));

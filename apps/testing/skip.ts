@@ -49,7 +49,7 @@ function isIdle({ state }: Node, storedIndex: number | undefined): boolean {
 }
 
 function findTimeToDeadline(leader: Node, { rows }: MemoryStateDisk): number {
-  const now = leader.now();
+  const now = leader.store.now();
   const findFirst = ({ gte, lt }: RowBounds): Row | undefined => {
     const [row] = rows[position(rows, gte)] ?? [];
     return row !== undefined && row < lt ? row : undefined;

@@ -5,7 +5,6 @@
  * iteration.
  */
 
-import type { ClusterTime } from '../../kv/keys/deadlines.js';
 import type { MembershipChange } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
 import { entryBytes, type Entry, type Index, type Snapshot } from '../../raft/entry.js';
@@ -306,11 +305,6 @@ export class Node implements Inbox {
   /** See `LogClock`. */
   logTimeMs(): number {
     return this.#logClock.nowMs;
-  }
-
-  /** The time by which deadlines pass, as far as this node knows it. */
-  now(): ClusterTime {
-    return this.store.now();
   }
 
   /** See `LogClock.lagMs`. */

@@ -2,7 +2,7 @@
  * Which rows a snapshot holds. Up to state format 4, all of them. From format 5 on, the history can
  * be far larger than the keys, so the view skips it, and the table of blobs with it. The tail of
  * the history and the blobs of the included records are read beside the view: those rows never
- * change, and none is deleted while a view is open (`server/node/history/local-writes.ts`).
+ * change, and none is deleted while a view is open (`persistence/state/shared-state.ts`).
  */
 
 import {

@@ -368,17 +368,14 @@ export class Applier {
     newest: Buffer | undefined,
     pendingDeletes: readonly PendingDelete[],
   ): StateSummary {
-    const newestChange = newest === undefined ? this.#summary.newestChange : readPosition(newest, 0);
-    const [keyCount, logTimeMs] = [decodeCount(count) - countKeysLeft(pendingDeletes), decodeTime(clock)];
-    const wallClockOffsetMs = decodeTime(wallClock);
     return {
-      keyCount,
+      keyCount: decodeCount(count) - countKeysLeft(pendingDeletes),
       pendingDeletes,
-      logTimeMs,
-      wallClockOffsetMs,
+      logTimeMs: decodeTime(clock),
+      wallClockOffsetMs: decodeTime(wallClock),
       stateFormat,
       previousSince,
-      newestChange,
+      newestChange: newest === undefined ? this.#summary.newestChange : readPosition(newest, 0),
     };
   }
 }

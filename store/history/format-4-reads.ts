@@ -11,6 +11,7 @@ import { decodeHeader } from '../../kv/keys/records.js';
 import { decodeChanges, type HistoryChange } from '../../kv/older-formats/history.js';
 import { HISTORY_TRIMMED_ROW, PREVIOUS_SINCE_ROW, decodeCount, type Row } from '../../kv/rows.js';
 import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
+import { boundsOf } from '../../persistence/state/range.js';
 import type { Index } from '../../raft/entry.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { Moment } from '../queries.js';
@@ -181,11 +182,7 @@ class PreviousRecords {
   }
 }
 
-function isWithin({ gte = '', gt, lt, lte }: Range, row: Row): boolean {
-  return (
-    row >= gte &&
-    (gt === undefined || row > gt) &&
-    (lt === undefined || row < lt) &&
-    (lte === undefined || row <= lte)
-  );
+function isWithin(range: Range, row: Row): boolean {
+  const { from, end } = boundsOf(range);
+  return row >= from && (end === undefined || row < end);
 }

@@ -18,7 +18,8 @@ import { keyOrderOf } from '../../kv/state-format.js';
 import type { StateRow } from '../../persistence/state-store.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { LeasePageQuery, LeasePage } from '../queries.js';
-import type { StateReads, ReadInternals } from '../reads/state-reads.js';
+import type { Reader } from '../reads/reader.js';
+import type { StateReads } from '../reads/state-reads.js';
 
 const FIRST_KEYS_MAX = 3;
 
@@ -33,11 +34,7 @@ interface FoundLeases {
   readonly more: boolean;
 }
 
-export async function readLeasePage(
-  state: StateReads,
-  store: ReadInternals,
-  query: LeasePageQuery,
-): Promise<LeasePage> {
+export async function readLeasePage({ state, store }: Reader, query: LeasePageQuery): Promise<LeasePage> {
   const order = keyOrderOf(store.stateFormat);
   const { found, more } = await (query.isVisible === undefined ? findAll : findVisible)(state, order, query);
   const records = await state.get(found.map(({ id }) => leaseRow(id)));

@@ -14,12 +14,12 @@ import { keyOrderOf } from '../../kv/state-format.js';
 import { readTimes } from '../history/key-history.js';
 import { readExtent } from '../history/past-reads.js';
 import type { LockId, LockPageQuery, LockPage } from '../queries.js';
+import type { Reader } from '../reads/reader.js';
 import type { StateReads, ReadInternals } from '../reads/state-reads.js';
 import { findSdkHolder, searchLocks } from './lock-search.js';
 
 export async function readLockPage(
-  state: StateReads,
-  store: ReadInternals,
+  { state, store }: Reader,
   { prefix, limit, after, isVisible = () => true }: LockPageQuery,
 ): Promise<LockPage> {
   const order = keyOrderOf(store.stateFormat);

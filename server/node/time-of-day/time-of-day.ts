@@ -193,7 +193,7 @@ export class TimeOfDay implements Timekeeper {
   #correct(time: LeaderTime, { originMs }: Poll): void {
     const { node } = this.#parts;
     const offsetMs = Math.max(0, Math.round(originMs + node.logClockLagMs));
-    if (Math.abs(offsetMs - (time.proposed?.offsetMs ?? node.now().wallClockOffsetMs)) <= DRIFT_MS_MAX)
+    if (Math.abs(offsetMs - (time.proposed?.offsetMs ?? node.store.now().wallClockOffsetMs)) <= DRIFT_MS_MAX)
       return;
     const isApplied = node.proposeFirst(encodeCommand({ op: 'wall-clock', offsetMs })).then(({ status }) => {
       if (time.proposed?.isApplied === isApplied) time.proposed = undefined;

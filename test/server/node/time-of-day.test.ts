@@ -2,7 +2,6 @@
 
 import test from 'ava';
 import { JOB_DEFAULTS } from '../../../api/queues.js';
-import { timeOfDayMs } from '../../../kv/keys/deadlines.js';
 import { JUMPS } from '../../../server/node/time-of-day/steady-clock.js';
 import { DRIFT_MS_MAX } from '../../../server/node/time-of-day/time-of-day.js';
 import { startCluster, type TestNode } from '../cluster.js';
@@ -51,7 +50,7 @@ async function start(size: number) {
     /** How far the time of that node is off once it has answered a read, in whole seconds. */
     errorOf: async (on: TestNode): Promise<number> => {
       await stats(on);
-      return Math.round(Math.abs(timeOfDayMs(on.node.now()) - trueMs()) / 1000);
+      return Math.round(Math.abs(on.store.timeOfDayMs() - trueMs()) / 1000);
     },
   };
 }

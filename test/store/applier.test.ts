@@ -1,17 +1,17 @@
 /** How the applier reports errors, and who gets a turn while it applies. */
 
 import test from 'ava';
-import { encodeCommand } from '../../../../kv/codec/commands.js';
-import { BATCH_RECORD_BYTES_MAX, METADATA_ROWS } from '../../../../kv/apply.js';
-import type { Command } from '../../../../kv/command.js';
-import { STATE_FORMAT } from '../../../../kv/state-format.js';
-import { BufferedStateStore } from '../../../../persistence/state/cache/buffered-state-store.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../../apps/testing/memory/state-store.js';
-import { NOTHING_APPLIED, type StateBatch } from '../../../../persistence/state-store.js';
-import { SharedState } from '../../../../persistence/state/shared-state.js';
-import type { Entry } from '../../../../raft/entry.js';
-import { Applier, type GatedState } from '../../../../store/apply/applier.js';
-import type { AppliedEntry } from '../../../../store/store.js';
+import { encodeCommand } from '../../kv/codec/commands.js';
+import { BATCH_RECORD_BYTES_MAX, METADATA_ROWS } from '../../kv/apply.js';
+import type { Command } from '../../kv/command.js';
+import { STATE_FORMAT } from '../../kv/state-format.js';
+import { BufferedStateStore } from '../../persistence/state/cache/buffered-state-store.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../apps/testing/memory/state-store.js';
+import { NOTHING_APPLIED, type StateBatch } from '../../persistence/state-store.js';
+import { SharedState } from '../../persistence/state/shared-state.js';
+import type { Entry } from '../../raft/entry.js';
+import { Applier, type GatedState } from '../../store/apply/applier.js';
+import type { AppliedEntry } from '../../store/store.js';
 
 interface Setup {
   readonly applier: Applier;

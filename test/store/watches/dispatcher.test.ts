@@ -1,10 +1,10 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
-import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../../../server/node/scheduler.js';
-import { iterateWatch } from '../../../../server/service/watch-items.js';
-import type { ChangeEvent } from '../../../../store/changes.js';
-import { virtualClock } from '../../virtual-clock.js';
+import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../../server/node/scheduler.js';
+import { iterateWatch } from '../../../server/service/watch-items.js';
+import type { ChangeEvent } from '../../../store/changes.js';
+import { virtualClock } from '../../server/virtual-clock.js';
 import { ModelNode, stateOf } from './model-node.js';
 
 setFlagsFromString('--expose-gc');

@@ -1,15 +1,15 @@
 /** A store and its host as a dispatcher sees them, whose state is a plain list of all events. */
 
-import { encodeKey, type KeyRange } from '../../../../kv/key-order.js';
-import { blobRowOf, decodeHeader, encodeRecord } from '../../../../kv/keys/records.js';
-import type { Row } from '../../../../kv/rows.js';
-import type { EntryChanges, KeyChange } from '../../../../kv/working-set.js';
-import type { RaftState } from '../../../../raft/state.js';
-import { hasLostLeader } from '../../../../server/members/announce-address.js';
-import type { ChangeEvent, WatchLimits } from '../../../../store/changes.js';
-import { Dispatcher } from '../../../../store/watches/dispatcher.js';
-import type { EventPage, PageRequest } from '../../../../store/watches/event-store.js';
-import { includes } from '../../../../store/watches/watch-index.js';
+import { encodeKey, type KeyRange } from '../../../kv/key-order.js';
+import { blobRowOf, decodeHeader, encodeRecord } from '../../../kv/keys/records.js';
+import type { Row } from '../../../kv/rows.js';
+import type { EntryChanges, KeyChange } from '../../../kv/working-set.js';
+import type { RaftState } from '../../../raft/state.js';
+import { hasLostLeader } from '../../../server/members/announce-address.js';
+import type { ChangeEvent, WatchLimits } from '../../../store/changes.js';
+import { Dispatcher } from '../../../store/watches/dispatcher.js';
+import type { EventPage, PageRequest } from '../../../store/watches/event-store.js';
+import { includes } from '../../../store/watches/watch-index.js';
 
 /** Without a value, a delete. */
 export type Write = readonly [key: string, value?: string];

@@ -14,8 +14,8 @@ import { readHistory } from '../../../store/history/history-reader.js';
 import { readExtent, scanAt } from '../../../store/history/past-reads.js';
 import { StateReads } from '../../../store/reads/state-reads.js';
 import { readHistoryTail, type SideReads } from '../../../snapshot/content/history-tail.js';
-import { startCluster, type ClusterOptions } from '../cluster.js';
-import { setOf } from '../requests.js';
+import { startCluster, type ClusterOptions } from '../../server/cluster.js';
+import { setOf } from '../../server/requests.js';
 
 async function start(options: ClusterOptions = {}) {
   const cluster = await startCluster({ size: 1, sweeping: true, ...options });

@@ -1,18 +1,18 @@
 /** The stretches of a running node: how many rows a count reads, and that it is exact. */
 
 import test from 'ava';
-import { encodeCommand } from '../../../kv/codec/commands.js';
-import { PREFIX_KEYS_MAX } from '../../../kv/command.js';
-import { isStretchRow } from '../../../kv/counts/stretch-rows.js';
-import { STRETCH_KEYS } from '../../../kv/counts/stretches.js';
-import { isKeyRow } from '../../../kv/rows.js';
-import { FIRST_FORMAT } from '../../../kv/state-format.js';
-import type { Range, StateRow } from '../../../persistence/state-store.js';
-import type { ListQuery } from '../../../store/queries.js';
-import { Reader } from '../../../store/reads/reader.js';
-import { hasExactStretches } from '../../../apps/testing/invariants/stretch-rows.js';
-import { startCluster, type Cluster, type ClusterOptions, type TestNode } from '../cluster.js';
-import { setOf, write } from '../requests.js';
+import { encodeCommand } from '../../kv/codec/commands.js';
+import { PREFIX_KEYS_MAX } from '../../kv/command.js';
+import { isStretchRow } from '../../kv/counts/stretch-rows.js';
+import { STRETCH_KEYS } from '../../kv/counts/stretches.js';
+import { isKeyRow } from '../../kv/rows.js';
+import { FIRST_FORMAT } from '../../kv/state-format.js';
+import type { Range, StateRow } from '../../persistence/state-store.js';
+import type { ListQuery } from '../../store/queries.js';
+import { Reader } from '../../store/reads/reader.js';
+import { hasExactStretches } from '../../apps/testing/invariants/stretch-rows.js';
+import { startCluster, type Cluster, type ClusterOptions, type TestNode } from '../server/cluster.js';
+import { setOf, write } from '../server/requests.js';
 
 const KEY_COUNT = 4000;
 const COUNT = { prefix: 'p/', limit: 0, count: true, bytesMax: Infinity, reverse: false, keysOnly: true };

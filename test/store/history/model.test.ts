@@ -20,7 +20,7 @@ import type { KeyHistoryCursor, ListQuery } from '../../../store/queries.js';
 import { StateReads } from '../../../store/reads/state-reads.js';
 import { listUsedBlobs } from '../../../apps/testing/invariants/history-rows.js';
 import { Random } from '../../../apps/testing/random.js';
-import { startCluster, type Cluster, type TestNode } from '../cluster.js';
+import { startCluster, type Cluster, type TestNode } from '../../server/cluster.js';
 import { RARE_SNAPSHOTS } from '../../../apps/testing/memory/snapshots.js';
 import { Model } from './model.js';
 

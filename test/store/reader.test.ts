@@ -1,15 +1,15 @@
 import test from 'ava';
 import fc from 'fast-check';
-import { BYTE_ORDER, keyRow } from '../../../kv/key-order.js';
-import { encodeRecord } from '../../../kv/keys/records.js';
-import { KEY_COUNT_ROW, encodeCount } from '../../../kv/rows.js';
-import type { ListQuery } from '../../../store/queries.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
-import { rowRangesOf } from '../../../store/reads/range-reader.js';
-import { KeyCounts } from '../../../store/counts/key-counts.js';
-import { Reader } from '../../../store/reads/reader.js';
-import { systemClock } from '../../../server/common/clock.js';
-import { keys } from '../../kv/arbitraries.js';
+import { BYTE_ORDER, keyRow } from '../../kv/key-order.js';
+import { encodeRecord } from '../../kv/keys/records.js';
+import { KEY_COUNT_ROW, encodeCount } from '../../kv/rows.js';
+import type { ListQuery } from '../../store/queries.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../apps/testing/memory/state-store.js';
+import { rowRangesOf } from '../../store/reads/range-reader.js';
+import { KeyCounts } from '../../store/counts/key-counts.js';
+import { Reader } from '../../store/reads/reader.js';
+import { systemClock } from '../../server/common/clock.js';
+import { keys } from '../kv/arbitraries.js';
 
 const bytes = (key: string): Buffer => Buffer.from(key);
 const compare = (a: string, b: string): number => Buffer.compare(bytes(a), bytes(b));

@@ -8,8 +8,8 @@ import { kvHandlers } from '../../../server/etcd/kv/handlers.js';
 import { Call } from '../../../server/etcd/protocol/call.js';
 import { etcdErrorOf } from '../../../server/etcd/protocol/status.js';
 import { positionOfRevision } from '../../../kv/keys/etcd-revision.js';
-import { startCluster, type Cluster, type TestNode } from '../cluster.js';
-import { write } from '../requests.js';
+import { startCluster, type Cluster, type TestNode } from '../../server/cluster.js';
+import { write } from '../../server/requests.js';
 
 const MIB = 1024 * 1024;
 const GIB = 1024 * MIB;

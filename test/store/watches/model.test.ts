@@ -3,17 +3,11 @@
 import { isDeepStrictEqual } from 'node:util';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
-import { bytesOfKey, keyFromBytes } from '../../../../api/byte-keys.js';
-import { ServiceError } from '../../../../api/service-error.js';
-import type {
-  ChangeEvent,
-  Watch,
-  WatchPosition,
-  WatchQuery,
-  WatchedKeys,
-} from '../../../../store/changes.js';
-import { WatchIndex } from '../../../../store/watches/watch-index.js';
-import { Random } from '../../../../apps/testing/random.js';
+import { bytesOfKey, keyFromBytes } from '../../../api/byte-keys.js';
+import { ServiceError } from '../../../api/service-error.js';
+import type { ChangeEvent, Watch, WatchPosition, WatchQuery, WatchedKeys } from '../../../store/changes.js';
+import { WatchIndex } from '../../../store/watches/watch-index.js';
+import { Random } from '../../../apps/testing/random.js';
 import { ModelNode, type Write } from './model-node.js';
 
 const BACKLOG_BYTES_MAX = 20_000;

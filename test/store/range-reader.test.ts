@@ -2,20 +2,20 @@
 
 import test from 'ava';
 import fc from 'fast-check';
-import { STRETCH_KEYS, StretchCutter, sumUsage } from '../../../kv/counts/stretches.js';
-import { BYTE_ORDER, compareKeys, keyRow, rangeContains } from '../../../kv/key-order.js';
-import { REVISION_ROW, encodePosition } from '../../../kv/keys/etcd-revision.js';
-import { encodeRecord } from '../../../kv/keys/records.js';
-import { KEY_ROWS, encodeCount, isKeyRow } from '../../../kv/rows.js';
-import { FORMAT_ROW, STATE_FORMAT } from '../../../kv/state-format.js';
-import type { StateRow, StateStore } from '../../../persistence/state-store.js';
-import { systemClock } from '../../../server/common/clock.js';
-import { KeyCounts } from '../../../store/counts/key-counts.js';
-import type { ListQuery, ListResult } from '../../../store/queries.js';
-import { Reader } from '../../../store/reads/reader.js';
-import { memoryStateDisk, openMemoryStateStore } from '../../../apps/testing/memory/state-store.js';
-import { startCluster } from '../cluster.js';
-import { write } from '../requests.js';
+import { STRETCH_KEYS, StretchCutter, sumUsage } from '../../kv/counts/stretches.js';
+import { BYTE_ORDER, compareKeys, keyRow, rangeContains } from '../../kv/key-order.js';
+import { REVISION_ROW, encodePosition } from '../../kv/keys/etcd-revision.js';
+import { encodeRecord } from '../../kv/keys/records.js';
+import { KEY_ROWS, encodeCount, isKeyRow } from '../../kv/rows.js';
+import { FORMAT_ROW, STATE_FORMAT } from '../../kv/state-format.js';
+import type { StateRow, StateStore } from '../../persistence/state-store.js';
+import { systemClock } from '../../server/common/clock.js';
+import { KeyCounts } from '../../store/counts/key-counts.js';
+import type { ListQuery, ListResult } from '../../store/queries.js';
+import { Reader } from '../../store/reads/reader.js';
+import { memoryStateDisk, openMemoryStateStore } from '../../apps/testing/memory/state-store.js';
+import { startCluster } from '../server/cluster.js';
+import { write } from '../server/requests.js';
 
 const NOW = { revision: 7, commandIndex: 0 };
 const ALL: ListQuery = { limit: 1000, bytesMax: Infinity, reverse: false, keysOnly: false };

@@ -4,10 +4,10 @@
  */
 
 import test from 'ava';
-import type { Message } from '../../../../raft/messages.js';
-import type { Append, CommittedEntries } from '../../../../raft/ready.js';
-import { ApplyOrder } from '../../../../server/node/apply-order.js';
-import { virtualClock } from '../../virtual-clock.js';
+import type { Message } from '../../../raft/messages.js';
+import type { Append, CommittedEntries } from '../../../raft/ready.js';
+import { ApplyOrder } from '../../../server/node/apply-order.js';
+import { virtualClock } from '../virtual-clock.js';
 
 const answer = { type: 'appendEntriesResponse' } as Message;
 const appendWith = (messages: readonly Message[]): Append => ({
