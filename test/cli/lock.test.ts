@@ -65,3 +65,15 @@ test('kv lock --min-hold: a machine that comes after a short command does not ru
     code: 7,
   });
 });
+
+test('kv lock: if kv is killed, the command and all that it has started end too', async (t) => {
+  const { address, startScript } = await start(t);
+  const { child, done } = await startScript(
+    'trap "" TERM; sleep 600 & trap "echo warned" TERM; echo ready; wait; wait',
+    ...['--ttl', '40s'],
+  );
+  t.like(await kv(t, address, ['lock', 'job', '--wait', '0', '--', 'true']), { code: 1 });
+  child.kill('SIGKILL');
+  // The output stays open as long as `sleep` runs.
+  t.is(String((await done).stdout), 'ready\nwarned\n');
+});

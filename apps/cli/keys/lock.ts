@@ -2,6 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import { constants } from 'node:os';
+import type { Writable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Lock } from 'quorumkv-client';
 import { messageOf } from '../../../configs/problem.js';
@@ -19,6 +20,11 @@ const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
  * command must have ended.
  */
 const GRACE_FRACTION = 0.05;
+
+/** Reads the process or group to guard, and ends it if the input closes without a second line. */
+const WATCHDOG = 'read id || exit; read _ || { kill -s TERM -- "$id" && { sleep "$1"; kill -s KILL -- "$id"; }; }';
+
+const IS_WINDOWS = process.platform === 'win32';
 
 interface LockFlags {
   readonly ttl: number;
@@ -57,12 +63,20 @@ export async function lock(
 /** Resolves with the exit code once the command has ended. */
 async function run([file = '', ...args]: readonly string[], held: Lock, graceMs: number): Promise<number> {
   // In a group of its own, all that it starts gets the signals too. But it would lose its terminal.
-  const isGroup = !process.stdin.isTTY && process.platform !== 'win32';
+  const isGroup = !process.stdin.isTTY && !IS_WINDOWS;
   const env = { ...process.env, KV_LOCK_KEY: held.key, KV_LOCK_TOKEN: held.token };
+  if (IS_WINDOWS && /\.(?:cmd|bat)$/i.test(file)) {
+    warn(`cannot run ${printable(file)}: a batch file needs cmd /c before its name`);
+    return SHELL_EXIT.cannotRun;
+  }
+  // Windows ends the command together with kv.
+  const watchdog = IS_WINDOWS ? undefined : startWatchdog(graceMs);
   const child = spawn(file, args, { stdio: 'inherit', env, detached: isGroup });
+  const target = child.pid !== undefined && isGroup ? -child.pid : child.pid;
+  if (target !== undefined) watchdog?.write(`${target}\n`);
   const kill = (signal: NodeJS.Signals): void => {
     try {
-      if (child.pid !== undefined) process.kill(isGroup ? -child.pid : child.pid, signal);
+      if (target !== undefined) process.kill(target, signal);
     } catch {
       // It has ended already.
     }
@@ -87,8 +101,17 @@ async function run([file = '', ...args]: readonly string[], held: Lock, graceMs:
   });
   // What it has started must not go on beside the next holder.
   if (isGroup && held.signal.aborted) kill('SIGKILL');
+  watchdog?.end(target === undefined ? '' : '\n');
   restoreSignals();
   return code;
+}
+
+/** A process that outlives a killed `kv`, and ends the command before the lock expires. */
+function startWatchdog(graceMs: number): Writable {
+  const args = ['-c', WATCHDOG, 'kv-lock', (graceMs / 1000).toFixed(3)];
+  const shell = spawn('/bin/sh', args, { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
+  shell.on('error', (error) => warn(`the command would outlive a killed kv: ${error.message}`));
+  return shell.stdin.on('error', () => undefined);
 }
 
 /**

@@ -18,7 +18,7 @@ const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as ty
 const TIMEOUT_MS = 60_000;
 const VALUES = { small: 'grün', blob: 'b'.repeat(100_000) };
 
-const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv tour '));
+const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv tour é中 '));
 const inFolder = (name: string): string => path.join(folder, name);
 
 async function runKv(...args: string[]): Promise<void> {
@@ -44,6 +44,10 @@ async function visitCluster(): Promise<void> {
     await Promise.all(cluster.nodes.map((node) => cluster.restart(node)));
     await checkValues(kv);
     await runKv('backup', inFolder('backup.snap'), '--endpoints', endpoints.join(), '--timeout', '60s');
+    if (process.platform === 'win32') {
+      const batchFile = runKv('lock', 'job', '--endpoints', endpoints.join(), '--', 'job.cmd');
+      await assert.rejects(batchFile, /needs cmd \/c/);
+    }
   } finally {
     await kv.close();
     await cluster.stop();

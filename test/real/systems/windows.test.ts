@@ -21,6 +21,7 @@ needs(program('wine'))('on Windows, nodes survive a kill, and restore a backup a
     WINEPREFIX: path.join(folder, 'wine'),
     WINEPATH: toWindows(path.join(folder, 'package/bin')),
     NODE_OPTIONS: `--require Z:${preload}`,
+    LC_ALL: 'C.UTF-8',
     WINEDEBUG: '-all',
     // Otherwise it offers to download Mono and Gecko, and adds entries to the user's menus.
     WINEDLLOVERRIDES: 'mscoree,mshtml,winemenubuilder.exe=',
