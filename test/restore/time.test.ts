@@ -56,6 +56,8 @@ test.serial('--at reads ordinary spellings, and says when it has assumed the zon
     '15/03/2026, 14:05:30': '2026-03-15T13:05:30.000Z',
     '1.3.2026, 14:05:30': '2026-03-01T13:05:30.000Z',
     '12:10 am': '2026-12-01T23:10:00.000Z',
+    'yesterday 2pm': '2026-12-01T13:00:00.000Z',
+    'December 1, 2026 at 12 AM': '2026-11-30T23:00:00.000Z',
     'yesterday at 14:05': '2026-12-01T13:05:00.000Z',
     'December 1, 2026 at 2:05 PM': '2026-12-01T13:05:00.000Z',
     'yesterday 14:05': '2026-12-01T13:05:00.000Z',

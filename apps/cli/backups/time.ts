@@ -64,6 +64,7 @@ function normalize(text: string, refuse: (why: string) => never): string {
     .toLowerCase()
     .replace(/,?\s+/g, ' ')
     .replace(/(^| )at (?=\d)/, '$1')
+    .replace(/(?<=^| )(\d\d?) ?([ap]m)\b/, '$1:00$2')
     .replace(COMPACT_TIME, '$1-$2-$3t$4:$5:$6')
     .replace(AFTER_OFFSET, '')
     .replace(YEAR_LAST, reorder);
