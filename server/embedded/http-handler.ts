@@ -27,8 +27,9 @@ export function createHttpHandler(path: string, connect: () => Duplex): RequestL
     const target = url.slice(base.length);
     if (!url.startsWith(base) || /^[^/?]/.test(target))
       answer(response, 404, `this handler serves only the paths below ${base}/`);
-    else if (['', '/', PATHS.console].includes(target.replace(/\?.*/, '')))
-      response.writeHead(302, { Location: `${base}${PATHS.console}/` }).end();
+    // Relative, since a proxy may have taken a path of its own off.
+    else if (!target.startsWith('/'))
+      response.writeHead(302, { Location: `.${base.slice(base.lastIndexOf('/'))}${PATHS.console}/` }).end();
     else forward(request, response, target, connect);
   };
 }
@@ -47,6 +48,8 @@ function forward(request: Request, response: ServerResponse, path: string, conne
   const upstream = sendRequest({ method: request.method, path, headers, createConnection: connect });
   upstream.once('response', (answered) => {
     const { 'transfer-encoding': _coding, ...others } = filterHeaders(answered.headers);
+    // Middleware that compresses would hold the events back until its buffer is full.
+    if (others['content-type'] === 'text/event-stream') others['cache-control'] = 'no-store, no-transform';
     response.writeHead(answered.statusCode ?? 502, others);
     // A failure destroys both, which is all that a browser can still be told.
     pipeline(answered, response, () => undefined);

@@ -1,5 +1,8 @@
-/** What a node does differently under Bun and Deno. Its engine is up to `load-engine.ts`. */
+/**
+ * What a node does differently under Bun, Deno and Next.js. For its engine, see `load-engine.ts`.
+ */
 
+import { existsSync } from 'node:fs';
 import type { Config } from '../../configs/config.js';
 import { ConfigError } from '../../configs/problem.js';
 import { findEngineInUse } from '../../persistence/directory/choose-engine.js';
@@ -29,4 +32,15 @@ export async function adaptToRuntime(config: Config): Promise<Config> {
   // Bun's HTTP server keeps its sockets to itself, and both of these read them directly.
   if (etcd.addr !== '') refuse('etcd.addr');
   return { ...config, http: { ...http, fastPath: false } };
+}
+
+/**
+ * The standalone server of Next.js changes into its own folder, so a relative path ends there. A
+ * directory that exists may be a mounted volume.
+ */
+export function checkDataDirectory(dataDir: string): void {
+  if (/[\\/]\.next[\\/]standalone[\\/]/.test(dataDir) && !existsSync(dataDir))
+    throw new ConfigError([
+      `raft.dataDir: the next build of Next.js would delete ${dataDir}; give an absolute path outside .next`,
+    ]);
 }

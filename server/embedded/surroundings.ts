@@ -27,7 +27,8 @@ export function findWorkerFile(): string {
   throw new NodeError(
     'config',
     "the node's thread needs the files of the package quorumkv, which a bundle lacks: install it beside the bundle, " +
-      "and leave it external (esbuild: --external:quorumkv; Next.js: serverExternalPackages: ['quorumkv'])",
+      "and leave it external (esbuild: --external:quorumkv; Next.js: serverExternalPackages: ['quorumkv']); " +
+      `with output: 'standalone', also copy node_modules into that folder (${GUIDE})`,
   );
 }
 

@@ -9,7 +9,7 @@ import { classifyFailure, describeFailure, NodeRunner } from '../node-runner.js'
 import type { Stopped } from '../assembly/stop-node.js';
 import type { ThreadData, ThreadReport, ThreadRequest } from './messages.js';
 import type { NodeErrorCode } from './node-error.js';
-import { adaptToRuntime } from './other-runtimes.js';
+import { adaptToRuntime, checkDataDirectory } from './other-runtimes.js';
 import { PortSocket } from './port-socket.js';
 
 const { settings, directory, dataDir, rejoin, log } = workerData as ThreadData;
@@ -59,6 +59,7 @@ export async function main(): Promise<void> {
       ...given,
       raft: { ...given.raft, dataDir: dataDir ?? given.raft.dataDir },
     });
+    checkDataDirectory(config.raft.dataDir);
     await claimForThread(config.raft.dataDir, config.storage.engine);
     const node = new NodeRunner(config, {
       output,

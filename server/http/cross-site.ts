@@ -17,6 +17,8 @@ const EXPOSED_HEADERS = `${Object.values(HEADERS).join(', ')}, ETag, Retry-After
 const PREFLIGHT_SECONDS = 600;
 /** Nobody can register a name in these. Services and pods of Kubernetes have the last two. */
 const PRIVATE_DOMAIN = /\.(?:localhost|svc|svc\.cluster\.local)$/;
+/** DNS rebinding can provide neither a certificate nor a name of the loopback interface. */
+const SECURE_ORIGIN = /^https:\/\/|^http:\/\/(?:(?:[\w.-]+\.)?localhost|127(?:\.\d+){3}|\[::1\])(?::\d+)?$/;
 
 /** True when it has answered a preflight; throws `cross-site`. */
 export type CrossSiteCheck = (ctx: CorsExchange) => boolean;
@@ -38,8 +40,8 @@ export function crossSiteCheck(origins: readonly string[], ownHosts: readonly st
       return false;
     }
     if (allowed.has(origin.toLowerCase())) return allow(ctx, origin);
-    // The browser has checked a certificate for this name, which DNS rebinding can't provide.
-    if (site === 'same-origin' && origin.startsWith('https://')) return false;
+    // This needs no `Host`, which a proxy may have replaced.
+    if (site === 'same-origin' && SECURE_ORIGIN.test(origin)) return false;
     if (site === 'cross-site' || site === 'same-site' || !isOwn(origin, host, known)) throw refused('Origin');
     return false;
   };

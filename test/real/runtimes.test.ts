@@ -3,7 +3,7 @@
  * for Next.js, node:cluster and PM2 are those of `docs/applications/runtimes.md`.
  */
 
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { build } from 'esbuild';
@@ -169,9 +169,9 @@ interface Visit {
 }
 
 /** Starts a web server on `host` and `port`, which is stopped when the test ends. */
-async function serve(t: ExecutionContext, command: Command) {
+async function serve(t: ExecutionContext, command: Command, variables = {}) {
   const { folder, host, port, home } = await installed();
-  const env = { ...process.env, ...OFFLINE, HOME: home, PORT: port };
+  const env = { ...process.env, ...OFFLINE, HOME: home, PORT: port, ...variables };
   const server = new Subprocess(command, { cwd: folder, env });
   t.teardown(async () => {
     await server.stop(STOP_MS_MAX);
@@ -212,6 +212,23 @@ test.serial('a built Next.js application embeds a node, and its edge route uses 
   await visitUntil('it has answered twice', () => visits.length === 2);
   const response = await post('/edge', [optionsFor((await startCluster(t))[0]!), 'edge/']);
   t.deepEqual(await response.json(), EXERCISED);
+});
+
+test.serial('the standalone output of Next.js embeds a node, away from its project', async (t) => {
+  const { folder, host, home } = await installed();
+  const config = path.join(folder, 'next.config.mjs');
+  writeFileSync(config, readFileSync(config, 'utf8').replace('{', "{ output: 'standalone',"));
+  await run(folder, [programIn(folder, 'next'), 'build'], { ...OFFLINE, HOME: home });
+  await run(folder, ['sh', '-c', /^cp .*/m.exec(readPage('docs/applications/runtimes.md'))![0]]);
+  const deployed = path.join(temporaryFolder(t), 'app');
+  renameSync(path.join(folder, '.next/standalone'), deployed);
+  const variables = { HOSTNAME: host, STORE_DIR: temporaryFolder(t) };
+  const { visits, visitUntil } = await serve(
+    t,
+    [process.execPath, path.join(deployed, 'server.js')],
+    variables,
+  );
+  await visitUntil('it has answered twice', () => visits.length === 2);
 });
 
 test.serial('the node of a Next.js application outlives a hot reload', async (t) => {

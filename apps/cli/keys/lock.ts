@@ -22,7 +22,8 @@ const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 const GRACE_FRACTION = 0.05;
 
 /** Reads the process or group to guard, and ends it if the input closes without a second line. */
-const WATCHDOG = 'read id || exit; read _ || { kill -s TERM -- "$id" && { sleep "$1"; kill -s KILL -- "$id"; }; }';
+const WATCHDOG =
+  'read id || exit; read _ || { kill -s TERM -- "$id" && { sleep "$1"; kill -s KILL -- "$id"; }; }';
 
 const IS_WINDOWS = process.platform === 'win32';
 

@@ -7,6 +7,8 @@ import type { Problem } from '../../../api/errors.js';
 const BASE = new URL('../', document.baseURI);
 const TOKEN_KEY = 'kv-token';
 const TIMEOUT_MS = 10_000;
+/** Not `application/json`, which the body parser of an application would take from its node. */
+const BODY_TYPE = 'application/vnd.quorumkv+json';
 
 /** An error response, or no response at all. */
 export class ApiError extends Error {
@@ -54,25 +56,43 @@ async function request(path: string, options: CallOptions): Promise<Response> {
     method,
     headers: {
       ...(token() !== '' && { Authorization: `Bearer ${token()}` }),
-      ...(body !== undefined && { 'Content-Type': 'application/json' }),
+      ...(body !== undefined && { 'Content-Type': BODY_TYPE }),
       ...headers,
     },
     body: body === undefined ? null : JSON.stringify(body),
     signal: signal ?? null,
     cache: 'no-store',
-    redirect: 'error',
+    redirect: 'manual',
   }).catch((error: unknown) => {
     if (signal?.aborted === true) throw error;
     throw noAnswer('unreachable', `${BASE.host} does not answer`, options);
   });
   if (response.ok) return response;
+  // With `http.onFollower: redirect`, a follower names the leader, which this page may not call.
+  if (response.type === 'opaqueredirect' && method !== 'GET' && query?.['redirect'] === undefined)
+    return request(path, { ...options, query: { ...query, redirect: false } });
   // The response of a proxy may not be JSON.
   const problem = (await response.json().catch(() => undefined)) as Problem | undefined;
+  if (problem?.code === 'cross-site')
+    throw new ApiError(
+      problem.code,
+      `the node does not know ${BASE.origin} as its own address: list it under http.cors`,
+    );
   throw new ApiError(
     problem?.code ?? String(response.status),
-    problem?.detail ?? `answered with status ${response.status}`,
+    problem?.detail ?? describeForeignAnswer(response),
     problem,
   );
+}
+
+/** For an answer of the proxy or the application in front of the node. */
+function describeForeignAnswer({ type, status, headers }: Response): string {
+  if (token() !== '' && /^basic\b/i.test(headers.get('WWW-Authenticate') ?? ''))
+    return `${BASE.host} asks for Basic authentication, but the token needs the same header: let the proxy send the token, or switch its password off`;
+  const remedy = 'if your login has expired, sign in there again in another tab';
+  if (type === 'opaqueredirect') return `${BASE.host} has redirected the request: ${remedy}`;
+  const answer = `${BASE.host} answered with status ${status}`;
+  return status === 401 || status === 403 ? `${answer}: ${remedy}` : answer;
 }
 
 /**

@@ -55,7 +55,8 @@ export function consoleRoute(directory: string, config: Config): Router<RequestS
   router.get(new RegExp(`^/$|^${PATHS.console}(?:/|$)`), (ctx) => {
     const { path: requested } = ctx.state.target;
     if (requested === '/' || requested === PATHS.console) {
-      ctx.redirect(`${PATHS.console}/`);
+      // Relative, since a proxy may have taken a path of its own off.
+      ctx.redirect(`.${PATHS.console}/`);
       return;
     }
     const refusedOrigin = findRefusedOrigin(ctx.req.headers, config);

@@ -1,7 +1,10 @@
 /** Embedded nodes, as an application imports them. */
 
 import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
@@ -227,4 +230,18 @@ test.serial('a worker of node:cluster that finds the directory in use is told th
   );
   const { stdout } = spawnSync(process.execPath, [file], { encoding: 'utf8' });
   t.regex(stdout, /in use.*worker of node:cluster or PM2/);
+});
+
+test('a node does not put its data where the next build of Next.js deletes it', async (t) => {
+  const raft = { nodeID: 'a', dataDir: path.join(folder, '.next/standalone/data') };
+  await t.throwsAsync(start(t, { raft }), { code: 'config', message: /absolute path outside \.next/ });
+});
+
+test('a mounted watch forbids the application to compress it', async (t) => {
+  const server = createServer((await start(t, { raft: raftOf('mounted') })).handler('/'));
+  t.teardown(() => server.close().closeAllConnections());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const watch = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}/watch?key=a`);
+  t.is(watch.headers.get('cache-control'), 'no-store, no-transform');
+  await watch.body?.cancel();
 });

@@ -110,6 +110,8 @@ test('a request from another site is refused', async (t) => {
     'Host: evil.example:1\r\nOrigin: http://evil.example:1\r\n',
     'Host: evil.example:1\r\nOrigin: https://evil.example:1\r\n',
     'Host: evil.example:1\r\nOrigin: http://evil.example:1\r\nSec-Fetch-Site: same-origin\r\n',
+    'Host: node:1\r\nOrigin: http://localhost.evil.example\r\nSec-Fetch-Site: same-origin\r\n',
+    'Host: node:1\r\nOrigin: http://localhost:2\r\nSec-Fetch-Site: same-site\r\n',
     'Host: kv.svc.evil.example\r\nOrigin: http://kv.svc.evil.example\r\n',
   ];
   for (const headers of foreign) {
@@ -127,6 +129,7 @@ test('a request from another site is refused', async (t) => {
     'Host: kv.example.org:8080\r\nOrigin: http://kv.example.org:8080\r\n',
     'Host: 127.0.0.1:1\r\nSec-Fetch-Site: none\r\n',
     'Host: kv.company.test\r\nOrigin: https://kv.company.test\r\nSec-Fetch-Site: same-origin\r\n',
+    'Host: node:1\r\nOrigin: http://localhost:2\r\nSec-Fetch-Site: same-origin\r\n',
     'Host: kv.store.svc:8080\r\nOrigin: http://kv.store.svc:8080\r\n',
   ];
   for (const headers of own) t.regex(await exchange(t, port, fromPage(headers)), /^HTTP\/1\.1 200 /, headers);
