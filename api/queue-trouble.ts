@@ -7,17 +7,25 @@ const NO_WORKER_AFTER_MS = 60_000;
 const SLOW_AFTER_MS = 15 * 60_000;
 
 /** The gravest comes first. */
-export const QUEUE_TROUBLES = ['no worker', 'dead jobs', 'slow'] as const;
+export const QUEUE_TROUBLES = ['no room', 'no worker', 'dead jobs', 'slow'] as const;
 
 export type QueueTrouble = (typeof QUEUE_TROUBLES)[number];
 
-type Figures = Pick<QueueStats, 'active' | 'dead' | 'oldestAgeMs' | 'paused' | 'workers'>;
+type Figures = Pick<QueueStats, 'active' | 'dead' | 'needRoom' | 'oldestAgeMs' | 'paused' | 'workers'>;
 
-export function findTroubles({ active, dead, oldestAgeMs, paused, workers }: Figures): QueueTrouble[] {
+export function findTroubles({
+  active,
+  dead,
+  needRoom = 0,
+  oldestAgeMs,
+  paused,
+  workers,
+}: Figures): QueueTrouble[] {
   const waitedMs = paused === true ? 0 : (oldestAgeMs ?? 0);
   // A worker that only claims is not listed while it is busy.
   const isUnattended = workers === 0 && active === 0;
   const has = {
+    'no room': needRoom > 0,
     'no worker': isUnattended && waitedMs > NO_WORKER_AFTER_MS,
     'dead jobs': dead > 0,
     slow: !isUnattended && waitedMs > SLOW_AFTER_MS,

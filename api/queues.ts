@@ -27,6 +27,8 @@ export const JOB_LABEL_LENGTH_MAX = 200;
 /** The steps and messages of one job, and the messages for which it waits at a time. */
 export const JOB_STEPS_MAX = 1000;
 export const WAKE_ON_MAX = 16;
+/** The steps that one failure resets. */
+export const RESET_STEPS_MAX = 16;
 
 /** The result of a job or of a step, and the value of a message. */
 export const JOB_RESULT_BYTES_MAX = 256 * 1024;

@@ -52,7 +52,7 @@ export interface NewJob extends ValueFields, RetryOptions, RunOptions {
   /** In place of `delayMs`; in ms since 1970. */
   readonly runAt?: number;
   readonly keepIdMs?: number;
-  /** It takes the place of a job with its id that has not started, is dead, or has ended. */
+  /** It takes the place of a job with its id, unless that is active or between its steps. */
   readonly replace?: boolean;
   /** The W3C `traceparent` of the call that enqueues it. */
   readonly traceparent?: string;
@@ -68,7 +68,7 @@ export interface EnqueuedJob {
   readonly id: string;
   /** The id was taken, so no job was added. */
   readonly duplicate: boolean;
-  /** It has taken the place of a job that had not started, or was dead. */
+  /** It has taken the place of a job that was waiting, delayed or dead. */
   readonly replaced?: boolean;
 }
 
@@ -109,6 +109,8 @@ interface JobFacts extends RunOptions {
   readonly steps?: number;
   /** Its last claim ran out, so it may have crashed its worker. It is claimed and run alone. */
   readonly suspect?: boolean;
+  /** It is active, and waits for room in the store or in a quota, to store a step. */
+  readonly needsRoom?: boolean;
 }
 
 export type ClaimedJob = JobFacts & Value & { readonly claim: string };
@@ -142,8 +144,11 @@ export type Settlement =
       readonly delayMs?: number;
       /** The job is dead, even if it has attempts left. */
       readonly final?: boolean;
+      /** Pending steps that lose their values, in which the SDK keeps their errors. */
+      readonly resetSteps?: readonly string[];
     })
   | (Claim & { readonly action: 'release' })
+  | (Claim & { readonly action: 'await-room' })
   | (Claim & Snooze & { readonly action: 'snooze' })
   | { readonly action: 'cancel'; readonly id: string }
   | { readonly action: 'retry'; readonly id: string }
@@ -261,6 +266,8 @@ export interface QueueStats extends Readonly<Record<JobState, number>>, QueueSet
   readonly failed?: number;
   /** The workers that have lately asked for jobs. Absent if that is not known. */
   readonly workers?: number;
+  /** The active jobs that wait for room to store a step; absent if none does. */
+  readonly needRoom?: number;
 }
 
 export interface WorkerInfo {

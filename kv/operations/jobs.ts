@@ -15,7 +15,8 @@ import type {
 } from '../queues/command.js';
 import { keyIn } from '../queues/layout.js';
 import { Queue } from '../queues/queue.js';
-import { planGrowth } from '../queues/settle.js';
+import { INLINE_STEPS_BYTES_MAX, decodeStoredJob } from '../queues/records.js';
+import { planCancel, planGrowth } from '../queues/settle.js';
 import { bucketKey, chooseBucket } from '../queues/step-records.js';
 import { checkStep, measureStep, sendMessage, storeStep } from '../queues/steps.js';
 import type { Reading } from '../reads.js';
@@ -76,9 +77,17 @@ export const COMPLETE: OperationDefinition<CompleteOp> = {
 const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepare'> = {
   ...COMMON,
   keys: ({ key, id, name }) => [keyIn(key, 'records', id), bucketKey(key, id, chooseBucket(name))],
-  plan(op) {
+  plan(op, known) {
     const { key, id, value = new Uint8Array() } = op;
-    return [{ ...planGrowth(key, 'steps', id, measureStep(op) - value.length), value }];
+    const record = keyIn(key, 'records', id);
+    const bytes = (known?.measureValue(record) ?? Infinity) + measureStep(op);
+    if (bytes <= INLINE_STEPS_BYTES_MAX)
+      return [{ op: 'set', key: record, value, extraBytes: bytes - value.length, isOptional: true }];
+    return [
+      // It may still go into the record, whose size later plans must not rely on.
+      { op: 'delete', key: record, isOptional: true },
+      { ...planGrowth(key, 'steps', id, measureStep(op) - value.length), value },
+    ];
   },
   *findRefusal({ set }, op, ops) {
     const at = ops.indexOf(op);
@@ -104,6 +113,12 @@ export const CANCEL: OperationDefinition<CancelOp> = {
   ...COMMON,
   codec: concat(NAMED_KEY, JOB_ID),
   keys: ({ key, id }) => [keyIn(key, 'records', id)],
-  plan: ({ key, id }) => [{ op: 'delete', key: keyIn(key, 'records', id), isOptional: true }],
+  plan({ key, id }, known) {
+    // A hold must not take the room that a later operation was promised.
+    const record = keyIn(key, 'records', id);
+    const bytes = known?.valueOf(record);
+    const state = bytes && (decodeStoredJob(id, bytes)?.state ?? 'active');
+    return planCancel(key, id, known?.has(record) === true && state !== 'active');
+  },
   prepare: ({ set }, { key, id }) => toStep(cancel(new Queue(set, key), id)),
 };

@@ -4,7 +4,7 @@
  */
 
 import { countBelow, type KeyRange } from '../key-order.js';
-import { inlineValue } from '../keys/records.js';
+import { decodeHeader, inlineValue } from '../keys/records.js';
 import type { Row } from '../rows.js';
 import { keyOrderOf } from '../state-format.js';
 import type { DeleteOp, GetOp, SetOp } from './operation.js';
@@ -61,6 +61,12 @@ export class KnownKeys {
   valueOf(key: string): Buffer | undefined {
     const record = this.has(key) ? this.#read.records.get(key) : undefined;
     return record && inlineValue(record);
+  }
+
+  /** The length of the value, also of a blob. Undefined if the key is missing or not known. */
+  measureValue(key: string): number | undefined {
+    const record = this.has(key) ? this.#read.records.get(key) : undefined;
+    return record && decodeHeader(record).valueBytes;
   }
 
   /** The keys of the range that were read. Each is returned once, however ranges overlap. */

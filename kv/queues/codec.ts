@@ -1,6 +1,6 @@
 /** The binary encoding of the commands on queues, and of their results. */
 
-import { JOBS_MAX, JOB_STATES, STEP_KINDS, WAKE_ON_MAX } from '../../api/queues.js';
+import { JOBS_MAX, JOB_STATES, RESET_STEPS_MAX, STEP_KINDS, WAKE_ON_MAX } from '../../api/queues.js';
 import type { EnqueuedJob, RunOptions } from '../../api/types/queues.js';
 import { FLAG_SESSION, SAFE_INTEGER, SESSION } from '../codec/bodies.js';
 import {
@@ -87,6 +87,7 @@ const STORED_ACTION = variants<JobAction | (Completion & { readonly action: 'ret
     delayMs: [2, INTEGER],
     isFinal: [4, PRESENT],
     stack: [8, BOUND],
+    resetSteps: [16, list(KEY, RESET_STEPS_MAX)],
   }),
   release: struct(CLAIMED),
   retry: JOB_ID,
@@ -100,6 +101,7 @@ const STORED_ACTION = variants<JobAction | (Completion & { readonly action: 'ret
     wakeOn: [4, list(KEY, WAKE_ON_MAX)],
   }),
   cancel: JOB_ID,
+  'await-room': struct(CLAIMED),
 });
 
 const JOB_ACTION: Field<JobAction> = {
@@ -116,8 +118,8 @@ const JOB_ACTION: Field<JobAction> = {
 
 function isNewerAction(job: JobAction): boolean {
   if (job.action === 'complete') return job.result !== undefined;
-  if (job.action === 'fail') return job.stack !== undefined;
-  return job.action === 'progress' || job.action === 'snooze' || job.action === 'cancel';
+  if (job.action === 'fail') return (job.stack ?? job.resetSteps) !== undefined;
+  return ['progress', 'snooze', 'cancel', 'await-room'].includes(job.action);
 }
 
 export function formatOfSettle({ jobs, isFull }: SettleCommand): number {

@@ -56,6 +56,8 @@ export interface Failure {
   /** In place of the backoff. */
   readonly delayMs?: number;
   readonly isFinal?: boolean;
+  /** Pending steps that lose their values. */
+  readonly resetSteps?: readonly string[];
 }
 
 export interface Completion extends Claim {
@@ -68,6 +70,7 @@ export type JobAction =
   | (Claim & { readonly action: 'extend'; readonly ttlMs: number })
   | (Claim & Failure & { readonly action: 'fail' })
   | (Claim & { readonly action: 'release' })
+  | (Claim & { readonly action: 'await-room' })
   | (Claim & { readonly action: 'progress'; readonly progress: string })
   | (Claim & Snooze & { readonly action: 'snooze' })
   | { readonly action: 'cancel'; readonly id: string }

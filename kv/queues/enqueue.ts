@@ -37,8 +37,8 @@ export function* enqueueJob(queue: Queue, input: JobInput): Reading<EnqueuedJob>
   const isReplacing = other !== undefined && !hasEnded(other);
   if (isReplacing && other.state !== 'dead') {
     // The messages were sent to its id.
-    const { steps, stepBytes, stepBuckets } = other;
-    job = { ...job, steps, stepBytes, stepBuckets };
+    const { steps, stepBytes, stepBuckets, inlineSteps } = other;
+    job = { ...job, steps, stepBytes, stepBuckets, inlineSteps };
     yield* queue.removeParts({ ...other, stepBuckets: undefined });
   } else if (other !== undefined) yield* queue.removeParts(other);
   if (job.hasValueKey === true) yield* queue.put(queue.keyIn('jobs', id), input.value);
@@ -69,12 +69,17 @@ function* isIdTaken(
   if (job === undefined && (yield* hasOlderJob(queue, id))) return true;
   // Or one failure would swallow every later change that is debounced under this id.
   if (job?.state === 'dead') return !replaces;
-  if (job !== undefined && !hasEnded(job)) return !replaces || job.attempt > 0 || job.startedAt !== undefined;
+  if (job !== undefined && !hasEnded(job)) return !replaces || isUnderWay(job);
   if (replaces || job?.state === 'cancelled') return false;
   // The ids that state format 6 has kept stay in `done/` until they expire.
   const { header } = yield* queue.find(queue.keyIn(job === undefined ? 'done' : 'records', id));
   if (header === undefined) return false;
   return timeLeftMs(header.deadlineMs, queue.set) !== 0 || (job?.keepIdMs ?? 0) > (job?.keepResultMs ?? 0);
+}
+
+/** It runs, or has stored steps that belong to its present value. */
+function isUnderWay(job: StoredJob): boolean {
+  return job.state === 'active' || (job.startedAt !== undefined && job.steps !== undefined);
 }
 
 function createJob(input: JobInput, id: string, enqueuedAt: number): StoredJob {

@@ -10,6 +10,7 @@ import { fetchRows, readRows, scanCurrent, type Reading } from '../reads.js';
 import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
 import { TIME_MAX, encodeJson } from './checks.js';
+import { isHold } from './holds.js';
 import {
   encodeListed,
   groupRow,
@@ -127,6 +128,7 @@ class QueueIndex {
     const job = stored && toIndexed(stored, deadlineMs);
     if (job === undefined || revision < summary.since) return;
     summary.counts[job.state] += sign;
+    if (stored?.needsRoom === true) summary.needRoom = (summary.needRoom ?? 0) + sign;
     summary.lastSequence = Math.max(summary.lastSequence, job.sequence);
     if (summary.deleted !== null && revision < summary.deleted.revision)
       summary.deleted.counts[job.state] += sign;
@@ -213,7 +215,8 @@ class QueueIndex {
 
 /** A job that has ended is in no index. */
 function toIndexed(job: StoredJob, deadlineMs: number): IndexedJob | undefined {
-  const { id, state, priority = 0, sequence = 0, queuedAt = job.enqueuedAt } = job;
+  const { id, priority = 0, sequence = 0, queuedAt = job.enqueuedAt } = job;
+  const state = isHold(job) ? 'active' : job.state;
   if (state === 'completed' || state === 'cancelled') return undefined;
   const hasPlace = state === 'delayed' ? job.sequence !== undefined : state !== 'dead';
   const runAt = state === 'delayed' ? (dateOfDeadline(deadlineMs) ?? TIME_MAX) : 0;

@@ -2,10 +2,10 @@
  * The keys of a queue. They all begin with its own key, such as `queues/mail/`:
  *
  * - nothing more: its settings, or an empty value. The queue is listed by this key.
- * - `records/<id>`: a job, with its value and its result if these are short
+ * - `records/<id>`: a job, with its value, result and steps if these are short; or a hold
  * - `jobs/<id>` and `results/<id>`: a longer value or result, which is written once
  * - `failures/<id>`: the latest failed attempts of a job
- * - `steps/<bucket>-<id>`: its steps and messages (`step-records.ts`)
+ * - `steps/<bucket>-<id>`: its further steps and messages (`step-records.ts`)
  * - `schedules/<name>` and `schedule-values/<name>`: a schedule, and the value of its jobs
  */
 

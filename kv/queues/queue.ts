@@ -10,12 +10,15 @@
  */
 
 import type { JobStatus } from '../../api/types/queues.js';
+import { timeLeftMs } from '../keys/deadlines.js';
 import { putKey, recordOf } from '../keys/keys.js';
 import { findRoom } from '../keys/quotas.js';
+import { INLINE_BYTES_MAX } from '../keys/records.js';
 import { convertJob } from '../older-formats/queues/conversion.js';
 import { fetchRows, type Reading } from '../reads.js';
 import { TIME_MAX, encodeJson } from './checks.js';
 import type { Claim, Failure } from './command.js';
+import { chooseHoldId } from './holds.js';
 import { minutesRow } from './index-rows.js';
 import { loadSummary, readStoredJob } from './job-indexes.js';
 import { QueueKeys, type Deadline } from './queue-keys.js';
@@ -24,6 +27,7 @@ import {
   JOB_INLINE_BYTES_MAX,
   SEQUENCE_MAX,
   decodeFailures,
+  decodeSettings,
   encodeFailures,
   encodeStoredJob,
   hasEnded,
@@ -40,7 +44,7 @@ const JITTER = 0.15;
 /** So much of an error, a result or the like is kept even at a full quota. */
 const FIELD_BYTES_MIN = 48;
 
-export const UNCLAIMED = { claim: undefined, grantedMs: undefined } as const;
+export const UNCLAIMED = { claim: undefined, grantedMs: undefined, needsRoom: undefined } as const;
 
 export const measureJson = (value: unknown): number =>
   Buffer.byteLength(JSON.stringify(value ?? '')) - '""'.length;
@@ -157,8 +161,22 @@ export class Queue extends QueueKeys {
   *cancel(id: string): Reading<'cancelled' | 'missing'> {
     const job = yield* this.findJob(id);
     if (job === undefined || hasEnded(job)) return 'missing';
+    const { header } = yield* this.find(this.keyIn('records', id));
     yield* this.#end(job, 'cancelled');
+    if (job.state === 'active') yield* this.#hold(job, timeLeftMs(header?.deadlineMs ?? 0, this.set) ?? 0);
     return 'cancelled';
+  }
+
+  /** See `holds.ts`. At a full quota, it takes the room of the cancelled job. */
+  *#hold(job: StoredJob, leftMs: number): Reading {
+    const { group, sequence, claim = 0 } = job;
+    const { concurrency } = decodeSettings(yield* this.read(this.key, INLINE_BYTES_MAX));
+    if (group === undefined && concurrency === undefined) return;
+    const id = chooseHoldId({ id: job.id, claim });
+    const hold: StoredJob = { ...shortenJob(job), id, state: 'cancelled', group, sequence, claim };
+    if (!(yield* this.hasRoomFor(this.keyIn('records', id), encodeStoredJob(hold))))
+      yield* this.keepOnlyId(job, 0);
+    yield* this.save(hold, { ttlMs: Math.max(1, leftMs) });
   }
 
   *#end(job: StoredJob, state: JobStatus): Reading<JobStatus> {

@@ -64,6 +64,8 @@ interface JobFields extends RunOptions {
   progress: string;
   /** Its last claim ran out. */
   suspect: boolean;
+  /** Its worker waits for room to store a step. */
+  needsRoom: boolean;
   error: string;
   failedAt: number;
   finishedAt: number;
@@ -82,9 +84,10 @@ interface JobFields extends RunOptions {
   hasFailures: boolean;
   /** There was no room for its result. */
   resultDropped: boolean;
-  /** The lengths of the value and the result that follow the record in its key. */
+  /** The lengths of the value, the result and the steps that follow the record in its key. */
   valueBytes: number;
   resultBytes: number;
+  inlineStepBytes: number;
 }
 
 export interface JobRecord extends Required<RetryOptions>, Optional<JobFields> {
@@ -95,11 +98,12 @@ export interface JobRecord extends Required<RetryOptions>, Optional<JobFields> {
   readonly enqueuedAt: number;
 }
 
-/** What a key in `records/` holds: a line with the record, and then the value and the result. */
+/** What a key in `records/` holds: a line with the record, then the value, result and steps. */
 export interface StoredJob extends JobRecord {
   readonly state: JobStatus;
   readonly value?: Uint8Array | undefined;
   readonly result?: Uint8Array | undefined;
+  readonly inlineSteps?: Uint8Array | undefined;
 }
 
 interface ScheduleBase extends Required<RetryOptions> {
@@ -118,9 +122,11 @@ export interface ScheduleRecord extends ScheduleBase, RunOptions {
 
 /** A longer value or result has a key of its own, since each change of a job writes its record. */
 export const JOB_INLINE_BYTES_MAX = 1024;
+/** The steps and messages that a job has in its own key, where no quota of keys can stop them. */
+export const INLINE_STEPS_BYTES_MAX = 4096;
 
 /** Above the largest that their fields allow. */
-export const JOB_RECORD_BYTES_MAX = 32 * 1024;
+export const JOB_RECORD_BYTES_MAX = 36 * 1024;
 export const FAILURES_BYTES_MAX = 96 * 1024;
 
 /** Sequences begin at 1. The negative ones are for the jobs of state format 6. */
@@ -149,6 +155,7 @@ const JOB = listChecks<JobRecord>({
   worker: optional(LABEL),
   progress: optional(textUpTo(JOB_PROGRESS_LENGTH_MAX)),
   suspect: FLAG,
+  needsRoom: FLAG,
   error: ERROR,
   failedAt: optional(TIME),
   finishedAt: optional(TIME),
@@ -165,6 +172,7 @@ const JOB = listChecks<JobRecord>({
   resultDropped: FLAG,
   valueBytes: optional(between(0, JOB_INLINE_BYTES_MAX)),
   resultBytes: optional(between(0, JOB_INLINE_BYTES_MAX)),
+  inlineStepBytes: optional(between(0, INLINE_STEPS_BYTES_MAX)),
 });
 
 export function hasEnded({ state }: JobRecord): boolean {
@@ -172,13 +180,14 @@ export function hasEnded({ state }: JobRecord): boolean {
 }
 
 /**
- * The known fields in their order, with this value and result. Since all jobs then have one shape,
+ * The known fields in their order, with these inline parts. Since all jobs then have one shape,
  * V8 copies and encodes them several times as fast as with `pickFields`.
  */
 export function shapeJob<Job extends JobRecord>(
   job: Job,
   value?: Uint8Array,
   result?: Uint8Array,
+  inlineSteps?: Uint8Array,
 ): Required<Omit<StoredJob, 'state'>> & { readonly state: Job['state'] } {
   return {
     id: job.id,
@@ -201,6 +210,7 @@ export function shapeJob<Job extends JobRecord>(
     worker: job.worker,
     progress: job.progress,
     suspect: job.suspect,
+    needsRoom: job.needsRoom,
     error: job.error,
     failedAt: job.failedAt,
     finishedAt: job.finishedAt,
@@ -217,8 +227,10 @@ export function shapeJob<Job extends JobRecord>(
     resultDropped: job.resultDropped,
     valueBytes: undefined,
     resultBytes: undefined,
+    inlineStepBytes: undefined,
     value,
     result,
+    inlineSteps,
   };
 }
 
@@ -239,13 +251,14 @@ export function decodeJob(value: Uint8Array): JobRecord | undefined {
 export const LINE_FEED = 0x0a;
 
 export function encodeStoredJob(job: StoredJob): Buffer {
-  const { value, result } = job;
+  const { value, result, inlineSteps } = job;
   const record = Object.assign(shapeJob(job), {
     valueBytes: value?.length,
     resultBytes: result?.length,
+    inlineStepBytes: inlineSteps?.length,
   });
   const line = Buffer.from(`${JSON.stringify(record)}\n`);
-  return Buffer.concat([line, value, result].filter((part) => part !== undefined));
+  return Buffer.concat([line, value, result, inlineSteps].filter((part) => part !== undefined));
 }
 
 /** Undefined if the bytes are not those of the job with this id. */
@@ -253,11 +266,16 @@ export function decodeStoredJob(id: string, bytes: Uint8Array): StoredJob | unde
   const valueAt = bytes.indexOf(LINE_FEED) + 1;
   const job = bytes.length > JOB_RECORD_BYTES_MAX ? undefined : decodeJob(bytes.subarray(0, valueAt));
   if (job?.id !== id || job.state === undefined) return undefined;
-  const { valueBytes, resultBytes } = job;
+  const { valueBytes, resultBytes, inlineStepBytes } = job;
   const resultAt = valueAt + (valueBytes ?? 0);
-  if (resultAt + (resultBytes ?? 0) !== bytes.length) return undefined;
-  const value = valueBytes === undefined ? undefined : bytes.subarray(valueAt, resultAt);
-  return shapeJob(job as StoredJob, value, resultBytes === undefined ? undefined : bytes.subarray(resultAt));
+  const stepsAt = resultAt + (resultBytes ?? 0);
+  if (stepsAt + (inlineStepBytes ?? 0) !== bytes.length) return undefined;
+  return shapeJob(
+    job as StoredJob,
+    valueBytes === undefined ? undefined : bytes.subarray(valueAt, resultAt),
+    resultBytes === undefined ? undefined : bytes.subarray(resultAt, stepsAt),
+    inlineStepBytes === undefined ? undefined : bytes.subarray(stepsAt),
+  );
 }
 
 const FAILURE = listChecks<FailedAttempt>({

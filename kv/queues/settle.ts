@@ -7,6 +7,7 @@ import type { Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
 import type { Claim, JobAction, SettleCommand, SettleResult } from './command.js';
 import { LONGEST_TIME } from './enqueue.js';
+import { HOLD_BYTES, chooseHoldId } from './holds.js';
 import { keyIn, type Folder } from './layout.js';
 import { Queue, UNCLAIMED, keepsResult, listPartKeys, measureJson, shortenJob } from './queue.js';
 import {
@@ -16,7 +17,10 @@ import {
   hasEnded,
   type StoredJob,
 } from './records.js';
-import { findStep } from './steps.js';
+import { findStep, resetSteps } from './steps.js';
+
+/** The actions by which a worker gives its job up. */
+const ENDS_CLAIM = new Set<JobAction['action']>(['complete', 'fail', 'release', 'snooze']);
 
 /** The keys that an action usually reads or writes. */
 export function keysOfAction(queue: string, { action, id }: JobAction): string[] {
@@ -51,7 +55,10 @@ function* fetchParts(queue: Queue, actions: readonly JobAction[]): Reading {
 
 function* settleClaimed(queue: Queue, action: Extract<JobAction, Claim>): Reading<SettledState> {
   const job = yield* queue.findClaimed(action);
-  if (job === undefined) return 'lost';
+  if (job === undefined) {
+    if (ENDS_CLAIM.has(action.action)) yield* queue.remove(queue.keyIn('records', chooseHoldId(action)));
+    return 'lost';
+  }
   switch (action.action) {
     case 'complete':
       if (yield* hasRoomForResult(queue, job, action.result))
@@ -62,8 +69,11 @@ function* settleClaimed(queue: Queue, action: Extract<JobAction, Claim>): Readin
     case 'progress':
       if (measureJson(action.progress) > queue.findFieldRoom(job, job.progress)) return 'active';
       return yield* queue.save({ ...job, progress: action.progress }, { keepTtl: true });
+    case 'await-room':
+      if (job.needsRoom === true) return 'active';
+      return yield* queue.save({ ...job, needsRoom: true }, { keepTtl: true });
     case 'fail':
-      return yield* queue.fail(job, action);
+      return yield* queue.fail(yield* resetSteps(queue, job, action.resetSteps), action);
     case 'release':
       return yield* queue.putBack({ ...job, attempt: Math.max(0, job.attempt - 1) });
     case 'snooze':
@@ -80,7 +90,7 @@ function* hasRoomForResult(queue: Queue, job: StoredJob, result: Uint8Array | un
 /** A claim is never cut short, since its worker relies on it. It is only not extended any more. */
 function* extend(queue: Queue, job: StoredJob, ttlMs: number): Reading<SettledState> {
   const { runTimeoutMs, grantedMs = 0 } = job;
-  if (runTimeoutMs === undefined) return yield* queue.save(job, { ttlMs });
+  if (runTimeoutMs === undefined || job.needsRoom === true) return yield* queue.save(job, { ttlMs });
   const { header } = yield* queue.find(queue.keyIn('records', job.id));
   const ranMs = Math.max(0, grantedMs - (timeLeftMs(header?.deadlineMs ?? 0, queue.set) ?? 0));
   if (ranMs < runTimeoutMs) return yield* queue.save({ ...job, grantedMs: ranMs + ttlMs }, { ttlMs });
@@ -132,9 +142,18 @@ export function planGrowth(
 export function planSettle({ key, jobs, isFull }: SettleCommand): PlannedOp[] {
   if (isFull === true) return [];
   return jobs.flatMap((job) => {
+    if (job.action === 'cancel') return planCancel(key, job.id, true);
     const bytes = measureGrowth(job);
     return bytes === 0 ? [] : { ...planGrowth(key, 'failures', job.id, bytes), ifRoom: true };
   });
+}
+
+/** It may delete the job, and add a hold. */
+export function planCancel(queue: string, id: string, ifRoom: boolean): PlannedOp[] {
+  return [
+    { op: 'delete', key: keyIn(queue, 'records', id), isOptional: true },
+    { ...planGrowth(queue, 'records', id, HOLD_BYTES), ifRoom },
+  ];
 }
 
 function measureGrowth(job: JobAction): number {

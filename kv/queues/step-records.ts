@@ -1,7 +1,7 @@
 /**
- * The steps and messages of a job are spread over 16 keys, by the hash of their names. So a step
- * reads and writes one key, and a job with a thousand steps is read or deleted without a scan. In
- * such a bucket, each has a line of JSON, which its value follows.
+ * The steps and messages that don't fit into the key of their job are spread over 16 buckets, by
+ * the hash of their names. So a step reads and writes one further key, and a job with a thousand
+ * steps is read or deleted without a scan. Each has a line of JSON, which its value follows.
  */
 
 import { STEP_KINDS } from '../../api/queues.js';

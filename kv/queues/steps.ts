@@ -5,7 +5,7 @@ import type { Reading } from '../reads.js';
 import { TIME_MAX } from './checks.js';
 import type { JobOpResult, SendOp, StepOp } from './command.js';
 import type { Queue } from './queue.js';
-import { hasEnded, type StoredJob } from './records.js';
+import { INLINE_STEPS_BYTES_MAX, hasEnded, type StoredJob } from './records.js';
 import {
   bucketKey,
   chooseBucket,
@@ -37,7 +37,11 @@ export function* findStep(
   name: string,
   isMessage: boolean,
 ): Reading<StepRecord | undefined> {
-  return (yield* readBucket(queue, job, chooseBucket(name))).find(isNamed(name, isMessage));
+  const isWanted = isNamed(name, isMessage);
+  return (
+    decodeSteps(job.inlineSteps).find(isWanted) ??
+    (yield* readBucket(queue, job, chooseBucket(name))).find(isWanted)
+  );
 }
 
 /** @param earlier the steps and messages that come before it in its transaction */
@@ -77,7 +81,9 @@ export function* storeStep(queue: Queue, op: StepOp): Reading<JobOpResult> {
   };
   const finishedAt = op.pending === true ? undefined : nowMs;
   const step = { name, kind, attempt: job.attempt, startedAt, finishedAt, until, value };
-  yield* queue.save(yield* writeStep(queue, job, step), { keepTtl: true });
+  // After a wait for room, its `runTimeoutMs` begins anew.
+  const resumed = job.needsRoom === true ? { ...job, needsRoom: undefined, grantedMs: 0 } : job;
+  yield* queue.save(yield* writeStep(queue, resumed, step), { keepTtl: true });
   return until === undefined ? { status: 'stored', id } : { status: 'stored', id, until };
 }
 
@@ -99,22 +105,41 @@ export function* sendMessage(queue: Queue, { id, name, value }: SendOp): Reading
   return { status: 'sent', id, state: 'sent' };
 }
 
-/** Returns the job as it must be saved then. */
+/** Drops the values of pending steps. Returns the job as it must be saved then. */
+export function* resetSteps(queue: Queue, job: StoredJob, names: readonly string[] = []): Reading<StoredJob> {
+  let updated = job;
+  for (const name of names) {
+    const step = yield* findStep(queue, updated, name, false);
+    if (step?.value !== undefined && step.finishedAt === undefined)
+      updated = yield* writeStep(queue, updated, { ...step, value: undefined });
+  }
+  return updated;
+}
+
+/** Returns the job as it must be saved then. A step that is in a bucket stays there. */
 function* writeStep(queue: Queue, job: StoredJob, step: Omit<StepRecord, 'number'>): Reading<StoredJob> {
   const { id, steps = 0, stepBytes = 0, stepBuckets = 0 } = job;
   const bucket = chooseBucket(step.name);
-  const stored = yield* readBucket(queue, job, bucket);
-  const before = stored.find(isNamed(step.name, step.kind === 'message'));
+  const isSame = isNamed(step.name, step.kind === 'message');
+  const [inline, inBucket] = [decodeSteps(job.inlineSteps), yield* readBucket(queue, job, bucket)];
+  const before = inline.find(isSame) ?? inBucket.find(isSame);
   const added = encodeSteps([{ ...step, number: before?.number ?? steps }]);
-  const others = encodeSteps(stored.filter((one) => one !== before));
-  yield* queue.put(bucketKey(queue.key, id, bucket), Buffer.concat([others, added]));
-  return {
+  const encodeOthers = (all: StepRecord[]): Buffer => encodeSteps(all.filter((one) => one !== before));
+  const kept = (before === undefined ? job.inlineSteps : undefined) ?? encodeOthers(inline);
+  const counted = {
     ...job,
     steps: steps + Number(before === undefined),
     stepBytes: Math.max(
       0,
       stepBytes + added.length - (before === undefined ? 0 : encodeSteps([before]).length),
     ),
+  };
+  if (kept.length + added.length <= INLINE_STEPS_BYTES_MAX && !inBucket.some(isSame))
+    return { ...counted, inlineSteps: Buffer.concat([kept, added]) };
+  yield* queue.put(bucketKey(queue.key, id, bucket), Buffer.concat([encodeOthers(inBucket), added]));
+  return {
+    ...counted,
+    inlineSteps: kept.length > 0 ? kept : undefined,
     stepBuckets: stepBuckets | (1 << bucket),
   };
 }

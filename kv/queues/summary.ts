@@ -25,6 +25,8 @@ export interface QueueSummary {
   hasOlderKeys: boolean;
   lastSequence: number;
   readonly counts: JobCounts;
+  /** The active jobs that wait for room; absent if none ever has. */
+  needRoom?: number;
   /** The number of ready jobs of each priority that has some, the highest first. */
   readonly ready: [priority: number, count: number][];
   /** The claims that count against its rate, the oldest first. */

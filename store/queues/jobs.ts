@@ -62,7 +62,9 @@ export async function readSteps(reader: Reader, { key, id }: JobQuery): Promise<
     const job = decodeFound(id, record);
     const named = job === undefined ? [] : stepKeys(key, job);
     if (named.join() === keys.join())
-      return buckets.flatMap((bucket) => decodeSteps(bucket?.value)).sort((a, b) => a.number - b.number);
+      return [job?.inlineSteps, ...buckets.map((bucket) => bucket?.value)]
+        .flatMap((bytes) => decodeSteps(bytes))
+        .sort((a, b) => a.number - b.number);
     keys = named;
   }
 }

@@ -71,6 +71,7 @@ export async function readStats(reader: Reader, host: StoreHost, key: string): P
   const { completed, failed, settings, hasOlderKeys } = summary;
   const counts = countJobs(summary, key, store.pendingDeletes);
   if (hasOlderKeys) for (const state of JOB_STATES) counts[state] += await countKeys(reader, key, state);
+  const needRoom = Math.min(summary.needRoom ?? 0, counts.active);
   const queuedAt = await findOldest(reader, key, summary);
   return {
     key,
@@ -79,6 +80,7 @@ export async function readStats(reader: Reader, host: StoreHost, key: string): P
     oldestAgeMs:
       queuedAt === Infinity ? null : Math.max(0, Math.round((await host.readTimeOfDay()) - queuedAt)),
     ...(supports(store.stateFormat, 'jobRecords') && { completed, failed }),
+    ...(needRoom > 0 && { needRoom }),
     ...settings,
   };
 }

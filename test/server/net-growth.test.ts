@@ -169,6 +169,22 @@ for (const what of ['quota', 'limits.dataBytes', 'disk'])
     });
   });
 
+test('steps and the hold of a cancelled job never exceed a quota of keys', async (t) => {
+  const { run, runAll, claim, limit, usage } = await start();
+  await run(txn({ ...SUCCESSOR, id: 'a', group: 'g' }, { ...SUCCESSOR, id: 'b', group: 'g' }));
+  await limit({ keysMax: 3 });
+  const job = (await claim())[0]!;
+  const value = Buffer.alloc(1000);
+  const statuses = await runAll(
+    Array.from('uvwxyz', (name) => txn({ op: 'step', key: QUEUE, ...job, name, value })),
+  );
+  t.deepEqual(statuses.toSorted(), ['disk-full', 'disk-full', 'disk-full', 'txn', 'txn', 'txn']);
+  t.is((await usage()).keys, 3);
+  const cancel = { op: 'settle', key: QUEUE, jobs: [{ action: 'cancel', id: 'a' }] } as const;
+  t.deepEqual(await runAll([cancel, txn({ ...SUCCESSOR, id: 'a' })]), ['settled', 'disk-full']);
+  t.deepEqual([(await usage()).keys, await claim()], [3, []]);
+});
+
 test('at a full quota, a counter counts while its digits fit, and a deleted range makes room', async (t) => {
   const { run, runAll, fillQuota } = await start();
   await run(txn(setOf('q/n', '7'), setOf('q/a1', 'v'), setOf('q/a2', 'v')));

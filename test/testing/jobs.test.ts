@@ -299,3 +299,33 @@ test('an enqueue does not overtake the job of an earlier transaction', async (t)
   await cluster.run(500);
   t.deepEqual(ran, ['first', 'second', 'third']);
 });
+
+for (const limit of ['group', 'concurrency'])
+  test(`a cancelled job keeps its ${limit} until its handler or its claim has ended`, async (t) => {
+    const { cluster, queue, work, runUntil, stats } = setUp();
+    const options = { id: 'a', group: limit === 'group' ? 'g' : undefined };
+    const restart = (value: string) =>
+      cluster.until(() => queue.cancel('a').then(() => queue.enqueue(value, options)));
+    if (limit === 'concurrency') await cluster.until(() => queue.configure({ concurrency: 1 }));
+    const log: string[] = [];
+    work(
+      async ({ value, signal }) => {
+        log.push(value);
+        if (value === 'last') return;
+        await new Promise((resolve) => signal.addEventListener('abort', resolve));
+        await (value === 'hangs' ? never() : cluster.sleep(500));
+        log.push('cleaned');
+      },
+      { concurrency: 3, ttlMs: '6s' },
+    );
+    await restart('first');
+    await runUntil(() => log.length > 0);
+    await restart('hangs');
+    await cluster.run(2500);
+    await restart('last');
+    await cluster.run(2500);
+    t.deepEqual(log, ['first', 'cleaned', 'hangs']);
+    await cluster.run(4000);
+    t.is(log.at(-1), 'last');
+    t.like(await stats(), EMPTY);
+  });

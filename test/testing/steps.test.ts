@@ -3,7 +3,7 @@
 import test from 'ava';
 import type { Job } from 'quorumkv-client';
 import { messageOf } from '../../client/errors.js';
-import { EMPTY, setUp } from './simulated-queue.js';
+import { EMPTY, never, setUp } from './simulated-queue.js';
 
 /** A queue with the job `a`, and a log for its handler. */
 async function setUpJob() {
@@ -15,6 +15,10 @@ async function setUpJob() {
     ...parts,
     log,
     note: (job: Job, name: string) => job.step(name, () => void log.push(name)),
+    failOnce: (job: Job, name: string, error = new Error(`no ${name}`)) =>
+      job.step(name, () => {
+        if (log.push(name) === log.indexOf(name) + 1) throw error;
+      }),
     send: (name: string, value?: unknown) => cluster.until(() => queue.send('a', name, value)),
     get: () => cluster.until(() => queue.get('a')),
   };
@@ -124,32 +128,134 @@ test('the loser of a race does not suspend the job, until it is awaited again', 
   t.deepEqual([log, errors], [['reminder 1', 'reminder 2', 'thanks'], []]);
 });
 
-test('a step whose error was caught stays failed, unless the handler throws that error', async (t) => {
-  const { cluster, log, errors, work, note, stats } = await setUpJob();
-  const failOnce = (job: Job, name: string) =>
-    job.step(name, () => {
-      const isFirst = !log.includes(name);
-      log.push(name);
-      if (isFirst) throw Object.assign(new RangeError(name), { status: 402 });
-    });
+test('every run gets the same copy of an error, with its causes and data', async (t) => {
+  const { cluster, log, errors, work, note, failOnce } = await setUpJob();
+  class Declined extends Error {}
+  const cause = Object.assign(new Declined('declined'), { code: 'E42', config: { token: 'secret' } });
+  const thrown = new TypeError('fetch failed', { cause });
+  Object.assign(thrown, { response: new Response('', { status: 402 }), self: thrown, big: 1n });
+  const caught: Error[] = [];
   work(async (job) => {
-    try {
-      await failOnce(job, 'card');
-    } catch (error) {
-      t.like(error, { name: 'RangeError', message: 'card', status: 402 });
-      await note(job, 'bill');
-    }
+    await failOnce(job, 'charge', thrown).catch(
+      (error: unknown) => (caught.push(error as Error), note(job, 'bill')),
+    );
     await job.sleep('rest', '1h');
-    try {
-      await failOnce(job, 'ship');
-    } catch (cause) {
-      await note(job, 'alert');
-      throw new Error('not shipped', { cause });
-    }
   });
   await cluster.skip('2h');
-  t.deepEqual([log, errors], [['card', 'bill', 'ship', 'alert', 'ship'], ['not shipped']]);
-  t.like(await stats(), EMPTY);
+  t.deepEqual([log, errors, caught.length], [['charge', 'bill'], [], 2]);
+  t.deepEqual(caught[0], caught[1]);
+  for (const error of caught) {
+    t.like(error, { message: 'fetch failed', response: { status: 402 } });
+    t.like(error.cause, { code: 'E42', config: undefined });
+    t.true(error instanceof TypeError && error.cause instanceof Error && !(error.cause instanceof Declined));
+  }
+});
+
+for (const [way, wrap] of Object.entries({
+  'as it is': (error: Error) => error,
+  'as a cause': (cause: Error) => new Error('not shipped', { cause }),
+  'by its message': ({ message }: Error) => new Error(`not shipped: ${message}`),
+}))
+  test(`a final error that is thrown ${way} ends the job, and a retry runs only its steps`, async (t) => {
+    const { cluster, queue, log, work, note, failOnce, get } = await setUpJob();
+    work(async (job) => {
+      await failOnce(job, 'charge').catch(() => note(job, 'bill'));
+      try {
+        await Promise.all([failOnce(job, 'ship'), failOnce(job, 'label')]);
+      } catch (error) {
+        await note(job, 'refund');
+        throw wrap(error as Error);
+      }
+    });
+    await cluster.run(5000);
+    t.deepEqual(log, ['charge', 'bill', 'ship', 'label', 'refund']);
+    t.like(await get(), { state: 'dead', attempt: 1 });
+    t.regex((await get())!.error!, /no ship.*step "ship".*retry/);
+    await cluster.until(() => queue.retry('a'));
+    await cluster.run(500);
+    t.deepEqual([log.slice(5), (await get())?.state], [['ship', 'label'], 'completed']);
+  });
+
+test('no charge follows a bill after a snooze, another error or a retry', async (t) => {
+  const { cluster, queue, log, errors, work, note, failOnce, get } = await setUpJob();
+  let runs = 0;
+  work(async (job) => {
+    await failOnce(job, 'charge').catch(() => note(job, 'bill'));
+    if ((runs += 1) === 1) return job.snooze(100);
+    if (runs <= 4) throw new Error('a bug');
+    return undefined;
+  });
+  await cluster.run(5000);
+  t.like(await get(), { state: 'dead', attempt: 3 });
+  await cluster.until(() => queue.retry('a'));
+  await cluster.run(500);
+  t.deepEqual([log, (await get())?.state], [['charge', 'bill'], 'completed']);
+  t.regex(errors[0]!, /"charge".*stays failed, also after a snooze/);
+});
+
+test('neither a step within the failing one nor the next of a pool makes an error final', async (t) => {
+  const { cluster, log, work, note, failOnce, get } = await setUpJob();
+  work(async (job) => {
+    await job.step('ship', async () => {
+      if (log.push('ship') > 1) return;
+      await note(job, 'alert');
+      throw new Error('no van');
+    });
+    const first = failOnce(job, 'first');
+    const next = () => note(job, 'next');
+    await Promise.all([first.then(next, next), first.then(String).then(String)]);
+  });
+  await cluster.run(5000);
+  t.deepEqual(log, ['ship', 'alert', 'ship', 'first', 'next', 'first']);
+  t.like(await get(), { state: 'completed' });
+});
+
+test('a job ends without the loser of a race, but waits for a step that is not awaited', async (t) => {
+  const { cluster, kv, log, errors, work, get } = await setUpJob();
+  work(async (job) => {
+    const write = (name: string, ms: number) =>
+      job.step(name, ({ atomic }) => cluster.sleep(ms).then(() => atomic.set(name, 'v')));
+    job.signal.addEventListener('abort', () => log.push('aborted'));
+    void write('unawaited', 1000);
+    void write('logged', 1500).catch(() => log.push('failed'));
+    await Promise.race([job.step('hung', never), write('late', 2500), job.sleep('limit', 500)]);
+  });
+  await cluster.run(3000);
+  t.deepEqual([log, errors, (await get())?.state], [['aborted'], [], 'completed']);
+  t.deepEqual(await cluster.until(() => kv.getMany(['unawaited', 'logged', 'late'])), ['v', 'v', undefined]);
+});
+
+test('what a run defers is done before the next one, after a wait as after an error', async (t) => {
+  const { cluster, log, errors, work, get } = await setUpJob();
+  work(
+    async (job) => {
+      log.push('take');
+      job.defer(() => cluster.sleep(300).then(() => log.push('release')));
+      job.defer(() => Promise.reject(new Error('stuck')));
+      await job.sleep('rest', 100);
+      if (job.attempt === 1) throw new Error('once');
+    },
+    { concurrency: 2 },
+  );
+  await cluster.run(4000);
+  t.is(log.join(), 'take,release,take,release,take,release');
+  t.deepEqual([errors, (await get())?.state], [['stuck', 'once', 'stuck', 'stuck'], 'completed']);
+});
+
+test('replace takes a job in its backoff, but not one that has stored a step', async (t) => {
+  const { cluster, queue, log, work, note } = await setUpJob();
+  const replace = (value: string) => cluster.until(() => queue.enqueue(value, { id: 'a', replace: true }));
+  work(async (job) => {
+    log.push(job.value);
+    if (job.value === 'b') await note(job, 'step');
+    if (job.attempt === 1) throw new Error('once');
+  });
+  await cluster.run(300);
+  t.like(await replace('b'), { replaced: true });
+  await cluster.run(300);
+  t.like(await replace('c'), { duplicate: true });
+  await cluster.run(2000);
+  t.deepEqual(log, ['a', 'b', 'step', 'b']);
 });
 
 test('other work beside a wait is not left behind', async (t) => {
@@ -218,6 +324,11 @@ test('a mistake with steps fails its job with a clear error', async (t) => {
     [/don't call commit/, (job) => job.step('s', ({ atomic }) => atomic.commit())],
     [/check of "k" in the step "s"/, (job) => job.step('s', ({ atomic }) => atomic.check('k', '1'))],
     [/not awaited/, (job) => void job.step('s', () => Promise.reject(new Error('not awaited')))],
+    [/sleep "w" is inside the step "s"/, (job) => job.step('s', () => job.sleep('w', '1h'))],
+    [
+      /receive "m" is inside the step "s"/,
+      (job) => job.step('s', () => cluster.sleep(5).then(() => job.receive('m'))),
+    ],
     [/time is missing/, (job) => job.sleep('7d', undefined as never)],
   ];
   work((job) => mistakes[Number(job.value)]![1](job));

@@ -81,7 +81,7 @@ function addJobCommands(group: KVCommand): void {
     .option('--id <id>', 'add no job if one has this id, or had it in the last day')
     .option('--delay <duration>', 'hold the job back for this time, such as 90s or 2h', parseTtl)
     .option('--run-at <date>', 'hold it back until this date, such as 2030-03-01T14:00Z', parseDate)
-    .option('--replace', 'take the place of a job with that id that has not started, is dead, or has ended');
+    .option('--replace', 'take the place of a job with that id, unless that is active or between its steps');
   addRunOptions(add);
   group
     .add('jobs <queue>', 'Print the jobs in one state.', jobs.jobs)

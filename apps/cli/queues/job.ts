@@ -52,7 +52,8 @@ function listFields(job: JobDetails<Value, Value>): Record<string, Cell> {
     started: job.startedAt?.toISOString(),
     ended: job.finishedAt?.toISOString(),
     due: job.runAt?.toISOString(),
-    awaits: job.wakeOn?.join(', '),
+    awaits:
+      job.needsRoom === true ? 'room for a step; raise the quota, or remove jobs' : job.wakeOn?.join(', '),
     worker: job.worker,
     progress: stringify(job.progress),
     trace: job.traceparent,

@@ -65,7 +65,7 @@ export async function jobs(
     const attempts = `${job.attempt}/${job.maxAttempts}`;
     rows.push([
       ...[job.id, cellOf(value), attempts, job.enqueuedAt.toISOString(), { ms: job.ttlMs }, job.error],
-      ...[job.group, job.priority, job.wakeOn?.join(', ')],
+      ...[job.group, job.priority, job.needsRoom === true ? 'room for a step' : job.wakeOn?.join(', ')],
       ...(state === 'active' ? [job.worker, JSON.stringify(job.progress)] : []),
     ]);
     remaining -= 1;

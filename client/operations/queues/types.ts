@@ -44,7 +44,7 @@ export interface JobOptions extends RunOptions {
    */
   id?: string | undefined;
   /**
-   * The job takes the place of one with its `id` that has not started, is dead, or has ended. Use
+   * The job takes the place of one with its `id`, unless that is active or between its steps. Use
    * it to debounce, or to move a reminder. Default: false.
    */
   replace?: boolean | undefined;
@@ -62,7 +62,7 @@ export interface EnqueuedJob {
   readonly id: string;
   /** True if the id was taken, so that no job was added. */
   readonly duplicate: boolean;
-  /** True if it has taken the place of a job that had not started, or was dead. */
+  /** True if it has taken the place of a job that was waiting, delayed or dead. */
   readonly replaced?: boolean;
 }
 
@@ -108,6 +108,8 @@ export interface StoredJob<J = string> {
   readonly steps?: number;
   /** Its last claim ran out, so it may have crashed its worker. It runs alone. */
   readonly suspect?: boolean;
+  /** It is active, and waits for room in the store or in a quota, to store a step. */
+  readonly needsRoom?: boolean;
   /** The trace of the call that has enqueued it. */
   readonly traceparent?: string;
 }
@@ -211,6 +213,8 @@ export interface QueueStats extends QueueSettings {
   readonly failed?: number;
   /** The workers that have lately asked for jobs; absent if that is not known. */
   readonly workers?: number;
+  /** The active jobs that wait for room to store a step; absent if none does. */
+  readonly needRoom?: number;
 }
 
 /** A queue in a listing. */

@@ -75,8 +75,9 @@ function* settleClaimed(queue: Queue, settlement: Extract<JobAction, Claim>): Re
     case 'fail':
       yield* queue.remove(activeKey);
       return yield* queue.fail(job, settlement);
-    // No leader proposes these two in this format.
+    // No leader proposes these in this format.
     case 'progress':
+    case 'await-room':
     case 'snooze':
       return 'active';
     case 'release':

@@ -16,6 +16,7 @@ import {
   QUEUE_LIMIT_MAX,
   QUEUE_PAGE_LIMIT,
   SCHEDULE_NAME_LENGTH_MAX,
+  RESET_STEPS_MAX,
   STEP_KINDS,
   WAIT_MS,
   WAIT_MS_MAX,
@@ -107,7 +108,7 @@ const newJob = {
   keepIdMs: duration('For how long a given id stays taken after the job is completed').default(
     JOB_DEFAULTS.keepIdMs,
   ),
-  replace: flag('The job takes the place of one with its id that has not started, is dead, or has ended'),
+  replace: flag('The job takes the place of one with its id, unless that is active or between its steps'),
   traceparent: optional(anyText('The W3C trace context of the caller. An invalid one is ignored')),
 };
 const ONE_DELAY = [
@@ -172,6 +173,11 @@ const settlement = z.discriminatedUnion(
       ),
       delayMs: optional(duration('For `fail`: the delay before the next attempt, in place of the backoff')),
       final: flag('For `fail`: the job is dead, even if it has attempts left'),
+      resetSteps: optional(
+        strings(text(jobLabelError), RESET_STEPS_MAX).describe(
+          'For `fail`: the pending steps with these names lose their values',
+        ),
+      ),
     }),
     object({ action: action('release'), ...claimed }),
     object({
@@ -190,11 +196,14 @@ const settlement = z.discriminatedUnion(
         error: 'or one of runAt and wakeOn is needed',
         path: ['delayMs'],
       }),
+    object({ action: action('await-room'), ...claimed }),
     object({ action: action('cancel'), id }),
     object({ action: action('retry'), id }),
     object({ action: action('remove'), id }),
   ],
-  { error: opError('complete, progress, extend, fail, release, snooze, cancel, retry or remove') },
+  {
+    error: opError('complete, progress, extend, fail, release, snooze, await-room, cancel, retry or remove'),
+  },
 );
 
 export const settleBody = object({

@@ -114,7 +114,11 @@ function chooseCommand(queue: TestQueue, { choice, id, options, field, state }: 
 }
 
 function checkIndexes(queue: TestQueue): void {
-  const jobs = IDS.flatMap((id) => queue.get(id) ?? []);
+  const holds = queue.machine.entries().flatMap((entry) => /records\/(@.*)/.exec(entry.key)?.[1] ?? []);
+  const jobs = [
+    ...holds.toSorted().map((id): StoredJob => ({ ...queue.get(id)!, state: 'active' })),
+    ...IDS.flatMap((id) => queue.get(id) ?? []),
+  ];
   const list = ({ gte, lt }: RowBounds) =>
     [...queue.machine.rows]
       .flatMap(([row, record]) => (row >= gte && row < lt ? decodeListed(record).id : []))

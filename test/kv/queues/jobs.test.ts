@@ -194,12 +194,25 @@ test('a step commits once with its writes, outlasts a death, and goes with its j
   queue.settle({ action: 'retry', id });
   const claim = queue.take();
   t.deepEqual(queue.commit(count, { ...step, ...claim }), { status: 'check-failed', failed: [1] });
-  t.like(
-    stepKeys(key, queue.get(id)!).flatMap((name) => decodeSteps(queue.read(name))),
-    [{ name: 'charge', value: step.value }],
-  );
+  t.like(decodeSteps(queue.get(id)?.inlineSteps), [{ name: 'charge', value: step.value }]);
   queue.complete(claim);
   t.deepEqual([String(queue.read('n')), queue.folders()], ['1', []]);
+});
+
+test('a step that outgrows the key of its job moves to a bucket, and stays there', (t) => {
+  const queue = new TestQueue();
+  queue.enqueue(job('', { id: 'a' }));
+  const claim = queue.take();
+  const step = { op: 'step', key, ...claim, name: 's', pending: true } as const;
+  queue.commit(step, { ...step, name: 'done', pending: false, value: Buffer.from('1') });
+  queue.commit({ ...step, value: Buffer.from(LARGE) });
+  queue.settle({ action: 'fail', ...claim, resetSteps: ['s', 'done', 'unknown'] });
+  const stored = queue.get('a')!;
+  const parts = [stored.inlineSteps, ...stepKeys(key, stored).map((name) => queue.read(name))];
+  t.deepEqual(
+    parts.map((part) => decodeSteps(part).map(({ name, value }) => [name, value?.length])),
+    [[['done', 1]], [['s', undefined]]],
+  );
 });
 
 test('a message wakes the job that waits for it, whether it comes early or late', (t) => {
@@ -234,7 +247,7 @@ test('a job whose value or step has yet to be imported is dead, and runs once it
   for (const folder of ['jobs', 'steps']) {
     const queue = new TestQueue();
     queue.enqueue(job(LARGE, { id: 'a' }));
-    queue.commit({ op: 'send', key, id: 'a', name: 'm' });
+    queue.commit({ op: 'send', key, id: 'a', name: 'm', value: Buffer.from(LARGE) });
     const part = queue.machine.entries().find((entry) => entry.key.startsWith(key + folder))!;
     queue.run({ op: 'delete', key: part.key });
     t.deepEqual([queue.claim(), queue.states()], [[], ['dead']]);

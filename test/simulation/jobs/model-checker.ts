@@ -5,6 +5,7 @@ import { JOB_STATES } from '../../../api/queues.js';
 import type { EnqueuedJob, QueueSettings } from '../../../api/types/queues.js';
 import type { Command, CommandResult, TxnCommand } from '../../../kv/command.js';
 import type { JobInput } from '../../../kv/queues/command.js';
+import { chooseHoldId, isHold } from '../../../kv/queues/holds.js';
 import { listRows, summaryRow } from '../../../kv/queues/index-rows.js';
 import { decodeJob, decodeStoredJob } from '../../../kv/queues/records.js';
 import { decodeSummary } from '../../../kv/queues/summary.js';
@@ -43,7 +44,9 @@ export class ModelChecker {
 
   /** The jobs that have not ended, each with its state. */
   get openJobs(): string[] {
-    return this.model.list(...JOB_STATES).map(({ id, state }) => `${id} (${state})`);
+    return [...this.model.list(...JOB_STATES), ...this.model.stopping].map(
+      ({ id, state }) => `${id} (${state})`,
+    );
   }
 
   apply(entry: Entry): void {
@@ -61,12 +64,12 @@ export class ModelChecker {
       if (!key.startsWith(records)) continue;
       const id = key.slice(records.length);
       const job = value && decodeStoredJob(id, value);
-      if (job === undefined) this.#records.delete(id);
+      if (job === undefined || isHold(job)) this.#records.delete(id);
       else this.#records.set(id, `${job.state} ${job.attempt}`);
       changedIds.add(id);
     }
     for (const { command, result } of applied) {
-      if (command.op === 'expire-keys') for (const id of changedIds) this.model.expire(id);
+      if (command.op === 'expire-keys') for (const id of changedIds) this.#expire(id);
       else if (this.#isExecuted(command, result)) this.#execute(command, result);
     }
     this.#compareJobs(`after ${applied.map(({ command }) => command.op).join()} at ${entry.index}`);
@@ -89,6 +92,12 @@ export class ModelChecker {
         [],
       );
     }
+  }
+
+  #expire(id: string): void {
+    const stopping = [...this.model.stopping].find((job) => chooseHoldId(job) === id);
+    if (stopping === undefined) this.model.expire(id);
+    else this.model.expireStopping(stopping);
   }
 
   /** False if its session refuses it, or has its result already. */
@@ -157,6 +166,11 @@ export class ModelChecker {
       compare(`${id} ${when}`, this.#records.get(id), job && `${job.state} ${job.attempt}`);
     }
     const { counts } = decodeSummary(this.#rows.get(summaryRow(this.#queue)));
-    for (const state of JOB_STATES) compare(`${state} jobs ${when}`, counts[state], model.list(state).length);
+    for (const state of JOB_STATES)
+      compare(
+        `${state} jobs ${when}`,
+        counts[state],
+        model.list(state).length + (state === 'active' ? model.stopping.size : 0),
+      );
   }
 }

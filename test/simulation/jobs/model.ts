@@ -32,6 +32,8 @@ export const MODEL_CASES = [
   'refused a cancelled claim',
   'refused a finished step',
   'replaced a job',
+  'replaced a job that had run',
+  'gave up a cancelled job',
   'timed out',
   'woken by a message',
   'had its message already',
@@ -57,6 +59,7 @@ interface Job {
   wakeOn: readonly string[];
   readonly messages: Set<string>;
   readonly finishedSteps: Set<string>;
+  hasSteps: boolean;
 }
 
 const hasEnded = ({ state }: Job): boolean => state === 'completed' || state === 'cancelled';
@@ -72,6 +75,8 @@ function mustPrecede(a: Job, b: Job): boolean {
 export class QueueModel {
   now = { revision: 0, logTimeMs: 0, date: 0 };
   readonly jobs = new Map<string, Job>();
+  /** Cancelled jobs whose handlers may still run. They keep their groups and their slots. */
+  readonly stopping = new Set<Job>();
   #settings: QueueSettings = {};
   /** The jobs that have joined their groups, in order. Only the first of each group may run. */
   #members: Job[] = [];
@@ -101,14 +106,16 @@ export class QueueModel {
       input.replace === true &&
       old !== undefined &&
       !hasEnded(old) &&
-      (old.claim === 0 || old.state === 'dead');
+      (old.claim === 0 ||
+        old.state === 'dead' ||
+        (old.state !== 'active' && !old.hasSteps && old.messages.size === 0));
     const isFree =
       old === undefined ||
       old.state === 'cancelled' ||
       (hasEnded(old) && (input.replace === true || old.deadline <= this.now.logTimeMs));
     if (!isFree && !isReplaced) return 'duplicate';
     if (isReplaced) {
-      this.#reached('replaced a job');
+      this.#reached(old.claim > 0 && old.state !== 'dead' ? 'replaced a job that had run' : 'replaced a job');
       this.#leaveGroup(old);
     }
     const job: Job = {
@@ -126,6 +133,7 @@ export class QueueModel {
       wakeOn: [],
       messages: new Set(isReplaced && old.state !== 'dead' ? old.messages : []),
       finishedSteps: new Set(),
+      hasSteps: false,
     };
     this.jobs.set(id, job);
     this.#delay(job, input.runAt ?? this.now.date + input.delayMs);
@@ -182,11 +190,16 @@ export class QueueModel {
   settle(action: JobAction): SettledState {
     if ('claim' in action) {
       const job = this.findClaimed(action);
+      const stopped = [...this.stopping].find(({ id, claim }) => id === action.id && claim === action.claim);
+      if (stopped !== undefined && !['extend', 'progress', 'await-room'].includes(action.action)) {
+        this.#reached('gave up a cancelled job');
+        this.#stop(stopped);
+      }
       return job === undefined ? 'lost' : this.#settleClaimed(job, action);
     }
     const job = this.jobs.get(action.id);
     if (job === undefined || hasEnded(job)) return 'missing';
-    if (action.action === 'cancel') return this.#end(job, 'cancelled');
+    if (action.action === 'cancel') return this.#cancel(job);
     if (job.state === 'active') return 'missing';
     if (action.action === 'remove') {
       this.#leaveGroup(job);
@@ -205,7 +218,9 @@ export class QueueModel {
   }
 
   step({ id, name, pending }: StepOp): 'stored' {
-    if (pending !== true) this.jobs.get(id)?.finishedSteps.add(name);
+    const job = this.jobs.get(id);
+    if (job !== undefined) job.hasSteps = true;
+    if (pending !== true) job?.finishedSteps.add(name);
     return 'stored';
   }
 
@@ -236,6 +251,26 @@ export class QueueModel {
     }
   }
 
+  /** The cluster has noticed that the claim of a cancelled job has run out. */
+  expireStopping(job: Job): void {
+    invariant(job.deadline - this.now.logTimeMs <= ROUNDING_MS, `${job.id} has lost its place too early`);
+    this.#stop(job);
+  }
+
+  #stop(job: Job): void {
+    this.stopping.delete(job);
+    this.#leaveGroup(job);
+  }
+
+  #cancel(job: Job): JobStatus {
+    if (job.state === 'active' && (job.input.group ?? this.#settings.concurrency) !== undefined) {
+      const running = { ...job };
+      this.stopping.add(running);
+      this.#members = this.#members.map((member) => (member === job ? running : member));
+    }
+    return this.#end(job, 'cancelled');
+  }
+
   #settleClaimed(job: Job, action: Extract<JobAction, Claim>): SettledState {
     switch (action.action) {
       case 'complete':
@@ -243,6 +278,7 @@ export class QueueModel {
       case 'fail':
         return this.#fail(job, action);
       case 'progress':
+      case 'await-room':
         return 'active';
       case 'extend':
         job.ranMs += Math.floor(Math.min(this.now.logTimeMs, job.deadline) - job.renewedMs);
@@ -284,7 +320,7 @@ export class QueueModel {
   #findObstacle(rateSlack: number): 'a pause' | 'the concurrency' | 'the rate' | undefined {
     const { paused, concurrency = Infinity, rate } = this.#settings;
     if (paused === true) return 'a pause';
-    if (this.list('active').length >= concurrency) return 'the concurrency';
+    if (this.list('active').length + this.stopping.size >= concurrency) return 'the concurrency';
     if (rate === undefined) return undefined;
     const recent = this.#starts.filter((atMs) => atMs + rate.perMs * (1 + rateSlack) > this.now.logTimeMs);
     return recent.length >= rate.max ? 'the rate' : undefined;

@@ -11,6 +11,8 @@ export type Step = (typeof STEPS)[number];
 
 const SHIPPING_MS = 100;
 const REVIEW_MS = 50;
+/** Too long for the key of its job. */
+const LONG_INVOICE = 4100;
 /** `early` comes with the order, `awaited` is waited for, and `racing` may miss its time. */
 const PARCELS = ['early', 'awaited', 'racing', 'never'] as const;
 
@@ -38,7 +40,9 @@ export async function shipOrder(kv: KVClient, order: number): Promise<void> {
 export async function handleOrder(job: Job, callService: (step: Step) => Promise<string>): Promise<void> {
   const runStep = (step: Step, input = '') =>
     job.step(step, async ({ atomic }) => {
-      const result = `${input}:${await callService(step)}`;
+      const result = `${input}:${await callService(step)}`.padEnd(
+        step === 'invoice' && Number(job.value) % 7 === 0 ? LONG_INVOICE : 0,
+      );
       atomic.increment(`shop/${job.id}/${step}/commits`).set(`shop/${job.id}/${step}`, result);
       if (step === 'reserve') atomic.increment('shop/stock', -1);
       return result;

@@ -17,6 +17,10 @@ const POLL_MS = 10_000;
 export const TROUBLE_TEXTS: Readonly<
   Record<QueueTrouble, { readonly title: string; readonly remedy: string }>
 > = {
+  'no room': {
+    title: 'Jobs have no room for their steps.',
+    remedy: 'Raise the quota, or remove jobs or other keys. The jobs then go on by themselves.',
+  },
   'no worker': {
     title: 'Jobs wait without a worker.',
     remedy: 'Start a worker, or check that it names the same queue and namespace.',
@@ -63,7 +67,7 @@ function TroubleBanner({
 }) {
   if (queues.length === 0) return null;
   const { title, remedy } = TROUBLE_TEXTS[trouble];
-  const state = trouble === 'dead jobs' ? 'dead' : 'waiting';
+  const state = trouble === 'dead jobs' ? 'dead' : trouble === 'no room' ? 'active' : 'waiting';
   const largest = queues.toSorted((a, b) => b[state] - a[state]).slice(0, QUEUES_NAMED);
   return (
     <Banner level="warning" title={title}>

@@ -7,9 +7,6 @@ import type { QueueContext } from '../queue.js';
 import { describeStack, describeThrown } from './failure.js';
 import type { JobAttempt } from './types.js';
 
-/** How long a job pauses whose step has found no room in the store. */
-const DISK_FULL_PAUSE_MS = 30_000;
-
 export interface ClaimHost {
   readonly queue: QueueContext<unknown, unknown>;
   readonly onError: (error: unknown, job?: JobAttempt) => void;
@@ -107,7 +104,7 @@ export class Claim {
   }
 
   /** Reports the error, unless the handler was asked to stop, and has only done so. */
-  createFailure(thrown: unknown, isFinal = false): Settlement {
+  createFailure(thrown: unknown, isFinal = false): Extract<Settlement, { action: 'fail' }> {
     const { id, claim } = this.job;
     const error = this.#abortReason ?? thrown;
     if (this.isHeld) this.report(error);
@@ -129,9 +126,10 @@ export class Claim {
   }
 
   onStoreError(error: KVError): void {
-    const failure = this.createFailure(error, error.code === 'too-large');
     this.decide(
-      error.code === 'disk-full' ? this.createSnooze({ delayMs: DISK_FULL_PAUSE_MS }) : failure,
+      error.code === 'disk-full'
+        ? this.createRelease()
+        : this.createFailure(error, error.code === 'too-large'),
       error,
     );
   }

@@ -4,13 +4,14 @@ import { JOB_PROGRESS_LENGTH_MAX } from '../../../../api/queues.js';
 import type { Settlement, Snooze } from '../../../../api/types/queues.js';
 import { createError, invalidArgument, type KVError } from '../../../errors.js';
 import { toBase64 } from '../../../platform.js';
-import { checkOptions, TIMER_MS_MAX } from '../../../settings.js';
+import { checkFunction, checkOptions, TIMER_MS_MAX } from '../../../settings.js';
 import type { Atomic, CommitResult } from '../../../types.js';
 import { bytesOf, checkDate, decodeValue, encodeValue } from '../../encoding.js';
 import { createAtomic } from '../../transaction.js';
 import { checkDelay, checkResultSize, stringifyJson } from '../encoding.js';
 import { fetchJob } from '../lookup.js';
 import type { Claim } from './claim.js';
+import { isUnrecoverable } from './failure.js';
 import { never } from './step-promise.js';
 import { Steps } from './steps.js';
 import type { Job, Snoozed } from './types.js';
@@ -41,6 +42,7 @@ export class JobRun {
   /** Why the job is not completed, once the handler has added a write or called `commit`. */
   #createCommitError: (() => unknown) | undefined;
   #cancelTimeout: (() => void) | undefined;
+  readonly #cleanups: (() => unknown)[] = [];
 
   constructor(host: RunHost, claim: Claim) {
     this.claim = claim;
@@ -51,20 +53,45 @@ export class JobRun {
   /** Never rejects. */
   async start(): Promise<void> {
     const { claim } = this;
-    const { id, claim: token, runTimeoutMs } = claim.job;
-    if (runTimeoutMs !== undefined) this.#startTimer(runTimeoutMs);
+    const { id, claim: token } = claim.job;
+    this.#startTimer();
+    let settlement: Settlement;
     try {
       const returned = await this.#host.handler(this.#createJob());
-      if (this.#steps !== undefined) await this.#steps.end(undefined);
+      if (this.#steps !== undefined) await this.#steps.end();
+      this.#steps?.checkObserved();
       if (this.#commits !== undefined) await this.#commits;
       if (!claim.hasEnded) claim.checkMayFinish();
       if (!claim.hasEnded && this.#createCommitError !== undefined) throw this.#createCommitError();
-      this.#end({ action: 'complete', id, claim: token, ...this.#encodeResult(returned) });
+      settlement = { action: 'complete', id, claim: token, ...this.#encodeResult(returned) };
     } catch (error) {
-      if (this.#steps !== undefined) await this.#steps.end({ error });
-      // By its name, since it may come from another copy of this package.
-      const isFinal = error instanceof Error && error.name === 'UnrecoverableError';
-      this.#end(claim.verdict ?? claim.createFailure(error, isFinal));
+      if (this.#steps !== undefined) await this.#steps.end();
+      settlement =
+        claim.verdict ??
+        this.#steps?.createFailure(error) ??
+        claim.createFailure(error, isUnrecoverable(error));
+    }
+    if (this.#steps?.isAtWork === true)
+      claim.decide(settlement, createError({ code: 'aborted', message: 'the handler has ended' }));
+    void this.#finish(settlement);
+  }
+
+  /** The next run finds free what this one has held. Never rejects. */
+  async #finish(settlement: Settlement): Promise<void> {
+    if (this.#cleanups.length > 0) {
+      this.claim.verdict ??= settlement;
+      await this.#cleanUp();
+    }
+    this.#end(settlement);
+  }
+
+  async #cleanUp(): Promise<void> {
+    while (this.#cleanups.length > 0) {
+      try {
+        await this.#cleanups.pop()?.();
+      } catch (error) {
+        this.claim.report(error);
+      }
     }
   }
 
@@ -83,8 +110,10 @@ export class JobRun {
     this.#host.onEnd(this);
   }
 
-  #startTimer(runTimeoutMs: number): void {
+  #startTimer(): void {
     const { claim } = this;
+    const { runTimeoutMs } = claim.job;
+    if (runTimeoutMs === undefined || this.#resolve === undefined) return;
     const expire = (): void => {
       const message = `the handler has not ended within its runTimeoutMs of ${runTimeoutMs} ms`;
       const error = createError({ code: 'timeout', message, retryable: true });
@@ -147,8 +176,13 @@ export class JobRun {
         return this.#createAtomic(options.result);
       },
       progress: (progress) => claim.setProgress(encodeProgress(progress)),
+      defer: (cleanup) => {
+        checkFunction('cleanup', cleanup);
+        this.#cleanups.push(cleanup);
+      },
       snooze: (time) => {
         this.#checkUpgraded();
+        this.#steps?.onSnooze();
         const reason = createError({
           code: 'job-lost',
           message: 'the job is snoozed; return from its handler',
@@ -185,7 +219,7 @@ export class JobRun {
       commit: (send, options = {}) => {
         this.#steps?.reportActivity();
         if (this.#steps?.isSuspended === true) return never();
-        if (claim.verdict !== undefined) throw createDecidedError(claim.signal.reason as Error);
+        if (claim.verdict !== undefined) throw createDecidedError(claim.signal.reason as Error | undefined);
         const { signal = claim.limits.signal, timeoutMs = claim.limits.timeoutMs } = options;
         const commit = claim.track(send(op, { ...options, signal, timeoutMs }), ({ ok }) => ok);
         this.#follow(commit);
@@ -223,7 +257,8 @@ export class JobRun {
       );
     return (this.#steps ??= new Steps(this.claim, {
       graceMs: (waits) => this.#host.gracesMs.get(waits) ?? 0,
-      suspend: (snooze) => this.#end(this.claim.createSnooze(snooze)),
+      suspend: (snooze) => void this.#finish(this.claim.createSnooze(snooze)),
+      onRoom: (hasRoom) => (hasRoom ? this.#startTimer() : this.#cancelTimeout?.()),
       onLate: (waits, lateMs) =>
         void this.#resume(waits, lateMs).catch((error: unknown) => this.claim.report(error)),
     }));
@@ -239,6 +274,7 @@ export class JobRun {
     if (gracesMs.size >= GRACES_MAX) gracesMs.clear();
     gracesMs.set(waits, 2 * lateMs + GRACE_MS_MIN);
     await this.ended;
+    await this.#cleanUp();
     const stored = await fetchJob(queue, job.id, { ...this.claim.limits, consistency: 'linearizable' });
     if (stored?.state === 'delayed' && stored.startedAt === job.startedAt)
       await queue.settle({ action: 'retry', id: job.id }, this.claim.limits);
@@ -266,10 +302,10 @@ function encodeProgress(progress: unknown): string {
   );
 }
 
-function createDecidedError(cause: Error): KVError {
+function createDecidedError(cause: Error | undefined): KVError {
   return createError({
     code: 'job-lost',
-    message: `this attempt can commit nothing more: ${cause.message}`,
+    message: `this attempt can commit nothing more: ${cause?.message ?? 'its handler has ended'}`,
     cause,
   });
 }

@@ -8,6 +8,8 @@
  * promises (ECMA-262, PerformPromiseRace), so this tells its losers.
  */
 const spent = new WeakSet();
+/** How many promises have each function for their values. `Promise.all` gives each its own. */
+const uses = new WeakMap<object, number>();
 
 interface Reaction {
   readonly callbacks: readonly unknown[];
@@ -54,12 +56,30 @@ export class StepPromise<T> extends Promise<T> {
     );
   }
 
+  /** Whether its outcome goes only to races that are over. */
+  get hasLost(): boolean {
+    if (!this.isObserved || this.isAwaited) return false;
+    return this.#reactions.every(({ callbacks: [onValue], next }) =>
+      next.isObserved ? next.hasLost : (uses.get(onValue as object) ?? 0) > 1,
+    );
+  }
+
+  /**
+   * The resolving functions that get its error. The promises of one `Promise.all` have the same.
+   */
+  get catchers(): unknown[] {
+    return this.#reactions.flatMap(({ callbacks: [, onError], next }) =>
+      typeof onError !== 'function' ? next.catchers : onError.name === '' ? onError : [],
+    );
+  }
+
   // oxlint-disable-next-line unicorn/no-thenable
   override then<A = T, B = never>(
     onValue?: ((value: T) => A | PromiseLike<A>) | null,
     onError?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
     const awaits = Math.max(0, this.#awaits - 1);
+    if (typeof onValue === 'function') uses.set(onValue, (uses.get(onValue) ?? 0) + 1);
     const derived = super.then(spendOnCall(onValue), spendOnCall(onError));
     this.#awaits = awaits;
     const next = new StepPromise<A | B>((resolve) => resolve(derived));

@@ -1,19 +1,32 @@
 /** Reads and writes the records of a job's steps, under the claim of one run. */
 
-import { JOB_ERROR_LENGTH_MAX, JOB_STEPS_MAX } from '../../../../api/queues.js';
+import { JOB_STEPS_MAX } from '../../../../api/queues.js';
 import type { NewStep, StepInfo, StoredStep } from '../../../../api/types/queues.js';
 import { createError, invalidArgument, KVError } from '../../../errors.js';
-import { isRecord, type ResponseBody } from '../../../transport/response.js';
+import type { ResponseBody } from '../../../transport/response.js';
+import { sleep } from '../../../transport/signals.js';
 import type { Atomic } from '../../../types.js';
 import { createAtomic } from '../../transaction.js';
 import { parseJson, readRecords, stringifyJson } from '../encoding.js';
 import { fetchSteps } from '../listings.js';
 import type { Claim } from './claim.js';
 import { listCauses, readMessage } from './failure.js';
+import { decodeError, encodeError } from './step-error.js';
 
 /** A transaction's own refusals, which the handler may catch as the failure of its step. */
 const STEP_ERROR_CODES = ['not-an-integer', 'out-of-bounds', 'lease-not-found'];
-const ERROR_FIELDS_MAX = 20;
+/** How often a step that has found no room is sent again. */
+const ROOM_RETRY_MS = 2000;
+
+interface StepFailure {
+  readonly name: string;
+  /** What the handler gets, and the JSON from which that is made. */
+  readonly error: unknown;
+  readonly value: string;
+  /** What the step has thrown, if it ran in this run. */
+  readonly original?: unknown;
+  isStored: boolean;
+}
 
 export class StepStore {
   /** By name, each with its position in the order in which they have finished. */
@@ -21,14 +34,18 @@ export class StepStore {
   readonly messages = new Map<string, StepInfo>();
   /** The time of day up to which `messages` is complete. */
   loadedAt: number;
+  /** By the names of their steps, the oldest first. */
+  readonly failures = new Map<string, StepFailure>();
   readonly #claim: Claim;
-  /** The errors of steps, by their names: those that are not stored yet, and those that are. */
-  readonly #newFailures = new Map<string, unknown>();
-  readonly #storedFailures = new Map<string, unknown>();
+  readonly #onRoom: (hasRoom: boolean) => void;
+  #roomWaits = 0;
+  /** Those that have reached the handler, and are not stored yet. */
+  readonly #newFailures = new Set<StepFailure>();
   #storesFailures = true;
   #failuresStored: Promise<unknown> = Promise.resolve();
 
-  constructor(claim: Claim) {
+  constructor(claim: Claim, onRoom: (hasRoom: boolean) => void) {
+    this.#onRoom = onRoom;
     this.#claim = claim;
     this.loadedAt = claim.job.startedAt ?? 0;
   }
@@ -53,7 +70,9 @@ export class StepStore {
     claim.checkHeld();
     const body = { checks: [], ops: [claim.createOp('step', step)] };
     const read = (response: ResponseBody) => readRecords<StoredStep>(response, 'results', 1)[0];
-    return this.#guard(claim.track(claim.queue.namespace.request('txn', { body }, read, claim.limits)));
+    return this.#commit(() =>
+      claim.track(claim.queue.namespace.request('txn', { body }, read, claim.limits)),
+    );
   }
 
   /** Calls the function of a step, and commits its writes together with its result. */
@@ -80,14 +99,31 @@ export class StepStore {
       stringifyJson(`the result of ${what}`, returned === atomic ? undefined : returned),
     );
     step = { name, durationMs: claim.now - startedAt, ...(value !== undefined && { value }) };
-    const result = await this.#guard(atomic.commit());
+    const result = await this.#commit(() => atomic.commit());
     if (result.ok) return parseJson(value);
     const keys = result.failed.map((key) => JSON.stringify(key)).join(', ');
     throw createError({ code: 'check-failed', message: `the check of ${keys} in ${what} has failed` });
   }
 
-  addFailure(name: string, error: unknown): void {
-    if (this.#storesFailures) this.#newFailures.set(name, error);
+  /** Returns the error for the handler. */
+  addFailure(name: string, original: unknown): unknown {
+    const value = encodeError(original);
+    const error = decodeError(parseJson(value));
+    if (original instanceof Error) Object.assign(error as Error, { stack: original.stack });
+    this.failures.set(name, { name, error, value, original, isStored: false });
+    return error;
+  }
+
+  restoreFailure({ name, value = '{}' }: StepInfo): unknown {
+    const error = decodeError(parseJson(value));
+    this.failures.set(name, { name, error, value, isStored: true });
+    return error;
+  }
+
+  /** Called when the outcome of the step reaches the handler. */
+  onObserved(name: string): void {
+    const failure = this.failures.get(name);
+    if (this.#storesFailures && failure?.isStored === false) this.#newFailures.add(failure);
   }
 
   /** The handler has ended, so a branch of it that goes on does not show that it has caught any. */
@@ -100,10 +136,13 @@ export class StepStore {
    * Called when the handler goes on, and so has caught the errors of its steps. Later runs must
    * take the same way: after "charge the card, or else send a bill", they must not try the card.
    */
-  storeFailures(): Promise<unknown> {
-    const writes = [...this.#newFailures].map(async ([name, error]) => {
-      this.#storedFailures.set(name, error);
-      return this.write({ name, pending: true, value: encodeError(error) });
+  async storeFailures(): Promise<unknown> {
+    // A pool starts its next step while the error is still on its way out of the handler.
+    if (this.hasNewFailures)
+      await new Promise<void>((resolve) => this.#claim.queue.namespace.clock.afterMicrotasks(resolve));
+    const writes = [...this.#newFailures].map((failure) => {
+      failure.isStored = true;
+      return this.write({ name: failure.name, pending: true, value: failure.value });
     });
     this.#newFailures.clear();
     if (writes.length > 0) this.#failuresStored = Promise.all([this.#failuresStored, ...writes]);
@@ -114,17 +153,50 @@ export class StepStore {
     return this.#newFailures.size > 0;
   }
 
-  restoreFailure({ name, value }: StepInfo): Error {
-    const error = Object.assign(new Error(), parseJson(value));
-    this.#storedFailures.set(name, error);
-    return error;
+  /** The failures that the handler has passed on: as they are, as causes, or by their message. */
+  findCauses(thrown: unknown): StepFailure[] {
+    const causes = listCauses(thrown, JOB_STEPS_MAX);
+    const failures = [...this.failures.values()];
+    const found = failures.filter(({ error }) => causes.includes(error));
+    if (found.length > 0 || causes.length > 1) return found;
+    return failures.filter(({ error }) => readMessage(thrown).endsWith(readMessage(error))).slice(-1);
   }
 
-  /** The handler has thrown these errors after all, so the next attempt runs their steps again. */
-  async forgetFailures(thrown: unknown): Promise<void> {
-    const causes = listCauses(thrown, JOB_STEPS_MAX);
-    const failures = [...this.#storedFailures].filter(([, error]) => causes.includes(error));
-    await Promise.allSettled(failures.map(([name]) => this.write({ name, pending: true })));
+  #commit<T>(send: () => Promise<T>): Promise<T> {
+    return this.#guard(
+      send().catch((error: unknown) => {
+        if (!lacksRoom(error)) throw error;
+        return this.#awaitRoom(send, error);
+      }),
+    );
+  }
+
+  /** Keeps the job and the outcome of its step, since another run would repeat the step's work. */
+  async #awaitRoom<T>(send: () => Promise<T>, refusal: KVError): Promise<T> {
+    const claim = this.#claim;
+    const { queue, job, limits } = claim;
+    claim.report(refusal);
+    if ((this.#roomWaits += 1) === 1) this.#onRoom(false);
+    try {
+      // A worker that closes aborts this signal, and has none from then on.
+      while (limits.signal?.aborted === false) {
+        const state = await queue.settle(
+          { action: 'await-room', id: job.id, claim: job.claim },
+          claim.limits,
+        );
+        if (state === 'lost') break;
+        await sleep(queue.namespace.clock, ROOM_RETRY_MS, limits.signal);
+        claim.checkMayFinish();
+        try {
+          return await send();
+        } catch (error) {
+          if (!lacksRoom(error)) throw error;
+        }
+      }
+      throw refusal;
+    } finally {
+      if ((this.#roomWaits -= 1) === 0) this.#onRoom(true);
+    }
   }
 
   /** A step that could not be stored has not failed, so no `catch` may go on as if it had. */
@@ -138,15 +210,6 @@ export class StepStore {
   }
 }
 
-/** Keeps what a `catch` usually asks for: the name, the message, and fields such as `code`. */
-function encodeError(error: unknown): string {
-  const { name, ...own } = isRecord(error) ? error : {};
-  const fields = Object.entries({ name, message: readMessage(error), ...own })
-    .filter(([, value]) => ['string', 'number', 'boolean'].includes(typeof value))
-    .slice(0, ERROR_FIELDS_MAX)
-    .map(([field, value]) => [
-      field,
-      typeof value === 'string' ? value.slice(0, JOB_ERROR_LENGTH_MAX) : value,
-    ]);
-  return JSON.stringify(Object.fromEntries(fields));
+function lacksRoom(error: unknown): error is KVError {
+  return error instanceof KVError && error.code === 'disk-full' && error.outcome === 'not-applied';
 }

@@ -5,13 +5,15 @@
  * is suspended: it is snoozed, their promises never settle, and a later run gets past them.
  */
 
-import { WAKE_ON_MAX } from '../../../../api/queues.js';
-import type { NewStep, Snooze, StepInfo, StepKind } from '../../../../api/types/queues.js';
+import { RESET_STEPS_MAX, WAKE_ON_MAX } from '../../../../api/queues.js';
+import type { NewStep, Settlement, Snooze, StepInfo, StepKind } from '../../../../api/types/queues.js';
 import { invalidArgument } from '../../../errors.js';
 import { checkFunction, TIMER_MS_MAX } from '../../../settings.js';
 import { checkLabel, parseJson } from '../encoding.js';
 import type { Claim } from './claim.js';
+import { isUnrecoverable } from './failure.js';
 import { never, StepPromise } from './step-promise.js';
+import { findEnclosingStep, runInStep } from './step-scope.js';
 import { StepStore } from './step-store.js';
 import type { StepContext } from './types.js';
 
@@ -26,6 +28,8 @@ export interface StepsHost {
   suspend(snooze: Snooze): void;
   /** The handler has gone on this long after it had seemed to await nothing but these waits. */
   onLate(waits: string, lateMs: number): void;
+  /** Called when a wait for room begins, and when it ends. */
+  readonly onRoom: (hasRoom: boolean) => void;
 }
 
 interface Wait {
@@ -40,12 +44,11 @@ export class Steps {
   readonly #host: StepsHost;
   readonly #store: StepStore;
   readonly #calls = new Map<string, StepPromise<unknown>>();
-  readonly #errors = new Map<string, unknown>();
   /** Finished steps that have been asked for. */
   readonly #replays: { readonly position: number; readonly resolve: () => void }[] = [];
   readonly #waits = new Set<Wait>();
-  /** Running steps and requests. They never reject. */
-  readonly #work = new Set<Promise<unknown>>();
+  /** Requests, and running steps with their names. They never reject. */
+  readonly #work = new Map<Promise<unknown>, string | undefined>();
   readonly #loaded: Promise<void> | undefined;
   #isScheduled = false;
   #isEndingWait = false;
@@ -58,7 +61,7 @@ export class Steps {
   constructor(claim: Claim, host: StepsHost) {
     this.#claim = claim;
     this.#host = host;
-    this.#store = new StepStore(claim);
+    this.#store = new StepStore(claim, host.onRoom);
     if ((claim.job.steps ?? 0) > 0) this.#loaded = this.track(this.#store.load());
   }
 
@@ -70,17 +73,23 @@ export class Steps {
     const run = async (): Promise<unknown> => {
       await this.#store.storeFailures();
       try {
-        return await this.#store.run(name, (atomic) => body({ key, atomic }));
-      } catch (error) {
-        if (this.#isObserved(name)) this.#store.addFailure(name, error);
-        this.#errors.set(name, error);
+        return await this.#store.run(name, (atomic) => runInStep(this, name, () => body({ key, atomic })));
+      } catch (thrown) {
+        const error = this.#store.addFailure(name, thrown);
+        if (this.#isObserved(name)) this.#store.onObserved(name);
         throw error;
       }
     };
-    return this.#call(name, 'step', () => this.track(run()));
+    return this.#call(name, 'step', () => this.track(run(), name));
   }
 
   wait(name: string, kind: StepKind, time: Pick<NewStep, 'waitMs' | 'until'>): Promise<unknown> {
+    const outer = findEnclosingStep(this);
+    if (outer !== undefined)
+      throw invalidArgument(
+        'name',
+        `the ${kind} ${JSON.stringify(name)} is inside the step ${JSON.stringify(outer)}, where it would hold the worker; wait between two steps`,
+      );
     return this.#call(name, kind, async (record) => {
       const isKnown = record !== undefined || (kind === 'receive' && this.#store.messages.has(name));
       const begun = isKnown ? record : this.#store.write({ name, kind, pending: true, ...time });
@@ -93,18 +102,61 @@ export class Steps {
 
   /**
    * Called when the handler has ended. Running steps are still stored, so that one failure in a
-   * `Promise.all` does not repeat the others. Rejects with the error of a step that nobody awaits.
+   * `Promise.all` does not repeat the others. Only the losers of races are left behind.
    */
-  async end(failure: { readonly error: unknown } | undefined): Promise<void> {
+  async end(): Promise<void> {
     this.reportActivity();
     this.#store.stopStoringFailures();
     await this.#loaded?.catch(() => undefined);
-    while (this.#work.size > 0) await Promise.all(this.#work);
+    for (const [work, name] of this.#work)
+      if (name === undefined || this.#calls.get(name)?.hasLost !== true) await work;
     this.#hasEnded = true;
     this.#cancelTimer?.();
-    if (this.isSuspended) return;
-    if (failure !== undefined) await this.#store.forgetFailures(failure.error);
-    else for (const [name, error] of this.#errors) if (!this.#isObserved(name)) throw error;
+  }
+
+  get isAtWork(): boolean {
+    return this.#work.size > 0;
+  }
+
+  /** Throws the error of a step that nobody has awaited. */
+  checkObserved(): void {
+    for (const { name, error, isStored } of this.#store.failures.values())
+      if (!isStored && !this.#isObserved(name)) throw error;
+  }
+
+  /**
+   * A stored failure would end every further attempt in the same way, so the job is dead. Its step
+   * is reset in the same command, and thus runs again only if somebody retries the job.
+   */
+  createFailure(thrown: unknown): Settlement {
+    const causes = this.#store.findCauses(thrown);
+    const original = causes.find(({ error }) => error === thrown)?.original ?? thrown;
+    const failure = this.#claim.createFailure(original, isUnrecoverable(thrown));
+    const [first] = causes;
+    if (first === undefined || !this.#claim.isHeld || causes.some(({ isStored }) => !isStored))
+      return failure;
+    const error = `${failure.error} (${describeStored(first.name)}; only a retry of the dead job runs it again)`;
+    return { ...failure, error, final: true, resetSteps: this.#addSiblings(causes.map(({ name }) => name)) };
+  }
+
+  /** A `Promise.all` passes on only the first of its failures. */
+  #addSiblings(names: readonly string[]): string[] {
+    const listCatchers = (name: string) => this.#calls.get(name)?.catchers ?? [];
+    const catchers = new Set(names.flatMap(listCatchers));
+    const siblings = [...this.#store.failures.keys()].filter((name) =>
+      listCatchers(name).some((one) => catchers.has(one)),
+    );
+    return [...new Set([...names, ...siblings])].slice(0, RESET_STEPS_MAX);
+  }
+
+  /** A handler that snoozes to try a failed step again would do so for ever, and in silence. */
+  onSnooze(): void {
+    const last = [...this.#store.failures.values()].at(-1);
+    if (last?.isStored !== true) return;
+    const remedy = 'to try it again, snooze before any further step; to wait, use job.sleep';
+    this.#claim.report(
+      invalidArgument('handler', `${describeStored(last.name)}, also after a snooze; ${remedy}`),
+    );
   }
 
   /** Called when the handler does something. If it was suspended, that was too early. */
@@ -140,7 +192,7 @@ export class Steps {
       return parseJson(record.value);
     };
     const promise = StepPromise.follow(run(), () => {
-      if (this.#errors.has(name)) this.#store.addFailure(name, this.#errors.get(name));
+      this.#store.onObserved(name);
       this.#schedule();
     });
     this.#calls.set(name, promise);
@@ -148,13 +200,13 @@ export class Steps {
   }
 
   /** The job is not suspended while this work is under way. */
-  track<T>(work: Promise<T>): Promise<T> {
+  track<T>(work: Promise<T>, step?: string): Promise<T> {
     const remove = (): void => {
       this.#work.delete(ended);
       this.#schedule();
     };
     const ended = work.then(remove, remove);
-    this.#work.add(ended);
+    this.#work.set(ended, step);
     this.#schedule();
     return work;
   }
@@ -206,7 +258,7 @@ export class Steps {
 
   #holdOrSuspend(): void {
     const awaited = [...this.#waits].filter(({ name }) => this.#calls.get(name)?.isAwaited === true);
-    if (this.#work.size > 0 || awaited.length === 0) this.#hold();
+    if (this.isAtWork || awaited.length === 0) this.#hold();
     else if (this.#store.hasNewFailures) void this.track(this.#store.storeFailures());
     else this.#suspend(awaited);
   }
@@ -251,4 +303,8 @@ export class Steps {
     this.#isReloading = true;
     void this.track(this.#store.load().finally(() => (this.#isReloading = false)));
   }
+}
+
+function describeStored(name: string): string {
+  return `the job has gone on after the error of the step ${JSON.stringify(name)}, so that stays failed`;
 }

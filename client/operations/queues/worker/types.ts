@@ -29,7 +29,10 @@ export interface Job<J = string, V = string, R = unknown> {
   readonly group: string | undefined;
   /** The W3C `traceparent` of the call that has enqueued it, if that call was traced. */
   readonly traceparent: string | undefined;
-  /** Aborted when the job is cancelled, lost or given back, or has reached its `runTimeoutMs`. */
+  /**
+   * Aborted when the job is cancelled, lost or given back, or has reached its `runTimeoutMs`. Also
+   * when the handler ends while a step that has lost a race still runs.
+   */
   readonly signal: AbortSignal;
   /**
    * Starts a transaction that also completes the job, so its writes take effect exactly once. Its
@@ -53,8 +56,14 @@ export interface Job<J = string, V = string, R = unknown> {
    */
   snooze(time: Duration | Date): Snoozed;
   /**
+   * Calls `cleanup` when this run of the handler ends. Unlike a `finally`, that includes a `sleep`
+   * or a `receive`. The last one is called first, each is awaited, and errors go to `onError`.
+   */
+  defer(cleanup: () => unknown): void;
+  /**
    * Calls `run`, and stores its result as JSON, together with its writes. A later run of the
-   * handler gets that result without the call.
+   * handler gets that result without the call. If `run` throws, the promise rejects with a copy
+   * of the error, which has its data, but no class of your own.
    *
    * @param name unique among the steps, sleeps and receives of the job.
    */

@@ -21,7 +21,7 @@ function pick<T, Name extends keyof T>(record: T, names: readonly Name[]): Defin
 const JOB_FACTS = [
   ...(['id', 'attempt', 'maxAttempts', 'enqueuedAt', 'error', 'failedAt', 'schedule', 'dueAt'] as const),
   ...(['group', 'priority', 'runTimeoutMs', 'keepResultMs', 'traceparent'] as const),
-  ...(['startedAt', 'worker', 'progress', 'steps', 'suspect'] as const),
+  ...(['startedAt', 'worker', 'progress', 'steps', 'suspect', 'needsRoom'] as const),
 ] satisfies (keyof JobRecord)[];
 
 export function wireClaim({ revision, jobs, more }: ClaimResult): ClaimResponse {

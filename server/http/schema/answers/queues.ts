@@ -21,7 +21,7 @@ const JOB_STATUSES = [...JOB_STATES, 'completed', 'cancelled'] as const;
 const enqueued = z.strictObject({
   id,
   duplicate: z.boolean().describe('True if the id was taken, so that no job was added'),
-  replaced: flag('True if it has taken the place of a job that had not started, or was dead'),
+  replaced: flag('True if it has taken the place of a job that was waiting, delayed or dead'),
 });
 
 const settled = z.strictObject({
@@ -68,6 +68,7 @@ const job = z.strictObject({
   progress: text.describe('What its handler has last reported').optional(),
   steps: uint.describe('The number of its steps and messages, if it has any').optional(),
   suspect: flag('True if its last claim ran out. It may have crashed its worker, so it is to run alone'),
+  needsRoom: flag('True while its worker waits for room to store a step'),
   ...value,
 });
 
@@ -141,6 +142,7 @@ const stats = z.strictObject({
   completed: uint.describe('The jobs that were completed in the life of the queue').optional(),
   failed: uint.describe('The attempts that have failed in the life of the queue').optional(),
   workers: uint.describe('The workers that have lately asked for jobs, if that is known').optional(),
+  needRoom: uint.describe('The active jobs that wait for room to store a step, if any do').optional(),
   ...settings.shape,
 });
 

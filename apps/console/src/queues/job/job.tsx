@@ -51,6 +51,9 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
       )}
       {job && (
         <>
+          {job.needsRoom === true && (
+            <p class="notice">It waits for room to store a step. Raise the quota, or remove jobs.</p>
+          )}
           <Facts queue={queue} job={job} />
           {(job.steps ?? 0) > 0 && <Steps queue={queue} job={job} />}
           <Attempts job={job} />

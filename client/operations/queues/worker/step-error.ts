@@ -1,0 +1,61 @@
+/** The error of a step as JSON. Every run gets it from that, so a `catch` decides alike in all. */
+
+import { JOB_ERROR_LENGTH_MAX } from '../../../../api/queues.js';
+import { isRecord } from '../../../transport/response.js';
+import { UnrecoverableError } from '../unrecoverable-error.js';
+import { readMessage } from './failure.js';
+
+const DEPTH_MAX = 5;
+const FIELDS_MAX = 32;
+/** Beyond it, the deepest level is left out. */
+const LENGTH_MAX = 8192;
+/** HTTP clients attach their requests to errors, with the credentials. */
+const OMITTED = /^(_.*|stack|config|options|req|request|socket|.*authorization|.*cookie)$/i;
+const CLASSES = [TypeError, RangeError, SyntaxError, ReferenceError, URIError, AggregateError];
+
+export function encodeError(thrown: unknown): string {
+  const message = readMessage(thrown).slice(0, JOB_ERROR_LENGTH_MAX);
+  let text = JSON.stringify({ message });
+  for (let depth = 1; depth <= DEPTH_MAX && isRecord(thrown); depth += 1) {
+    const deeper = JSON.stringify({ ...copyFields(thrown, depth, [thrown]), message });
+    if (depth > 1 && deeper.length > LENGTH_MAX) break;
+    text = deeper;
+  }
+  return text;
+}
+
+function copyValue(value: unknown, depth: number, parents: readonly unknown[]): unknown {
+  if (typeof value === 'string') return value.slice(0, JOB_ERROR_LENGTH_MAX);
+  if (value === null || value instanceof Date || ['number', 'boolean'].includes(typeof value)) return value;
+  if (typeof value !== 'object' || depth === 0 || parents.includes(value) || ArrayBuffer.isView(value))
+    return undefined;
+  const path = [...parents, value];
+  if (!Array.isArray(value)) return copyFields(value, depth, path);
+  return value.slice(0, FIELDS_MAX).map((item) => copyValue(item, depth - 1, path));
+}
+
+function copyFields(source: object, depth: number, path: readonly unknown[]): object {
+  const names = new Set(['name', 'message', 'code', 'cause', 'errors']);
+  // With the inherited ones, such as the `status` of a `Response`.
+  for (const name in source) if (names.size < FIELDS_MAX && !OMITTED.test(name)) names.add(name);
+  const fields: Record<string, unknown> = {};
+  for (const name of names) {
+    try {
+      fields[name] = copyValue(Reflect.get(source, name), depth - 1, path);
+    } catch {
+      // Its getter has thrown.
+    }
+  }
+  return fields;
+}
+
+export function decodeError(fields: unknown): unknown {
+  if (!isRecord(fields) || typeof fields['message'] !== 'string') return fields;
+  const { name, message, cause, errors } = fields;
+  const type = name === 'UnrecoverableError' ? UnrecoverableError : CLASSES.find((one) => one.name === name);
+  return Object.assign(Reflect.construct(Error, [message], type ?? Error), {
+    ...fields,
+    ...(cause !== undefined && { cause: decodeError(cause) }),
+    ...(Array.isArray(errors) && { errors: errors.map(decodeError) }),
+  });
+}
