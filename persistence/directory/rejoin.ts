@@ -1,6 +1,6 @@
 /**
  * Sets aside the content of a data directory whose votes and log can't be trusted, so that the node
- * starts empty and rejoins. Nothing is deleted. Until the cluster has added the node again, a
+ * starts empty and rejoins. Until the cluster has added the node again, a
  * marker file keeps it from bootstrapping a cluster of its own.
  */
 
@@ -37,12 +37,22 @@ const markerSchema = z.strictObject({
   places: z.array(z.string()),
 });
 
-/** Returns the folder that the content was moved to. */
-export async function setAside(dataDir: string, places: readonly string[]): Promise<string> {
+/**
+ * Returns the folder that the content was moved to.
+ *
+ * @param hasMoved a container may have a new address at every start, so only the content from
+ *   before its last move is kept
+ */
+export async function setAside(
+  dataDir: string,
+  places: readonly string[],
+  hasMoved = false,
+): Promise<string> {
   const before = await readdir(dataDir);
   let number = 1;
   while (before.includes(`${FOLDER}-${number}`)) number += 1;
-  const folder = `${FOLDER}-${number}`;
+  const folder = `${FOLDER}-${hasMoved ? 'moved' : number}`;
+  await rm(path.join(dataDir, folder), { recursive: true, force: true });
   await replaceFile(path.join(dataDir, MARKER_FILE), JSON.stringify({ folder, places }));
   await mkdir(path.join(dataDir, folder));
   await moveAll(dataDir, folder);

@@ -8,6 +8,9 @@ import { ifExists, jsonOf, replaceFile, syncDirectory } from '../files.js';
 
 const FILE = 'start-notes.json';
 
+/** A member with its old and its new Raft address. */
+const movedMemberSchema = z.object({ id: z.string(), from: z.string(), to: z.string() });
+
 const notesSchema = z.object({
   /** The cluster that was alive while this node waited for its archive; see `noteOwner`. */
   seenOwner: z.string().optional(),
@@ -15,10 +18,13 @@ const notesSchema = z.object({
   hasSeenOriginal: z.boolean().optional(),
   /** The value of `cluster.acceptCopy` that this directory waits for. */
   copyId: z.string().optional(),
-  /** The Raft address at which an operator has accepted this directory. */
+  /** The Raft address at which an operator, or the other members, have accepted this directory. */
   acceptedAt: z.string().optional(),
+  /** The others, if all members have moved. Their originals may run at the old addresses. */
+  movedWith: z.array(movedMemberSchema).readonly().optional(),
 });
 
+export type MovedMember = z.infer<typeof movedMemberSchema>;
 export type StartNotes = z.infer<typeof notesSchema>;
 
 /** @throws StorageError `damaged` */

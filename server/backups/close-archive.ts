@@ -1,9 +1,9 @@
 /** The clean close of an archive, after which a node that waits for its owner may take it over. */
 
 import { listFullBackups, listSegments } from '../../backup/catalog.js';
-import { writeOwnerRecord } from '../../backup/owner-record.js';
+import { readOwnerRecord, writeOwnerRecord } from '../../backup/owner-record.js';
 import { readIntactMarker, readNewestGeneration } from '../../backup/ownership.js';
-import type { TargetCall } from '../../backup/targets/target.js';
+import type { Target, TargetCall } from '../../backup/targets/target.js';
 import type { Index } from '../../raft/entry.js';
 import type { ArchiverParts } from './parts.js';
 
@@ -32,4 +32,16 @@ export async function closeArchive(
     { index: closedAt },
     `the cluster has stopped, and has closed the archive in ${target.location}`,
   );
+}
+
+/** Undoes the close, if the archive is that cluster's. */
+export async function reopenArchive(
+  target: Target,
+  clusterId: string | undefined,
+  call: TargetCall,
+): Promise<void> {
+  const firstIndex = (await readNewestGeneration(target, call))?.firstIndex ?? 0;
+  const record = await readOwnerRecord(target, firstIndex, call);
+  if (record?.closedAt !== undefined && record.clusterId === clusterId)
+    await writeOwnerRecord(target, firstIndex, { ...record, closedAt: undefined }, call);
 }

@@ -4,6 +4,8 @@ import type { Peer } from '../../configs/config.js';
 import type { Addresses } from '../../membership/change.js';
 import { FIRST_FORMAT, STATE_FORMAT } from '../../kv/state-format.js';
 import { memberOf, type Configuration, type NodeId } from '../../membership/configuration.js';
+import type { MovedMember } from '../../persistence/directory/start-notes.js';
+import type { Index } from '../../raft/entry.js';
 
 /** The formats of the state that a release announces: from the second one to the newest. */
 const FORMATS = Array.from({ length: STATE_FORMAT - 1 }, (_, at) => at + FIRST_FORMAT.upgrade);
@@ -33,6 +35,8 @@ export interface Introduction {
   readonly features: readonly string[];
   /** The address of its etcd API, if it has one. */
   readonly etcd?: string | undefined;
+  /** The index of its latest configuration, unless the node has moved away from its entry there. */
+  readonly recordedAt?: Index | undefined;
 }
 
 /** The newest format of the state (`kv/state-format.ts`) that these features stand for. */
@@ -40,10 +44,21 @@ export function formatKnownBy({ features }: Pick<Introduction, 'features'>): num
   return FORMATS.findLast((format) => features.includes(`state-${format}`)) ?? FIRST_FORMAT.base;
 }
 
+/** The members that the configuration still has at their old addresses. */
+export function listPendingMoves(
+  configuration: Configuration | undefined,
+  moved: readonly MovedMember[] = [],
+): readonly MovedMember[] {
+  return moved.filter(
+    ({ id, from }) => configuration !== undefined && memberOf(configuration, id)?.raft === from,
+  );
+}
+
 export class AddressBook {
   /** The latest configuration, if there is one. */
   readonly #configuration: () => Configuration | undefined;
   readonly #peers: readonly Peer[];
+  readonly #movedWith: readonly MovedMember[];
   readonly #introductions = new Map<NodeId, Introduction & { readonly incarnation: string }>();
   readonly #unreachable = new Set<NodeId>();
   /**
@@ -52,9 +67,18 @@ export class AddressBook {
    */
   caller: string | undefined;
 
-  constructor(known: () => Configuration | undefined, peers: readonly Peer[]) {
+  constructor(
+    known: () => Configuration | undefined,
+    peers: readonly Peer[],
+    movedWith: readonly MovedMember[] = [],
+  ) {
     this.#configuration = known;
     this.#peers = peers;
+    this.#movedWith = movedWith;
+  }
+
+  get pendingMoves(): readonly MovedMember[] {
+    return listPendingMoves(this.#configuration(), this.#movedWith);
   }
 
   /** Records the introduction of a node; only members are remembered. */
@@ -106,12 +130,13 @@ export class AddressBook {
   /**
    * The possible addresses of a member, best first: the one in the configuration, the one that it
    * has reported, and the one in this node's file. If all nodes have moved at once, only the files
-   * are correct until the configuration is updated.
+   * are correct until the configuration is updated, and an original may run at the old address.
    */
   addressesOf(id: NodeId): readonly Addresses[] {
     const configuration = this.#configuration();
+    const hasMoved = this.pendingMoves.some((member) => member.id === id);
     const candidates = [
-      configuration && memberOf(configuration, id),
+      hasMoved ? undefined : configuration && memberOf(configuration, id),
       this.introductionOf(id)?.addresses,
       this.#peers.find((peer) => peer.id === id),
     ];

@@ -70,6 +70,11 @@ export function admit(
     return answerOf(node.change({ type: 'add', member: { id, incarnation, raft, rpc, http, ...vote } }));
   }
   if (member.incarnation === incarnation) {
+    if (member.voter && member.raft !== raft)
+      return {
+        status: 'refused',
+        why: `${id} is a voter at ${member.raft}, so this data directory may be an outdated copy; give this node an empty raft.dataDir`,
+      };
     const isCommitted = memberOf(raftStatus.configuration, id)?.incarnation === incarnation;
     return isCommitted ? { status: 'member', configuration: raftStatus.configuration } : UNCOMMITTED;
   }

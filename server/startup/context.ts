@@ -10,7 +10,7 @@ import { UserAdmin } from '../access/user-admin.js';
 import { Users } from '../access/users.js';
 import type { Backups } from '../backups/backups.js';
 import { systemClock } from '../common/clock.js';
-import { AddressBook, FEATURES } from '../members/address-book.js';
+import { AddressBook, FEATURES, type Introduction } from '../members/address-book.js';
 import type { Members } from '../members/members.js';
 import { queuesOfLeader } from '../metrics/queue-metrics.js';
 import { createMetrics } from '../metrics/metrics.js';
@@ -75,7 +75,7 @@ export function createContext(options: StartOptions, settings: Settings, data: O
     local,
     users,
     clock: systemClock,
-    ...createPeerConnections(options, settings, local),
+    ...createPeerConnections(options, settings, local, data),
     metrics: createMetrics({
       node: () => local.running?.node,
       snapshots: () => data.snapshots.list(),
@@ -99,12 +99,26 @@ export function createContext(options: StartOptions, settings: Settings, data: O
   };
 }
 
-function createPeerConnections(options: StartOptions, { credentials }: Settings, local: LocalNode) {
-  const { config, logger, version } = options;
+function introduce({ config, version }: StartOptions, local: LocalNode, data: OpenedData): Introduction {
+  const [addresses, etcd] = [addressesOf(config), etcdAddressOf(config)];
+  // A node is called before it runs, too.
+  const latest = (local.running?.node.state ?? data.storage.log.recovered).configurations.at(-1);
+  const own = latest && memberOf(latest.configuration, config.raft.nodeID);
+  const recordedAt = own === undefined || own.raft === addresses.raft ? latest?.index : undefined;
+  return { addresses, version, features: FEATURES, recordedAt, ...(etcd && { etcd }) };
+}
+
+function createPeerConnections(
+  options: StartOptions,
+  { credentials }: Settings,
+  local: LocalNode,
+  data: OpenedData,
+) {
+  const { config, logger } = options;
   const { nodeId, incarnation } = local.identity;
   const latestConfiguration = (): Configuration | undefined =>
     local.running?.node.configuration ?? local.initialConfiguration;
-  const addressBook = new AddressBook(latestConfiguration, config.cluster.peers);
+  const addressBook = new AddressBook(latestConfiguration, config.cluster.peers, data.movedWith);
   const otherClusters = new OtherClusters(nodeId, credentials);
   const member = (id: string): Member | undefined => {
     const configuration = latestConfiguration();
@@ -124,10 +138,11 @@ function createPeerConnections(options: StartOptions, { credentials }: Settings,
       const node = local.running?.node;
       return node !== undefined && isDeparted(node.raftStatus.configuration, id, disk);
     },
-    introduction: () => {
-      const etcd = etcdAddressOf(config);
-      return { addresses: addressesOf(config), version, features: FEATURES, ...(etcd && { etcd }) };
+    committedConfiguration() {
+      const state = local.running?.node.state;
+      return state?.configurations.findLast(({ index }) => index <= state.log.commit);
     },
+    introduction: () => introduce(options, local, data),
     stateFormat: () => local.running?.node.stateFormat ?? 1,
     remember: (who, introduction) => addressBook.remember(who, introduction),
     calledFrom: (id, introduction, caller) => otherClusters.onCall(id, introduction, caller),

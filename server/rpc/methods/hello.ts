@@ -5,7 +5,7 @@
  */
 
 import { z } from 'zod';
-import type { NodeId } from '../../../membership/configuration.js';
+import { memberOf, type NodeId } from '../../../membership/configuration.js';
 import type { Method } from '../connection/rpc-server.js';
 import type { Channel } from '../connection/channel.js';
 import { parseParams, RPC_CODES, RpcError } from '../connection/errors.js';
@@ -23,6 +23,7 @@ const introductionSchema = z.object({
   version: z.string(),
   features: z.array(z.string()).readonly().default([]),
   etcd: z.string().optional(),
+  recordedAt: z.int().optional(),
 });
 
 const helloSchema = z.strictObject({
@@ -82,6 +83,7 @@ export function helloMethod(
       );
     }
     checkFormat(hello.from.id, introduction, roster);
+    checkAddress(hello.from, introduction, roster);
     if (introduction !== undefined) roster.remember(hello.from, introduction);
     if (channel !== undefined) onHandshake(channel, { cluster, clusterId, from: hello.from, to: self });
     return {
@@ -119,6 +121,7 @@ export async function handshake(
     );
   }
   checkFormat(id, answer.data.introduction, roster);
+  checkAddress(to, answer.data.introduction, roster);
   roster.remember(to, answer.data.introduction);
   return answer.data.introduction;
 }
@@ -130,6 +133,23 @@ function checkFormat(id: NodeId, introduction: Introduction | undefined, roster:
   throw handshakeRefused(
     'introduction',
     `${id} runs a release (${introduction?.version ?? 'unknown'}) that does not know format ${format} of the state, which this cluster has: start it with a later one`,
+  );
+}
+
+/** A disk that has never learned the address of its own voter is a second instance of it. */
+function checkAddress(
+  { id, incarnation }: Identity,
+  introduction: Introduction | undefined,
+  roster: Roster,
+): void {
+  const committed = roster.committedConfiguration?.();
+  if (committed === undefined || (introduction?.recordedAt ?? Infinity) >= committed.index) return;
+  const member = memberOf(committed.configuration, id);
+  if (member?.incarnation !== incarnation || !member.voter || member.raft === introduction?.addresses.raft)
+    return;
+  throw handshakeRefused(
+    'introduction',
+    `${id} has moved to ${member.raft}, so a disk at another address may lack votes and entries: stop that node, or start it with --rejoin`,
   );
 }
 

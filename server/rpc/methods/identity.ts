@@ -8,6 +8,7 @@
 import { z } from 'zod';
 import { isPlainObject } from '../../../configs/tree.js';
 import type { NodeId } from '../../../membership/configuration.js';
+import type { ConfigurationAt } from '../../../raft/entry.js';
 import type { Identity, Introduction } from '../../members/address-book.js';
 import type { CallContext, Method } from '../connection/rpc-server.js';
 import { firstFault, parseParams, RPC_CODES, RpcError } from '../connection/errors.js';
@@ -28,6 +29,8 @@ export interface Roster {
   peerIncarnation(id: NodeId): string | undefined;
   /** Whether the committed configuration says that (id, incarnation) was removed or replaced. */
   isReplaced(id: NodeId, incarnation: string): boolean;
+  /** Undefined until this node takes part in consensus. */
+  committedConfiguration?(): ConfigurationAt | undefined;
   introduction(): Introduction;
   /** The format of this node's state; default: 1. Nodes that don't support it are refused. */
   stateFormat?(): number;

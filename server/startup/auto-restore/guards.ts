@@ -1,13 +1,16 @@
 /** With `backups.restore`, what keeps a cluster from serving writes that a restore would lose. */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { listFullBackups, listSegments } from '../../../backup/catalog.js';
+import { listFullBackups, listGenerations, listSegments } from '../../../backup/catalog.js';
 import { ReplacedError, readIntactMarker, readNewestGeneration } from '../../../backup/ownership.js';
 import type { Target, TargetCall } from '../../../backup/targets/target.js';
 import { removeAwaitedIndex } from '../../../persistence/directory/awaited-backup.js';
 import { StorageError } from '../../../persistence/errors.js';
 import type { Index } from '../../../raft/entry.js';
 import type { Backups } from '../../backups/backups.js';
+import { reopenArchive } from '../../backups/close-archive.js';
+import { TIMING } from '../../backups/parts.js';
+import { sleep } from '../../common/clock.js';
 import type { Node } from '../../node/node.js';
 import type { NodeContext } from '../context.js';
 
@@ -15,47 +18,75 @@ import type { NodeContext } from '../context.js';
 const CHECK_MS_MAX = 3000;
 const POLL_MS = 50;
 
+interface Owner {
+  readonly options: Pick<NodeContext['options'], 'config' | 'logger' | 'signal'>;
+  readonly local: Pick<NodeContext['local'], 'clusterId'>;
+  readonly clock: NodeContext['clock'];
+}
+
 /**
- * Resolves with the first index of the cluster's generation, if that has no full backup yet.
+ * Undoes a close before the node takes part in consensus, so that no standby relies on it. Resolves
+ * with the first index of the cluster's generation, if that has no full backup yet.
  *
  * @param lastIndex where the log ends, if this node is the only member and so must have every write
  * @throws StorageError `unusable` if another cluster has replaced this one, or the disk is outdated
  */
-export async function checkGeneration(
-  {
-    options,
-    local,
-    clock,
-  }: {
-    readonly options: Pick<NodeContext['options'], 'logger'>;
-    readonly local: Pick<NodeContext['local'], 'clusterId'>;
-    readonly clock: NodeContext['clock'];
-  },
+export async function resumeArchive(
+  owner: Owner,
   target: Target,
   lastIndex?: Index,
 ): Promise<Index | undefined> {
+  const { options, local, clock } = owner;
+  const isRestoring = options.config.backups.restore !== 'never';
+  const check = (call: TargetCall) => checkGeneration(target, local.clusterId, lastIndex, call);
+  const hasStandby = async (call: TargetCall) => (await listGenerations(target, call)).probes.length > 0;
+  const found = await tryTarget(owner, async (call) => {
+    const firstIndex = isRestoring ? await check(call) : undefined;
+    if (firstIndex !== undefined) return { firstIndex };
+    await reopenArchive(target, local.clusterId, call);
+    return { hasStandby: isRestoring && (await hasStandby(call)) };
+  });
+  if (found?.hasStandby !== true) return found?.firstIndex;
+  // It may have just read the close, and be about to take over.
+  await sleep(clock, TIMING.shipMs, options.signal);
+  return tryTarget(owner, check);
+}
+
+/** Resolves with undefined if the target is away. */
+async function tryTarget<T>(
+  { options, clock }: Owner,
+  use: (call: TargetCall) => Promise<T>,
+): Promise<T | undefined> {
   const limit = new AbortController();
   const cancel = clock.after(CHECK_MS_MAX, () => limit.abort());
-  const call = { signal: limit.signal };
   try {
-    const generation = await readNewestGeneration(target, call);
-    if (generation?.replaces?.includes(local.clusterId ?? '') === true)
-      throw new ReplacedError(target, generation);
-    if (lastIndex !== undefined) {
-      const owner = generation ?? (await readIntactMarker(target, call));
-      if (owner?.clusterId === local.clusterId) await checkNotBehind(target, lastIndex, call);
-    }
-    if (generation === undefined || generation.clusterId !== local.clusterId) return undefined;
-    const full = (await listFullBackups(target, call)).at(-1);
-    return (full?.index ?? 0) < generation.firstIndex ? generation.firstIndex : undefined;
+    return await use({ signal: limit.signal });
   } catch (error) {
-    if (error instanceof ReplacedError) throw describeReplacement(error);
     if (error instanceof StorageError) throw error;
-    options.logger.warn({ err: error }, 'starting without knowing whether this cluster was replaced');
+    if (options.config.backups.restore !== 'never')
+      options.logger.warn({ err: error }, 'starting without knowing whether this cluster was replaced');
     return undefined;
   } finally {
     cancel();
   }
+}
+
+async function checkGeneration(
+  target: Target,
+  clusterId: string | undefined,
+  lastIndex: Index | undefined,
+  call: TargetCall,
+): Promise<Index | undefined> {
+  const generation = await readNewestGeneration(target, call);
+  if (generation?.replaces?.includes(clusterId ?? '') === true)
+    throw describeReplacement(new ReplacedError(target, generation));
+  if (lastIndex !== undefined) {
+    const owner = generation ?? (await readIntactMarker(target, call));
+    if (owner?.clusterId === clusterId) await checkNotBehind(target, lastIndex, call);
+  }
+  if (generation === undefined || generation.clusterId !== clusterId) return undefined;
+  const full = (await listFullBackups(target, call)).at(-1);
+  return (full?.index ?? 0) < generation.firstIndex ? generation.firstIndex : undefined;
 }
 
 /** A disk that was set back would serve old values, and use revisions and fencing tokens again. */

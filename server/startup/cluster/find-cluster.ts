@@ -84,9 +84,33 @@ export async function askToJoin(
   return answer.configuration;
 }
 
-/** Resolves if there is a cluster with a leader, and rejects otherwise. Changes nothing. */
-export async function findLeader(search: Search, addresses: readonly string[]): Promise<void> {
-  await askLeader(search, addresses, { returning: true, probe: true });
+export interface MemberDisk {
+  readonly clusterId: string;
+  readonly incarnation: string;
+}
+
+/**
+ * Resolves if there is a cluster with a leader, and rejects otherwise. Changes nothing.
+ *
+ * @param disk asks in its name, so that only its own cluster answers
+ * @throws DepartedError if the cluster has removed that disk
+ */
+export async function findLeader(
+  search: Search,
+  addresses: readonly string[],
+  disk?: MemberDisk,
+): Promise<void> {
+  const { config } = search.options;
+  const identity = disk && {
+    clusterId: () => disk.clusterId,
+    self: () => ({ id: config.raft.nodeID, incarnation: disk.incarnation }),
+  };
+  const roster = { ...search.roster, ...identity };
+  try {
+    await askLeader({ ...search, roster }, addresses, { returning: true, probe: true });
+  } catch (error) {
+    throw isDepartedRefusal(error) ? new DepartedError(config) : error;
+  }
 }
 
 /** Asks each address once, including those from DNS, and returns the first answer of a leader. */

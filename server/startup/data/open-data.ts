@@ -16,24 +16,39 @@ import type { Credentials } from '../../common/credentials.js';
 import { findLeader, retry, type Search } from '../cluster/find-cluster.js';
 import { configuredPeers } from '../cluster/configured-peers.js';
 import { wrapFileError, type ClaimedData } from './claim-data.js';
-import { readStartNotes, removeStartNotes } from '../../../persistence/directory/start-notes.js';
+import {
+  readStartNotes,
+  removeStartNotes,
+  writeStartNotes,
+  type MovedMember,
+} from '../../../persistence/directory/start-notes.js';
 import { sleep, systemClock } from '../../common/clock.js';
 import { askNode } from '../cluster/find-peers.js';
 import { decideStart, type DiskRule } from '../decision/decide-start.js';
-import { surveyDisk } from '../decision/disk-survey.js';
+import {
+  describeWaitingSeat,
+  surveyDisk,
+  waitForMembers,
+  type DiskPorts,
+  type DiskSurvey,
+} from '../decision/disk-survey.js';
 import { adoptCopy, describeCopy, noteCopy } from './copied-data.js';
 import { DAMAGE_REMEDY, lostRaftState } from './recovery.js';
 import { createControlClient } from '../../rpc/control-client.js';
-import { FEATURES } from '../../members/address-book.js';
+import { FEATURES, listPendingMoves } from '../../members/address-book.js';
 import type { SnapshotStore } from '../../../snapshot/store.js';
 import { openSnapshots } from '../../snapshots/open.js';
 import type { Roster } from '../../rpc/methods/identity.js';
+import { askForSeat, seatMethods } from '../../rpc/methods/seat.js';
+import { missingAddresses } from '../addresses.js';
 import { listenWhileWaiting } from '../waiting-listener.js';
 import { isUnusedCluster } from './unused-cluster.js';
 
 /** Why the content of the data directory is set aside, for the log. */
 const REJOIN_REASONS: Partial<Record<DiskRule, string>> = Object.freeze({
   'rejoin-requested': 'the data will be set aside because of --rejoin; looking for the cluster to rejoin',
+  'rejoin-moved':
+    'this node has a new address, so its disk may be an outdated snapshot: it rejoins, and gets all data from the leader',
   'rejoin-damaged': `the data is damaged, and this node has lost its votes or entries: looking for the cluster to rejoin. If there is none: ${DAMAGE_REMEDY}`,
 });
 
@@ -45,11 +60,13 @@ export interface OpenedData {
    * start a cluster with its peers.
    */
   readonly rejoin: readonly string[] | undefined;
+  /** See `StartNotes.movedWith`. */
+  readonly movedWith?: readonly MovedMember[];
   readonly claim: ClaimedData;
   readonly snapshots: SnapshotStore;
 }
 
-type TrustedStorage = Pick<OpenedData, 'storage' | 'rejoin'>;
+type TrustedStorage = Pick<OpenedData, 'storage' | 'rejoin' | 'movedWith'>;
 
 /**
  * @throws as `openStorage`; StorageError for damage that no known node can repair; ConfigError if
@@ -108,25 +125,34 @@ async function openTrusted(
   const notes = await readStartNotes(dataDir);
   const { storage, fault } = await openOrFault(storageOptions, options.rejoin !== false);
   const intact = fault === undefined ? storage : undefined;
+  const configuration = storage?.log.recovered.configurations.at(-1)?.configuration;
   const survey = await withTemporaryIdentity(options, credentials, (search) =>
-    surveyDisk({
-      config,
+    surveyUntilDecided(options, credentials, {
+      ...options,
       pending,
       notes,
-      rejoin: options.rejoin,
-      configuration: storage?.log.recovered.configurations.at(-1)?.configuration,
+      configuration,
+      clock: systemClock,
+      log: storage && describeLog(storage),
       intact: intact && { isCopy: () => isCopy(dataDir), isUnused: () => isUnusedCluster(intact) },
       hello: (node) => askNode(search, node),
-      findLeader: (addresses) => findLeader(search, addresses),
+      askForSeat: (raft) => askForSeat(search.control, raft),
+      findLeader: (addresses, disk) => findLeader(search, addresses, disk),
     }),
-  );
+  ).catch(async (error: unknown) => {
+    await closeStorage(storage);
+    throw error;
+  });
   const { addresses } = survey;
   const { rule, action } = decideStart(survey.evidence);
   if (action === 'go on' || rule === 'resume-rejoin') {
     if (storage === undefined) throw new Error(`${rule}: the data directory is not open`);
-    if (rule === 'adopt-copy' || rule === 'copy-accepted') await adoptCopy(options, rule);
-    else if (survey.movedFrom === undefined && notes.seenOwner === undefined) await removeStartNotes(dataDir);
-    return { storage, rejoin: pending && addresses };
+    const movedWith = listPendingMoves(configuration, (survey.confirmed ?? notes).movedWith);
+    if (survey.confirmed !== undefined) await writeStartNotes(dataDir, survey.confirmed);
+    else if (rule === 'adopt-copy' || rule === 'copy-accepted') await adoptCopy(options, rule);
+    else if (survey.movedFrom === undefined && movedWith.length === 0 && notes.seenOwner === undefined)
+      await removeStartNotes(dataDir);
+    return { storage, movedWith, rejoin: pending && addresses };
   }
   await closeStorage(storage);
   if (rule === 'refuse-damaged') throw withRemedy(fault ?? damaged(dataDir, 'it has lost entries'));
@@ -145,19 +171,50 @@ async function openTrusted(
   logger.warn({ dataDir, ...(fault && { why: fault.message }) }, reason);
   options.embedding?.onWaiting();
   if (action === 'wait') return waitForOperator(options, credentials, reason);
-  await waitForLeader(options, credentials, addresses);
-  return { storage: await replaceStorage(storageOptions, addresses, logger), rejoin: addresses };
+  const hasMoved = rule === 'rejoin-moved';
+  if (!hasMoved) await waitForLeader(options, credentials, addresses);
+  return { storage: await replaceStorage(storageOptions, addresses, logger, hasMoved), rejoin: addresses };
+}
+
+function describeLog({ log, state }: Storage): DiskPorts['log'] {
+  const { lastIndex, hardState } = log.recovered;
+  const applied = state.recovered.index;
+  return { lastIndex: Math.max(lastIndex, applied), commit: Math.max(hardState?.commit ?? 0, applied) };
+}
+
+async function surveyUntilDecided(
+  options: StartOptions,
+  credentials: Credentials,
+  ports: DiskPorts,
+): Promise<DiskSurvey> {
+  const { config, logger, embedding } = options;
+  const first = await surveyDisk(ports);
+  const { rule } = decideStart(first.evidence);
+  if (rule !== 'move-unconfirmed') return first;
+  if (config.raft.bindAddr === '') throw missingAddresses(config);
+  const copyId = await noteCopy(config, first, ports.notes);
+  embedding?.onWaiting();
+  let logged = '';
+  const wait = (waitFor: (reason: string) => void): Promise<DiskSurvey> =>
+    waitForMembers(ports, (survey) => {
+      const reason = describeCopy(rule, survey, copyId);
+      if (reason !== logged) logger.warn(reason);
+      logged = reason;
+      waitFor(reason);
+    });
+  return listenWhileWaiting(
+    options,
+    credentials,
+    wait,
+    seatMethods(() => describeWaitingSeat(ports)),
+  );
 }
 
 /** Only a restart with other settings ends this wait. */
-function waitForOperator(
-  { config, signal }: StartOptions,
-  credentials: Credentials,
-  reason: string,
-): Promise<never> {
-  return listenWhileWaiting(config, credentials, async (waitFor) => {
+function waitForOperator(options: StartOptions, credentials: Credentials, reason: string): Promise<never> {
+  return listenWhileWaiting(options, credentials, async (waitFor) => {
     waitFor(reason);
-    for (;;) await sleep(systemClock, 60_000, signal);
+    for (;;) await sleep(systemClock, 60_000, options.signal);
   });
 }
 
@@ -166,7 +223,7 @@ function waitForLeader(
   credentials: Credentials,
   addresses: readonly string[],
 ): Promise<void> {
-  return listenWhileWaiting(options.config, credentials, (waitFor) =>
+  return listenWhileWaiting(options, credentials, (waitFor) =>
     withTemporaryIdentity(options, credentials, (search) =>
       retry(
         { ...search, startup: { waitFor } },
@@ -185,9 +242,10 @@ async function replaceStorage(
   storageOptions: StorageOptions,
   addresses: readonly string[],
   logger: Logger,
+  hasMoved = false,
 ): Promise<Storage> {
   const { dataDir } = storageOptions.claim;
-  const folder = await setAside(dataDir, addresses);
+  const folder = await setAside(dataDir, addresses, hasMoved);
   logger.warn(
     { folder },
     'the content of the data directory is set aside; delete it once the node has rejoined',

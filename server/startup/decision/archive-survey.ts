@@ -38,7 +38,7 @@ export interface ArchivePorts {
   readonly momentId?: string | undefined;
   /** What an earlier start on this disk has passed to `noteOwner`. */
   readonly seenOwner: string | undefined;
-  /** Records durably the id of a cluster that was seen alive; `id@index` if after that close. */
+  /** Records durably the id of a cluster that was seen alive. */
   readonly noteOwner: (seenOwner: string) => Promise<void>;
 }
 
@@ -56,8 +56,17 @@ interface Signs {
   isSilent: boolean;
   hasShownLife: boolean;
   hasWritten: boolean;
-  /** The first sign of life since the archive was closed at this index. */
-  afterClose?: { readonly index: Index; readonly atMs: number };
+  /** The close that the archive shows. An owner that restarts without its target can't undo it. */
+  close?: Close | undefined;
+}
+
+interface Close {
+  readonly index: Index;
+  readonly seenAtMs: number;
+  /** Its members have fallen silent since, or have had the time to. */
+  hasExited: boolean;
+  /** The owner may have run again. */
+  isDoubted: boolean;
 }
 
 /** A node answers for a moment after it has closed the archive, but not for this long. */
@@ -78,6 +87,8 @@ export class ArchiveSurvey {
   #reading: Promise<void> | undefined;
   #nextReadMs = -Infinity;
   #wasProbing = false;
+  /** Since the last read, this node was down or the target was away. */
+  #wasInterrupted = true;
 
   constructor(ports: ArchivePorts, host: Host) {
     this.#ports = ports;
@@ -108,7 +119,7 @@ export class ArchiveSurvey {
     const owner = {
       hasOtherName: ![cluster.name, cluster.formerName, undefined].includes(end.owner?.clusterName),
       members: this.members,
-      isClosed: end.isClosed && this.#seenOwner !== takeOver,
+      isClosed: this.#signs.close?.isDoubted === false,
       liveness: isSilent ? 'silent' : hasShownLife ? 'alive' : 'unknown',
       wasSeenAlive: hasShownLife || this.#isOwnerNoted,
       takeOver,
@@ -132,20 +143,38 @@ export class ArchiveSurvey {
   }
 
   /** The owner has answered, through the target or over the network. */
-  async noteLife(): Promise<void> {
+  async #noteLife(): Promise<void> {
     Object.assign(this.#signs, { hasShownLife: true, isSilent: false, probedAtMs: undefined });
-    const close = this.#trackOutlivedClose();
-    if (close === undefined ? this.#isOwnerNoted : close === this.#seenOwner) return;
-    this.#seenOwner = close ?? this.#ownerId;
+    if (this.#isOwnerNoted) return;
+    this.#seenOwner = this.#ownerId;
     await this.#ports.noteOwner(this.#seenOwner);
   }
 
-  /** An owner that restarts without its target takes writes, but can't undo its close. */
-  #trackOutlivedClose(): string | undefined {
-    if (this.end?.isClosed !== true) return undefined;
-    const [{ index }, signs, atMs] = [this.end, this.#signs, this.#host.clock.nowMs()];
-    if (signs.afterClose?.index !== index) signs.afterClose = { index, atMs };
-    return atMs - signs.afterClose.atMs >= EXIT_MS_MAX ? `${this.#ownerId}@${index}` : undefined;
+  /** Whether any member of the owner has answered a round of calls. */
+  async noteAnswer(hasAnswered: boolean): Promise<void> {
+    const { close } = this.#signs;
+    if (close !== undefined) {
+      close.hasExited ||= !hasAnswered || this.#host.clock.nowMs() - close.seenAtMs >= EXIT_MS_MAX;
+      close.isDoubted ||= hasAnswered && close.hasExited;
+    }
+    if (hasAnswered) await this.#noteLife();
+  }
+
+  /** A standby can't tell what has followed a close while it was not watching. */
+  #trackClose(): void {
+    const [end, signs] = [this.end, this.#signs];
+    if (end?.isClosed !== true) signs.close = undefined;
+    else {
+      if (signs.close?.index !== end.index)
+        signs.close = {
+          index: end.index,
+          seenAtMs: this.#host.clock.nowMs(),
+          hasExited: false,
+          isDoubted: false,
+        };
+      signs.close.isDoubted ||= this.#wasInterrupted && this.#isOwnerNoted;
+    }
+    this.#wasInterrupted = false;
   }
 
   async replay(end: ArchiveEnd): Promise<void> {
@@ -162,12 +191,13 @@ export class ArchiveSurvey {
   /** An outage may have kept the owner from answering too, so the probe begins again. */
   noteFailure(error: unknown): void {
     this.#failure = messageOf(error);
+    this.#wasInterrupted = true;
     this.#nextReadMs = this.#host.clock.nowMs() + this.#ports.timing.shipMs;
     Object.assign(this.#signs, { isSilent: false, probedAtMs: undefined });
   }
 
   get #isOwnerNoted(): boolean {
-    return this.#seenOwner?.split('@')[0] === this.#ownerId;
+    return this.#seenOwner === this.#ownerId;
   }
 
   get #ownerId(): string {
@@ -193,11 +223,12 @@ export class ArchiveSurvey {
     this.end = await readArchiveEnd(target, keys(), call);
     this.#isRead = true;
     if (this.end?.owner?.clusterId !== before?.owner?.clusterId) this.#signs = { ...NO_SIGNS };
+    this.#trackClose();
     const signs = this.#signs;
     if (signs.probedAtMs !== undefined) {
       const hasGrown = this.end?.index !== before?.index;
       // One write may have been on its way when the owner died.
-      if (!probes.includes(probe) || (hasGrown && signs.hasWritten)) await this.noteLife();
+      if (!probes.includes(probe) || (hasGrown && signs.hasWritten)) await this.#noteLife();
       else if (hasGrown) Object.assign(signs, { hasWritten: true, isSilent: false, probedAtMs: undefined });
       else signs.isSilent ||= startMs - signs.probedAtMs >= timing.probeMs;
     }

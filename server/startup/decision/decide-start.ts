@@ -32,6 +32,9 @@ export const DISK_RULES = [
   ['rejoin-copied', 'join', (e) => e.isCopy && e.knowsCluster],
   // No other node relies on its votes or entries.
   ['adopt-copy', 'go on', (e) => e.isCopy],
+  // The leader was elected without this disk, and shuts its original out for good.
+  ['rejoin-moved', 'join', (e) => e.move?.doubt !== undefined && e.hasLeader],
+  ['move-unconfirmed', 'wait', (e) => e.move?.doubt !== undefined],
   ['leave', 'join', (e) => e.isUnused && (e.others === 'peers' || (e.others === 'join' && e.hasLeader))],
   ['keep', 'go on', () => true],
 ] as const satisfies readonly Rule<DiskEvidence>[];

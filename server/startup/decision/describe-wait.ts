@@ -47,7 +47,7 @@ export function describeWait(rule: ClusterRule, evidence: ClusterEvidence): Wait
       );
     case 'owner-seen':
       return blocked(
-        `the cluster that uses the archive has fallen silent without closing it, and may have newer writes; if it is gone for good, ${takeOver}`,
+        `the cluster that uses the archive has fallen silent without closing it, or may have run again since, and may have newer writes; if it is gone for good, ${takeOver}`,
       );
     case 'members-missing': {
       const members = findMissingMembers(evidence).map(({ id, raft }) => `${id} (${raft})`);

@@ -1,24 +1,33 @@
 /** Gathers the evidence about a data directory, before the node listens or calls as a member. */
 
 import type { Config, Peer } from '../../../configs/config.js';
-import { memberOf, type Configuration } from '../../../membership/configuration.js';
+import { memberOf, voters, type Configuration, type Member } from '../../../membership/configuration.js';
 import type { StartNotes } from '../../../persistence/directory/start-notes.js';
+import { sleep } from '../../common/clock.js';
+import type { Clock } from '../../common/ports.js';
+import type { Seat } from '../../rpc/methods/seat.js';
 import { configuredPeers, isJoining } from '../cluster/configured-peers.js';
+import { isFinal, type MemberDisk } from '../cluster/find-cluster.js';
 import type { HelloResponse } from '../cluster/first-configuration.js';
 import type { StartOptions } from '../options.js';
+import { confirmMove, locateOthers, type Confirmation } from './confirm-move.js';
+import { decideStart } from './decide-start.js';
 import type { DiskEvidence, Move } from './evidence.js';
 
-export interface DiskPorts extends Pick<StartOptions, 'config' | 'rejoin'> {
+export interface DiskPorts extends Pick<StartOptions, 'config' | 'rejoin' | 'signal'> {
+  readonly clock: Clock;
   /** The latest one in the log, if that can be read. */
   readonly configuration: Configuration | undefined;
+  readonly log: Seat['log'];
   /** The addresses of a rejoin that an earlier start has begun. */
   readonly pending: readonly string[] | undefined;
   readonly notes: StartNotes;
   /** Undefined if the directory is damaged. */
   readonly intact: { isCopy(): Promise<boolean>; isUnused(): Promise<boolean> } | undefined;
   readonly hello: (node: Peer) => Promise<HelloResponse>;
-  /** Rejects if no leader answers at these RPC addresses. */
-  readonly findLeader: (addresses: readonly string[]) => Promise<void>;
+  readonly askForSeat: (raft: string) => Promise<Seat>;
+  /** Rejects if no leader answers at these RPC addresses; see `findLeader`. */
+  readonly findLeader: (addresses: readonly string[], disk?: MemberDisk) => Promise<void>;
 }
 
 export interface DiskSurvey {
@@ -26,11 +35,16 @@ export interface DiskSurvey {
   /** The RPC addresses at which the node would rejoin. */
   readonly addresses: readonly string[];
   /** This node as its data records it, if that is at another address. */
-  readonly movedFrom: Peer | undefined;
+  readonly movedFrom: Member | undefined;
+  /** What the node must note before it goes on, if the other members have confirmed its move. */
+  readonly confirmed: StartNotes | undefined;
 }
 
 /** An original that is busy may miss the time limit of one call. */
 const ASK_ATTEMPTS = 3;
+const ROUND_MS = 200;
+/** After this many election timeouts, a leader that relied on this node has stepped down. */
+const STEP_DOWN_TIMEOUTS = 3;
 
 /** Reads only what can matter: a directory that is to be set aside may be unreadable. */
 export async function surveyDisk(ports: DiskPorts): Promise<DiskSurvey> {
@@ -38,7 +52,6 @@ export async function surveyDisk(ports: DiskPorts): Promise<DiskSurvey> {
   const { nodeID, advertisedAddr } = config.raft;
   const own = configuration && memberOf(configuration, nodeID);
   const movedFrom = own?.raft === advertisedAddr ? undefined : own;
-  const addresses = listRejoinAddresses(ports, movedFrom !== undefined);
   const requestedBy = rejoin === false ? 'nobody' : rejoin === true ? 'operator' : 'node';
   const others = configuredPeers(config).length === 0 ? 'none' : isJoining(config) ? 'join' : 'peers';
   const mayLeave = requestedBy === 'node' || (requestedBy === 'nobody' && others !== 'none');
@@ -48,6 +61,11 @@ export async function surveyDisk(ports: DiskPorts): Promise<DiskSurvey> {
   const isAccepted =
     notes.copyId !== undefined && config.cluster.acceptCopy.split(',').includes(notes.copyId);
   const needsLeader = (isUnused && others === 'join') || (isCopy && isAccepted);
+  const addresses = listRejoinAddresses(ports, movedFrom !== undefined, intact !== undefined && !isCopy);
+  const isMoving = movedFrom !== undefined && notes.acceptedAt !== advertisedAddr;
+  const move = isMoving ? await surveyMove(ports, movedFrom) : undefined;
+  const mayKeepSeat = move?.original === 'silent' && !move.isPod && !isCopy;
+  const answer = mayKeepSeat ? await askMembers(ports) : undefined;
   const evidence: DiskEvidence = {
     about: 'disk',
     requestedBy,
@@ -64,43 +82,89 @@ export async function surveyDisk(ports: DiskPorts): Promise<DiskSurvey> {
         () => true,
         () => false,
       )),
-    move:
-      movedFrom && notes.acceptedAt !== advertisedAddr
-        ? await surveyMove(ports, movedFrom, isCopy)
-        : undefined,
+    move: move && { ...move, doubt: answer?.status === 'unconfirmed' ? answer.why : undefined },
   };
-  return { evidence, addresses, movedFrom };
-}
-
-/** This node does not listen yet, so whoever answers at its old address is another process. */
-async function surveyMove(ports: DiskPorts, from: Peer, isCopy: boolean): Promise<Move> {
-  const { config, configuration, notes } = ports;
-  const isAlone = configuration?.members.length === 1;
-  const shares = !isAlone ? 'seat' : config.backups.to === '' ? 'nothing' : 'archive';
-  const [isRunning, isSeen] = await Promise.all([
-    shares !== 'nothing' && answersAsMember(ports, from),
-    // Copied files never call the members that they record.
-    notes.hasSeenOriginal === true || (!isCopy && hasClusterStayed(ports)),
-  ]);
-  return { original: isRunning ? 'running' : isSeen ? 'seen' : 'silent', shares, isPod: isPod(config) };
+  const confirmed =
+    answer?.status === 'confirmed' ? { acceptedAt: advertisedAddr, movedWith: answer.movedWith } : undefined;
+  return { evidence, addresses, movedFrom, confirmed };
 }
 
 /**
- * Whether `cluster.peers` says that the whole cluster has moved, while a member still runs where it
- * was. One that answers at both addresses has only got another name.
+ * Surveys until another rule holds than `move-unconfirmed`. Meanwhile, the node must answer
+ * `raft.seat` with `describeWaitingSeat`.
+ *
+ * @throws as `findLeader`, if the cluster has removed this disk
  */
-async function hasClusterStayed(ports: DiskPorts): Promise<boolean> {
-  const { cluster, raft } = ports.config;
-  const others = ports.configuration?.members.filter(({ id }) => id !== raft.nodeID) ?? [];
-  // A list without the new address of this node is merely out of date.
-  if (!cluster.peers.some((peer) => peer.raft === raft.advertisedAddr)) return false;
-  if (others.some((member) => cluster.peers.some((peer) => peer.raft === member.raft))) return false;
-  const hasStayed = async (member: Peer): Promise<boolean> => {
-    const peer = cluster.peers.find(({ id }) => id === member.id);
-    if (peer === undefined) return false;
-    return (await answersAsMember(ports, member)) && !(await answersAsMember(ports, peer));
-  };
-  return (await Promise.all(others.map(hasStayed))).includes(true);
+export async function waitForMembers(
+  ports: DiskPorts,
+  report: (survey: DiskSurvey) => void,
+): Promise<DiskSurvey> {
+  const { config, clock, signal } = ports;
+  const settledMs = clock.nowMs() + STEP_DOWN_TIMEOUTS * config.raft.electionTimeoutMs[1];
+  for (;;) {
+    const survey = await surveyDisk(ports);
+    signal.throwIfAborted();
+    const { rule } = decideStart(survey.evidence);
+    // Silence does not end a doubt, as when the peers of a single node stop.
+    if (rule !== 'move-unconfirmed' && (rule !== 'keep' || survey.confirmed !== undefined)) return survey;
+    if (clock.nowMs() >= settledMs && (await canRejoin(ports, survey)))
+      return { ...survey, evidence: { ...survey.evidence, hasLeader: true } };
+    if (rule === 'move-unconfirmed') report(survey);
+    await sleep(clock, ROUND_MS, signal);
+  }
+}
+
+/** One of two voters can't be replaced, and a learner must not gain a vote by its move. */
+async function canRejoin(ports: DiskPorts, { addresses, movedFrom }: DiskSurvey): Promise<boolean> {
+  const { config, configuration } = ports;
+  if (configuration === undefined || movedFrom === undefined) return false;
+  const { voter, promote, incarnation } = movedFrom;
+  if (voter ? voters(configuration).length <= 2 : promote !== true && !config.cluster.learner) return false;
+  try {
+    await ports.findLeader(addresses, { clusterId: configuration.clusterId, incarnation });
+    return true;
+  } catch (error) {
+    if (isFinal(error)) throw error;
+    return false;
+  }
+}
+
+export function describeWaitingSeat({ config, configuration, log }: DiskPorts): Seat {
+  if (configuration === undefined) throw new Error('only a member can move');
+  const movesWith = locateOthers(config, configuration).map(({ to }) => to);
+  return { id: config.raft.nodeID, raft: config.raft.advertisedAddr, configuration, movesWith, log };
+}
+
+async function askMembers(ports: DiskPorts): Promise<Confirmation | undefined> {
+  const own = describeWaitingSeat(ports);
+  if (own.configuration.members.length === 1) return checkStillAlone(ports, own);
+  const answers = locateOthers(ports.config, own.configuration).map(async ({ id, to }) => {
+    const seat = await ports.askForSeat(to).catch(() => undefined);
+    return seat?.id === id ? [seat] : [];
+  });
+  return confirmMove(ports.config, own, (await Promise.all(answers)).flat());
+}
+
+/** A single node needs no confirmation, unless a peer shows that it is one no longer. */
+async function checkStillAlone(
+  { config, askForSeat }: DiskPorts,
+  own: Seat,
+): Promise<Confirmation | undefined> {
+  const peers = config.cluster.peers.filter(({ id }) => id !== own.id);
+  const seats = await Promise.all(peers.map(({ raft }) => askForSeat(raft).catch(() => undefined)));
+  return seats.some((seat) => seat?.configuration.clusterId === own.configuration.clusterId)
+    ? { status: 'unconfirmed', why: 'its cluster has grown since; start this node with --rejoin' }
+    : undefined;
+}
+
+/** This node answers no `raft.hello` yet, so whoever does at its old address is another process. */
+async function surveyMove(ports: DiskPorts, from: Peer): Promise<Move> {
+  const { config, configuration, notes } = ports;
+  const isAlone = configuration?.members.length === 1;
+  const shares = !isAlone ? 'seat' : config.backups.to === '' ? 'nothing' : 'archive';
+  const isRunning = shares !== 'nothing' && (await answersAsMember(ports, from));
+  const original = isRunning ? 'running' : notes.hasSeenOriginal === true ? 'seen' : 'silent';
+  return { original, shares, isPod: isPod(config) };
 }
 
 async function answersAsMember({ configuration, hello }: DiskPorts, node: Peer): Promise<boolean> {
@@ -111,11 +175,12 @@ async function answersAsMember({ configuration, hello }: DiskPorts, node: Peer):
 
 /**
  * Under a new address, the members on the disk may be the original's, so the settings decide.
- * If they name nobody, only `--rejoin` lets the node ask those members.
+ * If they name nobody, copied or damaged files ask those members only with `--rejoin`.
  */
 function listRejoinAddresses(
   { config, rejoin, configuration, pending }: DiskPorts,
   hasMoved: boolean,
+  isWholeDisk: boolean,
 ): readonly string[] {
   const listOthers = (nodes: readonly Peer[]): string[] =>
     nodes.filter(({ id }) => id !== config.raft.nodeID).map(({ rpc }) => rpc);
@@ -124,7 +189,7 @@ function listRejoinAddresses(
   if (pending !== undefined)
     return isPod(config) && pending.length > 0 && configured.length > 0 ? configured : pending;
   const namesOthers = configured.length > 0 || config.cluster.discovery.dns !== '';
-  const trustsDisk = !hasMoved || (rejoin !== false && !namesOthers && !isPod(config));
+  const trustsDisk = !hasMoved || ((isWholeDisk || rejoin !== false) && !namesOthers && !isPod(config));
   const recorded = trustsDisk ? listOthers(configuration?.members ?? []) : [];
   return [...new Set([...(typeof rejoin === 'boolean' ? [] : rejoin), ...configured, ...recorded])];
 }

@@ -28,15 +28,14 @@ export interface DiskEvidence {
 }
 
 export interface Move {
-  /**
-   * `running`: the node answers at its recorded address too. `seen`: it did at an earlier start, or
-   * other members do, although the settings place all of them elsewhere.
-   */
+  /** `running`: the node answers at its recorded address too. `seen`: it did earlier. */
   readonly original: 'running' | 'seen' | 'silent';
   /** What a copy could take from its original: its seat among others, or only its archive. */
   readonly shares: 'seat' | 'archive' | 'nothing';
   /** A pod of a StatefulSet, whose address changes only with its namespace or release. */
   readonly isPod: boolean;
+  /** Why the other members can't confirm that the node may go on with its disk. */
+  readonly doubt?: string | undefined;
 }
 
 /** About the surroundings of a node without data. */
@@ -84,7 +83,7 @@ export interface ArchiveEvidence {
 export interface OwnerEvidence {
   readonly hasOtherName: boolean;
   readonly members: readonly Peer[];
-  /** It has stopped cleanly, where the archive ends. */
+  /** It has stopped cleanly, where the archive ends, and nothing suggests that it ran again. */
   readonly isClosed: boolean;
   /** `silent`: it has left a probe unanswered for long enough. */
   readonly liveness: 'unknown' | 'alive' | 'silent';

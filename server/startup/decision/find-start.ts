@@ -211,7 +211,7 @@ class StartSearch {
     const ownerId = archive?.end?.owner?.clusterId ?? archive?.source?.clusterId;
     const isOwner = (node: Peer): boolean =>
       ownerId !== undefined && nodes.answer(node)?.clusterId === ownerId;
-    if (nodes.holders.length === 0 && recorded.some(isOwner)) await archive?.noteLife();
+    if (nodes.holders.length === 0 && recorded.length > 0) await archive?.noteAnswer(recorded.some(isOwner));
     return recorded;
   }
 

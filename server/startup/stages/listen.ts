@@ -4,6 +4,7 @@ import { readAuthRevision } from '../../../store/users.js';
 import { systemClock } from '../../common/clock.js';
 import { controlMethods } from '../../rpc/methods/control-methods.js';
 import { observeMethods } from '../../rpc/methods/observe-methods.js';
+import { seatMethods, type Seat } from '../../rpc/methods/seat.js';
 import { stopMethods } from '../../rpc/methods/stop-methods.js';
 import type { NodeContext } from '../context.js';
 import { openListeners, type Listeners } from '../listeners.js';
@@ -29,7 +30,7 @@ export async function listen(
     embedding,
     users: userAdmin,
     ...(consoleDirectory !== undefined && { consoleDirectory }),
-    raftMethods: transport.methods,
+    raftMethods: { ...transport.methods, ...seatMethods(() => describeSeat(context)) },
     controlMethods: {
       ...controlMethods({
         roster,
@@ -62,4 +63,12 @@ export async function listen(
       return listeners.close();
     },
   };
+}
+
+function describeSeat({ options, local, addressBook }: NodeContext): Seat | undefined {
+  const { nodeID: id, advertisedAddr: raft } = options.config.raft;
+  const configuration = local.running?.node.configuration;
+  return (
+    configuration && { id, raft, configuration, movesWith: addressBook.pendingMoves.map(({ to }) => to) }
+  );
 }

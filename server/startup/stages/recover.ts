@@ -10,7 +10,7 @@ import { endRejoin } from '../../../persistence/directory/rejoin.js';
 import { SNAPSHOT_CODEC, restoreEvents } from '../../snapshots/open.js';
 import { restoreNewest } from '../../../snapshot/restore-newest.js';
 import { ReplayedArchive } from '../auto-restore/replayed-archive.js';
-import { checkGeneration } from '../auto-restore/guards.js';
+import { resumeArchive } from '../auto-restore/guards.js';
 import { bootstrap, resumeJoin } from '../cluster/bootstrap.js';
 import type { Recovered } from '../../node/options.js';
 import { hasJoinedWithoutEntries, recoverSeed } from '../data/recovery.js';
@@ -59,12 +59,12 @@ export async function recover(context: NodeContext, target: Target | undefined):
   if (rejoin !== undefined) await endRejoin(dataDir);
   await checkSuspectState({ dataDir, configuration, self: nodeID, control });
   if (source === undefined) await removeAwaitedIndex(dataDir);
-  else {
+  if (target !== undefined) {
     const isAlone = configuration?.members.every(
       ({ incarnation }) => incarnation === local.identity.incarnation,
     );
     const lastIndex = Math.max(storage.log.recovered.lastIndex, recovered.applied.index);
-    const firstIndex = await checkGeneration(context, source, isAlone === true ? lastIndex : undefined);
+    const firstIndex = await resumeArchive(context, target, isAlone === true ? lastIndex : undefined);
     local.awaitedIndex = firstIndex ?? (await readAwaitedIndex(dataDir));
   }
   return recovered;

@@ -1,7 +1,7 @@
 /** When nodes with empty disks must leave an archive alone, and what lets them take it over. */
 
 import { once } from 'node:events';
-import { cpSync, rmSync, symlinkSync } from 'node:fs';
+import { cpSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import path from 'node:path';
@@ -138,14 +138,71 @@ test.serial('a close that its owner has outlived does not count, but the next on
     return survey;
   };
   const survey = await startSurvey();
-  await survey.noteLife();
+  await survey.noteAnswer(true);
   t.like(survey.evidence.owner, { wasSeenAlive: true, isClosed: true });
   nowMs += 5000;
-  await survey.noteLife();
+  await survey.noteAnswer(true);
   for (const { evidence } of [survey, await startSurvey()])
     t.like(evidence.owner, { wasSeenAlive: true, isClosed: false });
   await runOwner();
-  t.like((await startSurvey()).evidence.owner, { wasSeenAlive: true, isClosed: true });
+  await survey.refresh();
+  t.like(survey.evidence.owner, { wasSeenAlive: true, isClosed: true });
+  await survey.noteAnswer(false);
+  await survey.noteAnswer(true);
+  t.like(survey.evidence.owner, { isClosed: false }, 'an owner that answers again has restarted');
+});
+
+for (const gap of ['was down', 'had no target'])
+  test.serial(`a standby that ${gap} does not trust a close of that time`, async (t) => {
+    const { folder, target, create } = setUp(t);
+    const [oldLink, nextLink] = [path.join(folder, 'old'), path.join(folder, 'next')];
+    for (const link of [oldLink, nextLink]) symlinkSync(target.location, link);
+    const [old, next] = [await create(1, { to: oldLink }, WITH_SECRET), await create(1, { to: nextLink })];
+    old.start();
+    await write(old.first, 'a');
+    Object.assign(TIMING, { probeMs: DEADLINE_MS });
+    next.start();
+    await whenHeld(next.first, /still uses the archive/);
+    rmSync(nextLink);
+    await (gap === 'was down' ? next.first.stop() : whenHeld(next.first, /can't be used/));
+    await old.first.stop();
+    rmSync(oldLink);
+    old.start();
+    await set(old.first, 'b');
+    await old.first.stop();
+    Object.assign(TIMING, { probeMs: 150 });
+    symlinkSync(target.location, nextLink);
+    if (gap === 'was down') next.start();
+    t.regex(await whenHeld(next.first, /fallen silent/), /backups.takeOver/);
+  });
+
+for (const restore of ['if-exists', 'never'])
+  test.serial(`a node reopens its archive before it votes, with restore: ${restore}`, async (t) => {
+    const { target, create } = setUp(t);
+    const { nodes, first, start } = await create(2, { restore });
+    start();
+    await write(first, 'a');
+    for (const node of nodes) await node.stop();
+    t.not((await readOwnerRecord(target, 0))!.closedAt, undefined);
+    first.log.length = 0;
+    start([first]);
+    await first.waitForLog(/n2 can't be reached/);
+    t.is((await readOwnerRecord(target, 0))!.closedAt, undefined);
+  });
+
+test.serial('disks that have all moved take their archive only on the word of an operator', async (t) => {
+  const { create } = setUp(t);
+  const [old, moved] = [await create(2), await create(2)];
+  old.start();
+  await write(old.first, 'a');
+  for (const node of old.nodes) await node.stop();
+  for (const [at, { dataDir }] of old.nodes.entries()) renameSync(dataDir, moved.nodes[at]!.dataDir);
+  moved.start();
+  const reasons = await Promise.all(moved.nodes.map((node) => whenHeld(node, /would take the archive/)));
+  const acceptCopy = reasons.map((reason) => /acceptCopy: ([\w@]+)/.exec(reason)![1]).join();
+  for (const node of moved.nodes) await node.restart({ ...peersOf(moved.nodes), acceptCopy });
+  await write(moved.first, 'b');
+  t.deepEqual(await listKeys(moved.first), ['a', 'b']);
 });
 
 test.serial('a single node does not serve a disk that is older than its archive', async (t) => {

@@ -15,6 +15,7 @@ import { addJob, exampleOf, pipelineOpOf, send } from '../../operations/examples
 import { systemClock } from '../../../server/common/clock.js';
 import { controlMethods } from '../../../server/rpc/methods/control-methods.js';
 import { observeMethods } from '../../../server/rpc/methods/observe-methods.js';
+import { seatMethods } from '../../../server/rpc/methods/seat.js';
 import { stopMethods } from '../../../server/rpc/methods/stop-methods.js';
 import { rosterOf, startNode as startPeer } from '../rpc/fixtures.js';
 import { peerGate } from '../../../server/rpc/connection/gate.js';
@@ -244,7 +245,7 @@ const CALLS = [
   ...['cluster.change', 'cluster.join', 'cluster.observe', 'cluster.status', 'cluster.stopped'],
   ...['kv.propose', 'kv.readIndex', 'kv.space', 'kv.time', 'kv.workers'],
   ...['raft.appendEntries', 'raft.heartbeat', 'raft.hello', 'raft.installSnapshot'],
-  ...['raft.preVote', 'raft.requestVote', 'raft.timeoutNow'],
+  ...['raft.preVote', 'raft.requestVote', 'raft.seat', 'raft.timeoutNow'],
 ];
 
 test('calls between nodes require the peer secret', async (t) => {
@@ -257,6 +258,7 @@ test('calls between nodes require the peer secret', async (t) => {
   const methods = {
     ...controlMethods({ ...parts, members: nobody, status: nobody, valueBytesMax: 1 }),
     ...observeMethods(parts.roster, testObserver(await startMemoryNode()).observer, () => Promise.resolve(0)),
+    ...seatMethods(nobody),
     ...stopMethods(parts.roster, nobody),
     ...transport.transport.methods,
   };

@@ -1,6 +1,6 @@
 /** Nodes whose disks are copied or lost, beside members that still have theirs. */
 
-import { cpSync, rmSync } from 'node:fs';
+import { cpSync, readdirSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { whenHeld } from '../backups/restoring-nodes.js';
@@ -95,10 +95,114 @@ for (const count of [1, 2])
     const { originals, copies } = await createCopies(t, 'disks');
     const nodes = [...copies.slice(0, count), ...originals.slice(count)];
     nodes[1]!.start(peersOf(nodes));
-    await nodes[1]!.waitForResponse('/status', ({ text }) => text.includes('"clusterId":"'));
+    await nodes[1]!.waitForResponse('/livez', ({ status }) => status === 200);
     nodes[0]!.start(peersOf(nodes));
     t.deepEqual(await listKeys(nodes[0]!), ['a']);
   });
+
+/** The disks were copied before the write of `b`, which only the first two originals have. */
+async function createOutdatedDisks(t: ExecutionContext, count: number) {
+  const { originals, copies } = await createCopies(t, 'disks', count);
+  start(originals.slice(0, 2), peersOf(originals));
+  await set(originals[0]!, 'b');
+  await stop(originals);
+  return { originals, copies };
+}
+
+/** Resolves with the keys that the node serves, or with `waits` once it has given that reason. */
+async function listUnlessHeld(node: TestNode, reason: RegExp): Promise<unknown> {
+  return whenHeld(node, reason).then(
+    () => 'waits',
+    () => listKeys(node),
+  );
+}
+
+test.serial('an outdated disk elects nobody, and rejoins once the others have a leader', async (t) => {
+  const { originals, copies } = await createOutdatedDisks(t, 3);
+  const [moved, peers] = [copies[0]!, peersOf([copies[0]!, ...originals.slice(1)])];
+  start([moved, originals[2]!], peers);
+  t.is(await listUnlessHeld(moved, /n2 does not answer.*cluster.acceptCopy/), 'waits');
+  originals[1]!.start(peers);
+  t.deepEqual(await listKeys(moved), ['a', 'b']);
+  await moved.waitForVoters(3);
+
+  await moved.stop();
+  await wipe([originals[0]!]);
+  copy([moved], [originals[0]!], 'disks');
+  originals[0]!.start(peersOf(originals));
+  t.deepEqual(await listKeys(originals[0]!), ['a', 'b']);
+  const folders = readdirSync(originals[0]!.dataDir).filter((name) => name.startsWith('set-aside'));
+  t.deepEqual(folders, ['set-aside-moved'], 'further moves do not fill the disk');
+});
+
+test.serial('a majority of outdated disks outvotes no member, whether that stays or moves', async (t) => {
+  const { originals, copies } = await createOutdatedDisks(t, 3);
+  const nodes = [originals[0]!, ...copies.slice(1)];
+  start(copies.slice(1), peersOf(nodes));
+  t.is(await listUnlessHeld(copies[1]!, /n1 does not answer/), 'waits');
+  originals[0]!.start(peersOf(nodes));
+  t.is(await listUnlessHeld(copies[1]!, /only some members have moved/), 'waits');
+  await stop(nodes);
+
+  await wipe([copies[0]!]);
+  copy(originals, [copies[0]!], 'disks');
+  start(copies);
+  for (const node of copies) t.is(await listUnlessHeld(node, /lack committed writes/), 'waits');
+});
+
+test.serial('one of two voters moves with an outdated disk, and shuts its original out', async (t) => {
+  const { originals, copies } = await createOutdatedDisks(t, 2);
+  const [moved, other] = [copies[0]!, originals[1]!];
+  other.start(peersOf(originals));
+  moved.start(peersOf([moved, other]));
+  t.deepEqual(await listKeys(moved), ['a', 'b']);
+  await other.waitForResponse('/cluster/members', ({ text }) => text.includes(moved.address));
+  await set(other, 'c');
+  await moved.stop();
+  originals[0]!.log.length = 0;
+  originals[0]!.start(peersOf(originals));
+  t.regex(await originals[0]!.waitForLog(/has moved|"ready"/), /n1 has moved to .* --rejoin/);
+});
+
+test.serial('disks that have all moved never call the originals that come back', async (t) => {
+  const { originals, copies } = await createOutdatedDisks(t, 2);
+  // They agree on the move, but the refusal of each other's timeouts keeps them from a leader.
+  const raft = { nodeID: 'n2', bindAddr: copies[1]!.address, dataDir: copies[1]!.dataDir };
+  copies[1]!.settings = { raft: { ...raft, electionTimeout: ['160ms', '310ms'] } };
+  start(copies);
+  for (const node of copies) await node.waitForLog(/set raft.electionTimeout/);
+  await stop(copies);
+  copies[1]!.settings = {};
+  originals[1]!.start(peersOf(originals));
+  await originals[1]!.waitForResponse('/status', ({ text }) => text.includes('"clusterId":"'));
+  start(copies);
+  await set(copies[0]!, 'c');
+  originals[0]!.start(peersOf(originals));
+  for (const node of copies) t.deepEqual(await listKeys(node), ['a', 'c']);
+  for (const node of originals) t.deepEqual(await listKeys(node), ['a', 'b']);
+});
+
+test.serial('disks from before the cluster had grown take no seat in it', async (t) => {
+  const [originals, copies] = [await testNodes(t, 2), await testNodes(t, 2)];
+  const [first, second] = [originals[0]!, originals[1]!];
+  const join = { join: [first.address] };
+  second.start(join);
+  await second.waitForLog(/waiting to be added/);
+  await second.stop();
+  first.start();
+  await set(first, 'a');
+  await first.stop();
+  copy(originals, copies, 'disks');
+  first.start();
+  second.start(join);
+  await second.waitForVoters(2);
+  await set(first, 'b');
+  copies[1]!.start(join);
+  t.regex(await copies[1]!.waitForLog(/can't join|joined the cluster/), /is a voter at .* outdated copy/);
+  await first.stop();
+  copies[0]!.start(peersOf([copies[0]!, second]));
+  t.is(await listUnlessHeld(copies[0]!, /has grown/), 'waits');
+});
 
 test.serial('the first voters serve no empty cluster once a later member calls them', async (t) => {
   const nodes = await testNodes(t, 3);

@@ -28,6 +28,7 @@ const MEMBER: DiskEvidence = {
   knowsCluster: true,
 };
 const MOVE = { original: 'silent', shares: 'seat', isPod: false } as const;
+const DOUBTED = { ...MOVE, doubt: 'n2 does not answer' };
 const ALONE = { others: 'none', knowsCluster: false } as const;
 
 const CASES: readonly (readonly [string, Partial<DiskEvidence>, DiskRule])[] = [
@@ -40,7 +41,10 @@ const CASES: readonly (readonly [string, Partial<DiskEvidence>, DiskRule])[] = [
   ['a copy of a member', { isCopy: true }, 'rejoin-copied'],
   ['a copy of an unused node with peers', { isCopy: true, isUnused: true }, 'rejoin-copied'],
   ['a copy of a single node', { ...ALONE, isCopy: true }, 'adopt-copy'],
-  ['a member that has moved', { move: MOVE }, 'keep'],
+  ['a member whose move is confirmed', { move: MOVE }, 'keep'],
+  ['an unconfirmed move', { move: DOUBTED }, 'move-unconfirmed'],
+  ['an unconfirmed move beside a leader', { move: DOUBTED, hasLeader: true }, 'rejoin-moved'],
+  ['an accepted move', { move: DOUBTED, isAccepted: true }, 'copy-accepted'],
   ['a member whose original was seen', { move: { ...MOVE, original: 'seen' } }, 'copy-elsewhere'],
   ['a pod in another namespace', { move: { ...MOVE, isPod: true } }, 'copy-elsewhere'],
   ['an accepted pod', { move: { ...MOVE, isPod: true }, isAccepted: true }, 'copy-accepted'],

@@ -122,9 +122,10 @@ export class Connections implements Callee {
     if (member === undefined || this.#clock.nowMs() < (this.#connectAtMs.get(id) ?? 0)) return undefined;
     this.#connectAtMs.set(id, this.#clock.nowMs() + RECONNECT_MS);
     const { config, environment } = this.#machine;
-    const peer = environment.listeners.get(member.raft);
+    const { raft } = environment.random.pick(this.addressBook.addressesOf(id));
+    const peer = environment.listeners.get(raft);
     const params = helloParams(this.roster, id, config.raft.electionTimeoutMs);
-    this.control.callAddress(member.raft, HELLO_METHOD, params, HELLO_TIMEOUT_MS).then(
+    this.control.callAddress(raft, HELLO_METHOD, params, HELLO_TIMEOUT_MS).then(
       (answer) => {
         const hello = answer as HelloResult;
         this.roster.remember(hello, hello.introduction);

@@ -62,6 +62,19 @@ export class Deployment {
     });
   }
 
+  /** A machine for that member at another address, whose settings name the rest of production. */
+  createSubstitute({ config: { raft, cluster }, config }: Machine): Machine {
+    const address = `${raft.advertisedAddr}-moved`;
+    const peers = cluster.peers.map((peer) =>
+      peer.id === raft.nodeID ? { ...peer, ...addressesOf(address) } : peer,
+    );
+    return new Machine(this.environment, {
+      ...{ ...config, advertisedRpcAddr: address, advertisedHttpAddr: address },
+      raft: { ...raft, advertisedAddr: address },
+      cluster: { ...cluster, peers },
+    });
+  }
+
   removeSite(machines: readonly Machine[]): void {
     for (const machine of machines) {
       machine.kill();

@@ -97,8 +97,9 @@ export const EPISODES = {
     const isCopy = random.chance(0.5);
     copies.forEach((machine, at) => machine.copyVolume(production[at]!, isCopy));
     const victim = random.pick(production);
-    // Only a pod can tell a copy from a move while the original is down.
-    if (layout.kind === 'pods') victim.kill();
+    // A single node can't tell a copy from a move, nor can one whose settings name nobody.
+    if (layout.kind === 'pods' || (layout.kind === 'peers' && layout.size > 1))
+      for (const machine of random.pick([[victim], production])) machine.kill();
     for (const machine of copies) machine.start();
     await deployment.sleep(100);
     await victim.stop();
@@ -111,6 +112,37 @@ export const EPISODES = {
     deployment.removeSite(copies);
   },
 } satisfies Record<string, (deployment: Deployment) => Promise<void>>;
+
+/**
+ * A member comes back from an outdated snapshot, under another address. At first it meets only the
+ * members that lack the same writes. No episode can follow, since `cluster.peers` now differs.
+ */
+export async function moveOutdatedSnapshot(deployment: Deployment): Promise<void> {
+  const {
+    production,
+    layout,
+    environment: { random, ledger, journal },
+  } = deployment;
+  if (layout.kind === 'pods' || layout.size === 1) return;
+  journal.fault('outdated-snapshot', 'begins');
+  const original = random.pick(production);
+  const others = random.shuffled(production.filter((machine) => machine !== original));
+  const lagging = others.slice(0, others.length / 2);
+  const moved = deployment.createSubstitute(original);
+  moved.copyVolume(original, false);
+  const { volume } = moved;
+  for (const machine of lagging) machine.kill();
+  const before = ledger.acknowledged.length;
+  await deployment.waitFor('further writes', () => ledger.acknowledged.length > before + 3);
+  for (const machine of others) machine.kill();
+  deployment.removeSite([original]);
+  moved.isDuplicate = false;
+  deployment.production = [moved, ...others];
+  await startUnsteadily(deployment, [moved, ...lagging]);
+  await deployment.sleep(random.between(500, 3000));
+  await deployment.recover();
+  ledger.count(`an outdated snapshot that ${moved.volume === volume ? 'catches up' : 'rejoins'}`);
+}
 
 async function stopInAnyOrder(deployment: Deployment): Promise<void> {
   const { random } = deployment.environment;

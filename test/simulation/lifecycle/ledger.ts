@@ -27,6 +27,8 @@ export const LIFECYCLE_CASES = [
   'a rival that waits',
   'a rival that takes over after a close',
   'a copy that waits',
+  'an outdated snapshot that rejoins',
+  'an outdated snapshot that catches up',
 ] as const;
 
 export class Ledger {

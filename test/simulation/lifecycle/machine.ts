@@ -35,6 +35,8 @@ export interface Volume {
   /** Its files show that they were copied; those of a volume snapshot don't. */
   readonly isCopy: boolean;
   notes: StartNotes;
+  /** The RPC addresses at which the node rejoins, after it has set its data aside. */
+  rejoinAt?: readonly string[];
   configuration?: Configuration | undefined;
   /** The node serves no client before the archive can restore this index. */
   awaitedIndex?: Index | undefined;

@@ -12,8 +12,9 @@ import type { Timing } from '../../../server/backups/parts.js';
 import type { Clock } from '../../../server/common/ports.js';
 import type { Recovered } from '../../../server/node/options.js';
 import { observeMethods } from '../../../server/rpc/methods/observe-methods.js';
+import { askForSeat, seatMethods } from '../../../server/rpc/methods/seat.js';
 import { stopMethods } from '../../../server/rpc/methods/stop-methods.js';
-import { checkGeneration } from '../../../server/startup/auto-restore/guards.js';
+import { resumeArchive } from '../../../server/startup/auto-restore/guards.js';
 import { isJoining } from '../../../server/startup/cluster/configured-peers.js';
 import { askToJoin, findLeader, retry, type Search } from '../../../server/startup/cluster/find-cluster.js';
 import { askNode, isRefusedBy, sendHello } from '../../../server/startup/cluster/find-peers.js';
@@ -21,7 +22,12 @@ import { writeFirstEntry } from '../../../server/startup/data/recovery.js';
 import { restoreBackup } from '../../../server/startup/data/restore-backup.js';
 import type { ArchivePorts } from '../../../server/startup/decision/archive-survey.js';
 import { decideStart } from '../../../server/startup/decision/decide-start.js';
-import { surveyDisk } from '../../../server/startup/decision/disk-survey.js';
+import {
+  describeWaitingSeat,
+  surveyDisk,
+  waitForMembers,
+  type DiskPorts,
+} from '../../../server/startup/decision/disk-survey.js';
 import { findStart } from '../../../server/startup/decision/find-start.js';
 import { addressesOf } from '../../../apps/testing/cluster/control-plane.js';
 import { clockOf } from '../../../apps/testing/cluster/host-clock.js';
@@ -96,7 +102,7 @@ export class NodeProcess {
     }))!;
     volume.configuration = opened.recovered.seed.configurations.at(-1)?.configuration;
     const context = { ...this.#search, local: { clusterId: machine.clusterId } };
-    volume.awaitedIndex = (await checkGeneration(context, this.#target)) ?? volume.awaitedIndex;
+    volume.awaitedIndex = (await resumeArchive(context, this.#target)) ?? volume.awaitedIndex;
     await this.#run(opened);
   }
 
@@ -134,19 +140,26 @@ export class NodeProcess {
   async #checkVolume(): Promise<boolean> {
     const { config, volume } = this.#machine;
     const search = this.#search;
-    const { evidence, addresses } = await surveyDisk({
-      ...{
-        config,
-        rejoin: false,
-        pending: undefined,
-        configuration: volume.configuration,
-        notes: volume.notes,
-      },
+    const { configuration, notes, disk } = volume;
+    const ports: DiskPorts = {
+      ...{ config, configuration, notes, rejoin: false, pending: undefined },
+      ...{ clock: this.clock, signal: search.options.signal },
+      log: { lastIndex: disk.base + disk.log.entries.length, commit: disk.log.hardState?.commit ?? 0 },
       intact: { isCopy: () => Promise.resolve(volume.isCopy), isUnused: () => Promise.resolve(false) },
       hello: (node) => askNode(search, node),
-      findLeader: (where) => findLeader(search, where),
-    });
+      askForSeat: (raft) => askForSeat(search.control, raft),
+      findLeader: (where, member) => findLeader(search, where, member),
+    };
+    let survey = await surveyDisk(ports);
+    if (decideStart(survey.evidence).rule === 'move-unconfirmed') {
+      this.#connections.methods = seatMethods(() => describeWaitingSeat(ports));
+      this.#connections.listen();
+      survey = await waitForMembers(ports, ({ evidence }) => this.#wait(evidence.move!.doubt!));
+      this.#connections.isUp = false;
+    }
+    const { evidence, addresses, confirmed } = survey;
     const { rule, action } = decideStart(evidence);
+    volume.notes = confirmed ?? notes;
     if (action === 'go on') return true;
     this.#wait(`decides to ${action}, by the rule ${rule}`);
     if (action !== 'join') return false;
@@ -156,6 +169,7 @@ export class NodeProcess {
       (status) => ({ status }),
     );
     this.#machine.loseVolume();
+    this.#machine.volume.rejoinAt = addresses;
     return true;
   }
 
@@ -164,7 +178,7 @@ export class NodeProcess {
     const { config, volume, address, environment } = this.#machine;
     const [search, connections] = [this.#search, this.#connections];
     const { peers, join } = config.cluster;
-    const mayForm = stores !== undefined && !isJoining(config);
+    const mayForm = stores !== undefined && volume.rejoinAt === undefined && !isJoining(config);
     const firstVoters = peers.length > 0 ? peers : [{ id: config.raft.nodeID, ...addressesOf(address) }];
     volume.awaitedIndex = undefined;
     const { configuration, isRunning, firstIndex } = await findStart({
@@ -179,7 +193,7 @@ export class NodeProcess {
       },
       join(found) {
         const known = [connections.addressBook.caller ?? [], found, join, peers.map(({ rpc }) => rpc)];
-        return askToJoin(search, known.flat(), !isJoining(config));
+        return askToJoin(search, known.flat().concat(volume.rejoinAt ?? []), !isJoining(config));
       },
       offer: (digest) => void (connections.firstVoters = digest),
       report: ({ status }) => this.#wait(status),
@@ -247,6 +261,12 @@ export class NodeProcess {
     connections.methods = {
       ...connections.methods,
       ...serveMethods(running, parts, { awaitsFirstBackup: () => !this.isServing }),
+      ...seatMethods(() => ({
+        id: roster.self().id,
+        raft: machine.address,
+        configuration: running.node.configuration,
+        movesWith: [],
+      })),
       ...stopMethods(roster, () => backups.stoppedMembers),
       ...observeMethods(roster, { answer: () => Promise.resolve(backups.report(false)) }, () =>
         Promise.resolve(0),

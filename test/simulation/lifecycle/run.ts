@@ -9,7 +9,7 @@ import { World, type StepLimits } from '../../../apps/testing/world.js';
 import type { RunReport } from '../run.js';
 import type { Bucket } from './bucket.js';
 import { Deployment, type Layout } from './deployment.js';
-import { EPISODES } from './episodes.js';
+import { EPISODES, moveOutdatedSnapshot } from './episodes.js';
 import { Ledger } from './ledger.js';
 import type { Environment } from './machine.js';
 
@@ -77,4 +77,5 @@ async function play(deployment: Deployment): Promise<void> {
     await episode(deployment);
     await deployment.recover();
   }
+  await moveOutdatedSnapshot(deployment);
 }

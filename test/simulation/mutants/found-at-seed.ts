@@ -169,4 +169,5 @@ export const FOUND_AT_SEED: Readonly<Record<string, number>> = {
   'stopping-leader-archives-nothing': 2,
   'silent-owner-taken-over': 1,
   'recorded-members-evicted': 2,
+  'outdated-snapshot-votes': 2,
 };

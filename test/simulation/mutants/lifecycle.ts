@@ -24,6 +24,13 @@ const MUTANTS: readonly Mutant[] = [
     original: 'findMissingMembers(e).length > 0',
     replacement: 'false',
   },
+  {
+    name: 'outdated-snapshot-votes',
+    file: 'server/startup/decision/confirm-move.js',
+    breaks: 'a disk under a new address does not vote beside members that have stayed',
+    original: 'if (isOverseen(own, seats))',
+    replacement: 'if (seats.some(({ log }) => log === undefined))',
+  },
 ];
 
 export const LIFECYCLE_MUTANTS = MUTANTS.map((mutant): Mutant => ({ ...mutant, workload: 'lifecycle' }));
