@@ -157,6 +157,7 @@ export const FOUND_AT_SEED: Readonly<Record<string, number>> = {
   'group-forgotten': 1,
   'cancel-spares-active-job': 1,
   'started-job-replaced': 1,
+  'cancel-frees-group': 1,
   'suspect-in-company': 1,
   'run-timeout-ignored': 1,
   'snooze-uses-attempt': 1,

@@ -128,8 +128,15 @@ const MODEL_MUTANTS: readonly Mutant[] = [
   {
     name: 'started-job-replaced',
     file: 'kv/queues/enqueue.js',
-    breaks: 'only a job that has not started is replaced',
+    breaks: 'a job between its steps is not replaced',
     original: 'job.startedAt !== undefined',
+    replacement: 'false',
+  },
+  {
+    name: 'cancel-frees-group',
+    file: 'kv/queues/job-indexes.js',
+    breaks: 'a cancelled job keeps its place until its handler has stopped',
+    original: 'isHold(job)',
     replacement: 'false',
   },
   {
