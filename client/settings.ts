@@ -1,5 +1,6 @@
 /** Checks the options of the client and of its calls, and adds the defaults. */
 
+import { TIMER_MS_MAX } from '../api/limits.js';
 import { CONSISTENCIES, type Consistency } from '../api/types.js';
 import { readDurationMs, readSizeBytes, type Amount } from '../api/units.js';
 import { CONDITIONS, WRITE_OPTIONS } from '../api/write-options.js';
@@ -21,8 +22,6 @@ export const DEFAULTS = Object.freeze({
   }),
 });
 
-/** The longest delay of a timer in Node.js. */
-export const TIMER_MS_MAX = 2_147_483_647;
 const ANY_AMOUNT = { min: 0, max: Number.MAX_SAFE_INTEGER };
 const SHOWN_LENGTH_MAX = 60;
 

@@ -3,6 +3,7 @@
  * can put anything there, so decoding checks every field, and never throws.
  */
 
+import { DATE_MS_MAX } from '../../api/write-options.js';
 import { TTL_MS_MAX } from '../../api/limits.js';
 import { JOB_ERROR_LENGTH_MAX, jobLabelError } from '../../api/queues.js';
 import { asBuffer } from '../codec/cursor.js';
@@ -37,12 +38,10 @@ export const arrayOf =
   (field) =>
     Array.isArray(field) && field.length <= lengthMax && field.every(check);
 
-/** The latest time that a `Date` can hold. */
-export const TIME_MAX = 8.64e15;
 
 export const COUNT = between(0, Number.MAX_SAFE_INTEGER);
 export const DURATION = between(0, TTL_MS_MAX);
-export const TIME = between(0, TIME_MAX);
+export const TIME = between(0, DATE_MS_MAX);
 export const FLAG = among(undefined, true, false);
 export const LABEL = text((label) => jobLabelError(label) === undefined);
 export const ERROR = optional(textUpTo(JOB_ERROR_LENGTH_MAX));

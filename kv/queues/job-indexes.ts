@@ -4,12 +4,13 @@
  * no history and are not in the hash chain.
  */
 
+import { DATE_MS_MAX } from '../../api/write-options.js';
 import { dateOfDeadline } from '../keys/deadlines.js';
 import { blobRowOf, decodeHeader, inlineValue } from '../keys/records.js';
 import { fetchRows, readRows, scanCurrent, type Reading } from '../reads.js';
 import type { Row } from '../rows.js';
 import type { WorkingSet } from '../working-set.js';
-import { TIME_MAX, encodeJson } from './checks.js';
+import { encodeJson } from './checks.js';
 import { isHold } from './holds.js';
 import {
   encodeListed,
@@ -219,6 +220,6 @@ function toIndexed(job: StoredJob, deadlineMs: number): IndexedJob | undefined {
   const state = isHold(job) ? 'active' : job.state;
   if (state === 'completed' || state === 'cancelled') return undefined;
   const hasPlace = state === 'delayed' ? job.sequence !== undefined : state !== 'dead';
-  const runAt = state === 'delayed' ? (dateOfDeadline(deadlineMs) ?? TIME_MAX) : 0;
+  const runAt = state === 'delayed' ? (dateOfDeadline(deadlineMs) ?? DATE_MS_MAX) : 0;
   return { id, state, priority, sequence, queuedAt, runAt, group: hasPlace ? job.group : undefined };
 }

@@ -9,6 +9,7 @@
  * The deadline of that key is the end of a delay or of a claim (`expiry.ts`).
  */
 
+import { DATE_MS_MAX } from '../../api/write-options.js';
 import type { JobStatus } from '../../api/types/queues.js';
 import { timeLeftMs } from '../keys/deadlines.js';
 import { putKey, recordOf } from '../keys/keys.js';
@@ -16,7 +17,7 @@ import { findRoom } from '../keys/quotas.js';
 import { INLINE_BYTES_MAX } from '../keys/records.js';
 import { convertJob } from '../older-formats/queues/conversion.js';
 import { fetchRows, type Reading } from '../reads.js';
-import { TIME_MAX, encodeJson } from './checks.js';
+import { encodeJson } from './checks.js';
 import type { Claim, Failure } from './command.js';
 import { chooseHoldId } from './holds.js';
 import { minutesRow } from './index-rows.js';
@@ -101,7 +102,7 @@ export class Queue extends QueueKeys {
   *append(job: StoredJob, delayMs = 0): Reading<JobStatus> {
     let sequence = job.group === undefined ? undefined : job.sequence;
     if (delayMs > 0) {
-      const expiresAt = delayMs === Infinity ? undefined : Math.min(this.nowMs + delayMs, TIME_MAX);
+      const expiresAt = delayMs === Infinity ? undefined : Math.min(this.nowMs + delayMs, DATE_MS_MAX);
       return yield* this.save({ ...job, state: 'delayed', sequence }, { expiresAt });
     }
     const summary = yield* this.summary();

@@ -1,8 +1,8 @@
 /** `step` and `send`: the named records of a job (`step-records.ts`). */
 
+import { DATE_MS_MAX } from '../../api/write-options.js';
 import { JOB_STEPS_BYTES_MAX, JOB_STEPS_MAX } from '../../api/queues.js';
 import type { Reading } from '../reads.js';
-import { TIME_MAX } from './checks.js';
 import type { JobOpResult, SendOp, StepOp } from './command.js';
 import type { Queue } from './queue.js';
 import { INLINE_STEPS_BYTES_MAX, hasEnded, type StoredJob } from './records.js';
@@ -77,7 +77,7 @@ export function* storeStep(queue: Queue, op: StepOp): Reading<JobOpResult> {
   const date = op.until ?? (waitMs === undefined ? undefined : nowMs + waitMs);
   const { startedAt, until } = (yield* findStep(queue, job, name, false)) ?? {
     startedAt: Math.max(0, nowMs - durationMs),
-    until: date && Math.min(date, TIME_MAX),
+    until: date && Math.min(date, DATE_MS_MAX),
   };
   const finishedAt = op.pending === true ? undefined : nowMs;
   const step = { name, kind, attempt: job.attempt, startedAt, finishedAt, until, value };

@@ -5,9 +5,9 @@ import { constants } from 'node:os';
 import type { Writable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Lock } from 'quorumkv-client';
+import { TIMER_MS_MAX } from '../../../api/limits.js';
 import { messageOf } from '../../../configs/problem.js';
 import { EXIT, type Context } from '../context.js';
-import { TIMER_MS_MAX } from '../options.js';
 import { printable, warn } from '../output.js';
 
 /** As in shells. A command that a signal has ended gives `signalled` plus its number. */

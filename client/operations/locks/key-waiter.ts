@@ -3,12 +3,13 @@
  * keys share one watch. If that fails, they poll.
  */
 
+import { TIMER_MS_MAX } from '../../../api/limits.js';
 import type { ClientContext } from '../../calls/call.js';
 import { codecs } from '../../codec.js';
 import { CompactedError } from '../../errors.js';
 import { Namespace } from '../../namespace.js';
 import type { Duration, LockOptions } from '../../options.js';
-import { checkDuration, TIMER_MS_MAX, toMs } from '../../settings.js';
+import { checkDuration, toMs } from '../../settings.js';
 import { onAbort } from '../../transport/signals.js';
 import { createWatchSource } from '../watches/http-source.js';
 import { fullTarget, type WatchTarget } from '../watches/watch-source.js';

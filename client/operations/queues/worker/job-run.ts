@@ -1,10 +1,11 @@
 /** One run of a handler: the `job` that it gets, and the result that its end stands for. */
 
+import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import { JOB_PROGRESS_LENGTH_MAX } from '../../../../api/queues.js';
 import type { Settlement, Snooze } from '../../../../api/types/queues.js';
 import { createError, invalidArgument, type KVError } from '../../../errors.js';
 import { toBase64 } from '../../../platform.js';
-import { checkFunction, checkOptions, TIMER_MS_MAX } from '../../../settings.js';
+import { checkFunction, checkOptions } from '../../../settings.js';
 import type { Atomic, CommitResult } from '../../../types.js';
 import { bytesOf, checkDate, decodeValue, encodeValue } from '../../encoding.js';
 import { createAtomic } from '../../transaction.js';

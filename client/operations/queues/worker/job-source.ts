@@ -1,9 +1,9 @@
 /** How a worker gets jobs: it waits until its queue has some for it, and claims them. */
 
+import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import type { ClaimedJob, PolledQueue, QueueUpdate } from '../../../../api/types/queues.js';
 import { claimOperation } from '../../../calls/pipelined.js';
 import { KVError } from '../../../errors.js';
-import { TIMER_MS_MAX } from '../../../settings.js';
 import type { ResponseBody } from '../../../transport/response.js';
 import { onAbort, sleep } from '../../../transport/signals.js';
 import { readRecords } from '../encoding.js';

@@ -5,10 +5,11 @@
  * is suspended: it is snoozed, their promises never settle, and a later run gets past them.
  */
 
+import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import { RESET_STEPS_MAX, WAKE_ON_MAX } from '../../../../api/queues.js';
 import type { NewStep, Settlement, Snooze, StepInfo, StepKind } from '../../../../api/types/queues.js';
 import { invalidArgument } from '../../../errors.js';
-import { checkFunction, TIMER_MS_MAX } from '../../../settings.js';
+import { checkFunction } from '../../../settings.js';
 import { checkLabel, parseJson } from '../encoding.js';
 import type { Claim } from './claim.js';
 import { isUnrecoverable } from './failure.js';

@@ -3,6 +3,7 @@
  * once the result of its job is on the way, so that result and the next claim share a request.
  */
 
+import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import { CLAIM_TTL_MS, JOB_LABEL_LENGTH_MAX } from '../../../../api/queues.js';
 import type { ClaimedJob } from '../../../../api/types/queues.js';
 import { stopError } from '../../../calls/call.js';
@@ -10,7 +11,7 @@ import type { Clock } from '../../../clock.js';
 import { createError, KVError } from '../../../errors.js';
 import type { CallOptions } from '../../../options.js';
 import { captureContext, type Platform, warn } from '../../../platform.js';
-import { checkCount, checkFunction, checkOptions, TIMER_MS_MAX } from '../../../settings.js';
+import { checkCount, checkFunction, checkOptions } from '../../../settings.js';
 import { linkedController, onAbort, sleep, withTimeout } from '../../../transport/signals.js';
 import { Renewer, ttlMsOf } from '../../renewer.js';
 import { checkDelay, checkLabel } from '../encoding.js';
