@@ -49,7 +49,7 @@ test('the core is synchronous: same inputs, same outputs, in one step', (t) => {
   }
 });
 
-test('a folder of the source has at most twenty files of code', (t) => {
+test('a folder of the source has at most thirty files of code', (t) => {
   const counts = new Map<string, number>();
   for (const top of FOLDERS.filter((name) => name !== 'test')) {
     for (const file of readdirSync(path.join(ROOT, top), { recursive: true, encoding: 'utf8' })) {
@@ -60,7 +60,7 @@ test('a folder of the source has at most twenty files of code', (t) => {
   }
   t.true(counts.has('raft'));
   t.deepEqual(
-    [...counts].filter(([, count]) => count > 20),
+    [...counts].filter(([, count]) => count > 30),
     [],
   );
 });

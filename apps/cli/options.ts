@@ -1,7 +1,7 @@
 /** Parsers for arguments and options. Every command loads this file, so keep its imports light. */
 
 import { InvalidArgumentError } from 'commander';
-import {TIMER_MS_MAX, TTL_MS_MAX} from '../../api/limits.js';
+import { TIMER_MS_MAX, TTL_MS_MAX } from '../../api/limits.js';
 import { splitList } from '../../configs/sources/peers.js';
 import { explainSeparator, readDurationMs, readSizeBytes, type Amount } from '../../api/units.js';
 import { readDate } from './date.js';
@@ -15,7 +15,6 @@ export function formatOf(file: string): FileFormat {
   const [, extension = 'jsonl'] = /\.(csv|tsv)(\.gz)?$/i.exec(file) ?? [];
   return extension.toLowerCase() as FileFormat;
 }
-
 
 /** In milliseconds. A unit is required. */
 export function parseDuration(text: string): number {

@@ -38,7 +38,6 @@ export const arrayOf =
   (field) =>
     Array.isArray(field) && field.length <= lengthMax && field.every(check);
 
-
 export const COUNT = between(0, Number.MAX_SAFE_INTEGER);
 export const DURATION = between(0, TTL_MS_MAX);
 export const TIME = between(0, DATE_MS_MAX);
