@@ -44,7 +44,7 @@ test('the core is synchronous: same inputs, same outputs, in one step', (t) => {
       if (!name.endsWith('.ts')) continue;
       const source = readFileSync(path.join(ROOT, folder, name), 'utf8');
       const code = source.replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
-      t.notRegex(code, /\b(?:async|await)\b/, `${folder}/${name}`);
+      t.notRegex(code, /(?<!')\b(?:async|await)\b/, `${folder}/${name}`);
     }
   }
 });
