@@ -108,7 +108,7 @@ export const FOUND_AT_SEED: Readonly<Record<string, number>> = {
   'remainder-lost-at-a-restart': 1,
   'continuation-deletes-a-newer-key': 1,
   'read-dated-before-a-large-delete': 1,
-  'page-dated-before-a-large-delete': 1,
+  'page-dated-before-a-large-delete': 183,
   'pending-delete-takes-a-newer-key': 14,
   'write-meets-a-deleted-record': 2,
   'deleted-key-read-before-its-purge': 4,
