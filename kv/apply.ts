@@ -7,7 +7,7 @@
 import { AUTH_REVISION_ROW, haveRightsChanged } from './auth.js';
 import type { Command, CommandResult, LoggedCommand } from './command.js';
 import { findExpiredKeys } from './commands/expired-keys.js';
-import { definitionOf, keysOf } from './commands/table.js';
+import { definitionOf, keysOf, mustApplyAlone } from './commands/table.js';
 import type { Stretch } from './counts/stretches.js';
 import { CHAIN_ROW, decodeChain, encodeChain } from './hash-chain.js';
 import { HISTORY_BYTES_ROW, HISTORY_COUNT_ROW } from './history/floor.js';
@@ -161,6 +161,14 @@ function resultRowsToFetch(set: WorkingSet, commands: readonly Command[]): Row[]
   return rows;
 }
 
+/** The first of these entries that `applyBatch` may get together. */
+export function takeBatch<Entry extends Pick<CommandEntry, 'commands'>>(entries: readonly Entry[]): readonly Entry[] {
+  const at = entries.findIndex(({ commands }) => commands.some(mustApplyAlone));
+  if (at < 0) return entries;
+  const mayFollow = entries[at]?.commands.every((command) => 'mayFollow' in definitionOf(command));
+  return entries.slice(0, at === 0 || mayFollow === true ? at + 1 : at);
+}
+
 /** Applies consecutive entries, whose changes are then written together. */
 export function* applyBatch(entries: readonly CommandEntry[], facts: StateFacts): Reading<AppliedBatch> {
   const set = yield* fetchWorkingSet(entries, facts);
@@ -171,7 +179,9 @@ export function* applyBatch(entries: readonly CommandEntry[], facts: StateFacts)
   const { a, b } = chain;
   set.trackChain(chain);
   const results: (readonly CommandResult[])[] = [];
+  const mustWait = (command: Command): boolean => definitionOf(command).mayFollow?.(set, command) === false;
   for (const entry of entries) {
+    if (results.length > 0 && entry.commands.some(mustWait)) break;
     // A new leader's clock starts at the last stamp that it knows; log time must never decrease.
     set.logTimeMs = Math.max(set.logTimeMs, entry.stampMs);
     set.revision = entry.index;

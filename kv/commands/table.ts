@@ -49,7 +49,7 @@ import {
   planBranch,
 } from '../operations/table.js';
 import { chooseQueues } from '../queues/by-format.js';
-import { condenseClaim, restoreClaim } from '../queues/claim.js';
+import { condenseClaim, mayClaimFollow, restoreClaim } from '../queues/claim.js';
 import { CLAIM, ENQUEUE, SETTLE, formatOfClaim, formatOfSettle } from '../queues/codec.js';
 import { QueueKeys } from '../queues/queue-keys.js';
 import { planSettle } from '../queues/settle.js';
@@ -83,6 +83,8 @@ export interface CommandDefinition<C extends Command> extends Layout<C> {
   branches?(command: C, known?: KnownKeys): readonly (readonly PlannedOp[])[];
   /** It needs a batch of its own: it scans, or changes how rows are read. */
   isAlone?(command: C): boolean;
+  /** An exception to that: it may be the last command of the batch that has this working set. */
+  mayFollow?(set: WorkingSet, command: C): boolean;
   /** What it does. If it reads more than `keys` and `rows`, it is a generator (`reads.ts`). */
   apply(set: WorkingSet, command: C): CommandResult | Reading<CommandResult>;
   /** What a session keeps of its result, if not all. */
@@ -347,6 +349,7 @@ export const COMMANDS: Definitions = {
     rows: ({ key }, { format }) => chooseQueues(format).rowsOfQueue(key),
     keys: ({ key }) => [key],
     isAlone: always,
+    mayFollow: mayClaimFollow,
     access: ({ key }) => accessOfQueue(key, ['write', 'read']),
     apply: (set, claim) => chooseQueues(set.format).applyClaim(set, claim),
     condense: condenseClaim,
@@ -411,7 +414,7 @@ export function formatOf(command: Command): number {
   return Math.max(layout.format, layout.formatOfOptions?.(command) ?? FIRST_FORMAT.base);
 }
 
-/** Whether the command must be the only one of its batch. */
+/** Whether the command must be the only one of its batch, unless it `mayFollow`. */
 export function mustApplyAlone(command: Command): boolean {
   return definitionOf(command).isAlone?.(command) === true;
 }

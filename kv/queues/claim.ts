@@ -1,4 +1,4 @@
-/** `claim`: makes the first ready jobs active, and returns them. It scans, so it runs alone. */
+/** `claim`: makes the first ready jobs active, and returns them. */
 
 import { CLAIM_BYTES_MAX, JOBS_MAX } from '../../api/queues.js';
 import type { CommandResult } from '../command.js';
@@ -9,12 +9,12 @@ import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import { READY_HEAD_ROWS_MAX } from './cache/ready-heads.js';
 import type { ClaimCommand, ClaimResult } from './command.js';
-import { decodeListed, readyRows } from './index-rows.js';
+import { decodeListed, readyRows, summaryRow } from './index-rows.js';
 import { updateJobIndexes } from './job-indexes.js';
 import { Queue, measureJson } from './queue.js';
 import { decodeJob, encodeJob, type StoredJob } from './records.js';
 import { stepKeys } from './step-records.js';
-import { addStarts, countJobs, findCapacity, findUnpurged, type QueueSummary } from './summary.js';
+import { addStarts, countJobs, decodeSummary, findCapacity, findUnpurged, type QueueSummary } from './summary.js';
 
 /** A scan reads the jobs of so many claims of the same size. */
 const CLAIMS_AHEAD = 32;
@@ -44,6 +44,14 @@ export function* applyClaim(set: WorkingSet, command: ClaimCommand): Reading<Cla
   }
   addStarts(yield* queue.summary(), set.logTimeMs, jobs.length);
   return { status: 'claimed', revision: set.revision, more: (yield* countClaimable(queue)) > 0, jobs };
+}
+
+/**
+ * Whether it can share a batch with what precedes it, such as the result of the last job. The scans
+ * for jobs of state format 6 would miss the changes of that batch.
+ */
+export function mayClaimFollow(set: WorkingSet, { key }: ClaimCommand): boolean {
+  return supports(set.format, 'jobRecords') && !decodeSummary(set.get(summaryRow(key))).hasOlderKeys;
 }
 
 function* countClaimable(queue: Queue): Reading<number> {

@@ -4,11 +4,11 @@
  * the gate of the state is closed.
  */
 
-import { mustApplyAlone } from '../../kv/commands/table.js';
 import { decodeConfiguration, type Configuration } from '../../membership/configuration.js';
 import {
   applyBatch,
   applyContinuation,
+  takeBatch,
   type AppliedBatch,
   type AppliedChanges,
   type CommandEntry,
@@ -211,7 +211,7 @@ export class Applier {
         done(all);
         return;
       }
-      const batch = nextBatch(decoded, all.length);
+      const batch = takeBatch(decoded.slice(all.length, all.length + BATCH_ENTRIES_MAX));
       this.#applyBatch(batch, (applied) => {
         all.push(...applied);
         const isTurnOver = applied.length < batch.length || all.length - turnStart >= BATCH_ENTRIES_MAX;
@@ -224,7 +224,7 @@ export class Applier {
     next();
   }
 
-  /** It may apply only the first entries; see `BATCH_RECORD_BYTES_MAX`. */
+  /** It may apply only the first entries; see `AppliedBatch.results`. */
   #applyBatch(entries: readonly DecodedEntry[], done: (applied: readonly AppliedEntry[]) => void): void {
     const index = entries.at(-1)?.index ?? this.#applied.index;
     const { stateFormat, previousSince } = this.#summary;
@@ -388,13 +388,6 @@ function decodeEntry(entry: Entry): DecodedEntry {
   const { type, index, data } = entry;
   if (type !== 'command') return { entry, index, commands: [], stampMs: 0 };
   return { entry, index, commands: commandsOf(data), stampMs: readStamp(data) };
-}
-
-/** The entries from `start` on whose changes may be written together. */
-function nextBatch(entries: readonly DecodedEntry[], start: number): readonly DecodedEntry[] {
-  const batch = entries.slice(start, start + BATCH_ENTRIES_MAX);
-  const alone = batch.findIndex(({ commands }) => commands.some(mustApplyAlone));
-  return alone < 0 ? batch : batch.slice(0, Math.max(1, alone));
 }
 
 function nextApplied(applied: Applied, { entry }: AppliedEntry): Applied {

@@ -1,6 +1,5 @@
-import type { Metadata } from '../../kv/apply.js';
+import { takeBatch, type CommandEntry, type Metadata } from '../../kv/apply.js';
 import type { Command, CommandResult } from '../../kv/command.js';
-import { mustApplyAlone } from '../../kv/commands/table.js';
 import type { KeyOrder } from '../../kv/key-order.js';
 import { decodeHeader, inlineValue, blobRowOf } from '../../kv/keys/records.js';
 import type { Row } from '../../kv/rows.js';
@@ -38,19 +37,13 @@ export class Machine {
   }
 
   applyEntries(stampMs: number, entries: readonly (readonly Command[])[]): CommandResult[] {
-    const batches: (readonly Command[])[][] = [];
-    let closed = true;
-    for (const entry of entries) {
-      const alone = entry.some(mustApplyAlone);
-      if (closed || alone) batches.push([]);
-      batches.at(-1)!.push(entry);
-      closed = alone;
-    }
-    return batches.flatMap((batch) => this.#applyBatch(stampMs, batch));
+    const left = entries.map((commands) => ({ commands, index: ++this.index, stampMs }));
+    const results: CommandResult[][] = [];
+    while (left.length > 0) results.push(this.#applyBatch(left.splice(0, takeBatch(left).length)));
+    return results.flat();
   }
 
-  #applyBatch(stampMs: number, batch: readonly (readonly Command[])[]): CommandResult[] {
-    const entries = batch.map((commands) => ({ commands, index: ++this.index, stampMs }));
+  #applyBatch(entries: readonly CommandEntry[]): CommandResult[] {
     const { results, metadata } = applyToRows(this.rows, entries, this.continuationRows, this.#metadata);
     if (this.usesCaches) this.#metadata = metadata;
     return results.flat();

@@ -8,11 +8,10 @@ import { readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
 import { brotliDecompressSync } from 'node:zlib';
 import test from 'ava';
-import type { CommandEntry } from '../../kv/apply.js';
+import { takeBatch, type CommandEntry } from '../../kv/apply.js';
 import { commandsOf } from '../../kv/codec/batch.js';
 import { readStamp } from '../../kv/codec/commands.js';
 import { encodeResult } from '../../kv/codec/results.js';
-import { mustApplyAlone } from '../../kv/commands/table.js';
 import { CHAIN_ROW } from '../../kv/hash-chain.js';
 import type { Row } from '../../kv/rows.js';
 import { applyToRows } from '../../apps/testing/invariants/apply-to-rows.js';
@@ -29,16 +28,12 @@ const FILE = new URL('../../../test/kv/logs-0.4.0.json.br', import.meta.url);
 const LOGS = JSON.parse(brotliDecompressSync(readFileSync(FILE)).toString()) as RecordedLog[];
 
 function splitIntoBatches(log: RecordedLog, entriesMax: number): CommandEntry[][] {
-  const batches: CommandEntry[][] = [];
-  let isClosed = true;
-  for (const [at, [hex]] of log.entries.entries()) {
+  const left = log.entries.map(([hex], at) => {
     const bytes = Buffer.from(hex, 'hex');
-    const commands = commandsOf(bytes);
-    const isAlone = commands.some(mustApplyAlone);
-    if (isClosed || isAlone) batches.push([]);
-    const length = batches.at(-1)!.push({ commands, index: at + 1, stampMs: readStamp(bytes) });
-    isClosed = isAlone || length === entriesMax;
-  }
+    return { commands: commandsOf(bytes), index: at + 1, stampMs: readStamp(bytes) };
+  });
+  const batches: CommandEntry[][] = [];
+  while (left.length > 0) batches.push(left.splice(0, takeBatch(left.slice(0, entriesMax)).length));
   return batches;
 }
 
