@@ -162,7 +162,9 @@ function resultRowsToFetch(set: WorkingSet, commands: readonly Command[]): Row[]
 }
 
 /** The first of these entries that `applyBatch` may get together. */
-export function takeBatch<Entry extends Pick<CommandEntry, 'commands'>>(entries: readonly Entry[]): readonly Entry[] {
+export function takeBatch<Entry extends Pick<CommandEntry, 'commands'>>(
+  entries: readonly Entry[],
+): readonly Entry[] {
   const at = entries.findIndex(({ commands }) => commands.some(mustApplyAlone));
   if (at < 0) return entries;
   const mayFollow = entries[at]?.commands.every((command) => 'mayFollow' in definitionOf(command));

@@ -12,10 +12,11 @@ import { ensureBuilt, ensureInstalled, npmCommand, PrepareError, ROOT, run } fro
 const KILL_AFTER_MS = 5_000;
 /**
  * Longer than any test may take. Ava's own `timeout` no longer works after a test has set its own
- * one, and then a hanging test process would block the run forever. The test `jobs` allows itself
- * 30 ms for each job.
+ * one, and then a hanging test process would block the run forever. The tests `jobs` allow
+ * themselves 30 ms for each job, and 100 ms for each order.
  */
-const STALL_TIMEOUT_MS = 360_000 + 30 * (Number(process.env.JOBS) || 0);
+const STALL_TIMEOUT_MS =
+  360_000 + 30 * (Number(process.env.JOBS) || 0) + 100 * (Number(process.env.ORDERS) || 0);
 
 let passed = 0;
 let failed = 0;

@@ -14,7 +14,14 @@ import { updateJobIndexes } from './job-indexes.js';
 import { Queue, measureJson } from './queue.js';
 import { decodeJob, encodeJob, type StoredJob } from './records.js';
 import { stepKeys } from './step-records.js';
-import { addStarts, countJobs, decodeSummary, findCapacity, findUnpurged, type QueueSummary } from './summary.js';
+import {
+  addStarts,
+  countJobs,
+  decodeSummary,
+  findCapacity,
+  findUnpurged,
+  type QueueSummary,
+} from './summary.js';
 
 /** A scan reads the jobs of so many claims of the same size. */
 const CLAIMS_AHEAD = 32;
