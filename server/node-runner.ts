@@ -36,6 +36,8 @@ export class NodeRunner {
   readonly #abort = new AbortController();
   #running: RunningServer | undefined;
   #removal: DepartedError | undefined;
+  /** A reload that was requested while the node was starting. */
+  #deferredLoad: (() => Config) | undefined;
 
   constructor(config: Config, host: NodeHost) {
     this.#config = config;
@@ -87,6 +89,7 @@ export class NodeRunner {
       await this.#host.onStopped(this.#removal);
     }
     if (signal.aborted) await this.#stopRunning();
+    else if (this.#deferredLoad !== undefined) this.reload(this.#deferredLoad);
   }
 
   /** Also ends a start that waits for other nodes. The host learns the result. */
@@ -98,9 +101,11 @@ export class NodeRunner {
   /** Applies the settings that a running node can change. */
   reload(load: () => Config): void {
     if (this.#running === undefined) {
-      this.logger.warn('the configuration is not reloaded: the node is still starting');
+      this.logger.warn('the configuration is not reloaded yet: the node is still starting');
+      this.#deferredLoad = load;
       return;
     }
+    this.#deferredLoad = undefined;
     try {
       const next = load();
       this.#config = this.#running.reload(next);
