@@ -53,6 +53,13 @@ const MUTANTS: readonly Mutant[] = [
     replacement: ';',
   },
   {
+    name: 'ready-head-keeps-claimed-jobs',
+    file: 'kv/queues/job-indexes.js',
+    breaks: 'the cached head of the ready jobs follows every change',
+    original: 'readyHeads?.remove(list, row);',
+    replacement: ';',
+  },
+  {
     name: 'older-claim-holds',
     file: 'kv/older-formats/queues/queue.js',
     breaks: 'before the upgrade, too, only the latest claim holds',

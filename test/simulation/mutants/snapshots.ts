@@ -242,10 +242,10 @@ const KEY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prefix-delete-among-others',
-    file: 'store/apply/applier.js',
+    file: 'kv/apply.js',
     breaks: 'the keys of a prefix are determined after everything before is applied',
-    original: 'Math.max(1, alone)',
-    replacement: 'alone + 1',
+    original: 'at === 0 || mayFollow === true ? at + 1 : at',
+    replacement: 'at + 1',
   },
 ];
 
