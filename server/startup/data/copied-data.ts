@@ -30,7 +30,7 @@ export function describeCopy(rule: DiskRule, { evidence, movedFrom }: DiskSurvey
   if (rule === 'rejoin-copied')
     return `the data directory is a copy, and may lack votes and entries of its original: looking for the cluster to rejoin. ${condition}: remove birthmark.json from each copy, or ${accept}`;
   if (rule === 'move-unconfirmed')
-    return `the data directory is that of the node at ${movedFrom?.raft ?? ''}, and may be an outdated snapshot, so this node does not take its seat yet: ${evidence.move?.doubt ?? ''}. It keeps asking the other members. ${condition}, or if this very disk has moved: ${accept}`;
+    return `the data directory is that of the node at ${movedFrom?.raft ?? ''}, and may be an outdated snapshot, so this node does not take its seat yet: ${evidence.move?.doubt ?? ''}. It keeps asking the other members, and rejoins by itself if they can replace it. ${condition}, or if this very disk has moved: ${accept}`;
   const state = evidence.move?.original === 'running' ? 'is running' : 'may still exist';
   const cause = `the data directory is that of the node at ${movedFrom?.raft ?? ''}, which ${state}`;
   return evidence.move?.shares === 'archive'
