@@ -13,7 +13,9 @@ import { startWorker } from './start-worker.js';
 const ORDERS = Number(process.env['ORDERS'] ?? 100);
 const WORKERS = 3;
 /** Further orders are placed while fewer are waiting. */
-const BACKLOG = 20;
+const BACKLOG = Math.max(20, Math.floor(ORDERS / 50));
+/** Each round of faults stalls the shop for seconds. */
+const ROUNDS_MAX = 20;
 
 function persist<T>(call: () => Promise<T>): Promise<T> {
   return call().catch(async (error: unknown) => {
@@ -61,6 +63,7 @@ test('every step of every order commits exactly once, while workers and leaders 
     for (const id of ids) await waitFor(`order ${id} is taken over`, () => kv.has(`shop/${id}/${step}`));
     sleeper.process.signal('SIGCONT');
     await cluster.restart(leader);
+    await waitFor('further orders', () => shop.count >= (rounds * ORDERS) / ROUNDS_MAX);
   } while (shop.count < ORDERS);
   shop.isStopped = true;
   await shop.ended;
