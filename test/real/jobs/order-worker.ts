@@ -26,7 +26,7 @@ const worker = kv.queue('orders').work(
       } else if ((calls += 1) % FAILS_EVERY === 0) throw new Error(`the service for ${step} is down`);
       return randomUUID();
     }),
-  { concurrency: 16, ttlMs: 3000, onError: () => undefined },
+  { concurrency: 16, ttlMs: 3000, onError: (error) => console.error(String(error)) },
 );
 
 for await (const fault of createInterface({ input: process.stdin })) faults.push(fault);

@@ -20,7 +20,11 @@ export function startWorker(t: ExecutionContext, file: string, { urls }: Cluster
       worker.child.stdin!.write(`${fault}\n`);
       const line = await waitFor(`a worker raises ${fault}`, () =>
         lines.find((one) => one.startsWith(fault)),
-      );
+      ).catch((cause: unknown) => {
+        throw new Error(`the worker (${worker.state}) has not raised ${fault}:\n${worker.lastLines()}`, {
+          cause,
+        });
+      });
       return line.slice(fault.length + 1);
     },
   };
