@@ -8,6 +8,7 @@
  * | `ts`                  | compiles and runs it; the comment after `console.log` is its output  |
  * | any, with `file=PATH` | saves it, or adds its keys to a YAML file that exists                |
  * | `text press=KEY`      | presses Enter or Ctrl-C, sees these lines, and the command ends      |
+ * | `text eventually`     | waits until the running command has printed these lines              |
  * | `yaml`, `mermaid`     | nothing; `pages.test.ts` checks configurations                       |
  *
  * | attribute     | meaning                                                                      |
@@ -118,6 +119,7 @@ export class Reader {
     const file = attributes.get('file');
     if (file !== undefined) await this.#save(name, file, text);
     else if (attributes.has('press')) return this.#press(name, block);
+    else if (language === 'text' && attributes.has('eventually')) await this.#waitForLines(name, block);
     else if (language === 'sh') return this.#followSteps(name, stepsOf(text), block);
     else if (language === 'ts') {
       const shown = [...text.matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map(([, line = '']) => line);
@@ -158,6 +160,12 @@ export class Reader {
     if (terminal.hasFailed) throw new Error(`the command has failed:\n${this.screen(name)}`);
     const isShown = matchesSome(text.split('\n'), this.screen(name), attributes.has('varies'));
     return isShown ? [] : [`the command has printed\n${this.screen(name)}`];
+  }
+
+  async #waitForLines(name: string, { attributes, text }: Block): Promise<void> {
+    const isShown = (): boolean => matchesSome(text.split('\n'), this.screen(name), attributes.has('varies'));
+    await this.#terminals.get(name)?.waitUntil(text, isShown);
+    if (!isShown()) throw new Error(`the command has ended without these lines:\n${this.screen(name)}`);
   }
 
   async #save(name: string, file: string, text: string): Promise<void> {
