@@ -29,8 +29,9 @@ test('kv lock: the command gets its input, options and token, and its exit code 
 
 test('kv lock: a signal goes to the command, which has the lock until it ends', async (t) => {
   const { store, address, startScript } = await start(t);
+  // The inner shell reports, since a `sleep` that starts after the signal keeps the output open.
   const { child, done } = await startScript(
-    'trap "echo again; read _; exit 3" TERM; echo ready; sleep 600 & wait',
+    'trap "echo again; read _; exit 3" TERM; sh -c "echo ready; exec sleep 600" & wait',
   );
   child.kill('SIGTERM');
   await once(child.stdout!, 'data');
