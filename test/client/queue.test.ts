@@ -121,12 +121,14 @@ test('queue: the workers of 1,000 queues share a few connections', async (t) => 
   );
   const isLastWait = ({ query, bytes }: Seen) =>
     /999(%2F|[^}]*"slots":1)/.test(`${new URLSearchParams(query).toString()}${bytes.toString()}`);
-  await waitFor('the last one waits', () => server.seen.some(isLastWait));
+  const hasFewConnections = () => sockets.size < 50;
+  await waitFor('the last one waits', () => !hasFewConnections() || server.seen.some(isLastWait));
+  t.true(hasFewConnections(), `${sockets.size} connections`);
   await kv.queue('139').enqueue('wake up');
   await waitFor('the job has run', () => ran.length > 0);
   await Promise.all(workers.map((worker) => worker.close()));
   t.deepEqual(ran, ['wake up']);
-  t.true(sockets.size < 50, `${sockets.size} connections`);
+  t.true(hasFewConnections(), `${sockets.size} connections`);
 });
 
 for (const [ending, end] of Object.entries({

@@ -144,7 +144,11 @@ test.serial(
     await createNamespace('second');
     await second.createClaim('archive', 'shared');
     await deploy('second', { ...VALUES, replicas: 1 });
-    await second.waitForPods(1, (pod) => pod.hasStarted && findOffer(pod, 'takeOver') !== undefined);
+    await second.waitForPods(
+      1,
+      (pod) => pod.isReady || (pod.hasStarted && findOffer(pod, 'takeOver') !== undefined),
+    );
+    t.false(second.pods()[0]!.isReady, 'it has taken the archive');
     t.regex((await second.ask<{ reason: string }>('/readyz')).reason, /another cluster\.name/);
     await second.scale(0);
   },
