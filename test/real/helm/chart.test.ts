@@ -3,7 +3,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { ExecutionContext } from 'ava';
-import { parseAllDocuments } from 'yaml';
+import { parse, parseAllDocuments } from 'yaml';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { load } from '../../configs/fixture.js';
 import { needs, program } from '../../needs.js';
@@ -69,6 +69,12 @@ test('a node takes the settings of every option', async (t) => {
     limits: { pendingRequests: 1_000_000 },
     http: { fastPath: false },
   });
+});
+
+test('a node learns which pod forces a new cluster, and which ones rejoin', async (t) => {
+  const actions = { forceNewCluster: 'kv-quorumkv-0', rejoin: ['kv-quorumkv-1', 'kv-quorumkv-2'] };
+  const find = await render(t, { recovery: { ...actions, requestedAt: '2020-01-01T00:00:00Z' } });
+  t.like(parse(find('ConfigMap')!.data['node.yaml']!), { recovery: actions });
 });
 
 test('cert-manager is asked for both usages, and the alert rules watch only this release', async (t) => {
