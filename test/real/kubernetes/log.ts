@@ -9,6 +9,8 @@ const ALWAYS: readonly RegExp[] = [
   // At its start.
   /Found stale data, removed previous endpoints/,
   /namespaces \\"kube-system\\" not found/,
+  // At its stop, if it is just listing keys for its statistics, as it does every minute.
+  /KV\/Range".*code = Canceled desc = context canceled/,
   // The page that a test lets expire.
   /KV\/Range".*required revision has been compacted/,
 ];
