@@ -1,15 +1,18 @@
 /**
  * The workload `orders`: real workers of the SDK run the steps of a shop. They throw, hang, are
- * closed and die. Still each step must commit exactly once, and the model must agree throughout.
+ * paused or closed, and die. Still each step must commit exactly once, the model must agree
+ * throughout, and no worker may get stuck.
  */
 
 import { KVClient } from '../../../client/client.js';
 import { KVError } from '../../../client/errors.js';
+import type { Worker } from '../../../client/operations/queues/worker/types.js';
 import { invariant } from '../../../raft/invariant.js';
 import { createNamespace } from '../../../apps/testing/client.js';
 import type { SimulatedCluster } from '../../../apps/testing/cluster/cluster.js';
 import type { Random } from '../../../apps/testing/random.js';
 import { ModelChecker } from '../jobs/model-checker.js';
+import { makePausable } from './pause.js';
 import { findFaults, handleOrder, placeOrder, shipOrder, type Step } from './shop.js';
 
 const ORDERS = 12;
@@ -22,6 +25,7 @@ const RETRY_MS = 200;
 export const ORDER_CASES = [
   'killed a worker',
   'closed a worker',
+  'paused a worker',
   'retried a dead order',
   'claimed a suspect',
   'woken by a message',
@@ -35,6 +39,7 @@ export class OrdersWorkload {
   readonly #checker = new ModelChecker('queues/orders/', (what) => this.#reached(what));
   /** Kept: a client that is garbage-collected stops its timers, which would change the run. */
   readonly #clients: KVClient[] = [];
+  readonly #workers = new Set<Worker>();
   #shipped = 0;
   #calls = 0;
   #isStopped = false;
@@ -50,7 +55,7 @@ export class OrdersWorkload {
     this.#runShop().catch((error: unknown) => this.#cluster.fail(error));
   }
 
-  /** The workers that are left go on, so none of them may have got stuck. */
+  /** The workers that are left go on. */
   stop(): void {
     this.#isStopped = true;
   }
@@ -62,7 +67,16 @@ export class OrdersWorkload {
     const faults = findFaults(checker.values, ORDERS);
     invariant(faults.length === 0, faults.join('; '));
     checker.checkEnd();
+    await this.#closeWorkers();
     this.cases.set('orders with each step exactly once', ORDERS);
+  }
+
+  /** One worker could have finished all orders. Any other that hangs in a job can't be closed. */
+  async #closeWorkers(): Promise<void> {
+    const workers = this.#workers;
+    for (const worker of workers) void worker.close().then(() => workers.delete(worker));
+    const hasEnded = await this.#cluster.run(this.#cluster.world.nowMs + DRAIN_MS, () => workers.size === 0);
+    invariant(hasEnded, `${workers.size} workers are stuck`);
   }
 
   #isDone(): boolean {
@@ -93,20 +107,27 @@ export class OrdersWorkload {
 
   #startWorker(): void {
     const random = this.#random;
-    const { kv, kill } = this.#connect();
+    const { kv, kill, context } = this.#connect();
+    const { pause, hold } = makePausable(context, this.#cluster.world);
     const worker = kv.queue('orders').work(
       (job) => {
         const committed = new Set(this.#checker.model.jobs.get(job.id)?.finishedSteps);
         return handleOrder(job, (step) => {
           if (committed.has(step))
             this.#cluster.fail(new Error(`${step} of ${job.id} runs after its commit`));
-          return this.#callService(step);
+          if (!this.#isStopped && random.chance(0.03)) {
+            this.#reached('paused a worker');
+            pause(random.between(50, 1000));
+          }
+          return hold(this.#callService(step));
         });
       },
       { concurrency: random.pick([1, 4, 8]), ttlMs: random.pick([200, 600]), onError: () => undefined },
     );
+    this.#workers.add(worker);
     this.#cluster.world.after(random.between(100, 1500), () => {
       if (this.#isStopped) return;
+      this.#workers.delete(worker);
       const isKilled = random.chance(0.7);
       this.#reached(isKilled ? 'killed a worker' : 'closed a worker');
       if (isKilled) kill();
@@ -125,7 +146,7 @@ export class OrdersWorkload {
   }
 
   /** `kill` ends the client without a word to the cluster. */
-  #connect(): { readonly kv: KVClient; readonly kill: () => void } {
+  #connect() {
     const random = this.#random;
     const retry = { attemptTimeoutMs: random.pick([100, 400]), backoffBaseMs: 5, backoffMaxMs: 50 };
     const options = { retry, timeoutMs: random.pick([300, 2000]), autoPipeline: random.chance(0.7) };
@@ -141,7 +162,7 @@ export class OrdersWorkload {
       namespace.context.transport.destroy();
       void kv.close();
     };
-    return { kv, kill };
+    return { kv, kill, context: namespace.context };
   }
 
   async #persist<T>(call: () => Promise<T>): Promise<T> {
