@@ -143,7 +143,7 @@ async function testReal(names) {
   if (!(await check('build', () => ensureBuilt(options)))) return;
   // A name is that of a file, or of a folder.
   const files = (names.length === 0 ? ['*'] : names).map((name) => `dist/test/real/${name}{,/*}.test.js`);
-  await runTests(['--concurrency=2', '--timeout=6m', ...files], { WITH_ROCKSDB: 'true' });
+  await runTests(['--timeout=6m', ...files], { WITH_ROCKSDB: 'true' });
 }
 
 const given = process.argv.slice(2);
