@@ -9,9 +9,13 @@ import { onlyOn } from '../../../../needs.js';
 
 const MIB = 1024 * 1024;
 
-async function becomes(t: ExecutionContext, holds: () => boolean, what: string): Promise<void> {
+/** Like a node, it collects again: a collection under way keeps what was alive when it began. */
+async function collectUntil(t: ExecutionContext, holds: () => boolean, what: string): Promise<void> {
   const deadline = performance.now() + 20_000;
+  collectGarbage();
+  const again = setInterval(collectGarbage, 2000);
   while (!holds() && performance.now() < deadline) await delay(20);
+  clearInterval(again);
   t.true(holds(), what);
 }
 
@@ -30,12 +34,7 @@ test.serial('garbage is collected without new allocations, and the heap shrinks'
   t.true(objects.length > 0);
   const before = heap();
   objects.length = 0;
-  collectGarbage();
-  // As a node does (`idle-memory.ts`): one that is under way keeps what was alive when it began.
-  const again = setInterval(collectGarbage, 2000);
-  await becomes(t, () => heap() < before - 30 * MIB, 'the heap is as large as before').finally(() =>
-    clearInterval(again),
-  );
+  await collectUntil(t, () => heap() < before - 30 * MIB, 'the heap is as large as before');
 });
 
 interface Report {
@@ -54,8 +53,11 @@ onGlibc('blocks that were freed between others that are in use go back, too', as
   }
   const { arrayBuffers } = process.memoryUsage();
   freed.length = 0;
-  collectGarbage();
-  await becomes(t, () => process.memoryUsage().arrayBuffers < arrayBuffers - 20 * MIB, 'they are not freed');
+  await collectUntil(
+    t,
+    () => process.memoryUsage().arrayBuffers < arrayBuffers - 20 * MIB,
+    'they are not freed',
+  );
   const before = process.memoryUsage.rss();
   await trimMalloc();
   t.true(process.memoryUsage.rss() < before - 20 * MIB);
