@@ -11,7 +11,7 @@ import { decodeCount, type Row } from './rows.js';
 export const FORMAT_ROW: Row = 'mformat';
 
 /** The newest format that this release supports. */
-export const STATE_FORMAT = 7;
+export const STATE_FORMAT = 8;
 
 /**
  * What each format brought. No other code knows a format by its number. Once a format is released,
