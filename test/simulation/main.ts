@@ -13,13 +13,9 @@
 import { appendFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { FOUND_AT_SEED } from './mutants/found-at-seed.js';
 import { RARE_MUTANTS } from './mutants/rare.js';
-import type { Mutant } from './mutants/mutants.js';
-import { MUTANTS, boundOf } from './mutants/mutants.js';
-import type { SearchResult } from './mutants/search.js';
-import { searchAll } from './mutants/search.js';
-import { writeFound } from './mutants/table.js';
+import { MUTANTS } from './mutants/mutants.js';
+import { RUNS_MAX, searchAll } from './mutants/search.js';
 import { printTables } from './regions/tables.js';
 import { WORKLOADS, type Workload } from './run.js';
 import { replaySeed, searchSeeds } from './search/seed-search.js';
@@ -35,14 +31,12 @@ interface Options {
   readonly mutants?: boolean;
   readonly regions?: boolean;
   readonly only?: string;
-  readonly seeds?: number;
+  readonly seeds: number;
   readonly write?: boolean;
 }
 
 /** A prefix of a trace is a valid trace, and longer ones take the model checker too long. */
 const TRACE_LINES_MAX = 2999;
-/** The most seeds to try when the bound of a mutant is measured. */
-const MEASURED_SEEDS_MAX = 1500;
 
 function number(text: string): number {
   const value = Number(text);
@@ -77,19 +71,16 @@ async function main(): Promise<boolean> {
       'break the product in each of the listed ways, and check that the simulator finds it',
     )
     .option('--only <names>', 'with --mutants: only these, separated by commas')
-    .option('--seeds <n>', "with --mutants: try this many seeds, instead of each mutant's bound", count)
+    .option('--seeds <n>', 'with --mutants: the most seeds to run on each', count, RUNS_MAX)
     .option(
       '--regions',
       'run five nodes in three regions, and print the tables of docs/operations/regions.md',
     )
-    .option(
-      '--write',
-      'with --mutants: record the seeds that find them, and the resulting bounds; with --regions: update the page',
-    )
+    .option('--write', 'with --regions: update the page')
     .parse();
   const options = program.opts<Options>();
   const { seed, from = Math.floor(Date.now() / 1000) * 1000, workload, minutes, jobs, trace } = options;
-  if (options.mutants === true) return searchMutants(options);
+  if (options.mutants === true) return searchMutants(options, from);
   if (options.regions === true) return printTables(print, options.write === true).then(() => true);
   if (trace !== undefined && seed === undefined) program.error('simulate: --trace requires --seed');
   if (options.specified === true && seed === undefined)
@@ -116,7 +107,7 @@ function traceInto(path: string): (line: string) => void {
 }
 
 /** Returns whether every mutant was found. */
-async function searchMutants({ only, seeds, write = false, jobs }: Options): Promise<boolean> {
+async function searchMutants({ only, seeds, jobs }: Options, from: number): Promise<boolean> {
   const names = only?.split(',');
   const known = [...MUTANTS, ...RARE_MUTANTS];
   const unknown = names?.find((name) => known.every((mutant) => mutant.name !== name));
@@ -126,18 +117,7 @@ async function searchMutants({ only, seeds, write = false, jobs }: Options): Pro
     return false;
   }
   const mutants = names === undefined ? MUTANTS : known.filter(({ name }) => names.includes(name));
-  const seedsOf = (mutant: Mutant): number =>
-    seeds ?? (write ? Math.max(boundOf(mutant), MEASURED_SEEDS_MAX) : boundOf(mutant));
-  const results = await searchAll(mutants, { jobs, print, seedsOf });
-  if (write) writeFound(MUTANTS, { ...FOUND_AT_SEED, ...seedsIn(results) });
-  return [...results.values()].every(({ seed }) => seed !== undefined);
-}
-
-function seedsIn(results: ReadonlyMap<Mutant, SearchResult>): Record<string, number> {
-  const listed = [...results].filter(([mutant]) => MUTANTS.includes(mutant));
-  return Object.fromEntries(
-    listed.flatMap(([{ name }, { seed }]) => (seed === undefined ? [] : [[name, seed]])),
-  );
+  return searchAll(mutants, { from, runsMax: seeds, jobs, print });
 }
 
 if (!(await main())) process.exitCode = 1;

@@ -154,6 +154,13 @@ export async function simulate(options: RunOptions): Promise<RunReport> {
   );
 }
 
+/** The first choices of a run. They are cheap, so a search can pick its seeds by them. */
+export function drawScenario(random: Random) {
+  const nodes = random.pick([1, 2, 2, 3, 3, 3, 4, 4, 5, 5]);
+  const pace = random.pick(PACES);
+  return { nodes, pace, faults: drawFaults(random.fork(), pace.faultPhaseMs) };
+}
+
 async function simulateClients({
   seed,
   workload,
@@ -162,9 +169,8 @@ async function simulateClients({
   isSpecified = false,
 }: RunOptions): Promise<RunReport> {
   const random = new Random(seed);
-  const nodes = random.pick([1, 2, 2, 3, 3, 3, 4, 4, 5, 5]);
-  const pace = random.pick(PACES);
-  const drawn = given ?? drawFaults(random.fork(), pace.faultPhaseMs);
+  const { nodes, pace, ...scenario } = drawScenario(random);
+  const drawn = given ?? scenario.faults;
   const faults = isSpecified
     ? drawn.filter(({ kind }) => !kind.startsWith('lost-') && !isMemberFault(kind))
     : drawn;

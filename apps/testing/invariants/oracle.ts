@@ -17,7 +17,7 @@ import { invariant } from '../../../raft/invariant.js';
 import type { MemoryStateDisk } from '../memory/state-store.js';
 import type { Entry, Index, Term } from '../../../raft/entry.js';
 import type { Message } from '../../../raft/messages.js';
-import { holdsLease } from '../../../raft/reads.js';
+import { holdsLease, newReads, readsNeedRound } from '../../../raft/reads.js';
 import type { RaftState } from '../../../raft/state.js';
 import type { Node } from '../../../server/node/node.js';
 import type { Disk } from '../cluster/disk.js';
@@ -29,6 +29,8 @@ import { hasExactStretches } from './stretch-rows.js';
 export class Oracle {
   /** The highest index that was ever committed anywhere. */
   committed: Index = 0;
+  /** The term of the leader that committed it. */
+  #committedInTerm: Term = 0;
   /** The reference for the results that clients get. */
   readonly replay = new Replay();
   /** Is given each committed entry, in order. */
@@ -47,11 +49,14 @@ export class Oracle {
   /** To be called after every event. */
   observe(hosts: readonly Host[], nowMs: number): void {
     for (const { lastNode } of hosts) {
-      if (lastNode !== undefined) this.committed = Math.max(this.committed, lastNode.state.log.commit);
+      if (lastNode === undefined || lastNode.state.log.commit <= this.committed) continue;
+      this.committed = lastNode.state.log.commit;
+      this.#committedInTerm = lastNode.state.term;
     }
     this.#replayCommitted(hosts, nowMs);
     for (const host of hosts) {
       this.#checkLease(host);
+      this.#checkReadIndex(host);
       checkBase(host);
     }
   }
@@ -65,6 +70,20 @@ export class Oracle {
       state.log.commit >= this.committed,
       () =>
         `leader ${host.id} of term ${state.term} holds a lease at ${state.log.commit}, but ${this.committed} is committed`,
+    );
+  }
+
+  /**
+   * A new leader takes no read index before it knows what its predecessors have committed (§8). The
+   * core is asked directly, since a node holds its first reads back until it has the time of day.
+   */
+  #checkReadIndex({ id, node }: Host): void {
+    const state = node?.state;
+    if (state?.current.role !== 'leader') return;
+    if (state.term < this.#committedInTerm || state.log.commit >= this.committed) return;
+    invariant(
+      !readsNeedRound(state, { ...state.current, reads: { ...newReads(), waiting: [0] } }),
+      () => `leader ${id} would read at ${state.log.commit}, but ${this.committed} is committed`,
     );
   }
 

@@ -2,7 +2,7 @@
 
 import test from 'ava';
 import { LIFECYCLE_MUTANTS } from '../../simulation/mutants/lifecycle.js';
-import { MUTANTS, boundOf } from '../../simulation/mutants/mutants.js';
+import { MUTANTS } from '../../simulation/mutants/mutants.js';
 import { search } from '../../simulation/mutants/search.js';
 
 /** Found with the first seeds. The whole list takes minutes: `npm run simulate -- --mutants`. */
@@ -13,11 +13,11 @@ const QUICK = [
 ];
 
 for (const name of QUICK) {
-  test(`${name} is found within its bound`, async (t) => {
+  test(`${name} is found within 100 runs`, async (t) => {
     const mutant = MUTANTS.find((one) => one.name === name);
     if (mutant === undefined) throw new Error(`there is no mutant ${name}`);
-    const { seed, message } = await search(mutant);
-    t.true(seed !== undefined && seed <= boundOf(mutant), message);
+    const { seed, message } = await search(mutant, { runsMax: 100 });
+    t.not(seed, undefined, message);
     t.regex(message, /^seed \d+: /);
   });
 }
@@ -25,6 +25,6 @@ for (const name of QUICK) {
 test('a mutant without a fault is not found', async (t) => {
   const [first] = MUTANTS;
   if (first === undefined) throw new Error('there are mutants');
-  const { seed } = await search({ ...first, replacement: first.original }, 2);
+  const { seed } = await search({ ...first, replacement: first.original }, { runsMax: 2 });
   t.is(seed, undefined);
 });

@@ -18,6 +18,7 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
     original:
       'return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.#lastIndex);',
     replacement: 'return lastIndex >= this.#lastIndex;',
+    faults: ['old-leader-returns'],
   },
   {
     name: 'second-vote-not-written',
@@ -39,6 +40,7 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
     breaks: 'a node that receives a response with a later term adopts that term (§5.1)',
     original: 'if (message.term > state.term) {',
     replacement: 'if (message.term > state.term && !isResponse(message)) {',
+    faults: ['relay-of-leaders'],
   },
   {
     name: 'no-grace-after-start',
@@ -47,6 +49,8 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
       'a node does not vote just after a start, since it may have acknowledged a leader before (thesis §6.4.1)',
     original: 'graceTick: alone ? 0 : max,',
     replacement: 'graceTick: 0,',
+    faults: ['forgetful-voters'],
+    nodes: 3,
   },
   {
     name: 'vote-despite-a-leader',
@@ -54,6 +58,8 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
     breaks: 'a node with a current leader does not vote, which leases rely on (thesis §4.2.3, §6.4.1)',
     original: 'return state.leaderTick !== undefined && state.now - state.leaderTick < min;',
     replacement: 'return false;',
+    faults: ['deaf-follower'],
+    nodes: 3,
   },
 ];
 
@@ -64,6 +70,7 @@ const LOG_MUTANTS: readonly Mutant[] = [
     breaks: 'a completed write only acknowledges entries that the log still holds (by term and index)',
     original: 'if (position.index <= this.#durable || !this.holds(position))',
     replacement: 'if (position.index <= this.#durable)',
+    faults: ['relay-of-leaders'],
   },
   {
     name: 'truncation-keeps-write-offset',
@@ -102,6 +109,7 @@ const REPLICATION_MUTANTS: readonly Mutant[] = [
     breaks: 'entries are only accepted after an entry that both logs contain (§5.3, Log Matching)',
     original: 'if (!log.holds({ index: message.prevIndex, term: message.prevTerm })) {',
     replacement: 'if (message.prevIndex > log.lastIndex) {',
+    faults: ['relay-of-leaders'],
   },
   {
     name: 'conflicting-entries-kept',
@@ -155,6 +163,7 @@ const READ_MUTANTS: readonly Mutant[] = [
     original:
       'if (message.round > (reads.acks.get(message.from) ?? 0))\n        reads.acks.set(message.from, message.round);',
     replacement: 'reads.acks.set(message.from, reads.lastRound);',
+    faults: ['slow-answers'],
   },
   {
     name: 'refused-heartbeat-confirms',
@@ -183,6 +192,7 @@ const READ_MUTANTS: readonly Mutant[] = [
     breaks: 'a lease starts when the heartbeat is sent (thesis §6.4.1)',
     original: 'sentMs + state.options.leaseMs',
     replacement: 'state.clockMs + state.options.leaseMs + 0 * sentMs',
+    faults: ['slow-answers'],
   },
   {
     name: 'lease-survives-transfer',
@@ -190,6 +200,7 @@ const READ_MUTANTS: readonly Mutant[] = [
     breaks: 'a leader that has asked another node to campaign has no lease (thesis §6.4.1)',
     original: 'if (lead.timeoutNowSent || state.log.commit < lead.firstIndex)',
     replacement: 'if (state.log.commit < lead.firstIndex)',
+    faults: ['transfer-unheard'],
   },
 ];
 

@@ -11,6 +11,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'in a joint configuration an entry needs both majorities (§6)',
     original: 'const index = jointQuorumValue(electorate(state.configuration),',
     replacement: 'const index = jointQuorumValue(electorate(state.configuration).slice(0, 1),',
+    faults: ['member-remove', 'joint-isolate'],
   },
   {
     name: 'commit-in-the-old-half',
@@ -25,6 +26,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'in a joint configuration a leader needs both majorities (§6)',
     original: 'const result = jointVoteResult(electorate(state.configuration),',
     replacement: 'const result = jointVoteResult(electorate(state.configuration).slice(0, 1),',
+    faults: ['member-remove', 'joint-isolate'],
   },
   {
     name: 'learners-elect',
@@ -63,6 +65,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'a joint configuration is left once it is committed (§6)',
     original: 'latest === undefined || latest.index > log.commit || log.commit < lead.firstIndex',
     replacement: 'latest === undefined || log.commit < lead.firstIndex',
+    faults: ['member-remove'],
   },
   {
     name: 'joint-never-left',
@@ -77,6 +80,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'a configuration is reverted when its entry is removed (§6)',
     original: 'while (latestOf(state.configurations).index >= index)\n        state.configurations.pop();',
     replacement: '',
+    faults: ['member-remove', 'joint-isolate'],
   },
   {
     name: 'configuration-counts-when-committed',
@@ -93,6 +97,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'the members are part of the snapshot (§7)',
     original: 'state.configurations.splice(0, Infinity, { index, configuration });',
     replacement: 'state.configurations.splice(1, Infinity);',
+    faults: ['member-join'],
   },
   {
     name: 'configuration-of-the-snapshot-too-new',
@@ -100,6 +105,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot has the configuration as of its own index, not of the end of the log (§7)',
     original: 'const at = latestOf(configurations.filter((known) => known.index <= index));',
     replacement: 'const at = latestOf(configurations);',
+    faults: ['members-at-once', 'snapshot-now'],
   },
   {
     name: 'configuration-of-the-state-too-old',
@@ -115,5 +121,6 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'a node with a replaced disk joins as a new member, and its earlier votes no longer count',
     original: 'if (member.incarnation === incarnation) {',
     replacement: 'if (member.id === id) {',
+    faults: ['member-replace'],
   },
 ];

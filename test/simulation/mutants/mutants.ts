@@ -1,10 +1,10 @@
 /**
  * Bugs that the simulator must find: each breaks one rule of the compiled product by replacing a
- * piece of its text. `npm run simulate -- --mutants` checks them (see README.md).
+ * piece of its text. `npm run simulate -- --mutants` checks them.
  */
 
+import type { FaultKind } from '../../../apps/testing/faults/fault-kinds.js';
 import type { Workload } from '../run.js';
-import { FOUND_AT_SEED } from './found-at-seed.js';
 import { CORE_MUTANTS } from './core.js';
 import { HISTORY_MUTANTS } from './history.js';
 import { LIFECYCLE_MUTANTS } from './lifecycle.js';
@@ -28,26 +28,10 @@ export interface Mutant {
   readonly replacement: string;
   /** The workload that finds it; by default `mixed`. */
   readonly workload?: Workload;
-  /** For a mutant without a known seed: the number of seeds to try. */
-  readonly seedsMax?: number;
-}
-
-/**
- * Changes of the product shift what each seed finds, so a mutant may take more seeds than measured.
- */
-const BOUND_MIN = 100;
-const BOUND_FACTOR = 6;
-const BOUND_STEP = 50;
-
-/** The number of seeds, from 1, within which the mutant must be found. */
-export function boundOf({ name, seedsMax = BOUND_MIN }: Mutant): number {
-  const seed = FOUND_AT_SEED[name];
-  return seed === undefined ? seedsMax : boundFor(seed);
-}
-
-/** The bound of a mutant that was first found with `seed`. */
-export function boundFor(seed: number): number {
-  return Math.max(BOUND_MIN, BOUND_STEP * Math.ceil((BOUND_FACTOR * seed) / BOUND_STEP));
+  /** The faults that bring a rare bug out. The search prefers the seeds that draw many of them. */
+  readonly faults?: readonly FaultKind[];
+  /** With `faults`: the size of the cluster; by default three or more. */
+  readonly nodes?: number;
 }
 
 export const MUTANTS: readonly Mutant[] = [

@@ -22,8 +22,8 @@ const FOLDERS = [
   'apps/testing',
 ];
 
-/** Skips declarations and source maps, which are two thirds of the files. */
-const isExecutable = (file: string): boolean => !/\.(d\.ts|map)$/.test(file);
+/** Skips declarations, source maps and tests, which are most of the files. */
+const isExecutable = (file: string): boolean => !/\.(d\.ts|map|test\.js)$/.test(file);
 
 export interface MutatedCopy {
   readonly root: string;

@@ -26,7 +26,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a lease is shorter than the election timeout by the possible clock drift (thesis §6.4.1)',
     original: '* TICK_MS * (1 - CLOCK_DRIFT_MAX)',
     replacement: '* TICK_MS',
-    seedsMax: 500,
   },
   {
     name: 'overwritten-too-early',
@@ -35,7 +34,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     original: "for (const settle of before?.settles ?? [])\n            settle({ status: 'unresolved' });",
     replacement:
       "for (const settle of before?.settles ?? [])\n            settle({ status: 'overwritten' });",
-    seedsMax: 300,
   },
   {
     name: 'install-beyond-the-durable-log',
@@ -43,7 +41,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a restored state reflects only what the log beside it holds durably',
     original: 'if (!replacesLog && log.durable < snapshot.index)\n        return false;',
     replacement: '',
-    seedsMax: 2000,
   },
   {
     name: 'append-during-an-install',
@@ -51,7 +48,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a log that is about to be replaced accepts no entries that were compared with it',
     original: 'if (state.pendingSnapshot?.replacesLog === true)\n        return;',
     replacement: '',
-    seedsMax: 500,
   },
   {
     name: 'restored-before-durable',
@@ -59,7 +55,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a restore is complete once all of it is durable',
     original: 'await new Promise((resolve) => restore.finish(verified.header.applied, resolve));',
     replacement: 'restore.finish(verified.header.applied, () => undefined);',
-    seedsMax: 50,
   },
   {
     name: 'compaction-beyond-the-applied',
@@ -67,7 +62,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot that was received but not installed replaces nothing',
     original: 'Math.min(durableIndex, log.applied)',
     replacement: 'Infinity',
-    seedsMax: 500,
   },
   {
     name: 'unverified-snapshot-kept',
@@ -75,7 +69,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a received snapshot is verified before it counts',
     original: 'await readSnapshot({',
     replacement: 'void ({',
-    seedsMax: 1000,
   },
   {
     name: 'damaged-snapshot-sent-for-ever',
@@ -83,7 +76,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot that is damaged at the sender is not sent again',
     original: "result.type === 'unreadable' || (result.type === 'refused' && result.reason === 'damaged')",
     replacement: "result.type === 'unreadable'",
-    seedsMax: 1000,
   },
   {
     name: 'skipped-proposals-are-overwritten',
@@ -93,7 +85,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
       "this.#take(index);\n            for (const settle of settles)\n                settle({ status: 'unresolved' });",
     replacement:
       "this.#take(index);\n            for (const settle of settles)\n                settle({ status: 'overwritten' });",
-    seedsMax: 2000,
   },
   {
     name: 'removed-leader-stays',
@@ -101,7 +92,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a leader that is no longer a member completes its removal, and steps down (§6)',
     original: 'resign(state, lead);',
     replacement: ';',
-    seedsMax: 500,
   },
   {
     name: 'lease-outlives-the-voters',
@@ -109,7 +99,6 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a lease granted by other voters is invalid (thesis §6.4.1)',
     original: 'current.reads.leaseUntilMs = -Infinity;',
     replacement: '',
-    seedsMax: 3000,
   },
   {
     name: 'pruned-beyond-the-compaction',
@@ -118,6 +107,5 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     original: 'const isDue = revision <= lost ||',
     replacement: 'const isDue = revision <= extent.lost + 1 ||',
     workload: 'history',
-    seedsMax: 200,
   },
 ];

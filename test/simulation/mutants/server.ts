@@ -33,6 +33,7 @@ const LOOP_MUTANTS: readonly Mutant[] = [
       'this.#state.write(this.#countBatch(set, applied), () => {\n            this.#applied = applied;',
     replacement:
       'this.#applied = applied;\n        this.#state.write(this.#countBatch(set, applied), () => {',
+    faults: ['slow-disk'],
   },
   {
     name: 'applied-index-not-atomic',
@@ -63,6 +64,7 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
     breaks: 'a proposal gets the result of its own entry, identified by term and index',
     original: 'waiting?.term === term && results.length === waiting.settles.length',
     replacement: 'results.length > 0',
+    faults: ['isolate-leader'],
   },
   {
     name: 'results-of-an-entry-mixed-up',
@@ -84,6 +86,7 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
     breaks: 'a forwarded write without an answer may have been applied, so it is not proposed again',
     original: "if (outcomeOf(error) === 'unknown')\n        return { status: 'unresolved' };",
     replacement: '',
+    faults: ['flaky-network'],
   },
   {
     name: 'stopping-settles-overwritten',
@@ -121,6 +124,7 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
       '        return this.#asking.finally(() => {\n' +
       '            this.#gathering = undefined;\n' +
       '        });',
+    faults: ['slow-network'],
   },
 ];
 

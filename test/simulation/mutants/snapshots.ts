@@ -11,6 +11,7 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot only replaces a log that ends before it (§7)',
     original: 'return snapshot.index > log.commit && !log.holds(snapshot);',
     replacement: 'return true;',
+    faults: ['flaky-network', 'crash'],
   },
   {
     name: 'log-not-reset-after-install',
@@ -94,6 +95,7 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     breaks: 'a lost state is restored from a snapshot before entries are applied to it',
     original: 'if (log.lacksState || ',
     replacement: 'if (',
+    faults: ['lost-state'],
   },
   {
     name: 'lost-state-not-reported',
@@ -101,6 +103,7 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     breaks: 'a node whose state is lost asks its leader for a snapshot',
     original: 'needsSnapshot: state.log.lacksState ? state.log.base.index : 0,',
     replacement: 'needsSnapshot: 0,',
+    faults: ['lost-state'],
   },
   {
     name: 'lost-acknowledgements-count',
@@ -108,6 +111,7 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     breaks: 'entries that a node has lost no longer count as acknowledged by it',
     original: 'this.match = Math.min(this.match, next - 1);',
     replacement: '',
+    faults: ['lost-log-end'],
   },
   {
     name: 'heartbeat-commits-what-is-lost',
@@ -115,6 +119,7 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     breaks: 'a log that has lost its end may lack entries that its leader knows as acknowledged',
     original: 'const commit = state.lostEnd === undefined ? message.commit : 0;',
     replacement: 'const { commit } = message;',
+    faults: ['lost-log-end'],
   },
   {
     name: 'state-beyond-its-log',
@@ -129,6 +134,8 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     breaks: 'a node whose log has lost its end only votes for candidates that have the lost entries',
     original: 'const coversLostEnd = lostEnd === undefined ||',
     replacement: 'const coversLostEnd = true ||',
+    faults: ['lost-when-needed'],
+    nodes: 3,
   },
   {
     name: 'node-with-lost-end-campaigns',
@@ -136,6 +143,8 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     breaks: 'a node whose log has lost its end does not campaign',
     original: 'state.lostEnd !== undefined || state.pendingSnapshot',
     replacement: 'state.pendingSnapshot',
+    faults: ['lost-when-needed'],
+    nodes: 3,
   },
   {
     name: 'stateless-node-campaigns',
@@ -143,6 +152,8 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     breaks: 'a node whose state is lost does not lead',
     original: 'if (state.log.lacksState || ',
     replacement: 'if (',
+    faults: ['lost-when-needed'],
+    nodes: 3,
   },
   {
     name: 'lost-end-forgotten-by-a-restart',
@@ -151,6 +162,8 @@ const LOSS_MUTANTS: readonly Mutant[] = [
     original:
       "let lost = found.kind === 'found' && endsBefore(end, found.mark.last) ? found.mark.last : undefined;",
     replacement: 'let lost = undefined;',
+    faults: ['lost-when-needed'],
+    nodes: 3,
   },
 ];
 
