@@ -86,10 +86,10 @@ export class QuotaGuard {
 
   /** Whether the command may be proposed at once. If so, it is counted as proposed. */
   admits(command: Command, disk: DiskState): boolean {
-    if (command.op === 'quota') this.#quotaChanges += 1;
     // A range may hold any key, so it neither overtakes a waiting command nor is overtaken.
     if (this.#waiting.size > 0 && namesRange(command)) return false;
     if (this.#ranges.size > 0 && keysOf(command).length > 0) return false;
+    if (command.op === 'quota') this.#quotaChanges += 1;
     if (!fitsDisk(disk, command)) return !this.#leads();
     if (!this.#isLedgerValid())
       return (
@@ -242,6 +242,7 @@ export class QuotaGuard {
   }
 
   #submit(waiting: WaitingCommand): void {
+    if (waiting.command.op === 'quota') this.#quotaChanges += 1;
     this.#options.node.submit(this.#remove(waiting).bytes, waiting.settle);
   }
 
@@ -255,5 +256,6 @@ export class QuotaGuard {
 
 function namesRange(command: Command): boolean {
   if (command.op === 'compare-txn') return [...comparesOf(command), ...opsOf(command)].some(isRange);
-  return command.op === 'txn' ? command.ops.some(isRange) : command.op === 'delete-prefix';
+  if (command.op === 'txn') return command.ops.some(isRange);
+  return command.op === 'delete-prefix' || command.op === 'quota';
 }
