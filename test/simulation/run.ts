@@ -18,6 +18,7 @@ import { JobsWorkload } from './jobs/workload.js';
 import { LocksWorkload } from './locks/workload.js';
 import { OrdersWorkload } from './orders/workload.js';
 import { QueuesWorkload, chooseOlderFormat, drawQuickSnapshots } from './queues/workload.js';
+import { QuotasWorkload } from './quotas/workload.js';
 import { Random } from '../../apps/testing/random.js';
 import { drawSettings, drawSnapshots, drawValues } from '../../apps/testing/cluster/settings.js';
 import { RightsWorkload, UNCHECKED_FORMAT } from './rights/workload.js';
@@ -28,6 +29,7 @@ export const WORKLOADS = [
   'mixed',
   'history',
   'rights',
+  'quotas',
   'queues',
   'jobs',
   'orders',
@@ -136,6 +138,7 @@ function createWorkload(
   random: Random,
 ) {
   if (workload === 'rights') return new RightsWorkload(cluster, random.fork());
+  if (workload === 'quotas') return new QuotasWorkload(cluster, random.fork());
   if (workload === 'queues') return new QueuesWorkload(cluster, random.fork());
   if (workload === 'jobs') return new JobsWorkload(cluster, random.fork());
   if (workload === 'orders') return new OrdersWorkload(cluster, random.fork());

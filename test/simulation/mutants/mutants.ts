@@ -11,6 +11,7 @@ import { LIFECYCLE_MUTANTS } from './lifecycle.js';
 import { LOCK_MUTANTS } from './locks.js';
 import { MEMBER_MUTANTS } from './members.js';
 import { QUEUE_MUTANTS } from './queues.js';
+import { QUOTA_MUTANTS } from './quotas.js';
 import { RIGHTS_MUTANTS } from './rights.js';
 import { SERVER_MUTANTS } from './server.js';
 import { SNAPSHOT_AND_KEY_MUTANTS } from './snapshots.js';
@@ -42,6 +43,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...HISTORY_MUTANTS,
   ...LOCK_MUTANTS,
   ...RIGHTS_MUTANTS,
+  ...QUOTA_MUTANTS,
   ...QUEUE_MUTANTS,
   ...LIFECYCLE_MUTANTS,
 ];

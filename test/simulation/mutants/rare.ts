@@ -1,6 +1,9 @@
 /**
  * Mutants that the simulator is not known to find: they need more seeds than were tried, or more
  * than one bug at a time. Other tests find most of them (`test/raft/`, `test/server/`).
+ *
+ * Two faults have no mutant, since other checks prevent their effect: a follower that acknowledges
+ * up to its log's end after a matching append, and a promise not to vote that ends with the term.
  */
 
 import type { Mutant } from './mutants.js';
