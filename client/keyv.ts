@@ -1,11 +1,13 @@
-/** A store for Keyv 5 and 6: `new Keyv({ store: new KeyvQuorum('http://localhost:8080') })`. */
+/** A store for Keyv 5 and 6: `new Keyv({ store: new KeyvQuorum(kv) })`. */
 
+import { type AnyClient, isClient } from './adapters/check-client.js';
 import { DatedWriter } from './adapters/dated-writer.js';
 import { KVClient } from './client.js';
+import { codecs } from './codec.js';
 import { invalidArgument, TooLargeError } from './errors.js';
 import type { KVClientOptions } from './options.js';
 import { EventEmitter } from './platform.js';
-import { optionsOf } from './settings.js';
+import { checkKnownOptions, optionsOf } from './settings.js';
 
 /** The default prefix of all entries. */
 const PREFIX_DEFAULT = 'keyv/';
@@ -47,11 +49,19 @@ export class KeyvQuorum extends EventEmitter {
   /** The namespaces of other Keyvs on this store. */
   readonly #otherNamespaces = new Set<string | undefined>();
   #isKeyv6 = false;
-  readonly #client: KVClient;
+  /** Undefined if the store was given a client. */
+  readonly #ownClient: KVClient | undefined;
   readonly #entries: KVClient;
   readonly #writer = new DatedWriter();
 
   /**
+   * @param kv a `KVClient` with any codec, such as that of an embedded node.
+   * @throws {InvalidArgumentError} names the invalid option.
+   */
+  constructor(kv: AnyClient, options?: Pick<KeyvQuorumOptions, 'prefix'>);
+  /**
+   * Creates a client of its own.
+   *
    * @param endpoints one or more nodes, or an object of options.
    * @param options the other options, if the first argument is not an object of options.
    * @throws {InvalidArgumentError} names the invalid option.
@@ -59,11 +69,21 @@ export class KeyvQuorum extends EventEmitter {
   constructor(
     endpoints: string | readonly string[] | KeyvQuorumOptions,
     options?: Omit<KeyvQuorumOptions, 'endpoints'>,
+  );
+  constructor(
+    target: AnyClient | string | readonly string[] | KeyvQuorumOptions,
+    options?: Omit<KeyvQuorumOptions, 'endpoints'>,
   ) {
     super();
-    const { prefix = PREFIX_DEFAULT, ...rest } = optionsOf(endpoints, options);
-    this.#client = new KVClient(rest);
-    this.#entries = this.#client.namespace(prefix);
+    if (isClient(target)) {
+      checkKnownOptions(options ?? {}, ['prefix'], '');
+      this.#entries = (target as KVClient).namespace(options?.prefix ?? PREFIX_DEFAULT, { codec: codecs.string });
+      this.opts = { dialect: 'etcd', url: '' };
+      return;
+    }
+    const { prefix = PREFIX_DEFAULT, ...rest } = optionsOf(target, options);
+    this.#ownClient = new KVClient(rest);
+    this.#entries = this.#ownClient.namespace(prefix);
     this.opts = { dialect: 'etcd', url: String(rest.endpoints) };
   }
 
@@ -195,9 +215,9 @@ export class KeyvQuorum extends EventEmitter {
     }
   }
 
-  /** Closes the connections. */
+  /** Closes the store's own client. One that it was given stays open. */
   async disconnect(): Promise<void> {
-    await this.#client.close();
+    await this.#ownClient?.close();
   }
 
   /**

@@ -2,8 +2,9 @@
 
 import test from 'ava';
 import { Keyv as Keyv5, type KeyvStoreAdapter } from 'keyv';
-import { InvalidArgumentError } from 'quorumkv-client';
+import { codecs, InvalidArgumentError } from 'quorumkv-client';
 import { KeyvQuorum } from 'quorumkv-client/keyv';
+import { simulateCluster } from '../../apps/testing/index.js';
 import { problem } from './scripted-server.js';
 import { entriesOf, setUp, testKeyvContract } from './keyv-contract.js';
 import { shareClock } from './proxied-node.js';
@@ -11,6 +12,22 @@ import { shareClock } from './proxied-node.js';
 test('Keyv accepts it as a store', (t) => {
   const adapter: KeyvStoreAdapter = new KeyvQuorum('localhost:1');
   t.is(typeof adapter.get, 'function');
+});
+
+test('the store for Keyv takes a client with any codec, and leaves it open', async (t) => {
+  const cluster = simulateCluster({ seed: 1, nodes: 1 });
+  const kv = cluster.client({ codec: codecs.json<object>() });
+  await cluster.until(async () => {
+    const keyv = new Keyv5({ store: new KeyvQuorum(kv), namespace: 'a' });
+    await keyv.set('k', 'v');
+    t.deepEqual(await entriesOf(keyv), { k: 'v' });
+    await keyv.disconnect();
+    t.deepEqual(await kv.get('keyv/a:k'), { value: 'v' });
+    await new KeyvQuorum(kv.namespace('shop/'), { prefix: 'cache/' }).set('k', '{}');
+    t.deepEqual(await kv.get('shop/cache/k'), {});
+  });
+  // @ts-expect-error the client has its options already
+  t.throws(() => new KeyvQuorum(kv, { timeoutMs: 5 }), { message: /timeoutMs/ });
 });
 
 testKeyvContract('Keyv 5', test, (options) => new Keyv5(options));
