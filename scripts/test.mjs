@@ -1,7 +1,8 @@
 /**
- * `npm test [-- <arguments of ava>]`: installs and builds what is outdated, then runs every check
- * and the tests outside of `test/real/`. The last line on stdout is `N passed, N failed, N
- * skipped`, counting each check as one; the exit code is 0 if none failed.
+ * `npm test` installs and builds what is outdated, then runs every check and the tests outside of
+ * `test/real/`. The last line on stdout is `N passed, N failed, N skipped`, counting each check as
+ * one; the exit code is 0 if none failed.
+ * `npm test -- <files and options of ava>` runs those tests, and no checks.
  * `npm run test:real [-- NAME]` runs `test/real/`.
  */
 import { spawnSync } from 'node:child_process';
@@ -87,7 +88,7 @@ async function tool(command) {
 const bin = (name) => path.join(ROOT, 'node_modules/.bin', name);
 const script = (...args) => tool([process.execPath, ...args]);
 
-async function checkAndTest(args) {
+async function checkAndTest() {
   // Formatting needs no build; the other checks run in parallel with the tests.
   const formatted = check('format', () => tool([bin('oxfmt'), '--check', '.']));
   const built = await check('build', () => ensureBuilt(options));
@@ -98,7 +99,7 @@ async function checkAndTest(args) {
     await check('module boundaries', () => tool(npmCommand(['run', '--silent', 'modules'])));
     await check('width of comments', () => script('scripts/checks/check-width.mjs'));
   })();
-  if (built) await runTests(args, { SUITES: String(args.length === 0) });
+  if (built) await runTests([], { SUITES: 'true' });
   else console.log('\nThe tests are not run, because the build failed.');
   await checked;
 }
@@ -139,15 +140,21 @@ async function runTests(args, env) {
   failed += code === 0 ? 0 : Math.max(counts.failed, 1);
 }
 
+async function buildAndTest(args, env) {
+  if (await check('build', () => ensureBuilt(options))) await runTests(args, { SUITES: 'false', ...env });
+}
+
 async function testReal(names) {
-  if (!(await check('build', () => ensureBuilt(options)))) return;
   // A name is that of a file, or of a folder.
   const files = (names.length === 0 ? ['*'] : names).map((name) => `dist/test/real/${name}{,/*}.test.js`);
-  await runTests(['--timeout=6m', ...files], { WITH_ROCKSDB: 'true' });
+  await buildAndTest(['--timeout=6m', ...files], { WITH_ROCKSDB: 'true' });
 }
 
 const given = process.argv.slice(2);
-if (await check('install', () => ensureInstalled(options)))
-  await (given[0] === '--real' ? testReal(given.slice(1)) : checkAndTest(given));
+if (await check('install', () => ensureInstalled(options))) {
+  if (given.length === 0) await checkAndTest();
+  else if (given[0] === '--real') await testReal(given.slice(1));
+  else await buildAndTest(given);
+}
 console.log(`\n${passed} passed, ${failed} failed, ${skipped} skipped`);
 process.exit(failed === 0 ? 0 : 1);
