@@ -77,7 +77,9 @@ export class KeyvQuorum extends EventEmitter {
     super();
     if (isClient(target)) {
       checkKnownOptions(options ?? {}, ['prefix'], '');
-      this.#entries = (target as KVClient).namespace(options?.prefix ?? PREFIX_DEFAULT, { codec: codecs.string });
+      this.#entries = (target as KVClient).namespace(options?.prefix ?? PREFIX_DEFAULT, {
+        codec: codecs.string,
+      });
       this.opts = { dialect: 'etcd', url: '' };
       return;
     }

@@ -20,7 +20,8 @@ test('npm test runs the checks, unless it is given a file', (t) => {
   t.teardown(() => rmSync(cwd, { recursive: true }));
   copyFileSync(path.join(ROOT, 'scripts/test.mjs'), path.join(cwd, 'test.mjs'));
   writeFileSync(path.join(cwd, 'prepare.mjs'), PREPARE);
-  const run = (...args: string[]) => execFileSync(process.execPath, ['test.mjs', ...args], { cwd, encoding: 'utf8' });
+  const run = (...args: string[]) =>
+    execFileSync(process.execPath, ['test.mjs', ...args], { cwd, encoding: 'utf8' });
   t.regex(run(), /ok format.*ok lint.*ok module boundaries.*ok width/s);
   const output = run('test/kv/codec.test.ts');
   t.deepEqual(output.match(/^ok \w+/gm), ['ok install', 'ok build']);

@@ -1,11 +1,12 @@
-/** Everything that `quorumkv/testing` and `quorumkv/node` import is in the package. */
+/** The package `quorumkv` is enough for whoever has installed only it. */
 
-import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import path from 'node:path';
 import test from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
+import { consumer } from '../client/consumer.js';
 
 /** The files that a compiled file or its types import, relative to the root. */
 function reached(file: string, found = new Set<string>()): Set<string> {
@@ -63,4 +64,29 @@ test('every package that the programs import is declared as a dependency', (t) =
     imported.filter((name) => !isBuiltin(name) && !declared.includes(name) && name !== 'quorumkv'),
     [],
   );
+});
+
+test('every export has types under module: commonjs, which ignores the field exports', async (t) => {
+  const cwd = await consumer(t, 'quorumkv');
+  const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {
+    exports: object;
+  };
+  const imports = Object.keys(exports)
+    .filter((name) => !name.endsWith('.json'))
+    .map((name, at) => `export * as export${at} from '${path.posix.join('quorumkv', name)}';`);
+  const use = `
+    import { startNode } from 'quorumkv/node';
+    // @ts-expect-error a key is a string
+    void startNode({}).then(({ kv }) => kv.get(1));`;
+  writeFileSync(path.join(cwd, 'main.ts'), imports.join('\n') + use);
+  const options = '--module commonjs --target es2022 --lib es2022 --strict --skipLibCheck --preserveSymlinks';
+  const args = [path.join(ROOT, 'node_modules/typescript/bin/tsc'), ...options.split(' '), 'main.ts'];
+  t.like(spawnSync(process.execPath, args, { cwd, encoding: 'utf8' }), { stdout: '', status: 0 });
+});
+
+test('the first pages of the manual import from this package alone', (t) => {
+  for (const page of ['README.md', 'docs/getting-started.md']) {
+    const names = readFileSync(path.join(ROOT, page), 'utf8').match(/(?<=from ')quorumkv[\w-]*/g);
+    t.deepEqual([...new Set(names)], ['quorumkv'], page);
+  }
 });
