@@ -53,6 +53,7 @@ export const ERRORS = Object.freeze({
   'revision-mismatch': refused(412, 'The condition on the revision does not hold'),
   'too-large': refused(413, 'The request is too large'),
   'unsupported-media-type': refused(415, 'This content type or encoding is not supported'),
+  'wrong-cluster': refused(421, 'The request is meant for another cluster'),
   'headers-too-large': refused(431, 'The request headers are too large'),
   'not-implemented': refused(501, 'This part of HTTP is not supported'),
   'rate-limited': temporary(429, 'Too many requests'),

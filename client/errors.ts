@@ -101,7 +101,8 @@ export class NoLeaderError extends KVError {
 
 /**
  * No node could be reached, the connection broke, or the node could not serve the call. In the last
- * case, `code` says why: `shutting-down`, `leadership-lost`, `upgrade-pending` or `disk-full`.
+ * case, `code` says why: `shutting-down`, `leadership-lost`, `upgrade-pending`, `disk-full` or
+ * `wrong-cluster`.
  */
 export class UnavailableError extends KVError {
   override readonly name = 'UnavailableError';
@@ -193,6 +194,7 @@ const CLASSES: Readonly<Record<KVErrorCode, ErrorClass>> = {
     'leadership-lost',
     'shutting-down',
     'upgrade-pending',
+    'wrong-cluster',
     'disk-full',
   ]),
   ...all(UnauthorizedError, ['unauthenticated']),

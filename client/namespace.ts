@@ -1,5 +1,6 @@
 /** A client's view of the key space, and the state that all its namespaces share. */
 
+import type { Feature } from '../api/features.js';
 import type { OperationName } from '../api/operations/table.js';
 import type { Consistency } from '../api/types.js';
 import { parseTraceparent } from '../api/types/trace-context.js';
@@ -81,6 +82,23 @@ export class Namespace<V> implements KVClientOptions<V> {
   }
 
   /**
+   * The same keys, for calls that build on each other's revisions or ids. They all go to the
+   * cluster that answers the first, and fail with `wrong-cluster` once that is replaced.
+   */
+  pinned(): Namespace<V> {
+    if (this.settings.pin !== undefined) return this;
+    return new Namespace({ ...this.settings, pin: {} }, this.context, this.prefix, this.closed);
+  }
+
+  /** Whether every node has the feature. It asks one, unless that is known to be so. */
+  async supports(feature: Feature, { signal, timeoutMs }: CallOptions = {}): Promise<boolean> {
+    const { identity } = this.context;
+    if (!identity.cluster.has(feature))
+      await this.request('status', {}, () => undefined, { signal, timeoutMs });
+    return !identity.cluster.lacks(feature);
+  }
+
+  /**
    * Cancels the calls of this and all nested namespaces. The root also ends the session, and closes
    * the connections.
    */
@@ -125,7 +143,14 @@ export class Namespace<V> implements KVClientOptions<V> {
   /** Throws for invalid options. */
   limitsFor({ signal, timeoutMs: given }: CallOptions, key: string | undefined): CallLimits {
     const timeoutMs = checkDuration('timeoutMs', given, this.settings.timeoutMs);
-    return { timeoutMs, isDefault: given === undefined, signal, closed: this.closed, key };
+    return {
+      timeoutMs,
+      isDefault: given === undefined,
+      signal,
+      closed: this.closed,
+      key,
+      pin: this.settings.pin,
+    };
   }
 
   /** Throws for invalid options. Rejects with a `KVError`. */

@@ -250,7 +250,10 @@ export interface RetryOptions {
   backoffBaseMs?: Duration | undefined;
   /** The maximum delay before any retry, in milliseconds. Default: 1,000. */
   backoffMaxMs?: Duration | undefined;
-  /** The time limit of one attempt in milliseconds; then another node is tried. Default: 3,000. */
+  /**
+   * How long a node may stay silent, in milliseconds; then another one is tried. An answer that
+   * keeps arriving may take longer. Default: 3,000.
+   */
   attemptTimeoutMs?: Duration | undefined;
 }
 
@@ -285,9 +288,20 @@ export interface KVClientOptions<V = string, I = never> {
   /**
    * One or more nodes, as `http://host:port`, `https://host:port` or `host:port` (https if there is
    * `tls`); a string may contain several, separated by commas. Any node of the cluster will do;
-   * with several, the client survives the loss of one. All must use TLS, or none.
+   * with several, the client survives the loss of one. All must use TLS, or none. Behind a proxy,
+   * an endpoint may have a path, such as `https://example.com/kv`.
    */
   endpoints: string | readonly string[];
+  /**
+   * Also uses the addresses that the members advertise. With false, the client connects only to its
+   * `endpoints`, as it should behind a tunnel or a proxy. Default: true.
+   */
+  discovery?: boolean | undefined;
+  /**
+   * Goes on with a cluster that has taken the place of its own behind the `endpoints`, as after a
+   * restore. With false, calls then reject with the code `wrong-cluster`. Default: true.
+   */
+  followReplacement?: boolean | undefined;
   /**
    * The time limit of a call in milliseconds, including retries; 1 to 2,147,483,647. For a call
    * that waits to be sent, it starts anew while earlier calls are answered. Default: 10,000.

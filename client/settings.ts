@@ -7,6 +7,7 @@ import { CONDITIONS, WRITE_OPTIONS } from '../api/write-options.js';
 import { codecs, type Codec } from './codec.js';
 import { invalidArgument } from './errors.js';
 import type { AuthOptions, KVClientOptions, RetryOptions, TlsOptions } from './options.js';
+import type { ClusterPin } from './transport/known-cluster.js';
 
 export type RetryPolicy = Readonly<Record<keyof RetryOptions, number>>;
 
@@ -37,6 +38,8 @@ const OPTIONS = [
   'fastPath',
   'failFast',
   'connect',
+  'discovery',
+  'followReplacement',
 ];
 const TLS_OPTIONS = ['ca', 'cert', 'key', 'passphrase', 'rejectUnauthorized'];
 const RETRY_OPTIONS = Object.keys(DEFAULTS.retry);
@@ -67,11 +70,15 @@ export function settingsOf<V>(options: KVClientOptions<V>) {
   if (options.codec !== undefined) checkCodec(options.codec);
   const retryMs = (name: 'backoffBaseMs' | 'backoffMaxMs' | 'attemptTimeoutMs'): number =>
     checkDuration(`retry.${name}`, retry[name], DEFAULTS.retry[name]);
+  const follows = checkFlag('followReplacement', options.followReplacement, true);
+  const pin: ClusterPin | undefined = follows ? undefined : {};
   return {
     endpoints: endpointsOf(options.endpoints, options.tls === undefined ? 'http' : 'https'),
     auth: authOf(options.auth),
     tls: tlsOf(options.tls),
     connect: checkConnect(options),
+    discovery: checkFlag('discovery', options.discovery, true) && options.connect === undefined,
+    pin,
     timeoutMs: checkDuration('timeoutMs', options.timeoutMs, DEFAULTS.timeoutMs),
     consistency: consistencyOf(options.consistency, 'linearizable'),
     fastPath: checkFlag('fastPath', options.fastPath, true),
@@ -197,14 +204,17 @@ export function consistencyOf(value: unknown, fallback: Consistency): Consistenc
   throw invalidArgument('consistency', `consistency must be one of ${CONSISTENCIES.join(', ')}`);
 }
 
-/** The origin of an endpoint, with `scheme` as the default; undefined if it is invalid. */
+/**
+ * The origin of an endpoint, with `scheme` as the default, and the path below which a proxy serves
+ * the node. Undefined if it is invalid.
+ */
 export function originOf(address: string, scheme: 'http' | 'https'): string | undefined {
   const text = address.includes('://') ? address : `${scheme}://${address}`;
-  // `URL` would mistake a bare port for an IPv4 address.
-  if (!URL.canParse(text) || /:\/\/\d+\/?$/.test(text)) return undefined;
+  // `URL` would mistake a bare port for an IPv4 address, and a mistyped scheme for a host.
+  if (!URL.canParse(text) || /:\/\/(\d*|https?:?)(\/|$)/.test(text)) return undefined;
   const url = new URL(text);
-  const isBare = url.href === `${url.origin}/`;
-  return /^https?:$/.test(url.protocol) && isBare ? url.origin : undefined;
+  const isBare = url.href === url.origin + url.pathname;
+  return /^https?:$/.test(url.protocol) && isBare ? url.href.replace(/\/+$/, '') : undefined;
 }
 
 export function schemeOf(endpoints: readonly string[]): 'http' | 'https' {
@@ -255,7 +265,7 @@ function endpointsOf(value: unknown, scheme: 'http' | 'https'): readonly string[
   const origins = endpoints.map((endpoint) => {
     const origin = typeof endpoint === 'string' ? originOf(endpoint, scheme) : undefined;
     if (origin !== undefined) return origin;
-    const form = 'http://host:port, https://host:port or host:port, without a path';
+    const form = 'http://host:port, https://host:port or host:port, with an optional path';
     throw invalid(`be strings of the form ${form}, not ${JSON.stringify(endpoint)}`);
   });
   if (new Set(origins.map((origin) => origin.split(':', 1)[0])).size > 1)

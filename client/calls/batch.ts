@@ -7,6 +7,7 @@ import {
   PIPELINE_VERSION,
   readResults,
 } from '../../api/pipeline-codec.js';
+import { TIMER_MS_MAX } from '../../api/limits.js';
 import { type OperationName, OPERATIONS } from '../../api/operations/table.js';
 import { type Consistency, HEADERS } from '../../api/types.js';
 import { TRACEPARENT } from '../../api/types/trace-context.js';
@@ -99,6 +100,7 @@ export class Batch {
 
   /** False if the call has to wait. The first one always fits, if it gets a sequence number. */
   add(call: BatchedCall): boolean {
+    if (!call.prepareAttempt()) return false;
     const { length, keys, consistency } = call.pipelined;
     const parts = keys?.length ?? 0;
     const first = this.#calls[0];
@@ -209,12 +211,13 @@ export class Batch {
     const traceparent = this.#calls.find((call) => call.traceparent !== undefined)?.traceparent;
     const exchange = await transport.exchange({
       method: 'POST',
+      origin: this.origin,
       url: this.origin + path,
       headers: traceparent === undefined ? headers : { ...headers, [TRACEPARENT]: traceparent },
       body,
       signal,
       // Each call has a deadline of its own.
-      remainingMs: retry.attemptTimeoutMs,
+      remainingMs: TIMER_MS_MAX,
       phaseMs: retry.attemptTimeoutMs,
     });
     this.hasTimedOut = exchange.kind === 'failed' && exchange.sent && exchange.timedOutMs !== undefined;

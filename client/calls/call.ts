@@ -6,6 +6,7 @@ import { createError, KVError } from '../errors.js';
 import type { AbortSignalLike } from '../options.js';
 import { attempt, resultOf } from '../transport/attempt.js';
 import type { StreamPool } from '../operations/watches/streams/stream-pool.js';
+import { type ClusterPin, type KnownCluster, replacedFailure } from '../transport/known-cluster.js';
 import type { MemberDiscovery } from '../transport/member-discovery.js';
 import type { NodeRequest, Route } from '../transport/nodes.js';
 import { asBatchRefusal, type CallResponse } from '../transport/response.js';
@@ -38,6 +39,7 @@ export interface CallLimits {
   readonly closed: readonly AbortSignal[];
   /** The key that its errors name. */
   readonly key?: string | undefined;
+  readonly pin?: ClusterPin | undefined;
 }
 
 /** Shared by all calls of a client. */
@@ -101,6 +103,8 @@ export class Call<T> implements Waiter, RegisteredCall, Claimant {
   readonly #context: ClientContext;
   readonly #operation: Operation<T>;
   readonly #limits: CallLimits;
+  /** Where its attempts so far have gone. */
+  #cluster: KnownCluster;
   /** Ends the current attempt. */
   #settle: (result: AttemptResult<unknown>) => void = () => undefined;
   #isCancelled = false;
@@ -118,12 +122,13 @@ export class Call<T> implements Waiter, RegisteredCall, Claimant {
     this.#context = context;
     this.#operation = operation;
     this.#limits = limits;
+    this.#cluster = context.identity.cluster;
   }
 
   /** Resolves with the result of the call. Rejects with a `KVError`. */
   async run(): Promise<T> {
     const { calls, orders, isOrdered } = this.#context;
-    const { signal } = this.#limits;
+    const { signal, pin } = this.#limits;
     admit(this.#context, this.#limits);
     calls.add(this);
     const removeListener = signal && onAbort(signal, () => this.cancel());
@@ -141,7 +146,10 @@ export class Call<T> implements Waiter, RegisteredCall, Claimant {
           this.#send();
         });
         if ('value' in result || result.failure.retryable === false) calls.recordAnswer(this);
-        if ('value' in result) return result.value as T;
+        if ('value' in result) {
+          if (pin !== undefined) pin.cluster ??= this.#cluster;
+          return result.value as T;
+        }
         const isOldNode = dropRefusedHints(this.#operation.body, result.failure);
         await this.#backOff(isOldNode ? { ...result, ...asBatchRefusal(result.failure) } : result);
       }
@@ -184,9 +192,34 @@ export class Call<T> implements Waiter, RegisteredCall, Claimant {
     this.#context.batchers[this.#operation.route].offer(this);
   }
 
+  /**
+   * Must precede each attempt, in the same turn. False if the call has failed instead, since it
+   * can't follow the client to a new cluster: a backup may contain a write of unknown outcome, and
+   * a new session would apply it again.
+   */
+  prepareAttempt(): boolean {
+    const { cluster } = this.#context.identity;
+    const isUncertain = this.retryState.outcome === 'unknown';
+    const bound = this.#limits.pin?.cluster ?? (isUncertain ? this.#cluster : cluster);
+    if (bound !== cluster || (isUncertain && this.#cluster !== cluster)) {
+      const code = isUncertain && this.retry === 'session' ? 'session-expired' : 'wrong-cluster';
+      this.isWaiting = false;
+      this.#settle({ origin: undefined, failure: { ...replacedFailure(bound), code } });
+      return false;
+    }
+    this.#cluster = cluster;
+    const { sequence } = this;
+    if (sequence !== undefined && sequence.session.cluster !== cluster) {
+      this.sequence = undefined;
+      sequence.release();
+    }
+    return true;
+  }
+
   /** Called when its turn has come, if no batch takes it. */
   proceedAlone(): void {
     const { nodes, sessions } = this.#context;
+    if (!this.prepareAttempt()) return;
     this.isWaiting = false;
     if (this.#lacksNumber) sessions.wait(this);
     else void this.sendAlone(nodes.pick(this.nodeRequest()));

@@ -15,6 +15,7 @@ const OUTAGE_CODES: readonly KVErrorCode[] = [
   'no-quorum',
   'leadership-lost',
   'shutting-down',
+  'wrong-cluster',
 ];
 
 /** The pause between two probes, in which a process that has no other work can end. */
@@ -74,7 +75,7 @@ export class CircuitBreaker {
 }
 
 function isOutage(error: unknown): boolean {
-  return error instanceof KVError && OUTAGE_CODES.includes(error.code);
+  return error instanceof KVError && OUTAGE_CODES.includes(error.code) && error.retryable;
 }
 
 function createOutageError(outage: AbortSignal, outcome: Outcome): KVError {

@@ -77,7 +77,7 @@ export class RetryState {
    */
   #mayRefuseRepetition({ code, retryable }: Failure): boolean {
     if (this.#channel.platform.repeatsRequests !== true || this.#operation.retry !== 'session') return false;
-    return retryable === true && code !== 'session-expired';
+    return retryable === true && code !== 'session-expired' && code !== 'wrong-cluster';
   }
 
   /** When the next attempt is due; undefined if the failure is final. */

@@ -6,6 +6,7 @@
 import { SESSION_WINDOW } from '../../api/limits.js';
 import { stringField } from '../transport/response.js';
 import { attempt, type Channel } from '../transport/attempt.js';
+import type { KnownCluster } from '../transport/known-cluster.js';
 import type { NodeRequest } from '../transport/nodes.js';
 import { LinkedList, type ListNode } from './linked-list.js';
 import { createOperation, type FailedAttempt } from './operation.js';
@@ -132,12 +133,13 @@ export class Sessions {
     await Promise.resolve();
     if (request.stop.signal.aborted) return;
     const limits = { remainingMs: retry.attemptTimeoutMs, signal: request.stop.signal };
+    const { cluster } = this.#channel.identity;
     const opened = await attempt(this.#channel, OPEN_SESSION, request.origin, limits);
     // Nobody waits for it any more.
     if (this.#openRequest !== request) return;
     this.#openRequest = undefined;
     if ('value' in opened) {
-      this.#session = new Session(opened.value, () => this.#serve());
+      this.#session = new Session(cluster, opened.value, () => this.#serve());
       this.#serve();
       return;
     }
@@ -152,7 +154,9 @@ export class Sessions {
 /** Assigns sequence numbers to writes, in order. */
 class Session {
   readonly clientId: number;
-  hasEnded = false;
+  /** In any other one, the same id is that of another client. */
+  readonly cluster: KnownCluster;
+  #hasEnded = false;
   /** The lowest pending number; the next one if there is none. Never decreases. */
   lowest = 0;
   /** Invariant: at most `lowest + SESSION_WINDOW`. */
@@ -161,9 +165,14 @@ class Session {
   /** Called when a number may be free, or the session has ended. */
   readonly #onChange: () => void;
 
-  constructor(clientId: number, onChange: () => void) {
+  constructor(cluster: KnownCluster, clientId: number, onChange: () => void) {
+    this.cluster = cluster;
     this.clientId = clientId;
     this.#onChange = onChange;
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded || this.cluster.isReplaced();
   }
 
   /** Returns undefined if no number is free. */
@@ -183,7 +192,7 @@ class Session {
 
   /** Called when the session has expired or is closed: later writes use another one. */
   end(): void {
-    this.hasEnded = true;
+    this.#hasEnded = true;
     this.#onChange();
   }
 }

@@ -9,11 +9,13 @@ import { messageOf } from '../errors.js';
 import { type Platform, systemPlatform } from '../platform.js';
 import type { AttemptResult, AttemptLimits, Operation } from '../calls/operation.js';
 import type { RetryPolicy, Settings } from '../settings.js';
-import { type Transport, withToken } from './transport.js';
+import { ClusterIdentity, withIdentity } from './cluster-identity.js';
+import { calculateResponseMs, type Transport, withToken } from './transport.js';
 
 /** What every request needs; shared by all calls of a client. */
 export interface Channel {
   readonly nodes: NodePool;
+  readonly identity: ClusterIdentity;
   readonly transport: Transport;
   readonly retry: RetryPolicy;
   readonly platform: Platform;
@@ -21,11 +23,12 @@ export interface Channel {
 }
 
 export function createChannel(settings: Settings<unknown>, platform = systemPlatform): Channel {
-  const { endpoints, connect, auth, retry } = settings;
+  const { endpoints, discovery, auth, retry } = settings;
   const { clock } = platform;
-  const nodes = new NodePool(endpoints, platform, connect === undefined);
+  const nodes = new NodePool(endpoints, platform, discovery);
   const transport = withToken(platform.createTransport(settings, clock), auth, clock);
-  return { nodes, transport, retry, platform, clock };
+  const identity = new ClusterIdentity(nodes, transport, clock, retry.attemptTimeoutMs);
+  return { nodes, identity, transport: withIdentity(transport, identity), retry, platform, clock };
 }
 
 const SUCCESS = [200];
@@ -50,6 +53,7 @@ export async function attempt<T>(
   }
   const exchange = await transport.exchange({
     method,
+    origin,
     url: origin + path,
     headers: {
       ...(session !== undefined && { [HEADERS.session]: session }),
@@ -62,7 +66,10 @@ export async function attempt<T>(
     phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
     // Membership changes are not retried, and the server needs the time to report what they are
     // waiting for.
-    responseMs: operation.retry === 'at-most-once' || operation.isSlow === true ? remainingMs : undefined,
+    responseMs:
+      operation.retry === 'at-most-once' || operation.isSlow === true
+        ? remainingMs
+        : calculateResponseMs(retry.attemptTimeoutMs, remainingMs, text?.length),
   });
   const result = interpret(origin, statuses, exchange);
   const failure = 'failure' in result ? result.failure : undefined;
@@ -89,6 +96,8 @@ export function recordOutcome(
   failure: Failure | undefined,
 ): void {
   const { leader = failure?.code === 'no-leader' ? null : undefined, membersIndex } = hints;
+  // It tells of a cluster that the client has left, whose nodes the pool has forgotten.
+  if (failure?.code === 'wrong-cluster' && failure.nodeFailed !== true) return;
   if (failure?.nodeFailed === true) nodes.recordFailure(origin, { leader, membersIndex });
   else nodes.recordResponse(origin, { leader, membersIndex }, failure === undefined);
 }

@@ -76,13 +76,13 @@ async function exchange(
 ): Promise<Exchange> {
   const timeouts = new Timeouts(request, clock);
   try {
-    const { method, url } = request;
+    const { method, origin, url } = request;
     const body = request.body?.();
     const headers = { ...USER_AGENT, ...request.headers, ...contentType(body) };
-    const outgoing = { method, url, headers, body };
+    const outgoing = { method, origin, url, headers, body };
     const response = await send(chooseAgents(outgoing), outgoing, timeouts, fastPath);
     const { statusCode: status = 0, headers: responseHeaders } = response;
-    return { kind: 'response', status, headers: responseHeaders, body: await readAll(response) };
+    return { kind: 'response', status, headers: responseHeaders, body: await readAll(response, timeouts) };
   } catch (error) {
     return timeouts.failure(unwrapError(error));
   } finally {
@@ -104,7 +104,7 @@ async function openStream(request: StreamRequest, clock: Clock, agents: Agents):
       timeouts.clear();
       return { kind: 'streaming', headers, chunks: stream };
     }
-    const body = await readAll(stream);
+    const body = await readAll(stream, timeouts);
     timeouts.end();
     return { kind: 'response', status, headers, body };
   } catch (error) {
@@ -114,12 +114,15 @@ async function openStream(request: StreamRequest, clock: Clock, agents: Agents):
 }
 
 /** By events, which costs a fraction of what iterating over the stream does. */
-function readAll(response: HttpResponse): Promise<Buffer> {
+function readAll(response: HttpResponse, timeouts: Timeouts): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const chunks: Uint8Array[] = [];
     const fail = (): void => reject(response.errored ?? new Error('the response was cut off'));
     if (response.destroyed) fail();
-    response.on('data', (chunk: Uint8Array) => chunks.push(chunk));
+    response.on('data', (chunk: Uint8Array) => {
+      chunks.push(chunk);
+      timeouts.onProgress();
+    });
     response.on('end', () => resolve(Buffer.concat(chunks)));
     response.on('close', () => {
       if (!response.readableEnded) fail();

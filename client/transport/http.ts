@@ -6,6 +6,7 @@ import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { type Clock, systemClock } from '../clock.js';
 import type { TlsOptions } from '../options.js';
+import { SilenceTimer } from './signals.js';
 import type { FailedExchange, RequestLimits } from './transport.js';
 
 /** From Node.js 22 on, an `import` would also load the code of `fetch`, which takes 10 MiB. */
@@ -20,6 +21,8 @@ export const IDLE_MS_MAX = 4_000;
 export interface OutgoingRequest {
   readonly method: string;
   readonly url: string;
+  /** The start of `url`, if the node is below a path. */
+  readonly origin?: string;
   /** Replaces the path of the URL, and is sent without normalisation. */
   readonly path?: string;
   readonly headers: OutgoingHttpHeaders;
@@ -64,6 +67,7 @@ export class Timeouts {
   readonly #clock: Clock;
   readonly #cancelTotal: () => void;
   #cancelPhase: (() => void) | undefined;
+  #silence: SilenceTimer | undefined;
   #onAbort: (() => void) | undefined;
   #isAborted = false;
   #isSent = false;
@@ -96,6 +100,11 @@ export class Timeouts {
     socket.once(socket instanceof TLSSocket ? 'secureConnect' : 'connect', () => this.#onConnect());
   }
 
+  /** A part of the response has arrived, so the node is not hanging, however slow the line is. */
+  onProgress(): void {
+    this.#silence?.restart();
+  }
+
   failure(cause: unknown): FailedExchange {
     return { kind: 'failed', sent: this.#isSent, timedOutMs: this.#timedOutMs, cause };
   }
@@ -103,6 +112,7 @@ export class Timeouts {
   /** From now on, only the signal of the request ends it. */
   clear(): void {
     this.#cancelTotal();
+    this.#silence?.cancel();
     this.#cancelPhase?.();
   }
 
@@ -114,13 +124,16 @@ export class Timeouts {
   #onConnect(): void {
     this.#isSent = true;
     this.#cancelPhase?.();
-    this.#cancelPhase = this.#abortAfter(this.#limits.responseMs ?? this.#limits.phaseMs);
+    const { phaseMs, responseMs = phaseMs } = this.#limits;
+    this.#silence = new SilenceTimer(this.#clock, responseMs, () => this.#timeOut(responseMs));
   }
 
   #abortAfter(ms: number): () => void {
-    return this.#clock.after(ms, () => {
-      this.#timedOutMs = ms;
-      this.#abort();
-    });
+    return this.#clock.after(ms, () => this.#timeOut(ms));
+  }
+
+  #timeOut(ms: number): void {
+    this.#timedOutMs = ms;
+    this.#abort();
   }
 }

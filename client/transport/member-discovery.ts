@@ -73,11 +73,11 @@ export class MemberDiscovery {
   async #refresh(): Promise<boolean> {
     const { nodes, clock } = this.#channel;
     this.#lastMs = clock.nowMs();
-    // Changes that are reported from now on may be missing from the response.
-    const index = nodes.membersIndex;
     let avoided: string | undefined;
     for (let asked = 0; asked < NODES_MAX; asked += 1) {
       if (this.#stop.signal.aborted) return false;
+      // Changes that are reported from now on may be missing from the response.
+      const index = nodes.membersIndex;
       const origin = nodes.pick({ route: MEMBERS.route, avoided, readyAt: () => 0 });
       const result = await this.#fetchMembers(origin);
       if ('value' in result) {

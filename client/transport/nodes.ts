@@ -43,9 +43,17 @@ export interface NodeRequest {
   readonly avoided?: string | undefined;
 }
 
-interface Node {
-  readonly origin: string;
+/** What `ClusterIdentity` keeps about a node. */
+export interface NodeIdentity {
   readonly isEndpoint: boolean;
+  /** Its last answer had no `KV-Cluster`, as before 0.6.0, so it can't be relied on to refuse. */
+  isLegacy: boolean;
+  /** Until then, it need not be asked for its cluster. */
+  confirmedUntilMs: number;
+}
+
+interface Node extends NodeIdentity {
+  readonly origin: string;
   /** Whether it has responded since its last failure. Endpoints count as reachable at first. */
   isReachable: boolean;
   /** The pause after the last failure; 0 after a response. */
@@ -63,7 +71,7 @@ export class NodePool {
   readonly #platform: Platform;
   readonly #scheme: 'http' | 'https';
   readonly #endpoints: readonly Node[];
-  readonly #followsHints: boolean;
+  readonly #discovers: boolean;
   #others: readonly Node[] = [];
   /** The latest known members; empty at first. */
   #members: ReadonlySet<string> = new Set();
@@ -72,10 +80,10 @@ export class NodePool {
   #leader: string | undefined;
   #picks = 0;
 
-  /** @param followsHints false: only the endpoints are used, since no other node can be reached */
-  constructor(endpoints: readonly string[], platform: Platform, followsHints = true) {
+  /** @param discovers false: only the endpoints are used */
+  constructor(endpoints: readonly string[], platform: Platform, discovers = true) {
     this.#platform = platform;
-    this.#followsHints = followsHints;
+    this.#discovers = discovers;
     this.#scheme = schemeOf(endpoints);
     this.#endpoints = endpoints.map((origin) => createNode(origin, true, platform.random()));
   }
@@ -87,6 +95,23 @@ export class NodePool {
 
   get #all(): readonly Node[] {
     return [...this.#endpoints, ...this.#others];
+  }
+
+  get origins(): readonly string[] {
+    return this.#all.map(({ origin }) => origin);
+  }
+
+  identityOf(origin: string): NodeIdentity {
+    return this.#find(origin) ?? createNode(origin, false, 0);
+  }
+
+  /** Keeps only the endpoints, behind which there is another cluster now. */
+  forgetCluster(): void {
+    this.#others = [];
+    this.#members = new Set();
+    this.membersIndex = this.#membersReadIndex = -1;
+    this.#leader = undefined;
+    for (const node of this.#endpoints) node.confirmedUntilMs = 0;
   }
 
   /** Picks the node for the next attempt. */
@@ -161,10 +186,10 @@ export class NodePool {
    * Records the hints of any node, even one that is shutting down: it may be the last one known.
    */
   #applyHints({ leader: address, membersIndex = -1 }: ClusterHints): void {
-    if (!this.#followsHints) return;
-    const hasChanged = membersIndex > this.membersIndex;
-    if (hasChanged) this.membersIndex = membersIndex;
     const origin = typeof address === 'string' ? originOf(address, this.#scheme) : undefined;
+    if (!this.#discovers && (origin === undefined || this.#find(origin) === undefined)) return;
+    const hasChanged = this.#discovers && membersIndex > this.membersIndex;
+    if (hasChanged) this.membersIndex = membersIndex;
     const leader = origin === undefined ? undefined : this.#add(origin);
     // Until they elect another one, nodes may go on naming a leader that has failed.
     const needsProbe = leader !== undefined && !this.#isPaused(leader) && !this.#isTrusted(leader);
@@ -172,8 +197,12 @@ export class NodePool {
     if (hasChanged || needsProbe) this.onRefreshNeeded();
   }
 
+  #find(origin: string): Node | undefined {
+    return this.#all.find((node) => node.origin === origin);
+  }
+
   #add(origin: string): Node {
-    const known = this.#all.find((node) => node.origin === origin);
+    const known = this.#find(origin);
     if (known !== undefined) return known;
     const node = createNode(origin, false, this.#platform.random());
     this.#others = [...this.#others, node].slice(-OTHERS_MAX);
@@ -207,7 +236,8 @@ export class NodePool {
 function createNode(origin: string, isEndpoint: boolean, random: number): Node {
   // Short-lived clients must not all read from the first endpoint.
   const lastPick = { leader: 0, any: random };
-  return { origin, isEndpoint, isReachable: isEndpoint, pauseMs: 0, pausedUntilMs: 0, lastPick };
+  const identity = { isEndpoint, isLegacy: false, confirmedUntilMs: 0 };
+  return { origin, ...identity, isReachable: isEndpoint, pauseMs: 0, pausedUntilMs: 0, lastPick };
 }
 
 function isBefore(a: readonly number[], b: readonly number[]): boolean {

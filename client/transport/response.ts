@@ -137,6 +137,7 @@ export function fieldOf<Body, Name extends keyof Body & string>(
 }
 
 function failureWithoutResponse(origin: string, exchange: Exclude<Exchange, { kind: 'response' }>): Failure {
+  if (exchange.kind === 'rejected') return exchange.failure;
   const { kind, timedOutMs, cause } = exchange;
   const isTimeout = timedOutMs !== undefined;
   const time = `within ${Math.round(timedOutMs ?? 0)} ms`;

@@ -94,3 +94,25 @@ export async function sleep(
 ): Promise<void> {
   await withTimeout(clock, new Promise<never>(() => undefined), ms, signal, unref);
 }
+
+/** Calls back once `ms` have passed without a `restart`, which costs no new timer. */
+export class SilenceTimer {
+  cancel: () => void;
+  readonly #clock: Clock;
+  #restartMs: number | undefined;
+
+  constructor(clock: Clock, ms: number, onSilence: () => void) {
+    this.#clock = clock;
+    const check = (): void => {
+      const leftMs = (this.#restartMs ?? -Infinity) + ms - clock.nowMs();
+      if (leftMs > 0) this.cancel = clock.after(leftMs, check);
+      else onSilence();
+      this.#restartMs = undefined;
+    };
+    this.cancel = clock.after(ms, check);
+  }
+
+  restart(): void {
+    this.#restartMs = this.#clock.nowMs();
+  }
+}

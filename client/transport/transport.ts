@@ -8,6 +8,7 @@ import type { Method } from '../../api/operations/operation.js';
 import type { Clock } from '../clock.js';
 import type { AbortSignalLike, AuthOptions, KVClientOptions } from '../options.js';
 import { checkToken } from '../settings.js';
+import type { Failure } from './response.js';
 import { withTimeout } from './signals.js';
 
 export type TransportOptions = Pick<KVClientOptions, 'tls' | 'fastPath' | 'connect'>;
@@ -24,7 +25,7 @@ export interface Transport {
 export interface RequestLimits {
   /** The limit of the whole exchange, including the wait for a free connection. */
   readonly remainingMs: number;
-  /** The limit of connecting, and then again of the response. */
+  /** The limit of connecting, and then of each wait for a part of the response. */
   readonly phaseMs: number;
   /** The limit of the response, instead of `phaseMs`. */
   readonly responseMs?: number | undefined;
@@ -33,6 +34,8 @@ export interface RequestLimits {
 
 export interface Request extends RequestLimits {
   readonly method: Method;
+  /** The node: its origin, with the path of its endpoint if that has one. `url` begins with it. */
+  readonly origin: string;
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
   /** Text is sent as JSON. An error that it throws fails the exchange. */
@@ -42,7 +45,7 @@ export interface Request extends RequestLimits {
 }
 
 /** `phaseMs` is the limit of getting a token, of connecting, and of the response headers. */
-export type StreamRequest = Pick<Request, 'url' | 'headers' | 'phaseMs' | 'signal'>;
+export type StreamRequest = Pick<Request, 'origin' | 'url' | 'headers' | 'phaseMs' | 'signal'>;
 
 /** By lower-case name. */
 export type ResponseHeaders = Readonly<Record<string, string | string[] | undefined>>;
@@ -55,7 +58,14 @@ export type Exchange =
       readonly body: Uint8Array;
     }
   | FailedExchange
-  | NoToken;
+  | NoToken
+  | Rejected;
+
+/** Something else than the client's cluster is at that address (`cluster-identity.ts`). */
+export interface Rejected {
+  readonly kind: 'rejected';
+  readonly failure: Failure;
+}
 
 /** No response, or an incomplete one. */
 export interface FailedExchange {
@@ -85,6 +95,21 @@ export type StreamExchange =
 export function contentType(body: string | Uint8Array | undefined): Readonly<Record<string, string>> {
   if (body === undefined) return {};
   return { 'content-type': typeof body === 'string' ? 'application/json' : 'application/octet-stream' };
+}
+
+/** A body of this length gets `UPLOAD_SHARE` of the call's time, and a shorter one less. */
+const UPLOAD_LENGTH = 1 << 20;
+const UPLOAD_SHARE = 0.4;
+const UPLOAD_MS_MAX = 60_000;
+const SMALL_LENGTH = 16 << 10;
+
+/**
+ * How long to wait for the response to a body of this length. Buffers on the way hide whether an
+ * upload is slow or the node hangs, so it gets a share of the time that leaves some for a retry.
+ */
+export function calculateResponseMs(attemptTimeoutMs: number, remainingMs: number, length = 0): number {
+  const uploadMs = Math.min(remainingMs * UPLOAD_SHARE, UPLOAD_MS_MAX) * Math.min(1, length / UPLOAD_LENGTH);
+  return Math.min(remainingMs, attemptTimeoutMs + (length < SMALL_LENGTH ? 0 : uploadMs));
 }
 
 /** Any other response, even with status 200, will never contain events. */

@@ -4,9 +4,10 @@
  */
 
 import { OPERATIONS } from '../../api/operations/table.js';
+import { HEADERS } from '../../api/types.js';
 import type { Clock } from '../clock.js';
 import { invalidArgument, messageOf } from '../errors.js';
-import { linkedController } from '../transport/signals.js';
+import { linkedController, SilenceTimer } from '../transport/signals.js';
 import {
   contentType,
   type Exchange,
@@ -38,30 +39,35 @@ export function createFetchTransport({ tls, connect }: TransportOptions, clock: 
   if (connect !== undefined) throw invalidArgument('connect', 'connect needs Node.js');
   const destroyed = new AbortController();
 
-  async function send<T>(request: Request, read: (response: Response, end: () => void) => Promise<T>) {
-    const { method, url, remainingMs, phaseMs, responseMs = phaseMs } = request;
+  async function send<T>(request: Request, read: (response: Response, progress: Progress) => Promise<T>) {
+    const { method, origin, url, remainingMs, phaseMs, responseMs = phaseMs } = request;
     const stop = linkedController([request.signal, destroyed.signal]);
-    const limitMs = Math.min(remainingMs, responseMs);
     let timedOutMs: number | undefined;
-    const cancel = clock.after(limitMs, () => {
-      timedOutMs = limitMs;
+    const timeOut = (ms: number): void => {
+      timedOutMs = ms;
       stop.abort();
-    });
+    };
+    const cancel = clock.after(remainingMs, () => timeOut(remainingMs));
+    const silence = new SilenceTimer(clock, responseMs, () => timeOut(responseMs));
     let sent = false;
     try {
       const body = request.body?.();
       const headers = { ...request.headers, ...contentType(body) };
+      // It would cost a preflight for each key. A read has no effect, and its answer is checked.
+      if (method === 'GET') Reflect.deleteProperty(headers, HEADERS.cluster);
       const { signal } = stop;
       signal.throwIfAborted();
       sent = true;
       const response = await fetch(url, { ...COMMON, method, headers, body: body ?? null, signal });
       const isHidden = response.type === 'opaqueredirect';
-      return await read(isHidden ? await revealRedirect(url, signal) : response, () => stop.abort());
+      const progress = { onChunk: () => silence.restart(), onEnd: () => stop.abort() };
+      return await read(isHidden ? await revealRedirect(origin, signal) : response, progress);
     } catch (error) {
       stop.abort();
       return { kind: 'failed', sent, timedOutMs, cause: explain(error) } as const;
     } finally {
       cancel();
+      silence.cancel();
     }
   }
 
@@ -72,31 +78,47 @@ export function createFetchTransport({ tls, connect }: TransportOptions, clock: 
   };
 }
 
-async function readWhole(response: Response, end: () => void): Promise<Exchange> {
-  const body = new Uint8Array(await response.arrayBuffer());
-  end();
+interface Progress {
+  onChunk(): void;
+  onEnd(): void;
+}
+
+async function readWhole(response: Response, progress: Progress): Promise<Exchange> {
+  const chunks: Uint8Array[] = [];
+  for await (const chunk of readChunks(response, progress)) chunks.push(chunk);
+  const body = new Uint8Array(chunks.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const chunk of chunks) {
+    body.set(chunk, at);
+    at += chunk.length;
+  }
   return { kind: 'response', status: response.status, headers: Object.fromEntries(response.headers), body };
 }
 
-async function readStreamOrWhole(response: Response, end: () => void): Promise<StreamExchange> {
+async function readStreamOrWhole(response: Response, progress: Progress): Promise<StreamExchange> {
   const headers = Object.fromEntries(response.headers);
-  if (!isEventStream(response.status, headers) || response.body === null) return readWhole(response, end);
-  return { kind: 'streaming', headers, chunks: readChunks(response.body as ReadableStream<Uint8Array>, end) };
+  if (!isEventStream(response.status, headers) || response.body === null)
+    return readWhole(response, progress);
+  return { kind: 'streaming', headers, chunks: readChunks(response, progress) };
 }
 
 /** Not every browser can iterate over a `ReadableStream`. */
-async function* readChunks(body: ReadableStream<Uint8Array>, end: () => void): AsyncGenerator<Uint8Array> {
-  const reader = body.getReader();
+async function* readChunks({ body }: Response, progress: Progress): AsyncGenerator<Uint8Array> {
   try {
-    for (let read = await reader.read(); !read.done; read = await reader.read()) yield read.value;
+    if (body === null) return;
+    const reader = (body as ReadableStream<Uint8Array>).getReader();
+    for (let read = await reader.read(); !read.done; read = await reader.read()) {
+      progress.onChunk();
+      yield read.value;
+    }
   } finally {
-    end();
+    progress.onEnd();
   }
 }
 
 /** A browser hides where a redirect leads, but any other answer of that node names its leader. */
-async function revealRedirect(url: string, signal: AbortSignal): Promise<Response> {
-  const probe = await fetch(new URL(OPERATIONS.livez.path, url), { ...COMMON, signal });
+async function revealRedirect(origin: string, signal: AbortSignal): Promise<Response> {
+  const probe = await fetch(origin + OPERATIONS.livez.path, { ...COMMON, signal });
   return new Response(await probe.arrayBuffer(), { status: 307, headers: probe.headers });
 }
 

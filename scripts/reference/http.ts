@@ -51,7 +51,7 @@ export function httpPage({ paths, components }: OpenApiDocument): string {
       '[openapi.json](../openapi.json) has the content of this page for programs. ' +
       `A name that ends with \`?\` is optional. After the routes come the ${link('Error codes')} ` +
       `and the ${link('Bodies of answers')}.`,
-    'Any request may fail with `bad-request` or `cross-site`. One that needs credentials may also ' +
+    'Any request may fail with `bad-request`, `cross-site` or `wrong-cluster`. One that needs credentials may also ' +
       'fail with `unauthenticated`, `forbidden` or `rate-limited`. Each route lists its other errors.',
     table(
       ['Route', 'Description'],

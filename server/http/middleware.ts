@@ -16,11 +16,12 @@ import { unrestricted } from '../access/guarded-service.js';
 import type { RequestRecorder } from '../metrics/http-metrics.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { Service } from '../service/service.js';
+import { noLeader } from '../service/leadership.js';
 import { accessCheck } from '../access/admission.js';
 import type { Permit } from '../access/permit.js';
 import type { Exchange } from './context.js';
 import { crossSiteCheck, listOwnHosts } from './cross-site.js';
-import { ClientGone, problemFor, badField } from './errors.js';
+import { ClientGone, problemFor, badField, displayName } from './errors.js';
 import { measureBody, reserveAnswer } from './memory/charges.js';
 import { parseTarget } from './target.js';
 
@@ -64,6 +65,7 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
       checkHeaders(req);
       // Any site may link to the console, whose files hold no data and can't be framed.
       if (otherRoute === PATHS.console || !crossSite(ctx)) {
+        checkCluster(ctx, service);
         const admitted = rights === 'public' ? undefined : admit?.(req, rights);
         const permit = admitted instanceof Promise ? await admitted : admitted;
         const confirmed = permit?.confirmUnlessForKeys();
@@ -93,6 +95,22 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
     }
     return true;
   };
+}
+
+const CLUSTER_HEADER = HEADERS.cluster.toLowerCase();
+
+/** It comes before the credentials, since their refusal would end the client's call for good. */
+function checkCluster({ req, state }: Exchange, service: Service): void {
+  const meant = req.headers[CLUSTER_HEADER];
+  const own = service.clusterId();
+  if (meant === undefined || meant === own) return;
+  if (own !== undefined) {
+    const detail = `this node belongs to the cluster ${own}, not to ${displayName(String(meant))}; check the address`;
+    throw new ServiceError('wrong-cluster', detail, { field: HEADERS.cluster });
+  }
+  // By the time that the body has arrived, the node may serve a cluster.
+  if (state.match?.operations.get(req.method ?? '')?.isServedAtStart !== true)
+    throw noLeader(service.notReady() ?? 'the node is starting');
 }
 
 /**
@@ -158,6 +176,10 @@ export function setNodeHeaders(
 ): void {
   ctx.set(HEADERS.revision, String(revision));
   ctx.set(HEADERS.requestId, requestId);
+  const clusterId = service.clusterId();
+  if (clusterId !== undefined) ctx.set(HEADERS.cluster, clusterId);
+  const format = service.stateFormat();
+  if (format !== undefined) ctx.set(HEADERS.format, String(format));
   const leader = service.leader();
   if (leader !== undefined) ctx.set(HEADERS.leader, `${leader.id} ${leader.http}`);
   const membersIndex = service.membersIndex();

@@ -92,6 +92,10 @@ export interface NodeStatusSource {
   leader(): LeaderHint | undefined;
   /** The index of the latest committed configuration known here; undefined if there is none. */
   membersIndex(): number | undefined;
+  /** Undefined until the node belongs to a cluster. */
+  clusterId(): string | undefined;
+  /** Undefined while the node is starting. */
+  stateFormat(): number | undefined;
   isLeader(): boolean;
   /** The Raft term as this node knows it. */
   term(): number;

@@ -401,6 +401,8 @@ export class StoreService implements Service, ClientService {
   readonly notReady: Service['notReady'] = () =>
     this.#state === 'serving' ? this.#parts.report.notReady() : 'the node is shutting down';
   readonly leader: Service['leader'] = () => this.#successor ?? this.#parts.report.leader();
+  readonly clusterId: Service['clusterId'] = () => this.#parts.node.configuration.clusterId;
+  readonly stateFormat: Service['stateFormat'] = () => this.#parts.node.stateFormat;
   readonly membersIndex: Service['membersIndex'] = () => this.#parts.report.membersIndex();
   readonly isLeader: Service['isLeader'] = () => this.#parts.node.raftStatus.role === 'leader';
   readonly term: Service['term'] = () => this.#parts.node.state.term;

@@ -87,7 +87,7 @@ export function createContext(options: StartOptions, settings: Settings, data: O
       watches: () => local.running?.service.watchStats(),
       queues: async (limit) => local.running && queuesOfLeader(local.running.service, limit),
     }),
-    startup: createStartupService(options),
+    startup: createStartupService(options, () => local.clusterId),
     userAdmin: new UserAdmin({
       users,
       logger,

@@ -26,12 +26,14 @@ interface Stage {
   peersWarnings: () => readonly PeersWarning[];
 }
 
-export function createStartupService(options: StartOptions) {
+/** @param clusterId that of the data directory, since the log may begin with an earlier one */
+export function createStartupService(options: StartOptions, clusterId: Service['clusterId']) {
   const stage: Stage = { reason: 'the node is starting', peersWarnings: () => [] };
   const info = throttledWarn({ warn: (fields, message) => options.logger.info(fields, message) });
   let requests: ClientService | undefined;
   const service: Service = {
     ...delegateStatus(stage, options),
+    clusterId,
     serving() {
       if (stage.serving === undefined || requests === undefined) throw noLeader(stage.reason);
       return requests;
@@ -63,7 +65,10 @@ export function createStartupService(options: StartOptions) {
   };
 }
 
-function delegateStatus(stage: Readonly<Stage>, { config, version }: StartOptions): NodeStatusSource {
+function delegateStatus(
+  stage: Readonly<Stage>,
+  { config, version }: StartOptions,
+): Omit<NodeStatusSource, 'clusterId'> {
   const startMs = performance.now();
   const starting = (): StatusResponse => statusAtStart(config, version, performance.now() - startMs);
   const withWarnings = <Status extends StatusResponse>(answer: Status): Status => {
@@ -93,6 +98,7 @@ function delegateStatus(stage: Readonly<Stage>, { config, version }: StartOption
     },
     leader: () => stage.serving?.leader(),
     membersIndex: () => stage.serving?.membersIndex(),
+    stateFormat: () => stage.serving?.stateFormat(),
     isLeader: () => stage.serving?.isLeader() ?? false,
     hasClusterState: () => stage.running?.hasClusterState() ?? false,
     catchUp: async (timeoutMs) => stage.serving?.catchUp(timeoutMs) ?? 'cut-off',

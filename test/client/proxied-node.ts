@@ -8,7 +8,7 @@ import type { ExecutionContext } from 'ava';
 import { PATHS } from '../../api/paths.js';
 import { MIB, startNode } from '../server/http/harness.js';
 import type { MemoryNode } from '../server/memory-node.js';
-import { scripted, type Scripted, type Seen, type Step } from './scripted-server.js';
+import { CLUSTER_ID, scripted, type Scripted, type Seen, type Step } from './scripted-server.js';
 
 export const VALUE_BYTES_MAX = MIB;
 
@@ -42,6 +42,7 @@ export async function startProxiedNode(t: ExecutionContext): Promise<ProxiedNode
   // Clients must not learn of an address that bypasses the scripted servers.
   service.leaderHint = undefined;
   service.membersIndex = () => undefined;
+  service.clusterId = () => CLUSTER_ID;
   const agent = new Agent({ keepAlive: true });
   t.teardown(() => agent.destroy());
   const streams = new Map<ServerResponse, IncomingMessage>();

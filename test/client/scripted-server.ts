@@ -7,6 +7,9 @@ import { ERRORS, type ErrorCode, type Outcome } from '../../api/errors.js';
 import { PATHS } from '../../api/paths.js';
 import { encodeResults, decodeRequest } from './binary-pipeline.js';
 
+/** All scripted servers belong to this cluster. */
+export const CLUSTER_ID = 'scripted';
+
 export interface Seen {
   readonly method: string;
   readonly path: string;
@@ -29,7 +32,7 @@ export type Step = (response: ServerResponse, seen: Seen, socket: Socket) => voi
 export interface Scripted {
   readonly address: string;
   readonly origin: string;
-  /** All requests except those for `/sessions`, in order of arrival. */
+  /** All requests except those for `/sessions` and `/status`, in order of arrival. */
   readonly seen: Seen[];
   /** Every `POST /sessions`. */
   readonly openings: Seen[];
@@ -56,6 +59,12 @@ export async function scripted(t: ExecutionContext, ...steps: Step[]): Promise<S
   const waiters = new Set<() => void>();
   let connections = 0;
   const server = createServer((request, response) => {
+    response.setHeader('kv-cluster', CLUSTER_ID);
+    // What a client asks a node that it has discovered.
+    if (request.url === PATHS.status) {
+      response.end('{}');
+      return;
+    }
     const isPacked = request.headers['content-type'] === 'application/octet-stream';
     void readBody(request).then((bytes) => {
       const url = new URL(request.url ?? '/', 'http://x');

@@ -57,7 +57,7 @@ test('invalid options of the client throw and name the option', (t) => {
     ['endpoints', []],
     ['endpoints', ''],
     ['endpoints', 'ftp://host:1'],
-    ['endpoints', 'http://host:1/path'],
+    ['endpoints', 'http://host:1/path?query'],
     ['endpoints', 'http://user:pw@host:1'],
     ['endpoints', 'host:99999'],
     ['endpoints', ['localhost:1', 7]],

@@ -13,8 +13,8 @@ import { type Agents, nodeHttp, type OutgoingRequest, type Timeouts } from '../h
 /** A longer body is unlikely to reach the node in one piece. */
 const BODY_LENGTH_MAX = 32 * 1024;
 
-function findFastPath({ method, url }: OutgoingRequest): OperationSpec['fastPath'] {
-  const [path = ''] = url.slice(url.indexOf('/', 'https://'.length)).split('?', 1);
+function findFastPath({ method, origin, url }: OutgoingRequest): OperationSpec['fastPath'] {
+  const [path = ''] = url.slice(origin?.length ?? url.indexOf('/', 'https://'.length)).split('?', 1);
   return findOperation(method, path)?.fastPath;
 }
 

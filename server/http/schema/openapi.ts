@@ -32,7 +32,7 @@ type RequestHeader = 'If-Match' | 'If-None-Match' | 'KV-Session' | 'Last-Event-I
 type Json = Record<string, unknown>;
 
 /** Errors of any request. */
-const COMMON_ERRORS: readonly ErrorCode[] = ['bad-request', 'cross-site'];
+const COMMON_ERRORS: readonly ErrorCode[] = ['bad-request', 'cross-site', 'wrong-cluster'];
 
 /** Errors where `auth.clients` or `limits.requestsPerSecond` is set. */
 const ACCESS_ERRORS: readonly ErrorCode[] = ['unauthenticated', 'rate-limited'];
@@ -108,6 +108,8 @@ function jsonSchema(schema: z.ZodType, io: 'input' | 'output'): Json {
 function responseHeaders(): Json {
   const text = (description: string): Json => ({ description, schema: { type: 'string' } });
   return {
+    [HEADERS.cluster]: text('The id of the cluster; a request with another one in this header is refused'),
+    [HEADERS.format]: text('The state format of the cluster, which says what all of its nodes can do'),
     [HEADERS.revision]: text('The applied index that the answer reflects'),
     [HEADERS.leader]: text('Id and HTTP address of the leader, when it is known'),
     [HEADERS.members]: text(
@@ -227,10 +229,15 @@ function problemResponse(codes: readonly ErrorCode[], own: Json | undefined): Js
 
 function headersOf(names: readonly string[]): Json {
   return Object.fromEntries(
-    [HEADERS.revision, HEADERS.leader, HEADERS.members, HEADERS.requestId, ...names].map((name) => [
-      name,
-      { $ref: `#/components/headers/${name}` },
-    ]),
+    [
+      HEADERS.cluster,
+      HEADERS.format,
+      HEADERS.revision,
+      HEADERS.leader,
+      HEADERS.members,
+      HEADERS.requestId,
+      ...names,
+    ].map((name) => [name, { $ref: `#/components/headers/${name}` }]),
   );
 }
 

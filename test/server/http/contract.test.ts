@@ -177,6 +177,9 @@ async function provoke(node: Node, operation: Route, sent: Example, code: ErrorC
     case 'bad-request':
       sent.query['nope'] = '1';
       return;
+    case 'wrong-cluster':
+      sent.headers['KV-Cluster'] = 'another';
+      return;
     case 'cross-site':
       sent.headers['Sec-Fetch-Site'] = 'cross-site';
       return;

@@ -68,6 +68,7 @@ export class SharedStream {
     const { lastEventId, previous, ...query } = first.request;
     this.#register(first);
     const exchange = await transport.stream({
+      origin: this.#origin,
       url: this.#origin + OPERATIONS.watch.path + encodeQuery({ ...query, previous: previous?.toString() }),
       // Takes precedence over `fromRevision`.
       headers: { 'last-event-id': lastEventId },

@@ -54,6 +54,7 @@ export class StreamPool {
     const probe = async (): Promise<boolean> => {
       const exchange = await transport.exchange({
         method: 'GET',
+        origin,
         url: origin + OPERATIONS.livez.path,
         headers: {},
         signal: new AbortController().signal,
