@@ -12,7 +12,7 @@ import { type Forward, type Reply, problem } from './forward.js';
 import type { GatewayMetrics } from './metrics.js';
 import { kindOf, waitMsOf, type Target } from './request-kind.js';
 import type { GatewaySettings } from './settings.js';
-import { endToEnd } from './upstream.js';
+import { endToEnd } from '../../api/end-to-end.js';
 
 /** Serves a request without forwarding it; resolves with undefined for other routes. */
 export type LocalRoutes = (target: Target, request: IncomingMessage) => Promise<Reply | undefined>;

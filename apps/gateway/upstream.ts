@@ -3,7 +3,7 @@
  * if the connection breaks; larger ones are streamed.
  */
 
-import type { IncomingHttpHeaders, IncomingMessage, OutgoingHttpHeaders } from 'node:http';
+import type { IncomingMessage } from 'node:http';
 import {
   type Agents,
   createAgents,
@@ -66,18 +66,4 @@ async function attempt(request: UpstreamRequest, agents: Agents): Promise<Exchan
   } finally {
     timeouts.end();
   }
-}
-
-/** Headers for a single connection (RFC 9110 §7.6.1). The length is set by the sender. */
-const HOP_BY_HOP: ReadonlySet<string> = new Set([
-  ...['connection', 'keep-alive', 'proxy-connection', 'proxy-authenticate', 'proxy-authorization'],
-  ...['te', 'trailer', 'transfer-encoding', 'upgrade', 'expect', 'http2-settings'],
-]);
-
-/** The headers to forward. */
-export function endToEnd(headers: IncomingHttpHeaders): OutgoingHttpHeaders {
-  const listed = (headers.connection ?? '').toLowerCase().split(/\s*,\s*/);
-  return Object.fromEntries(
-    Object.entries(headers).filter(([name]) => !HOP_BY_HOP.has(name) && !listed.includes(name)),
-  );
 }

@@ -2,69 +2,135 @@
 
 import {
   request as sendRequest,
-  type IncomingHttpHeaders,
   type IncomingMessage,
-  type RequestListener,
+  type OutgoingHttpHeaders,
   type ServerResponse,
 } from 'node:http';
 import { pipeline, type Duplex } from 'node:stream';
+import { endToEnd } from '../../api/end-to-end.js';
 import { PROBLEM_TYPE } from '../../api/errors.js';
 import { PATHS } from '../../api/paths.js';
+import { messageOf } from '../../configs/problem.js';
 import { NodeError } from './node-error.js';
 
-/** Express takes the path off `url`. */
-type Request = IncomingMessage & { readonly originalUrl?: string };
+interface Request extends IncomingMessage {
+  /** Express takes the path off `url`. */
+  readonly originalUrl?: string;
+  /** Set by `node:http2`. */
+  readonly stream?: { readonly endAfterHeaders: boolean };
+}
 
-/** The application's own credentials, and what concerns only one connection. */
-const DROPPED_HEADERS = /^(?:authorization|cookie|connection|keep-alive|upgrade|expect|:.*)$/;
+interface KoaContext {
+  readonly req: Request;
+  readonly res: ServerResponse;
+  /** `koa-mount` takes the path off `req.url`. */
+  readonly originalUrl: string;
+  respond?: boolean;
+}
 
-export function createHttpHandler(path: string, connect: () => Duplex): RequestListener {
+type FastifyRoute = (request: { raw: Request }, reply: { hijack(): { raw: ServerResponse } }) => void;
+
+interface FastifyScope {
+  readonly prefix: string;
+  removeAllContentTypeParsers(): void;
+  addContentTypeParser(type: string, parse: () => Promise<void>): void;
+  all(path: string, route: FastifyRoute): void;
+}
+
+export function createHttpHandler(path: string, connect: () => Duplex) {
   if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
     throw new NodeError('config', "handler: give the path under which it is mounted, such as '/admin/store'");
   const base = path.replace(/\/$/, '');
-  return (request: Request, response) => {
-    const url = request.originalUrl ?? request.url ?? '';
-    const target = url.slice(base.length);
-    if (!url.startsWith(base) || /^[^/?]/.test(target))
-      answer(response, 404, `this handler serves only the paths below ${base}/`);
-    // Relative, since a proxy may have taken a path of its own off.
-    else if (!target.startsWith('/'))
-      response.writeHead(302, { Location: `.${base.slice(base.lastIndexOf('/'))}${PATHS.console}/` }).end();
-    else forward(request, response, target, connect);
-  };
+  const isBelow = (url: string): boolean => url.startsWith(base) && !/^[^/?]/.test(url.slice(base.length));
+  const serve = (request: Request, response: ServerResponse, url: string): void =>
+    contain(response, 400, () => {
+      const target = url.slice(base.length);
+      // The application's login may cover no other path.
+      if (!isBelow(url))
+        answer(
+          response,
+          404,
+          `this handler serves only the paths below ${base}/; with Koa, mount handler.koa`,
+        );
+      // Relative, since a proxy may have taken a path of its own off.
+      else if (!target.startsWith('/'))
+        response.writeHead(302, { Location: `.${base.slice(base.lastIndexOf('/'))}${PATHS.console}/` }).end();
+      else forward(request, response, target, connect);
+    });
+  const handler = (request: Request, response: ServerResponse): void =>
+    serve(request, response, request.originalUrl ?? request.url ?? '');
+  return Object.assign(handler, {
+    async koa(context: KoaContext, next: () => Promise<unknown>): Promise<void> {
+      if (isBelow(context.originalUrl)) {
+        context.respond = false;
+        serve(context.req, context.res, context.originalUrl);
+      } else await next();
+    },
+    // A route, and not a hook, so that every hook of the application runs before it.
+    fastify(scope: FastifyScope): Promise<void> {
+      const prefix = scope.prefix.replace(/\/$/, '');
+      if (!base.startsWith(prefix))
+        return Promise.reject(
+          new NodeError('config', `handler: give the whole path, with the prefix ${prefix}`),
+        );
+      scope.removeAllContentTypeParsers();
+      scope.addContentTypeParser('*', () => Promise.resolve());
+      const own = base.slice(prefix.length);
+      for (const route of [own || '/', `${own}/*`])
+        scope.all(route, (request, reply) => handler(request.raw, reply.hijack().raw));
+      return Promise.resolve();
+    },
+  });
 }
 
 function forward(request: Request, response: ServerResponse, path: string, connect: () => Duplex): void {
   // What a parser has made of a body may differ from it, and would be stored like that.
   if (request.readableDidRead) {
-    answer(
-      response,
-      500,
-      'the body was already read; mount this handler before body parsers such as express.json()',
-    );
+    const remedy =
+      'mount this handler before body parsers such as express.json(), or register handler.fastify';
+    answer(response, 500, `the body was already read; ${remedy}`);
     return;
   }
-  const headers = filterHeaders(request.headers);
+  // The client may have left while the application checked its login.
+  if (response.destroyed) return;
+  // The credentials are the application's own.
+  const { authorization: _authorization, cookie: _cookie, ...others } = endToEnd(request.headers);
+  const headers = { ...others, ...frameBody(request) };
   const upstream = sendRequest({ method: request.method, path, headers, createConnection: connect });
-  upstream.once('response', (answered) => {
-    const { 'transfer-encoding': _coding, ...others } = filterHeaders(answered.headers);
-    // Middleware that compresses would hold the events back until its buffer is full.
-    if (others['content-type'] === 'text/event-stream') others['cache-control'] = 'no-store, no-transform';
-    response.writeHead(answered.statusCode ?? 502, others);
-    // A failure destroys both, which is all that a browser can still be told.
-    pipeline(answered, response, () => undefined);
-  });
-  upstream.on('error', () => {
-    if (!response.headersSent) answer(response, 502, 'the embedded node is not running');
-  });
+  upstream.once('response', (answered) => contain(response, 502, () => relay(answered, response)));
+  upstream.on('error', () => answer(response, 502, 'the embedded node is not running'));
   response.once('close', () => upstream.destroy());
   request.pipe(upstream);
 }
 
-function filterHeaders(headers: IncomingHttpHeaders): IncomingHttpHeaders {
-  return Object.fromEntries(Object.entries(headers).filter(([name]) => !DROPPED_HEADERS.test(name)));
+/** Node.js would send the body of a GET or a DELETE bare, and it would be read as a request. */
+function frameBody({ headers, stream }: Request): OutgoingHttpHeaders {
+  const length = headers['content-length'];
+  if (length !== undefined) return { 'content-length': length };
+  const hasBody = headers['transfer-encoding'] !== undefined || stream?.endAfterHeaders === false;
+  return hasBody ? { 'transfer-encoding': 'chunked' } : {};
 }
 
+function relay(answered: IncomingMessage, response: ServerResponse): void {
+  const headers = endToEnd(answered.headers);
+  // Middleware that compresses would hold the events back until its buffer is full.
+  if (headers['content-type'] === 'text/event-stream') headers['cache-control'] = 'no-store, no-transform';
+  response.writeHead(answered.statusCode ?? 502, headers);
+  // A failure destroys both, which is all that a browser can still be told.
+  pipeline(answered, response, () => undefined);
+}
+
+/** Node.js refuses to send some things that it accepts. An exception would end the application. */
+function contain(response: ServerResponse, status: number, action: () => void): void {
+  try {
+    action();
+  } catch (error) {
+    answer(response, status, `the request can't be passed on: ${messageOf(error)}`);
+  }
+}
+
+/** The application may have answered by itself, as after a time limit. */
 function answer(response: ServerResponse, status: number, detail: string): void {
+  if (response.headersSent) return;
   response.writeHead(status, { 'Content-Type': PROBLEM_TYPE }).end(JSON.stringify({ status, detail }));
 }

@@ -18,6 +18,14 @@ export type { NodeLogger, NodeOptions, NodeSettings, ReadyOptions } from './opti
 /** Takes the `IncomingMessage` and the `ServerResponse` of `node:http`. */
 export type RequestHandler = (request: object, response: object) => void;
 
+/** A request handler for `node:http` and Express, with its forms for other frameworks. */
+export interface NodeHandler extends RequestHandler {
+  /** Middleware for Koa, with or without `koa-mount`. It passes other paths on. */
+  readonly koa: (context: object, next: () => Promise<unknown>) => Promise<void>;
+  /** A plugin for Fastify. The hooks of the scope in which you register it run first. */
+  readonly fastify: (scope: object) => Promise<void>;
+}
+
 /** A running node, as `startNode` returns it. */
 export interface EmbeddedNode<V = string> extends AsyncDisposable {
   /** A client of this node with all rights. It needs no port, and is closed when the node ends. */
@@ -31,7 +39,7 @@ export interface EmbeddedNode<V = string> extends AsyncDisposable {
    * A request handler for `node:http` or Express, which serves the console, `/metrics` and the HTTP
    * API below `path`. Its requests have all rights, so put your own login in front of it.
    */
-  handler(path: string): RequestHandler;
+  handler(path: string): NodeHandler;
   /**
    * Closes `kv`, hands over the leadership, and frees the ports and the data directory. The node
    * remains a member. Rejects only if the node fails meanwhile. With `backups.to`, a leader first
@@ -133,8 +141,8 @@ class RunningNode<V> extends EventEmitter implements EmbeddedNode<V> {
     }
   }
 
-  handler(path: string): RequestHandler {
-    return createHttpHandler(path, () => this.#thread.connect()) as RequestHandler;
+  handler(path: string): NodeHandler {
+    return createHttpHandler(path, () => this.#thread.connect()) as NodeHandler;
   }
 
   /** If the node is ending, waits until its directory is free. */
