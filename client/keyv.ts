@@ -1,7 +1,7 @@
 /** A store for Keyv 5 and 6: `new Keyv({ store: new KeyvQuorum(kv) })`. */
 
 import { type AnyClient, isClient } from './adapters/check-client.js';
-import { DatedWriter } from './adapters/dated-writer.js';
+import { writeDated } from './adapters/write-dated.js';
 import { KVClient } from './client.js';
 import { codecs } from './codec.js';
 import { invalidArgument, TooLargeError } from './errors.js';
@@ -52,7 +52,6 @@ export class KeyvQuorum extends EventEmitter {
   /** Undefined if the store was given a client. */
   readonly #ownClient: KVClient | undefined;
   readonly #entries: KVClient;
-  readonly #writer = new DatedWriter();
 
   /**
    * @param kv a `KVClient` with any codec, such as that of an embedded node.
@@ -136,7 +135,7 @@ export class KeyvQuorum extends EventEmitter {
     const [storedKey = key] = this.#storedKeysOf(key);
     const expiresMs = calculateExpiryMs(ttl);
     if (expiresMs === undefined) await this.#entries.set(storedKey, value);
-    else await this.#writer.write(expiresMs, (expiry) => this.#entries.set(storedKey, value, expiry));
+    else await writeDated(expiresMs, (expiry) => this.#entries.set(storedKey, value, expiry));
     return true;
   }
 

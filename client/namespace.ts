@@ -20,6 +20,7 @@ import type { CallOptions, CloseOptions, KVClientOptions, ReadOptions } from './
 import { checkOptions, consistencyOf, checkDuration, type Settings } from './settings.js';
 import { Sessions } from './calls/session.js';
 import { createChannel } from './transport/attempt.js';
+import type { KnownCluster } from './transport/known-cluster.js';
 import { withTimeout } from './transport/signals.js';
 import type { Clock } from './clock.js';
 import { createAsyncContext, type Platform } from './platform.js';
@@ -88,6 +89,11 @@ export class Namespace<V> implements KVClientOptions<V> {
   pinned(): Namespace<V> {
     if (this.settings.pin !== undefined) return this;
     return new Namespace({ ...this.settings, pin: {} }, this.context, this.prefix, this.closed);
+  }
+
+  /** The cluster that its calls go to. */
+  get cluster(): KnownCluster {
+    return this.settings.pin?.cluster ?? this.context.identity.cluster;
   }
 
   /** Whether every node has the feature. It asks one, unless that is known to be so. */

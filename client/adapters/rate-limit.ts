@@ -5,7 +5,7 @@ import { codecs } from '../codec.js';
 import { invalidArgument, KVError } from '../errors.js';
 import { checkKnownOptions } from '../settings.js';
 import { checkClient } from './check-client.js';
-import { DatedWriter } from './dated-writer.js';
+import { writeDated } from './write-dated.js';
 
 const PREFIX_DEFAULT = 'rate-limits/';
 /** Precedes the client's key, which may be empty. */
@@ -53,7 +53,6 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
   const { prefix = PREFIX_DEFAULT } = options;
   const codec = codecs.json<number>();
   let counters = kv.namespace(prefix, { codec });
-  const writer = new DatedWriter();
   let windowMs: number | undefined;
   return {
     prefix,
@@ -64,7 +63,7 @@ export function rateLimitStore<V>(kv: KVClient<V>, options: RateLimitStoreOption
     async increment(key) {
       if (windowMs === undefined)
         throw invalidArgument('windowMs', 'the store has no windowMs: pass it to rateLimit, or call init');
-      const entry = await writer.write(Date.now() + windowMs, (expiry) =>
+      const entry = await writeDated(Date.now() + windowMs, (expiry) =>
         counters.incrementEntry(HITS + key, 1, expiry),
       );
       const { value, ttlMs = 0 } = entry;

@@ -10,7 +10,7 @@ import type { KVClient } from '../client.js';
 import { codecs } from '../codec.js';
 import { ConflictError, KVError } from '../errors.js';
 import type { KVEntry } from '../types.js';
-import { DatedWriter } from './dated-writer.js';
+import { writeDated } from './write-dated.js';
 
 /** How long the marker of an ended session is kept: longer than any request takes. */
 const ENDED_MS = 3_600_000;
@@ -36,7 +36,6 @@ export class WebSessions {
   readonly #active: KVClient<StoredSession>;
   readonly #defaultTtlMs: number;
   readonly #isTouched: boolean;
-  readonly #writer = new DatedWriter();
   /** What the latest read of each session has found, for the touch at the end of its request. */
   readonly #seen = new Map<string, { readonly expiresMs: number; readonly cookie: string }>();
 
@@ -58,7 +57,7 @@ export class WebSessions {
 
   async set(id: string, session: StoredSession): Promise<void> {
     this.#seen.delete(id);
-    await this.#writer.write(this.#calculateExpiryMs(session), (expiry) =>
+    await writeDated(this.#calculateExpiryMs(session), (expiry) =>
       this.#keys
         .atomic()
         .check(ENDED + id, null)
@@ -74,7 +73,7 @@ export class WebSessions {
     if (isSameCookie && isCloseEnough(seen.expiresMs, expiresMs)) return;
     this.#seen.delete(id);
     if (isSameCookie)
-      await this.#writer.write(expiresMs, (expiry) =>
+      await writeDated(expiresMs, (expiry) =>
         this.#active.expire(id, 'ttlMs' in expiry ? expiry.ttlMs : expiry.expiresAt),
       );
     else
@@ -94,7 +93,7 @@ export class WebSessions {
       )
         return true;
       try {
-        await this.#writer.write(expiresMs, (expiry) =>
+        await writeDated(expiresMs, (expiry) =>
           this.#active.set(id, session, { ...expiry, ifRevision: entry.revision }),
         );
         return true;

@@ -60,7 +60,6 @@ export class Batch {
   readonly isPipeline: boolean;
   readonly #startMs: number;
   readonly #context: BatchContext;
-  readonly #onUnknown: (name: OperationName) => void;
   readonly #calls: BatchedCall[] = [];
   /** Length of its keys and values. */
   #length = 0;
@@ -80,11 +79,9 @@ export class Batch {
    */
   #isLastResort = false;
 
-  /** @param onUnknown called if the node does not know an operation in pipelines */
-  constructor(context: BatchContext, onUnknown: (name: OperationName) => void, isPipeline: boolean) {
+  constructor(context: BatchContext, isPipeline: boolean) {
     this.isPipeline = isPipeline;
     this.#startMs = context.clock.nowMs();
-    this.#onUnknown = onUnknown;
     this.#context = context;
   }
 
@@ -238,9 +235,7 @@ export class Batch {
     if ('failure' in response) {
       const { failure } = response;
       recordOutcome(nodes, this.origin, response, failure);
-      const isOldNode = failure.code === 'bad-request' && failure.field === 'version';
-      if (isOldNode) for (const name of VERSION_2_NAMES) this.#onUnknown(name);
-      this.#deliver(this.#calls, isOldNode ? asBatchRefusal(failure) : { failure });
+      this.#deliver(this.#calls, { failure });
       return;
     }
     const results = this.#resultsOf(sent, (isOk && readResults(exchange.body)) || []);
@@ -252,27 +247,21 @@ export class Batch {
 
   #resultsOf(sent: readonly Callers[], packed: readonly BinaryResult[]): readonly CallResponse[] {
     const failedKeys = new Set<string>();
-    const unknown = new Set<OperationName>();
-    const results = sent.map(([{ retry, pipelined }], index): CallResponse => {
+    return sent.map(([{ retry, pipelined }], index): CallResponse => {
       const result = interpretResult(this.origin, pipelined.key, packed[index]);
       if ('body' in result || isFailedCondition(result.failure)) return result;
-      const { name, keys = [pipelined.key] } = pipelined;
+      const { keys = [pipelined.key] } = pipelined;
       const { failure } = result;
-      if (isUnknownOperation(failure)) unknown.add(name);
       // The server refuses operations that follow a refused one on the same key, and limits the
       // size of all values in a response. Such calls may succeed alone. Retryable failures concern
       // the node or the cluster, and thus every call.
       const isBatchRefusal =
         failure.retryable !== true &&
         failure.outcome === 'not-applied' &&
-        (keys.some((key) => failedKeys.has(key)) ||
-          unknown.has(name) ||
-          (retry === 'read' && failure.code === 'too-large'));
+        (keys.some((key) => failedKeys.has(key)) || (retry === 'read' && failure.code === 'too-large'));
       for (const key of keys) failedKeys.add(key);
       return isBatchRefusal ? asBatchRefusal(failure) : { failure: withoutPosition(failure) };
     });
-    for (const name of unknown) this.#onUnknown(name);
-    return results;
   }
 }
 
@@ -281,11 +270,6 @@ function withoutPosition(failure: Failure): Failure {
   const { field, message } = failure;
   if (field === undefined) return failure;
   return { ...failure, field: field.replace(/^ops\.\d+\./, ''), message: message.replace(/^ops\.\d+: /, '') };
-}
-
-/** Pipelines of nodes before version 0.4.0 take no increments, for example. */
-function isUnknownOperation({ code, field = '' }: Failure): boolean {
-  return code === 'bad-request' && /^ops\.\d+\.op$/.test(field);
 }
 
 /** The body of `POST /pipeline`. */

@@ -8,6 +8,7 @@
  */
 
 import type { OperationName } from '../../api/operations/table.js';
+import { OP_KINDS } from '../../api/pipeline-codec.js';
 import { Batch, type BatchContext, VERSION_2_NAMES } from './batch.js';
 import type { BatchedCall, QueuedCall } from './call.js';
 import type { Claimant } from './key-order.js';
@@ -21,9 +22,6 @@ const BURST_CALLS = 1024;
 
 /** Calls per batch at the start of the first burst, and after a timeout. */
 const SLOW_START_CALLS = 16;
-
-/** How long an operation that a node of an older release has refused stays out of pipelines. */
-const UNPIPELINED_MS = 60_000;
 
 /** A batch is closed once this many calls have not fitted, which bounds the work for it. */
 const MISFITS_MAX = 256;
@@ -49,7 +47,7 @@ export class Batcher {
   readonly #lists = [this.#ready, this.#overtaken, this.#urgent];
   /** Jobs that no pipeline takes. They still share requests with the next ones of their queue. */
   readonly #loneJobs: BatchedCall[] = [];
-  readonly #unpipelinedUntilMs = new Map<OperationName, number>();
+  readonly #autoPipeline: boolean;
   #callsMax = BATCH_CALLS_MAX;
   #hasHadBurst = false;
   #requests = 0;
@@ -58,7 +56,7 @@ export class Batcher {
   constructor(context: BatchContext, requestsMax: number, autoPipeline: boolean) {
     this.#context = context;
     this.#requestsMax = requestsMax;
-    if (!autoPipeline) for (const name of VERSION_2_NAMES) this.#unpipelinedUntilMs.set(name, Infinity);
+    this.#autoPipeline = autoPipeline;
   }
 
   /**
@@ -82,17 +80,15 @@ export class Batcher {
     return number < (this.#ready.last?.value.number ?? 0) ? this.#overtaken : this.#ready;
   }
 
-  #fitsPipelines({ pipelined, retry, retryState, jobGroup }: BatchedCall): boolean {
+  #fitsPipelines({ pipelined, retry, retryState, jobGroup, needs }: BatchedCall): boolean {
     if (jobGroup !== undefined) return false;
     if (retry !== 'read' && retryState.batchRefusals >= BATCH_REFUSALS_MAX) return false;
-    const untilMs = this.#unpipelinedUntilMs.get(pipelined.name);
-    return untilMs === undefined || untilMs <= this.#context.clock.nowMs();
+    // A write has opened its session by now, so the format is known.
+    const { cluster } = this.#context.identity;
+    if (needs !== undefined && cluster.lacks(needs)) return false;
+    if (VERSION_2_NAMES.has(pipelined.name)) return this.#autoPipeline && !cluster.lacks('pipelineVersion2');
+    return pipelined.name in OP_KINDS || !cluster.lacks('pipelinedUpdates');
   }
-
-  /** Called when a node does not know this operation in pipelines. */
-  readonly #onUnknown = (name: OperationName): void => {
-    this.#unpipelinedUntilMs.set(name, this.#context.clock.nowMs() + UNPIPELINED_MS);
-  };
 
   get #maySendBatch(): boolean {
     return this.#requests < this.#requestsMax && this.#lists.some(({ first }) => first !== undefined);
@@ -114,11 +110,11 @@ export class Batcher {
     }
     for (const call of this.#loneJobs.splice(0)) {
       call.isListed = false;
-      const batch = new Batch(this.#context, this.#onUnknown, false);
+      const batch = new Batch(this.#context, false);
       if (isUnsent(call) && this.#addWithSuccessors(batch, call)) void batch.send();
     }
     while (this.#maySendBatch) {
-      const batch = new Batch(this.#context, this.#onUnknown, true);
+      const batch = new Batch(this.#context, true);
       for (const list of this.#lists.reverse()) this.#fill(batch, list);
       if (batch.size === 0) continue;
       this.#requests += 1;

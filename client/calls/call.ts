@@ -1,6 +1,7 @@
 /** A call tries one node after another until it succeeds, fails for good, or times out. */
 
 import type { Outcome } from '../../api/errors.js';
+import type { Feature } from '../../api/features.js';
 import type { Retry } from '../../api/operations/operation.js';
 import { createError, KVError } from '../errors.js';
 import type { AbortSignalLike } from '../options.js';
@@ -9,7 +10,7 @@ import type { StreamPool } from '../operations/watches/streams/stream-pool.js';
 import { type ClusterPin, type KnownCluster, replacedFailure } from '../transport/known-cluster.js';
 import type { MemberDiscovery } from '../transport/member-discovery.js';
 import type { NodeRequest, Route } from '../transport/nodes.js';
-import { asBatchRefusal, type CallResponse } from '../transport/response.js';
+import type { CallResponse } from '../transport/response.js';
 import { onAbort } from '../transport/signals.js';
 import type { Batch, BatchContext } from './batch.js';
 import type { Batcher } from './batcher.js';
@@ -23,7 +24,7 @@ import type {
   PipelineOperation,
 } from './operation.js';
 import type { KeyClaim } from './key-claims.js';
-import { dropRefusedHints } from './hints.js';
+import { dropHints } from './hints.js';
 import type { JobGroup } from './job-group.js';
 import { type Claimant, Place } from './key-order.js';
 import { outcomeNote, RetryState } from './retry-state.js';
@@ -150,8 +151,7 @@ export class Call<T> implements Waiter, RegisteredCall, Claimant {
           if (pin !== undefined) pin.cluster ??= this.#cluster;
           return result.value as T;
         }
-        const isOldNode = dropRefusedHints(this.#operation.body, result.failure);
-        await this.#backOff(isOldNode ? { ...result, ...asBatchRefusal(result.failure) } : result);
+        await this.#backOff(result);
       }
     } finally {
       this.#isSettled = true;
@@ -165,6 +165,10 @@ export class Call<T> implements Waiter, RegisteredCall, Claimant {
 
   get retry(): Retry {
     return this.#operation.retry;
+  }
+
+  get needs(): Feature | undefined {
+    return this.#operation.needs;
   }
 
   get claims(): readonly KeyClaim[] {
@@ -208,6 +212,7 @@ export class Call<T> implements Waiter, RegisteredCall, Claimant {
       return false;
     }
     this.#cluster = cluster;
+    if (cluster.lacks('jobHints')) dropHints(this.#operation);
     const { sequence } = this;
     if (sequence !== undefined && sequence.session.cluster !== cluster) {
       this.sequence = undefined;

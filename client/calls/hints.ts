@@ -1,10 +1,6 @@
-/**
- * Hints are fields that the client adds to requests on queues by itself. Nodes of 0.4.0 refuse
- * them, so the call is repeated without. Their newer peers ignore hints until all are upgraded, so
- * the session recognises that repetition.
- */
+/** Hints are fields that the client adds to requests on queues by itself. */
 
-import { type Failure, isRecord } from '../transport/response.js';
+import { isRecord } from '../transport/response.js';
 import type { Operation } from './operation.js';
 
 const HINTS = ['traceparent', 'worker', 'busy'];
@@ -21,11 +17,8 @@ export function addTraceparent({ name, body }: Operation<unknown>, traceparent: 
     if (name === 'enqueue' || part['op'] === 'enqueue') part['traceparent'] ??= traceparent;
 }
 
-/** If a node has refused a hint of the body, removes all of them, and returns true. */
-export function dropRefusedHints(body: unknown, { code, field = '' }: Failure): boolean {
-  const refused = field.slice(field.lastIndexOf('.') + 1);
-  if (code !== 'bad-request' || !HINTS.includes(refused)) return false;
-  const parts = listParts(body).filter((part) => refused in part);
-  for (const part of parts) for (const hint of HINTS) Reflect.deleteProperty(part, hint);
-  return parts.length > 0;
+/** For a cluster with nodes of 0.4.0, which would refuse them. */
+export function dropHints({ name, body }: Operation<unknown>): void {
+  if (name !== 'enqueue' && name !== 'txn' && name !== 'claim') return;
+  for (const part of listParts(body)) for (const hint of HINTS) Reflect.deleteProperty(part, hint);
 }

@@ -5,15 +5,12 @@
 
 import { asBatchRefusal, badResponse, type CallResponse } from '../transport/response.js';
 import type { BatchedCall } from './call.js';
-import { dropRefusedHints } from './hints.js';
 import type { SequenceNumber } from './session.js';
 
 export class JobGroup {
   readonly body: { readonly key: string; readonly jobs: readonly unknown[] };
   readonly sequence: SequenceNumber | undefined;
   readonly #positions: ReadonlyMap<BatchedCall, number>;
-  /** The refusal for which the jobs have lost their hints. Each call of the group gets it. */
-  #hintRefusal: CallResponse | undefined;
 
   /**
    * Once the outcome of an attempt is unknown, the calls keep their group. Each of them then
@@ -37,8 +34,6 @@ export class JobGroup {
         return { failure: badResponse('the response does not have one result for each job') };
       return { body: { jobs: [jobs[this.#positions.get(call) ?? -1]] } };
     }
-    if (dropRefusedHints(this.body, response.failure)) this.#hintRefusal = response;
-    if (response === this.#hintRefusal) return asBatchRefusal(response.failure);
     // The cluster refuses the whole operation for one job that is invalid or beyond a quota, which
     // must not fail the others.
     const { failure } = response;

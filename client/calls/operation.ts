@@ -1,5 +1,6 @@
 /** The request of a call, from its row in the table of operations, and the result of an attempt. */
 
+import type { Feature } from '../../api/features.js';
 import type { OperationSpec, Retry } from '../../api/operations/operation.js';
 import {
   type Body,
@@ -48,6 +49,8 @@ interface CallTraits {
   readonly preferred?: string | undefined;
   /** Present if the call keeps its place among those on the same keys. */
   readonly claims?: readonly KeyClaim[] | undefined;
+  /** While the cluster lacks it, the write is not sent, and fails with `upgrade-pending`. */
+  needs?: Feature | undefined;
   /** Its caller has another way for older nodes, so it does not wait for their upgrade. */
   hasFallback?: boolean;
 }
@@ -88,11 +91,20 @@ export function createOperation<Name extends OperationName, T>(
   read: ResponseReader<T>,
 ): Operation<T> {
   const spec: OperationSpec = OPERATIONS[name];
-  const { params, query, body, claims, isSlow = false, preferred, hasFallback = false }: AnyInput = input;
+  const {
+    params,
+    query,
+    body,
+    claims,
+    isSlow = false,
+    preferred,
+    needs,
+    hasFallback = false,
+  }: AnyInput = input;
   const path = fillPath(spec.path, params) + (query === undefined ? '' : encodeQuery(query));
   const route = routeOf(spec, query?.['consistency']);
   const retry = retryFor(spec, body);
-  return { name, spec, retry, route, path, body, claims, isSlow, preferred, hasFallback, read };
+  return { name, spec, retry, route, path, body, claims, isSlow, preferred, needs, hasFallback, read };
 }
 
 function fillPath(template: string, params: AnyInput['params']): string {

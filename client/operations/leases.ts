@@ -44,10 +44,11 @@ function paramsOf(id: unknown): { id: string } {
 }
 
 /** Creates a lease, and keeps it alive until it is revoked or lost. */
-export async function acquireLease<V>(namespace: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
+export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOptions): Promise<Lease<V>> {
   checkOptions('lease', options);
   const ttlMs = ttlMsOf(options);
   const { signal, timeoutMs } = options;
+  const namespace = unpinned.pinned();
   const leases = createLeases(namespace);
   const sentMs = namespace.clock.nowMs();
   const id = await leases.grant(ttlMs, { signal, timeoutMs });
@@ -56,6 +57,7 @@ export async function acquireLease<V>(namespace: Namespace<V>, options: LeaseOpt
     ttlMs,
     sentMs,
     closed: namespace.closed,
+    cluster: namespace.cluster,
     onClose: () => namespace.releaseIfAsked((open, limits) => createLeases(open).revoke(id, limits)),
     renew: (limits) =>
       leases.keepAlive(id, limits()).then(

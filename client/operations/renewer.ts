@@ -5,10 +5,11 @@
  */
 
 import type { Clock } from '../clock.js';
-import { createError, invalidArgument, KVError } from '../errors.js';
+import { createError, invalidArgument, KVError, type KVErrorCode } from '../errors.js';
 import type { CallOptions } from '../options.js';
 import type { LeaseOptions } from '../options.js';
 import { checkDuration } from '../settings.js';
+import type { KnownCluster } from '../transport/known-cluster.js';
 import { onAbort, sleep } from '../transport/signals.js';
 
 const TTL_MS_DEFAULT = 10_000;
@@ -30,6 +31,8 @@ export interface Renewable {
   readonly ttlMs: number;
   /** When the request that acquired it was sent. */
   readonly sentMs: number;
+  /** The cluster that has granted it. */
+  readonly cluster: KnownCluster;
   /** Aborted when the client is closed. */
   readonly closed: readonly AbortSignal[];
   /** Called when it is lost for that reason, after its holder has been told. */
@@ -66,7 +69,10 @@ export class Renewer {
       target.onClose?.();
     };
     if (target.closed.some(({ aborted }) => aborted)) onClose();
+    const onReplaced = () => this.#lose('its cluster was replaced by another one', 'wrong-cluster');
+    if (target.cluster.isReplaced()) onReplaced();
     if (!this.isHeld()) return;
+    this.#onStop.push(onAbort(target.cluster.replaced, onReplaced));
     for (const closed of target.closed) this.#onStop.push(onAbort(closed, onClose));
     const start = () => void (this.#renewals = this.#keepAlive());
     this.#onStop.push(clock.after(Math.max(0, this.#untilRenewalMs()), start, true));
@@ -127,11 +133,11 @@ export class Renewer {
     return true;
   }
 
-  #lose(reason: string): void {
+  #lose(reason: string, code: KVErrorCode = 'timeout'): void {
     if (this.#isStopped) return;
     void this.stop();
     const message = `${this.#target.name} is lost: ${reason}`;
-    this.#lost.abort(createError({ code: 'timeout', message, retryable: true }));
+    this.#lost.abort(createError({ code, message, retryable: true }));
   }
 }
 

@@ -147,8 +147,8 @@ function sendCommit(
   if (checks.length + ops.length === 0)
     throw invalidArgument('ops', 'a transaction needs at least one check, set or delete');
   // Until the cluster has dates, the caller can give a time to live.
-  const hasFallback = ops.some((op) => 'expiresAt' in op);
-  const input = { body: { checks: [...checks], ops }, claims: claimsOf(checks, ops), hasFallback };
+  const dated = ops.some((op) => 'expiresAt' in op) && ({ needs: 'dates', hasFallback: true } as const);
+  const input = { body: { checks: [...checks], ops }, claims: claimsOf(checks, ops), ...dated };
   return namespace.request('txn', input, (response) => readCommit(names, ops, response), options);
 }
 

@@ -22,7 +22,7 @@ export async function update<V, R extends V | undefined>(
   const turn = new Turn(namespace.context, fullKey(namespace.prefix, key), namespace.limitsFor(options, key));
   try {
     await turn.begin();
-    return await updateInTurn(namespace, turn, key, change, options);
+    return await updateInTurn(namespace.pinned(), turn, key, change, options);
   } finally {
     turn.end();
   }

@@ -33,15 +33,28 @@ export function createChannel(settings: Settings<unknown>, platform = systemPlat
 
 const SUCCESS = [200];
 
+/** Makes the call start over at once, and does not count as an attempt. */
+const UPGRADED: Failure = {
+  code: 'unavailable',
+  message: 'the cluster has just been upgraded',
+  retryable: true,
+  isBatchRefusal: true,
+};
+
 /** Sends the request once, to this node. `session` is a write's `KV-Session`. Never rejects. */
 export async function attempt<T>(
-  { nodes, transport, retry }: Channel,
+  { nodes, identity, transport, retry }: Channel,
   operation: Operation<T>,
   origin: string,
   { remainingMs, signal, traceparent }: AttemptLimits,
   session?: string,
 ): Promise<AttemptResult<T>> {
-  const { path, body } = operation;
+  const { path, body, needs } = operation;
+  if (needs !== undefined && identity.cluster.lacks(needs)) {
+    const failure = await identity.checkFeature(needs, { origin, remainingMs, signal });
+    if (failure?.nodeFailed === true && !signal.aborted) nodes.recordFailure(origin);
+    return { origin, failure: { ...(failure ?? UPGRADED), outcome: 'not-applied' } };
+  }
   const { method, statuses = SUCCESS, isLongPoll } = operation.spec;
   let text: string | undefined;
   try {

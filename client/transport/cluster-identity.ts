@@ -11,6 +11,7 @@
  */
 
 import type { Outcome } from '../../api/errors.js';
+import { type Feature, FEATURES } from '../../api/features.js';
 import { OPERATIONS } from '../../api/operations/table.js';
 import { HEADERS } from '../../api/types.js';
 import type { Clock } from '../clock.js';
@@ -72,7 +73,7 @@ export class ClusterIdentity {
     const node = this.#nodes.identityOf(target.origin);
     let { remainingMs } = target;
     if ((!node.isEndpoint || node.isLegacy) && node.confirmedUntilMs <= this.#clock.nowMs()) {
-      const failure = await this.confirm(target);
+      const failure = await this.#confirm(target);
       if (failure !== undefined) return reject(failure, 'not-applied');
       ({ remainingMs } = rest());
     }
@@ -91,15 +92,23 @@ export class ClusterIdentity {
     let failure: Failure | undefined;
     if (cluster.isReplaced()) failure = movedFailure(cluster);
     else if (node.isLegacy) {
-      if (node.confirmedUntilMs <= this.#clock.nowMs()) failure = await this.confirm(rest());
+      if (node.confirmedUntilMs <= this.#clock.nowMs()) failure = await this.#confirm(rest());
     } else if (!this.#accept(cluster, target.origin, facts))
       failure = await this.#refuse(cluster, rest(), facts);
     if (failure?.code !== 'wrong-cluster') return result;
     return reject(failure, readOutcome(target.origin, answer));
   }
 
+  /** Asks again whether the cluster has a feature. Resolves with why it can't be used, if so. */
+  async checkFeature(feature: Feature, target: Target): Promise<Failure | undefined> {
+    const failure = await this.#confirm(target);
+    if (failure !== undefined || !this.#cluster.lacks(feature)) return failure;
+    const message = `this call needs the state format ${FEATURES[feature]}; upgrade every node`;
+    return { code: 'upgrade-pending', message, retryable: true };
+  }
+
   /** Asks a node for its cluster and its format. Resolves with why it can't be used, if so. */
-  async confirm(target: Target): Promise<Failure | undefined> {
+  async #confirm(target: Target): Promise<Failure | undefined> {
     const { origin, remainingMs, signal } = target;
     const cluster = this.#cluster;
     const endMs = this.#clock.nowMs() + remainingMs;

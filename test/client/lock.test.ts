@@ -56,31 +56,25 @@ test('a waiting client gets it on release, with a larger token', async (t) => {
   await lock.release();
 });
 
-/** Refuses the commands of locks, as a cluster does before its upgrade. */
-function withoutQueues(step: Step, code: 'no-such-route' | 'upgrade-pending'): Step {
-  return (response, seen, socket) =>
-    (seen.path.endsWith('lock') ? problem(code) : step)(response, seen, socket);
-}
-
-for (const code of ['no-such-route', 'upgrade-pending'] as const)
-  test(`after ${code}, a client locks by plain writes, which exclude the queue and vice versa`, async (t) => {
-    const store = await startProxiedNode(t);
-    const older = await store.serve(withoutQueues(store.step, code));
-    const [plain, queued] = [clientOf(t, older.address), clientOf(t, (await store.serve()).address)];
-    let lock = await plain.lock('job');
-    for (const kv of [queued, plain, queued]) {
-      await t.throwsAsync(kv.lock('job', { waitMs: 0 }), { instanceOf: ConflictError });
-      const watches = store.watches.length;
-      const next = kv.lock('job');
-      while (store.watches.length === watches) await new Promise(setImmediate);
-      t.true(await lock.release());
-      t.true(BigInt((await next).token) > BigInt(lock.token));
-      lock = await next;
-    }
-    t.is(older.seen.filter(({ path }) => path === '/lock').length, 1);
-    const impatient = clientOf(t, older.address, { retry: { attemptsMax: 2 } });
-    await t.throwsAsync(impatient.semaphore('pool', 2).acquire(), { code: 'upgrade-pending' });
-  });
+test('without queues, a client locks by plain writes, which exclude the queue and vice versa', async (t) => {
+  const store = await startProxiedNode(t);
+  const older = await store.serve();
+  older.reportFormat(5);
+  const [plain, queued] = [clientOf(t, older.address), clientOf(t, (await store.serve()).address)];
+  let lock = await plain.lock('job');
+  for (const kv of [queued, plain, queued]) {
+    await t.throwsAsync(kv.lock('job', { waitMs: 0 }), { instanceOf: ConflictError });
+    const watches = store.watches.length;
+    const next = kv.lock('job');
+    while (store.watches.length === watches) await new Promise(setImmediate);
+    t.true(await lock.release());
+    t.true(BigInt((await next).token) > BigInt(lock.token));
+    lock = await next;
+  }
+  t.is(older.seen.filter(({ path }) => path === '/lock').length, 0);
+  const impatient = clientOf(t, older.address, { retry: { attemptsMax: 2 } });
+  await t.throwsAsync(impatient.semaphore('pool', 2).acquire(), { code: 'upgrade-pending' });
+});
 
 test('at a full quota, a release still frees the lock', async (t) => {
   const store = await startProxiedNode(t);
@@ -122,12 +116,13 @@ test('GET /locks lists the queue in order, and the queue of dead waiters is dele
 
 test('without a queue, a client yields to others before it locks a key again', async (t) => {
   const store = await startProxiedNode(t);
-  const step = withoutQueues(store.step, 'no-such-route');
+  const { step } = store;
   const slowMs = 50;
   const node = await store.serve((response, seen, socket) => {
     if (seen.path === '/delete') setTimeout(() => step(response, seen, socket), slowMs);
     else step(response, seen, socket);
   });
+  node.reportFormat(5);
   const kv = clientOf(t, node.address);
   await (await kv.lock('job')).release();
   const releasedMs = performance.now();

@@ -3,7 +3,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { type KVClient, KVError } from 'quorumkv-client';
 import { clientOf, errorOf, held } from './helpers.js';
-import { opError, opsOf, PIPELINED, results } from './pipelines.js';
+import { opsOf, PIPELINED } from './pipelines.js';
 import { startProxiedNode } from './proxied-node.js';
 import { ok, scripted, type Step } from './scripted-server.js';
 
@@ -149,19 +149,13 @@ test('increments share requests, and one that is refused does not affect later c
 });
 
 test('a node whose pipelines take no increments gets them alone, in order', async (t) => {
-  const refusal = (at: number, field: string) =>
-    opError('bad-request', 400, { field: `ops.${at}.${field}`, outcome: 'not-applied', retryable: false });
-  const answers = [refusal(0, 'op'), refusal(1, 'key'), refusal(2, 'key')].values();
-  const node = await scripted(
-    t,
-    results(() => answers.next().value!),
-    ok({ counter: 1, revision: '7' }),
-  );
+  const node = await scripted(t, ok({ counter: 1, revision: '7' }));
+  node.reportFormat(5);
   const kv = clientOf(t, node.address, { ...PIPELINED, retry: { attemptsMax: 1 } });
   await Promise.all([kv.increment('n', 1), kv.set('n', '2'), kv.increment('n', 3)]);
   await Promise.all([kv.increment('n', 4), kv.increment('n', 5)]);
   t.deepEqual(
-    node.seen.slice(1).map(({ path, body, session }) => [path, body, session?.split('/')[1]]),
+    node.seen.map(({ path, body, session }) => [path, body, session?.split('/')[1]]),
     [
       ['/increment', { key: 'n', by: 1 }, '0'],
       ['/set', { key: 'n', value: '2' }, '1'],
@@ -189,18 +183,14 @@ test('transactions of both forms on one counter share a request with jobs', asyn
 });
 
 test('a node whose pipelines take no transactions gets them alone, and jobs in groups', async (t) => {
-  const { store, node, kv } = await setUp(t);
-  const refusal = { code: 'bad-request', field: 'version', outcome: 'not-applied', retryable: false };
-  node.script((response, seen, socket) => {
-    if (seen.query.has('version')) response.writeHead(400).end(JSON.stringify(refusal));
-    else store.step(response, seen, socket);
-  });
+  const { node, kv } = await setUp(t);
+  node.reportFormat(6);
   const write = () => Promise.all([kv.atomic().set('a', '1').set('b', '1').commit(), kv.increment('b')]);
   t.deepEqual([(await write())[1], (await write())[1]], [2, 2]);
   await Promise.all(['a', 'b', 'c'].map((value) => kv.queue('q').enqueue(value)));
   t.deepEqual(
     node.seen.map(({ path }) => path),
-    ['/pipeline', '/txn', '/increment', '/txn', '/increment', '/queue/enqueue'],
+    ['/txn', '/increment', '/txn', '/increment', '/queue/enqueue'],
   );
 });
 

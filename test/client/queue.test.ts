@@ -9,7 +9,7 @@ import { type CallTrace, codecs, type Job, type KVError } from 'quorumkv-client'
 import { waitFor } from '../integration/wait-for.js';
 import { clientOf, errorOf, held } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
-import type { Seen, Step } from './scripted-server.js';
+import type { Seen } from './scripted-server.js';
 
 async function setUp(t: ExecutionContext) {
   const node = await startProxiedNode(t);
@@ -190,16 +190,13 @@ test('queue: jobs that share a request each carry the trace of their own call', 
   for (const { traceparent = 'none', value } of jobs) t.is(traceparent, value);
 });
 
-test('queue: traced jobs are added once if their repetition meets a node of 0.4.0', async (t) => {
+test('queue: a cluster with nodes of 0.4.0 gets jobs without their traces, and adds them once', async (t) => {
   const { node, server, kv } = await setUp(t);
-  const refuse: Step = (response) => {
-    const problem = { code: 'bad-request', field: 'jobs.0.traceparent', outcome: 'not-applied' };
-    response.writeHead(400).end(JSON.stringify(problem));
-  };
-  server.script(node.loseResponse, refuse, node.step);
+  server.reportFormat(6);
+  server.script(node.loseResponse, node.step);
   const queue = kv.queue('mail');
   await Promise.all(['a', 'b', 'c'].map((digit) => traced(digit, () => queue.enqueue(digit))));
-  t.notRegex(server.seen.at(-1)!.bytes.toString(), /traceparent/);
+  for (const { bytes } of server.seen) t.notRegex(bytes.toString(), /traceparent/);
   t.like(await queue.stats(), { waiting: 3 });
 });
 

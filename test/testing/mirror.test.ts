@@ -103,6 +103,7 @@ test('a mirror loads again after a compaction, and after its cluster is replaced
     codec: cluster.source.codec,
     prefix: '',
     closed: [],
+    pinned: () => source,
     nextRevision: (...args) => cluster.source.nextRevision(...args),
     readPage: (...args) => cluster.source.readPage(...args),
     backOff: () => new Promise((resolve) => (goOnline = resolve)),

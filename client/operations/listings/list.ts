@@ -44,7 +44,7 @@ export async function* listPages<V>(
     keysOnly: flag('keysOnly'),
     delimiter: delimiter === undefined ? undefined : fullKey('', delimiter, 'delimiter'),
   };
-  const raw = namespace.withCodec(codecs.bytes);
+  const raw = namespace.withCodec(codecs.bytes).pinned();
   const isSlow = delimiter !== undefined;
   const pageSize = Math.min(checkCount('pageSize', options.pageSize) ?? Infinity, LIST_LIMIT_MAX);
   let remaining = checkCount('limit', options.limit) ?? Infinity;
@@ -59,7 +59,7 @@ export async function* listPages<V>(
     // Later pages have the revision of the first.
     const claims = cursor === null ? [claimRange('follow', common)] : undefined;
     const operation = createOperation('list', { query, isSlow, preferred, claims }, read);
-    const page = await namespace.call(operation, options);
+    const page = await raw.call(operation, options);
     ({ cursor } = page);
     const entries = page.entries.flatMap((entry): KVKey | [] => {
       if (entry.value === undefined) return entry;

@@ -120,7 +120,8 @@ function leadershipOf<V>(
       resigned.abort();
       await lease.revoke().catch((error: unknown) => {
         // The lease was already lost, or revoked by an attempt whose response did not arrive.
-        if (!(error instanceof KVError) || error.code !== 'lease-not-found') throw error;
+        if (!(error instanceof KVError) || !['lease-not-found', 'wrong-cluster'].includes(error.code))
+          throw error;
       });
     },
     async [Symbol.asyncDispose]() {

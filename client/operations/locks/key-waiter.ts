@@ -194,6 +194,8 @@ class SharedWatch {
           else this.#cancelDelay ??= namespace.clock.after(REST_OF_WRITE_MS, () => this.#notify(false), true);
         }
       } catch (error) {
+        // They may be those of a cluster that was replaced, whose revisions say nothing now.
+        this.latest.clear();
         if (!(error instanceof CompactedError)) throw error;
         // The key was set before the history begins, and may have been deleted since.
         from = await source.nextRevision(target, limits);

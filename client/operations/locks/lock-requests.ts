@@ -3,9 +3,10 @@
 import { encodeLockValue, type LockResponse, type UnlockResponse } from '../../../api/types/locks.js';
 import type { ClientContext } from '../../calls/call.js';
 import { codecs } from '../../codec.js';
-import { ConflictError, createError, KVError, type KVErrorCode } from '../../errors.js';
+import { ConflictError, KVError, type KVErrorCode } from '../../errors.js';
 import { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
+import type { KnownCluster } from '../../transport/known-cluster.js';
 import { bodyWith, fieldOf } from '../../transport/response.js';
 import { sleep } from '../../transport/signals.js';
 import { deleteOperation, keyUpdateOperation, readEntry, setOperation } from '../keys.js';
@@ -13,32 +14,20 @@ import { deleteOperation, keyUpdateOperation, readEntry, setOperation } from '..
 /** Attempts to remove a lock whose renewal may have changed its revision. */
 const REMOVALS_MAX = 3;
 
-/** The cluster has a release without queues of locks. */
-const WITHOUT_QUEUES: readonly KVErrorCode[] = ['no-such-route', 'upgrade-pending'];
-
 /**
  * After these, a plain write of the key may still succeed: release 0.4.0 wants room for the longest
  * value that a handover might write. That concerns one request, and no other lock.
  */
-const REFUSALS: readonly KVErrorCode[] = [...WITHOUT_QUEUES, 'disk-full', 'too-large'];
-
-/** How long a client uses plain writes once it has found no queues. */
-const PLAIN_MS = 60_000;
+const REFUSALS: readonly KVErrorCode[] = ['upgrade-pending', 'disk-full', 'too-large'];
 
 /** The longest time for which a client yields to others after a plain release. */
 const COOLDOWN_MS_MAX = 100;
 
-/** What a client remembers while it uses plain writes. */
-interface PlainMode {
-  readonly untilMs: number;
-  /**
-   * When it may lock each key again that it has just released. Without a queue, others learn of the
-   * release later, so a client that locks in a loop would starve them.
-   */
-  readonly cooldowns: Map<string, number>;
-}
-
-const plainModes = new WeakMap<ClientContext, PlainMode>();
+/**
+ * When a client may lock each key again that it has released by a plain delete. Without a queue,
+ * others learn of the release later, so a client that locks in a loop would starve them.
+ */
+const cooldownsOf = new WeakMap<ClientContext, Map<string, number>>();
 
 export interface LockSpec {
   readonly key: string;
@@ -67,7 +56,9 @@ export interface Refusal {
 export class LockRequests {
   /** The value of its key, which no other attempt has. */
   readonly value: string;
-  readonly #namespace: Namespace<unknown>;
+  readonly #unpinned: Namespace<unknown>;
+  /** A waiter follows its client to a new cluster, but a grant holds only where it was made. */
+  #namespace: Namespace<unknown>;
   readonly #spec: LockSpec;
   readonly #id: string;
   #isPlain = false;
@@ -76,11 +67,16 @@ export class LockRequests {
   #held: Pick<Grant, 'key' | 'revision'>;
 
   constructor(namespace: Namespace<unknown>, spec: LockSpec) {
-    this.#namespace = namespace;
+    this.#namespace = this.#unpinned = namespace;
     this.#spec = spec;
     this.#id = namespace.context.platform.uniqueId();
     this.value = encodeLockValue(this.#id, spec.holder);
     this.#held = { key: spec.key, revision: '' };
+  }
+
+  /** The cluster that has answered the last `ask`. */
+  get cluster(): KnownCluster {
+    return this.#namespace.cluster;
   }
 
   /**
@@ -89,10 +85,11 @@ export class LockRequests {
    * @param isHandedOver all other waiters wait for this request, so it must not wait for theirs
    */
   async ask(wait: boolean, limits: CallOptions, isHandedOver = false): Promise<Grant | Refusal> {
-    const { context, clock, prefix } = this.#namespace;
+    this.#namespace = this.#unpinned.pinned();
+    const { cluster, prefix } = this.#namespace;
     // An attempt that has a place stays with the queue, which may hand it the lock at any time.
     const mayBePlain = this.#spec.permits === undefined && (this.#isPlain || !this.#hasWaited);
-    this.#isPlain = mayBePlain && clock.nowMs() < (plainModes.get(context)?.untilMs ?? -Infinity);
+    this.#isPlain = mayBePlain && cluster.lacks('lockQueues');
     if (this.#isPlain) return this.#askPlainly(wait, limits);
     const body = { ...this.#spec, id: this.#id, wait };
     const read = bodyWith<LockResponse>('acquired');
@@ -103,6 +100,7 @@ export class LockRequests {
       read,
       isHandedOver ? 'at-once' : undefined,
     );
+    lock.needs = 'lockQueues';
     lock.hasFallback = mayBePlain;
     try {
       const { key, token, revision, currentRevision, position } = await this.#namespace.call(lock, limits);
@@ -110,22 +108,7 @@ export class LockRequests {
       this.#hasWaited = true;
       return { seen: revision, currentRevision, position };
     } catch (error) {
-      if (error instanceof KVError && error.code === 'no-such-route' && this.#spec.permits !== undefined) {
-        const message = 'a semaphore needs quorumkv 0.4.0 or later; upgrade every node';
-        throw createError({
-          code: 'upgrade-pending',
-          message,
-          key: this.#spec.key,
-          retryable: true,
-          cause: error,
-        });
-      }
       if (!mayBePlain || !isRefusal(error)) throw error;
-      const mode = plainModes.get(context) ?? { untilMs: -Infinity, cooldowns: new Map<string, number>() };
-      plainModes.set(
-        context,
-        WITHOUT_QUEUES.includes(error.code) ? { ...mode, untilMs: clock.nowMs() + PLAIN_MS } : mode,
-      );
       this.#isPlain = true;
       return this.#askPlainly(wait, limits);
     }
@@ -134,7 +117,7 @@ export class LockRequests {
   async #askPlainly(wait: boolean, limits: CallOptions): Promise<Grant | Refusal> {
     const { context, clock, prefix } = this.#namespace;
     const { key } = this.#spec;
-    const cooldownMs = (plainModes.get(context)?.cooldowns.get(prefix + key) ?? 0) - clock.nowMs();
+    const cooldownMs = (cooldownsOf.get(context)?.get(prefix + key) ?? 0) - clock.nowMs();
     if (wait && cooldownMs > 0) await sleep(clock, cooldownMs, limits.signal ?? new AbortController().signal);
     try {
       const revision = await this.#write({ ifAbsent: true }, limits);
@@ -197,6 +180,7 @@ export class LockRequests {
     try {
       return await namespace.call(keyUpdateOperation(namespace, 'unlock', body, read, sending), limits);
     } catch (error) {
+      if (this.cluster.isReplaced()) return false;
       if (!isRefusal(error) || this.#held.revision === '') throw error;
       return this.#remove(namespace, limits);
     }
@@ -213,7 +197,8 @@ export class LockRequests {
           deleteOperation(namespace, key, { ifRevision }, 'follow'),
           limits,
         );
-        const cooldowns = plainModes.get(context)?.cooldowns ?? new Map<string, number>();
+        const cooldowns = cooldownsOf.get(context) ?? new Map<string, number>();
+        cooldownsOf.set(context, cooldowns);
         for (const [other, ms] of cooldowns) if (ms <= clock.nowMs()) cooldowns.delete(other);
         // Others learn of the release within about the time that it took.
         cooldowns.set(prefix + key, clock.nowMs() + Math.min(clock.nowMs() - sentMs, COOLDOWN_MS_MAX));

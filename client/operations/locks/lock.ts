@@ -146,9 +146,10 @@ class Acquisition {
     const { key, ttlMs } = this.#spec;
     const requests = this.#requests;
     requests.hold(grant);
+    const { cluster } = requests;
     const renew = (limits: Parameters<LockRequests['renew']>[0]) => requests.renew(limits);
     const onClose = () => this.#namespace.releaseIfAsked(() => requests.abandon());
-    const renewer = new Renewer(clock, { name: this.#name, ttlMs, sentMs, closed, renew, onClose });
+    const renewer = new Renewer(clock, { name: this.#name, ttlMs, sentMs, closed, cluster, renew, onClose });
     if (renewer.isHeld()) return createLock(grant, renewer, requests);
     // The response took so long that the lock may have expired.
     const isGone = await requests.abandon();

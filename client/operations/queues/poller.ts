@@ -16,7 +16,7 @@ const WAIT_MS = 1000;
 const SUBSCRIBERS_MAX = 250;
 /** The pause between two polls while nobody waits, which then only ask about claims. */
 const PAUSE_MS = 100;
-/** The pause after a refusal that will last, such as by a node of 0.4.0. */
+/** The pause after a refusal that will last, such as of the token. */
 const REFUSAL_PAUSE_MS = 5000;
 
 export interface Subscriber {
@@ -40,8 +40,6 @@ export function subscribe(context: ClientContext, subscriber: Subscriber): Polle
 }
 
 export class Poller {
-  /** The last poll was refused, as it is by a node of 0.4.0. */
-  isRefused = false;
   readonly #context: ClientContext;
   readonly #name: string;
   readonly #subscribers = new Set<Subscriber>();
@@ -101,11 +99,9 @@ export class Poller {
         if (subscriber !== undefined && update.forbidden === true) this.#forbidden.add(subscriber);
         subscriber?.onUpdate(update);
       }
-      this.isRefused = false;
       if ([...this.#subscribers].some(({ isWaiting }) => isWaiting)) pauseMs = 0;
     } catch (thrown) {
       const error = thrown as KVError;
-      this.isRefused = !error.retryable;
       if (!error.retryable) pauseMs = REFUSAL_PAUSE_MS;
       for (const subscriber of subscribers) subscriber.onFailure(error);
     }

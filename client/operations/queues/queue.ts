@@ -41,6 +41,8 @@ export interface QueueContext<J, V> extends QueueTarget<J> {
   readonly name: string;
   readonly namespace: Namespace<V>;
   readonly resultCodec: Codec<unknown>;
+  /** See `Namespace.pinned`. Another cluster may give the same ids and claims to other jobs. */
+  pinned(): QueueContext<J, V>;
   /** Resolves with the job's new state. */
   settle(settlement: Settlement, options?: CallOptions): Promise<unknown>;
 }
@@ -67,7 +69,7 @@ export function createQueue<J, V, R>(
     work: (handler, options = {}) =>
       new QueueWorker(context, handler as JobHandler<unknown, unknown>, options),
     get: (id, options = {}) => getJob(context, id, options),
-    result: (id, options = {}) => awaitResult(context, id, options) as Promise<R>,
+    result: (id, options = {}) => awaitResult(context.pinned(), id, options) as Promise<R>,
     steps: async (id, options = {}) => decodeSteps(await fetchSteps(namespace, key, id, options)),
     async send(id, message, value, options) {
       const result = await createAtomic(namespace).send(queue, id, message, value).commit(options);
@@ -118,9 +120,13 @@ function createContext<J, V>(
   const defaults = { ...encodeRunOptions(options, {}), keepIdMs: checkDelay('keepIdMs', options.keepIdMs) };
   // Workers don't wait for the enqueues of their client.
   const lane = `${key}active/`;
-  const settle = async (job: Settlement, limits: CallOptions = {}) =>
-    (await namespace.call(jobOperation({ name: 'settle', key, lane, job }), limits))['state'];
-  return { key, codec, resultCodec, defaults, name, namespace, settle };
+  const bind = (bound: Namespace<V>): QueueContext<J, V> => {
+    const settle = async (job: Settlement, limits: CallOptions = {}) =>
+      (await bound.call(jobOperation({ name: 'settle', key, lane, job }), limits))['state'];
+    const pinned = () => bind(bound.pinned());
+    return { key, codec, resultCodec, defaults, name, namespace: bound, settle, pinned };
+  };
+  return bind(namespace);
 }
 
 async function settleOne<J, V>(

@@ -31,7 +31,7 @@ export async function transact<V, R>(
     const message = 'the function of the transaction has used up its time limit; give it a longer timeoutMs';
     throw createError({ code: 'timeout', message, retryable: true });
   };
-  const root = new Namespace({ ...settings, codec: codecs.bytes }, context, '', closed);
+  const root = new Namespace({ ...settings, codec: codecs.bytes }, context, '', closed).pinned();
   const ticket = new RetryTicket(context);
 
   /** Resolves with the result, or with the keys in conflict. */

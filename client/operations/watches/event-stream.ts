@@ -6,6 +6,7 @@ import { ATTEMPT_MIN_MS, stopError } from '../../calls/call.js';
 import { RetryState } from '../../calls/retry-state.js';
 import { createError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
+import { replacedFailure } from '../../transport/known-cluster.js';
 import { isRecord, decodingFailure, type Failure } from '../../transport/response.js';
 import { onAbort, sleep } from '../../transport/signals.js';
 import { bytesOf, entryOf, innerKey } from '../encoding.js';
@@ -52,11 +53,16 @@ export class EventStream {
     const signal = this.#signal;
     let reported: Failure | undefined;
     while (!signal.aborted) {
+      const { cluster } = this.#namespace;
+      if (cluster.isReplaced()) {
+        const message = `${replacedFailure(cluster).message}; read the keys again, and watch from there`;
+        throw createError({ code: 'revision-compacted', message });
+      }
       const preferred = context.streams.origin;
       const origin = context.nodes.pick({ ...this.#retryState.nodeRequest(), preferred });
       const failure = yield* this.#subscribe(origin);
       if (failure === 'cancelled' || this.#signal.aborted) break;
-      if (failure === 'overflow') continue;
+      if (failure === 'overflow' || cluster.isReplaced()) continue;
       const retryAfterMs = Math.min(failure.retryAfterMs ?? 0, RETRY_AFTER_MS_MAX);
       const failed = { origin, failure: { ...failure, retryAfterMs } };
       this.#retryState.recordFailure(failure);
@@ -74,10 +80,11 @@ export class EventStream {
 
   /** Yields the items of one subscription; returns why it ended. */
   async *#subscribe(origin: string): AsyncGenerator<StreamItem, Ending> {
-    const { context, clock } = this.#namespace;
+    const { context, clock, cluster, settings } = this.#namespace;
     const lastEventId = `${this.#last.revision}.${this.#last.n}`;
     const subscription = new Subscription({ ...this.#watch, lastEventId });
     const stopListening = onAbort(this.#signal, () => subscription.cancel());
+    const stopFollowing = onAbort(cluster.replaced, () => subscription.end(replacedFailure(cluster)));
     const waitMs = Math.max(1, this.#deadlineMs - clock.nowMs());
     const onTimeout = (): void =>
       subscription.end(
@@ -89,6 +96,7 @@ export class EventStream {
       const isOpen = await subscription.opened;
       stopTimer?.();
       if (isOpen) {
+        if (settings.pin !== undefined) settings.pin.cluster ??= cluster;
         this.#deadlineMs = Infinity;
         yield { type: 'connected' };
       }
@@ -105,6 +113,7 @@ export class EventStream {
       }
     } finally {
       stopListening();
+      stopFollowing();
       subscription.cancel();
     }
   }

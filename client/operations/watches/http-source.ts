@@ -16,6 +16,7 @@ export function createWatchSource<V>(namespace: Namespace<V>): WatchSource<V> {
     codec,
     closed,
     prefix: namespace.prefix,
+    pinned: () => createWatchSource(namespace.pinned()),
     // Read from the leader, since the node that serves the watch may be behind.
     async nextRevision(target, limits) {
       const full = fullTarget(namespace.prefix, target);

@@ -28,7 +28,9 @@ export async function openMirror<V>(
 
 /** Only `#apply` changes the entries, in one synchronous step, so nobody sees a part of it. */
 class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
-  readonly #source: WatchSource<V>;
+  readonly #unpinned: WatchSource<V>;
+  /** Pinned to the cluster of the last load. */
+  #source: WatchSource<V>;
   readonly #target: { readonly prefix: string };
   readonly #options: MirrorOptions;
   readonly #stop: AbortController;
@@ -46,7 +48,7 @@ class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
 
   private constructor(source: WatchSource<V>, prefix: string, options: MirrorOptions) {
     super();
-    this.#source = source;
+    this.#source = this.#unpinned = source;
     this.#target = { prefix };
     this.#options = options;
     const { closed } = source;
@@ -141,6 +143,7 @@ class MirrorMap<V> extends Map<string, V> implements Mirror<V> {
   }
 
   async #load(): Promise<void> {
+    this.#source = this.#unpinned.pinned();
     const limits = { signal: this.#stop.signal, timeoutMs: this.#options.timeoutMs };
     const updates: Updates = new Map();
     for (const key of this.#versions.keys()) updates.set(key, undefined);

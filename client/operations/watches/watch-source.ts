@@ -43,6 +43,8 @@ export interface WatchSource<V> {
   readonly prefix: string;
   /** Aborted when the client or the namespace is closed. */
   readonly closed: readonly AbortSignal[];
+  /** A source that stays with one cluster. Its streams end with that one's history. */
+  pinned(): WatchSource<V>;
   /** The first revision that a watch returns if it starts now. */
   nextRevision(target: WatchTarget, limits: CallOptions): Promise<bigint>;
   readPage(query: PageQuery, limits: CallOptions): Promise<RawPage>;

@@ -12,11 +12,12 @@ import { fullTarget, readCurrent, type WatchSource, type WatchTarget } from './w
 
 /** Determines the current revision at once, but connects only when the first event is requested. */
 export function watch<V>(
-  source: WatchSource<V>,
+  unpinned: WatchSource<V>,
   given: WatchTarget,
   options: WatchOptions,
 ): AsyncGenerator<WatchEvent<V>, void> {
   checkWatchOptions(options);
+  const source = unpinned.pinned();
   const target = innerTarget(source.prefix, given);
   const { codec, closed } = source;
   const { fromRevision, initial = false, previous = false, onDecodeError, signal } = options;

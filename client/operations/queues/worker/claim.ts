@@ -35,9 +35,15 @@ export class Claim {
   #progressSent: Promise<void> = Promise.resolve();
 
   /** @param isRenewed whether it can't have run out; if it may have, `onExpired` is called */
-  constructor(host: ClaimHost, job: ClaimedJob, receivedMs: number, isRenewed: () => boolean) {
+  constructor(
+    host: ClaimHost,
+    queue: ClaimHost['queue'],
+    job: ClaimedJob,
+    receivedMs: number,
+    isRenewed: () => boolean,
+  ) {
     this.#isRenewed = isRenewed;
-    this.queue = host.queue;
+    this.queue = queue;
     this.job = job;
     this.#host = host;
     this.#receivedMs = receivedMs;
@@ -164,8 +170,9 @@ export class Claim {
   }
 
   onExpired(): void {
-    const message =
-      'the job is lost: its claim could not be renewed in time; if this worker was only busy, raise its ttlMs';
+    const message = this.queue.namespace.cluster.isReplaced()
+      ? 'the job is lost: its cluster was replaced by another one'
+      : 'the job is lost: its claim could not be renewed in time; if this worker was only busy, raise its ttlMs';
     this.#lose({ error: createError({ code: 'job-lost', message }), isQuiet: false });
   }
 

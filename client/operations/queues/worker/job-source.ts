@@ -15,8 +15,6 @@ import type { Claim } from './claim.js';
 const CLAIM_LIMIT = 256;
 /** How long a node of 0.4.0 holds a wait. */
 const WAIT_MS = 10_000;
-/** How long claims go without hints after such a node has refused them. */
-const UNHINTED_MS = 60_000;
 /** A poll leaves out younger claims, most of which end before it arrives. */
 const POLLED_AGE_MS = 50;
 /** The pause after a failed call, which has already been retried for its whole time limit. */
@@ -35,6 +33,8 @@ export interface Consumer {
 }
 
 export interface Claimed {
+  /** Pinned to the cluster that has given out the claims. */
+  readonly queue: QueueContext<unknown, unknown>;
   readonly jobs: readonly ClaimedJob[];
   readonly more: boolean;
   /** The next job is a suspect, which a busy worker does not get. */
@@ -46,7 +46,6 @@ export class JobSource implements Subscriber {
   readonly #consumer: Consumer;
   readonly #poller: Poller;
   #endWait: ((outcome: number | 'failed' | 'refused') => void) | undefined;
-  #unhintedUntilMs = -Infinity;
 
   constructor(queue: QueueContext<unknown, unknown>, consumer: Consumer) {
     this.#queue = queue;
@@ -67,7 +66,8 @@ export class JobSource implements Subscriber {
    * and still counts the slots that the others have freed.
    */
   async claim(limitMax: number): Promise<Claimed> {
-    const { namespace, key } = this.#queue;
+    const queue = this.#queue.pinned();
+    const { namespace, key } = queue;
     const consumer = this.#consumer;
     let limit: number | undefined;
     let busy: boolean | undefined;
@@ -82,22 +82,16 @@ export class JobSource implements Subscriber {
       },
       worker: consumer.name,
     };
-    const isHinted = namespace.clock.nowMs() >= this.#unhintedUntilMs;
     const read = (response: ResponseBody): Claimed => {
       const [jobs, more] = [readRecords<ClaimedJob>(response, 'jobs'), response['more'] === true];
-      return { jobs, more, isBlocked: more && jobs.length === 0 && busy === true };
+      return { queue, jobs, more, isBlocked: more && jobs.length === 0 && busy === true };
     };
-    const claimed = await namespace.call(
-      claimOperation(isHinted ? body : { key, ttlMs: body.ttlMs, limit: body.limit }, read),
-      {},
-    );
-    if (!Object.hasOwn(body, 'worker')) this.#unhintedUntilMs = namespace.clock.nowMs() + UNHINTED_MS;
-    return claimed;
+    return namespace.call(claimOperation(body, read), {});
   }
 
   /** Resolves with the worker's share of the jobs, which is infinite if it is not known. */
   async wait(): Promise<number> {
-    if (this.#poller.isRefused) return this.#waitAlone();
+    if (this.#queue.namespace.cluster.lacks('queuePolls')) return this.#waitAlone();
     this.#poller.add(this);
     const outcome = await new Promise<number | 'failed' | 'refused'>((resolve) => {
       this.#endWait = (given) => {

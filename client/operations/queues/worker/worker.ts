@@ -5,7 +5,6 @@
 
 import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import { CLAIM_TTL_MS, JOB_LABEL_LENGTH_MAX } from '../../../../api/queues.js';
-import type { ClaimedJob } from '../../../../api/types/queues.js';
 import { stopError } from '../../../calls/call.js';
 import type { Clock } from '../../../clock.js';
 import { createError, KVError } from '../../../errors.js';
@@ -19,7 +18,7 @@ import type { QueueContext } from '../queue.js';
 import { Claim, type ClaimHost } from './claim.js';
 import { describeThrown } from './failure.js';
 import { JobRun, type RunHost } from './job-run.js';
-import { JobSource, PAUSE_MS } from './job-source.js';
+import { type Claimed, JobSource, PAUSE_MS } from './job-source.js';
 import type { JobAttempt, Worker, WorkerCloseOptions, WorkOptions } from './types.js';
 
 /** The pause after a refusal that will last, such as for missing rights. */
@@ -183,22 +182,23 @@ export class QueueWorker implements Worker {
   async #claim(share: number): Promise<number> {
     const sentMs = this.#clock.nowMs();
     const slots = this.#slots;
-    const { jobs, more, isBlocked } = await this.#source.claim(share);
+    const claimed = await this.#source.claim(share);
+    const { jobs, more, isBlocked } = claimed;
     this.#blockedSinceMs = isBlocked ? Math.min(this.#blockedSinceMs, sentMs) : Infinity;
     if (isBlocked) await this.#waitUntil(() => this.#running.size === 0, DRAIN_CHECK_MS);
-    if (jobs.length > 0) await this.#startBatch(jobs, sentMs);
+    if (jobs.length > 0) await this.#startBatch(claimed, sentMs);
     // What is left after a share that did not fill its slots is meant for other workers.
     if (share < slots) return 0;
     return more || jobs.length >= slots ? Infinity : 0;
   }
 
   /** Resolves when each job is started or given back. */
-  async #startBatch(jobs: readonly ClaimedJob[], sentMs: number): Promise<void> {
+  async #startBatch({ queue, jobs }: Claimed, sentMs: number): Promise<void> {
     const clock = this.#clock;
     const receivedMs = clock.nowMs();
-    const claims = jobs.map((job) => new Claim(this.#host, job, receivedMs, () => renewer.isHeld()));
+    const claims = jobs.map((job) => new Claim(this.#host, queue, job, receivedMs, () => renewer.isHeld()));
     const runs = claims.map((claim) => new JobRun(this.#host, claim));
-    const renewer: Renewer = this.#keepRenewed(runs, sentMs);
+    const renewer: Renewer = this.#keepRenewed(queue, runs, sentMs);
     this.#lateClaims = renewer.isHeld() ? 0 : this.#lateClaims + 1;
     if (this.#lateClaims > 1) {
       const message = `jobs arrive too late to be started: a claim took ${Math.round(receivedMs - sentMs)} ms; raise the worker's ttlMs`;
@@ -235,8 +235,8 @@ export class QueueWorker implements Worker {
   }
 
   /** Jobs that were claimed together are renewed together. */
-  #keepRenewed(runs: readonly JobRun[], sentMs: number): Renewer {
-    const { clock, closed } = this.#host.queue.namespace;
+  #keepRenewed(queue: Claimed['queue'], runs: readonly JobRun[], sentMs: number): Renewer {
+    const { clock, closed, cluster } = queue.namespace;
     const ttlMs = this.#ttlMs;
     // An extension that takes too long is not aborted, since it shares its request with others.
     const renew = async (limits: () => CallOptions): Promise<boolean> => {
@@ -245,7 +245,7 @@ export class QueueWorker implements Worker {
       const result = await withTimeout(clock, extensions, Number(timeoutMs), signal);
       return result.settled && result.value.every(({ status }) => status === 'fulfilled');
     };
-    const renewer = new Renewer(clock, { name: 'the claim', ttlMs, sentMs, closed, renew });
+    const renewer = new Renewer(clock, { name: 'the claim', ttlMs, sentMs, closed, cluster, renew });
     onAbort(renewer.lost, () => {
       for (const { claim } of runs.filter((run) => this.#running.has(run)))
         if (closed.some(({ aborted }) => aborted)) claim.abort(stopError({ closed }));
