@@ -150,6 +150,15 @@ export interface UpgradeCommand {
   readonly wallClockOffsetMs?: number;
 }
 
+/** Sets the time of day, for later revisions. */
+export interface WallClockCommand {
+  readonly op: 'wall-clock';
+  /** The time of day minus log time. */
+  readonly offsetMs: number;
+  /** Present while that time is in doubt: how far it may be ahead. With 0, it may be behind. */
+  readonly doubtMs?: number | undefined;
+}
+
 /** Restarts the time to live of a lease. */
 export interface Renewal {
   readonly id: LeaseId;
@@ -187,8 +196,7 @@ export type Command =
   | UpgradeCommand
   /** Drops the history before this etcd revision, on every node. */
   | { readonly op: 'compact'; readonly etcdRevision: number }
-  /** Sets the difference between the leader's wall clock and log time, for later revisions. */
-  | { readonly op: 'wall-clock'; readonly offsetMs: number }
+  | WallClockCommand
   /** From the next entry on, the history includes previous values. This can't be undone. */
   | { readonly op: 'keep-previous' }
   /** Records that the cluster has begun the archive with this id. */

@@ -102,6 +102,11 @@ export const FIRST_FORMAT = {
   dates: 7,
   /** A job is one record under its id, and may have a group, a priority, steps and a result. */
   jobRecords: 7,
+
+  /** Durations are measured without the corrections of the time of day, which may be in doubt. */
+  corrections: 8,
+  /** Delayed jobs that are due together join their queue in the order of their enqueues. */
+  delayOrder: 8,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

@@ -11,6 +11,7 @@ import type { Stretch, UsageChange } from './counts/stretches.js';
 import { CRC_THRESHOLD_BYTES, extendChain, type ChainState } from './hash-chain.js';
 import { invariant } from './invariant.js';
 import type { KeyOrder } from './key-order.js';
+import { decodeCorrections, type Corrections } from './keys/corrections.js';
 import { QueueBatch } from './queues/queue-batch.js';
 import {
   PREVIOUS_SINCE_ROW,
@@ -201,6 +202,10 @@ export class WorkingSet {
   /** With `logTimeMs`, it makes this the `ClusterTime` of the current entry. */
   get wallClockOffsetMs(): number {
     return decodeTime(this.get(WALL_CLOCK_ROW));
+  }
+
+  get corrections(): Corrections {
+    return decodeCorrections(this.get(WALL_CLOCK_ROW));
   }
 
   get order(): KeyOrder {

@@ -1,6 +1,7 @@
 /** Reads the state that a replay has built: as a backup for new nodes, or as keys. */
 
-import { dateOfDeadline } from '../kv/keys/deadlines.js';
+import { decodeCorrections } from '../kv/keys/corrections.js';
+import { dateOfDeadline, timeOfDayMs, type ClusterTime } from '../kv/keys/deadlines.js';
 import { blobRowOf, decodeHeader, inlineValue, leaseOf } from '../kv/keys/records.js';
 import { restoreFilter } from '../kv/restore.js';
 import { WALL_CLOCK_ROW, decodeTime, isKeyRow } from '../kv/rows.js';
@@ -40,21 +41,25 @@ export interface RestoredKey {
 export class RestoredState {
   readonly #state: ScratchState;
   readonly #clusterId: string;
-  /** Wall-clock time minus log time. */
-  readonly #offsetMs: number;
+  readonly #time: ClusterTime;
 
   /** @param base the header of the full backup that the replay began with */
   static async read(state: ScratchState, base: SnapshotHeader): Promise<RestoredState> {
     const [offset] = await state.getMany([WALL_CLOCK_ROW]);
     // Before format 5, the state has no wall clock. An earlier time only lengthens the jump.
     const offsetMs = offset === undefined ? base.createdAtMs - state.logTimeMs : decodeTime(offset);
-    return new RestoredState(state, base.clusterId, offsetMs);
+    const time = {
+      logTimeMs: state.logTimeMs,
+      wallClockOffsetMs: offsetMs,
+      corrections: decodeCorrections(offset),
+    };
+    return new RestoredState(state, base.clusterId, time);
   }
 
-  private constructor(state: ScratchState, clusterId: string, offsetMs: number) {
+  private constructor(state: ScratchState, clusterId: string, time: ClusterTime) {
     this.#state = state;
     this.#clusterId = clusterId;
-    this.#offsetMs = offsetMs;
+    this.#time = time;
   }
 
   get keyCount(): number {
@@ -78,10 +83,10 @@ export class RestoredState {
    * on the time of the restore, and not on the machine's zlib.
    */
   async *#encodeSnapshot(progress: (keys: number) => void): AsyncGenerator<Buffer> {
-    const { applied, logTimeMs, stateFormat } = this.#state;
+    const { applied, stateFormat } = this.#state;
     const encoder = new SnapshotEncoder(stateFormat);
     // The jump of the revisions counts from this time, so it must not be too late.
-    const createdAtMs = logTimeMs + this.#offsetMs - DRIFT_MS_MAX;
+    const createdAtMs = timeOfDayMs(this.#time) - DRIFT_MS_MAX;
     yield encoder.header({ clusterId: this.#clusterId, nodeId: 'restore', createdAtMs, applied, codec: 0 });
     let block: StateRow[] = [];
     let bytes = 0;
@@ -124,7 +129,8 @@ export class RestoredState {
       yield {
         key: keyOfRow(name),
         value: blob?.[1] ?? inlineValue(record),
-        expiresAtMs: deadlineMs > 0 ? deadlineMs + this.#offsetMs : dateOfDeadline(deadlineMs),
+        expiresAtMs:
+          deadlineMs > 0 ? deadlineMs + this.#time.wallClockOffsetMs : dateOfDeadline(deadlineMs, this.#time),
         ...(deadlineMs < 0 && { hasDate: true }),
         isLeased: leaseOf(record) !== 0,
       };

@@ -1,6 +1,6 @@
 /** Fields that only the bodies of commands have (`commands/table.ts`). */
 
-import type { Check, Command, UpgradeCommand } from '../command.js';
+import type { Check, Command, UpgradeCommand, WallClockCommand } from '../command.js';
 import type { SessionTag } from '../sessions/session-rows.js';
 import { STATE_FORMAT, supports } from '../state-format.js';
 import { CommandFormatError } from './cursor.js';
@@ -42,6 +42,18 @@ const FORMAT: Field<number> = {
     const format = cursor.integer();
     if (supports(format, 'upgrade') && format <= STATE_FORMAT) return format;
     throw new CommandFormatError(`unknown state format ${format}`);
+  },
+};
+
+/** The doubt has no flag, since the command is older than it. */
+export const WALL_CLOCK: Field<Omit<WallClockCommand, 'op'>> = {
+  write({ offsetMs, doubtMs }, out) {
+    INTEGER.write(offsetMs, out);
+    if (doubtMs !== undefined) INTEGER.write(doubtMs, out);
+  },
+  read(cursor) {
+    const offsetMs = cursor.integer();
+    return cursor.remaining === 0 ? { offsetMs } : { offsetMs, doubtMs: cursor.integer() };
   },
 };
 

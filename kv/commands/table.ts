@@ -3,7 +3,16 @@
 import { TXN_CHECKS_MAX, TXN_OPS_MAX } from '../../api/limits.js';
 import type { LeaseId } from '../codec/integers.js';
 import { AUTH, applyAuth, authRow } from '../auth.js';
-import { CHAIN, CHECK, FLAG_SESSION, SESSION, TAGGED, UPGRADE, type Layout } from '../codec/bodies.js';
+import {
+  CHAIN,
+  CHECK,
+  FLAG_SESSION,
+  SESSION,
+  TAGGED,
+  UPGRADE,
+  WALL_CLOCK,
+  type Layout,
+} from '../codec/bodies.js';
 import {
   BOOLEAN,
   INTEGER,
@@ -25,7 +34,8 @@ import { comparesOf, opsOf, partsOf } from '../compare-txn/command.js';
 import type { Branches } from '../compare-txn/command.js';
 import { chainToHex } from '../hash-chain.js';
 import { COMPACTED_ROW } from '../history/floor.js';
-import { compactHistory, setWallClock } from '../history/history.js';
+import { compactHistory } from '../history/history.js';
+import { setWallClock } from '../keys/corrections.js';
 import { REVISION_ROW } from '../keys/etcd-revision.js';
 import { LEASE_COUNT_ROW, grantLease, leaseKeysRow, leaseRow, renewLease } from '../keys/leases.js';
 import { applyQuota } from '../keys/quotas.js';
@@ -290,9 +300,10 @@ export const COMMANDS: Definitions = {
   'wall-clock': {
     code: 25,
     format: FIRST_FORMAT.wallClock,
-    codec: struct({ offsetMs: INTEGER }),
-    apply(set, { offsetMs }) {
-      setWallClock(set, offsetMs);
+    formatOfOptions: ({ doubtMs }) => FIRST_FORMAT[doubtMs === undefined ? 'wallClock' : 'corrections'],
+    codec: WALL_CLOCK,
+    apply(set, command) {
+      setWallClock(set, command);
       return { status: 'clock-set' };
     },
   },

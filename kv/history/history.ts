@@ -3,15 +3,7 @@
 import { keyRow } from '../key-order.js';
 import { etcdRevisionOf } from '../keys/etcd-revision.js';
 import { appendFormat4 } from '../older-formats/history.js';
-import {
-  WALL_CLOCK_ROW,
-  decodeCount,
-  decodeTime,
-  encodeCount,
-  encodeTime,
-  type Row,
-  type RowBounds,
-} from '../rows.js';
+import { WALL_CLOCK_ROW, decodeCount, decodeTime, encodeCount, type Row, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { KeyChange, WorkingSet } from '../working-set.js';
 import {
@@ -109,9 +101,4 @@ export function compactHistory(set: WorkingSet, etcdRevision: number): boolean {
   if (floor <= decodeCount(set.get(COMPACTED_ROW))) return false;
   set.put(COMPACTED_ROW, encodeCount(floor));
   return true;
-}
-
-export function setWallClock(set: WorkingSet, offsetMs: number): void {
-  // Not in the chain, like the format: a state that has only this counts as unused.
-  set.putUnchained(WALL_CLOCK_ROW, encodeTime(offsetMs));
 }

@@ -1,56 +1,127 @@
 /**
- * When a key expires. Its record has one number for that: 0 for never, a positive log time for a
- * time to live, or a negated time of day for a date. The bytes of floats sort by sign and then by
- * magnitude, so the index by deadline has one range for each kind, with the earliest first.
+ * When a key expires, or a wait ends. A deadline is one number: 0 for never, a positive log time
+ * for a time to live, or a negated reading of one of the `CLOCKS`. The bytes of floats sort by sign
+ * and then by magnitude, so the index by deadline has a range for each, with the earliest first.
  */
 
+import { DATE_MS_MAX } from '../../api/write-options.js';
 import { INTEGER_BYTES } from '../codec/integers.js';
 import { BYTE_ORDER } from '../key-order.js';
 import { EXPIRY_ROWS, rowsUnder, decodeTime, encodeTime, type RowBounds, type Row } from '../rows.js';
+import { supports } from '../state-format.js';
+import { NO_CORRECTIONS, type Corrections } from './corrections.js';
 
-/** One moment, by both clocks of the cluster. */
+/** One moment, by all clocks of the cluster. */
 export interface ClusterTime {
   readonly logTimeMs: number;
   /** The time of day minus log time. */
   readonly wallClockOffsetMs: number;
+  readonly corrections?: Corrections;
 }
 
-/** With both, the date counts. */
+/** With several, the last one counts. */
 export interface Expiry {
   readonly ttlMs?: number | undefined;
   /** In ms since 1970. */
   readonly expiresAt?: number | undefined;
+  readonly deadlineMs?: number | undefined;
 }
 
+/** A clock that counts outages. Its readings are from `first` to `last`, so they tell the clock. */
+export interface DeadlineClock {
+  readonly first: number;
+  readonly last: number;
+  /** The steps of the time of day that it has left out. */
+  skippedMs(corrections: Corrections): number;
+}
+
+/** About 3,000 years. All readings are safe integers. */
+const SPAN_MS = 1e14;
+
+function createClockAfter({ last }: DeadlineClock, skippedMs: DeadlineClock['skippedMs']): DeadlineClock {
+  return { first: last + 1, last: last + SPAN_MS, skippedMs };
+}
+
+/** For dates. While the time of day is in doubt, it shows the earliest time that it may be. */
+const CALENDAR: DeadlineClock = { first: 0, last: DATE_MS_MAX, skippedMs: ({ doubtMs = 0 }) => doubtMs };
+/** For durations. */
+const STOPWATCH = createClockAfter(CALENDAR, ({ correctedMs }) => correctedMs);
+/** For durations that begin in doubt: a sleep that is then confirmed lies before their start. */
+const DOUBT_STOPWATCH = createClockAfter(STOPWATCH, ({ correctedMs, belatedMs }) => correctedMs + belatedMs);
+
+export const CLOCKS: readonly DeadlineClock[] = [CALENDAR, STOPWATCH, DOUBT_STOPWATCH];
+
 export const TTL_ROWS: RowBounds = { gte: EXPIRY_ROWS.gte, lt: expiryRow(-0, '') };
+/** Those of all `CLOCKS`. */
 export const DATE_ROWS: RowBounds = { gte: TTL_ROWS.lt, lt: EXPIRY_ROWS.lt };
+/** Those of each. */
+export const CLOCK_ROWS: readonly RowBounds[] = CLOCKS.map(({ first, last }) => ({
+  gte: expiryRow(-first, ''),
+  lt: expiryRow(-(last + 1), ''),
+}));
 
 /** In ms since 1970. */
 export function timeOfDayMs(now: ClusterTime): number {
   return now.logTimeMs + now.wallClockOffsetMs;
 }
 
-export function toDeadline({ ttlMs, expiresAt }: Expiry, logTimeMs: number): number {
-  // The date 0 has passed, too, and must not mean never.
-  if (expiresAt !== undefined) return -Math.max(1, expiresAt);
+export function readClock(clock: DeadlineClock, now: ClusterTime): number {
+  const timeMs = Math.floor(timeOfDayMs(now)) - clock.skippedMs(now.corrections ?? NO_CORRECTIONS);
+  return clock.first + Math.max(0, timeMs);
+}
+
+/** What to subtract from a reading of the clock, to get the date for which it stands now. */
+export function offsetOfClock(clock: DeadlineClock, { corrections = NO_CORRECTIONS }: ClusterTime): number {
+  return clock === CALENDAR
+    ? 0
+    : clock.first - clock.skippedMs(corrections) + CALENDAR.skippedMs(corrections);
+}
+
+function findClock(deadlineMs: number): DeadlineClock {
+  return CLOCKS.find(({ last }) => -deadlineMs <= last) ?? CALENDAR;
+}
+
+export function toDeadline({ ttlMs, expiresAt, deadlineMs }: Expiry, logTimeMs: number): number {
+  if (deadlineMs !== undefined) return deadlineMs;
+  if (expiresAt !== undefined) return deadlineAt(expiresAt);
   return ttlMs === undefined ? 0 : logTimeMs + ttlMs;
 }
 
-/** Undefined unless the deadline is a date. */
-export function dateOfDeadline(deadlineMs: number): number | undefined {
-  return deadlineMs < 0 ? -deadlineMs : undefined;
+export function deadlineAt(date: number): number {
+  // The date 0 has passed, too, and must not mean never.
+  return -Math.max(1, date);
+}
+
+/** The end of a wait that begins now. Unlike a time to live, it counts outages. */
+export function deadlineAfter(durationMs: number, now: ClusterTime & { readonly format: number }): number {
+  if (durationMs === Infinity) return 0;
+  const stopwatch = now.corrections?.doubtMs === undefined ? STOPWATCH : DOUBT_STOPWATCH;
+  const clock = supports(now.format, 'corrections') ? stopwatch : CALENDAR;
+  return -Math.max(1, Math.min(readClock(clock, now) + durationMs, clock.last));
+}
+
+/** Undefined for a time to live. A correction moves the date of a duration, so that needs `now`. */
+export function dateOfDeadline(deadlineMs: number, now?: ClusterTime): number | undefined {
+  if (deadlineMs >= 0) return undefined;
+  const clock = findClock(deadlineMs);
+  return clock === CALENDAR ? -deadlineMs : now && Math.max(1, -deadlineMs - offsetOfClock(clock, now));
 }
 
 /** In whole ms: 0 once the deadline has passed, and undefined if there is none. */
 export function timeLeftMs(deadlineMs: number, now: ClusterTime): number | undefined {
   if (deadlineMs === 0) return undefined;
-  const leftMs = deadlineMs < 0 ? -deadlineMs - timeOfDayMs(now) : deadlineMs - now.logTimeMs;
+  const leftMs =
+    deadlineMs < 0 ? -deadlineMs - readClock(findClock(deadlineMs), now) : deadlineMs - now.logTimeMs;
   return Math.max(0, Math.ceil(leftMs));
 }
 
-/** The part of `TTL_ROWS` or of `DATE_ROWS` whose deadlines have passed. */
+export function hasPassed(deadlineMs: number, now: ClusterTime): boolean {
+  return timeLeftMs(deadlineMs, now) === 0;
+}
+
+/** The rows whose deadlines have passed, on the clock with which these rows begin. */
 export function dueRows({ gte }: RowBounds, now: ClusterTime): RowBounds {
-  const deadlineMs = gte === DATE_ROWS.gte ? -timeOfDayMs(now) : now.logTimeMs;
+  const deadlineMs = gte === TTL_ROWS.gte ? now.logTimeMs : -readClock(findClock(deadlineOfRow(gte)), now);
   return { gte, lt: rowsUnder(expiryRow(deadlineMs, '')).lt };
 }
 

@@ -2,7 +2,7 @@
 
 import type { CommandResult, UpgradeCommand } from '../command.js';
 import { HISTORY_COUNT_ROW, VERSIONS_SINCE_ROW } from '../history/floor.js';
-import { setWallClock } from '../history/history.js';
+import { setWallClock } from '../keys/corrections.js';
 import { REVISION_ROW, etcdRevisionOf, readPosition } from '../keys/etcd-revision.js';
 import type { Reading } from '../reads.js';
 import { HISTORY_TRIMMED_ROW, KEY_COUNT_ROW, encodeCount } from '../rows.js';
@@ -18,7 +18,8 @@ export function* applyUpgrade(
 ): Reading<CommandResult> {
   const before = set.format;
   const brings = (feature: StateFeature): boolean => supports(format, feature) && !supports(before, feature);
-  if (brings('wallClock') && wallClockOffsetMs !== undefined) setWallClock(set, wallClockOffsetMs);
+  if (brings('wallClock') && wallClockOffsetMs !== undefined)
+    setWallClock(set, { offsetMs: wallClockOffsetMs });
   if (brings('versionRows')) beginVersions(set);
   set.raiseFormat(format);
   if (brings('byteOrder') && set.getCounter(KEY_COUNT_ROW) > 0) set.tasks.push(...KEY_MIGRATION);

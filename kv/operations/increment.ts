@@ -102,7 +102,7 @@ function putCounter(set: WorkingSet, { key, ttlMs, expiresAt }: Increment, value
     value: encodeCounter(value),
     // Not `keepTtl`: this may round the last bit of the deadline, which is part of the hash chain.
     ttlMs: deadlineMs === 0 ? ttlMs : deadlineMs - set.logTimeMs,
-    expiresAt: deadlineMs === 0 ? expiresAt : dateOfDeadline(deadlineMs),
+    expiresAt: deadlineMs === 0 ? expiresAt : dateOfDeadline(deadlineMs, set),
     lease: record && leaseOf(record),
   });
 }

@@ -5,7 +5,7 @@
  */
 
 import type { Command } from '../../kv/command.js';
-import { DATE_ROWS, TTL_ROWS, dueRows, timeLeftMs, deadlineOfRow } from '../../kv/keys/deadlines.js';
+import { CLOCK_ROWS, TTL_ROWS, dueRows, timeLeftMs, deadlineOfRow } from '../../kv/keys/deadlines.js';
 import { LEASE_DEADLINE_ROWS, dueLeaseRows, idOfDeadlineRow, leaseKeysRow } from '../../kv/keys/leases.js';
 import { WAITERS_ROWS, decodeWaiters, keyOfWaitersRow } from '../../kv/keys/waiters.js';
 import { CONVERSION_ROWS, queueOfRow } from '../../kv/queues/indexes.js';
@@ -60,7 +60,7 @@ export function sweep(store: StoreInternals, state: StateStore, sessionsEveryMs 
       return UNTIL_CHANGE;
     });
   };
-  for (const rows of [TTL_ROWS, DATE_ROWS]) sweepIndex(rows, () => sweepKeys(parts, rows));
+  for (const rows of [TTL_ROWS, ...CLOCK_ROWS]) sweepIndex(rows, () => sweepKeys(parts, rows));
   sweepIndex(LEASE_DEADLINE_ROWS, () => sweepLeases(parts));
   host.schedule(sessionsEveryMs, () => (host.isLeader() ? sweepSessions(parts) : UNTIL_CHANGE));
   host.schedule(WAITERS_EVERY_MS, () => (host.isLeader() ? sweepWaiters(parts) : UNTIL_CHANGE));
@@ -100,7 +100,7 @@ export function purgeDeletes(store: StoreInternals, rowsMax = PURGE_ROWS): void 
 async function findTimeToDeadline({ store, state, host }: Parts, rows: RowBounds): Promise<number> {
   const [first] = (await fetchRange(state, { ...rows, limit: 1, bytesMax: 1, isHead: true })).entries;
   if (first === undefined) return UNTIL_CHANGE;
-  if (rows === DATE_ROWS) await host.updateTimeOfDay();
+  if (CLOCK_ROWS.includes(rows)) await host.updateTimeOfDay();
   return timeLeftMs(deadlineOfRow(first[0]), store.now()) ?? 0;
 }
 

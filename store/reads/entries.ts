@@ -35,7 +35,7 @@ export function decodeEntry(
     value = blob;
   }
   const ttlMs = now && timeLeftMs(deadlineMs, now);
-  const expiresAt = dateOfDeadline(deadlineMs);
+  const expiresAt = dateOfDeadline(deadlineMs, now);
   const version = versionOfRecord(revision, record);
   let entry: StoredEntry =
     ttlMs === undefined ? { key, value, revision, version } : { key, value, revision, version, ttlMs };
