@@ -18,6 +18,7 @@ import { SimulatedCluster as Cluster } from './cluster/cluster.js';
 import type { Host } from './cluster/host.js';
 import { Random } from './random.js';
 import { createNamespace } from './client.js';
+import { RealWaits } from './real-waits.js';
 import { skipTime } from './skip.js';
 
 export { FAULT_KINDS };
@@ -123,6 +124,7 @@ export type SimulatedCluster = Omit<Simulation, never>;
 class Simulation {
   readonly #cluster: Cluster;
   readonly #random: Random;
+  readonly #realWaits: RealWaits;
   #faults: readonly FaultKind[];
   /** Kept: a client that is garbage-collected stops its timers, which would change the run. */
   readonly #clients: unknown[] = [];
@@ -132,6 +134,7 @@ class Simulation {
     this.#random = new Random(seed);
     this.#cluster = new Cluster(nodes, this.#random.fork(), SETTINGS);
     this.#cluster.world.epochMs = Number(now);
+    this.#realWaits = new RealWaits(this.#cluster);
     this.#faults = faults;
     if (faults.length > 0) this.#scheduleFaults(faultsEveryMs, this.#random.fork());
   }
@@ -217,7 +220,7 @@ class Simulation {
     this.#running = true;
     try {
       await runMicrotasks();
-      return await this.#cluster.run(untilMs, done, runMicrotasks);
+      return await this.#realWaits.watch(() => this.#cluster.run(untilMs, done, runMicrotasks));
     } finally {
       this.#running = false;
     }

@@ -75,3 +75,37 @@ test('times may have units, and what is no time is refused', async (t) => {
   await t.throwsAsync(cluster.skip(Infinity), { message: /finite/ });
   t.throws(() => simulateCluster({ seed: 4, now: 'tomorrow' }), { message: /now must be a date/ });
 });
+
+test('skip leaps over no job that a worker is about to claim', async (t) => {
+  for (let seed = 1; seed <= Number(process.env['SKIP_SEEDS'] ?? 20); seed += 1) {
+    const hasFailover = seed % 4 === 0;
+    const cluster = simulateCluster({ seed, nodes: hasFailover ? 3 : 1, now });
+    const kv = cluster.client();
+    const [orders, mail] = [kv.queue('orders'), kv.queue('mail')];
+    const minutes: number[] = [];
+    orders.work(async (job) => {
+      await job.sleep('pause', '1h');
+      await job.atomic().enqueue(mail, '').commit();
+    });
+    mail.work(() => void minutes.push(Math.floor(cluster.nowMs / 60_000)));
+    const delay = seed % 3;
+    await cluster.until(() => orders.enqueue('', { delayMs: delay * 60_000 }));
+    if (hasFailover) cluster.crash(cluster.leader!);
+    await cluster.skip('1d');
+    t.deepEqual(minutes, [60 + delay], `seed ${seed}`);
+  }
+});
+
+test('skip stops whenever a rate admits a job, and passes a queue without workers', async (t) => {
+  const cluster = simulateCluster({ seed: 1, nodes: 1, now });
+  const kv = cluster.client();
+  const mail = kv.queue('mail');
+  await cluster.until(async () => {
+    await mail.configure({ rate: { max: 1, perMs: '1h' } });
+    for (const queue of [mail, mail, mail, kv.queue('unattended')]) await queue.enqueue('');
+  });
+  const minutes: number[] = [];
+  mail.work(() => void minutes.push(Math.floor(cluster.nowMs / 60_000)));
+  await cluster.skip('300d');
+  t.deepEqual(minutes, [0, 60, 120]);
+});
