@@ -95,19 +95,22 @@ function textOf(cell: Cell, format: Format): string {
 /**
  * Prints results: as a line of JSON for each document, or as rows, with tabs between the cells for
  * programs, and as a table with a header for people.
+ *
+ * @param optional the columns that a narrow terminal does without, the least useful first
  */
 export async function print(
   format: Format,
   documents: readonly unknown[],
   head: readonly string[],
   rows: readonly (readonly Cell[])[],
+  optional: readonly string[] = [],
 ): Promise<void> {
   const cells = rows.map((row) => row.map((cell) => textOf(cell, format)));
   let text: string;
   if (format === 'json') text = documents.map(jsonLine).join('');
   else if (format === 'plain') text = cells.map((row) => `${row.join('\t')}\n`).join('');
   // A pipe has no width, and a terminal that does not know its own reports 0.
-  else text = formatTable(head, cells, process.stdout.columns || Infinity);
+  else text = formatTable(head, cells, process.stdout.columns || Infinity, optional);
   await write(process.stdout, text);
 }
 

@@ -11,12 +11,20 @@ const BORDERS = [
 /** Without colours, to be readable on any background and in logs. */
 const STYLE = { head: [], border: [] };
 
-/** Takes the first layout that fits: with borders, without them, or with a line for each cell. */
-export function formatTable(head: readonly string[], rows: Rows, columns = Infinity): string {
-  for (const create of [createBordered, createCompact]) {
-    const text = create(head, rows).toString();
-    // The first line has only borders or ASCII, so its length is the width of every line.
-    if (rows.length === 0 || text.indexOf('\n') <= columns) return `${text}\n`;
+/**
+ * Takes the first layout that fits: with borders, without them, without ever more of the `optional`
+ * columns, or with a line for each cell.
+ */
+export function formatTable(head: readonly string[], rows: Rows, columns = Infinity, optional: readonly string[] = []): string {
+  // The first line has only borders or ASCII, so its length is the width of every line.
+  const fits = (text: string): boolean => text.indexOf('\n') <= columns;
+  const bordered = createBordered(head, rows).toString();
+  if (rows.length === 0 || fits(bordered)) return `${bordered}\n`;
+  for (let count = 0; count <= optional.length; count += 1) {
+    const dropped = optional.slice(0, count);
+    const keep = (row: readonly string[]) => row.filter((_, at) => !dropped.includes(head[at] ?? ''));
+    const text = createCompact(keep(head), rows.map(keep)).toString();
+    if (fits(text)) return count === 0 ? `${text}\n` : `${text}\n(not shown: ${dropped.join(', ')})\n`;
   }
   return formatRecords(head, rows);
 }

@@ -19,6 +19,7 @@ const TABLE_COLUMNS = [
   'failed',
   'workers',
 ] as const;
+const OPTIONAL_COLUMNS = ['workers', 'done', 'failed', 'oldest', 'delayed', 'active'];
 
 export async function list(context: Context, flags: Flags): Promise<void> {
   const { consistency, signal } = context;
@@ -70,6 +71,7 @@ function printQueues({ format }: Context, queues: readonly QueueSummary[]): Prom
     documents,
     head,
     rows.map((fields) => head.map((name) => fields[name])),
+    rows.some(({ namespace }) => namespace !== undefined) ? OPTIONAL_COLUMNS : ['namespace', ...OPTIONAL_COLUMNS],
   );
 }
 
