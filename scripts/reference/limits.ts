@@ -165,7 +165,7 @@ const QUEUES: readonly Limit[] = [
   },
   {
     routes: ['POST /queue/settle'],
-    text: `A job keeps the first ${queues.JOB_ERROR_LENGTH_MAX} characters of its error, ${count(queues.JOB_STACK_LENGTH_MAX)} of a stack, and its last ${queues.JOB_FAILURES_MAX} failed attempts. Its progress has at most ${count(queues.JOB_PROGRESS_LENGTH_MAX)} characters.`,
+    text: `A job keeps ${queues.JOB_ERROR_LENGTH_MAX} characters of its error, ${count(queues.JOB_STACK_LENGTH_MAX)} of a stack, and its last ${queues.JOB_FAILURES_MAX} failed attempts. Its progress has at most ${count(queues.JOB_PROGRESS_LENGTH_MAX)} characters.`,
   },
   {
     routes: ['POST /queue/settle', 'POST /queue/send'],

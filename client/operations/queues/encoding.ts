@@ -2,7 +2,7 @@
 
 import { JOB_PRIORITY_MAX, JOB_RESULT_BYTES_MAX, jobIdError, jobLabelError } from '../../../api/queues.js';
 import type { ConfigureRequest, NewJob } from '../../../api/types/queues.js';
-import type { Codec } from '../../codec.js';
+import { type Codec, codecs } from '../../codec.js';
 import { createError, invalidArgument, messageOf } from '../../errors.js';
 import {
   checkCount,
@@ -164,6 +164,18 @@ export function parseJson(text: string | undefined): unknown {
     return text;
   }
 }
+
+/** JSON. What else a worker in another language has stored is read as text, or as bytes. */
+export const RESULT_CODEC: Codec<unknown> = {
+  ...codecs.json(),
+  decode(bytes) {
+    try {
+      return parseJson(codecs.string.decode(bytes));
+    } catch {
+      return bytes;
+    }
+  },
+};
 
 /** What a listing and `get` tell about a job, besides its value and its result. */
 export function decodeFacts({ progress, ...facts }: ResponseBody): ResponseBody {

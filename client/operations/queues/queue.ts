@@ -3,7 +3,7 @@
 import { queueKey, queueKeyError } from '../../../api/queues.js';
 import type { ConfigureRequest, Settlement } from '../../../api/types/queues.js';
 import { jobOperation } from '../../calls/pipelined.js';
-import { type Codec, codecs } from '../../codec.js';
+import type { Codec } from '../../codec.js';
 import { invalidArgument } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
@@ -20,6 +20,7 @@ import {
   type QueueTarget,
   readRecords,
   registerQueue,
+  RESULT_CODEC,
 } from './encoding.js';
 import {
   decodeSchedule,
@@ -114,7 +115,7 @@ function createContext<J, V>(
   if (fault !== undefined) throw invalidArgument('name', `name ${fault}, its prefix included`);
   checkOptions('queue', options);
   // Without a codec, `J` is `V`, which the type can't express.
-  const { codec = namespace.codec as unknown as Codec<J>, resultCodec = codecs.json() } = options;
+  const { codec = namespace.codec as unknown as Codec<J>, resultCodec = RESULT_CODEC } = options;
   checkCodec(codec);
   checkCodec(resultCodec);
   const defaults = { ...encodeRunOptions(options, {}), keepIdMs: checkDelay('keepIdMs', options.keepIdMs) };

@@ -165,10 +165,10 @@ const settlement = z.discriminatedUnion(
     object({
       action: action('fail'),
       ...claimed,
-      error: optional(anyText(`For \`fail\`: why; the first ${JOB_ERROR_LENGTH_MAX} characters are kept`)),
+      error: optional(anyText(`For \`fail\`: why; beyond ${JOB_ERROR_LENGTH_MAX} characters, its middle is cut`)),
       stack: optional(
         anyText(
-          `For \`fail\`: the stack and the causes; the first ${JOB_STACK_LENGTH_MAX} characters are kept`,
+          `For \`fail\`: the stack and the causes; beyond ${JOB_STACK_LENGTH_MAX} characters, its middle is cut`,
         ),
       ),
       delayMs: optional(duration('For `fail`: the delay before the next attempt, in place of the backoff')),

@@ -76,12 +76,14 @@ test('a job is found by its id, with its progress, its failures and its result',
     action: 'fail',
     ...(await claimOne(node, 'one')),
     error: 'no',
-    stack: 's'.repeat(9000),
+    stack: `first${'s'.repeat(9000)}last`,
     delayMs: 0,
   });
   const held = await claimOne(node, 'two');
   await settle(node, { action: 'progress', ...held, progress: '50' });
-  const failures = [{ attempt: 1, worker: 'one', error: 'no', stack: 's'.repeat(JOB_STACK_LENGTH_MAX) }];
+  const half = JOB_STACK_LENGTH_MAX / 2;
+  const stack = `${'first'.padEnd(half - 1, 's')}…${'last'.padStart(half, 's')}`;
+  const failures = [{ attempt: 1, worker: 'one', error: 'no', stack }];
   t.like(await get(node, '/queue/job', query), {
     state: 'active',
     worker: 'two',
@@ -162,7 +164,7 @@ test('queues and their jobs are counted and listed, a page at a time', async (t)
   await enqueue(node, [{ value: '' }], 'queues/other/');
   const { jobs } = await post<Output<'claim'>>(node, '/queue/claim', { key, limit: 2 });
   const { id, claim } = jobs[0]!;
-  const error = 'x'.repeat(499) + '😀';
+  const error = `${'x'.repeat(248)}😀${'y'.repeat(251)}`;
   await post(node, '/queue/settle', { key, jobs: [{ action: 'fail', id, claim, error, final: true }] });
   await post(node, '/queue/schedules', { key, name: '100%', cron: '@daily', value: '' });
   const stats = { key, waiting: 3, delayed: 1, active: 1, dead: 1, schedules: 1 };
@@ -180,7 +182,7 @@ test('queues and their jobs are counted and listed, a page at a time', async (t)
   const rest = await list('waiting', { cursor: page.cursor });
   t.deepEqual([[...page.jobs, ...rest.jobs].map(({ value }) => value), rest.cursor], [['c', 'd', 'e'], null]);
   t.like((await list('delayed')).jobs, [{ value: 'f', ttlMs: 5000 }]);
-  t.like((await list('dead')).jobs, [{ value: 'a', attempt: 1, error: `${'x'.repeat(499)}\ufffd` }]);
+  t.like((await list('dead')).jobs, [{ value: 'a', attempt: 1, error: `${'x'.repeat(248)}\ufffd…${'y'.repeat(250)}` }]);
 
   t.like(await get(node, '/queue/schedules', { key }), { schedules: [{ name: '100%', timeZone: 'UTC' }] });
   for (const deleted of [true, false])

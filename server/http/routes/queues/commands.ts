@@ -38,10 +38,16 @@ export function toJobAction(
   const { final, error, stack, ...rest } = settlement;
   return {
     ...rest,
-    ...(error !== undefined && { error: error.slice(0, JOB_ERROR_LENGTH_MAX).toWellFormed() }),
-    ...(stack !== undefined && { stack: stack.slice(0, JOB_STACK_LENGTH_MAX).toWellFormed() }),
+    ...(error !== undefined && { error: shorten(error, JOB_ERROR_LENGTH_MAX) }),
+    ...(stack !== undefined && { stack: shorten(stack, JOB_STACK_LENGTH_MAX) }),
     ...(final === true && { isFinal: true }),
   };
+}
+
+/** Cuts out the middle, since JavaScript names the cause of an error first, and Python last. */
+function shorten(text: string, lengthMax: number): string {
+  const half = Math.floor(lengthMax / 2);
+  return (text.length <= lengthMax ? text : `${text.slice(0, half - 1)}…${text.slice(-half)}`).toWellFormed();
 }
 
 export function withResult<Fields extends { result?: string; resultBase64?: string }>(
