@@ -268,6 +268,8 @@ export interface QueueStats extends Readonly<Record<JobState, number>>, QueueSet
   readonly workers?: number;
   /** The active jobs that wait for room to store a step; absent if none does. */
   readonly needRoom?: number;
+  /** Most of its latest attempts have failed, and it has jobs left to run. Absent if false. */
+  readonly failing?: boolean;
 }
 
 export interface WorkerInfo {

@@ -15,7 +15,12 @@ const STYLE = { head: [], border: [] };
  * Takes the first layout that fits: with borders, without them, without ever more of the `optional`
  * columns, or with a line for each cell.
  */
-export function formatTable(head: readonly string[], rows: Rows, columns = Infinity, optional: readonly string[] = []): string {
+export function formatTable(
+  head: readonly string[],
+  rows: Rows,
+  columns = Infinity,
+  optional: readonly string[] = [],
+): string {
   // The first line has only borders or ASCII, so its length is the width of every line.
   const fits = (text: string): boolean => text.indexOf('\n') <= columns;
   const bordered = createBordered(head, rows).toString();

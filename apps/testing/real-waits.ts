@@ -42,7 +42,8 @@ export class RealWaits {
 
   #warnOfActiveJobs(): void {
     const disk = this.#cluster.leader()?.disk.state;
-    const active = disk === undefined ? [] : readQueueSummaries(disk).filter(([, { counts }]) => counts.active > 0);
+    const active =
+      disk === undefined ? [] : readQueueSummaries(disk).filter(([, { counts }]) => counts.active > 0);
     if (active.length === 0) return;
     this.#hasWarned = true;
     process.emitWarning(

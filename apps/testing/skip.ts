@@ -42,7 +42,10 @@ export async function skipTime(
     const { node: leader, disk } = cluster.leader() ?? {};
     leaderlessMs = leader === undefined ? leaderlessMs + IDLE_MS : 0;
     if (leader === undefined ? leaderlessMs < ELECTION_MS_MAX : !isIdle(leader, storedIndex)) continue;
-    const dueMs = leader && disk ? Math.min(findTimeToDeadline(leader, disk.state), readyJobs.findTimeToClaim(leader, disk.state)) : Infinity;
+    const dueMs =
+      leader && disk
+        ? Math.min(findTimeToDeadline(leader, disk.state), readyJobs.findTimeToClaim(leader, disk.state))
+        : Infinity;
     const leapMs = Math.floor(Math.min(dueMs, world.leapMsMax, endMs - LAST_MS - world.nowMs));
     if (leapMs < IDLE_MS) continue;
     for (const host of cluster.hostList) host.node?.skipTime(leapMs * host.clockRate);

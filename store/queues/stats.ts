@@ -1,5 +1,6 @@
 /** Finds queues, and counts their jobs. */
 
+import { isFailing } from '../../api/queue-trouble.js';
 import { JOBS_MAX, JOB_STATES } from '../../api/queues.js';
 import type { QueueMinute, QueueStats } from '../../api/types.js';
 import { keyRow, prefixRows } from '../../kv/key-order.js';
@@ -8,6 +9,7 @@ import { queueOfRow, queueRow, queueRows } from '../../kv/queues/indexes.js';
 import { folderPrefix, type Folder } from '../../kv/queues/layout.js';
 import {
   countJobs,
+  decodeMinutes,
   decodeSummary,
   findCapacity,
   findUnpurged,
@@ -72,6 +74,8 @@ export async function readStats(reader: Reader, host: StoreHost, key: string): P
   const counts = countJobs(summary, key, store.pendingDeletes);
   if (hasOlderKeys) for (const state of JOB_STATES) counts[state] += await countKeys(reader, key, state);
   const needRoom = Math.min(summary.needRoom ?? 0, counts.active);
+  const mayBeFailing = failed > 0 && counts.waiting + counts.delayed + counts.active > 0;
+  const [minutes] = mayBeFailing ? await reader.state.get([minutesRow(key)]) : [];
   const queuedAt = await findOldest(reader, key, summary);
   return {
     key,
@@ -81,6 +85,7 @@ export async function readStats(reader: Reader, host: StoreHost, key: string): P
       queuedAt === Infinity ? null : Math.max(0, Math.round((await host.readTimeOfDay()) - queuedAt)),
     ...(supports(store.stateFormat, 'jobRecords') && { completed, failed }),
     ...(needRoom > 0 && { needRoom }),
+    ...(mayBeFailing && isFailing(decodeMinutes(summary, minutes)) && { failing: true }),
     ...settings,
   };
 }

@@ -71,7 +71,9 @@ function printQueues({ format }: Context, queues: readonly QueueSummary[]): Prom
     documents,
     head,
     rows.map((fields) => head.map((name) => fields[name])),
-    rows.some(({ namespace }) => namespace !== undefined) ? OPTIONAL_COLUMNS : ['namespace', ...OPTIONAL_COLUMNS],
+    rows.some(({ namespace }) => namespace !== undefined)
+      ? OPTIONAL_COLUMNS
+      : ['namespace', ...OPTIONAL_COLUMNS],
   );
 }
 

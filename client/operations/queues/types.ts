@@ -31,7 +31,10 @@ export interface RunOptions extends AttemptOptions {
 export interface QueueOptions<J, I = never, R = unknown> extends RunOptions {
   /** The codec of the jobs' values. Default: that of the client. */
   codec?: Codec<J, I> | undefined;
-  /** The codec of what the handlers return. Default: JSON, of the type `unknown`. */
+  /**
+   * The codec of what the handlers return. Default: JSON, of the type `unknown`; a result that is
+   * not JSON is then read as a string, or as bytes if it is not UTF-8.
+   */
   resultCodec?: Codec<R> | undefined;
   /** How long the `id` of a completed job still prevents doubles; may be 0. Default: one day. */
   keepIdMs?: Duration | undefined;
@@ -215,6 +218,8 @@ export interface QueueStats extends QueueSettings {
   readonly workers?: number;
   /** The active jobs that wait for room to store a step; absent if none does. */
   readonly needRoom?: number;
+  /** Most of its latest attempts have failed, and it has jobs left to run. Absent if false. */
+  readonly failing?: boolean;
 }
 
 /** A queue in a listing. */

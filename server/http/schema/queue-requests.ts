@@ -165,7 +165,9 @@ const settlement = z.discriminatedUnion(
     object({
       action: action('fail'),
       ...claimed,
-      error: optional(anyText(`For \`fail\`: why; beyond ${JOB_ERROR_LENGTH_MAX} characters, its middle is cut`)),
+      error: optional(
+        anyText(`For \`fail\`: why; beyond ${JOB_ERROR_LENGTH_MAX} characters, its middle is cut`),
+      ),
       stack: optional(
         anyText(
           `For \`fail\`: the stack and the causes; beyond ${JOB_STACK_LENGTH_MAX} characters, its middle is cut`,

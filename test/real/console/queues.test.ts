@@ -98,7 +98,11 @@ needs(BROWSER)(
       /^Attempt 1 failed .* on shop-1 .*TypeError: fetch failed at .*<img /,
     );
     t.is(await page.locator('img').count(), 0);
-    await orders.send(id, 'shipped', { tracking: '1Z99' });
+    t.regex((await readRows(page, '.facts')).join(), /Failed attempts 1 of 10/i);
+    for (const text of ['{"tracking": mistyped}', '{"tracking": "1Z99"}']) {
+      await page.getByLabel('Message shipped').fill(text);
+      await click('Send');
+    }
     await page.getByRole('region', { name: 'Result' }).getByText('1Z99').waitFor();
 
     await page.goBack();
@@ -119,3 +123,24 @@ needs(BROWSER)(
     await waitFor('the handler is aborted', () => isAborted);
   },
 );
+
+needs(BROWSER)('a queue opens on the jobs that need attention, and stays there', async (t) => {
+  const { connect, open } = await startStore(t, 1);
+  const kv = connect(t);
+  for (const [name, maxAttempts] of Object.entries({ mail: 10, reports: 1 })) {
+    const queue = kv.queue(name, { maxAttempts, backoffMs: '1h' });
+    await Promise.all(Array.from({ length: 12 }, () => queue.enqueue('')));
+    const worker = queue.work(() => Promise.reject(new Error('no route')), { onError: () => undefined });
+    await waitFor('the jobs have failed', async () => (await queue.stats()).failed === 12);
+    await worker.close();
+  }
+  const page = await open(t, 'admin', 'queues?queue=queues/mail/');
+  page.on('dialog', (dialog) => void dialog.accept());
+  await page.getByRole('heading', { name: 'Queue mail failing' }).waitFor();
+  t.deepEqual(await readRows(page, '.choice [aria-current]'), ['Delayed 12']);
+
+  await visit(page, 'queues?queue=queues/reports/');
+  await page.getByRole('button', { name: 'Retry all' }).click();
+  await page.getByRole('link', { name: 'Waiting 12' }).waitFor();
+  t.deepEqual(await readRows(page, '.choice [aria-current]'), ['Dead 0']);
+});

@@ -182,7 +182,9 @@ test('queues and their jobs are counted and listed, a page at a time', async (t)
   const rest = await list('waiting', { cursor: page.cursor });
   t.deepEqual([[...page.jobs, ...rest.jobs].map(({ value }) => value), rest.cursor], [['c', 'd', 'e'], null]);
   t.like((await list('delayed')).jobs, [{ value: 'f', ttlMs: 5000 }]);
-  t.like((await list('dead')).jobs, [{ value: 'a', attempt: 1, error: `${'x'.repeat(248)}\ufffd…${'y'.repeat(250)}` }]);
+  t.like((await list('dead')).jobs, [
+    { value: 'a', attempt: 1, error: `${'x'.repeat(248)}\ufffd…${'y'.repeat(250)}` },
+  ]);
 
   t.like(await get(node, '/queue/schedules', { key }), { schedules: [{ name: '100%', timeZone: 'UTC' }] });
   for (const deleted of [true, false])

@@ -1,7 +1,7 @@
 /** One banner for each kind of trouble, with the queues that have it. */
 
 import { findTroubles, QUEUE_TROUBLES, type QueueTrouble } from '../../../../api/queue-trouble.js';
-import type { QueueStats, QueuesResponse } from '../../../../api/types/queues.js';
+import type { JobState, QueueStats, QueuesResponse } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
 import { Banner } from '../cluster/banners.js';
 import { count, duration } from '../format.js';
@@ -14,24 +14,34 @@ export const QUEUES_READ = 1000;
 const QUEUES_NAMED = 5;
 const POLL_MS = 10_000;
 
+/** `state` is that of the jobs which show the trouble. */
 export const TROUBLE_TEXTS: Readonly<
-  Record<QueueTrouble, { readonly title: string; readonly remedy: string }>
+  Record<QueueTrouble, { readonly title: string; readonly remedy: string; readonly state: JobState }>
 > = {
   'no room': {
     title: 'Jobs have no room for their steps.',
     remedy: 'Raise the quota, or remove jobs or other keys. The jobs then go on by themselves.',
+    state: 'active',
   },
   'no worker': {
     title: 'Jobs wait without a worker.',
     remedy: 'Start a worker, or check that it names the same queue and namespace.',
+    state: 'waiting',
+  },
+  failing: {
+    title: 'Most attempts fail.',
+    remedy: 'Read the errors of the delayed jobs. They are retried until their attempts are used up.',
+    state: 'delayed',
   },
   'dead jobs': {
     title: 'Jobs have failed for good.',
     remedy: 'Read their errors, and then retry or remove them.',
+    state: 'dead',
   },
   slow: {
     title: 'Jobs wait for a long time.',
     remedy: 'Add workers, raise the limits of the queue, or look for a handler that hangs.',
+    state: 'waiting',
   },
 };
 
@@ -66,8 +76,7 @@ function TroubleBanner({
   readonly queues: readonly QueueStats[];
 }) {
   if (queues.length === 0) return null;
-  const { title, remedy } = TROUBLE_TEXTS[trouble];
-  const state = trouble === 'dead jobs' ? 'dead' : trouble === 'no room' ? 'active' : 'waiting';
+  const { title, remedy, state } = TROUBLE_TEXTS[trouble];
   const largest = queues.toSorted((a, b) => b[state] - a[state]).slice(0, QUEUES_NAMED);
   return (
     <Banner level="warning" title={title}>

@@ -10,7 +10,7 @@ import { Escaped, Loading } from '../keys/parts.js';
 import { useRights } from '../rights.js';
 import { type Column, Pager, Records } from '../store/tables.js';
 import { DeadJobsButtons, JobButtons } from './job-buttons.js';
-import { Age, ErrorText, formatDate, listAwaited, POLL_MS, Preview } from './parts.js';
+import { Age, ATTEMPT_LABELS, ErrorText, formatDate, listAwaited, POLL_MS, Preview } from './parts.js';
 
 const JOBS_SHOWN = 50;
 
@@ -34,7 +34,7 @@ export function Jobs({ queue, state, cursor, onChange }: JobsProps) {
   const columns: Column<JobInfo>[] = [
     { name: 'Job', render: (job) => <JobName queue={queue} job={job} /> },
     { name: 'Value', render: (job) => <Preview text={job.value} /> },
-    { name: 'Attempts', render: (job) => <Attempts job={job} /> },
+    { name: ATTEMPT_LABELS[state], render: (job) => <Attempts job={job} /> },
     { name: 'Enqueued', class: 'number', render: ({ enqueuedAt }) => <Age ms={enqueuedAt} /> },
     ...STATE_COLUMNS[state],
   ];

@@ -2,7 +2,7 @@
 
 import { findTroubles } from '../../../../api/queue-trouble.js';
 import { queueKey } from '../../../../api/queues.js';
-import type { JobDetails, QueueStats } from '../../../../api/types/queues.js';
+import type { JobDetails, JobStatus, QueueStats } from '../../../../api/types/queues.js';
 import { age, dateTime } from '../format.js';
 import { linkTo } from '../hooks.js';
 import { escapeKey } from '../keys/escapes.js';
@@ -79,3 +79,13 @@ export function Age({ ms }: { readonly ms: number | undefined }) {
 export function listAwaited({ wakeOn = [] }: Pick<JobDetails, 'wakeOn'>): string | undefined {
   return wakeOn.length === 0 ? undefined : wakeOn.map((name) => escapeKey(name)).join(' or ');
 }
+
+/** A job's `attempt` counts the current one only while a worker has the job, not while it waits. */
+export const ATTEMPT_LABELS: Readonly<Record<JobStatus, string>> = {
+  waiting: 'Failed attempts',
+  delayed: 'Failed attempts',
+  dead: 'Failed attempts',
+  active: 'Attempt',
+  completed: 'Attempts',
+  cancelled: 'Attempts',
+};

@@ -1,5 +1,6 @@
 /** One queue: its figures, its workers, its schedules, and its jobs in one state. */
 
+import { useRef } from 'preact/hooks';
 import { findTroubles } from '../../../../api/queue-trouble.js';
 import type { JobState, QueueSettings, QueueStats } from '../../../../api/types/queues.js';
 import { call } from '../api.js';
@@ -28,10 +29,14 @@ interface StatsProps {
 }
 
 export function QueuePage({ queue, route }: { readonly queue: string; readonly route: Route }) {
-  const state = STATES.find((known) => known.state === route.params.get('state'))?.state ?? 'waiting';
   const cursor = route.params.get('cursor') ?? '';
   const polled = usePolled((signal) => call<QueueStats>('queue', { query: { key: queue }, signal }), POLL_MS);
   const { value: stats, error, refresh } = polled;
+  // Chosen once, so that the list does not change under the reader.
+  const first = useRef<JobState | undefined>(undefined);
+  first.current ??= stats && chooseState(stats);
+  const named = STATES.find((known) => known.state === route.params.get('state'))?.state;
+  const state = named ?? first.current ?? 'waiting';
   const action = useAction(refresh);
   const mayChange = useRights().mayWriteAll(queue);
   return (
@@ -64,6 +69,12 @@ export function QueuePage({ queue, route }: { readonly queue: string; readonly r
       </p>
     </>
   );
+}
+
+/** The jobs of the gravest trouble, or else the first state that has any. */
+function chooseState(stats: QueueStats): JobState {
+  const troubles = findTroubles(stats).map((trouble) => TROUBLE_TEXTS[trouble]);
+  return [...troubles, ...STATES].find(({ state }) => stats[state] > 0)?.state ?? 'waiting';
 }
 
 function PauseButton({ stats: { key, paused = false }, action }: StatsProps & { readonly action: Action }) {

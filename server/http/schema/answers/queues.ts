@@ -143,6 +143,10 @@ const stats = z.strictObject({
   failed: uint.describe('The attempts that have failed in the life of the queue').optional(),
   workers: uint.describe('The workers that have lately asked for jobs, if that is known').optional(),
   needRoom: uint.describe('The active jobs that wait for room to store a step, if any do').optional(),
+  failing: z
+    .boolean()
+    .describe('Most of its latest attempts have failed, and it has jobs left to run')
+    .optional(),
   ...settings.shape,
 });
 

@@ -11,8 +11,9 @@ import { toWireValue } from '../../keys/value.js';
 import { ValueBlock } from '../../keys/value-block.js';
 import { useRights } from '../../rights.js';
 import { JobButtons } from '../job-buttons.js';
-import { Age, formatDate, listAwaited, POLL_MS, Preview, QueueLink } from '../parts.js';
+import { Age, ATTEMPT_LABELS, formatDate, listAwaited, POLL_MS, Preview, QueueLink } from '../parts.js';
 import { Attempts } from './attempts.js';
+import { MessageForm } from './message-form.js';
 import { Steps } from './steps.js';
 
 const LEVELS: Partial<Record<JobStatus, string>> = { active: 'running', completed: 'good', dead: 'critical' };
@@ -55,6 +56,10 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
             <p class="notice">It waits for room to store a step. Raise the quota, or remove jobs.</p>
           )}
           <Facts queue={queue} job={job} />
+          {mayChange &&
+            job.wakeOn?.map((name) => (
+              <MessageForm key={name} queue={queue} id={id} name={name} action={action} />
+            ))}
           {(job.steps ?? 0) > 0 && <Steps queue={queue} job={job} />}
           <Attempts job={job} />
           <ValueSection title="Value" text={job.value} base64={job.valueBase64} />
@@ -83,7 +88,7 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
         <QueueLink queue={queue} />
       </Fact>
       <Fact
-        name="Attempts"
+        name={ATTEMPT_LABELS[state]}
         note={job.suspect === true ? 'It runs alone, since its last claim ran out.' : undefined}
       >
         {job.attempt} of {job.maxAttempts}

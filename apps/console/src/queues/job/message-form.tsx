@@ -1,0 +1,50 @@
+/** Sends a job a message that it waits for. */
+
+import type { SendResponse } from '../../../../../api/types/queues.js';
+import { call } from '../../api.js';
+import { Field, submitTo } from '../../components.js';
+import type { Action } from '../../hooks.js';
+import { escapeKey } from '../../keys/escapes.js';
+
+const OUTCOMES: Readonly<Record<SendResponse['state'], string>> = {
+  sent: 'Sent the message.',
+  duplicate: 'The job has that message already: nothing was changed.',
+  missing: 'That job has ended: nothing was changed.',
+};
+
+interface MessageFormProps {
+  readonly queue: string;
+  readonly id: string;
+  readonly name: string;
+  readonly action: Action;
+}
+
+export function MessageForm({ queue, id, name, action }: MessageFormProps) {
+  const send = async (text: string): Promise<string> => {
+    const body = { key: queue, id, name, value: text === '' ? 'null' : text };
+    return OUTCOMES[(await call<SendResponse>('queue/send', { method: 'POST', body })).state];
+  };
+  return (
+    <form class="fields job-message" onSubmit={submitTo((field) => action.run(() => send(field('value'))))}>
+      <Field
+        label={`Message ${escapeKey(name)}, as JSON`}
+        name="value"
+        placeholder="null"
+        onInput={({ currentTarget }) => checkJson(currentTarget)}
+      />
+      <button type="submit" disabled={action.isBusy}>
+        Send
+      </button>
+    </form>
+  );
+}
+
+/** A message can't be taken back, so the browser must not submit a mistyped one. */
+function checkJson(input: HTMLInputElement): void {
+  try {
+    if (input.value !== '') JSON.parse(input.value);
+    input.setCustomValidity('');
+  } catch {
+    input.setCustomValidity('Enter JSON, such as "yes" or {"approved": true}.');
+  }
+}
