@@ -3,17 +3,8 @@ import { writeSuites } from './scripts/suites.mjs';
 
 const SEED = './dist/test/seed.js';
 
-/** These suites take minutes. They start first, so that none runs on alone at the end. */
-const LONGEST = [
-  'integration',
-  'server/backups',
-  'server/startup',
-  'simulation',
-  'cli',
-  'server',
-  'client',
-  'server/http',
-];
+/** These suites take longest. They start first, so that none runs on alone at the end. */
+const LONGEST = ['server', 'client', 'server/http', 'integration', 'simulation', 'testing'];
 
 function rank(suite) {
   const at = LONGEST.findIndex((folder) => suite.endsWith(path.join('test', `${folder}.js`)));
@@ -23,7 +14,7 @@ function rank(suite) {
 /** `npm test` without arguments sets SUITES. Otherwise each test file has a process of its own. */
 function suiteOptions() {
   return {
-    files: writeSuites(import.meta.dirname),
+    files: writeSuites(import.meta.dirname, (file) => !file.startsWith('test/real/')),
     // It has a top-level await, and ava needs all tests of a process declared in one tick.
     require: [SEED, './dist/test/persistence/engines.js'],
     // A suite runs one test at a time, and often waits.
@@ -31,6 +22,19 @@ function suiteOptions() {
     sortTestFiles: (a, b) => rank(a) - rank(b) || a.localeCompare(b),
   };
 }
+
+/** `npm run test:real` runs the folders of `test/real/slow/` as suites, and starts with them. */
+function realOptions() {
+  const suites = writeSuites(import.meta.dirname, (file) => file.startsWith('test/real/slow/'));
+  const isSuite = (file) => !file.endsWith('.test.js');
+  return {
+    files: [...suites, 'dist/test/real/**/*.test.js'],
+    sortTestFiles: (a, b) => isSuite(b) - isSuite(a) || byName(a, b),
+  };
+}
+
+/** So the sweeps, which never wait, run beside tests that often do. */
+const byName = (a, b) => (path.basename(a) < path.basename(b) ? -1 : 1);
 
 /**
  * Sends ava's own counts to `scripts/test.mjs`. Its TAP output won't do: that lacks the line of a
@@ -58,9 +62,9 @@ export default {
     : [],
   // One more than a small machine has CPUs, since tests of clusters often wait.
   concurrency: 3,
-  // By name, so that the sweeps, which never wait, run beside tests that often do.
-  sortTestFiles: (a, b) => (path.basename(a) < path.basename(b) ? -1 : 1),
+  sortTestFiles: byName,
   failWithoutAssertions: true,
   ...(process.connected && { nonSemVerExperiments: { observeRunsFromConfig: true }, observeRun: sendCounts }),
   ...(process.env.SUITES === 'true' && suiteOptions()),
+  ...(process.env.SUITES === 'real' && realOptions()),
 };

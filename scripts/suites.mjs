@@ -9,12 +9,12 @@ import { pathToFileURL } from 'node:url';
 
 const isIsolated = (file) => path.dirname(file).endsWith('/isolated');
 
-/** The test files outside of `test/real/`, by the name of their suite. */
-function findSuites(root) {
+/** The test files that `isWanted` accepts, by the name of their suite. */
+function findSuites(root, isWanted) {
   const suites = new Map();
   for (const name of readdirSync(path.join(root, 'test'), { recursive: true }).sort()) {
     const file = `test/${name.replaceAll(path.sep, '/')}`;
-    if (!file.endsWith('.test.ts') || file.startsWith('test/real/')) continue;
+    if (!file.endsWith('.test.ts') || !isWanted(file)) continue;
     const suite = isIsolated(file) ? file.replace(/\.test\.ts$/, '') : path.dirname(file);
     suites.set(suite, [...(suites.get(suite) ?? []), file]);
   }
@@ -22,8 +22,8 @@ function findSuites(root) {
 }
 
 /** Returns the paths of the suites, relative to the root of the repository. */
-export function writeSuites(root) {
-  return Array.from(findSuites(root), ([name, files]) => {
+export function writeSuites(root, isWanted) {
+  return Array.from(findSuites(root, isWanted), ([name, files]) => {
     // Ava takes no more tests once a hook is declared and a top-level await has passed.
     const hooks = isIsolated(name) ? [] : ['test/one-at-a-time.ts'];
     const imports = [...hooks, ...files].map((file) => {

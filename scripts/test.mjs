@@ -145,9 +145,12 @@ async function buildAndTest(args, env) {
 }
 
 async function testReal(names) {
-  // A name is that of a file, or of a folder.
-  const files = (names.length === 0 ? ['*'] : names).map((name) => `dist/test/real/${name}{,/*}.test.js`);
-  await buildAndTest(['--timeout=6m', ...files], { WITH_ROCKSDB: 'true' });
+  // A name is that of a file, or of a folder. The files of `slow/` lie deeper, and run as suites.
+  const files = (names.length === 0 ? ['*'] : names).flatMap((name) => [
+    `dist/suites/test/real/${name}{,/*}.js`,
+    name.includes('/') ? `dist/test/real/${name}.test.js` : `dist/test/real/${name}{,/*}.test.js`,
+  ]);
+  await buildAndTest(['--timeout=6m', ...files], { SUITES: 'real', WITH_ROCKSDB: 'true' });
 }
 
 const given = process.argv.slice(2);
