@@ -1,6 +1,7 @@
 /** Converts values to bytes and back. */
 
 import { invalidArgument } from './errors.js';
+import { stringifyStrictly } from './json.js';
 import { createSchemaCodec, type SchemaInput, type StandardSchema } from './schema-codec.js';
 
 /**
@@ -70,7 +71,10 @@ interface Codecs {
   readonly string: Codec<string>;
   /** Raw bytes. Also accepts a `Buffer`, but always returns a plain `Uint8Array`. */
   readonly bytes: Codec<Uint8Array>;
-  /** Any JSON value, stored as JSON text. Decoded values are not checked against the type `V`. */
+  /**
+   * Any JSON value, stored as JSON text. A `Set` or a `Map` is refused. Decoded values are not
+   * checked against the type `V`.
+   */
   readonly json: <V = unknown>() => Codec<V>;
   /**
    * JSON that a Standard Schema (zod, valibot, …) validates, when it is written and when it is
@@ -89,8 +93,8 @@ export const codecs: Codecs = Object.freeze({
 });
 
 function stringify(value: unknown): string {
-  const text: unknown = JSON.stringify(value);
-  if (typeof text === 'string') return text;
+  const text = stringifyStrictly(value);
+  if (text !== undefined) return text;
   throw invalidArgument('value', `value must be a JSON value, not ${nameOfType(value)}`);
 }
 

@@ -45,14 +45,13 @@ function findAccess({ op, group, replace }: Part): Access {
   return op === 'enqueue' && group === undefined && replace === undefined ? 'append' : 'write';
 }
 
+/** Commits a transaction together with one more operation, which comes first. */
+export type SendCommit = (op: Part, options: CallOptions) => Promise<CommitResult>;
+
 /** Makes a transaction complete a job, or one of its steps. */
 interface Completion {
   readonly onWrite: () => void;
-  /** @param send commits the transaction together with this operation */
-  readonly commit: (
-    send: (op: Part, options: CallOptions) => Promise<CommitResult>,
-    options?: CallOptions,
-  ) => Promise<CommitResult>;
+  readonly commit: (send: SendCommit, options?: CallOptions) => Promise<CommitResult>;
 }
 
 const namespaces = new WeakMap<object, Namespace<unknown>>();

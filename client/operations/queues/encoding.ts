@@ -4,6 +4,7 @@ import { JOB_PRIORITY_MAX, JOB_RESULT_BYTES_MAX, jobIdError, jobLabelError } fro
 import type { ConfigureRequest, NewJob } from '../../../api/types/queues.js';
 import { type Codec, codecs } from '../../codec.js';
 import { createError, invalidArgument, messageOf } from '../../errors.js';
+import { stringifyStrictly } from '../../json.js';
 import {
   checkCount,
   checkDuration,
@@ -141,7 +142,7 @@ export function checkLabel(field: string, label: string): string {
 export function stringifyJson(what: string, value: unknown): string | undefined {
   let text: unknown;
   try {
-    text = JSON.stringify(value);
+    text = stringifyStrictly(value);
   } catch (cause) {
     throw invalidArgument('value', `${what} must be a JSON value: ${messageOf(cause)}`, cause);
   }

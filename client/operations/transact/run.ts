@@ -7,7 +7,7 @@ import type { CallOptions } from '../../options.js';
 import { checkOptions } from '../../settings.js';
 import type { Atomic, CommitResult } from '../../types.js';
 import { checkKeys, decodeValue, encodeValue, fullKey } from '../encoding.js';
-import { createAtomic, findNamespace } from '../transaction.js';
+import { createAtomic, findNamespace, type SendCommit } from '../transaction.js';
 import type { Snapshot } from './snapshot.js';
 import type { Tx } from './types.js';
 
@@ -29,9 +29,13 @@ export class Run {
   #hasEnded = false;
 
   /** @param root has no prefix */
-  constructor(root: Namespace<Uint8Array>, snapshot: Snapshot) {
+  constructor(
+    root: Namespace<Uint8Array>,
+    snapshot: Snapshot,
+    commit?: (send: SendCommit) => Promise<CommitResult>,
+  ) {
     this.#snapshot = snapshot;
-    this.#atomic = createAtomic(root);
+    this.#atomic = createAtomic(root, commit && { onWrite: () => undefined, commit });
   }
 
   /** The keys that it has both read and written. */

@@ -10,15 +10,22 @@ import { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import { checkDuration, checkFunction, checkOptions } from '../../settings.js';
 import { linkedController, sleep, withTimeout } from '../../transport/signals.js';
+import type { CommitResult } from '../../types.js';
+import type { SendCommit } from '../transaction.js';
 import { Run } from './run.js';
 import { Snapshot } from './snapshot.js';
 import { RetryTicket } from './retry-ticket.js';
 import type { Tx } from './types.js';
 
+/**
+ * @param complete commits each run, even one without writes, together with the end of a job or of a
+ *   step. After a failed check, the function runs again.
+ */
 export async function transact<V, R>(
   namespace: Namespace<V>,
   body: (tx: Tx<V>) => R | Promise<R>,
   options: CallOptions,
+  complete?: (send: SendCommit, result: R) => Promise<CommitResult>,
 ): Promise<R> {
   checkOptions('plain', options);
   checkFunction('body', body);
@@ -36,11 +43,12 @@ export async function transact<V, R>(
 
   /** Resolves with the result, or with the keys in conflict. */
   const attempt = async (snapshot: Snapshot): Promise<{ result: R } | { failed: readonly string[] }> => {
-    const run = new Run(root, snapshot);
-    const [outcome] = await Promise.allSettled([run.execute(namespace, body)]);
+    const run = new Run(root, snapshot, complete && (async (send) => complete(send, await result)));
+    const result: Promise<R> = run.execute(namespace, body);
+    const [outcome] = await Promise.allSettled([result]);
     if (snapshot.isCompacted) return { failed: [] };
     if (outcome.status === 'rejected') throw outcome.reason;
-    if (!run.hasWrites) return { result: outcome.value };
+    if (!run.hasWrites && complete === undefined) return { result: outcome.value };
     // A newcomer that overtook those who wait for their turn could starve them.
     const failed = run.updatedKeys.filter((key) => ticket.isTakenByOther(key));
     if (failed.length > 0) return { failed };
