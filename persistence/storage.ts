@@ -14,6 +14,7 @@ import { ENGINE_NAMES, type Engine, type EngineName } from './engine/engine.js';
 import { openIdentity, recordStateFormat, stateFormatOf, type Identity } from './directory/identity.js';
 import { withProperties, type EngineProperties } from './engine/engine-properties.js';
 import { openLogFiles, type LogSize } from './log/files/log-files.js';
+import { termAt } from './log/log-shape.js';
 import type { LogStore, RecoveredLog } from './log-store.js';
 import { withWatermark } from './log/with-watermark.js';
 import { BufferedStateStore, type RowCounter } from './state/cache/buffered-state-store.js';
@@ -23,7 +24,7 @@ import { stateFolder, stateFolders } from './directory/choose-engine.js';
 import { trackFormat } from './state/format-tracking.js';
 import { openOrResetState, removeFormerStates } from './state/open-state.js';
 import { SharedState } from './state/shared-state.js';
-import { writeStateMarker } from './state/state-marker.js';
+import { readStateMarker, writeStateMarker } from './state/state-marker.js';
 import { openWatermarkFile } from './log/watermark-file.js';
 
 export interface StorageOptions {
@@ -37,6 +38,8 @@ export interface StorageOptions {
   readonly cacheBytes: number;
   /** As in `DiskStateStoreOptions`. */
   readonly writeBufferBytes?: number;
+  /** No leader will send a state, so even one that has diverged is rebuilt from the log. */
+  readonly isLastSurvivor?: boolean;
   /** Called once for each part that fails after it was opened. */
   readonly fatal: Fatal;
 }
@@ -99,6 +102,9 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
   const isEncrypted = claim.encryption !== undefined;
   const owner = { nodeId, clusterName, engine: engine.name, isEncrypted };
   const identity = await inPart('identity', openIdentity(claim.dataDir, owner));
+  const marker = readStateMarker(claim.dataDir);
+  if (marker?.kind === 'diverged' && options.isLastSurvivor !== true)
+    await dropCommittedEntries(await openLog(options, identity), marker.index);
   const opened = await openLog(options, identity);
   try {
     const state = await inPart('state', openState(options, identity, engine));
@@ -111,6 +117,21 @@ export async function openStorage(options: StorageOptions): Promise<Storage> {
 
 type LogParts = Pick<Storage, 'log' | 'releaseTail' | 'logCheck' | 'logSize'>;
 type StateParts = Omit<Storage, keyof LogParts | 'identity' | 'properties'>;
+
+/**
+ * A replay of the entries that have led to a diverged state may lead there again. Without them, the
+ * node can get its state only as a snapshot of the leader.
+ */
+async function dropCommittedEntries({ log: { store, recovered } }: LogParts, divergedAt = 0): Promise<void> {
+  const index = Math.min(Math.max(divergedAt, recovered.hardState?.commit ?? 0), recovered.lastIndex);
+  const term = termAt(recovered, index);
+  const members = recovered.configurations.findLast((one) => one.index <= index);
+  if (index > recovered.base.index && term !== undefined && members !== undefined) {
+    const base = { index, term, configuration: members.configuration, configurationIndex: members.index };
+    await new Promise<void>((resolve) => store.compact(base, resolve));
+  }
+  await store.close();
+}
 
 async function openLog(options: StorageOptions, { incarnation: owner }: Identity): Promise<LogParts> {
   const { claim, tailBytesMax } = options;

@@ -2,7 +2,8 @@
  * A marker file that flags the state as unusable. Damage may be found long after the state was
  * opened, when the affected row is read; the next start has to know about it.
  * - `damaged`: some data differs from what was written.
- * - `diverged`: the state is intact, but differs from that of the majority; its snapshots may, too.
+ * - `diverged`: the state is intact, but differs from that of the majority at `index`. Its
+ * snapshots may, too, and so may a replay of its log.
  * - `suspect`: committed entries up to `index` could not be applied, because of the state or of the
  * entries. The state is still used.
  * - `disputed`: the states of the nodes differ, and there is no majority.
@@ -18,7 +19,7 @@ import { errorCode, jsonOf, replaceFileSync, syncDirectory } from '../files.js';
 const MARKER_FILE = 'state.unusable';
 
 const markerSchema = z.union([
-  z.object({ kind: z.enum(['damaged', 'diverged', 'disputed']), what: z.string() }),
+  z.object({ kind: z.enum(['damaged', 'diverged', 'disputed']), what: z.string(), index: z.int().optional() }),
   z.object({ kind: z.literal('suspect'), what: z.string(), index: z.int() }),
 ]);
 export type StateMarker = z.infer<typeof markerSchema>;

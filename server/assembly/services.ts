@@ -143,7 +143,7 @@ function createVerification(
   return new Verification({
     node,
     isArchived: target !== undefined,
-    attest: (command) => void service.maintain(command),
+    propose: (command) => void service.maintain(command),
     events: {
       differ: (nodes, index) => logger.error({ nodes, index }, 'the states of these nodes have diverged'),
       unusable: events.unusable,

@@ -27,7 +27,7 @@ export interface VerificationParts {
   /** Whether a trial restore of the backups needs the hashes, even those of a single voter. */
   readonly isArchived: boolean;
   /** Proposes the command through the leader; failures are ignored. */
-  readonly attest: (command: AttestCommand) => void;
+  readonly propose: (command: AttestCommand | { readonly op: 'mark' }) => void;
   readonly events: {
     /** Other nodes differ from the majority, to which this one belongs. */
     differ(nodes: readonly NodeId[], index: Index): void;
@@ -45,9 +45,14 @@ interface Mark {
 
 export class Verification {
   readonly #parts: VerificationParts;
-  /** Marks from before this start are not evaluated again when the log is applied. */
+  /**
+   * Marks from before this start stop no node, since all of them may have replayed the log to the
+   * same new result. If one of them differs, this node asks for a new mark.
+   */
   readonly #from: Index;
   #marks: Mark[] = [];
+  #replayed: Pick<Mark, 'index' | 'own'> | undefined;
+  #needsMark = false;
 
   constructor(parts: VerificationParts) {
     this.#parts = parts;
@@ -69,7 +74,11 @@ export class Verification {
   }
 
   async #proposeMark(): Promise<number> {
-    const { node, isArchived } = this.#parts;
+    const { node, isArchived, propose } = this.#parts;
+    if (this.#needsMark) {
+      propose({ op: 'mark' });
+      return NEXT_INTERVAL;
+    }
     if (node.raftStatus.role !== 'leader' || (this.#voters().length < 2 && !isArchived)) return UNTIL_CHANGE;
     const hash = await node.store.metadata.hash();
     const isUnchanged = this.#marks.at(-1)?.own === hash;
@@ -79,14 +88,19 @@ export class Verification {
   }
 
   #onMark(index: Index, own: ChainHash): void {
-    if (index <= this.#from) return;
-    const { node, attest } = this.#parts;
+    if (index <= this.#from) {
+      this.#replayed = { index, own };
+      return;
+    }
+    this.#needsMark = false;
+    const { node, propose } = this.#parts;
     this.#marks = [...this.#marks, { index, own, attested: new Map(), settled: false }].slice(-MARKS_MAX);
     const { id } = node.state;
-    if (this.#voters().includes(id)) attest({ op: 'attest', node: id, index, chain: own });
+    if (this.#voters().includes(id)) propose({ op: 'attest', node: id, index, chain: own });
   }
 
   #onAttestation({ node, index, chain }: Omit<AttestCommand, 'op'>): void {
+    if (index === this.#replayed?.index && chain !== this.#replayed.own) this.#needsMark = true;
     const mark = this.#marks.find((one) => one.index === index);
     if (mark === undefined) return;
     mark.attested.set(node, chain);
@@ -111,7 +125,7 @@ export class Verification {
       events.unusable({ kind: 'disputed', what });
     } else if (agreed !== mark.own) {
       const what = `the state of this node differs from that of the majority at index ${mark.index} (${mark.own}, not ${agreed})`;
-      events.unusable({ kind: 'diverged', what });
+      events.unusable({ kind: 'diverged', what, index: mark.index });
     } else if (!mark.settled) {
       const others = [...mark.attested].flatMap(([id, chain]) => (chain === agreed ? [] : [id]));
       if (others.length > 0) events.differ(others, mark.index);

@@ -51,6 +51,7 @@ async function rewriteMembership(claim: Claim, config: Config, logger: Logger, f
     tailBytesMax: entryCacheBytes,
     // Nothing is read from it.
     cacheBytes: 0,
+    isLastSurvivor: true,
     fatal,
   });
   try {

@@ -101,3 +101,20 @@ test('while a node that could give a majority is away, no state counts as differ
   t.is(wrong!.found[0], 'diverged');
   t.is(leader.found[0], `others differ: ${wrong!.id}`);
 });
+
+test('a node that replays its log to another state detects it, though nothing is written', async (t) => {
+  const cluster = await startCluster();
+  const leader = await cluster.leader();
+  await write(cluster, leader, 'a', 'so long that no counter goes below zero');
+  await cluster.clock.run(1000);
+  const wrong = cluster.followers()[0]!;
+  const earlier = { ...wrong.stateDisk, rows: [...wrong.stateDisk.rows] };
+  await write(cluster, leader, 'a', '2');
+  await verified(cluster);
+  await cluster.stop(wrong.id);
+  Object.assign(wrong.stateDisk, earlier);
+  corrupt(wrong, 'a', 'something longer');
+  await cluster.start(wrong.id);
+  await cluster.clock.run(3 * MARK_EVERY_MS);
+  t.is(found(cluster)[wrong.id]![0], 'diverged');
+});
