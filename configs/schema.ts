@@ -185,6 +185,7 @@ export const FILE_SCHEMA = strict('', {
     forceNewCluster: field.word(),
     rejoin: z.array(field.plainName(), { error: 'takes a list of node ids; write [node2, node3]' }),
     restoreAt: field.emptyOr(field.readTime),
+    skipFailedEntry: field.boolean(),
   }),
   manager: section('manager', {
     rpcAddr: field.listenAddress(),

@@ -23,6 +23,15 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
+/** An entry at the same position that does nothing. */
+export function toNoop({ index, term }: Position): Entry {
+  return { index, term, type: 'noop', data: new Uint8Array(0) };
+}
+
+export function isSamePosition(one: Position, other: Position | undefined): boolean {
+  return one.index === other?.index && one.term === other.term;
+}
+
 /** The size of an entry without its payload: index, term, type, checksum. */
 export const ENTRY_OVERHEAD_BYTES = 32;
 

@@ -47,6 +47,7 @@ interface Options extends NodeInputs {
   readonly check?: boolean;
   readonly rejoin?: boolean;
   readonly forceNewCluster?: boolean;
+  readonly skipFailedEntry?: boolean;
   readonly addAdmin?: string;
 }
 
@@ -89,6 +90,10 @@ function parseArguments(version: string): Options {
     .option(
       '--force-new-cluster',
       'turn this node into a cluster of its own and exit, if the others are lost permanently; writes that it had not received are lost',
+    )
+    .option(
+      '--skip-failed-entry',
+      'skip the entry of the log that stops every node, once all members have this option and none can apply it',
     )
     .option(
       '--add-admin <name>',
@@ -238,6 +243,7 @@ export async function main(): Promise<void> {
       check,
       rejoin = false,
       forceNewCluster: force,
+      skipFailedEntry,
       addAdmin: admin,
       ...inputs
     } = parseArguments(packageVersion());
@@ -246,7 +252,7 @@ export async function main(): Promise<void> {
     if (check === true) await checkConfig(config);
     else if (force === true) await forceNewCluster(config, createLogger(config, output));
     else if (admin !== undefined) await createAdmin(config, admin);
-    else await runInProcess(config, load).start(rejoin);
+    else await runInProcess(config, load).start(rejoin, skipFailedEntry);
   } catch (error) {
     if (error instanceof CommanderError) process.exit(error.exitCode === 0 ? EXIT.clean : EXIT.usage);
     printError(error);

@@ -57,7 +57,7 @@ export class NodeRunner {
   }
 
   /** @throws as `startServer` */
-  async start(rejoin: boolean | readonly string[]): Promise<void> {
+  async start(rejoin: boolean | readonly string[], skipFailedEntry = false): Promise<void> {
     const { signal } = this.#abort;
     const { httpAddr, rpcAddr, raft } = this.#config;
     const { fatal, onOpened, embedding } = this.#host;
@@ -68,6 +68,7 @@ export class NodeRunner {
         version: packageVersion(),
         logger,
         rejoin,
+        skipFailedEntry,
         signal,
         fatal,
         embedding,

@@ -21,7 +21,8 @@ import {
 } from '../persistence/state-store.js';
 import { openStorage, type Storage } from '../persistence/storage.js';
 import type { Entry } from '../raft/entry.js';
-import { Applier, type GatedState } from './apply/applier.js';
+import type { GatedState } from './apply/applier.js';
+import { OfflineApplier } from './offline-applier.js';
 import type { ReadOptions, ReadSnapshot } from '../snapshot/read.js';
 import { restoreSnapshot } from '../snapshot/restore.js';
 import type { AppliedEntry } from './store.js';
@@ -34,7 +35,7 @@ export class ScratchState {
   readonly #claim: Claim;
   readonly #storage: Storage;
   readonly #failure: AbortSignal;
-  readonly #applier: Applier;
+  readonly #applier: OfflineApplier;
 
   /** @param isEncrypted with a key that only this process knows */
   static async open(directory: string, isEncrypted: boolean): Promise<ScratchState> {
@@ -72,8 +73,7 @@ export class ScratchState {
           : { ...batch, puts: batch.puts.filter(([row]) => !isHistoryRow(row)) },
         done,
       );
-    const host = { clock: { soon: setImmediate }, applyFailed: () => undefined };
-    this.#applier = new Applier({ ...state, write }, NOTHING_APPLIED, host);
+    this.#applier = new OfflineApplier({ ...state, write }, NOTHING_APPLIED);
   }
 
   get applied(): Applied {
@@ -98,13 +98,18 @@ export class ScratchState {
     const read = await this.#call<ReadSnapshot>((done, fail) => {
       restoreSnapshot({ ...snapshot, state: this.#storage.state }).then(done, fail);
     });
-    await this.#call<undefined>((done) => this.#applier.reopen(read.header.applied, () => done(undefined)));
+    await this.#call((done, fail) => void this.#applier.open(read.header.applied).then(done, fail));
     return read;
   }
 
-  /** @param entries consecutive ones that follow `applied` */
+  /** See `OfflineApplier.apply`. */
   apply(entries: readonly Entry[]): Promise<readonly AppliedEntry[]> {
-    return this.#call((done) => this.#applier.apply(entries, done));
+    return this.#call((done, fail) => void this.#applier.apply(entries).then(done, fail));
+  }
+
+  /** See `OfflineApplier.dropFailingWrites`. */
+  dropFailingWrites(entry: Entry): Promise<Entry> {
+    return this.#call((done, fail) => void this.#applier.dropFailingWrites(entry).then(done, fail));
   }
 
   /** The hash of all changes so far. */

@@ -16,6 +16,9 @@ import type { SnapshotHeader } from '../../snapshot/format.js';
 import { isFaultOfObject, readBackups, readFullBackup, type ArchiveAccess } from './archive-access.js';
 import { findMoment, type FoundMoment } from './find-moment.js';
 import { HashComparison, type Comparison } from './hash-comparison.js';
+import { commandsOf } from '../../kv/codec/batch.js';
+import { keysOf } from '../../kv/commands/table.js';
+import { EntryError } from '../../store/offline-applier.js';
 import { RestoredState } from '../../store/restored-state.js';
 import { ScratchState } from '../../store/scratch-state.js';
 
@@ -25,6 +28,8 @@ export interface Goal {
   readonly timeMs?: number | undefined;
   /** Later full backups are not used. */
   readonly baseIndexMax?: Index;
+  /** Entries that can't be applied; see `OfflineApplier.dropFailingWrites`. */
+  readonly skipped?: readonly Index[] | undefined;
 }
 
 export interface Replayed {
@@ -79,7 +84,7 @@ async function tryReplay(access: ArchiveAccess, goal: Goal, state: ScratchState)
   }
 }
 
-interface Plan extends Partial<FoundMoment> {
+interface Plan extends Partial<FoundMoment>, Pick<Goal, 'skipped'> {
   /** The last entry to apply. */
   readonly index: Index;
   /** The full backups from which it may be reached, newest first. */
@@ -102,7 +107,7 @@ async function planReplay(access: ArchiveAccess, catalog: Catalog, goal: Goal): 
     .filter((full) => full.index <= Math.min(index, goal.baseIndexMax ?? index))
     .reverse();
   if (base !== undefined)
-    return { ...found, index, bases: [base, ...older], isNewest: index === newest.index };
+    return { ...found, skipped: goal.skipped, index, bases: [base, ...older], isNewest: index === newest.index };
   const oldest = formatMoment(fullBackups[0] ?? newest);
   throw new Error(`the oldest moment that can be restored from ${location} is ${oldest}`);
 }
@@ -116,11 +121,22 @@ async function followPlan(
   const { base, header, damage } = await loadBase(access, plan.bases, state);
   const baseHash = await state.readHash();
   const comparison = new HashComparison();
+  const losses: string[] = [];
+  const apply = async (entries: readonly Entry[]): Promise<void> => {
+    const at = entries.findIndex(({ index }) => plan.skipped?.includes(index) === true);
+    comparison.add(await state.apply(at < 0 ? entries : entries.slice(0, at)));
+    const skipped = entries[at];
+    if (skipped === undefined) return;
+    const rest = await state.dropFailingWrites(skipped);
+    losses.push(...describeLosses(skipped, rest));
+    await state.apply([rest]);
+    await apply(entries.slice(at + 1));
+  };
   const { moment, obstacle = plan.obstacle } = await applyLog(
     access,
     { base, header },
     plan.index,
-    async (entries) => comparison.add(await state.apply(entries)),
+    apply,
   );
   if (obstacle !== undefined) {
     const next = fullBackups.find((full) => full.index > plan.index);
@@ -138,11 +154,19 @@ async function followPlan(
     hashes: { ...result, baseIndex: base.index, baseHash, hash: await state.readHash() },
     warnings: [
       ...(plan.warnings ?? []),
+      ...losses,
       ...(lost === undefined ? [] : [lost.message]),
       ...(result.difference === undefined ? [] : [result.difference]),
       ...damage.map((one) => `${one}; the restore does without it`),
     ],
   };
+}
+
+function describeLosses(entry: Entry, rest: Entry): string[] {
+  const describe = ({ type, data }: Entry): string[] =>
+    type === 'command' ? commandsOf(data).map((one) => `${one.op} ${JSON.stringify(keysOf(one))}`) : [];
+  const kept = new Set(describe(rest));
+  return describe(entry).flatMap((one) => (kept.has(one) ? [] : `left out of revision ${entry.index}: ${one}`));
 }
 
 async function loadBase(access: ArchiveAccess, bases: readonly FullBackup[], state: ScratchState) {
@@ -180,6 +204,10 @@ async function applyLog(
       progress('replaying the changes', (index - base.index) / (lastIndex - base.index));
     }
   } catch (error) {
+    if (error instanceof EntryError) {
+      const remedy = `restore with the release that has archived it, or leave its failing write out with "kv restore --skip-entry ${error.index}"`;
+      throw new Error(`${error.message}; ${remedy}`, { cause: error });
+    }
     if (!isFaultOfObject(error)) throw error;
     return { moment, obstacle: error.message };
   }

@@ -91,7 +91,7 @@ function checkKubernetes(config: Config, report: Report): void {
 function checkRecovery({ recovery, backups }: Config, report: Report): void {
   const { requestedAt, forceNewCluster, rejoin } = recovery;
   for (const [key, value] of Object.entries(recovery))
-    if (requestedAt === '' && value.length > 0)
+    if (requestedAt === '' && (typeof value === 'boolean' ? value : value.length > 0))
       report(`recovery.${key}`, 'needs recovery.requestedAt; set that to the present time');
   if (recovery.restoreAt !== '' && backups.restore === 'never')
     report('recovery.restoreAt', 'needs backups.restore; set that to always', 'backups.restore');

@@ -21,6 +21,7 @@ import { CallLog } from '../observability/call-log.js';
 import { EventLog } from '../observability/event-log.js';
 import { createControlClient } from '../rpc/control-client.js';
 import type { Roster } from '../rpc/methods/identity.js';
+import type { SkipReport } from '../rpc/methods/skip-methods.js';
 import { keepaliveTimeoutMs } from '../rpc/peer-link.js';
 import { createPeerTransport } from '../rpc/peer-transport.js';
 import type { ScheduleRunner } from '../service/queues/schedule-runner.js';
@@ -47,6 +48,8 @@ interface LocalNode {
   initialConfiguration?: Configuration | undefined;
   /** The node serves no client, and adds no node, before the archive can restore this index. */
   awaitedIndex?: Index | undefined;
+  /** Undefined until this node has read which entries it skips. */
+  skips?: SkipReport;
   /** Undefined until this node takes part in consensus. */
   running?: {
     readonly node: Node;

@@ -24,6 +24,8 @@ export interface StartOptions {
    * ones.
    */
   readonly rejoin: boolean | readonly string[];
+  /** `--skip-failed-entry`. */
+  readonly skipFailedEntry?: boolean;
   /** Called once the storage is open, with a function that reads the engine's properties. */
   readonly onOpened: (properties: Storage['properties']) => void;
   /** The cluster has removed this node: the process should exit. */

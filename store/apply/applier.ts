@@ -73,7 +73,11 @@ const BATCH_ENTRIES_MAX = 128;
 
 export type GatedState = StateStore & Pick<SharedState, 'gate'>;
 
-type ApplierHost = Pick<StoreHost, 'applyFailed'> & { readonly clock: Pick<StoreHost['clock'], 'soon'> };
+interface ApplierHost extends Pick<StoreHost, 'applyFailed'> {
+  readonly clock: Pick<StoreHost['clock'], 'soon'>;
+  /** An error only stops the applier, and is not thrown. */
+  readonly survivesFailure?: boolean;
+}
 
 export class Applier {
   readonly #state: GatedState;
@@ -92,6 +96,7 @@ export class Applier {
   #scanCount = 0;
   #continuedIndex = 0;
   #stopped = false;
+  #hasFailed = false;
   readonly keyCounts = new KeyCounts();
   readonly listeners: ChangeListener[] = [];
   readonly totals = new AppliedTotals();
@@ -157,6 +162,7 @@ export class Applier {
         );
         return record && decodeRemainder(record);
       });
+      if (this.#hasFailed) return;
       const finish = (): void => {
         this.keyCounts.settle();
         done();
@@ -202,6 +208,7 @@ export class Applier {
   apply(entries: readonly Entry[], done: (applied: readonly AppliedEntry[]) => void): void {
     const lastIndex = entries.at(-1)?.index ?? this.#applied.index;
     const decoded = this.#reportErrors(lastIndex, () => entries.map(decodeEntry));
+    if (decoded === undefined) return;
     const all: AppliedEntry[] = [];
     let turnStart = 0;
     const next = (): void => {
@@ -340,12 +347,16 @@ export class Applier {
     run(() => runReading(reader, reading, () => this.#stopped, done));
   }
 
-  #reportErrors<T>(index: Index, action: () => T): T {
+  #reportErrors<T>(index: Index, action: () => T): T | undefined {
     try {
       return action();
     } catch (error) {
-      this.#host.applyFailed(index, error);
-      throw error;
+      // The calls for earlier entries may still be on the stack.
+      if (!this.#hasFailed) this.#host.applyFailed(index, error);
+      this.#hasFailed = true;
+      if (this.#host.survivesFailure !== true) throw error;
+      this.#stopped = true;
+      return undefined;
     }
   }
 

@@ -23,7 +23,7 @@ const FROM = ['--from <target>', 'the backups.to of the cluster: a directory or 
 const PREFIX_FLAGS = ['onlyMissing', 'queues', 'dryRun', 'yes'];
 const ARCHIVE_FLAGS = [
   'at',
-  'revision',
+  'revision', 'skipEntry',
   'prefix',
   's3Endpoint',
   's3Region',
@@ -105,6 +105,11 @@ function addRestoreCommand(program: KVCommand): void {
     )
     .addOption(
       new Option('--revision <n>', 'the last revision to include').argParser(parseCount).conflicts('at'),
+    )
+    .option(
+      '--skip-entry <n>',
+      "leave out the write of this revision that can't be applied; may be repeated",
+      (text: string, earlier: readonly number[] | undefined) => [...(earlier ?? []), parseCount(text)],
     )
     .addOption(
       new Option('--prefix <text>', 'restore the keys with this prefix in the running cluster').conflicts([

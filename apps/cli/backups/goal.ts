@@ -8,14 +8,16 @@ import { formatTime, parseTime } from './time.js';
 export interface GoalFlags {
   readonly at?: string;
   readonly revision?: number;
+  readonly skipEntry?: readonly number[];
 }
 
-export function readGoal({ at, revision }: GoalFlags): Goal {
-  if (at === undefined) return { index: revision };
+export function readGoal({ at, revision, skipEntry }: GoalFlags): Goal {
+  const skips = skipEntry && { skipped: skipEntry };
+  if (at === undefined) return { index: revision, ...skips };
   const { timeMs, assumedZone } = parseTime(at, Date.now());
   const zone = assumedZone === undefined ? '' : `, taken to be in the zone ${assumedZone} of this machine,`;
   if (formatTime(timeMs) !== at) warn(`${at}${zone} is ${formatTime(timeMs)}`);
-  return { timeMs };
+  return { timeMs, ...skips };
 }
 
 export function warnAboutReplay({ timeMs }: Goal, { moment, isNewest, warnings }: Replayed): void {

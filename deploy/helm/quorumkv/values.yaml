@@ -67,11 +67,12 @@ backups:
 # One-off actions; see "Recover" in docs/operations/helm.md. A change restarts no pod, so delete those that it
 # concerns. A pod does not repeat an action, so a value that stays here does no harm.
 recovery:
-  # The present time, as from date -u +%FT%TZ. The next three need it, and hold for an hour.
+  # The present time, as from date -u +%FT%TZ. The next four need it, and hold for an hour.
   requestedAt: ''
   forceNewCluster: '' # the pod whose data becomes a new cluster, such as quorumkv-0
   rejoin: [] # the pods that set their data aside, and get that of the others
   restoreAt: '' # the moment that pods with empty volumes restore, such as 2026-03-01T13:05:30Z
+  skipFailedEntry: false # skips an entry that stops every pod; delete all pods
   # A pod that waits for one of these two writes the value into its log.
   takeOver: '' # takes the archive from a cluster that may still exist
   acceptCopy: [] # starts from copied volumes; one entry for each pod

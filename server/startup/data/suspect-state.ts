@@ -23,13 +23,13 @@ const ASK_TIMEOUT_MS = 2000;
 
 const statusSchema = z.looseObject({ lastApplied: z.int() });
 
-/** Written synchronously, since the process exits next. */
-export function flagSuspectState(dataDir: string, index: Index, error: unknown): void {
-  writeStateMarker(dataDir, {
-    kind: 'suspect',
-    what: `applying the log up to entry ${index} failed: ${messageOf(error)}`,
-    index,
-  });
+/** Written synchronously, since the process exits next, with the error that this returns. */
+export function flagSuspectState(dataDir: string, index: Index, cause: unknown): Error {
+  const what = `applying the log up to entry ${index} failed: ${messageOf(cause)}`;
+  writeStateMarker(dataDir, { kind: 'suspect', what, index });
+  const remedy =
+    'please report it, and start the node again; if the cluster keeps stopping, restart every member with --skip-failed-entry or recovery.skipFailedEntry (docs/operations/maintenance.md, "An entry stops every node")';
+  return new Error(`${what}; ${remedy}`, { cause });
 }
 
 interface CheckOptions {
@@ -63,7 +63,7 @@ export async function checkSuspectState(options: CheckOptions): Promise<void> {
   );
   if (voterIds.length === 0 || haveApplied.filter(Boolean).length < majority(voterIds.length)) return;
   const what = `${flag.what}, but a majority of the nodes has applied it`;
-  writeStateMarker(dataDir, { kind: 'diverged', what });
+  writeStateMarker(dataDir, { kind: 'diverged', what, index: flag.index });
   throw new StorageError(
     'recoverable',
     `${what}: the state of this node is wrong; it is rebuilt at the next start`,

@@ -5,8 +5,10 @@ import { systemClock } from '../../common/clock.js';
 import { controlMethods } from '../../rpc/methods/control-methods.js';
 import { observeMethods } from '../../rpc/methods/observe-methods.js';
 import { seatMethods, type Seat } from '../../rpc/methods/seat.js';
+import { skipMethods } from '../../rpc/methods/skip-methods.js';
 import { stopMethods } from '../../rpc/methods/stop-methods.js';
 import type { NodeContext } from '../context.js';
+import { reportSkips } from '../failed-entry/skip-failed-entry.js';
 import { openListeners, type Listeners } from '../listeners.js';
 import type { Monitoring } from '../monitoring.js';
 
@@ -48,6 +50,7 @@ export async function listen(
           return settings.config.limits.valueBytes;
         },
       }),
+      ...skipMethods(roster, () => reportSkips(context)),
       ...stopMethods(roster, () => local.running?.backups?.stoppedMembers),
       ...observeMethods(roster, observer, () =>
         readAuthRevision(context.data.storage.state, local.running?.node),

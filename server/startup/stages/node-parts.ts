@@ -1,6 +1,7 @@
 /** The real disk, network and clocks, for the assembly of a node. */
 
 import { statfs } from 'node:fs/promises';
+import { withSkips } from '../../../persistence/log/skipped-entries.js';
 import { writeStateMarker } from '../../../persistence/state/state-marker.js';
 import { openContent } from '../../../store/snapshots.js';
 import type { DiskParts, ExitEvents, NodeParts } from '../../assembly/parts.js';
@@ -51,7 +52,7 @@ export function createNodeParts(
     events: {
       ...nodeEvents(options, metrics.raftStatus),
       stages: metrics.stages,
-      applyFailed: (index, error) => flagSuspectState(dataDir, index, error),
+      applyFailed: (index, error) => fatal(flagSuspectState(dataDir, index, error)),
       removed,
       unusable(mark) {
         writeStateMarker(dataDir, mark);
@@ -63,7 +64,7 @@ export function createNodeParts(
 }
 
 function createDiskParts(
-  { options, data, metrics }: NodeContext,
+  { options, data, metrics, local }: NodeContext,
   opened: OpenedDisk,
   { log }: Recovered,
 ): DiskParts {
@@ -80,7 +81,7 @@ function createDiskParts(
   };
   return {
     ...opened,
-    logStore: metrics.stores.log(storage.log.store),
+    logStore: metrics.stores.log(withSkips(storage.log.store, local.skips?.skipped ?? [])),
     state: storage.state,
     snapshotStore: data.snapshots,
     createSnapshots: (host) => connectSnapshots(snapshotOptions, host),

@@ -23,6 +23,7 @@ import {
   type Backup,
 } from '../data/restore-backup.js';
 import { checkSuspectState } from '../data/suspect-state.js';
+import { skipFailedEntry } from '../failed-entry/skip-failed-entry.js';
 import type { NodeContext } from '../context.js';
 
 /**
@@ -58,6 +59,7 @@ export async function recover(context: NodeContext, target: Target | undefined):
   local.initialConfiguration = configuration;
   if (rejoin !== undefined) await endRejoin(dataDir);
   await checkSuspectState({ dataDir, configuration, self: nodeID, control });
+  recovered = await skipFailedEntry(context, recovered);
   if (source === undefined) await removeAwaitedIndex(dataDir);
   if (target !== undefined) {
     const isAlone = configuration?.members.every(

@@ -95,7 +95,7 @@ $(POD_NAMESPACE).{{ include "quorumkv.name" . }}
 {{- if and $recovery.restoreAt (eq (dig "backups" "restore" "never" (include "quorumkv.settings" . | fromYaml)) "never") -}}
 {{- fail "recovery.restoreAt needs a target under backups, and a backups.restore other than never" -}}
 {{- end -}}
-{{- if or $recovery.forceNewCluster $rejoin $recovery.restoreAt }}
+{{- if or $recovery.forceNewCluster $rejoin $recovery.restoreAt $recovery.skipFailedEntry }}
 {{- $time := required "recovery needs recovery.requestedAt; set it to the output of: date -u +%FT%TZ" $recovery.requestedAt }}
 {{- if (mustToDate "2006-01-02T15:04:05Z07:00" $time).After (now | dateModify "5m") }}
 {{- fail "recovery.requestedAt is in the future; set it to the output of: date -u +%FT%TZ" }}

@@ -1,0 +1,49 @@
+/**
+ * The entries that all members have agreed to skip. They stay in the files of the log, and are read
+ * as no-ops. So that is also how a replay, a new member and the archive get them, in any release.
+ */
+
+import { readFile } from 'node:fs/promises';
+import path from 'node:path';
+import { z } from 'zod';
+import { isSamePosition, toNoop, type Entry, type Position } from '../../raft/entry.js';
+import { damaged } from '../errors.js';
+import { ifExists, jsonOf, replaceFile } from '../files.js';
+import type { LogStore } from '../log-store.js';
+
+const FILE = 'skipped-entries.json';
+
+export const POSITION = z.object({ index: z.int(), term: z.int() });
+
+export const SKIPS = z.object({
+  skipped: z.array(POSITION).readonly(),
+  /** The node has promised not to apply this entry, and others may have skipped it since. */
+  prepared: POSITION.optional(),
+});
+
+export type Skips = z.infer<typeof SKIPS>;
+
+/** @throws StorageError `damaged` */
+export async function readSkips(dataDir: string): Promise<Skips> {
+  const file = path.join(dataDir, FILE);
+  const text = await ifExists(readFile(file, 'utf8'));
+  const skips = text === undefined ? { skipped: [] } : SKIPS.safeParse(jsonOf(text)).data;
+  if (skips === undefined) throw damaged(file, 'copy it from another member, or start with --rejoin');
+  return skips;
+}
+
+export function writeSkips(dataDir: string, { skipped, prepared }: Skips): Promise<void> {
+  return replaceFile(path.join(dataDir, FILE), `${JSON.stringify({ skipped, prepared })}\n`);
+}
+
+export function skipEntries(entries: readonly Entry[], skipped: readonly Position[]): readonly Entry[] {
+  return entries.map((entry) => (skipped.some((one) => isSamePosition(one, entry)) ? toNoop(entry) : entry));
+}
+
+export function withSkips(store: LogStore, skipped: readonly Position[]): LogStore {
+  if (skipped.length === 0) return store;
+  return {
+    ...store,
+    read: (from, to, bytesMax, done) => store.read(from, to, bytesMax, (read) => done(skipEntries(read, skipped))),
+  };
+}

@@ -1,0 +1,34 @@
+/** `cluster.skip`: what a member knows of an entry that can't be applied. */
+
+import { z } from 'zod';
+import { POSITION, SKIPS } from '../../../persistence/log/skipped-entries.js';
+import type { Methods } from '../connection/rpc-server.js';
+import type { ControlClient } from '../control-client.js';
+import { identifiedMethod, type Roster } from './identity.js';
+
+const METHOD = 'cluster.skip';
+const TIMEOUT_MS = 2000;
+
+const schema = SKIPS.extend({
+  /** It was asked to skip, and has tried the entries at which it had stopped. */
+  hasTried: z.boolean(),
+  /** Its state includes the entries up to here. */
+  applied: z.int(),
+  /** The committed entry that it can't apply: it fails there, or has never received it. */
+  blockedAt: POSITION.optional(),
+  /** Why that entry must not be skipped. */
+  objection: z.string().optional(),
+  /** It leads, and has applied all entries of earlier leaders. */
+  isServing: z.boolean().optional(),
+});
+
+export type SkipReport = z.infer<typeof schema>;
+
+export function skipMethods(roster: Roster, report: () => SkipReport | undefined): Methods {
+  return { [METHOD]: identifiedMethod(roster, {}, () => report() ?? null) };
+}
+
+/** Undefined if the member does not answer, or has a release before 0.6.0. */
+export async function askAboutSkip(control: Pick<ControlClient, 'call'>, id: string): Promise<SkipReport | undefined> {
+  return schema.safeParse(await control.call(id, METHOD, {}, TIMEOUT_MS).catch(() => undefined)).data;
+}

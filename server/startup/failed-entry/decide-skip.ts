@@ -1,0 +1,59 @@
+/**
+ * Whether to skip an entry that stops every node. A write is acknowledged only once its entry is
+ * applied, so an entry that no member can apply holds no acknowledged write, even if it is a batch.
+ *
+ * The log can't carry this decision, since nothing after the entry is applied. So it is a two-phase
+ * commit without a coordinator: a member prepares when all are blocked, and skips when all have
+ * prepared, or one has skipped.
+ */
+
+import type { NodeId } from '../../../membership/configuration.js';
+import { isSamePosition, type Position } from '../../../raft/entry.js';
+import type { SkipReport } from '../../rpc/methods/skip-methods.js';
+
+export type SkipStep =
+  | { readonly action: 'go on' }
+  | { readonly action: 'wait'; readonly why: string }
+  | { readonly action: 'try' | 'prepare' | 'skip'; readonly entry: Position };
+
+/** Has every other member; undefined for one that does not answer. */
+type Reports = ReadonlyMap<NodeId, SkipReport | undefined>;
+
+export function decideSkip(own: SkipReport, others: Reports): SkipStep {
+  const entry = own.prepared ?? own.blockedAt;
+  if (entry === undefined) return findEntry(own, others);
+  const isEntry = (position: Position | undefined): boolean => isSamePosition(entry, position);
+  const reports = [...others.values()];
+  if (reports.some((report) => report?.skipped.some(isEntry) === true)) return { action: 'skip', entry };
+  const holders = [...others].flatMap(([id, report]) =>
+    report !== undefined && report.applied >= entry.index ? `${id} (up to ${report.applied})` : [],
+  );
+  const objection =
+    holders.length > 0
+      ? `it was applied by ${holders.join(', ')}; use --force-new-cluster on the node that has applied most, and --rejoin on the others`
+      : [own, ...reports].find((report) => report?.objection !== undefined)?.objection;
+  // A member that has applied the entry never prepares, so nobody skips it.
+  if (holders.length > 0 && own.prepared !== undefined) return { action: 'go on' };
+  if (objection !== undefined) return { action: 'wait', why: `the entry ${entry.index} is not skipped: ${objection}` };
+  return own.prepared === undefined
+    ? (awaitAll(others, (one) => isEntry(one.prepared ?? one.blockedAt)) ?? { action: 'prepare', entry })
+    : (awaitAll(others, (one) => isEntry(one.prepared)) ?? { action: 'skip', entry });
+}
+
+/** A follower may never have learned that the entry was committed. */
+function findEntry(own: SkipReport, others: Reports): SkipStep {
+  const reports = [...others.values()];
+  if (reports.some((report) => report?.isServing === true)) return { action: 'go on' };
+  const entry = reports
+    .flatMap((report) => report?.prepared ?? report?.blockedAt ?? [])
+    .find((one) => one.index > own.applied && !own.skipped.some((done) => isSamePosition(done, one)));
+  if (entry !== undefined) return { action: 'try', entry };
+  return awaitAll(others, ({ hasTried }) => hasTried) ?? { action: 'go on' };
+}
+
+function awaitAll(others: Reports, isReady: (report: SkipReport) => boolean): SkipStep | undefined {
+  const missing = [...others].flatMap(([id, report]) => (report !== undefined && isReady(report) ? [] : id));
+  if (missing.length === 0) return undefined;
+  const why = `every member must agree: restart ${missing.join(', ')} with --skip-failed-entry or recovery.skipFailedEntry`;
+  return { action: 'wait', why };
+}

@@ -1,0 +1,103 @@
+/** Applies committed entries before the node runs, to find out whether one fails here. */
+
+import { commandsOf } from '../../../kv/codec/batch.js';
+import { termAt } from '../../../persistence/log/log-shape.js';
+import type { LogStore } from '../../../persistence/log-store.js';
+import type { Entry, Index, Position } from '../../../raft/entry.js';
+import { EntryError, OfflineApplier, findUnfinishedEntry } from '../../../store/offline-applier.js';
+import type { Recovered } from '../../node/options.js';
+import type { SkipReport } from '../../rpc/methods/skip-methods.js';
+import type { NodeContext } from '../context.js';
+
+const READ_BYTES = 1024 * 1024;
+const NEEDS_RELEASE = 'start a release that can apply it, or restore a backup';
+
+type Outcome = Pick<SkipReport, 'applied' | 'blockedAt' | 'objection'>;
+
+export class EntryTrial {
+  readonly #context: NodeContext;
+  readonly #recovered: Recovered;
+  readonly #logStore: LogStore;
+  readonly #applier: OfflineApplier;
+
+  constructor(context: NodeContext, recovered: Recovered, logStore: LogStore) {
+    this.#context = context;
+    this.#recovered = recovered;
+    this.#logStore = logStore;
+    this.#applier = new OfflineApplier(context.data.storage.state, recovered.applied);
+  }
+
+  /** What the node starts from, after the entries that the trial has applied. */
+  get recovered(): Recovered {
+    const { seed } = this.#recovered;
+    const { applied } = this.#applier;
+    const hardState = { ...seed.hardState, commit: Math.max(seed.hardState.commit, applied.index) };
+    return { ...this.#recovered, applied, seed: { ...seed, hardState, log: { ...seed.log, applied: applied.index } } };
+  }
+
+  /** @param entry committed on another member, and so is all before it in a log that has it */
+  tryEntry(entry: Position): Promise<Outcome> {
+    const { log } = this.#recovered.seed;
+    if (termAt(log, entry.index) === entry.term && log.applied >= log.base.index) return this.applyTo(entry.index);
+    return Promise.resolve({ applied: this.#applier.applied.index, blockedAt: entry });
+  }
+
+  /** @param lastIndex must be committed in this log */
+  async applyTo(lastIndex: Index): Promise<Outcome> {
+    const { data, options } = this.#context;
+    const applier = this.#applier;
+    try {
+      await applier.open();
+      for await (const entries of this.#read(applier.applied.index + 1, lastIndex)) await applier.apply(entries);
+    } catch (error) {
+      if (!(error instanceof EntryError)) throw error;
+      options.logger.error({ err: error }, error.message);
+      const { index } = error;
+      const blockedAt = { index, term: termAt(this.#recovered.seed.log, index) ?? 0 };
+      return { applied: index - 1, blockedAt, objection: await this.#findObjection(index) };
+    }
+    // The others rely on the answer, even after a crash.
+    await new Promise((resolve) => data.storage.state.persist(resolve));
+    return { applied: applier.applied.index };
+  }
+
+  /** A node that replays its log may fail at an entry that it has applied in an earlier run. */
+  async #findObjection(index: Index): Promise<string | undefined> {
+    const { snapshots, storage } = this.#context.data;
+    const { base, lastIndex } = this.#recovered.seed.log;
+    const snapshotIndex = snapshots.list().at(-1)?.position.index ?? 0;
+    const wasApplied = `it was applied in an earlier run; ${NEEDS_RELEASE}`;
+    if (snapshotIndex >= index) return wasApplied;
+    for await (const entries of this.#read(index, lastIndex)) {
+      if (entries.some((entry) => entry.index === index && entry.type !== 'command'))
+        return `it is no command; ${NEEDS_RELEASE}`;
+      if (entries.some((entry) => readAttestedIndex(entry) >= index)) return wasApplied;
+    }
+    if (snapshotIndex < base.index && (await findUnfinishedEntry(storage.state)) !== undefined)
+      return `a part of it is written, and no snapshot can undo that; ${NEEDS_RELEASE}`;
+    return undefined;
+  }
+
+  async *#read(from: Index, to: Index): AsyncGenerator<readonly Entry[]> {
+    const { base, lastIndex } = this.#recovered.seed.log;
+    const last = Math.min(to, lastIndex);
+    for (let next = from; next > base.index && next <= last; ) {
+      this.#context.options.signal.throwIfAborted();
+      const first = next;
+      const entries = await new Promise<readonly Entry[]>((done) => this.#logStore.read(first, last, READ_BYTES, done));
+      next += entries.length;
+      yield entries;
+    }
+  }
+}
+
+/** How far a node had applied the log, if the entry tells that; otherwise 0. */
+function readAttestedIndex({ type, data }: Entry): Index {
+  try {
+    const [command] = type === 'command' ? commandsOf(data) : [];
+    return command?.op === 'attest' ? command.index : 0;
+  } catch {
+    // The failure may be that the entry can't be decoded.
+    return 0;
+  }
+}

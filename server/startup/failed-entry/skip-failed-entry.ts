@@ -1,0 +1,96 @@
+/** `--skip-failed-entry`: carries out what `decideSkip` says, before the node joins consensus. */
+
+import { StorageError } from '../../../persistence/errors.js';
+import { readSkips, skipEntries, withSkips, writeSkips } from '../../../persistence/log/skipped-entries.js';
+import { readStateMarker, removeStateMarker, writeStateMarker } from '../../../persistence/state/state-marker.js';
+import type { Position } from '../../../raft/entry.js';
+import { findUnfinishedEntry } from '../../../store/offline-applier.js';
+import { sleep } from '../../common/clock.js';
+import type { Recovered } from '../../node/options.js';
+import { askAboutSkip, type SkipReport } from '../../rpc/methods/skip-methods.js';
+import { createWaitReporter } from '../cluster/find-cluster.js';
+import type { NodeContext } from '../context.js';
+import { isRecoveryDue } from '../data/requested-recovery.js';
+import { decideSkip } from './decide-skip.js';
+import { EntryTrial } from './entry-trial.js';
+
+const ROUND_MS = 200;
+
+/**
+ * Resolves with what the node starts from, without the entries that were skipped, now or earlier.
+ *
+ * @throws StorageError `recoverable` if the state has a part of the skipped entry
+ */
+export async function skipFailedEntry(context: NodeContext, found: Recovered): Promise<Recovered> {
+  const { options, local, data } = context;
+  const { config } = options;
+  const skips = await readSkips(config.raft.dataDir);
+  const isRequested =
+    options.skipFailedEntry === true || (config.recovery.skipFailedEntry && isRecoveryDue(config, Date.now()));
+  let recovered = found;
+  local.skips = { ...skips, hasTried: false, applied: 0 };
+  if (isRequested || skips.prepared !== undefined) {
+    const trial = new EntryTrial(context, found, withSkips(data.storage.log.store, skips.skipped));
+    const stoppedAt = readStateMarker(config.raft.dataDir)?.index ?? 0;
+    const outcome = skips.prepared === undefined ? await trial.applyTo(stoppedAt) : undefined;
+    local.skips = await agree(context, trial, { ...local.skips, ...outcome, hasTried: true });
+    ({ recovered } = trial);
+  }
+  const { skipped } = local.skips;
+  if (skipped.length === 0) return recovered;
+  const { seed } = recovered;
+  return { ...recovered, seed: { ...seed, log: { ...seed.log, tail: skipEntries(seed.log.tail, skipped) } } };
+}
+
+/** What this node answers to `cluster.skip`. */
+export function reportSkips({ local: { skips, running } }: NodeContext): SkipReport | undefined {
+  if (skips === undefined || running === undefined) return skips;
+  const { node } = running;
+  const isServing = node.isLeader() && node.store.applied.term === node.state.term;
+  return { ...skips, applied: node.appliedIndex, isServing };
+}
+
+async function agree(context: NodeContext, trial: EntryTrial, first: SkipReport): Promise<SkipReport> {
+  const { options, local, control, clock } = context;
+  const { dataDir, nodeID } = options.config.raft;
+  const others = (local.initialConfiguration?.members ?? []).filter(({ id }) => id !== nodeID);
+  const report = createWaitReporter(context);
+  for (let own = first; ; ) {
+    local.skips = own;
+    const answers = others.map(async ({ id }) => [id, await askAboutSkip(control, id)] as const);
+    const step = decideSkip(own, new Map(await Promise.all(answers)));
+    const settled = { skipped: own.skipped, applied: own.applied, hasTried: true };
+    switch (step.action) {
+      case 'try':
+        own = { ...own, ...(await trial.tryEntry(step.entry)) };
+        break;
+      case 'prepare':
+        own = { ...own, prepared: step.entry };
+        await writeSkips(dataDir, own);
+        break;
+      case 'skip':
+        return recordSkip(context, settled, step.entry);
+      case 'go on':
+        if (own.prepared !== undefined) await writeSkips(dataDir, settled);
+        options.logger.warn('no entry is skipped, since none fails on every member');
+        return settled;
+      case 'wait':
+        report({ status: step.why, log: { message: 'waiting to skip a failed entry', why: step.why } });
+        options.embedding?.onWaiting();
+        await sleep(clock, ROUND_MS, options.signal);
+    }
+  }
+}
+
+async function recordSkip({ options, data }: NodeContext, own: SkipReport, entry: Position): Promise<SkipReport> {
+  const { dataDir } = options.config.raft;
+  const what = `the state has a part of the skipped entry ${entry.index}`;
+  const isUnfinished = (await findUnfinishedEntry(data.storage.state)) === entry.index;
+  if (isUnfinished) writeStateMarker(dataDir, { kind: 'damaged', what });
+  else await removeStateMarker(dataDir);
+  const next = { ...own, skipped: [...own.skipped, entry] };
+  await writeSkips(dataDir, next);
+  options.logger.warn(entry, `the entry ${entry.index} is skipped, since no member can apply it`);
+  if (!isUnfinished) return next;
+  throw new StorageError('recoverable', `${what}; start the node again, and it rebuilds its state`);
+}

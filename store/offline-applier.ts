@@ -1,0 +1,119 @@
+/** Applies entries to a state that no node is using, and tells which one fails. */
+
+import { commandsOf, encodeBatch } from '../kv/codec/batch.js';
+import { encodeCommand, readStamp, writeStamp } from '../kv/codec/commands.js';
+import type { LoggedCommand } from '../kv/command.js';
+import { REMAINDER_ROW, decodeRemainder } from '../kv/large-entries/remainder.js';
+import type { Applied } from '../persistence/state-store.js';
+import { toNoop, type Entry, type Index } from '../raft/entry.js';
+import { Applier, type GatedState, type StateSummary } from './apply/applier.js';
+import type { AppliedEntry } from './store.js';
+
+/** All entries before `index` are applied. */
+export class EntryError extends Error {
+  readonly index: Index;
+
+  constructor(index: Index, cause: unknown) {
+    super(`the entry ${index} can't be applied (${String(cause)})`, { cause });
+    this.index = index;
+  }
+}
+
+/** The large entry of which the state has only a part, if any. */
+export function findUnfinishedEntry(state: GatedState): Promise<Index | undefined> {
+  return new Promise((resolve) =>
+    state.gate.bypass.getMany([REMAINDER_ROW], ([record]) => resolve(record && decodeRemainder(record).revision)),
+  );
+}
+
+/** Its methods must be called one at a time, and `open` first. */
+export class OfflineApplier {
+  readonly #state: GatedState;
+  #applier: Applier;
+  #fail: (error: unknown) => void = () => undefined;
+
+  constructor(state: GatedState, applied: Applied) {
+    this.#state = state;
+    this.#applier = this.#createApplier(applied);
+  }
+
+  get applied(): Applied {
+    return this.#applier.applied;
+  }
+
+  get summary(): StateSummary {
+    return this.#applier.summary;
+  }
+
+  /** @throws EntryError if the state has a part of an entry, whose rest fails */
+  async open(applied = this.applied): Promise<void> {
+    this.#applier = this.#createApplier(applied);
+    await this.#call((done) => this.#applier.open(() => done(undefined)));
+  }
+
+  /**
+   * @param entries consecutive ones that follow `applied`
+   * @throws EntryError
+   */
+  async apply(entries: readonly Entry[]): Promise<readonly AppliedEntry[]> {
+    try {
+      return await this.#call((done) => this.#applier.apply(entries, done));
+    } catch (error) {
+      if (error instanceof EntryError) throw error;
+      if (entries.length === 1) throw new EntryError(this.applied.index + 1, error);
+    }
+    // A batch that fails has written nothing.
+    await this.open();
+    const applied: AppliedEntry[] = [];
+    for (const entry of entries)
+      if (entry.index > this.applied.index) applied.push(...(await this.apply([entry])));
+    return applied;
+  }
+
+  /** The next entry without its command or, if it batches writes, without those that fail. */
+  async dropFailingWrites(entry: Entry): Promise<Entry> {
+    if (entry.type !== 'command') return entry;
+    const writes = commandsOf(entry.data);
+    if (writes.length === 1) return toNoop(entry);
+    const dryRun = new OfflineApplier({ ...this.#state, write: (_batch, done) => done() }, this.applied);
+    const kept: LoggedCommand[] = [];
+    for (const write of writes) {
+      kept.push(write);
+      await dryRun.open(this.applied);
+      await dryRun.apply([replaceWrites(entry, kept)]).catch(() => kept.pop());
+    }
+    return replaceWrites(entry, kept);
+  }
+
+  stop(): void {
+    this.#applier.stop();
+  }
+
+  #createApplier(applied: Applied): Applier {
+    return new Applier(this.#state, applied, {
+      clock: { soon: setImmediate },
+      applyFailed: (_index, error) => this.#fail(error),
+      survivesFailure: true,
+    });
+  }
+
+  async #call<T>(start: (done: (result: T) => void) => void): Promise<T> {
+    try {
+      return await new Promise<T>((resolve, reject) => {
+        this.#fail = reject;
+        start(resolve);
+      });
+    } catch (error) {
+      const unfinished = await findUnfinishedEntry(this.#state);
+      throw unfinished === undefined ? error : new EntryError(unfinished, error);
+    }
+  }
+}
+
+function replaceWrites(entry: Entry, writes: readonly LoggedCommand[]): Entry {
+  const encoded = writes.map((write) => encodeCommand(write, write.authRevision));
+  const data = encoded.length > 1 ? encodeBatch(encoded) : encoded[0];
+  if (data === undefined) return toNoop(entry);
+  writeStamp(data, readStamp(entry.data));
+  return { ...entry, data };
+}
