@@ -13,6 +13,8 @@ export interface ArchiveEnd {
   /** The revision to restore. */
   readonly index: Index;
   readonly hasFullBackup: boolean;
+  /** It has no full backup, since its cluster has ended before it had any data or client. */
+  readonly isUnused?: boolean;
   readonly owner: Owner | undefined;
   /** Empty if the owner has recorded none. */
   readonly members: OwnerRecord['members'];
@@ -42,14 +44,19 @@ export async function readArchiveEnd(
 
   const lacksBase = full !== undefined && full.index < firstIndex;
   const lost = lacksBase ? await findLostGeneration(target, keys, call) : undefined;
+  const isUnused =
+    full === undefined &&
+    owner?.beganEmpty === true &&
+    !(await hasServed(target, { firstIndex, endIndex: Infinity, keys }, call));
   // A takeover that was interrupted has fixed the revision, for nodes that resume it too.
-  const resumed = lacksBase && lost?.firstIndex !== firstIndex ? generation?.after : undefined;
+  const resumed = isUnused || (lacksBase && lost?.firstIndex !== firstIndex) ? generation?.after : undefined;
   const closedAt = record?.closedAt ?? -1;
   const cut = `its cluster has closed it at revision ${closedAt}, but it ends with revision ${lastIndex}`;
   const named = owner ?? record;
   return {
     index: resumed ?? Math.max(lastIndex, firstIndex),
     hasFullBackup: full !== undefined,
+    ...(isUnused && { isUnused }),
     owner: named && { ...named, clusterName: record?.clusterName ?? named.clusterName },
     members: record?.members ?? [],
     isClosed: closedAt >= lastIndex,

@@ -7,7 +7,7 @@ import {
   LOG_FOLDER,
   MERGED_FOLDER,
   PRUNED_NAME,
-  isProbe,
+  FORK_NAME, isProbe,
   nameAfterSegments,
   parseFullBackup,
   parseGeneration,
@@ -157,6 +157,7 @@ export async function listGenerations(target: Target, call?: TargetCall) {
     names.push(name);
   return {
     firstIndexes: names.flatMap((name) => parseGeneration(name) ?? []),
+    isForked: names.includes(FORK_NAME),
     probes: names.filter(isProbe),
   };
 }

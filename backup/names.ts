@@ -10,6 +10,7 @@
  *     full/0000000000012000-5f0c2a9e7b314d68.hold                        see `holds.ts`
  *     generations/0000000110000000.json                                  see `ownership.ts`
  *     generations/0000000110000000.owner                                 see `owner-record.ts`
+ *     generations/forked                                                 see `forks.ts`
  *     generations/019a4c1e-77d0-7c55-9d1b-3f2a6e8b0c41.probe             see `probeName`
  *
  * The folders below `log/` repeat digits of the index, so that none has much more than 1,000 files.
@@ -24,6 +25,7 @@ export const LOG_FOLDER = 'log/';
 export const MERGED_FOLDER = 'merged/';
 export const PRUNED_NAME = 'pruned.json';
 export const GENERATIONS_FOLDER = 'generations/';
+export const FORK_NAME = `${GENERATIONS_FOLDER}forked`;
 
 /** A point in the history of a cluster. The index of an entry is the revision of its writes. */
 export interface Moment {

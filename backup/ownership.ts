@@ -24,6 +24,8 @@ const OWNER = z.object({
   replaces: z.array(z.string().max(200)).optional(),
   /** In a generation: the index at which the archive ended before it. */
   after: z.int().optional(),
+  /** The cluster had no data, and was to serve no client before its first full backup. */
+  beganEmpty: z.boolean().optional(),
   /** In a marker that is the copy of a generation. Releases before 0.5.0 copy only id and name. */
   firstIndex: z.int().optional(),
 });

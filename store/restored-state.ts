@@ -12,7 +12,7 @@ import {
   findDelete,
 } from '../kv/large-entries/pending-deletes.js';
 import type { WrappingKey } from '../persistence/encryption/key-ring.js';
-import type { Range, StateRow } from '../persistence/state-store.js';
+import { NOTHING_APPLIED, type Range, type StateRow } from '../persistence/state-store.js';
 import { skippedTables } from '../snapshot/content/content.js';
 import { encryptedBackup } from '../snapshot/encryption/encrypted-backup.js';
 import { SnapshotEncoder, encodeRows, type SnapshotHeader } from '../snapshot/format.js';
@@ -36,6 +36,13 @@ export interface RestoredKey {
   /** It was given that time as a date, and not as a time to live. */
   readonly hasDate?: boolean;
   readonly isLeased: boolean;
+}
+
+/** The backup of a cluster that has applied nothing. */
+export function encodeEmptyBackup(clusterId: string): Buffer {
+  const encoder = new SnapshotEncoder(FIRST_FORMAT.base);
+  const header = { clusterId, nodeId: 'restore', createdAtMs: 0, applied: NOTHING_APPLIED, codec: 0 };
+  return Buffer.concat([encoder.header(header), encoder.footer().data]);
 }
 
 export class RestoredState {

@@ -7,6 +7,7 @@ import { rm } from 'node:fs/promises';
 import path from 'node:path';
 import { findLostGeneration } from '../archive-end.js';
 import { listFullBackups, type Catalog } from '../catalog.js';
+import { describeForks } from '../forks.js';
 import { withHold } from '../holds.js';
 import { formatMoment } from '../describe.js';
 import type { FullBackup, Moment } from '../names.js';
@@ -155,6 +156,7 @@ async function followPlan(
     warnings: [
       ...(plan.warnings ?? []),
       ...losses,
+      ...(await describeForks(target, { signal })),
       ...(lost === undefined ? [] : [lost.message]),
       ...(result.difference === undefined ? [] : [result.difference]),
       ...damage.map((one) => `${one}; the restore does without it`),

@@ -2,6 +2,7 @@
 
 import { findLostGeneration } from '../archive-end.js';
 import { listFullBackups, type Span } from '../catalog.js';
+import { describeForks } from '../forks.js';
 import type { FullBackup, Moment, SegmentObject } from '../names.js';
 import { checkSegment, fetchSegments, readLog, type ReadOptions } from '../read-log.js';
 import type { Target } from '../targets/target.js';
@@ -14,7 +15,7 @@ export interface Verdict {
   readonly segments: number;
   /** Oldest first. */
   readonly spans: readonly Span[];
-  /** Each names a damaged object or a gap. */
+  /** Each names a damaged object, a gap or a fork. */
   readonly problems: readonly string[];
 }
 
@@ -31,7 +32,7 @@ interface Check {
 export async function verifyArchive(access: ArchiveAccess): Promise<Verdict> {
   const catalog = await readBackups(access.target, access.signal);
   const { fullBackups, segmentCount } = catalog;
-  const problems = new Set<string>();
+  const problems = new Set(await describeForks(access.target, { signal: access.signal }));
   let segments = 0;
   const check: Check = {
     access,

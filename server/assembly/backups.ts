@@ -41,6 +41,7 @@ export function createBackups(parts: NodeParts, node: Node, snapshots: Snapshots
       openSnapshot: () => onDemand.backup(node.appliedIndex),
       everyMs: config.backups.everyMs,
       retention: parseRetention(config.backups),
+      isUnused: parts.isUnused,
       answersProbes: isRestoring,
       mayMerge: () => node.store.hasFeature('mergedSegments'),
       clock,

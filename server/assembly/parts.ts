@@ -43,6 +43,8 @@ export interface NodeParts extends Pick<ServiceParts, 'randomInt'> {
   readonly peers: PeerParts;
   /** Undefined without `backups.to`. */
   readonly target?: Target | undefined;
+  /** See `ArchiverParts.isUnused`. */
+  readonly isUnused?: () => boolean;
   readonly events: Omit<NodeEvents, 'applied'> & ExitEvents;
   readonly tuning?: Tuning;
 }

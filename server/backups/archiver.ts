@@ -3,6 +3,7 @@
 import type { BackupState, BackupsResponse } from '../../api/backups.js';
 import { listGenerations, type Catalog } from '../../backup/catalog.js';
 import { ArchiveError } from '../../backup/errors.js';
+import { ForkError, recordFork } from '../../backup/forks.js';
 import { writeOwnerRecord, type OwnerRecord } from '../../backup/owner-record.js';
 import { ReplacedError, checkMounted, claimTarget } from '../../backup/ownership.js';
 import { messageOf } from '../../configs/problem.js';
@@ -145,6 +146,9 @@ export class Archiver {
         if (hasMore) continue;
       } catch (error) {
         this.#failed('segments', error);
+        // The next attempt meets the same conflict, and so repeats a record that has failed.
+        if (error instanceof ForkError)
+          await withStallTimeout(signal, limit, (call) => recordFork(target, call)).catch(() => undefined);
       }
       if (isLast && this.state !== 'starting') return;
       const pauseMs = isLast ? FINISH_POLL_MS : Math.max(0, startMs + timing.shipMs - this.#clock.nowMs());
@@ -187,7 +191,8 @@ export class Archiver {
     if (this.#wasUsed) await checkMounted(target, attempt);
     else await target.prepare(attempt);
     const options = { wasUsed: this.#wasUsed, keys: keys(), signal: attempt.signal };
-    this.#firstIndex = await claimTarget(target, { clusterId, clusterName }, options);
+    const own = { clusterId, clusterName, ...(this.#parts.isUnused?.() === true && { beganEmpty: true }) };
+    this.#firstIndex = await claimTarget(target, own, options);
     this.#wasUsed = true;
     this.#checkedAtMs = this.#clock.nowMs();
   }

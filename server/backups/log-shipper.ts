@@ -8,6 +8,7 @@
 import { Catalog, listFolder, listFullBackups, listGenerations, listSegments } from '../../backup/catalog.js';
 import { advanceClock, type EntryClock } from '../../backup/entry-clock.js';
 import { ArchiveError } from '../../backup/errors.js';
+import { ForkError } from '../../backup/forks.js';
 import { LOG_FOLDER, segmentName, type FullBackup, type SegmentObject } from '../../backup/names.js';
 import { readSegment } from '../../backup/read-log.js';
 import {
@@ -199,8 +200,7 @@ export class LogShipper {
 
   #conflict({ name }: FullBackup | SegmentObject, how: string): ArchiveError {
     const cause = 'a cluster that runs on a copy of the same data has written it';
-    return new ArchiveError(
-      'conflict',
+    return new ForkError(
       `${name} in ${this.#parts.target.location} ${how} of this cluster: ${cause}`,
     );
   }

@@ -27,6 +27,8 @@ export interface ArchiverParts {
   readonly mayMerge: () => boolean;
   /** Whether new nodes may restore the archive by themselves, and ask first if it is in use. */
   readonly answersProbes: boolean;
+  /** Whether the cluster has begun empty, and serves no client before its first full backup. */
+  readonly isUnused?: (() => boolean) | undefined;
   /** For the simulator, which can't wait for the threads of zlib. */
   readonly segmentCodec?: Codec | undefined;
   readonly clock: Clock;

@@ -7,6 +7,7 @@ import { ArchiveError } from '../../../backup/errors.js';
 import type { Target } from '../../../backup/targets/target.js';
 import { messageOf } from '../../../configs/problem.js';
 import { replay, type Goal } from '../../../backup/restore/replay.js';
+import { encodeEmptyBackup } from '../../../store/restored-state.js';
 import type { NodeContext } from '../context.js';
 import { currentKeys } from '../data/claim-data.js';
 import { RESTORE_FILE, openBackup, type Backup } from '../data/restore-backup.js';
@@ -68,6 +69,10 @@ export class ReplayedArchive {
     logger.info({ index: end.index }, `restoring the archive in ${target.location}`);
     try {
       await mkdir(directory, { mode: 0o700 });
+      if (end.isUnused === true) {
+        await writeFile(path.join(directory, RESTORE_FILE), encodeEmptyBackup(end.owner?.clusterId ?? ''));
+        return;
+      }
       const goal = await this.#chooseGoal(end);
       await replay({ target, keys, directory, signal, progress }, goal, ({ state, warnings }) => {
         for (const warning of warnings) logger.warn(warning);

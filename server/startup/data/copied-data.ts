@@ -1,9 +1,13 @@
 /** `cluster.acceptCopy`: how an operator lets a copied data directory go on as the original. */
 
 import { randomBytes } from 'node:crypto';
+import { readOwnerRecord } from '../../../backup/owner-record.js';
+import { readNewestGeneration } from '../../../backup/ownership.js';
+import { openTarget } from '../../../backup/targets/open-target.js';
 import type { Config } from '../../../configs/config.js';
 import { markAsOriginal } from '../../../persistence/directory/copy-detection.js';
 import { writeStartNotes, type StartNotes } from '../../../persistence/directory/start-notes.js';
+import { TIMING } from '../../backups/parts.js';
 import type { DiskRule } from '../decision/decide-start.js';
 import type { DiskSurvey } from '../decision/disk-survey.js';
 import type { StartOptions } from '../options.js';
@@ -24,9 +28,28 @@ export async function noteCopy(
   return copyId;
 }
 
+/** See `DiskEvidence.archiveUse`. A node that stops cleanly closes its archive. */
+export async function findArchiveUse({ config: { backups }, logger }: StartOptions, clusterId: string): Promise<string | undefined> {
+  if (backups.to === '') return undefined;
+  const target = await openTarget(backups, () => backups.s3);
+  const call = { signal: AbortSignal.timeout(TIMING.probeMs) };
+  try {
+    const generation = await readNewestGeneration(target, call);
+    const record = await readOwnerRecord(target, generation?.firstIndex ?? 0, call);
+    return record?.clusterId === clusterId && record.closedAt === undefined ? 'it has not closed it' : undefined;
+  } catch (error) {
+    logger.warn({ err: error }, `${target.location} can't be read`);
+    return "backups.to can't be read; restart this node once it can";
+  } finally {
+    target.close();
+  }
+}
+
 export function describeCopy(rule: DiskRule, { evidence, movedFrom }: DiskSurvey, copyId: string): string {
   const accept = `start this node with cluster.acceptCopy: ${copyId}`;
   const condition = 'Only if every node was copied after it had stopped, and no original ever runs again';
+  if (rule === 'copy-shares-archive')
+    return `the data directory is a copy, and its original may still write to the archive (${evidence.archiveUse ?? ''}). Give this node another backups.to, or none. If the original is gone for good, ${accept}`;
   if (rule === 'rejoin-copied')
     return `the data directory is a copy, and may lack votes and entries of its original: looking for the cluster to rejoin. ${condition}: remove birthmark.json from each copy, or ${accept}`;
   if (rule === 'move-unconfirmed')

@@ -32,7 +32,7 @@ import {
   type DiskPorts,
   type DiskSurvey,
 } from '../decision/disk-survey.js';
-import { adoptCopy, describeCopy, noteCopy } from './copied-data.js';
+import { adoptCopy, describeCopy, findArchiveUse, noteCopy } from './copied-data.js';
 import { DAMAGE_REMEDY, lostRaftState } from './recovery.js';
 import { createControlClient } from '../../rpc/control-client.js';
 import { FEATURES, listPendingMoves } from '../../members/address-book.js';
@@ -135,6 +135,7 @@ async function openTrusted(
       clock: systemClock,
       log: storage && describeLog(storage),
       intact: intact && { isCopy: () => isCopy(dataDir), isUnused: () => isUnusedCluster(intact) },
+      findArchiveUse: (clusterId) => findArchiveUse(options, clusterId),
       hello: (node) => askNode(search, node),
       askForSeat: (raft) => askForSeat(search.control, raft),
       findLeader: (addresses, disk) => findLeader(search, addresses, disk),

@@ -109,11 +109,11 @@ export class ArchiveSurvey {
 
   get evidence(): ArchiveEvidence {
     const { backups, cluster } = this.#host.config;
-    const isRequired = backups.restore === 'always' || this.#ports.momentId !== undefined;
+    const isRequired = this.#isRequired;
     const { end } = this;
     if (this.#failure !== undefined) return { isRequired, content: 'unavailable', fault: this.#failure };
     if (end === undefined) return { isRequired, content: this.#isRead ? 'nothing' : 'unread' };
-    if (!end.hasFullBackup) return { isRequired, content: 'no-full-backup' };
+    if (!this.#isRestorable) return { isRequired, content: 'no-full-backup' };
     const { isSilent, hasShownLife } = this.#signs;
     const takeOver = `${this.#ownerId}@${end.index}`;
     const owner = {
@@ -184,7 +184,7 @@ export class ArchiveSurvey {
 
   /** Resolves with the first index of the new cluster; undefined if a rival was faster. */
   takeOver(clusterId: string, end: ArchiveEnd, source: Source): Promise<Index | undefined> {
-    const own = { clusterId, clusterName: this.#host.config.cluster.name };
+    const own = { clusterId, clusterName: this.#host.config.cluster.name, ...(source.index === 0 && { beganEmpty: true }) };
     return this.#call((call) => takeOverArchive(this.#ports.target, { own, end, source }, call));
   }
 
@@ -194,6 +194,15 @@ export class ArchiveSurvey {
     this.#wasInterrupted = true;
     this.#nextReadMs = this.#host.clock.nowMs() + this.#ports.timing.shipMs;
     Object.assign(this.#signs, { isSilent: false, probedAtMs: undefined });
+  }
+
+  get #isRequired(): boolean {
+    return this.#host.config.backups.restore === 'always' || this.#ports.momentId !== undefined;
+  }
+
+  /** An unused archive restores to an empty state. Its owner may live, like any other. */
+  get #isRestorable(): boolean {
+    return this.end?.hasFullBackup === true || (this.end?.isUnused === true && !this.#isRequired);
   }
 
   get #isOwnerNoted(): boolean {
@@ -232,7 +241,7 @@ export class ArchiveSurvey {
       else if (hasGrown) Object.assign(signs, { hasWritten: true, isSilent: false, probedAtMs: undefined });
       else signs.isSilent ||= startMs - signs.probedAtMs >= timing.probeMs;
     }
-    if (isProbing && signs.probedAtMs === undefined && this.end?.hasFullBackup === true) {
+    if (isProbing && signs.probedAtMs === undefined && this.#isRestorable) {
       await target.put(probe, Buffer.alloc(0), call);
       signs.probedAtMs = clock.nowMs();
       this.#nextReadMs = signs.probedAtMs + timing.shipMs;

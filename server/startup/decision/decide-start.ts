@@ -30,6 +30,8 @@ export const DISK_RULES = [
   ['copy-accepted', 'go on', mayAccept],
   ['copy-elsewhere', 'wait', mayDisplaceOriginal],
   ['rejoin-copied', 'join', (e) => e.isCopy && e.knowsCluster],
+  // The original may have no port, or the same address on another machine.
+  ['copy-shares-archive', 'wait', (e) => e.archiveUse !== undefined],
   // No other node relies on its votes or entries.
   ['adopt-copy', 'go on', (e) => e.isCopy],
   // The leader was elected without this disk, and shuts its original out for good.

@@ -24,6 +24,8 @@ export interface DiskPorts extends Pick<StartOptions, 'config' | 'rejoin' | 'sig
   readonly notes: StartNotes;
   /** Undefined if the directory is damaged. */
   readonly intact: { isCopy(): Promise<boolean>; isUnused(): Promise<boolean> } | undefined;
+  /** See `DiskEvidence.archiveUse`. */
+  readonly findArchiveUse?: (clusterId: string) => Promise<string | undefined>;
   readonly hello: (node: Peer) => Promise<HelloResponse>;
   readonly askForSeat: (raft: string) => Promise<Seat>;
   /** Rejects if no leader answers at these RPC addresses; see `findLeader`. */
@@ -74,6 +76,7 @@ export async function surveyDisk(ports: DiskPorts): Promise<DiskSurvey> {
     isCopy,
     isUnused,
     isAccepted,
+    archiveUse: isCopy && configuration?.members.length === 1 ? await ports.findArchiveUse?.(configuration.clusterId) : undefined,
     isDamaged: intact === undefined,
     knowsCluster: addresses.length > 0 || config.cluster.discovery.dns !== '',
     hasLeader:

@@ -23,6 +23,8 @@ export interface DiskEvidence {
   readonly hasLeader: boolean;
   /** Undefined if the node has the address that its data records. */
   readonly move: Move | undefined;
+  /** For the copy of a single node: why its original may still write to their archive. */
+  readonly archiveUse?: string | undefined;
   /** `cluster.acceptCopy` names this directory. */
   readonly isAccepted: boolean;
 }

@@ -49,6 +49,8 @@ export function createNodeParts(
       isRefusedBy: (member) => isRefusedBy(context, member),
     },
     target,
+    // A cluster that begins with a backup has no log from the first index on.
+    isUnused: () => local.awaitedIndex !== undefined && recovered.log.base === 0,
     events: {
       ...nodeEvents(options, metrics.raftStatus),
       stages: metrics.stages,

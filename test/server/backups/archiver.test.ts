@@ -330,7 +330,7 @@ test('a leader that finds the newest segment damaged writes a full backup', asyn
   t.like((await readCatalog(target)).fullBackups, [{ index: 2 }, { index: 5 }]);
 });
 
-test('another cluster, and a copy of this one, write nothing into its archive', async (t) => {
+test('another cluster, and a copy of this one, write no backups into its archive', async (t) => {
   const { target, log, start } = setUp(t);
   const owner = start(log);
   await whenArchived(owner, log);
@@ -389,7 +389,7 @@ test('a copy that has seen the conflict stays out when its log no longer reaches
     await waitFor('the next attempt', hasDecided, DEADLINE_MS);
     t.is(other.state, 'conflict');
   }
-  t.deepEqual(await listNames(target), names);
+  t.deepEqual(await listNames(target), [...names, 'generations/forked'].sort());
 });
 
 test('a full target is pruned by a lower keep, and then takes segments again', async (t) => {

@@ -41,6 +41,7 @@ const CASES: readonly (readonly [string, Partial<DiskEvidence>, DiskRule])[] = [
   ['a copy of a member', { isCopy: true }, 'rejoin-copied'],
   ['a copy of an unused node with peers', { isCopy: true, isUnused: true }, 'rejoin-copied'],
   ['a copy of a single node', { ...ALONE, isCopy: true }, 'adopt-copy'],
+  ['a copy with an open archive', { ...ALONE, isCopy: true, archiveUse: 'open' }, 'copy-shares-archive'],
   ['a member whose move is confirmed', { move: MOVE }, 'keep'],
   ['an unconfirmed move', { move: DOUBTED }, 'move-unconfirmed'],
   ['an unconfirmed move beside a leader', { move: DOUBTED, hasLeader: true }, 'rejoin-moved'],

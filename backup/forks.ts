@@ -1,0 +1,28 @@
+/**
+ * Of two clusters that run on copies of the same data, only one keeps the archive, and that may be
+ * the copy. No object of it is damaged then, so the other cluster leaves an empty one as a sign.
+ */
+
+import { listGenerations } from './catalog.js';
+import { ArchiveError } from './errors.js';
+import { FORK_NAME } from './names.js';
+import type { Target, TargetCall } from './targets/target.js';
+
+/** The archive has another history of this cluster. */
+export class ForkError extends ArchiveError {
+  constructor(message: string) {
+    super('conflict', message);
+  }
+}
+
+export async function recordFork(target: Target, call: TargetCall): Promise<void> {
+  if (!(await listGenerations(target, call)).isForked) await target.putIfAbsent(FORK_NAME, Buffer.alloc(0), call);
+}
+
+/** Empty if there is no such sign. */
+export async function describeForks(target: Target, call: TargetCall): Promise<string[]> {
+  if (!(await listGenerations(target, call)).isForked) return [];
+  return [
+    `two clusters on copies of the same data have used the archive, and it lacks the writes of the one with the alarm backup-conflict; stop that one or give it another backups.to, and then delete ${FORK_NAME}`,
+  ];
+}
