@@ -20,7 +20,7 @@ import type { StoreHost } from './host.js';
 import type { StoreInternals } from './internals.js';
 import { readLeasePage } from './leases/lease-page.js';
 import { readLease, readLeases } from './leases/leases.js';
-import { readLockPage } from './leases/lock-page.js';
+import { readLockClients, readLockPage } from './leases/lock-page.js';
 import { maintainOlderFormat } from './maintenance/older-formats.js';
 import { pruneHistory } from './maintenance/pruner.js';
 import { purgeDeletes, sweep } from './maintenance/sweeper.js';
@@ -90,6 +90,7 @@ export class NodeStore implements Store, StoreInternals {
     get: (id, probed) => readLease(this.#reader, id, probed),
     all: (isVisible) => readLeases(this.#reader, isVisible),
     page: (query) => readLeasePage(this.#reader, query),
+    lockClients: () => readLockClients(this.#reader),
     lockPage: (query) => readLockPage(this.#reader, query),
   };
 

@@ -174,6 +174,14 @@ export interface LockPageQuery {
   readonly isVisible?: ((keys: KeyRange) => boolean) | undefined;
 }
 
+/** A client of the SDK that holds a lock or a permit, or waits for one. */
+export interface LockClient {
+  readonly key: string;
+  readonly id: string;
+  /** At which it has got the lock, or has last asked for it. */
+  readonly revision: number;
+}
+
 export interface LockPage {
   readonly locks: readonly LockSummary[];
   /** The `after` of the next page; undefined on the last one. */

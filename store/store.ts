@@ -38,6 +38,7 @@ import type {
   LeaseWithKeys,
   ListQuery,
   ListResult,
+  LockClient,
   LockPage,
   LockPageQuery,
   Moment,
@@ -146,6 +147,8 @@ export interface Leases {
   all(isVisible?: (key: string) => boolean): Promise<readonly LeaseInfo[]>;
   page(query: LeasePageQuery): Promise<LeasePage>;
   lockPage(query: LockPageQuery): Promise<LockPage>;
+  /** All waiters, and then the holders that a bounded search finds. */
+  lockClients(): Promise<readonly LockClient[]>;
 }
 
 export interface Quotas {

@@ -76,3 +76,8 @@ export function encodeLockValue(id: string, holder = ''): string {
 export function decodeLockHolder(value: string): string | undefined {
   return LOCK_VALUE.exec(value)?.[1];
 }
+
+/** The id of the client in the value of a lock. */
+export function decodeLockId(value: string): string | undefined {
+  return LOCK_VALUE.test(value) ? value.split(' ')[1] : undefined;
+}

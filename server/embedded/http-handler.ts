@@ -37,7 +37,9 @@ interface FastifyScope {
   all(path: string, route: FastifyRoute): void;
 }
 
-export function createHttpHandler(path: string, connect: () => Duplex) {
+type Connect = (mayWrite: boolean) => Duplex;
+
+export function createHttpHandler(path: string, connect: Connect) {
   if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
     throw new NodeError('config', "handler: give the path under which it is mounted, such as '/admin/store'");
   const base = path.replace(/\/$/, '');
@@ -83,7 +85,7 @@ export function createHttpHandler(path: string, connect: () => Duplex) {
   });
 }
 
-function forward(request: Request, response: ServerResponse, path: string, connect: () => Duplex): void {
+function forward(request: Request, response: ServerResponse, path: string, connect: Connect): void {
   // What a parser has made of a body may differ from it, and would be stored like that.
   if (request.readableDidRead) {
     const remedy =
@@ -96,7 +98,9 @@ function forward(request: Request, response: ServerResponse, path: string, conne
   // The credentials are the application's own.
   const { authorization: _authorization, cookie: _cookie, ...others } = endToEnd(request.headers);
   const headers = { ...others, ...frameBody(request) };
-  const upstream = sendRequest({ method: request.method, path, headers, createConnection: connect });
+  const { method } = request;
+  const createConnection = (): Duplex => connect(method !== 'GET' && method !== 'HEAD');
+  const upstream = sendRequest({ method, path, headers, createConnection });
   upstream.once('response', (answered) => contain(response, 502, () => relay(answered, response)));
   upstream.on('error', () => answer(response, 502, 'the embedded node is not running'));
   response.once('close', () => upstream.destroy());

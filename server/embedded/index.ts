@@ -142,7 +142,7 @@ class RunningNode<V> extends EventEmitter implements EmbeddedNode<V> {
   }
 
   handler(path: string): NodeHandler {
-    return createHttpHandler(path, () => this.#thread.connect()) as NodeHandler;
+    return createHttpHandler(path, (mayWrite) => this.#thread.connect(mayWrite)) as NodeHandler;
   }
 
   /** If the node is ending, waits until its directory is free. */

@@ -15,7 +15,7 @@ export interface ThreadData {
 }
 
 export type ThreadRequest =
-  | { readonly type: 'connect'; readonly port: MessagePort }
+  | { readonly type: 'connect'; readonly port: MessagePort; readonly isRemoteWriter: boolean }
   | { readonly type: 'stop' };
 
 export type ThreadReport =

@@ -72,11 +72,15 @@ export class NodeThread {
     });
   }
 
-  /** A new connection to the node's HTTP API. */
-  connect(): PortSocket {
+  /**
+   * A new connection to the node's HTTP API.
+   *
+   * @param isRemoteWriter its client may take a lock or a claim, and outlive this process
+   */
+  connect(isRemoteWriter = false): PortSocket {
     const { port1, port2 } = new MessageChannel();
     if (this.#isOver) port2.close();
-    else this.#worker.postMessage({ type: 'connect', port: port2 } satisfies ThreadRequest, [port2]);
+    else this.#worker.postMessage({ type: 'connect', port: port2, isRemoteWriter } satisfies ThreadRequest, [port2]);
     return new PortSocket(port1);
   }
 

@@ -7,6 +7,7 @@ import { claimForThread } from '../../persistence/directory/claim.js';
 import { LogOutput } from '../log-output.js';
 import { classifyFailure, describeFailure, NodeRunner } from '../node-runner.js';
 import type { Stopped } from '../assembly/stop-node.js';
+import { LocalClients } from './local-clients.js';
 import type { ThreadData, ThreadReport, ThreadRequest } from './messages.js';
 import type { NodeErrorCode } from './node-error.js';
 import { adaptToRuntime, checkDataDirectory } from './other-runtimes.js';
@@ -61,6 +62,7 @@ export async function main(): Promise<void> {
     });
     checkDataDirectory(config.raft.dataDir);
     await claimForThread(config.raft.dataDir, config.storage.engine);
+    const clients = new LocalClients(config);
     const node = new NodeRunner(config, {
       output,
       fatal,
@@ -69,14 +71,21 @@ export async function main(): Promise<void> {
       embedding: {
         onListening: (next) => (accept = next),
         onWaiting: () => report({ type: 'waiting' }),
-        onReady: () => report({ type: 'ready' }),
+        onReady: (ready) =>
+          void clients
+            .releaseFormer(ready)
+            .catch((err: unknown) => runner?.logger.warn({ err }, 'earlier locks and claims are left to expire'))
+            .then(() => report({ type: 'ready' })),
       },
     });
     runner = node;
     parentPort?.on('message', (request: ThreadRequest) => {
       if (request.type === 'stop') node.stop();
       else if (accept === undefined) request.port.close();
-      else accept(new PortSocket(request.port));
+      else {
+ if (request.isRemoteWriter) clients.admitRemoteWriter();
+ accept(new PortSocket(request.port));
+}
     });
     await node.start(rejoin);
   } catch (error) {

@@ -5,6 +5,8 @@ import type { Logger } from 'pino';
 import type { Config } from '../../configs/config.js';
 import type { Addresses } from '../../membership/change.js';
 import type { Storage } from '../../persistence/storage.js';
+import type { Position } from '../../raft/entry.js';
+import type { Services } from '../assembly/services.js';
 import type { EventLog } from '../observability/event-log.js';
 
 export interface StartOptions {
@@ -48,7 +50,12 @@ export interface Embedding {
   /** The start has done all that needs no other node. May be called several times. */
   readonly onWaiting: () => void;
   /** The node has a leader, and has applied what was committed before its start. */
-  readonly onReady: () => void;
+  readonly onReady: (ready: ReadyNode) => void;
+}
+
+export interface ReadyNode extends Pick<Services, 'node' | 'service'> {
+  /** Where its log ended before this start. */
+  readonly previousEnd: Position;
 }
 
 /** The advertised address of the etcd API; undefined if that is disabled. */

@@ -3,17 +3,17 @@
 import { isUtf8 } from 'node:buffer';
 import { CONTENDERS_MAX } from '../../api/limits.js';
 import { LOCK_WAITERS_MAX, type LockContender, type LockSummary } from '../../api/inspection/locks.js';
-import { HOLDER_LENGTH_MAX, decodeLockHolder } from '../../api/types/locks.js';
+import { HOLDER_LENGTH_MAX, decodeLockHolder, decodeLockId } from '../../api/types/locks.js';
 import { compareKeys } from '../../kv/key-order.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import { timeLeftMs } from '../../kv/keys/deadlines.js';
 import { decodeLease, leaseRow } from '../../kv/keys/leases.js';
 import { decodeHeader, decodeMetadata, inlineValue, isBlob } from '../../kv/keys/records.js';
-import { decodeWaiters, waitersRow } from '../../kv/keys/waiters.js';
+import { WAITERS_ROWS, decodeWaiters, keyOfWaitersRow, waitersRow } from '../../kv/keys/waiters.js';
 import { keyOrderOf } from '../../kv/state-format.js';
 import { readTimes } from '../history/key-history.js';
 import { readExtent } from '../history/past-reads.js';
-import type { LockId, LockPageQuery, LockPage } from '../queries.js';
+import type { LockClient, LockId, LockPageQuery, LockPage } from '../queries.js';
 import type { Reader } from '../reads/reader.js';
 import type { StateReads, ReadInternals } from '../reads/state-reads.js';
 import { findSdkHolder, searchLocks } from './lock-search.js';
@@ -49,6 +49,22 @@ export async function readLockPage(
     }
   }
   return { locks: await addTimes(state, locks), next: undefined, isComplete };
+}
+
+export async function readLockClients({ state, store }: Reader): Promise<LockClient[]> {
+  const clients: LockClient[] = [];
+  const add = (key: string, value: Buffer, revision: number): void => {
+    const id = decodeLockId(value.toString());
+    if (id !== undefined) clients.push({ key, id, revision });
+  };
+  for (const [row, record] of await state.all(WAITERS_ROWS))
+    for (const { value, revision } of decodeWaiters(record, 0)) add(keyOfWaitersRow(row), value, revision);
+  const order = keyOrderOf(store.stateFormat);
+  for (const key of (await searchLocks(state, order, '')).sdk) {
+    const [record] = await state.get([order.keyRow(key)]);
+    if (record !== undefined) add(key, inlineValue(record), decodeMetadata(record).created.revision);
+  }
+  return clients;
 }
 
 /** Adds when the key of each holder was created. */

@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
 import type { Target } from '../../../backup/targets/target.js';
 import type { Config } from '../../../configs/config.js';
+import { lastPositionOf } from '../../../persistence/log/log-shape.js';
 import { isEmptyState } from '../../../store/snapshots.js';
 import { followUsers, loadUsers } from '../../../store/users.js';
 import { systemClock } from '../../common/clock.js';
@@ -137,7 +138,7 @@ function serve(context: NodeContext, services: Services): void {
     return warnings.filter((warning) => warning !== undefined);
   });
   void handleWrongCluster(context, node);
-  void catchUp(services, options).then(() => removeOldStates(context));
+  void catchUp(services, context).then(() => removeOldStates(context));
 }
 
 const CERTIFICATE_CHECK_INTERVAL_MS = 24 * 60 * 60 * 1000;
@@ -169,8 +170,8 @@ const CATCH_UP_RETRY_MS = 100;
 
 /** The node is ready when it has applied everything that was committed before this moment. */
 async function catchUp(
-  { node, readIndexes, report }: Services,
-  { logger, embedding }: StartOptions,
+  { node, service, readIndexes, report }: Services,
+  { options: { logger, embedding }, data }: NodeContext,
 ): Promise<void> {
   while (!node.isStopped) {
     try {
@@ -178,7 +179,7 @@ async function catchUp(
       if (!(await node.whenApplied(index, CATCH_UP_MS))) continue;
       report.hasCaughtUp = true;
       logger.info({ index, keys: node.keyCount }, 'ready');
-      embedding?.onReady();
+      embedding?.onReady({ node, service, previousEnd: lastPositionOf(data.storage.log.recovered) });
       return;
     } catch (error) {
       logger.debug({ err: error }, 'not caught up yet');
