@@ -16,7 +16,8 @@ export class ForkError extends ArchiveError {
 }
 
 export async function recordFork(target: Target, call: TargetCall): Promise<void> {
-  if (!(await listGenerations(target, call)).isForked) await target.putIfAbsent(FORK_NAME, Buffer.alloc(0), call);
+  if (!(await listGenerations(target, call)).isForked)
+    await target.putIfAbsent(FORK_NAME, Buffer.alloc(0), call);
 }
 
 /** Empty if there is no such sign. */

@@ -123,7 +123,13 @@ const defaults = {
     apiServer: '',
     serviceAccountDir: '/var/run/secrets/kubernetes.io/serviceaccount',
   },
-  recovery: { requestedAt: '', forceNewCluster: '', rejoin: [] as readonly string[], restoreAt: '', skipFailedEntry: false },
+  recovery: {
+    requestedAt: '',
+    forceNewCluster: '',
+    rejoin: [] as readonly string[],
+    restoreAt: '',
+    skipFailedEntry: false,
+  },
 };
 
 /** Settings with a fixed default. The others are derived (`resolve.ts`), or have none. */

@@ -22,7 +22,9 @@ export class EntryError extends Error {
 /** The large entry of which the state has only a part, if any. */
 export function findUnfinishedEntry(state: GatedState): Promise<Index | undefined> {
   return new Promise((resolve) =>
-    state.gate.bypass.getMany([REMAINDER_ROW], ([record]) => resolve(record && decodeRemainder(record).revision)),
+    state.gate.bypass.getMany([REMAINDER_ROW], ([record]) =>
+      resolve(record && decodeRemainder(record).revision),
+    ),
   );
 }
 

@@ -108,7 +108,13 @@ async function planReplay(access: ArchiveAccess, catalog: Catalog, goal: Goal): 
     .filter((full) => full.index <= Math.min(index, goal.baseIndexMax ?? index))
     .reverse();
   if (base !== undefined)
-    return { ...found, skipped: goal.skipped, index, bases: [base, ...older], isNewest: index === newest.index };
+    return {
+      ...found,
+      skipped: goal.skipped,
+      index,
+      bases: [base, ...older],
+      isNewest: index === newest.index,
+    };
   const oldest = formatMoment(fullBackups[0] ?? newest);
   throw new Error(`the oldest moment that can be restored from ${location} is ${oldest}`);
 }
@@ -133,12 +139,7 @@ async function followPlan(
     await state.apply([rest]);
     await apply(entries.slice(at + 1));
   };
-  const { moment, obstacle = plan.obstacle } = await applyLog(
-    access,
-    { base, header },
-    plan.index,
-    apply,
-  );
+  const { moment, obstacle = plan.obstacle } = await applyLog(access, { base, header }, plan.index, apply);
   if (obstacle !== undefined) {
     const next = fullBackups.find((full) => full.index > plan.index);
     const later = next === undefined ? '' : `; the next one after it is ${formatMoment(next)}`;
@@ -168,7 +169,9 @@ function describeLosses(entry: Entry, rest: Entry): string[] {
   const describe = ({ type, data }: Entry): string[] =>
     type === 'command' ? commandsOf(data).map((one) => `${one.op} ${JSON.stringify(keysOf(one))}`) : [];
   const kept = new Set(describe(rest));
-  return describe(entry).flatMap((one) => (kept.has(one) ? [] : `left out of revision ${entry.index}: ${one}`));
+  return describe(entry).flatMap((one) =>
+    kept.has(one) ? [] : `left out of revision ${entry.index}: ${one}`,
+  );
 }
 
 async function loadBase(access: ArchiveAccess, bases: readonly FullBackup[], state: ScratchState) {

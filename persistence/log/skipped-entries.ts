@@ -44,6 +44,7 @@ export function withSkips(store: LogStore, skipped: readonly Position[]): LogSto
   if (skipped.length === 0) return store;
   return {
     ...store,
-    read: (from, to, bytesMax, done) => store.read(from, to, bytesMax, (read) => done(skipEntries(read, skipped))),
+    read: (from, to, bytesMax, done) =>
+      store.read(from, to, bytesMax, (read) => done(skipEntries(read, skipped))),
   };
 }

@@ -19,7 +19,11 @@ import { errorCode, jsonOf, replaceFileSync, syncDirectory } from '../files.js';
 const MARKER_FILE = 'state.unusable';
 
 const markerSchema = z.union([
-  z.object({ kind: z.enum(['damaged', 'diverged', 'disputed']), what: z.string(), index: z.int().optional() }),
+  z.object({
+    kind: z.enum(['damaged', 'diverged', 'disputed']),
+    what: z.string(),
+    index: z.int().optional(),
+  }),
   z.object({ kind: z.literal('suspect'), what: z.string(), index: z.int() }),
 ]);
 export type StateMarker = z.infer<typeof markerSchema>;

@@ -200,9 +200,7 @@ export class LogShipper {
 
   #conflict({ name }: FullBackup | SegmentObject, how: string): ArchiveError {
     const cause = 'a cluster that runs on a copy of the same data has written it';
-    return new ForkError(
-      `${name} in ${this.#parts.target.location} ${how} of this cluster: ${cause}`,
-    );
+    return new ForkError(`${name} in ${this.#parts.target.location} ${how} of this cluster: ${cause}`);
   }
 }
 

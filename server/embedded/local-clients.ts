@@ -60,12 +60,15 @@ export class LocalClients {
     if (this.#hasPorts) return;
     const { store } = node;
     const stored = fileSchema.safeParse(jsonOf((await ifExists(readFile(this.#file, 'utf8'))) ?? '')).data;
-    const former = stored?.run?.term === previousEnd.term && hasEnded(stored.run.pid) ? stored.run : undefined;
-    const isFormer: IsFormer = (revision) => revision > (former?.since ?? Infinity) && revision <= previousEnd.index;
+    const former =
+      stored?.run?.term === previousEnd.term && hasEnded(stored.run.pid) ? stored.run : undefined;
+    const isFormer: IsFormer = (revision) =>
+      revision > (former?.since ?? Infinity) && revision <= previousEnd.index;
     const { commands, releases } = await planReleases(store, isFormer, stored?.releases ?? []);
     const inherited: string[] = [];
     for (const { key, id, revision } of await store.leases.lockClients())
-      if (isFormer(revision) && former?.inherited.includes(id) === false) commands.push({ op: 'unlock', key, id });
+      if (isFormer(revision) && former?.inherited.includes(id) === false)
+        commands.push({ op: 'unlock', key, id });
       else inherited.push(id);
     const run = { pid: process.pid, term: node.state.term, since: node.appliedIndex, inherited };
     this.#write(this.#hasRemoteWriter ? { releases } : { run, releases });
@@ -120,7 +123,7 @@ async function planReleases(store: Store, isFormer: IsFormer, earlier: Content['
 }
 
 async function* listActiveJobs({ queues }: Store) {
-  for (let last: string | undefined, hasMore = true; hasMore; ) {
+  for (let last: string | undefined, hasMore = true; hasMore;) {
     const page = await queues.page({ prefix: '', limit: PAGE_LIMIT, after: last });
     for (const { key } of page.queues.filter(({ active }) => active > 0)) {
       let after: string | undefined;

@@ -80,7 +80,10 @@ export class NodeThread {
   connect(isRemoteWriter = false): PortSocket {
     const { port1, port2 } = new MessageChannel();
     if (this.#isOver) port2.close();
-    else this.#worker.postMessage({ type: 'connect', port: port2, isRemoteWriter } satisfies ThreadRequest, [port2]);
+    else
+      this.#worker.postMessage({ type: 'connect', port: port2, isRemoteWriter } satisfies ThreadRequest, [
+        port2,
+      ]);
     return new PortSocket(port1);
   }
 

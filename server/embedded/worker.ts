@@ -74,7 +74,9 @@ export async function main(): Promise<void> {
         onReady: (ready) =>
           void clients
             .releaseFormer(ready)
-            .catch((err: unknown) => runner?.logger.warn({ err }, 'earlier locks and claims are left to expire'))
+            .catch((err: unknown) =>
+              runner?.logger.warn({ err }, 'earlier locks and claims are left to expire'),
+            )
             .then(() => report({ type: 'ready' })),
       },
     });
@@ -83,9 +85,9 @@ export async function main(): Promise<void> {
       if (request.type === 'stop') node.stop();
       else if (accept === undefined) request.port.close();
       else {
- if (request.isRemoteWriter) clients.admitRemoteWriter();
- accept(new PortSocket(request.port));
-}
+        if (request.isRemoteWriter) clients.admitRemoteWriter();
+        accept(new PortSocket(request.port));
+      }
     });
     await node.start(rejoin);
   } catch (error) {

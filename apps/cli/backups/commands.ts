@@ -23,7 +23,8 @@ const FROM = ['--from <target>', 'the backups.to of the cluster: a directory or 
 const PREFIX_FLAGS = ['onlyMissing', 'queues', 'dryRun', 'yes'];
 const ARCHIVE_FLAGS = [
   'at',
-  'revision', 'skipEntry',
+  'revision',
+  'skipEntry',
   'prefix',
   's3Endpoint',
   's3Region',

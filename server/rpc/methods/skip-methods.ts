@@ -18,6 +18,10 @@ const schema = SKIPS.extend({
   blockedAt: POSITION.optional(),
   /** Why that entry must not be skipped. */
   objection: z.string().optional(),
+  /** The end of its log. */
+  last: POSITION.optional(),
+  /** It runs as a voter, and so can be elected. */
+  mayLead: z.boolean().optional(),
   /** It leads, and has applied all entries of earlier leaders. */
   isServing: z.boolean().optional(),
 });
@@ -29,6 +33,9 @@ export function skipMethods(roster: Roster, report: () => SkipReport | undefined
 }
 
 /** Undefined if the member does not answer, or has a release before 0.6.0. */
-export async function askAboutSkip(control: Pick<ControlClient, 'call'>, id: string): Promise<SkipReport | undefined> {
+export async function askAboutSkip(
+  control: Pick<ControlClient, 'call'>,
+  id: string,
+): Promise<SkipReport | undefined> {
   return schema.safeParse(await control.call(id, METHOD, {}, TIMEOUT_MS).catch(() => undefined)).data;
 }

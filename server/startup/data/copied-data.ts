@@ -1,6 +1,7 @@
 /** `cluster.acceptCopy`: how an operator lets a copied data directory go on as the original. */
 
 import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { readOwnerRecord } from '../../../backup/owner-record.js';
 import { readNewestGeneration } from '../../../backup/ownership.js';
 import { openTarget } from '../../../backup/targets/open-target.js';
@@ -29,15 +30,22 @@ export async function noteCopy(
 }
 
 /** See `DiskEvidence.archiveUse`. A node that stops cleanly closes its archive. */
-export async function findArchiveUse({ config: { backups }, logger }: StartOptions, clusterId: string): Promise<string | undefined> {
+export async function findArchiveUse(
+  { config: { backups }, logger }: StartOptions,
+  clusterId: string,
+): Promise<string | undefined> {
   if (backups.to === '') return undefined;
   const target = await openTarget(backups, () => backups.s3);
   const call = { signal: AbortSignal.timeout(TIMING.probeMs) };
   try {
     const generation = await readNewestGeneration(target, call);
     const record = await readOwnerRecord(target, generation?.firstIndex ?? 0, call);
-    return record?.clusterId === clusterId && record.closedAt === undefined ? 'it has not closed it' : undefined;
+    return record?.clusterId === clusterId && record.closedAt === undefined
+      ? 'it has not closed it'
+      : undefined;
   } catch (error) {
+    // The node creates a new directory by itself.
+    if (target.canBeUnmounted && !existsSync(target.location)) return undefined;
     logger.warn({ err: error }, `${target.location} can't be read`);
     return "backups.to can't be read; restart this node once it can";
   } finally {

@@ -170,6 +170,9 @@ async function openTrusted(
   }
   const reason = REJOIN_REASONS[rule] ?? describeCopy(rule, survey, await noteCopy(config, survey, notes));
   logger.warn({ dataDir, ...(fault && { why: fault.message }) }, reason);
+  // Without a port or a logger, nobody would learn why it waits.
+  if (rule === 'copy-shares-archive' && options.embedding !== undefined)
+    throw new StorageError('unusable', reason);
   options.embedding?.onWaiting();
   if (action === 'wait') return waitForOperator(options, credentials, reason);
   const hasMoved = rule === 'rejoin-moved';

@@ -184,7 +184,11 @@ export class ArchiveSurvey {
 
   /** Resolves with the first index of the new cluster; undefined if a rival was faster. */
   takeOver(clusterId: string, end: ArchiveEnd, source: Source): Promise<Index | undefined> {
-    const own = { clusterId, clusterName: this.#host.config.cluster.name, ...(source.index === 0 && { beganEmpty: true }) };
+    const own = {
+      clusterId,
+      clusterName: this.#host.config.cluster.name,
+      ...(source.index === 0 && { beganEmpty: true }),
+    };
     return this.#call((call) => takeOverArchive(this.#ports.target, { own, end, source }, call));
   }
 

@@ -76,7 +76,10 @@ export async function surveyDisk(ports: DiskPorts): Promise<DiskSurvey> {
     isCopy,
     isUnused,
     isAccepted,
-    archiveUse: isCopy && configuration?.members.length === 1 ? await ports.findArchiveUse?.(configuration.clusterId) : undefined,
+    archiveUse:
+      isCopy && configuration?.members.length === 1
+        ? await ports.findArchiveUse?.(configuration.clusterId)
+        : undefined,
     isDamaged: intact === undefined,
     knowsCluster: addresses.length > 0 || config.cluster.discovery.dns !== '',
     hasLeader:

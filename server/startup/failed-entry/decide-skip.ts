@@ -8,13 +8,14 @@
  */
 
 import type { NodeId } from '../../../membership/configuration.js';
+import { endsBefore } from '../../../persistence/watermark.js';
 import { isSamePosition, type Position } from '../../../raft/entry.js';
 import type { SkipReport } from '../../rpc/methods/skip-methods.js';
 
 export type SkipStep =
   | { readonly action: 'go on' }
   | { readonly action: 'wait'; readonly why: string }
-  | { readonly action: 'try' | 'prepare' | 'skip'; readonly entry: Position };
+  | { readonly action: 'try' | 'prepare' | 'skip' | 'fetch'; readonly entry: Position };
 
 /** Has every other member; undefined for one that does not answer. */
 type Reports = ReadonlyMap<NodeId, SkipReport | undefined>;
@@ -30,14 +31,22 @@ export function decideSkip(own: SkipReport, others: Reports): SkipStep {
   );
   const objection =
     holders.length > 0
-      ? `it was applied by ${holders.join(', ')}; use --force-new-cluster on the node that has applied most, and --rejoin on the others`
+      ? `it was applied by ${holders.join(', ')}; if this wait lasts, use --force-new-cluster on the node that has applied most, and --rejoin on the others`
       : [own, ...reports].find((report) => report?.objection !== undefined)?.objection;
   // A member that has applied the entry never prepares, so nobody skips it.
   if (holders.length > 0 && own.prepared !== undefined) return { action: 'go on' };
-  if (objection !== undefined) return { action: 'wait', why: `the entry ${entry.index} is not skipped: ${objection}` };
+  if (reports.some((report) => canSendState(report, own, entry))) return { action: 'fetch', entry };
+  if (objection !== undefined)
+    return { action: 'wait', why: `the entry ${entry.index} is not skipped: ${objection}` };
   return own.prepared === undefined
     ? (awaitAll(others, (one) => isEntry(one.prepared ?? one.blockedAt)) ?? { action: 'prepare', entry })
     : (awaitAll(others, (one) => isEntry(one.prepared)) ?? { action: 'skip', entry });
+}
+
+/** A node without a state can't lead, so it drops its own only for a member that gets its vote. */
+function canSendState(other: SkipReport | undefined, own: SkipReport, entry: Position): boolean {
+  if (other?.mayLead !== true || other.last === undefined || own.last === undefined) return false;
+  return other.applied >= entry.index && !endsBefore(other.last, own.last);
 }
 
 /** A follower may never have learned that the entry was committed. */

@@ -32,13 +32,18 @@ export class EntryTrial {
     const { seed } = this.#recovered;
     const { applied } = this.#applier;
     const hardState = { ...seed.hardState, commit: Math.max(seed.hardState.commit, applied.index) };
-    return { ...this.#recovered, applied, seed: { ...seed, hardState, log: { ...seed.log, applied: applied.index } } };
+    return {
+      ...this.#recovered,
+      applied,
+      seed: { ...seed, hardState, log: { ...seed.log, applied: applied.index } },
+    };
   }
 
   /** @param entry committed on another member, and so is all before it in a log that has it */
   tryEntry(entry: Position): Promise<Outcome> {
     const { log } = this.#recovered.seed;
-    if (termAt(log, entry.index) === entry.term && log.applied >= log.base.index) return this.applyTo(entry.index);
+    if (termAt(log, entry.index) === entry.term && log.applied >= log.base.index)
+      return this.applyTo(entry.index);
     return Promise.resolve({ applied: this.#applier.applied.index, blockedAt: entry });
   }
 
@@ -48,7 +53,8 @@ export class EntryTrial {
     const applier = this.#applier;
     try {
       await applier.open();
-      for await (const entries of this.#read(applier.applied.index + 1, lastIndex)) await applier.apply(entries);
+      for await (const entries of this.#read(applier.applied.index + 1, lastIndex))
+        await applier.apply(entries);
     } catch (error) {
       if (!(error instanceof EntryError)) throw error;
       options.logger.error({ err: error }, error.message);
@@ -81,10 +87,12 @@ export class EntryTrial {
   async *#read(from: Index, to: Index): AsyncGenerator<readonly Entry[]> {
     const { base, lastIndex } = this.#recovered.seed.log;
     const last = Math.min(to, lastIndex);
-    for (let next = from; next > base.index && next <= last; ) {
+    for (let next = from; next > base.index && next <= last;) {
       this.#context.options.signal.throwIfAborted();
       const first = next;
-      const entries = await new Promise<readonly Entry[]>((done) => this.#logStore.read(first, last, READ_BYTES, done));
+      const entries = await new Promise<readonly Entry[]>((done) =>
+        this.#logStore.read(first, last, READ_BYTES, done),
+      );
       next += entries.length;
       yield entries;
     }

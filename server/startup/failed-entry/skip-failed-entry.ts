@@ -1,8 +1,14 @@
 /** `--skip-failed-entry`: carries out what `decideSkip` says, before the node joins consensus. */
 
+import { voters } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
+import { lastPositionOf, termAt } from '../../../persistence/log/log-shape.js';
 import { readSkips, skipEntries, withSkips, writeSkips } from '../../../persistence/log/skipped-entries.js';
-import { readStateMarker, removeStateMarker, writeStateMarker } from '../../../persistence/state/state-marker.js';
+import {
+  readStateMarker,
+  removeStateMarker,
+  writeStateMarker,
+} from '../../../persistence/state/state-marker.js';
 import type { Position } from '../../../raft/entry.js';
 import { findUnfinishedEntry } from '../../../store/offline-applier.js';
 import { sleep } from '../../common/clock.js';
@@ -19,16 +25,17 @@ const ROUND_MS = 200;
 /**
  * Resolves with what the node starts from, without the entries that were skipped, now or earlier.
  *
- * @throws StorageError `recoverable` if the state has a part of the skipped entry
+ * @throws StorageError `recoverable` if the next start must replace the state
  */
 export async function skipFailedEntry(context: NodeContext, found: Recovered): Promise<Recovered> {
   const { options, local, data } = context;
   const { config } = options;
   const skips = await readSkips(config.raft.dataDir);
   const isRequested =
-    options.skipFailedEntry === true || (config.recovery.skipFailedEntry && isRecoveryDue(config, Date.now()));
+    options.skipFailedEntry === true ||
+    (config.recovery.skipFailedEntry && isRecoveryDue(config, Date.now()));
   let recovered = found;
-  local.skips = { ...skips, hasTried: false, applied: 0 };
+  local.skips = { ...skips, hasTried: false, applied: 0, last: lastPositionOf(found.seed.log) };
   if (isRequested || skips.prepared !== undefined) {
     const trial = new EntryTrial(context, found, withSkips(data.storage.log.store, skips.skipped));
     const stoppedAt = readStateMarker(config.raft.dataDir)?.index ?? 0;
@@ -47,7 +54,15 @@ export function reportSkips({ local: { skips, running } }: NodeContext): SkipRep
   if (skips === undefined || running === undefined) return skips;
   const { node } = running;
   const isServing = node.isLeader() && node.store.applied.term === node.state.term;
-  return { ...skips, applied: node.appliedIndex, isServing };
+  const { id, log } = node.state;
+  const last = { index: log.lastIndex, term: log.lastTerm };
+  return {
+    ...skips,
+    applied: node.appliedIndex,
+    last,
+    mayLead: voters(node.configuration).includes(id),
+    isServing,
+  };
 }
 
 async function agree(context: NodeContext, trial: EntryTrial, first: SkipReport): Promise<SkipReport> {
@@ -55,7 +70,7 @@ async function agree(context: NodeContext, trial: EntryTrial, first: SkipReport)
   const { dataDir, nodeID } = options.config.raft;
   const others = (local.initialConfiguration?.members ?? []).filter(({ id }) => id !== nodeID);
   const report = createWaitReporter(context);
-  for (let own = first; ; ) {
+  for (let own = first; ;) {
     local.skips = own;
     const answers = others.map(async ({ id }) => [id, await askAboutSkip(control, id)] as const);
     const step = decideSkip(own, new Map(await Promise.all(answers)));
@@ -70,6 +85,10 @@ async function agree(context: NodeContext, trial: EntryTrial, first: SkipReport)
         break;
       case 'skip':
         return recordSkip(context, settled, step.entry);
+      case 'fetch':
+        // Without the entry, this node has not failed at it.
+        if (termAt(trial.recovered.seed.log, step.entry.index) !== step.entry.term) return settled;
+        throw dropState(dataDir, step.entry);
       case 'go on':
         if (own.prepared !== undefined) await writeSkips(dataDir, settled);
         options.logger.warn('no entry is skipped, since none fails on every member');
@@ -82,7 +101,17 @@ async function agree(context: NodeContext, trial: EntryTrial, first: SkipReport)
   }
 }
 
-async function recordSkip({ options, data }: NodeContext, own: SkipReport, entry: Position): Promise<SkipReport> {
+function dropState(dataDir: string, { index }: Position): StorageError {
+  const what = `the entry ${index} is not skipped, since another member has applied it`;
+  writeStateMarker(dataDir, { kind: 'diverged', what, index });
+  return new StorageError('recoverable', `${what}; start this node again, and it gets that member's state`);
+}
+
+async function recordSkip(
+  { options, data }: NodeContext,
+  own: SkipReport,
+  entry: Position,
+): Promise<SkipReport> {
   const { dataDir } = options.config.raft;
   const what = `the state has a part of the skipped entry ${entry.index}`;
   const isUnfinished = (await findUnfinishedEntry(data.storage.state)) === entry.index;

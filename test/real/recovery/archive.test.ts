@@ -15,7 +15,8 @@ const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as ty
 
 async function start(t: ExecutionContext, dataDir: string, settings: Omit<Embedded.NodeSettings, 'raft'>) {
   const lines: string[] = [];
-  const log = ({ why }: Record<string, unknown>, message: string): void => void lines.push(`${message} ${String(why)}`);
+  const log = ({ why }: Record<string, unknown>, message: string): void =>
+    void lines.push(`${message} ${String(why)}`);
   const logger = { debug: log, info: log, warn: log, error: log };
   const node = await startNode({ raft: { nodeID: 'a', dataDir }, ...settings }, { logger });
   t.teardown(() => node.stop());
@@ -34,17 +35,19 @@ async function setUp(t: ExecutionContext) {
   const original = await start(t, from, { backups });
   await original.kv.set('colour', 'blue');
   const verify = () =>
-    spawnSync(process.execPath, [path.join(ROOT, 'bin/kv.js'), 'backups', 'verify', '--from', backups.to], { encoding: 'utf8' });
+    spawnSync(process.execPath, [path.join(ROOT, 'bin/kv.js'), 'backups', 'verify', '--from', backups.to], {
+      encoding: 'utf8',
+    });
   return { original, backups, from, to, verify, copy: () => cpSync(from, to, { recursive: true }) };
 }
 
 test('the copy of a running node leaves it the archive, until an operator accepts the copy', async (t) => {
   const { original, backups, to, copy } = await setUp(t);
   copy();
-  const waiting = await start(t, to, { backups });
-  const reason = await waiting.logged(/is a copy/);
-  t.regex(reason, /its original may still write to the archive/);
-  await waiting.stop();
+  const { message: reason } = await t.throwsAsync(start(t, to, { backups }), {
+    code: 'data-directory',
+    message: /its original may still write to the archive/,
+  });
   for (let at = 0; at < 20; at += 1) await original.kv.set(`key${at}`, 'x');
 
   const other = { to: createFolder(t) };

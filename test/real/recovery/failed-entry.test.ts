@@ -6,6 +6,8 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { KVClient } from 'quorumkv';
+import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
+import { PENDING_RANGES_MAX } from '../../../kv/large-entries/pending-deletes.js';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { temporaryTarget } from '../../backup/archive.js';
 import { startCluster, type Cluster } from '../../integration/cluster.js';
@@ -32,16 +34,25 @@ async function setUp(t: ExecutionContext, nodes: number, env: (id: string) => Re
   return { cluster, kv, restore };
 }
 
-async function sendPoison(cluster: Cluster, to: string): Promise<void> {
-  await fetch(`${cluster.url(to)}/txn`, {
+async function sendPoison(
+  cluster: Cluster,
+  to: string,
+  ops: object[] = [{ op: 'set', key: 'poison', value: 'x' }],
+): Promise<void> {
+  const answer = await fetch(`${cluster.url(to)}/txn`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ ops: [{ op: 'set', key: 'poison', value: 'x' }] }),
+    body: JSON.stringify({ ops }),
   }).catch(() => undefined);
+  if (answer?.status === 400) throw new Error(await answer.text());
 }
 
 function logged(cluster: Cluster, id: string, text: string): Promise<unknown> {
-  return cluster.waitFor(`${id} logs "${text}"`, () => cluster.logs(id).some((line) => line.includes(text)), 60_000);
+  return cluster.waitFor(
+    `${id} logs "${text}"`,
+    () => cluster.logs(id).some((line) => line.includes(text)),
+    60_000,
+  );
 }
 
 async function findKeys(cluster: Cluster, id: string): Promise<string[]> {
@@ -52,7 +63,7 @@ async function findKeys(cluster: Cluster, id: string): Promise<string[]> {
 }
 
 test.serial('all members skip the entry, and so do replays, new members and restores', async (t) => {
-  let env = {...BUG};
+  let env = { ...BUG };
   const { cluster, kv, restore } = await setUp(t, 3, () => env);
   const leader = await cluster.leader();
   await sendPoison(cluster, leader);
@@ -69,7 +80,10 @@ test.serial('all members skip the entry, and so do replays, new members and rest
 
   // A release without the bug would apply the entry, if it got it.
   env = { NODE_OPTIONS: '' };
-  for (const [id, lost] of [[second, 'state'], [third, '.']] as const) {
+  for (const [id, lost] of [
+    [second, 'state'],
+    [third, '.'],
+  ] as const) {
     await cluster.stop(id);
     rmSync(path.join(cluster.dataDir(id), lost), { recursive: true });
     await cluster.restart(id);
@@ -81,17 +95,15 @@ test.serial('all members skip the entry, and so do replays, new members and rest
 });
 
 test.serial('an entry that one member has applied is not skipped, and its write survives', async (t) => {
-  const { cluster } = await setUp(t, 2, (id) => (id === 'n1' ? {} : BUG));
+  const { cluster, kv } = await setUp(t, 2, (id) => (id === 'n1' ? {} : BUG));
+  if ((await cluster.leader()) !== 'n1') await kv.cluster.transferLeadership('n1');
   await sendPoison(cluster, 'n1');
   t.is(await cluster.exitCode('n2'), 70);
   await cluster.kill9('n1');
   for (const id of cluster.ids) cluster.start(id, SKIP);
-  await logged(cluster, 'n2', 'it was applied by n1');
-  for (const id of cluster.ids) await cluster.kill9(id);
-  cluster.start('n1', ['--force-new-cluster']);
-  t.is(await cluster.exitCode('n1'), 0);
-  await cluster.restart('n1');
-  cluster.start('n2', ['--rejoin']);
+  t.is(await cluster.exitCode('n2'), 3);
+  await logged(cluster, 'n2', 'another member has applied it');
+  cluster.start('n2', SKIP);
   await cluster.ready();
   for (const id of cluster.ids) t.deepEqual(await findKeys(cluster, id), ['before', 'poison'], id);
 });
@@ -99,15 +111,21 @@ test.serial('an entry that one member has applied is not skipped, and its write 
 test.serial('the written part of a large entry is undone', async (t) => {
   let env: Record<string, string> = { ...BUG, PLANTED_IN: 'applyContinuation' };
   const { cluster, kv } = await setUp(t, 1, () => env);
-  const lease = await kv.leases.grant(3_600_000);
-  const keys = [...Array.from({ length: 12_000 }, (_, at) => `key${at}`), 'poison'];
-  for (let at = 0; at < keys.length; at += 500)
-    await Promise.all(keys.slice(at, at + 500).map((key) => kv.set(key, 'x', { lease })));
-  const giveUp = new AbortController();
-  const revoked = t.throwsAsync(kv.leases.revoke(lease, { signal: giveUp.signal }), { any: true });
+  const keys = [
+    ...Array.from({ length: FIRST_BATCH_KEYS_MAX + PENDING_RANGES_MAX }, (_, at) =>
+      at < FIRST_BATCH_KEYS_MAX ? `first/${at}` : `range${at}`,
+    ),
+    'poison',
+  ];
+  await Promise.all(keys.map((key) => kv.set(key, 'x')));
+  // With so many ranges, the entry deletes their keys in continuations.
+  const prefixes = ['first/', ...keys.slice(FIRST_BATCH_KEYS_MAX)];
+  await sendPoison(
+    cluster,
+    'n1',
+    prefixes.map((prefix) => ({ op: 'delete', prefix })),
+  );
   t.is(await cluster.exitCode('n1'), 70);
-  giveUp.abort();
-  await revoked;
   env = { ...env, KV_RECOVERY_SKIP_FAILED_ENTRY: 'true', KV_RECOVERY_REQUESTED_AT: new Date().toISOString() };
   cluster.start('n1');
   t.is(await cluster.exitCode('n1'), 3);
@@ -134,7 +152,7 @@ test.serial('an acknowledged entry is not skipped, and a restore loses only its 
   t.is(await cluster.stop('n1'), 0);
 
   await t.throwsAsync(restore(), { message: new RegExp(`a planted bug.*--skip-entry ${revision}"`) });
-  t.regex((await restore('--skip-entry', String(revision))).stderr, /left out of .*: set \["poison"\]/);
+  t.regex((await restore('--skip-entry', revision)).stderr, /left out of .*: set \["poison"\]/);
   await cluster.restart('n1');
   t.deepEqual(await findKeys(cluster, 'n1'), ['before', 'after']);
   for (const key of ['left', 'right']) t.is((await cluster.http.get(cluster.url('n1'), key)).status, 200);
@@ -143,10 +161,10 @@ test.serial('an acknowledged entry is not skipped, and a restore loses only its 
 test.serial('a node that has diverged gets the state of the leader, and replays nothing', async (t) => {
   let env = {};
   const { cluster, kv } = await setUp(t, 3, () => env);
-  const { revision: index } = await kv.set('poison', 'x');
+  const { revision } = await kv.set('poison', 'x');
   await cluster.caughtUp();
   await cluster.stop('n3');
-  const marker = { kind: 'diverged', what: 'it differs', index };
+  const marker = { kind: 'diverged', what: 'it differs', index: Number(revision) };
   writeFileSync(path.join(cluster.dataDir('n3'), 'state.unusable'), JSON.stringify(marker));
   env = BUG;
   await cluster.restart('n3');

@@ -15,7 +15,9 @@ const FREE = { locks: 0, state: 'waiting', attempt: 0 };
 const TAKEN = { locks: 3, state: 'active', attempt: 1 };
 
 async function run(dataDir: string, way: 'local' | 'handler' | 'port'): Promise<unknown> {
-  const child = spawn(process.execPath, [APPLICATION, dataDir, way], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [APPLICATION, dataDir, way], {
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const [found] = await Promise.all([json(child.stdout), once(child, 'close')]);
   return found;
 }
@@ -36,7 +38,10 @@ test('so does a client of a port that the node has had in between', async (t) =>
   const dataDir = temporaryTarget(t).location;
   const program = `const { startNode } = await import('quorumkv/node');
     await (await startNode(${JSON.stringify({ raft: { nodeID: 'a', dataDir } })})).stop();`;
-  t.deepEqual(await once(spawn(process.execPath, ['--input-type=module', '-e', program]), 'close'), [0, null]);
+  t.deepEqual(await once(spawn(process.execPath, ['--input-type=module', '-e', program]), 'close'), [
+    0,
+    null,
+  ]);
   await run(dataDir, 'port');
   t.deepEqual(await run(dataDir, 'local'), TAKEN);
 });

@@ -59,7 +59,8 @@ function agreement(decide: typeof decideSkip) {
       isWaiting: true,
       heard: new Map([1, 2].map((offset) => [String((at + offset) % 3), undefined])),
     }));
-    const ask = ({ heard }: Member): void => heard.forEach((_, id) => heard.set(id, members[Number(id)]!.report));
+    const ask = ({ heard }: Member): void =>
+      heard.forEach((_, id) => heard.set(id, members[Number(id)]!.report));
     for (const { at, kind } of events) {
       const member = members[at]!;
       member.isMended ||= kind === 'upgrade';
@@ -87,4 +88,13 @@ test('the generator finds members that skip without preparing', (t) => {
     return next.action === 'prepare' ? { ...next, action: 'skip' } : next;
   };
   t.true(fc.check(agreement(hasty), { numRuns: 1000, endOnFailure: true }).failed);
+});
+
+test('a node drops its state only for a member that has applied the entry, and can be elected', (t) => {
+  const own = { skipped: [], hasTried: true, applied: 4, blockedAt: ENTRY, last: ENTRY };
+  const holder = { skipped: [], hasTried: true, applied: 5, last: ENTRY, mayLead: true };
+  const decide = (one: SkipReport, other: SkipReport) => decideSkip(one, new Map([['n1', other]])).action;
+  t.is(decide(own, holder), 'fetch');
+  t.is(decide(own, { ...holder, mayLead: false }), 'wait');
+  t.is(decide({ ...own, last: { index: 6, term: 2 } }, holder), 'wait');
 });
