@@ -22,7 +22,7 @@ const AFTER_README = [
 
 const test = needs(TERMINAL, program('curl'), program('openssl'));
 
-test.serial('getting started leads to a cluster that survives a killed node', async (t) => {
+test.serial('getting started runs a job through a restart, and a cluster through a kill', async (t) => {
   t.timeout(PAGES_MS_MAX);
   const reader = new Reader(t);
   await reader.enterClone();
