@@ -140,6 +140,13 @@ for (const [title, { command, packages, node }] of Object.entries(INSTALLATIONS)
     for (const name of packages) await useSdk(t, folder, name, clientEnv);
   });
 
+test.serial('pnpm installs the client without a flag', async (t) => {
+  const { pnpm, client } = await fixture();
+  const folder = temporaryFolder(t);
+  await run(folder, [...pnpm.filter((word) => word !== DENY_BUILDS), client]);
+  t.is(await run(folder, ['node', '-p', 'typeof require("quorumkv-client").KVClient']), 'function');
+});
+
 test.serial('the programs work after a global installation', async (t) => {
   const prefix = temporaryFolder(t);
   await run(prefix, [...NPM_INSTALL, '--global', '--prefix', prefix, (await fixture()).server], NO_COMPILER);
