@@ -5,6 +5,7 @@ import { AbortedError, ClosedError, KVClient } from 'quorumkv-client';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { broken, found, hung, problem, refusing, scripted, written } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
 
 test('aborted before the call: nothing is sent', async (t) => {
   const node = await scripted(t, written());
@@ -45,23 +46,21 @@ test('a read aborted while it waits for its response: not applied, and the node 
 test('a write aborted between attempts: as certain as the attempts', async (t) => {
   const node = await scripted(t, problem('no-leader', { retryAfter: 3 }));
   const stop = new AbortController();
-  const kv = clientOf(t, node.address);
+  const { kv } = clientWithStoppedClock(t, node.address);
   const first = kv.set('k', 'v', { signal: stop.signal });
   await node.arrived(1);
   const next = await scripted(t, broken, problem('no-leader', { retryAfter: 3 }));
-  const second = clientOf(t, next.address).set('k', 'v', { signal: stop.signal });
+  const second = clientWithStoppedClock(t, next.address).kv.set('k', 'v', { signal: stop.signal });
   await next.arrived(2);
   // Both responses are on their way; a read on the same client settles after them.
   node.script(found());
   next.script(found());
   await kv.get('k');
   stop.abort();
-  const started = Date.now();
   t.is((await errorOf(t, first)).code, 'aborted');
   const error = await errorOf(t, second);
   t.true(error instanceof AbortedError);
   t.is(error.outcome, 'unknown');
-  t.true(Date.now() - started < 1_000);
 });
 
 test('an abort after the response changes nothing', async (t) => {

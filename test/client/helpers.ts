@@ -14,6 +14,8 @@ export const SHORT_ATTEMPTS: RetryOptions = { ...QUICK, attemptTimeoutMs: 800 };
 /** For tests that make a node wait on purpose. */
 export const LONG_TIMEOUTS = { retry: { attemptTimeoutMs: 60_000 }, timeoutMs: 60_000 };
 
+export const CLIENT_DEFAULTS = { retry: QUICK, timeoutMs: 20_000, autoPipeline: false };
+
 /**
  * A client that is closed when the test ends; by default, it sends each call as a separate request.
  */
@@ -22,13 +24,7 @@ export function clientOf(
   endpoints: string | string[],
   options: Omit<KVClientOptions, 'endpoints'> = {},
 ): KVClient {
-  const client = new KVClient({
-    endpoints,
-    retry: QUICK,
-    timeoutMs: 20_000,
-    autoPipeline: false,
-    ...options,
-  });
+  const client = new KVClient({ endpoints, ...CLIENT_DEFAULTS, ...options });
   t.teardown(() => client.close());
   return client;
 }

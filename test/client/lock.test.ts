@@ -10,6 +10,7 @@ import { postJson } from '../server/http/harness.js';
 import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { hung, problem, type Step } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
 
 const aborted = (signal: AbortSignal): Promise<void> =>
   new Promise((resolve) => {
@@ -177,12 +178,14 @@ test('a lock that another client took is lost', async (t) => {
 test('a lock that can’t be renewed is lost before it expires', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve();
-  const kv = clientOf(t, node.address);
-  const started = performance.now();
+  const { kv, advance } = clientWithStoppedClock(t, node.address);
   const lock = await kv.lock('job', { ttlMs: 4_000 });
   node.script(hung);
+  advance(2_000);
+  await node.arrived(node.seen.length + 1);
+  t.true(lock.isHeld());
+  advance(1_999);
   await aborted(lock.signal);
-  t.true(performance.now() - started < 4_000);
   t.false(lock.isHeld());
 });
 

@@ -6,6 +6,7 @@ import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, held, SHORT_ATTEMPTS, LONG_TIMEOUTS } from './helpers.js';
 import { opError, opsOf, PIPELINED, results, type Op } from './pipelines.js';
 import { broken, cut, found, hung, ok, problem, scripted, written, type Step } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
 
 const success = (op: Op) => ({ status: 200, result: { success: true, key: op.key, revision: '9' } });
 
@@ -169,7 +170,7 @@ test('aborting one call, or its timeout, does not affect the others of its batch
   const store = await startProxiedNode(t);
   const batch = held(store.step);
   const node = await store.serve(store.step, batch.step, store.step);
-  const kv = clientOf(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
+  const { kv, advance } = clientWithStoppedClock(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
   await kv.set('session', 'is open');
   const stop = new AbortController();
   const aborted = errorOf(t, kv.set('a', '1', { signal: stop.signal }));
@@ -181,6 +182,7 @@ test('aborting one call, or its timeout, does not affect the others of its batch
   const abortion = await aborted;
   t.true(abortion instanceof AbortedError);
   t.is(abortion.outcome, 'unknown');
+  advance(300);
   t.true((await late) instanceof TimeoutError);
   t.is((await late).outcome, 'unknown');
   t.is((await read).outcome, 'not-applied');
@@ -294,12 +296,14 @@ test('a batch on a hanging node is sent to another one', async (t) => {
   const store = await startProxiedNode(t);
   const node = await store.serve(hung);
   const other = await store.serve();
-  const kv = clientOf(t, [node.address, other.address], {
+  const { kv, advance } = clientWithStoppedClock(t, [node.address, other.address], {
     ...PIPELINED,
-    // The session must be opened there in time, even on a busy machine.
-    retry: { ...SHORT_ATTEMPTS, attemptTimeoutMs: 2_500 },
+    retry: SHORT_ATTEMPTS,
   });
-  await Promise.all([kv.set('a', '1'), kv.set('b', '1')]);
+  const writes = Promise.all([kv.set('a', '1'), kv.set('b', '1')]);
+  await node.arrived(1);
+  advance(2_500);
+  await writes;
   t.is(await store.writes(), 2);
   t.is(node.seen.length, 1);
 });

@@ -1,9 +1,11 @@
 /** The waits between attempts. */
 
 import test from 'ava';
-import { clientOf } from './helpers.js';
+import { clientOf, LONG_TIMEOUTS } from './helpers.js';
 import { clientWithClock } from './manual-clock.js';
 import { broken, hung, problem, redirect, scripted, written } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
+import { startNode } from '../server/http/harness.js';
 
 /** So long that a call could not wait for it. */
 const LONG_MS = 3_600_000;
@@ -43,11 +45,26 @@ test('no wait is negative, since Node.js 24 warns about that', async (t) => {
 
 test('if the deadline ends the last attempt, the error says why the one before it failed', async (t) => {
   const node = await scripted(t, broken, hung);
-  const kv = clientOf(t, node.address, { timeoutMs: 500, retry: { backoffBaseMs: 1 } });
-  const error = await t.throwsAsync(kv.get('k'));
+  const { kv, advance } = clientWithStoppedClock(t, node.address, {
+    timeoutMs: 500,
+    retry: { backoffBaseMs: 1 },
+  });
+  const failure = t.throwsAsync(kv.get('k'));
+  await node.arrived(2);
+  advance(500);
+  const error = await failure;
   t.regex(
     error.message,
     /nothing within \d+ ms, after 2 attempts in \d+ ms; before that: .*: socket hang up$/,
   );
   t.regex(String(error.cause), /socket hang up/);
+});
+
+test('a client with too many requests is asked to wait, and waits', async (t) => {
+  const { port, service } = await startNode(t, { requestsPerSecond: 1 });
+  await service.put('a', 'v');
+  const kv = clientOf(t, `127.0.0.1:${port}`, LONG_TIMEOUTS);
+  const startedMs = performance.now();
+  t.deepEqual([await kv.get('a'), await kv.get('a')], ['v', 'v']);
+  t.true(performance.now() - startedMs >= 990);
 });

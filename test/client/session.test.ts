@@ -38,6 +38,7 @@ import {
   written,
   type Step,
 } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
 
 test('the first write opens a session, without a body; reads need none', async (t) => {
   const node = await scripted(t, found());
@@ -152,10 +153,13 @@ test('the lowest pending number is current at each attempt', async (t) => {
 test('a number is no longer pending once its call has ended', async (t) => {
   const node = await scripted(t, problem('too-large'), hung, hung, written());
   node.scriptSessions(granted('41'));
-  const kv = clientOf(t, node.address);
+  const { kv, advance } = clientWithStoppedClock(t, node.address);
   const stop = new AbortController();
   await errorOf(t, kv.set('k', 'refused'));
-  await errorOf(t, kv.set('k', 'late', { timeoutMs: 1_000 }));
+  const late = errorOf(t, kv.set('k', 'late', { timeoutMs: 1_000 }));
+  await node.arrived(2);
+  advance(1_000);
+  await late;
   const aborted = kv.set('k', 'aborted', { signal: stop.signal });
   await node.arrived(3);
   stop.abort();
@@ -231,11 +235,9 @@ test('too many sessions: waits for Retry-After, or ends the call if that is long
   t.true(node.openings[1]!.at - node.openings[0]!.at >= 990);
 
   node.scriptSessions(problem('overloaded', { retryAfter: 60 }));
-  const started = Date.now();
-  const error = await errorOf(t, clientOf(t, node.address).set('k', 'v'));
+  const error = await errorOf(t, clientWithStoppedClock(t, node.address).kv.set('k', 'v'));
   t.true(error instanceof RateLimitedError);
   t.is(error.outcome, 'not-applied');
-  t.true(Date.now() - started < 2_000);
   t.is(node.seen.length, 1);
 });
 
@@ -277,8 +279,11 @@ test('a session that can’t be opened: no call waits beyond its own time limit'
   const node = await scripted(t, written('1'));
   node.scriptSessions(hung);
   const other = await scripted(t, written('2'));
-  const kv = clientOf(t, [node.address, other.address]);
-  const error = await errorOf(t, kv.set('k', 'v', { timeoutMs: 1_000 }));
+  const { kv, advance } = clientWithStoppedClock(t, [node.address, other.address]);
+  const failure = errorOf(t, kv.set('k', 'v', { timeoutMs: 1_000 }));
+  await node.arrived(1, 'openings');
+  advance(1_000);
+  const error = await failure;
   t.true(error instanceof TimeoutError);
   t.is(error.outcome, 'not-applied');
   t.regex(error.message, /no session from http/);
@@ -289,7 +294,11 @@ test('a session that can’t be opened: no call waits beyond its own time limit'
 test('if time runs out without a session, the error says why there was none before', async (t) => {
   const node = await scripted(t, written());
   node.scriptSessions(problem('no-leader'), hung);
-  const error = await errorOf(t, clientOf(t, node.address, { timeoutMs: 500 }).set('k', 'v'));
+  const { kv, advance } = clientWithStoppedClock(t, node.address, { timeoutMs: 500 });
+  const failure = errorOf(t, kv.set('k', 'v'));
+  await node.arrived(2, 'openings');
+  advance(500);
+  const error = await failure;
   t.regex(error.message, /^no session from .*, after 2 attempts in \d+ ms; before that: .*no-leader/);
 });
 

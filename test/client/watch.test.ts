@@ -14,6 +14,7 @@ import { startProxiedNode } from './proxied-node.js';
 import { clientOf, errorOf, QUICK } from './helpers.js';
 import { clientWithClock } from './manual-clock.js';
 import { broken, hung, ok, problem, raw, scripted, switched, type Scripted } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
 
 async function take<V>(events: AsyncIterator<WatchEvent<V>>, count: number): Promise<WatchEvent<V>[]> {
   const taken: WatchEvent<V>[] = [];
@@ -260,7 +261,7 @@ test('in a namespace, with a codec', async (t) => {
 
 test('a refused watch rejects; one that finds no node times out', async (t) => {
   const node = await scripted(t, problem('forbidden'));
-  const kv = clientOf(t, node.address, { timeoutMs: 300 });
+  const { kv } = clientWithStoppedClock(t, node.address, { timeoutMs: 50 });
   t.is((await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next())).code, 'forbidden');
   node.script(problem('no-leader'));
   t.is((await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next())).code, 'no-leader');
@@ -268,7 +269,7 @@ test('a refused watch rejects; one that finds no node times out', async (t) => {
 
 test('a response that is not a stream: the watch rejects', async (t) => {
   const node = await scripted(t, raw(200, '<html></html>'));
-  const kv = clientOf(t, node.address, { timeoutMs: 300 });
+  const { kv } = clientWithStoppedClock(t, node.address, { timeoutMs: 50 });
   t.is((await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next())).code, 'bad-response');
 });
 
@@ -278,7 +279,7 @@ test('a watch leaves no connection behind that switched to another protocol', as
     ends.push(once(socket, 'close'));
     switched(response, seen, socket);
   });
-  const kv = clientOf(t, node.address, { timeoutMs: 300 });
+  const { kv } = clientWithStoppedClock(t, node.address, { timeoutMs: 50 });
   t.is((await errorOf(t, kv.watch({ key: 'k' }, { fromRevision: '1' }).next())).code, 'unavailable');
   await Promise.all(ends);
   t.true(ends.length > 0);

@@ -25,6 +25,7 @@ import {
   written,
   type Step,
 } from './scripted-server.js';
+import { clientWithStoppedClock } from './stopped-clock.js';
 
 test('a refused connection: the next node is used', async (t) => {
   const node = await scripted(t, written('9'));
@@ -162,12 +163,10 @@ test('429: Retry-After applies to every node, since all forward to the same lead
 
 test('a Retry-After longer than the call: its error at once', async (t) => {
   const node = await scripted(t, problem('overloaded', { retryAfter: 60 }));
-  const started = Date.now();
-  const error = await errorOf(t, clientOf(t, node.address).set('k', 'v'));
+  const error = await errorOf(t, clientWithStoppedClock(t, node.address).kv.set('k', 'v'));
   t.true(error instanceof RateLimitedError);
   t.is(error.outcome, 'not-applied');
   t.is(error.requestId, 'r-1');
-  t.true(Date.now() - started < 2_000);
 });
 
 for (const [code, type] of [
@@ -332,10 +331,13 @@ test('a transaction without sets and deletes is a read', async (t) => {
 
 test('a long membership change returns what it waits for, however short an attempt may be', async (t) => {
   const slow: Step = (response) => {
-    setTimeout(() => response.writeHead(202).end('{"waitingFor":"n4"}'), 600);
+    advance(600);
+    setImmediate(() => response.writeHead(202).end('{"waitingFor":"n4"}'));
   };
   const node = await scripted(t, slow);
-  const kv = clientOf(t, node.address, { retry: { ...QUICK, attemptTimeoutMs: 100 } });
+  const { kv, advance } = clientWithStoppedClock(t, node.address, {
+    retry: { ...QUICK, attemptTimeoutMs: 100 },
+  });
   t.deepEqual(await kv.cluster.removeMember('n4'), { done: false, waitingFor: 'n4' });
   t.is(node.seen.length, 1);
 });

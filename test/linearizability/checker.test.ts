@@ -4,6 +4,7 @@ import { checkHistory } from './checker.js';
 import { describeOperation, type Action, type Condition, type Operation, type Outcome } from './history.js';
 import { EMPTY, step, type Register } from './register.js';
 import { random, simulate, type Random } from './simulate.js';
+import { readCpuMs } from '../cpu-time.js';
 
 type Times = readonly [invokeMs: number, returnMs: number];
 
@@ -248,9 +249,9 @@ test('it agrees with a search of all orders, on small random histories', (t) => 
 
 test('tens of thousands of operations are checked in seconds', (t) => {
   const history = simulate(random(7), { clients: 24, operations: 20_000, keys: 12, uncertain: 0.02 });
-  const startMs = performance.now();
+  const startMs = readCpuMs();
   t.is(checkHistory(history).type, 'linearizable');
-  t.true(performance.now() - startMs < 10_000);
+  t.true(readCpuMs() - startMs < 10_000);
   const stale = withStaleRead(history);
   t.is(checkHistory(stale ?? []).type, 'violation');
 });

@@ -47,8 +47,16 @@ test('the first release asks for a token, publishes with it, and can be run agai
   for (const [name, file] of Object.entries({ server: 'package.json', client: 'client/package.json' }))
     writeFileSync(path.join(folder, file), JSON.stringify({ name, version: '1.2.3' }));
   // Nothing of the user's environment may lead npm to a real registry.
-  const env = [`PATH=${process.env['PATH']}`, `HOME=${temporaryFolder(t)}`, `npm_config_registry=${url}`, 'npm_config_noproxy=127.0.0.1', 'npm_config_update_notifier=false', 'GITHUB_REF_NAME=v1.2.3'];
-  const publish = (token: string) => run(folder, ['env', '-i', ...env, `NPM_TOKEN=${token}`, 'bash', '-ec', script]);
+  const env = [
+    `PATH=${process.env['PATH']}`,
+    `HOME=${temporaryFolder(t)}`,
+    `npm_config_registry=${url}`,
+    'npm_config_noproxy=127.0.0.1',
+    'npm_config_update_notifier=false',
+    'GITHUB_REF_NAME=v1.2.3',
+  ];
+  const publish = (token: string) =>
+    run(folder, ['env', '-i', ...env, `NPM_TOKEN=${token}`, 'bash', '-ec', script]);
 
   await t.throwsAsync(publish(''), { message: /::error::client is not on npm.*NPM_TOKEN/ });
   await publish('first');

@@ -1,6 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { duplicateName, hasMoreParts, nestsDeeper, quoteLongNumbers } from '../../../api/json/scan.js';
+import { readCpuMs } from '../../cpu-time.js';
 
 /** Slow and plain: parses the text by recursion, keeping every name of every object. */
 function referenceDuplicate(text: string): string | undefined {
@@ -129,10 +130,10 @@ test('values are counted by commas and opening brackets outside of strings', (t)
 
 test('long runs of quotes and backslashes take linear time', (t) => {
   const text = JSON.stringify({ value: '\\"'.repeat(500_000) });
-  const startMs = performance.now();
+  const startMs = readCpuMs();
   t.is(duplicateName(text), undefined);
   t.false(nestsDeeper(text, 5));
-  t.true(performance.now() - startMs < 1000);
+  t.true(readCpuMs() - startMs < 1000);
 });
 
 test('long numbers are quoted, and nothing else of a JSON text changes', (t) => {

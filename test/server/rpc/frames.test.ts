@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { createFrameParser, encodeFrame, FrameError } from '../../../server/rpc/connection/frames.js';
 import { frameOf } from './fixtures.js';
 import { anyCharacter } from '../../any-character.js';
+import { readCpuMs } from '../../cpu-time.js';
 
 type Sent = readonly [text: string, attached?: Buffer];
 
@@ -95,10 +96,10 @@ test('a frame in many small chunks is joined once', (t) => {
   const lengths: number[] = [];
   const parser = createFrameParser(32 * 1024 * 1024, (text) => lengths.push(text?.length ?? 0));
   const bytes = framed([['x'.repeat(16 * 1024 * 1024)]]);
-  const began = performance.now();
+  const began = readCpuMs();
   for (let at = 0; at < bytes.length; at += 1024) parser.push(bytes.subarray(at, at + 1024));
   t.deepEqual(lengths, [16 * 1024 * 1024]);
-  t.true(performance.now() - began < 5000);
+  t.true(readCpuMs() - began < 5000);
 });
 
 test('a flipped bit anywhere in a frame is detected: in its lengths, checksums, text and attached bytes', (t) => {

@@ -188,21 +188,19 @@ test.serial('a node that discards its data authenticates to rejoin', async (t) =
   t.is(await writer.get('a'), 'v');
 });
 
-test.serial('a client with too many requests is asked to wait, and waits', async (t) => {
-  const { client } = await startSecured(t, { requestsPerSecond: 5 });
-  const writer = client(WRITER);
-  await writer.set('a', 'v');
-  const busy = client(READER);
-  await Promise.all(
-    Array.from({ length: 8 }, () => busy.get('a', { consistency: 'stale', timeoutMs: 20_000 })),
+test.serial('a client with too many requests is refused, and served if it waits', async (t) => {
+  const { cluster, client, endpoints, files } = await startSecured(t, { requestsPerSecond: 1 });
+  await client(WRITER).set('a', 'v');
+  const options = { tls: { ca: files.ca }, auth: { token: READER }, autoPipeline: false };
+  const impatient = new KVClient(endpoints, { ...options, retry: { attemptsMax: 1 } });
+  t.teardown(() => impatient.close());
+  const isRefused = () =>
+    impatient.get('a').then(
+      () => false,
+      (error: unknown) => error instanceof RateLimitedError && error.code === 'rate-limited',
+    );
+  await cluster.waitFor('a request is refused', async () =>
+    (await Promise.all(Array.from({ length: 8 }, isRefused))).includes(true),
   );
-  const calls = Array.from({ length: 60 }, () => client(READER).get('a', { timeoutMs: 5000 }));
-  const results = await Promise.allSettled(calls);
-  const reasons = results.flatMap((result): unknown[] =>
-    result.status === 'rejected' ? [result.reason] : [],
-  );
-  t.true(
-    reasons.some((reason) => reason instanceof RateLimitedError && reason.code === 'rate-limited'),
-    reasons.slice(0, 3).join('\n'),
-  );
+  t.is(await client(READER).get('a'), 'v');
 });
