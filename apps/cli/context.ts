@@ -17,6 +17,9 @@ export interface GlobalOptions {
   readonly timeout?: number;
   readonly token?: string;
   readonly fastPath?: boolean;
+  readonly discovery?: boolean;
+  /** Only the prompt does: a command must not do half of its work in each of two clusters. */
+  readonly followReplacement?: boolean;
   /** PEM files. */
   readonly ca?: string;
   readonly cert?: string;
@@ -34,6 +37,8 @@ export interface Context {
   readonly client: KVClient<Value>;
   readonly endpoints: readonly string[];
   readonly access: Access;
+  /** If present, an answer to a plain request must come from this cluster. */
+  readonly clusterId?: string | null;
   readonly format: Format;
   readonly consistency: Consistency | undefined;
   /** The time limit of each call. */
@@ -59,9 +64,16 @@ export async function withContext(
   command: (context: Context) => Promise<number>,
   timeoutMsDefault = TIMEOUT_MS_DEFAULT,
 ): Promise<number> {
-  const { endpoints, timeout: timeoutMs = timeoutMsDefault } = options;
+  const { endpoints, discovery, followReplacement = false, timeout: timeoutMs = timeoutMsDefault } = options;
   const access = accessOf(options);
-  const client = new KVClient<Value>({ ...access, endpoints, timeoutMs, codec: valueCodec });
+  const client = new KVClient<Value>({
+    ...access,
+    endpoints,
+    discovery,
+    followReplacement,
+    timeoutMs,
+    codec: valueCodec,
+  });
   try {
     const presentation = presentationOf(options);
     return await command({ client, endpoints, access, ...presentation, timeoutMs, signal, isPrompt: false });

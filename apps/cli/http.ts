@@ -4,16 +4,18 @@ import { text as textOf } from 'node:stream/consumers';
 import { messageOf } from '../../configs/problem.js';
 import { PATHS } from '../../api/paths.js';
 import { createAgents, Timeouts } from '../../client/transport/http.js';
+import { readFacts } from '../../client/transport/node-facts.js';
 import { send, type HttpResponse } from '../../client/transport/send.js';
 import type { Access, Context } from './context.js';
 import { remedyOf, warn } from './output.js';
 
-type RequestContext = Pick<Context, 'endpoints' | 'access' | 'timeoutMs' | 'signal'>;
+type RequestContext = Pick<Context, 'endpoints' | 'access' | 'timeoutMs' | 'signal' | 'clusterId'>;
 
 /** @param endpoint with or without a scheme */
 export function urlOf(endpoint: string, path: string, { tls }: Access): URL {
   const scheme = tls === undefined ? 'http' : 'https';
-  return new URL(path, /^https?:\/\//.test(endpoint) ? endpoint : `${scheme}://${endpoint}`);
+  const base = /^https?:\/\//.test(endpoint) ? endpoint : `${scheme}://${endpoint}`;
+  return new URL(base.replace(/\/+$/, '') + path);
 }
 
 /** Sends a GET and reads the response, whatever its status. Rejects after `ms` without one. */
@@ -24,7 +26,10 @@ export async function getFrom(
   ms = context.timeoutMs,
 ) {
   const response = await openStream(context, urlOf(endpoint, path, context.access), ms);
-  return readResponse(response, ms);
+  const { id } = readFacts(response.headers);
+  if (id === undefined || id === (context.clusterId ?? id)) return readResponse(response, ms);
+  response.destroy();
+  throw new Error(`from here, ${endpoint} leads to another cluster (${id})`);
 }
 
 /** `body` is the parsed text; undefined if it is not JSON, such as a proxy's error page. */

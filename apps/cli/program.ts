@@ -48,7 +48,11 @@ export function createProgram({ execute, prompt }: ProgramOptions): KVCommand {
         end?.();
       }
     };
-    return execute(command.optsWithGlobals<GlobalOptions>(), body, timeoutMs);
+    return execute(
+      { ...command.optsWithGlobals<GlobalOptions>(), followReplacement: command === program },
+      body,
+      timeoutMs,
+    );
   });
   // Set before commands are added, which inherit it.
   if (prompt === undefined) program.exitOverride().configureOutput({ outputError: () => undefined });
@@ -102,6 +106,7 @@ function addOptions(program: KVCommand): void {
         .argParser(parsePath)
         .env('KV_CA'),
     )
+    .option('--no-discovery', 'send calls only to the endpoints, as behind a tunnel or a proxy')
     .option('--no-fast-path', 'send every request with got, which takes longer to load')
     .addOption(new Option('--cert <file>', 'client certificate, in PEM').argParser(parsePath).env('KV_CERT'))
     .addOption(new Option('--key <file>', 'private key of --cert, in PEM').argParser(parsePath).env('KV_KEY'))

@@ -8,7 +8,8 @@ import { recordOutcome, type Channel } from '../../client/transport/attempt.js';
 import { RetryState } from '../../client/calls/retry-state.js';
 import { interpret, type Failure } from '../../client/transport/response.js';
 import { Sessions } from '../../client/calls/session.js';
-import type { Exchange } from '../../client/transport/transport.js';
+import { replacedFailure } from '../../client/transport/known-cluster.js';
+import { calculateResponseMs, type Exchange } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
 import { createSequenceNumbers } from './sequence-numbers.js';
 import type { RequestKind } from './request-kind.js';
@@ -49,70 +50,104 @@ export function createForwarder(
   upstream: Upstream,
   onRetry: (origin: string, code: string) => void,
 ): Forward {
-  const { nodes, retry, clock } = channel;
-  const nextNumber = createSequenceNumbers(new Sessions(channel), clock);
+  const nextNumber = createSequenceNumbers(new Sessions(channel), channel.clock);
+  const forwarder = { channel, upstream, onRetry, nextNumber, streamNodes: new Map<string, string>() };
+  return (request) => forward(forwarder, request);
+}
+
+interface Forwarder {
+  readonly channel: Channel;
+  readonly upstream: Upstream;
+  readonly onRetry: (origin: string, code: string) => void;
+  readonly nextNumber: ReturnType<typeof createSequenceNumbers>;
   /** The node of each open stream of watches, by the path that changes the stream. */
-  const streamNodes = new Map<string, string>();
-  const rememberStream = ({ response }: Streaming, origin: string): void => {
-    const id = response.headers[HEADERS.stream.toLowerCase()];
-    if (typeof id !== 'string') return;
-    const path = `${PATHS.changeStream}?id=${id}`;
-    streamNodes.set(path, origin);
-    response.once('close', () => streamNodes.delete(path));
-  };
-  return async ({ kind, signal, timeoutMs, headers, ...request }) => {
-    const startMs = clock.nowMs();
-    const endMs = startMs + timeoutMs;
-    const first = await nextNumber(kind, endMs, signal);
-    if (first !== undefined && 'failure' in first) return problem('no-leader', first.failure.message);
-    let sequence = first;
-    const policy = kind.takesSession && first === undefined ? 'at-most-once' : kind.retry;
-    const preferred = streamNodes.get(request.path);
-    const state = new RetryState({ route: kind.route, retry: policy, preferred }, channel, startMs);
-    try {
-      for (;;) {
-        const origin = nodes.pick(state.nodeRequest());
-        const remainingMs = Math.max(1, endMs - clock.nowMs());
-        const exchange = await upstream.send({
-          ...request,
-          url: origin,
-          signal,
-          isStream: kind.isStream,
-          remainingMs,
-          headers: sequence === undefined ? headers : { ...headers, [HEADERS.session]: sequence.header() },
-          phaseMs: Math.min(retry.attemptTimeoutMs, remainingMs),
-          // A request that can't be retried may wait for its response until the deadline.
-          responseMs: kind.isStream || policy === 'at-most-once' ? remainingMs : undefined,
-        });
-        if (exchange.kind === 'streaming') {
-          rememberStream(exchange, origin);
-          return exchange;
-        }
-        const result = interpret(origin, [], exchange);
-        const isSuccess = exchange.kind === 'response' && exchange.status < 400 && exchange.status !== 307;
-        const failure = isSuccess || !('failure' in result) ? undefined : result.failure;
-        if (signal.aborted) return problem('timeout', 'the client has disconnected');
-        recordOutcome(nodes, origin, result, failure);
-        if (failure === undefined) return exchange as NodeResponse;
-        state.recordFailure(failure);
-        let resumeMs: number | undefined;
-        if (sequence !== undefined && SESSION_CODES.has(failure.code)) {
-          sequence.session.end();
-          sequence.release();
-          resumeMs = state.nextSessionMs(failure);
-          const next = resumeMs === undefined ? undefined : await nextNumber(kind, endMs, signal);
-          sequence = next === undefined || 'failure' in next ? undefined : next;
-          // Without a sequence number, the nodes could not deduplicate a retry.
-          if (sequence === undefined) return finalReply(exchange, failure, state);
-        } else resumeMs = state.nextAttemptMs({ origin, failure });
-        if (resumeMs === undefined || resumeMs >= endMs) return finalReply(exchange, failure, state);
-        onRetry(origin, failure.code);
-        await sleep(clock, resumeMs - clock.nowMs(), signal);
+  readonly streamNodes: Map<string, string>;
+}
+
+async function forward(
+  { channel, upstream, onRetry, nextNumber, streamNodes }: Forwarder,
+  { kind, signal, timeoutMs, headers, ...request }: ForwardRequest,
+): Promise<Reply> {
+  const { nodes, identity, clock } = channel;
+  const startMs = clock.nowMs();
+  const endMs = startMs + timeoutMs;
+  const first = await nextNumber(kind, endMs, signal);
+  if (first !== undefined && 'failure' in first) return problem('no-leader', first.failure.message);
+  let sequence = first;
+  const policy = kind.takesSession && first === undefined ? 'at-most-once' : kind.retry;
+  const preferred = streamNodes.get(request.path);
+  const state = new RetryState({ route: kind.route, retry: policy, preferred }, channel, startMs);
+  let { cluster } = identity;
+  try {
+    for (;;) {
+      // A backup may contain the write, and the new cluster would not recognise it.
+      if (cluster.isReplaced() && state.outcome === 'unknown')
+        return problem('timeout', state.toError(replacedFailure(cluster)).message);
+      ({ cluster } = identity);
+      if (sequence !== undefined && sequence.session.cluster !== cluster) {
+        const next = await nextNumber(kind, endMs, signal);
+        if (next === undefined || 'failure' in next)
+          return problem('no-leader', next?.failure.message ?? 'the new cluster refuses a session');
+        sequence.release();
+        sequence = next;
+        continue;
       }
-    } finally {
-      sequence?.release();
+      const origin = nodes.pick(state.nodeRequest());
+      const exchange = await upstream.send({
+        ...request,
+        origin,
+        signal,
+        isStream: kind.isStream,
+        headers: sequence === undefined ? headers : { ...headers, [HEADERS.session]: sequence.header() },
+        ...calculateLimits(channel, endMs, request.body, kind.isStream || policy === 'at-most-once'),
+      });
+      if (exchange.kind === 'streaming') {
+        rememberStream(streamNodes, exchange, origin);
+        return exchange;
+      }
+      const result = interpret(origin, [], exchange);
+      const isSuccess = exchange.kind === 'response' && exchange.status < 400 && exchange.status !== 307;
+      const failure = isSuccess || !('failure' in result) ? undefined : result.failure;
+      if (signal.aborted) return problem('timeout', 'the client has disconnected');
+      recordOutcome(nodes, origin, result, failure);
+      if (failure === undefined) return exchange as NodeResponse;
+      state.recordFailure(failure);
+      let resumeMs: number | undefined;
+      if (sequence !== undefined && SESSION_CODES.has(failure.code)) {
+        sequence.session.end();
+        sequence.release();
+        resumeMs = state.nextSessionMs(failure);
+        const next = resumeMs === undefined ? undefined : await nextNumber(kind, endMs, signal);
+        sequence = next === undefined || 'failure' in next ? undefined : next;
+        // Without a sequence number, the nodes could not deduplicate a retry.
+        if (sequence === undefined) return finalReply(exchange, failure, state);
+      } else if (failure.code === 'session-expired' && state.outcome === 'unknown') {
+        // The SDK would take it for the answer to its only attempt, and send the write again.
+        return problem('timeout', state.toError(failure).message);
+      } else resumeMs = state.nextAttemptMs({ origin, failure });
+      if (resumeMs === undefined || resumeMs >= endMs) return finalReply(exchange, failure, state);
+      onRetry(origin, failure.code);
+      await sleep(clock, resumeMs - clock.nowMs(), signal);
     }
-  };
+  } finally {
+    sequence?.release();
+  }
+}
+
+function rememberStream(streamNodes: Map<string, string>, { response }: Streaming, origin: string): void {
+  const id = response.headers[HEADERS.stream.toLowerCase()];
+  if (typeof id !== 'string') return;
+  const path = `${PATHS.changeStream}?id=${id}`;
+  streamNodes.set(path, origin);
+  response.once('close', () => streamNodes.delete(path));
+}
+
+/** @param isOnlyAttempt it can't be retried, so it may wait for its response until the deadline */
+function calculateLimits({ clock, retry }: Channel, endMs: number, body: Buffer, isOnlyAttempt: boolean) {
+  const remainingMs = Math.max(1, endMs - clock.nowMs());
+  const phaseMs = Math.min(retry.attemptTimeoutMs, remainingMs);
+  const responseMs = isOnlyAttempt ? remainingMs : calculateResponseMs(phaseMs, remainingMs, body.length);
+  return { remainingMs, phaseMs, responseMs };
 }
 
 /**

@@ -37,7 +37,7 @@ export async function startGateway(
   const { client, listen, tls } = settings;
   const channel = createChannel(client);
   const members = new MemberDiscovery(channel);
-  const upstream = createUpstream(settings.ca);
+  const upstream = createUpstream(settings.ca, channel.identity);
   const metrics = createMetrics();
   const forward = createForwarder(channel, upstream, (origin, code) => {
     metrics.onRetry(origin, code);

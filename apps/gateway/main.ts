@@ -42,6 +42,7 @@ function parseArguments(): GatewayOptions {
       'time limit of a request, including retries; default: 10s',
       durationOption('--timeout', TIMEOUT_RANGE),
     )
+    .option('--no-discovery', 'connect only to the given nodes, as behind a tunnel or a proxy')
     .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https', parsePath)
     .option('--cert <file>', 'certificate for this address, in PEM; enables https', parsePath)
     .option('--key <file>', 'private key of --cert, in PEM', parsePath)

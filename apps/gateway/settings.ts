@@ -14,6 +14,7 @@ import { DEFAULTS, settingsOf, type Settings } from '../../client/settings.js';
 export interface GatewayOptions {
   readonly listen?: string | undefined;
   readonly endpoints?: string | undefined;
+  readonly discovery?: boolean | undefined;
   readonly config?: string | undefined;
   readonly envFile?: string | undefined;
   readonly timeout?: number | undefined;
@@ -84,6 +85,7 @@ export function gatewaySettings(
   const isTls = ca !== undefined || config.tls.certFile !== '';
   const client = settingsOf({
     endpoints: isTls ? addresses.map((endpoint) => endpoint.replace(/^(?!\w+:\/\/)/, 'https://')) : addresses,
+    discovery: options.discovery,
     ...(token !== undefined && { auth: { token } }),
     ...(ca !== undefined && { tls: { ca } }),
   });

@@ -12,6 +12,7 @@ import {
   type OutgoingRequest,
   Timeouts,
 } from '../../client/transport/http.js';
+import type { ClusterIdentity } from '../../client/transport/cluster-identity.js';
 import { sendFast } from '../../client/transport/fast/send.js';
 import type { Exchange, RequestLimits } from '../../client/transport/transport.js';
 
@@ -21,7 +22,10 @@ const CONNECTIONS_MAX = 256;
 /** Watches and backups per node. */
 const STREAMS_MAX = 4096;
 
-interface UpstreamRequest extends OutgoingRequest, RequestLimits {
+interface UpstreamRequest extends Omit<OutgoingRequest, 'url'>, RequestLimits {
+  readonly origin: string;
+  /** Below the path of `origin`. */
+  readonly path: string;
   /** The response may be endless, so a successful one is streamed as soon as its headers arrive. */
   readonly isStream: boolean;
 }
@@ -30,18 +34,28 @@ interface UpstreamRequest extends OutgoingRequest, RequestLimits {
 export interface Streaming {
   readonly kind: 'streaming';
   readonly response: IncomingMessage;
+  readonly headers: IncomingMessage['headers'];
   /** The part of the body that has been received already. */
   readonly received: readonly Buffer[];
 }
 
 export type Upstream = ReturnType<typeof createUpstream>;
 
-export function createUpstream(ca: Buffer | undefined) {
+export function createUpstream(ca: Buffer | undefined, identity: ClusterIdentity) {
   const tls = ca === undefined ? undefined : { ca };
   const agents = createAgents({ keepAlive: true, maxSockets: CONNECTIONS_MAX, timeout: IDLE_MS_MAX }, tls);
   const streamAgents = createAgents({ maxSockets: STREAMS_MAX }, tls);
   return {
-    send: (request: UpstreamRequest) => attempt(request, request.isStream ? streamAgents : agents),
+    async send(request: UpstreamRequest): Promise<Exchange | Streaming> {
+      let answer: Exchange | Streaming | undefined;
+      const result = await identity.guard(request, async ({ headers: own, remainingMs }) => {
+        // The cluster that a client names is that of its session, so its header comes last.
+        const outgoing = { ...request, remainingMs, headers: { ...own, ...request.headers } };
+        return (answer = await attempt(outgoing, request.isStream ? streamAgents : agents));
+      });
+      if (answer !== result && answer?.kind === 'streaming') answer.response.destroy();
+      return result;
+    },
     destroy: () => destroyAgents(agents, streamAgents),
   };
 }
@@ -49,14 +63,17 @@ export function createUpstream(ca: Buffer | undefined) {
 async function attempt(request: UpstreamRequest, agents: Agents): Promise<Exchange | Streaming> {
   const timeouts = new Timeouts(request);
   try {
-    const response = await sendFast(agents, request, timeouts);
+    const { origin } = request;
+    const path = origin.replace(/^\w+:\/\/[^/]*/, '') + request.path;
+    const response = await sendFast(agents, { ...request, url: origin, path }, timeouts);
     const { statusCode: status = 0, headers } = response;
     const received: Buffer[] = [];
-    const streaming = { kind: 'streaming', response, received } as const;
+    const streaming = { kind: 'streaming', response, headers, received } as const;
     if (request.isStream && status === 200) return streaming;
     let length = 0;
     for await (const chunk of response.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       received.push(chunk);
+      timeouts.onProgress();
       length += chunk.length;
       if (length > BUFFERED_BYTES_MAX) return streaming;
     }

@@ -1,12 +1,15 @@
 /** Polls the events of all nodes, and catches up after a node or the manager was down. */
 
 import { createHash, timingSafeEqual } from 'node:crypto';
-import got, { type Got, HTTPError } from 'got';
+import got, { type Got, type Headers } from 'got';
 import type { Logger } from 'pino';
 import { EVENTS_LIMIT_MAX } from '../../api/limits.js';
 import type { ClusterEvent, EventsResponse } from '../../api/observability.js';
 import { PATHS } from '../../api/paths.js';
 import { systemClock } from '../../client/clock.js';
+import { originOf } from '../../client/settings.js';
+import { type Channel, createChannel } from '../../client/transport/attempt.js';
+import type { Exchange } from '../../client/transport/transport.js';
 import { sleep } from '../../client/transport/signals.js';
 import type { ClusterStatusResponse, MemberStatus } from '../../api/types.js';
 import { messageOf } from '../../configs/problem.js';
@@ -27,6 +30,8 @@ const REFUSALS = [401, 403];
 /** It need not exist. */
 const ANY_KEY = 'kv-manager';
 
+type Query = Record<string, string | number>;
+
 type Failure = 'unreachable' | 'refused';
 
 const NEEDS_TOKEN = 'set KV_TOKEN to a token that may read every key';
@@ -36,8 +41,10 @@ export class EventCollector {
   readonly #store: EventStore;
   readonly #logger: Logger;
   readonly #client: Got;
-  readonly #scheme: string;
-  /** The configured nodes by `host:port`; the others are discovered. */
+  /** Knows the cluster, so that no other one supplies events or vouches for a token. */
+  readonly #channel: Channel;
+  readonly #scheme: 'http' | 'https';
+  /** The configured nodes by `host:port`, with a path if any; the others are discovered. */
   readonly #configured: ReadonlySet<string>;
   /** All nodes that are polled. */
   #hosts: ReadonlySet<string>;
@@ -61,9 +68,11 @@ export class EventCollector {
     this.#logger = logger;
     const { client, token, ca } = settings.gateway;
     this.#scheme = client.endpoints.some((endpoint) => endpoint.startsWith('https:')) ? 'https' : 'http';
-    this.#configured = new Set(client.endpoints.map((endpoint) => new URL(endpoint).host));
+    this.#configured = new Set(client.endpoints.map((endpoint) => endpoint.replace(/^\w+:\/\//, '')));
     this.#hosts = this.#configured;
+    this.#channel = createChannel(client);
     this.#client = got.extend({
+      throwHttpErrors: false,
       retry: { limit: 0 },
       timeout: { request: TIMEOUT_MS },
       // A connection that is polled never becomes idle, and would stay with a node whose name has
@@ -80,6 +89,7 @@ export class EventCollector {
   async stop(): Promise<void> {
     this.#stopping.abort();
     await this.#running;
+    this.#channel.transport.destroy();
   }
 
   async #run(): Promise<void> {
@@ -149,12 +159,11 @@ export class EventCollector {
       if (this.#failed.delete(host)) this.#logger.info({ node: host }, 'a node is reachable again');
       return events;
     } catch (error) {
-      const isRefusal = error instanceof HTTPError && REFUSALS.includes(error.response.statusCode);
+      const isRefusal = error instanceof Error && REFUSALS.includes(Number(error.cause));
       this.#isOwnRefused ||= isRefusal;
       const failure = isRefusal ? 'refused' : 'unreachable';
       if (this.#failed.get(host) === failure) return [];
       this.#failed.set(host, failure);
-      // Only the message is logged: the error contains the request, including its token.
       const why = isRefusal ? `it refuses the credentials; ${NEEDS_TOKEN}` : messageOf(error);
       this.#logger.warn({ node: host, why }, 'could not get the events of a node');
       return [];
@@ -168,8 +177,11 @@ export class EventCollector {
     this.isCurrent = status !== undefined;
     if (status === undefined) return;
     this.status = status;
+    if (!this.#settings.gateway.client.discovery) return;
+    const members = status.members.map(({ http }) => http);
+    this.#channel.nodes.setMembers(members, 0);
     // Nodes that left the cluster are dropped, unless they are configured endpoints.
-    this.#hosts = new Set([...this.#configured, ...status.members.map(({ http }) => http)]);
+    this.#hosts = new Set([...this.#configured, ...members]);
   }
 
   /** Tries one reachable node after the other; undefined if none responds. */
@@ -182,8 +194,35 @@ export class EventCollector {
     return undefined;
   }
 
-  #get<T>(host: string, path: string, searchParams: Record<string, string | number> = {}): Promise<T> {
-    return this.#client(`${this.#scheme}://${host}${path}`, { searchParams }).json<T>();
+  /** Rejects unless the answer is a success; the cause is then its status. */
+  async #get<T>(host: string, path: string, searchParams: Query = {}): Promise<T> {
+    const { status, body } = await this.#request(host, path, searchParams);
+    if (status !== 200) throw new Error(`it responds with status ${status}`, { cause: status });
+    return JSON.parse(new TextDecoder().decode(body)) as T;
+  }
+
+  async #request(host: string, path: string, searchParams: Query, given: Headers = {}) {
+    const origin = originOf(host, this.#scheme) ?? host;
+    const target = { origin, remainingMs: TIMEOUT_MS, signal: new AbortController().signal };
+    const exchange = await this.#channel.identity.guard(target, async ({ headers }): Promise<Exchange> => {
+      try {
+        const response = await this.#client(origin + path, {
+          searchParams,
+          headers: { ...headers, ...given },
+        });
+        return {
+          kind: 'response',
+          status: response.statusCode,
+          headers: response.headers,
+          body: response.rawBody,
+        };
+      } catch (cause) {
+        return { kind: 'failed', sent: true, timedOutMs: undefined, cause };
+      }
+    });
+    if (exchange.kind === 'response') return exchange;
+    // Only the message: an error of got contains the request, including its token.
+    throw new Error(exchange.kind === 'rejected' ? exchange.failure.message : messageOf(exchange.cause));
   }
 
   /**
@@ -193,10 +232,8 @@ export class EventCollector {
   async isAuthorized(authorization: string | undefined): Promise<boolean | undefined> {
     const isOwn = this.#isOwnToken(authorization);
     const answer = await this.#firstResponse(async (host) => {
-      const ask = async (path: string, searchParams: Record<string, string | number>): Promise<number> => {
-        const options = { throwHttpErrors: false, headers: { authorization }, searchParams };
-        return (await this.#client(`${this.#scheme}://${host}${path}`, options)).statusCode;
-      };
+      const ask = async (path: string, query: Query): Promise<number> =>
+        (await this.#request(host, path, query, { authorization })).status;
       // A node that is cut off may have missed a revocation, but it fails a linearizable read.
       const isCurrent = isOwn || [200, 404].includes(await ask(PATHS.get, { key: ANY_KEY }));
       const status = await ask(PATHS.events, { limit: 1 });

@@ -31,7 +31,7 @@ const GRACE_MS = 5_000;
 const RETENTION_MS = 30 * 24 * 3_600_000;
 const RETENTION_RANGE = { min: 60_000, max: 3_650 * 24 * 3_600_000 };
 
-interface Options extends Pick<GatewayOptions, 'config' | 'endpoints' | 'listen' | 'ca'> {
+interface Options extends Pick<GatewayOptions, 'config' | 'endpoints' | 'listen' | 'ca' | 'discovery'> {
   readonly db?: string;
   readonly outputDir?: string;
   readonly keep?: number;
@@ -55,6 +55,7 @@ function parseArguments(): Options {
       'time to keep events; default: 30d',
       durationOption('--keep', RETENTION_RANGE),
     )
+    .option('--no-discovery', 'connect only to the given nodes, as behind a tunnel or a proxy')
     .option('--ca <file>', 'certificate authority of the nodes, in PEM; implies https', parsePath)
     .showHelpAfterError('(kv-manager --help shows the options)')
     .addHelpText('after', HELP)
@@ -64,9 +65,9 @@ function parseArguments(): Options {
 }
 
 async function start(): Promise<void> {
-  const { config: file, endpoints, listen, db, outputDir, keep, ca } = parseArguments();
+  const { config: file, endpoints, listen, db, outputDir, keep, ca, discovery } = parseArguments();
   const { manager: section } = loadConfig(file, process.env, {}, { withoutId: true });
-  const options = { listen: listen ?? section.httpAddr, config: file, endpoints, ca };
+  const options = { listen: listen ?? section.httpAddr, config: file, endpoints, ca, discovery };
   const gateway = gatewaySettings(options, process.env, process.cwd());
   const hasPrompt = process.stdin.isTTY && process.stdout.isTTY;
   const log = new LogTail();

@@ -68,7 +68,8 @@ export async function acquireLease<V>(unpinned: Namespace<V>, options: LeaseOpti
   });
   const revoke = async (): Promise<number> => {
     void renewer.stop();
-    return leases.revoke(id);
+    // A restored cluster may have it too. Its id is random, and so not that of another lease.
+    return createLeases(unpinned).revoke(id);
   };
   return {
     id,

@@ -24,6 +24,8 @@ import type { Exchange, Rejected, Request, ResponseHeaders, Transport } from './
 
 /** How long an address counts as the cluster's after it has named it, unless a request fails. */
 const CONFIRMED_MS = 15_000;
+/** A node before 0.6.0 refuses nothing, so it is asked again sooner than it could be replaced. */
+const LEGACY_CONFIRMED_MS = 1_000;
 
 type Target = Pick<Request, 'origin' | 'remainingMs' | 'signal'>;
 
@@ -130,7 +132,8 @@ export class ClusterIdentity {
     if (id === undefined && isWithheld !== true) return node.isEndpoint;
     // Old nodes tell a gateway without a token nothing, so it has nothing to compare.
     const isAccepted = id === cluster.id || (id === undefined && node.isEndpoint);
-    node.confirmedUntilMs = isAccepted ? this.#clock.nowMs() + CONFIRMED_MS : 0;
+    const validMs = node.isLegacy && id !== undefined ? LEGACY_CONFIRMED_MS : CONFIRMED_MS;
+    node.confirmedUntilMs = isAccepted ? this.#clock.nowMs() + validMs : 0;
     if (isAccepted) cluster.recordFormat(format);
     return isAccepted;
   }

@@ -1,6 +1,6 @@
-/** The `Cluster` service. etcd's clients identify clusters and members by numbers. */
+/** The `Cluster` service. */
 
-import { createHash } from 'node:crypto';
+import { numericId } from '../../api/etcd/numeric-id.js';
 import type { MemberStatus } from '../../api/types.js';
 import type { ClusterRequest } from '../members/request.js';
 import type { NodeStatusSource, Service } from '../service/service.js';
@@ -9,13 +9,6 @@ import type { Call } from './protocol/call.js';
 import type { Message } from '../../api/etcd/messages.js';
 import type { Handlers } from './protocol/methods.js';
 import { EtcdError } from './protocol/status.js';
-
-const ID_BYTES = 6;
-
-/** Derives the number of a member or cluster from its name; never 0. */
-export function numericId(name: string): number {
-  return createHash('sha256').update(name).digest().readUIntBE(0, ID_BYTES) || 1;
-}
 
 /** Returns a function that completes a response header, by default with the applied revision. */
 export function headerFactory(service: NodeStatusSource): (given?: Message<'ResponseHeader'>) => object {

@@ -36,6 +36,7 @@ export async function fakeNode(
   const answer = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const { method = '', url = '', headers } = request;
     const body = String(await buffer(request));
+    response.setHeader('kv-cluster', 'fake');
     const isOwn = headers['user-agent'] === 'quorumkv-client';
     if (isOwn && url !== '/sessions') response.writeHead(200).end('{"members":[]}');
     else if (!isOwn) {

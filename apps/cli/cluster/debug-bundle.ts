@@ -33,10 +33,13 @@ export async function debugBundle(
   const { client, signal } = context;
   // All nodes are asked at once.
   setMaxListeners(0, signal);
-  const { members } = await client.cluster.status({ signal });
+  const { members, clusterId } = await client.cluster.status({ signal });
   /** @param addresses pairs of name and address */
   const collect = async (addresses: [string, string][], paths: Record<string, string>): Promise<object> => {
-    const parts = addresses.map(async ([name, address]) => [name, await fetchParts(context, address, paths)]);
+    const parts = addresses.map(async ([name, address]) => [
+      name,
+      await fetchParts({ ...context, clusterId }, address, paths),
+    ]);
     return Object.fromEntries(await Promise.all(parts)) as object;
   };
   const bundle = {

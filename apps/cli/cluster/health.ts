@@ -57,8 +57,9 @@ async function fetchAlarms(context: Context, members: readonly MemberStatus[]): 
 /** Exits with 1 unless all nodes are ready and no alarm is critical. */
 export async function checkHealth(context: Context): Promise<number> {
   const { client, format, signal } = context;
-  const { leader, members } = await client.cluster.status({ signal });
-  const [nodes, alarms] = await Promise.all([probe(context, members), fetchAlarms(context, members)]);
+  const { leader, members, clusterId } = await client.cluster.status({ signal });
+  const own = { ...context, clusterId };
+  const [nodes, alarms] = await Promise.all([probe(own, members), fetchAlarms(own, members)]);
   const notReady = nodes.filter(({ ready }) => !ready).length;
   const healthy = leader !== null && notReady === 0 && !alarms.some(({ level }) => level === 'critical');
   const rows = nodes.map(({ id, http, alive, ready, reason }) => {

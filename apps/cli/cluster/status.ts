@@ -27,9 +27,9 @@ async function fetchStatus({ client, signal }: Context): Promise<ClusterStatusRe
 
 /** Without a leader, nothing can be read or written: reports which nodes are missing. */
 async function checkLeader(context: Context, report: ClusterStatusResponse): Promise<number> {
-  const { id, addresses, leader, members } = report;
+  const { id, addresses, leader, members, clusterId } = report;
   if (leader !== null) return EXIT.done;
-  const nodes = await probe(context, members);
+  const nodes = await probe({ ...context, clusterId }, members);
   const missing = nodes.filter(({ alive }) => !alive).map((node) => node.id);
   const own = nodes.find((node) => node.id === id)?.reason;
   if (members.length === 0)
@@ -78,7 +78,7 @@ export async function replicationStatus(context: Context): Promise<number> {
 
 /** The status of one node, as reported by itself and by the leader. */
 export async function nodeStatus(context: Context, id: string): Promise<number> {
-  const { members } = await fetchStatus(context);
+  const { members, clusterId } = await fetchStatus(context);
   const member = members.find((known) => known.id === id);
   if (member === undefined) {
     warn(`there is no node ${id}; the members are ${members.map((known) => known.id).join(', ')}`);
@@ -87,7 +87,7 @@ export async function nodeStatus(context: Context, id: string): Promise<number> 
   let own: Partial<StatusResponse> = {};
   let problem: string | undefined;
   try {
-    own = (await getFrom(context, member.http, PATHS.status)).body as StatusResponse;
+    own = (await getFrom({ ...context, clusterId }, member.http, PATHS.status)).body as StatusResponse;
   } catch (error) {
     context.signal.throwIfAborted();
     problem = `${id} does not respond at ${member.http}: ${messageOf(error)}`;

@@ -62,7 +62,7 @@ async function download(context: Omit<Context, 'client'>) {
       // Earlier releases do not know the parameter, and refuse it.
       if (consistency !== undefined) url.searchParams.set('consistency', consistency);
       // Creating a snapshot may take minutes, so this checks first whether the node is up.
-      const alive = await openStream(context, new URL(PATHS.livez, url), timeoutMs);
+      const alive = await openStream(context, urlOf(endpoint, PATHS.livez, access), timeoutMs);
       alive.destroy();
       const response = await openStream(context, url, SNAPSHOT_MS_MAX);
       if (response.statusCode === 200) return { host: url.host, response };

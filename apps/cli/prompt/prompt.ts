@@ -22,7 +22,7 @@ import { completer } from './completer.js';
 import { splitWords } from './words.js';
 
 /** The options of a client: a command that changes one of them gets a client of its own. */
-const CLIENT_OPTIONS = ['endpoints', 'timeout', 'token', 'ca', 'cert', 'key'] as const;
+const CLIENT_OPTIONS = ['endpoints', 'discovery', 'timeout', 'token', 'ca', 'cert', 'key'] as const;
 
 /** The number of arguments of commands whose arguments may begin with a dash. */
 const ARGUMENTS: Readonly<Record<string, number>> = { get: 1, set: 2, delete: 1 };

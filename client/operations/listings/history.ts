@@ -26,21 +26,19 @@ export async function* listVersions<V>(
   const { signal } = options;
   const consistency = namespace.consistencyFor(options);
   const full = fullKey(namespace.prefix, key);
+  const raw = namespace.withCodec(codecs.bytes).pinned();
   let cursor: string | undefined;
   let remaining = checkCount('limit', options.limit) ?? Infinity;
   // Nodes may keep different amounts of history, so all pages come from one.
   let preferred: string | undefined;
   const read = (body: ResponseBody, origin: string): HistoryPage<Uint8Array> => {
     preferred = origin;
-    return decodePage(namespace.withCodec(codecs.bytes), body);
+    return decodePage(raw, body);
   };
   while (remaining > 0) {
     const query = { key: full, consistency, limit: String(Math.min(remaining, LIST_LIMIT_MAX)), cursor };
     const claims = cursor === undefined ? ([{ access: 'follow', key: full }] as const) : undefined;
-    const page = await namespace.call(
-      createOperation('history', { query, preferred, claims }, read),
-      options,
-    );
+    const page = await raw.call(createOperation('history', { query, preferred, claims }, read), options);
     for (const version of page.versions) {
       if (signal?.aborted === true) throw stopError({ signal, closed: [] });
       if (version.type === 'put') {

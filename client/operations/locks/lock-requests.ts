@@ -156,7 +156,10 @@ export class LockRequests {
    * if they may still exist; then they expire.
    */
   async abandon(): Promise<boolean> {
-    const { settings, context, prefix } = this.#namespace;
+    const isReplaced = this.cluster.isReplaced();
+    // A restored cluster may have them too. The id of this attempt holds there, but no revision.
+    if (isReplaced) this.#held = { ...this.#held, revision: '' };
+    const { settings, context, prefix } = isReplaced ? this.#unpinned.pinned() : this.#namespace;
     const unclosed = new Namespace(settings, context, prefix);
     const limits = { signal: context.destroyed.signal };
     try {

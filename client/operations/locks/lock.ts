@@ -179,10 +179,12 @@ class Acquisition {
 
 function createLock({ key, token }: Grant, renewer: Renewer, requests: LockRequests): Lock {
   const release = async (): Promise<boolean> => {
-    if (!renewer.isHeld()) return false;
+    const wasHeld = renewer.isHeld();
     // A pending renewal would change the revision.
-    await renewer.stop();
-    return requests.release();
+    if (wasHeld) await renewer.stop();
+    if (wasHeld && (await requests.release())) return true;
+    if (requests.cluster.isReplaced()) await requests.abandon();
+    return false;
   };
   return Object.freeze<Lock>({
     key,

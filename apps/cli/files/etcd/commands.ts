@@ -1,6 +1,7 @@
 /** `kv import --from-etcd` and `kv export --to-etcd`. */
 
 import { existsSync } from 'node:fs';
+import { numericId } from '../../../../api/etcd/numeric-id.js';
 import { PATHS } from '../../../../api/paths.js';
 import { pemOf, type Context } from '../../context.js';
 import { getFrom, tryEndpoints, urlOf } from '../../http.js';
@@ -208,13 +209,28 @@ const withoutPassword = (address: string): string => address.replace(/[^/]*@/, '
 
 async function connectToCluster(context: Context): Promise<Connection> {
   const { client, access, endpoints, timeoutMs, signal } = context;
-  const { members, leader } = await client.cluster.status({ signal });
+  const { members, leader, clusterId } = await client.cluster.status({ signal });
   const serving = members.filter(({ etcd }) => etcd !== undefined);
   const address = (serving.find(({ id }) => id === leader?.id) ?? serving[0])?.etcd;
   if (address === undefined) throw new Error('--to-etcd reads through the etcd API; set etcd.addr on a node');
   const url = new URL(`${urlOf(endpoints[0] ?? address, '/', access).protocol}//${address}`);
   const remedy = 'this is the etcd.addr of a node, which may need --cert and --key';
-  return new Connection({ url, tls: access.tls, token: access.auth?.token, timeoutMs, signal, remedy });
+  const connection = new Connection({
+    url,
+    tls: access.tls,
+    token: access.auth?.token,
+    timeoutMs,
+    signal,
+    remedy,
+  });
+  try {
+    const { header } = await connection.call('Maintenance/Status', {});
+    if (Number(header?.cluster_id) === numericId(clusterId ?? '')) return connection;
+    throw new Error(`from here, ${address} leads to another cluster; run kv where it reaches the nodes`);
+  } catch (error) {
+    connection.close();
+    throw error;
+  }
 }
 
 async function warnOfExpiringKeys({ client, signal }: Context): Promise<void> {

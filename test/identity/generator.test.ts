@@ -1,0 +1,20 @@
+/** `SEED=1000 SEEDS=5000` searches further. */
+
+import test from 'ava';
+import { checkSeed, FAULTS } from './generator.js';
+
+const FIRST = Number(process.env['SEED'] ?? 1);
+const COUNT = Number(process.env['SEEDS'] ?? 8);
+
+test('no write reaches another cluster, or is applied by two', async (t) => {
+  for (let seed = FIRST; seed < FIRST + COUNT; seed += 1)
+    await t.notThrowsAsync(checkSeed(seed), `seed ${seed}`);
+});
+
+for (const fault of FAULTS)
+  test(`the generator notices if ${fault}`, async (t) => {
+    const search = async () => {
+      for (let seed = 1; seed <= 100; seed += 1) await checkSeed(seed, fault);
+    };
+    await t.throwsAsync(search, { message: /^a write/ });
+  });

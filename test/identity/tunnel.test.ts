@@ -1,0 +1,100 @@
+/** From where the client is, the address that a node advertises leads to another cluster. */
+
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import test, { type ExecutionContext } from 'ava';
+import { pino } from 'pino';
+import { gatewaySettings } from '../../apps/gateway/settings.js';
+import { EventCollector } from '../../apps/manager/event-collector.js';
+import { EventStore } from '../../apps/manager/event-store.js';
+import { directory, kv as runKv } from '../cli/kv.js';
+import { clientOf } from '../client/helpers.js';
+import { waitFor } from '../integration/wait-for.js';
+import { WRITERS } from './clients.js';
+import { readValues, startNamed, startProxy } from './proxy.js';
+
+async function setUp(t: ExecutionContext, isLegacy = false) {
+  const local = await startNamed(t, 'development');
+  const advertised = await startProxy(t, local.url, { isLegacy });
+  local.service.leaderHint = { id: 'n1', http: advertised.host };
+  const remote = await startNamed(t, 'production', advertised.host);
+  return { local, remote, advertised, tunnel: await startProxy(t, remote.url, { isLegacy }) };
+}
+
+for (const [name, connect] of WRITERS)
+  for (const isLegacy of [false, true])
+    test(`${name} writes only through its tunnel${isLegacy ? ', with nodes of 0.5.0' : ''}`, async (t) => {
+      const { local, remote, advertised, tunnel } = await setUp(t, isLegacy);
+      const increment = await connect(t, tunnel.url);
+      await increment();
+      await waitFor('the probe of the advertised address', () => advertised.paths.length > 0);
+      for (let n = 2; n <= 6; n += 1) t.is(await increment(), n);
+      t.deepEqual([await readValues(local), await readValues(remote)], [{}, { n: '6' }]);
+    });
+
+test('kv imports only through its tunnel, and takes no other cluster for a healthy member', async (t) => {
+  const { local, remote, tunnel } = await setUp(t);
+  const file = join(await directory(t), 'keys.jsonl');
+  writeFileSync(file, Array.from({ length: 3000 }, (_, at) => `{"key":"k${at}","value":""}\n`).join(''));
+  t.like(await runKv(t, tunnel.url, ['import', file]), { code: 0 });
+  t.deepEqual([(await local.service.entries()).size, (await remote.service.entries()).size], [0, 3000]);
+  t.regex(String((await runKv(t, tunnel.url, ['health', 'check'])).stdout), /leads to another cluster/);
+});
+
+test('a manager asks no other cluster for events, or about a token', async (t) => {
+  const { advertised, tunnel } = await setUp(t);
+  const folder = await directory(t);
+  const store = await EventStore.open(join(folder, 'events.db'), folder);
+  const gateway = gatewaySettings({ listen: '127.0.0.1:0', endpoints: tunnel.url }, {}, folder);
+  const collector = new EventCollector({ gateway, retentionMs: 60_000 }, store, pino({ level: 'silent' }));
+  collector.start();
+  t.teardown(() => collector.stop().then(() => store.close()));
+  await waitFor('the members', () => collector.status);
+  tunnel.pointTo(undefined);
+  t.is(await collector.isAuthorized('Bearer any'), undefined);
+  t.deepEqual([...new Set(advertised.paths)], ['/status']);
+});
+
+test('without discovery, a client connects to nothing but its endpoints', async (t) => {
+  const { advertised, tunnel } = await setUp(t);
+  const kv = clientOf(t, tunnel.url, { discovery: false, retry: { attemptsMax: 3 } });
+  await kv.set('k', 'v');
+  t.like(await runKv(t, tunnel.url, ['--no-discovery', 'set', 'k', 'w']), { code: 0 });
+  tunnel.pointTo(undefined);
+  await t.throwsAsync(kv.get('k'), { code: 'unavailable' });
+  t.deepEqual(advertised.paths, []);
+});
+
+test('a client does not leave a cluster that still answers for an endpoint of another', async (t) => {
+  const [own, other] = [await startNamed(t, 'own'), await startNamed(t, 'other')];
+  const reused = await startProxy(t, own.url);
+  const kv = clientOf(t, [reused.url, own.url]);
+  await kv.increment('n');
+  reused.pointTo(other.url);
+  for (let n = 2; n <= 5; n += 1) {
+    await kv.increment('n');
+    t.is(await kv.get('n', { consistency: 'stale' }), String(n));
+  }
+  t.true(reused.paths.includes('/status'));
+  t.deepEqual(await readValues(other), {});
+});
+
+for (const fastPath of [true, false])
+  test(`a node refuses a request for another cluster, and lets a page read why (fastPath: ${fastPath})`, async (t) => {
+    const origin = 'https://shop.example';
+    const node = await startNamed(t, 'own', undefined, { http: { fastPath, cors: [origin] } });
+    const set = (id: string) =>
+      fetch(`${node.url}/set`, {
+        method: 'POST',
+        headers: { origin, 'kv-cluster': id },
+        body: `{"key":"${id}","value":""}`,
+      });
+    const refused = await set('other');
+    t.like(await refused.json(), { status: 421, code: 'wrong-cluster', outcome: 'not-applied' });
+    t.is(refused.headers.get('kv-cluster'), 'own');
+    t.regex(refused.headers.get('access-control-expose-headers')!, /KV-Cluster, KV-Format/);
+    t.is((await set('own')).status, 200);
+    node.service.clusterId = () => undefined;
+    t.like(await (await set('early')).json(), { code: 'no-leader' });
+    t.deepEqual(await readValues(node), { own: '' });
+  });
