@@ -3,9 +3,9 @@ import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import path from 'node:path';
 import { Writable } from 'node:stream';
 import test from 'ava';
-import { LogOutput } from '../../server/log-output.js';
-import { kvServer, ready, seedFile, temporaryDirectory } from './process.js';
-import { onlyOn } from '../needs.js';
+import { LogOutput } from '../../../../server/log-output.js';
+import { kvServer, ready, seedFile, temporaryDirectory } from '../../../server/process.js';
+import { onlyOn } from '../../../needs.js';
 
 test('lines that nobody reads are dropped and counted', (t) => {
   const taken: string[] = [];

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { ROOT } from '../../scripts/launcher/cluster.js';
+import { ROOT } from '../../../../scripts/launcher/cluster.js';
 
 test('examples/scheduler.mjs: another instance takes over from a killed one, and no job runs twice', async (t) => {
   const options = { cwd: ROOT, timeout: 100_000 };
