@@ -15,7 +15,6 @@ import { appendHistory } from './history/history.js';
 import { REVISION_ROW, encodePosition } from './keys/etcd-revision.js';
 import { findKey, purgeKey, removeKey } from './keys/keys.js';
 import { QUOTAS_ROW } from './keys/quotas.js';
-import { ReadyHeads } from './queues/cache/ready-heads.js';
 import { updateJobIndexes } from './queues/job-indexes.js';
 import { fetchRows, leaseCountRows, needsWholeRecords, readRows, type Reading } from './reads.js';
 import {
@@ -61,12 +60,8 @@ export interface StateFacts {
   readonly metadata?: Metadata | undefined;
 }
 
-/** What a batch knows of the state after it. The next batch changes it, so it serves only once. */
-export interface Metadata {
-  /** Those of `METADATA_ROWS`. */
-  readonly records: readonly (Buffer | undefined)[];
-  readonly readyHeads: ReadyHeads;
-}
+/** The records of `METADATA_ROWS` after a batch. */
+export type Metadata = readonly (Buffer | undefined)[];
 
 export interface AppliedChanges {
   /** Has the changes to write. */
@@ -124,11 +119,7 @@ export function rowsToFetch(entries: readonly Omit<CommandEntry, 'stampMs'>[], f
 }
 
 function* fetchWorkingSet(entries: readonly CommandEntry[], facts: StateFacts): Reading<WorkingSet> {
-  const set = new WorkingSet(
-    facts.metadata === undefined ? [] : METADATA_ROWS,
-    facts.metadata?.records ?? [],
-  );
-  set.queues.readyHeads = facts.metadata?.readyHeads;
+  const set = new WorkingSet(facts.metadata === undefined ? [] : METADATA_ROWS, facts.metadata ?? []);
   if (facts.stretches !== undefined) set.stretches = facts.stretches;
   const rows = rowsToFetch(entries, facts.stateFormat);
   if (facts.metadata === undefined) rows.push(...METADATA_ROWS);
@@ -198,8 +189,7 @@ export function* applyBatch(entries: readonly CommandEntry[], facts: StateFacts)
   if (revision > 0) set.putUnchained(REVISION_ROW, encodePosition(revision, commandIndex));
   if (set.logTimeMs > beforeMs) set.putUnchained(CLOCK_ROW, encodeTime(set.logTimeMs));
   const remainder = storeRemainder(set, set.tasks);
-  const records = METADATA_ROWS.map((row) => set.get(row));
-  const metadata = { records, readyHeads: set.queues.readyHeads ?? new ReadyHeads() };
+  const metadata = METADATA_ROWS.map((row) => set.get(row));
   return { set, results, remainder, metadata: remainder === undefined ? metadata : undefined };
 }
 

@@ -107,6 +107,10 @@ export const FIRST_FORMAT = {
   corrections: 8,
   /** Delayed jobs that are due together join their queue in the order of their enqueues. */
   delayOrder: 8,
+  /** A transaction converts the jobs of state format 6 only once it is executed. */
+  lateConversion: 8,
+  /** A plain write can't damage the record of a job (`queues/plain-writes.ts`). */
+  checkedRecords: 8,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

@@ -12,6 +12,7 @@ import { CRC_THRESHOLD_BYTES, extendChain, type ChainState } from './hash-chain.
 import { invariant } from './invariant.js';
 import type { KeyOrder } from './key-order.js';
 import { decodeCorrections, type Corrections } from './keys/corrections.js';
+import type { ClusterTime } from './keys/deadlines.js';
 import { QueueBatch } from './queues/queue-batch.js';
 import {
   PREVIOUS_SINCE_ROW,
@@ -82,6 +83,12 @@ interface DecodedRow<T> {
   /** Returns undefined to delete the row. */
   encode: (value: T) => Buffer | undefined;
 }
+
+/** A working set, for code that must not change it. */
+export type ReadonlyWorkingSet = Readonly<
+  Pick<WorkingSet, 'get' | 'getCounter' | 'format' | 'order' | 'pendingDeletes' | 'revision'>
+> &
+  ClusterTime;
 
 export class WorkingSet {
   readonly #cells = new Map<Row, Cell>();

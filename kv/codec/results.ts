@@ -187,6 +187,7 @@ const RESULT: Field<CommandResult> = variants('status', {
   'not-locked': struct({ revision: INTEGER, position: UINT16, currentRevision: INTEGER }),
   unlocked: struct({ revision: INTEGER, isReleased: BOOLEAN }),
   'job-full': struct({ id: KEY }),
+  'not-a-job': struct({ id: KEY }),
 });
 
 export const encodeResult = (result: CommandResult): Buffer => encode(RESULT, result);

@@ -5,8 +5,8 @@ import { etcdRevisionOf } from '../keys/etcd-revision.js';
 import { recordOf, valueOf } from '../keys/keys.js';
 import { decodeHeader, decodeMetadata } from '../keys/records.js';
 import type { KeyOp } from '../operations/operation.js';
-import type { TxnView } from '../operations/txn-view.js';
-import { fetchValues, type Reading } from '../reads.js';
+import type { PlanningView } from '../operations/txn-view.js';
+import type { Reading } from '../reads.js';
 import type { Row } from '../rows.js';
 import type { Branches, Compare, NumberTarget, Operator } from './command.js';
 
@@ -22,7 +22,7 @@ export type Path = (KeyOp | boolean)[];
  * @param budget the total size of the values that compares may still read
  */
 export function* choosePath(
-  view: TxnView,
+  view: PlanningView,
   txn: Branches,
   budget: { bytes: number },
 ): Reading<{ readonly succeeded: boolean; readonly path: Path } | undefined> {
@@ -42,7 +42,7 @@ export function* choosePath(
 }
 
 function* evaluateCompares(
-  view: TxnView,
+  view: PlanningView,
   compares: readonly Compare[],
   budget: { bytes: number },
 ): Reading<boolean | undefined> {
@@ -56,7 +56,7 @@ function* evaluateCompares(
     const { rows } = yield* view.findFirst(compare);
     for (const row of rows) budget.bytes -= decodeHeader(recordOf(set, row)).valueBytes;
     if (budget.bytes < 0 || view.isTooLarge) return undefined;
-    yield* fetchValues(set, rows);
+    yield* view.fetchValues(rows);
     const holdsFor = (row: Row): boolean =>
       OPERATIONS[compare.operator](Buffer.compare(valueOf(set, row), compare.operand), 0);
     allHold &&= rows.length > 0 && rows.every(holdsFor);
@@ -64,7 +64,7 @@ function* evaluateCompares(
   return view.isTooLarge ? undefined : allHold;
 }
 
-function* holdsForNumbers(view: TxnView, compare: NumberCompare): Reading<boolean> {
+function* holdsForNumbers(view: PlanningView, compare: NumberCompare): Reading<boolean> {
   const isTrue = OPERATIONS[compare.operator];
   let holds: boolean | undefined;
   const visit = (_row: Row, record: Buffer): boolean => {

@@ -22,7 +22,7 @@ import { attach, detach } from './leases.js';
 import { invariant } from '../invariant.js';
 import { updateQueueIndexes } from '../queues/indexes.js';
 import { DATA_BYTES_ROW, KEY_COUNT_ROW, encodeCount, blobRowAt, type Row } from '../rows.js';
-import type { WorkingSet } from '../working-set.js';
+import type { WorkingSet, ReadonlyWorkingSet } from '../working-set.js';
 import { toDeadline, expiryRow, type Expiry } from './deadlines.js';
 
 /** The current state of a key. It is outdated once the key changes. */
@@ -35,7 +35,7 @@ export interface KeyState {
   readonly record: Buffer | undefined;
 }
 
-export function findKey(set: WorkingSet, key: string): KeyState {
+export function findKey(set: ReadonlyWorkingSet, key: string): KeyState {
   const row = set.order.keyRow(key);
   const record = set.get(row);
   const deletedAt = findDelete(set.pendingDeletes, row, record)?.revision ?? Infinity;
@@ -44,7 +44,7 @@ export function findKey(set: WorkingSet, key: string): KeyState {
 }
 
 /** What a command writes. */
-interface NewValue extends Expiry {
+export interface NewValue extends Expiry {
   readonly value: Uint8Array;
   /** Absent or 0 for no lease. */
   readonly lease?: LeaseId | undefined;
@@ -152,18 +152,18 @@ function moveLease(set: WorkingSet, key: string, record: Buffer | undefined, to:
   if (to !== 0) attach(set, to, key);
 }
 
-export function recordOf(set: WorkingSet, row: Row): Buffer {
+export function recordOf(set: ReadonlyWorkingSet, row: Row): Buffer {
   const record = set.get(row);
   invariant(record !== undefined, `row ${row} is missing, though its key was found`);
   return record;
 }
 
 /** The row with the value of a key: its own, or that of a blob. */
-export function valueRowOf(set: WorkingSet, row: Row): Row {
+export function valueRowOf(set: ReadonlyWorkingSet, row: Row): Row {
   return blobRowOf(decodeHeader(recordOf(set, row))) ?? row;
 }
 
-export function valueOf(set: WorkingSet, row: Row): Buffer {
+export function valueOf(set: ReadonlyWorkingSet, row: Row): Buffer {
   const source = valueRowOf(set, row);
   const record = recordOf(set, source);
   return source === row ? inlineValue(record) : record;

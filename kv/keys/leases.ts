@@ -14,7 +14,7 @@ import { INTEGER_BYTES, int64FromLatin1, int64ToLatin1, type LeaseId } from '../
 import { leaseOf } from './records.js';
 import { KEY_ROWS, encodeCount, encodeTime, rowsUnder, type Row, type RowBounds } from '../rows.js';
 import { supports } from '../state-format.js';
-import type { WorkingSet } from '../working-set.js';
+import type { WorkingSet, ReadonlyWorkingSet } from '../working-set.js';
 
 const LEASE_PREFIX = 'l';
 const ATTACHED_PREFIX = 'a';
@@ -92,7 +92,7 @@ export function decodeLease(record: Buffer): Lease {
 }
 
 /** An expired lease counts as missing, even if its keys have not been deleted yet. */
-function liveLease(set: WorkingSet, id: LeaseId): Lease | undefined {
+function liveLease(set: ReadonlyWorkingSet, id: LeaseId): Lease | undefined {
   const record = set.get(leaseRow(id));
   const lease = record && decodeLease(record);
   return lease !== undefined && set.logTimeMs < lease.deadlineMs ? lease : undefined;
@@ -104,7 +104,7 @@ function liveLease(set: WorkingSet, id: LeaseId): Lease | undefined {
  * @param record the record of the key, if it exists
  */
 export function checkAttach(
-  set: WorkingSet,
+  set: ReadonlyWorkingSet,
   id: LeaseId,
   record: Buffer | undefined,
 ): LeaseFailure | undefined {

@@ -4,11 +4,11 @@ import type { Field, VariantOf } from '../codec/fields.js';
 import type { TxnOpResult } from '../command.js';
 import type { Reading } from '../reads.js';
 import type { StateFeature } from '../state-format.js';
-import type { WorkingSet } from '../working-set.js';
+import type { ReadonlyWorkingSet } from '../working-set.js';
 import type { KeyAccess } from './access.js';
 import type { CheckFailed, KeyMissing, KeyOp, LeaseFailure, OpOutcome, OpRefusal } from './operation.js';
 import type { KnownKeys, PlannedOp } from './plan.js';
-import type { TxnView } from './txn-view.js';
+import type { TxnView, PlanningView } from './txn-view.js';
 
 export interface OperationDefinition<Op extends KeyOp> {
   /** Its options in `api/write-options.ts`. */
@@ -25,11 +25,15 @@ export interface OperationDefinition<Op extends KeyOp> {
   /** Whether it may read values of any size. */
   readsValues?(op: Op): boolean;
   /** Why its command must not run at all. Like `holds`, it sees the state before the command. */
-  findRefusal?(view: TxnView, op: Op, ops: readonly KeyOp[]): Reading<OpRefusal | CheckFailed | undefined>;
+  findRefusal?(
+    view: PlanningView,
+    op: Op,
+    ops: readonly KeyOp[],
+  ): Reading<OpRefusal | CheckFailed | undefined> | undefined;
   /** Whether its conditions hold. */
-  holds?(set: WorkingSet, op: Op): boolean;
+  holds?(set: ReadonlyWorkingSet, op: Op): boolean;
   /** Decides what it does after the earlier operations, and tells the view. Changes nothing. */
-  prepare(view: TxnView, op: Op): Step | OpRefusal | Reading<Step | OpRefusal>;
+  prepare(view: PlanningView, op: Op): Step | OpRefusal | Reading<Step | OpRefusal>;
   /** What a lone call, or a transaction with checks, reports of it. */
   result(outcome: OpOutcome, op: Op, format: number): TxnOpResult;
 }
@@ -38,6 +42,6 @@ export interface OperationDefinition<Op extends KeyOp> {
 export interface Step {
   /** It lacks a key or a lease. Any other refusal of the command is reported before this one. */
   readonly lack?: KeyMissing | LeaseFailure | undefined;
-  /** Can't fail. */
-  execute(): OpOutcome | Reading<OpOutcome>;
+  /** Can't fail. Only here does an operation get the means to write. */
+  execute(txn: Pick<TxnView, 'set' | 'jobs'>): OpOutcome | Reading<OpOutcome>;
 }

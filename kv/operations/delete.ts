@@ -3,7 +3,6 @@
 import { WRITE_OPTIONS } from '../../api/write-options.js';
 import { PRESENT, concat, struct } from '../codec/fields.js';
 import { findKey, removeKey } from '../keys/keys.js';
-import { fetchKeys } from '../reads.js';
 import { KEYS, optionsField } from './codec.js';
 import type { DeleteOp } from './operation.js';
 import type { OperationDefinition } from './definition.js';
@@ -21,14 +20,12 @@ export const DELETE: OperationDefinition<DeleteOp> = {
   readsValues: ({ previous }) => previous === true,
   holds: (set, op) => !('key' in op) || meetsConditions(set, op.key, op),
   *prepare(view, op) {
-    const { set } = view;
     const { previous = false } = op;
     const { count, rows } = yield* view.findAll(op, previous);
     if (previous) view.willReturn(rows);
-    if (!('key' in op)) yield* fetchKeys(set, rows);
     for (const row of rows) view.write(row, undefined);
     return {
-      execute() {
+      execute({ set }) {
         const entries = previous ? view.readEntries(rows) : [];
         for (const row of rows) removeKey(set, findKey(set, set.order.keyOfRow(row)));
         return { count, entries };

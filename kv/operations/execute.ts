@@ -4,8 +4,9 @@
  */
 
 import type { Check } from '../command.js';
+import { invariant } from '../invariant.js';
 import { findKey } from '../keys/keys.js';
-import { fetchNewJobs } from '../queues/by-format.js';
+import { fetchNewJobs, convertBeforePlanning } from '../queues/by-format.js';
 import type { Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
 import type { OpOutcome, OpRefusal, KeyOp, CheckFailed } from './operation.js';
@@ -27,7 +28,9 @@ export function* executeOps(
   const { set } = view;
   for (const op of ops) {
     const search = definitionOfOp(op).findRefusal?.(view, op, ops);
-    const refusal = search && (yield* search);
+    if (search === undefined) continue;
+    yield* convertBeforePlanning(set, op);
+    const refusal = yield* search;
     if (refusal?.status === 'check-failed')
       return { ...refusal, failed: refusal.failed.map((at) => checks.length + at) };
     if (refusal !== undefined) return refusal;
@@ -38,6 +41,7 @@ export function* executeOps(
   // The delete of a range may leave keys to continuations, but never those that are fetched.
   if (ops.some(isRange)) yield* fetchNewJobs(set, ops);
   const steps: { readonly step: Step; readonly at: number; readonly isLast: boolean }[] = [];
+  const { keyChangeCount } = set;
   let lack: Step['lack'];
   for (const op of ops) {
     const prepared = definitionOfOp(op).prepare(view, op);
@@ -47,6 +51,7 @@ export function* executeOps(
     if (lack === undefined || step.lack?.status === 'key-missing') lack = step.lack;
     steps.push({ step, at: steps.length, isLast: runsLast(op) });
   }
+  invariant(set.keyChangeCount === keyChangeCount, 'a key has changed while a transaction was planned');
   if (lack !== undefined) return lack;
 
   yield* view.commit();
@@ -55,7 +60,7 @@ export function* executeOps(
   const outcomes: OpOutcome[] = [];
   for (const { step, at } of steps) {
     if (step === firstOfLast) yield* fetchNewJobs(set, ops);
-    const executed = step.execute();
+    const executed = step.execute(view);
     outcomes[at] = 'next' in executed ? yield* executed : executed;
   }
   return { status: 'executed', outcomes };

@@ -5,9 +5,10 @@
 
 import { WRITE_OPTIONS } from '../../api/write-options.js';
 import { concat } from '../codec/fields.js';
-import { findKey, putKey, recordOf, valueOf } from '../keys/keys.js';
+import { recordOf, valueOf } from '../keys/keys.js';
 import { leaseOf } from '../keys/records.js';
 import { chooseQueues } from '../queues/by-format.js';
+import { putPlainKey } from '../queues/plain-writes.js';
 import { NAMED_KEY, optionsField } from './codec.js';
 import type { ExpireOp, OpOutcome } from './operation.js';
 import type { OperationDefinition } from './definition.js';
@@ -20,15 +21,14 @@ export const EXPIRE: OperationDefinition<ExpireOp> = {
   access: (keys) => [{ right: 'write', keys }],
   plan: ({ key }) => [{ op: 'set', key }],
   prepare(view, op) {
-    const { set } = view;
-    const row = set.order.keyRow(op.key);
+    const row = view.set.order.keyRow(op.key);
     if (!view.exists(row)) return { execute: () => MISSING };
     // Whether a key survives must not depend on how soon the leader finds that its time is up. It
     // is deleted here, so that no later read finds what this answer has called missing.
     if (view.isOverdue(row)) {
       view.write(row, undefined);
       return {
-        *execute() {
+        *execute({ set }) {
           yield* chooseQueues(set.format).removeExpiredKeys(set, [op.key]);
           return MISSING;
         },
@@ -36,8 +36,8 @@ export const EXPIRE: OperationDefinition<ExpireOp> = {
     }
     view.willCopy(row);
     return {
-      execute() {
-        putKey(set, findKey(set, op.key), {
+      execute({ set }) {
+        putPlainKey(set, op.key, {
           ...op,
           value: valueOf(set, row),
           lease: leaseOf(recordOf(set, row)),

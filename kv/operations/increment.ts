@@ -9,7 +9,7 @@ import { dateOfDeadline, timeLeftMs } from '../keys/deadlines.js';
 import { findKey, putKey } from '../keys/keys.js';
 import { decodeHeader, inlineValue, leaseOf } from '../keys/records.js';
 import { supports } from '../state-format.js';
-import type { WorkingSet } from '../working-set.js';
+import type { WorkingSet, ReadonlyWorkingSet } from '../working-set.js';
 import { optionsField } from './codec.js';
 import type { OpOutcome, Increment, IncrementFailure } from './operation.js';
 import type { OperationDefinition } from './definition.js';
@@ -37,14 +37,13 @@ export const INCREMENT: OperationDefinition<Increment> = {
     return [{ op: 'set', key, value: LONGEST_COUNTER.subarray(0, length), isOptional: true }];
   },
   prepare(view, op) {
-    const { set } = view;
-    const row = set.order.keyRow(op.key);
-    const stored = view.exists(row) ? (view.writtenValue(row) ?? readCounter(set, op.key)) : undefined;
+    const row = view.set.order.keyRow(op.key);
+    const stored = view.exists(row) ? (view.writtenValue(row) ?? readCounter(view.set, op.key)) : undefined;
     const counter = addToCounter(stored, op);
     if (typeof counter !== 'number') return counter;
     view.write(row, encodeCounter(counter));
     return {
-      execute() {
+      execute({ set }) {
         putCounter(set, op, counter);
         return { count: 1, entries: view.readEntries([row]) };
       },
@@ -73,13 +72,13 @@ export function readIncremented(
  * The record of a key, unless its deadline has passed: a counter starts over on time, however late
  * the leader deletes it.
  */
-function liveRecord(set: WorkingSet, key: string): Buffer | undefined {
+function liveRecord(set: ReadonlyWorkingSet, key: string): Buffer | undefined {
   const { record } = findKey(set, key);
   return record && timeLeftMs(decodeHeader(record).deadlineMs, set) !== 0 ? record : undefined;
 }
 
 /** Undefined for a missing key. A blob is too long for an integer, and is returned as empty. */
-function readCounter(set: WorkingSet, key: string): Uint8Array | undefined {
+function readCounter(set: ReadonlyWorkingSet, key: string): Uint8Array | undefined {
   const record = liveRecord(set, key);
   return record && inlineValue(record);
 }

@@ -40,8 +40,9 @@ function* report(work: Reading<JobOpResult>): Reading<OpOutcome> {
   return { count: Number(isFound), entries: [], job };
 }
 
-/** The work begins only when the step is executed. */
-const toStep = (work: Reading<JobOpResult>): Step => ({ execute: () => report(work) });
+function toStep(work: (...txn: Parameters<Step['execute']>) => Reading<JobOpResult>): Step {
+  return { execute: (txn) => report(work(txn)) };
+}
 
 function* enqueue(jobs: JobOps, op: EnqueueOp): Reading<JobOpResult> {
   return { status: 'enqueued', ...(yield* jobs.enqueue(op)) };
@@ -60,7 +61,7 @@ export const ENQUEUE: OperationDefinition<EnqueueOp> = {
   ...COMMON,
   codec: concat(NAMED_KEY, JOB_INPUT),
   plan: (op, known) => chooseQueues(known?.format).planEnqueue(op, known),
-  prepare: (view, op) => toStep(enqueue(view.jobs, op)),
+  prepare: (_view, op) => toStep(({ jobs }) => enqueue(jobs, op)),
 };
 
 export const COMPLETE: OperationDefinition<CompleteOp> = {
@@ -69,9 +70,9 @@ export const COMPLETE: OperationDefinition<CompleteOp> = {
   keys: keysOfCompletion,
   plan: planCompletion,
   *findRefusal(view, op) {
-    return (yield* view.jobs.findClaimed(op)) === undefined ? { status: 'job-lost', id: op.id } : undefined;
+    return (yield* view.holdsClaim(op)) ? undefined : { status: 'job-lost', id: op.id };
   },
-  prepare: (view, op) => toStep(complete(view.jobs, op)),
+  prepare: (_view, op) => toStep(({ jobs }) => complete(jobs, op)),
 };
 
 const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepare'> = {
@@ -89,10 +90,10 @@ const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepar
       { ...planGrowth(key, 'steps', id, measureStep(op) - value.length), value },
     ];
   },
-  *findRefusal({ set }, op, ops) {
+  *findRefusal(view, op, ops) {
     const at = ops.indexOf(op);
     const earlier = ops.slice(0, at).filter((one) => one.op === 'step' || one.op === 'send');
-    const status = yield* checkStep(new Queue(set, op.key), op, earlier);
+    const status = yield* checkStep(view.readQueue(op.key), op, earlier);
     return status === 'finished' ? { status: 'check-failed', failed: [at] } : status && { status, id: op.id };
   },
 };
@@ -100,13 +101,13 @@ const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepar
 export const STEP: OperationDefinition<StepOp> = {
   ...NAMED_RECORD,
   codec: concat(NAMED_KEY, NEW_STEP),
-  prepare: ({ set }, op) => toStep(storeStep(new Queue(set, op.key), op)),
+  prepare: (_view, op) => toStep(({ set }) => storeStep(new Queue(set, op.key), op)),
 };
 
 export const SEND: OperationDefinition<SendOp> = {
   ...NAMED_RECORD,
   codec: concat(NAMED_KEY, MESSAGE),
-  prepare: ({ set }, op) => toStep(sendMessage(new Queue(set, op.key), op)),
+  prepare: (_view, op) => toStep(({ set }) => sendMessage(new Queue(set, op.key), op)),
 };
 
 export const CANCEL: OperationDefinition<CancelOp> = {
@@ -120,5 +121,5 @@ export const CANCEL: OperationDefinition<CancelOp> = {
     const state = bytes && (decodeStoredJob(id, bytes)?.state ?? 'active');
     return planCancel(key, id, known?.has(record) === true && state !== 'active');
   },
-  prepare: ({ set }, { key, id }) => toStep(cancel(new Queue(set, key), id)),
+  prepare: (_view, { key, id }) => toStep(({ set }) => cancel(new Queue(set, key), id)),
 };

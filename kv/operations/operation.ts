@@ -4,7 +4,7 @@ import type { MapOptions, WriteName } from '../../api/write-options.js';
 import type { LeaseId } from '../codec/integers.js';
 import type { KeyRange } from '../key-order.js';
 import type { KeyMetadata } from '../keys/records.js';
-import type { JobFull, JobLost, JobOp, JobOpResult } from '../queues/command.js';
+import type { JobFull, JobLost, JobOp, JobOpResult, NotAJob } from '../queues/command.js';
 
 export interface OptionValues {
   flag: boolean;
@@ -107,6 +107,7 @@ export type OpRefusal =
   | LeaseFailure
   | JobLost
   | JobFull
+  | NotAJob
   /** The command reads or deletes more than one entry may. */
   | { readonly status: 'too-large' }
   /** See `GetOptions.failureId`. */

@@ -1,15 +1,12 @@
 /** `set`: writes one key. */
 
-import { JOB_STATES } from '../../api/queues.js';
 import { WRITE_OPTIONS } from '../../api/write-options.js';
 import { KEY, PRESENT, VALUE, concat, struct } from '../codec/fields.js';
-import { findKey, putKey, recordOf, valueOf } from '../keys/keys.js';
+import { findKey, recordOf, valueOf } from '../keys/keys.js';
 import { checkAttach } from '../keys/leases.js';
 import { leaseOf } from '../keys/records.js';
-import { decodeJob as decodeOlderJob } from '../older-formats/queues/records.js';
-import { isQueueKey, splitKey } from '../queues/layout.js';
-import { decodeSchedule, decodeSettings, decodeStoredJob, encodeSettings } from '../queues/records.js';
-import type { WorkingSet } from '../working-set.js';
+import { checkPlainWrite, configuresQueue, putPlainKey, queueFedBy } from '../queues/plain-writes.js';
+import type { ReadonlyWorkingSet } from '../working-set.js';
 import { optionsField, withKeptLease, type StoredSet } from './codec.js';
 import type { SetOp, Options } from './operation.js';
 import type { OperationDefinition, Step } from './definition.js';
@@ -39,20 +36,20 @@ export const SET: OperationDefinition<SetOp> = {
     known?.valueOf(op.key) !== undefined && configuresQueue(op) ? { op: 'set', key: op.key } : op,
   ],
   readsValues,
+  findRefusal: checkPlainWrite,
   holds: (set, op) => meetsConditions(set, op.key, op),
   prepare(view, op) {
-    const { set } = view;
-    const row = set.order.keyRow(op.key);
+    const row = view.set.order.keyRow(op.key);
     const rows = view.exists(row) ? [row] : [];
     if (readsValues(op)) view.willReturn(rows);
     if (op.value !== undefined || rows.length === 0) view.write(row, op.value ?? EMPTY);
     return {
-      lack: findLack(set, op, rows.length > 0),
-      execute() {
+      lack: findLack(view.set, op, rows.length > 0),
+      execute({ set }) {
         const entries = op.previous === true ? view.readEntries(rows) : [];
         const value = op.value ?? valueOf(set, row);
         const lease = op.lease === 'kept' ? leaseOf(recordOf(set, row)) : op.lease;
-        putKey(set, findKey(set, op.key), keepsNothing(op) ? op : { ...op, value, lease });
+        putPlainKey(set, op.key, keepsNothing(op) ? op : { ...op, value, lease });
         return { count: rows.length, entries };
       },
     };
@@ -62,7 +59,7 @@ export const SET: OperationDefinition<SetOp> = {
 };
 
 export function meetsConditions(
-  set: WorkingSet,
+  set: ReadonlyWorkingSet,
   key: string,
   { ifRevision, ifAbsent = false, ifExists = false }: Pick<SetOp, 'ifRevision' | 'ifAbsent' | 'ifExists'>,
 ): boolean {
@@ -80,20 +77,8 @@ function keepsNothing(op: SetOp): op is SetOp & Options<'set'> & { readonly valu
 }
 
 /** The keys that the same transaction attaches don't count toward the limit of a lease. */
-function findLack(set: WorkingSet, op: SetOp, exists: boolean): Step['lack'] {
+function findLack(set: ReadonlyWorkingSet, op: SetOp, exists: boolean): Step['lack'] {
   const { key, lease = 0 } = op;
   if (!exists && !keepsNothing(op)) return { status: 'key-missing' };
   return lease === 0 || lease === 'kept' ? undefined : checkAttach(set, lease, findKey(set, key).record);
-}
-
-function configuresQueue({ key, value }: SetOp): boolean {
-  return value !== undefined && isQueueKey(key) && encodeSettings(decodeSettings(value)).equals(value);
-}
-
-/** The queue in which the cluster will write further keys for this record. */
-function queueFedBy(key: string, value: Uint8Array): string | undefined {
-  const { queue, folder, name = '' } = splitKey(key) ?? {};
-  if (folder === 'schedules') return decodeSchedule(value) && queue;
-  if (folder === 'records') return decodeStoredJob(name, value) && queue;
-  return JOB_STATES.some((state) => state === folder) ? decodeOlderJob(value) && queue : undefined;
 }

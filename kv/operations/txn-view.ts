@@ -11,11 +11,13 @@ import { timeLeftMs } from '../keys/deadlines.js';
 import { recordOf, valueOf } from '../keys/keys.js';
 import { decodeHeader, decodeMetadata } from '../keys/records.js';
 import { chooseQueues, type JobOps } from '../queues/by-format.js';
-import { keepKey, scanKeys, type Reading, fetchValues } from '../reads.js';
+import type { CompleteOp } from '../queues/command.js';
+import { openJobReader, type JobReader } from '../queues/queue.js';
+import { keepKey, scanKeys, fetchValues, fetchKeys, type Reading } from '../reads.js';
 import type { Row } from '../rows.js';
 import { supports } from '../state-format.js';
 import { DeferredDeletes } from '../large-entries/deferred-deletes.js';
-import type { WorkingSet } from '../working-set.js';
+import type { WorkingSet, ReadonlyWorkingSet } from '../working-set.js';
 import type { KeyOrRange, TxnEntry } from './operation.js';
 
 export interface ReadLimit {
@@ -37,6 +39,11 @@ export interface FoundKeys {
 }
 
 type RangeUse = 'read' | 'delete' | 'take';
+
+/** What operations get until all of them are decided. Nothing in it can change a key. */
+export interface PlanningView extends Omit<TxnView, 'set' | 'jobs' | 'commit'> {
+  readonly set: ReadonlyWorkingSet;
+}
 
 export class TxnView {
   readonly set: WorkingSet;
@@ -97,6 +104,19 @@ export class TxnView {
     return (this.#jobs ??= chooseQueues(this.set.format).begin(this.set));
   }
 
+  /** The jobs of a queue, as they are before the transaction. */
+  readQueue(key: string): JobReader {
+    return openJobReader(this.set, key);
+  }
+
+  *holdsClaim(op: CompleteOp): Reading<boolean> {
+    return (yield* chooseQueues(this.set.format).findClaimed(this.set, op)) !== undefined;
+  }
+
+  fetchValues(rows: readonly Row[]): Reading {
+    return fetchValues(this.set, rows);
+  }
+
   /** These existing keys will be part of the result. */
   willReturn(rows: readonly Row[]): void {
     for (const row of rows) {
@@ -132,7 +152,9 @@ export class TxnView {
   /** Finds the keys to delete. Unless they are returned, most of them may be deferred. */
   *findAll(keys: KeyOrRange, areReturned: boolean): Reading<FoundKeys> {
     if ('key' in keys) return this.findKey(keys.key);
-    return yield* this.#findInRange(keys, Infinity, areReturned ? 'take' : 'delete');
+    const found = yield* this.#findInRange(keys, Infinity, areReturned ? 'take' : 'delete');
+    yield* fetchKeys(this.set, found.rows);
+    return found;
   }
 
   /** Finds the first keys, to read their values, and counts the others without keeping them. */
@@ -174,6 +196,8 @@ export class TxnView {
         firstDeferred = row;
         return false;
       }
+      // The store still has what `convertBeforePlanning` has removed. Format 7 counts such a key.
+      if (use !== 'delete' && stored.length < limit && this.set.has(row) && !this.exists(row)) return true;
       count += 1;
       if (stored.length >= limit) return true;
       keepKey(this.set, row, record);

@@ -17,13 +17,12 @@ import { enqueueJob, keysOfNewJobs, planEnqueue } from './enqueue.js';
 import { removeExpiredKeys } from './expiry.js';
 import { summaryRow } from './index-rows.js';
 import { keyIn } from './layout.js';
-import { Queue } from './queue.js';
+import { Queue, openJobReader } from './queue.js';
 import { applySettle, keysOfAction, planGrowth, planRemoval } from './settle.js';
 
 /** The operations of one transaction. */
 export interface JobOps {
   enqueue(op: EnqueueOp): Reading<EnqueuedJob>;
-  findClaimed(op: CompleteOp): Reading<object | undefined>;
   /** Does nothing if an earlier operation has ended or deleted the job. */
   complete(op: CompleteOp): Reading;
 }
@@ -47,6 +46,8 @@ const CURRENT = {
   /** What every change of a job reads besides keys. */
   rowsOfQueue: (queue: string) => [summaryRow(queue)],
   planEnqueue,
+  findClaimed: (set: WorkingSet, op: CompleteOp): Reading<object | undefined> =>
+    openJobReader(set, op.key).findClaimed(op),
   begin(set: WorkingSet): JobOps {
     const queues = new Map<string, Queue>();
     return {
@@ -55,7 +56,6 @@ const CURRENT = {
         queues.set(op.key, queue);
         return enqueueJob(queue, op);
       },
-      findClaimed: (op) => new Queue(set, op.key).findClaimed(op),
       complete: (op) => completeClaimed(new Queue(set, op.key), op),
     };
   },
@@ -69,11 +69,11 @@ const OLDER: typeof CURRENT = {
   keysOfNewJobs: olderEnqueue.keysOfNewJobs,
   rowsOfQueue: () => [],
   planEnqueue: olderEnqueue.planEnqueue,
+  findClaimed: (set, op) => new Queues(set).get(op.key).findClaimed(op),
   begin(set) {
     const queues = new Queues(set);
     return {
       enqueue: (op) => olderEnqueue.enqueueJob(queues.get(op.key), op),
-      findClaimed: (op) => queues.get(op.key).findClaimed(op),
       complete: (op) => completeClaimed(queues.get(op.key), op),
     };
   },
@@ -81,6 +81,13 @@ const OLDER: typeof CURRENT = {
 
 export function chooseQueues(format = STATE_FORMAT): typeof CURRENT {
   return supports(format, 'jobRecords') ? CURRENT : OLDER;
+}
+
+/** State format 7 converts the job of such an operation first, even if it is then refused. */
+export function* convertBeforePlanning(set: WorkingSet, op: KeyOp): Reading {
+  if (!supports(set.format, 'jobRecords') || supports(set.format, 'lateConversion')) return;
+  if (op.op === 'complete' || op.op === 'step' || op.op === 'send')
+    yield* new Queue(set, op.key).findJob(op.id);
 }
 
 export function fetchNewJobs(set: WorkingSet, ops: readonly KeyOp[]): Reading {

@@ -3,11 +3,11 @@
 import { CLAIM_BYTES_MAX, JOBS_MAX } from '../../api/queues.js';
 import type { CommandResult } from '../command.js';
 import { asBuffer } from '../codec/cursor.js';
+import { invariant } from '../invariant.js';
 import { convertNextJobs } from '../older-formats/queues/conversion.js';
 import { scanCurrent, type Reading } from '../reads.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
-import { READY_HEAD_ROWS_MAX } from './cache/ready-heads.js';
 import type { ClaimCommand, ClaimResult } from './command.js';
 import { decodeListed, readyRows, summaryRow } from './index-rows.js';
 import { updateJobIndexes } from './job-indexes.js';
@@ -23,8 +23,6 @@ import {
   type QueueSummary,
 } from './summary.js';
 
-/** A scan reads the jobs of so many claims of the same size. */
-const CLAIMS_AHEAD = 32;
 const NO_RECORD = Buffer.alloc(0);
 const INCOMPLETE = 'the value or a step of this job was missing when its turn came';
 
@@ -49,6 +47,7 @@ export function* applyClaim(set: WorkingSet, command: ClaimCommand): Reading<Cla
     else jobs.push(yield* readClaimed(queue, yield* start(queue, job, command)));
     if (runsAlone) break;
   }
+  invariant(jobs.length <= command.limit, 'a claim has taken more jobs than it asked for');
   addStarts(yield* queue.summary(), set.logTimeMs, jobs.length);
   return { status: 'claimed', revision: set.revision, more: (yield* countClaimable(queue)) > 0, jobs };
 }
@@ -90,19 +89,11 @@ function* scanReady(
   limit: number,
   after?: number,
 ): Reading<string[]> {
-  const heads = after === undefined ? set.queues.readyHeads : undefined;
   const ids: string[] = [];
   for (const [priority, count] of ready) {
     const rows = readyRows(key, priority, after);
     const wanted = Math.min(count, limit - ids.length);
-    let jobs = heads?.find(rows.gte, wanted);
-    if (jobs === undefined) {
-      const ahead = heads === undefined ? 0 : Math.min(count, wanted * CLAIMS_AHEAD, READY_HEAD_ROWS_MAX);
-      const found = yield* scanCurrent(set, rows, Math.max(wanted, ahead), true);
-      jobs = found.map(([row, record]) => ({ row, id: decodeListed(record).id }));
-      heads?.keep(rows.gte, jobs);
-    }
-    for (const { id } of jobs.slice(0, wanted)) ids.push(id);
+    for (const [, record] of yield* scanCurrent(set, rows, wanted, true)) ids.push(decodeListed(record).id);
     if (ids.length === limit) break;
   }
   return ids;
@@ -127,6 +118,7 @@ function* measureValue(queue: Queue, job: StoredJob): Reading<number | undefined
 }
 
 function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): Reading<StoredJob> {
+  invariant(job.state === 'waiting', 'a job is claimed that is not waiting');
   const active: StoredJob = {
     ...job,
     state: 'active',

@@ -159,3 +159,9 @@ export interface JobFull {
   readonly status: 'job-full';
   readonly id: string;
 }
+
+/** A set would replace a job by a value that is not its record; nothing changed. */
+export interface NotAJob {
+  readonly status: 'not-a-job';
+  readonly id: string;
+}

@@ -64,7 +64,7 @@ export function listRow(queue: string, { state, sequence, runAt, id }: IndexedJo
   return list + (state === 'delayed' ? integerToLatin1(runAt) : '') + toLatin1(id);
 }
 
-export function readyPrefix(queue: string, priority: number): Row {
+function readyPrefix(queue: string, priority: number): Row {
   return tableRow(queue, 'wa') + encodeUint16(JOB_PRIORITY_MAX - priority);
 }
 

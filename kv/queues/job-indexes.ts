@@ -5,6 +5,7 @@
  */
 
 import { DATE_MS_MAX } from '../../api/write-options.js';
+import { invariant } from '../invariant.js';
 import { dateOfDeadline } from '../keys/deadlines.js';
 import { blobRowOf, decodeHeader, inlineValue } from '../keys/records.js';
 import { fetchRows, readRows, scanCurrent, type Reading } from '../reads.js';
@@ -19,7 +20,6 @@ import {
   memberRow,
   memberRows,
   minutesRow,
-  readyPrefix,
   readyRow,
   summaryRow,
   type IndexedJob,
@@ -28,7 +28,7 @@ import {
 import { conversionRow } from './indexes.js';
 import type { QueueChange } from './queue-batch.js';
 import { JOB_RECORD_BYTES_MAX, decodeSettings, decodeStoredJob, type StoredJob } from './records.js';
-import { addReady, countReady, decodeSummary, hasJobs, type QueueSummary } from './summary.js';
+import { addReady, decodeSummary, hasJobs, checkSummary, type QueueSummary } from './summary.js';
 
 /** The summary may be changed, until `updateJobIndexes` stores it. */
 export function* loadSummary(set: WorkingSet, queue: string): Reading<QueueSummary> {
@@ -64,9 +64,10 @@ export function* updateJobIndexes(set: WorkingSet): Reading {
     indexes.set(queue, index);
     yield* index.follow(change);
   }
-  for (const index of indexes.values()) yield* index.updateGroups();
+  for (const index of indexes.values()) yield* index.writeRows();
   for (const [queue, summary] of summaries) {
     const row = summaryRow(queue);
+    checkSummary(summary);
     if (summary.deleted !== null && !hasJobs(summary.deleted.counts)) summary.deleted = null;
     if (summary.hasKey || summary.hasOlderKeys || hasJobs(summary.counts))
       set.putUnchained(row, encodeJson(summary));
@@ -92,6 +93,7 @@ class QueueIndex {
   readonly #set: WorkingSet;
   readonly #queue: string;
   readonly #summary: QueueSummary;
+  readonly #moves: Move[] = [];
   readonly #movesByGroup = new Map<string, Move[]>();
 
   constructor(set: WorkingSet, queue: string, summary: QueueSummary) {
@@ -133,30 +135,39 @@ class QueueIndex {
     summary.lastSequence = Math.max(summary.lastSequence, job.sequence);
     if (summary.deleted !== null && revision < summary.deleted.revision)
       summary.deleted.counts[job.state] += sign;
-    if (job.group === undefined && job.state === 'waiting') this.#listReady([job, sign]);
-    // The rows of blocked jobs depend on their group.
-    else if (job.state !== 'waiting') this.#list([job, sign]);
+    this.#moves.push([job, sign]);
     if (job.group === undefined) return;
     const moves = this.#movesByGroup.get(job.group) ?? [];
     moves.push([job, sign]);
     this.#movesByGroup.set(job.group, moves);
   }
 
-  *updateGroups(): Reading {
-    if (this.#movesByGroup.size === 0) return;
+  /**
+   * A job may have the same row in a list before and after it changes its group. So the heads of
+   * the groups are blocked first, then all jobs move in order, and the new heads are unblocked
+   * last.
+   */
+  *writeRows(): Reading {
+    const names = [...this.#movesByGroup.keys()];
     yield* fetchRows(
       this.#set,
-      [...this.#movesByGroup.keys()].map((name) => groupRow(this.#queue, name)),
+      names.map((name) => groupRow(this.#queue, name)),
     );
+    const groups = new Map(names.map((name) => [name, this.#readGroup(name)]));
+    for (const group of groups.values()) if (group !== undefined) this.#unblockHead(group, -1);
+    for (const [job, sign] of this.#moves)
+      if (job.state === 'waiting' && job.group === undefined) this.#listReady([job, sign]);
+      else this.#list([job, sign]);
     for (const [name, moves] of this.#movesByGroup) {
-      const row = groupRow(this.#queue, name);
-      const record = this.#set.get(row);
-      const before = record && (JSON.parse(record.toString()) as Group);
-      if (before !== undefined) this.#unblockHead(before, -1);
-      const after = yield* this.#reorder(name, before, moves);
+      const after = yield* this.#reorder(name, groups.get(name), moves);
       if (after !== undefined) this.#unblockHead(after, 1);
-      this.#set.putUnchained(row, after && encodeJson(after));
+      this.#set.putUnchained(groupRow(this.#queue, name), after && encodeJson(after));
     }
+  }
+
+  #readGroup(name: string): Group | undefined {
+    const record = this.#set.get(groupRow(this.#queue, name));
+    return record && (JSON.parse(record.toString()) as Group);
   }
 
   /** Returns undefined if the group is empty then. It scans only if its head has left. */
@@ -170,7 +181,6 @@ class QueueIndex {
     for (const [job, sign] of moves) {
       const row = memberRow(members, job);
       this.#write(row, sign > 0 ? encodeJson(job) : undefined);
-      if (job.state === 'waiting') this.#list([job, sign]);
       if (job.state === 'active') active += sign;
       size += sign;
       if (row <= firstRow) [firstRow, head] = [row, sign > 0 ? job : undefined];
@@ -180,6 +190,8 @@ class QueueIndex {
       const [first] = yield* scanCurrent(set, { gte: `${firstRow}\0`, lt: members.lt }, 1);
       head = first && (JSON.parse(first[1].toString()) as IndexedJob);
     }
+    invariant(active >= 0 && active <= size, 'a group has miscounted its active jobs');
+    invariant((head === undefined) === (size === 0), 'a group has members without a head, or the reverse');
     if (isNextTurn) turn = { sequence: this.#summary.lastSequence, revision: set.revision };
     return head && { size, active, head, turn };
   }
@@ -196,11 +208,7 @@ class QueueIndex {
   }
 
   #listReady([job, sign]: Move, turn?: Turn): void {
-    const [list, row] = [readyPrefix(this.#queue, job.priority), readyRow(this.#queue, job, turn)];
-    this.#write(row, sign > 0 ? encodeListed(job) : undefined);
-    const { readyHeads } = this.#set.queues;
-    if (sign > 0) readyHeads?.add(list, { row, id: job.id }, countReady(this.#summary, job.priority));
-    else readyHeads?.remove(list, row);
+    this.#write(readyRow(this.#queue, job, turn), sign > 0 ? encodeListed(job) : undefined);
     addReady(this.#summary, job.priority, sign);
   }
 

@@ -1,4 +1,3 @@
-import type { ReadyHeads } from './cache/ready-heads.js';
 import type { StoredJob } from './records.js';
 import type { QueueSummary } from './summary.js';
 
@@ -20,8 +19,6 @@ export class QueueBatch {
   readonly summaries = new Map<string, QueueSummary>();
   /** By the records of their keys, so that each is decoded once. */
   readonly jobs = new Map<Buffer, StoredJob | undefined>();
-  /** Without them, every claim scans. */
-  readyHeads: ReadyHeads | undefined;
 
   get isChanged(): boolean {
     return this.changes.length > 0 || this.summaries.size > 0;

@@ -11,12 +11,14 @@
 
 import { DATE_MS_MAX } from '../../api/write-options.js';
 import type { JobStatus } from '../../api/types/queues.js';
+import { invariant } from '../invariant.js';
 import { timeLeftMs } from '../keys/deadlines.js';
 import { putKey, recordOf } from '../keys/keys.js';
 import { findRoom } from '../keys/quotas.js';
 import { INLINE_BYTES_MAX } from '../keys/records.js';
-import { convertJob } from '../older-formats/queues/conversion.js';
+import { convertJob, previewJob } from '../older-formats/queues/conversion.js';
 import { fetchRows, type Reading } from '../reads.js';
+import type { WorkingSet } from '../working-set.js';
 import { encodeJson } from './checks.js';
 import type { Claim, Failure } from './command.js';
 import { chooseHoldId } from './holds.js';
@@ -50,6 +52,9 @@ export const UNCLAIMED = { claim: undefined, grantedMs: undefined, needsRoom: un
 export const measureJson = (value: unknown): number =>
   Buffer.byteLength(JSON.stringify(value ?? '')) - '""'.length;
 
+/** What the planning of a transaction may know of a queue. */
+export type JobReader = Pick<Queue, 'key' | 'keyIn' | 'read' | 'findJob' | 'findClaimed'>;
+
 export class Queue extends QueueKeys {
   /** The new jobs of this command, and the ids that it has passed over. */
   idCount = 0;
@@ -62,12 +67,15 @@ export class Queue extends QueueKeys {
 
   /** Undefined if its key is missing, or holds something else. */
   *findJob(id: string): Reading<StoredJob | undefined> {
-    const key = this.keyIn('records', id);
-    let { record } = yield* this.find(key);
-    if (record === undefined && (yield* this.summary()).hasOlderKeys) {
-      yield* convertJob(this, id);
-      ({ record } = yield* this.find(key));
-    }
+    const { record } = yield* this.find(this.keyIn('records', id));
+    if (record !== undefined) return yield* readStoredJob(this.set, id, record);
+    return (yield* this.summary()).hasOlderKeys ? yield* this.findOlderJob(id) : undefined;
+  }
+
+  /** Converts it, so that it can be changed like any other. */
+  protected *findOlderJob(id: string): Reading<StoredJob | undefined> {
+    yield* convertJob(this, id);
+    const { record } = yield* this.find(this.keyIn('records', id));
     return record && (yield* readStoredJob(this.set, id, record));
   }
 
@@ -100,6 +108,7 @@ export class Queue extends QueueKeys {
 
   /** Puts a job at the end of the queue, now or later. One that has a place in a group keeps it. */
   *append(job: StoredJob, delayMs = 0): Reading<JobStatus> {
+    invariant(!hasEnded(job), 'a job that has ended joins its queue');
     let sequence = job.group === undefined ? undefined : job.sequence;
     if (delayMs > 0) {
       const expiresAt = delayMs === Infinity ? undefined : Math.min(this.nowMs + delayMs, DATE_MS_MAX);
@@ -114,6 +123,7 @@ export class Queue extends QueueKeys {
 
   /** Puts a job back to where it was claimed from, which is usually the front. */
   putBack(job: StoredJob): Reading<JobStatus> {
+    invariant(job.state === 'active', 'a job is put back that was not claimed');
     return this.save({ ...job, ...UNCLAIMED, state: 'waiting' });
   }
 
@@ -152,6 +162,7 @@ export class Queue extends QueueKeys {
   }
 
   *complete(job: StoredJob, result: Uint8Array | undefined): Reading<JobStatus> {
+    invariant(job.state === 'active', 'a job is completed that was not claimed');
     yield* this.#count('completed');
     if (result === undefined || !keepsResult(job)) return yield* this.#end(job, 'completed');
     if (result.length <= JOB_INLINE_BYTES_MAX) return yield* this.#end({ ...job, result }, 'completed');
@@ -181,6 +192,7 @@ export class Queue extends QueueKeys {
   }
 
   *#end(job: StoredJob, state: JobStatus): Reading<JobStatus> {
+    invariant(!hasEnded(job), 'a job ends twice');
     if (keepsResult(job)) {
       const cleared = {
         ...UNCLAIMED,
@@ -218,6 +230,16 @@ export class Queue extends QueueKeys {
     summary.minute = { ...minute, [total]: minute[total] + 1 };
     summary[total] += 1;
   }
+}
+
+class UnchangedQueue extends Queue {
+  protected override findOlderJob(id: string): Reading<StoredJob | undefined> {
+    return previewJob(this, id);
+  }
+}
+
+export function openJobReader(set: WorkingSet, key: string): JobReader {
+  return new UnchangedQueue(set, key);
 }
 
 export function keepsResult({ keepResultMs = 0 }: StoredJob): boolean {

@@ -4,7 +4,7 @@ import { DATE_MS_MAX } from '../../api/write-options.js';
 import { JOB_STEPS_BYTES_MAX, JOB_STEPS_MAX } from '../../api/queues.js';
 import type { Reading } from '../reads.js';
 import type { JobOpResult, SendOp, StepOp } from './command.js';
-import type { Queue } from './queue.js';
+import type { Queue, JobReader } from './queue.js';
 import { INLINE_STEPS_BYTES_MAX, hasEnded, type StoredJob } from './records.js';
 import {
   bucketKey,
@@ -22,7 +22,7 @@ export function measureStep({ name, value }: StepOp | SendOp): number {
   return STEP_RECORD_BYTES + 2 * Buffer.byteLength(name) + (value?.length ?? 0);
 }
 
-function* readBucket(queue: Queue, job: StoredJob, bucket: number): Reading<StepRecord[]> {
+function* readBucket(queue: JobReader, job: StoredJob, bucket: number): Reading<StepRecord[]> {
   if (!hasBucket(job, bucket)) return [];
   return decodeSteps(yield* queue.read(bucketKey(queue.key, job.id, bucket), JOB_STEPS_BYTES_MAX));
 }
@@ -32,7 +32,7 @@ const isNamed = (name: string, isMessage: boolean) => (step: StepRecord) =>
   step.name === name && (step.kind === 'message') === isMessage;
 
 export function* findStep(
-  queue: Queue,
+  queue: JobReader,
   job: StoredJob,
   name: string,
   isMessage: boolean,
@@ -46,7 +46,7 @@ export function* findStep(
 
 /** @param earlier the steps and messages that come before it in its transaction */
 export function* checkStep(
-  queue: Queue,
+  queue: JobReader,
   op: StepOp | SendOp,
   earlier: readonly (StepOp | SendOp)[],
 ): Reading<'job-lost' | 'job-full' | 'finished' | undefined> {

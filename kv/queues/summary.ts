@@ -2,6 +2,7 @@
 
 import { ACTIVITY_MINUTES, JOB_STATES } from '../../api/queues.js';
 import type { JobState, QueueMinute, QueueSettings } from '../../api/types/queues.js';
+import { invariant } from '../invariant.js';
 import { prefixRows } from '../key-order.js';
 import { overlaps, type PendingDelete } from '../large-entries/pending-deletes.js';
 import { folderPrefix } from './layout.js';
@@ -93,8 +94,14 @@ export function countJobs(
   return counts;
 }
 
-export function countReady({ ready }: QueueSummary, priority: number): number {
-  return ready.find(([other]) => other === priority)?.[1] ?? 0;
+/** What holds between two commands, whatever clients have written below the queue. */
+export function checkSummary({ counts, ready, needRoom = 0 }: QueueSummary): void {
+  invariant(needRoom >= 0 && JOB_STATES.every((state) => counts[state] >= 0), 'a count of jobs is negative');
+  invariant(
+    ready.every(([priority, count], at) => count > 0 && priority < (ready[at - 1]?.[0] ?? Infinity)),
+    'a priority is empty or out of order',
+  );
+  invariant(sumCounts(ready) <= counts.waiting, 'more jobs are ready than are waiting');
 }
 
 export function addReady({ ready }: QueueSummary, priority: number, change: number): void {

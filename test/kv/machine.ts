@@ -1,4 +1,4 @@
-import { takeBatch, type CommandEntry, type Metadata } from '../../kv/apply.js';
+import { takeBatch, type CommandEntry } from '../../kv/apply.js';
 import type { Command, CommandResult } from '../../kv/command.js';
 import type { KeyOrder } from '../../kv/key-order.js';
 import { decodeHeader, inlineValue, blobRowOf } from '../../kv/keys/records.js';
@@ -18,10 +18,6 @@ export class Machine {
   index = 0;
   /** The size of the continuations of a large entry; by default that of the server. */
   continuationRows: number | undefined;
-
-  /** Whether a batch gets what the last one has cached. Only entries may change `rows` then. */
-  usesCaches = false;
-  #metadata: Metadata | undefined;
 
   /** @param format the state format */
   constructor(format = STATE_FORMAT) {
@@ -44,9 +40,7 @@ export class Machine {
   }
 
   #applyBatch(entries: readonly CommandEntry[]): CommandResult[] {
-    const { results, metadata } = applyToRows(this.rows, entries, this.continuationRows, this.#metadata);
-    if (this.usesCaches) this.#metadata = metadata;
-    return results.flat();
+    return applyToRows(this.rows, entries, this.continuationRows).results.flat();
   }
 
   /** Purges all pending deletes, as a leader would. */

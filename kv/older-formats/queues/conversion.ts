@@ -12,12 +12,12 @@ import { conversionRow, queueOfRow, queueRows } from '../../queues/indexes.js';
 import { loadSummary, readStoredJob } from '../../queues/job-indexes.js';
 import { folderPrefix } from '../../queues/layout.js';
 import type { QueueKeys } from '../../queues/queue-keys.js';
-import { SEQUENCE_MAX, encodeStoredJob } from '../../queues/records.js';
+import { SEQUENCE_MAX, encodeStoredJob, type StoredJob } from '../../queues/records.js';
 import { summaryRow } from '../../queues/index-rows.js';
 import { fetchRows, keepKey, scanHead, scanRows, type Reading } from '../../reads.js';
 import type { Row } from '../../rows.js';
 import type { WorkingSet } from '../../working-set.js';
-import { JOB_RECORD_BYTES_MAX, decodeJob, keepKnownFields } from './records.js';
+import { JOB_RECORD_BYTES_MAX, decodeJob, keepKnownFields, type JobRecord } from './records.js';
 
 /** The keys that one step takes from each folder. Part of the format. */
 const STEP_KEYS = 250;
@@ -75,10 +75,24 @@ export function* convertNextJobs(queue: QueueKeys, keysMin = 0): Reading<number>
 }
 
 /** A waiting job can't be found by its id. */
+const STATES_BY_ID = ['active', 'delayed', 'dead'] as const;
+
 export function* convertJob(queue: QueueKeys, id: string): Reading {
-  const states = ['active', 'delayed', 'dead'] as const;
-  yield* queue.fetch(states.map((state) => queue.keyIn(state, id)));
-  for (const state of states) yield* convertKey(queue, state, queue.keyIn(state, id));
+  yield* queue.fetch(STATES_BY_ID.map((state) => queue.keyIn(state, id)));
+  for (const state of STATES_BY_ID) yield* convertKey(queue, state, queue.keyIn(state, id));
+}
+
+/** The job that `convertJob` would store. */
+export function* previewJob(queue: QueueKeys, id: string): Reading<StoredJob | undefined> {
+  for (const state of STATES_BY_ID) {
+    const job = yield* readOlderJob(queue, queue.keyIn(state, id));
+    if (job?.id === id) return convertRecord(job, state);
+  }
+  return undefined;
+}
+
+function convertRecord(job: JobRecord, state: JobState): StoredJob {
+  return { ...keepKnownFields(job), state, sequence: toSequence(job.position), hasValueKey: true };
 }
 
 function* readOlderJob(queue: QueueKeys, key: string): Reading<ReturnType<typeof decodeJob>> {
@@ -102,7 +116,7 @@ export function* convertKey(queue: QueueKeys, state: JobState, key: string): Rea
   const ttlMs = timeLeftMs(deadlineMs, queue.set);
   const expiresAt =
     dateOfDeadline(deadlineMs) ?? (state === 'delayed' ? queue.nowMs + (ttlMs ?? 0) : undefined);
-  const record = { ...keepKnownFields(job), state, sequence: toSequence(job.position), hasValueKey: true };
+  const record = convertRecord(job, state);
   yield* queue.put(target.key, encodeStoredJob(record), { ttlMs, expiresAt });
   return true;
 }

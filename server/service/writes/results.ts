@@ -75,6 +75,11 @@ function findRefusal({ op }: Pick<Command, 'op'>, result: CommandResult): Error 
       status,
       `the claim of the job ${JSON.stringify(result.id)} has ended, so another worker may have it; nothing was changed`,
     );
+  if (status === 'not-a-job')
+    return new ServiceError(
+      'bad-request',
+      `the key holds the job ${JSON.stringify(result.id)}, and the value is no valid record of it; to change the job, enqueue it with "replace", or cancel it first`,
+    );
   if (status === 'job-full')
     return new ServiceError(
       'too-large',

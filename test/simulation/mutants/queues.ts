@@ -14,7 +14,7 @@ const MUTANTS: readonly Mutant[] = [
     name: 'lost-job-completed',
     file: 'kv/operations/jobs.js',
     breaks: 'a transaction fails if it completes a job that was lost',
-    original: 'yield* view.jobs.findClaimed(op)',
+    original: 'yield* view.holdsClaim(op)',
     replacement: 'true',
   },
   {
@@ -50,13 +50,6 @@ const MUTANTS: readonly Mutant[] = [
     file: 'persistence/state/cache/empty-heads.js',
     breaks: 'a write into the empty head of a range shortens it',
     original: 'heads.shorten(key);',
-    replacement: ';',
-  },
-  {
-    name: 'ready-head-keeps-claimed-jobs',
-    file: 'kv/queues/job-indexes.js',
-    breaks: 'the cached head of the ready jobs follows every change',
-    original: 'readyHeads?.remove(list, row);',
     replacement: ';',
   },
   {

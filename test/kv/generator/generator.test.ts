@@ -1,0 +1,15 @@
+import test from 'ava';
+import { COMMANDS } from '../../../kv/commands/table.js';
+import { Run } from './run.js';
+
+const SEEDS = 30;
+
+test('no command throws, and no result or row depends on batches, caches or snapshots', (t) => {
+  const seen = new Set<string>();
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
+    const run = new Run(seed);
+    t.notThrows(() => run.check(), `npm run fuzz:machine -- --seed ${seed}`);
+    for (const { op } of run.log.flatMap(({ commands }) => commands)) seen.add(op);
+  }
+  t.deepEqual([...seen].sort(), Object.keys(COMMANDS).sort());
+});

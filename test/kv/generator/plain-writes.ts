@@ -1,0 +1,93 @@
+/**
+ * Keys and values, most of them below queues: what an import brings, or somebody writes by hand.
+ */
+
+import { JOB_DEFAULTS, JOB_STATES } from '../../../api/queues.js';
+import { slotAt } from '../../../kv/older-formats/queues/records.js';
+import { encodeJson } from '../../../kv/queues/checks.js';
+import { keyIn } from '../../../kv/queues/layout.js';
+import { SEQUENCE_MAX, encodeStoredJob, shapeJob, type StoredJob } from '../../../kv/queues/records.js';
+import type { Draw } from './draw.js';
+
+interface PlainWrite {
+  readonly key: string;
+  readonly value: Buffer;
+}
+
+const BASE = { ...JOB_DEFAULTS, id: 'j', attempt: 0, enqueuedAt: 0 };
+const FIELDS = Object.keys(shapeJob(BASE)).filter(
+  (name) => !['value', 'result', 'inlineSteps'].includes(name),
+);
+
+export function drawKey(draw: Draw): string {
+  const keys = draw.state.keys();
+  if (keys.length > 0 && draw.chance(0.5)) return draw.pick(keys).key;
+  const queue = draw.queue();
+  const folder = draw.of('records', 'records', 'jobs', 'results', 'failures', 'done', ...JOB_STATES);
+  return draw.of('a/paid', 'z', queue, `${queue}records/l%2F%`, keyIn(queue, folder, draw.newId()));
+}
+
+export function drawPrefix(draw: Draw): string {
+  return draw.of('a/', draw.queue(), draw.queue() + draw.of('records/', 'jobs/', 'steps/', 'dead/'));
+}
+
+/** A stored job or a new one, with some fields changed. */
+function drawRecord(draw: Draw): PlainWrite {
+  const queue = draw.queue();
+  const id = draw.id(queue);
+  const stored = draw.jobs(queue).find((job) => job.id === id);
+  const changes = draw.many(2, () =>
+    draw.of<object>(
+      { group: undefined },
+      { group: draw.label() },
+      { state: draw.of(...JOB_STATES, 'completed', 'cancelled') },
+      { sequence: draw.of(-1, 1, 2, SEQUENCE_MAX), claim: draw.revision() },
+      { [draw.pick(FIELDS)]: undefined },
+      { [draw.pick(FIELDS)]: draw.of<unknown>(0, 1, -1, 0xffff, Number.MAX_SAFE_INTEGER, true, 'g', [], {}) },
+    ),
+  );
+  const job: StoredJob = {
+    ...BASE,
+    id,
+    value: Buffer.from('v'),
+    ...stored,
+    state: stored?.state ?? 'waiting',
+  };
+  for (const change of changes) Object.assign(job, change);
+  return { key: keyIn(queue, 'records', id), value: encodeStoredJob(job) };
+}
+
+function drawOlderRecord(draw: Draw): PlainWrite {
+  const [id, state, { position }] = [draw.newId(), draw.pick(JOB_STATES), slotAt(draw.integer(1, 3), 0)];
+  return {
+    key: keyIn(draw.queue(), state, state === 'waiting' ? position : id),
+    value: encodeJson({ ...BASE, id, position, ...(state === 'active' && { claim: draw.revision() }) }),
+  };
+}
+
+export const PLAIN_WRITES: Record<string, (draw: Draw) => PlainWrite> = {
+  anything: (draw) => ({ key: drawKey(draw), value: draw.value() }),
+  record: drawRecord,
+  olderRecord: drawOlderRecord,
+  jobValue: (draw) => ({ key: keyIn(draw.queue(), 'jobs', draw.newId()), value: draw.value() }),
+  copy(draw) {
+    const keys = draw.state.keys();
+    return { key: drawKey(draw), value: keys.length > 0 ? draw.pick(keys).value : draw.value() };
+  },
+  settings: (draw) => ({
+    key: draw.queue(),
+    value: encodeJson(
+      draw.of<object>({}, { paused: true }, { concurrency: 2 }, { rate: { max: 2, perMs: 50 } }),
+    ),
+  }),
+  schedule: (draw) => ({
+    key: keyIn(draw.queue(), 'schedules', draw.label()),
+    value: encodeJson({
+      ...JOB_DEFAULTS,
+      cron: '* * * * *',
+      timeZone: 'UTC',
+      missed: 'once',
+      nextAt: draw.date(),
+    }),
+  }),
+};

@@ -1,0 +1,102 @@
+import assert from 'node:assert/strict';
+import { factsOf, finishEntry, readFrom } from '../../../apps/testing/invariants/apply-to-rows.js';
+import { applyBatch, takeBatch, type CommandEntry, type Metadata } from '../../../kv/apply.js';
+import type { CommandResult } from '../../../kv/command.js';
+import { isHistoryRow } from '../../../kv/history/history.js';
+import { keyOfRow } from '../../../kv/key-order.js';
+import { blobRowOf, decodeHeader, inlineValue, type RecordHeader } from '../../../kv/keys/records.js';
+import {
+  PENDING_DELETES_ROW,
+  decodePendingDeletes,
+  type PendingDelete,
+} from '../../../kv/large-entries/pending-deletes.js';
+import {
+  CLOCK_ROW,
+  HISTORY_TRIMMED_ROW,
+  WALL_CLOCK_ROW,
+  decodeTime,
+  encodeCount,
+  isKeyRow,
+  type Row,
+} from '../../../kv/rows.js';
+
+export interface StoredKey extends RecordHeader {
+  readonly key: string;
+  readonly row: Row;
+  readonly record: Buffer;
+  readonly value: Buffer;
+}
+
+/** Part of the keys that only serve to make a delete large. */
+export const FILLER = '#';
+
+/** The state of one node, on a map of rows. */
+export class Replica {
+  readonly rows = new Map<Row, Buffer>();
+  index = 0;
+  #metadata: Metadata | undefined;
+  #keys: StoredKey[] | undefined;
+
+  /** Applies as many of the entries as may share a batch, and returns their results. */
+  applyBatch(entries: readonly CommandEntry[]): readonly (readonly CommandResult[])[] {
+    const { rows } = this;
+    const facts = { ...factsOf(rows), metadata: this.#metadata };
+    const { set, results, metadata } = readFrom(rows, applyBatch(takeBatch(entries), facts));
+    const { puts, deletes } = set.changes();
+    for (const [row, record, isNew] of puts) {
+      // The store would drop a later delete of it, unless it has flushed in between.
+      if (isNew && rows.has(row)) assert.fail(`a stored row is written as new: ${JSON.stringify(row)}`);
+      rows.set(row, record);
+    }
+    for (const row of deletes) rows.delete(row);
+    finishEntry(rows);
+    this.index += results.length;
+    this.#metadata = metadata;
+    this.#keys = undefined;
+    return results;
+  }
+
+  restart(): void {
+    this.#metadata = undefined;
+  }
+
+  /** Keeps what the smallest snapshot has: copies of the rows, without any history. */
+  installSnapshot(): void {
+    this.restart();
+    for (const [row, record] of this.rows)
+      if (isHistoryRow(row)) this.rows.delete(row);
+      else this.rows.set(row, Buffer.from(record));
+    this.rows.set(HISTORY_TRIMMED_ROW, encodeCount(this.index));
+  }
+
+  get format(): number {
+    return factsOf(this.rows).stateFormat;
+  }
+
+  get nowMs(): number {
+    return Math.floor(decodeTime(this.rows.get(CLOCK_ROW)) + decodeTime(this.rows.get(WALL_CLOCK_ROW)));
+  }
+
+  get pendingDeletes(): readonly PendingDelete[] {
+    return decodePendingDeletes(this.rows.get(PENDING_DELETES_ROW));
+  }
+
+  /** Without the fillers. */
+  keys(): readonly StoredKey[] {
+    return (this.#keys ??= this.readKeys((row) => !row.includes(FILLER)));
+  }
+
+  /** With those that await their purge. */
+  readKeys(isWanted: (row: Row) => boolean = () => true): StoredKey[] {
+    const keys: StoredKey[] = [];
+    this.rows.forEach((record, row) => {
+      if (!isKeyRow(row) || !isWanted(row)) return;
+      const header = decodeHeader(record);
+      const blobRow = blobRowOf(header);
+      const value = blobRow === undefined ? inlineValue(record) : this.rows.get(blobRow);
+      assert(value !== undefined, 'a key has lost its blob');
+      keys.push({ key: keyOfRow(row), row, record, value, ...header });
+    });
+    return keys;
+  }
+}

@@ -1,0 +1,193 @@
+/**
+ * One seed of the generator. A first replica applies each entry alone, with nothing cached, while
+ * the log is drawn. Others then apply that log in other ways, and must get the same.
+ */
+
+import assert from 'node:assert/strict';
+import type { CommandEntry } from '../../../kv/apply.js';
+import { commandsOf, encodeBatch } from '../../../kv/codec/batch.js';
+import { encodeCommand, keyInBatch } from '../../../kv/codec/commands.js';
+import { decodeResult, encodeResult } from '../../../kv/codec/results.js';
+import type { Command, CommandResult } from '../../../kv/command.js';
+import { definitionOf, formatOf } from '../../../kv/commands/table.js';
+import { EXTENT_ROWS } from '../../../kv/history/floor.js';
+import { isHistoryRow } from '../../../kv/history/history.js';
+import { FIRST_BATCH_KEYS_MAX } from '../../../kv/large-entries/deferred-deletes.js';
+import { isBlobRow, type Row } from '../../../kv/rows.js';
+import { FIRST_FORMAT, STATE_FORMAT } from '../../../kv/state-format.js';
+import { drawCommand } from './commands.js';
+import { checkDerivedRows } from './derived-rows.js';
+import { Draw, QUEUES } from './draw.js';
+import { FILLER, Replica } from './replica.js';
+
+const ROUNDS = 150;
+
+export interface LogEntry extends CommandEntry {
+  readonly bytes: Buffer;
+}
+
+export class Run {
+  readonly log: LogEntry[] = [];
+  readonly results: (readonly CommandResult[])[] = [];
+  readonly state = new Replica();
+  readonly #draw: Draw;
+  readonly #formatMax: number;
+  readonly #tagged: Command[] = [];
+  #clientId = 0;
+  #stampMs = 1000;
+
+  constructor(seed: number, formatMax = STATE_FORMAT) {
+    this.#draw = new Draw(seed, this.state);
+    this.#formatMax = formatMax;
+  }
+
+  /** Throws at the first fault. */
+  check(): void {
+    this.generate(checkDerivedRows);
+    this.compareReplicas();
+    this.#deleteAll();
+  }
+
+  generate(inspect?: (state: Replica) => void): void {
+    const [draw, newest] = [this.#draw, this.#formatMax];
+    const format = draw.of(newest, draw.integer(FIRST_FORMAT.queues, newest));
+    this.#append([{ op: 'upgrade', format, wallClockOffsetMs: 1.7e12 }]);
+    this.#append([{ op: 'register', ttlMs: 1e6, sessionsMax: 5 }]);
+    this.#append([{ op: 'grant-lease', id: 1, ttlMs: 1e6 }]);
+    const [upgradeAt, largeDeleteAt] = [draw.integer(0, 1.5 * ROUNDS), draw.integer(0, 4 * ROUNDS)];
+    for (let round = 0; round < ROUNDS; round += 1) {
+      if (round === upgradeAt) this.#append([{ op: 'upgrade', format: newest, wallClockOffsetMs: 0 }]);
+      if (round === largeDeleteAt) this.#deleteManyKeys();
+      this.#append(this.#drawEntry());
+      if (round % 5 === 4) inspect?.(this.state);
+    }
+  }
+
+  /** No index may outlive its keys. */
+  #deleteAll(): void {
+    const { state } = this;
+    for (const prefix of ['a', 'b', 'z']) this.#append([{ op: 'delete-prefix', prefix }]);
+    for (let [next] = state.pendingDeletes; next !== undefined; [next] = state.pendingDeletes)
+      this.#append([{ op: 'purge', revision: next.revision, rowsMax: 5000 }]);
+    if (state.format >= FIRST_FORMAT.jobRecords)
+      for (const key of QUEUES) this.#append([{ op: 'convert-jobs', key }]);
+    const left = [...state.rows.keys()].filter((row) => /^[akjqx]/.test(row));
+    assert(left.length === 0, `rows have outlived their keys: ${JSON.stringify(left)}`);
+  }
+
+  compareReplicas(): void {
+    const draw = this.#draw;
+    this.#replay('with warm caches', () => 1);
+    this.#replay('in the largest batches', () => Infinity);
+    const interrupt = (replica: Replica): number => {
+      if (draw.chance(0.05)) replica.installSnapshot();
+      if (draw.chance(0.2)) replica.restart();
+      return draw.integer(1, 6);
+    };
+    this.#replay(
+      'with restarts and snapshots',
+      interrupt,
+      (row) => isHistoryRow(row) || isBlobRow(row) || EXTENT_ROWS.includes(row),
+    );
+  }
+
+  /** @param beforeBatch returns the most entries that the batch may have */
+  #replay(how: string, beforeBatch: (replica: Replica) => number, mayDiffer?: (row: Row) => boolean): void {
+    const replica = new Replica();
+    while (replica.index < this.log.length) {
+      const from = replica.index;
+      for (const [at, results] of replica
+        .applyBatch(this.log.slice(from, from + beforeBatch(replica)))
+        .entries())
+        assert(
+          encodeResults(results).equals(encodeResults(this.results[from + at]!)),
+          `a result differs ${how}: entry ${from + at + 1}`,
+        );
+    }
+    compareRows(how, this.state.rows, replica.rows, mayDiffer);
+    checkDerivedRows(replica);
+  }
+
+  #drawEntry(): Command[] {
+    const draw = this.#draw;
+    if (this.#tagged.length > 0 && draw.chance(0.05)) return [draw.pick(this.#tagged.slice(-6))];
+    if (draw.chance(0.95)) return [this.#drawAllowed()];
+    const writes = draw.many(4, () => this.#drawAllowed(draw.of('set', 'set', 'delete', 'lock', 'unlock')));
+    const byKey = new Map(writes.map((write) => [keyInBatch(write), write]));
+    return byKey.has(undefined) ? writes.slice(0, 1) : [...byKey.values()];
+  }
+
+  /** A command that a leader may propose in the present format. */
+  #drawAllowed(op?: Command['op']): Command {
+    for (;;) {
+      const command = drawCommand(this.#draw, op);
+      if (
+        formatOf(command) > this.state.format ||
+        (command.op === 'upgrade' && command.format > this.#formatMax)
+      )
+        continue;
+      if (!('access' in definitionOf(command)) || !this.#draw.uses('session')) return command;
+      const seq = this.#tagged.length;
+      const tagged = {
+        ...command,
+        session: { clientId: this.#clientId, seq, lowestPending: Math.max(0, seq - 4) },
+      };
+      this.#tagged.push(tagged);
+      return tagged;
+    }
+  }
+
+  /** The fillers use up the first batch of a delete, so that it leaves keys of a queue pending. */
+  #deleteManyKeys(): void {
+    const draw = this.#draw;
+    const prefix = draw.of('a/', QUEUES[0], `${QUEUES[0]}records/`);
+    const hasLease = draw.chance(0.2);
+    const filler = { op: 'set', value: Buffer.alloc(0), ...(hasLease && { lease: 1 }) } as const;
+    const length = FIRST_BATCH_KEYS_MAX + draw.integer(-3, 1);
+    const fillers = Array.from({ length }, (_, at) => ({ ...filler, key: prefix + FILLER + String(at) }));
+    for (const half of [fillers.slice(0, 500), fillers.slice(500)]) this.#append(half);
+    const txn = drawCommand(draw, 'txn');
+    assert(txn.op === 'txn');
+    const deleting = {
+      ...txn,
+      ops: draw.shuffled([...txn.ops, { op: 'delete', start: prefix, end: 'b' } as const]),
+    };
+    if (hasLease) this.#append([{ op: 'end-lease', id: 1, isExpired: false }]);
+    else if (formatOf(deleting) <= this.state.format) this.#append([deleting]);
+    if (this.state.pendingDeletes.length === 0) this.#append([{ op: 'delete-prefix', prefix }]);
+  }
+
+  #append(commands: readonly Command[]): void {
+    const draw = this.#draw;
+    const encoded = commands.map((command) =>
+      encodeCommand(command, 'session' in command ? draw.of(this.state.index, draw.revision()) : undefined),
+    );
+    const bytes = encoded.length === 1 ? encoded[0]! : encodeBatch(encoded);
+    // The stamps of a new leader may lie before those of the last one.
+    this.#stampMs += draw.chance(0.01) ? 60_000 : draw.of(0, 0, 0.25, 5, 30, -3);
+    const entry = { bytes, commands: commandsOf(bytes), index: this.log.length + 1, stampMs: this.#stampMs };
+    this.log.push(entry);
+    this.state.restart();
+    const [results = []] = this.state.applyBatch([entry]);
+    this.results.push(results.map((result) => decodeResult(encodeResult(result))));
+    if (results[0]?.status === 'registered') this.#clientId = results[0].clientId;
+  }
+}
+
+export const encodeResults = (results: readonly CommandResult[]): Buffer =>
+  Buffer.concat(results.map((result) => encodeResult(result)));
+
+export function compareRows(
+  how: string,
+  expected: ReadonlyMap<Row, Buffer>,
+  actual: ReadonlyMap<Row, Buffer>,
+  mayDiffer?: (row: Row) => boolean,
+): void {
+  for (const row of new Set([...expected.keys(), ...actual.keys()])) {
+    const [one, other] = [expected.get(row), actual.get(row)];
+    if (mayDiffer?.(row) === true || (other !== undefined && one?.equals(other) === true)) continue;
+    assert.fail(
+      `a row differs ${how}: ${JSON.stringify([row, one?.toString('latin1'), other?.toString('latin1')])}`,
+    );
+  }
+}
