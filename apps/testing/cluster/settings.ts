@@ -80,7 +80,6 @@ export function drawValues(random: Random): ValueSettings {
   return {
     blobShare,
     historyBytes: random.pick([1, 5000, SMALL_VALUES.historyBytes]),
-    // Not drawn, so that seeds keep finding the mutants that they are known for.
     previousValues: blobShare === 0.05,
   };
 }

@@ -48,13 +48,9 @@ export function injectMemberFault(
   const inside = hostList.filter(({ membership }) => membership !== 'outside');
 
   switch (kind) {
-    case 'member-join': {
-      const [newcomer] = outside;
-      if (newcomer === undefined) return;
-      cluster.replaceDisk(newcomer, random.chance(0.5) ? 'member' : 'returning');
-      cluster.restart(newcomer);
+    case 'member-join':
+      if (outside[0] !== undefined) join(cluster, { victim: outside[0], random, later });
       return;
-    }
     case 'member-return': {
       // It returns with its old disk, and may not know that it was removed.
       const departed = outside.find(({ disk }) => !disk.isEmpty);
@@ -98,8 +94,19 @@ export function injectMemberFault(
           for (const b of hostList) if (group.has(a) !== group.has(b)) network.cut(a.id, b.id);
         later(() => network.heal());
       });
+      if (random.chance(0.5)) remove(cluster, victim, random);
       return;
   }
+}
+
+/** Some newcomers join through a follower, and don't hear the leader at first. */
+function join(cluster: SimulatedCluster, { victim: newcomer, random, later }: MemberFaultParts): void {
+  cluster.replaceDisk(newcomer, random.chance(0.5) ? 'member' : 'returning');
+  cluster.restart(newcomer);
+  const leader = cluster.leader();
+  if (leader === undefined || random.chance(0.7)) return;
+  cluster.network.cut(leader.id, newcomer.id);
+  later(() => cluster.network.heal());
 }
 
 /** Never removes a node that the cluster needs because others have lost data. */

@@ -58,7 +58,8 @@ export function injectTimedFault(
 
 /**
  * The isolated leader keeps accepting writes, so its log grows long but stale. It returns just when
- * its successor fails, whose entries have reached only a few nodes (§5.4.1).
+ * its successor fails, whose entries have reached only a few nodes (§5.4.1). Or the successor
+ * lives, and has a snapshot that ends among the pending proposals of the old leader.
  */
 function returnOfLeader(cluster: SimulatedCluster, { durationMs, random }: TimedFaultParts): void {
   const { network, world, hostList } = cluster;
@@ -70,6 +71,11 @@ function returnOfLeader(cluster: SimulatedCluster, { durationMs, random }: Timed
     network.cut(old.id, id);
   }
   cluster.whenElected((next) => {
+    if (random.chance(0.3)) {
+      world.after(random.between(2, 10), () => next.takeSnapshot());
+      world.after(random.between(15, 30), () => network.heal());
+      return;
+    }
     world.after(random.chance(0.5) ? random.between(0, 4) : random.between(0, 40), () => {
       network.heal();
       if (next === old) return;

@@ -281,9 +281,9 @@ export class ClusterInvariants {
     const seen = this.#seen.get(state.id);
     if (state.current.role !== 'leader' || seen?.ledTo === undefined || seen.term !== state.term) return;
     if (commit === seen.commit) return;
-    // The leader uses the latest configuration in its log (§6); the entry may also have committed a
-    // joint configuration, which the leader has left since.
-    const own = [latestOf(state), seen.configuration];
+    // The leader uses the latest configuration in its log (§6). It leaves a joint one only after
+    // the commit, so the configuration that it has appended since does not count then.
+    const own = [seen.configuration, ...(seen.configuration.outgoing === undefined ? [latestOf(state)] : [])];
     invariant(
       own.some((configuration) => decides(configuration, covers)),
       () => `leader ${state.id} commits entry ${commit} without a majority of each group of its voters`,

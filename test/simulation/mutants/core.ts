@@ -40,7 +40,7 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
     breaks: 'a node that receives a response with a later term adopts that term (§5.1)',
     original: 'if (message.term > state.term) {',
     replacement: 'if (message.term > state.term && !isResponse(message)) {',
-    faults: ['relay-of-leaders'],
+    faults: ['transfer-unheard'],
   },
   {
     name: 'no-grace-after-start',

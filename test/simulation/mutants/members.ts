@@ -11,7 +11,8 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'in a joint configuration an entry needs both majorities (§6)',
     original: 'const index = jointQuorumValue(electorate(state.configuration),',
     replacement: 'const index = jointQuorumValue(electorate(state.configuration).slice(0, 1),',
-    faults: ['member-remove', 'joint-isolate'],
+    faults: ['member-remove'],
+    nodes: 4,
   },
   {
     name: 'commit-in-the-old-half',
@@ -26,7 +27,8 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'in a joint configuration a leader needs both majorities (§6)',
     original: 'const result = jointVoteResult(electorate(state.configuration),',
     replacement: 'const result = jointVoteResult(electorate(state.configuration).slice(0, 1),',
-    faults: ['member-remove', 'joint-isolate'],
+    faults: ['joint-isolate'],
+    nodes: 4,
   },
   {
     name: 'learners-elect',

@@ -15,6 +15,8 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a request for a read index replaces a round only if its sender and the leader are a majority',
     original: 'return isMajority(state, (id) => id === state.id || id === sender.id);',
     replacement: 'return true;',
+    faults: ['relay-of-leaders'],
+    nodes: 5,
   },
   {
     name: 'sender-confirms-before-first-commit',
@@ -29,6 +31,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a lease is shorter than the election timeout by the possible clock drift (thesis §6.4.1)',
     original: '* TICK_MS * (1 - CLOCK_DRIFT_MAX)',
     replacement: '* TICK_MS',
+    faults: ['slow-clock-leader'],
   },
   {
     name: 'overwritten-too-early',
@@ -72,6 +75,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a received snapshot is verified before it counts',
     original: 'await readSnapshot({',
     replacement: 'void ({',
+    faults: ['damaged-snapshot', 'crash'],
   },
   {
     name: 'damaged-snapshot-sent-for-ever',
@@ -79,6 +83,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot that is damaged at the sender is not sent again',
     original: "result.type === 'unreadable' || (result.type === 'refused' && result.reason === 'damaged')",
     replacement: "result.type === 'unreadable'",
+    faults: ['damaged-snapshot', 'crash'],
   },
   {
     name: 'skipped-proposals-are-overwritten',
@@ -88,6 +93,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
       "this.#take(index);\n            for (const settle of settles)\n                settle({ status: 'unresolved' });",
     replacement:
       "this.#take(index);\n            for (const settle of settles)\n                settle({ status: 'overwritten' });",
+    faults: ['slow-answers'],
   },
   {
     name: 'removed-leader-stays',
@@ -95,6 +101,7 @@ export const RARE_MUTANTS: readonly Mutant[] = [
     breaks: 'a leader that is no longer a member completes its removal, and steps down (§6)',
     original: 'resign(state, lead);',
     replacement: ';',
+    faults: ['member-remove-leader'],
   },
   {
     name: 'lease-outlives-the-voters',

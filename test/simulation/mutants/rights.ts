@@ -58,7 +58,7 @@ const MUTANTS: readonly Mutant[] = [
     breaks: 'a node that has never caught up answers only probes',
     original: '!this.#parts.service.hasClusterState() && ',
     replacement: 'false && ',
-    faults: ['member-replace'],
+    faults: ['member-join'],
   },
   {
     name: 'refused-by-old-rights',

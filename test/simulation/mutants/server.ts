@@ -33,7 +33,7 @@ const LOOP_MUTANTS: readonly Mutant[] = [
       'this.#state.write(this.#countBatch(set, applied), () => {\n            this.#applied = applied;',
     replacement:
       'this.#applied = applied;\n        this.#state.write(this.#countBatch(set, applied), () => {',
-    faults: ['slow-disk'],
+    faults: ['disk-stall-leader'],
   },
   {
     name: 'applied-index-not-atomic',
@@ -64,7 +64,7 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
     breaks: 'a proposal gets the result of its own entry, identified by term and index',
     original: 'waiting?.term === term && results.length === waiting.settles.length',
     replacement: 'results.length > 0',
-    faults: ['isolate-leader'],
+    faults: ['old-leader-returns'],
   },
   {
     name: 'results-of-an-entry-mixed-up',
