@@ -42,7 +42,7 @@ export function* enqueueJob(queue: Queue, input: JobInput): Reading<EnqueuedJob>
     yield* queue.removeParts({ ...other, stepBuckets: undefined });
   } else if (other !== undefined) yield* queue.removeParts(other);
   if (job.hasValueKey === true) yield* queue.put(queue.keyIn('jobs', id), input.value);
-  yield* queue.append(job, input.runAt === undefined ? input.delayMs : input.runAt - queue.nowMs);
+  yield* queue.append(job, input.delayMs, input.runAt);
   return isReplacing ? { id, duplicate: false, replaced: true } : { id, duplicate: false };
 }
 

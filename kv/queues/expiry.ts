@@ -3,11 +3,13 @@
  * queue, and one whose claim has ended returns to its place. So queues need no timers.
  */
 
-import { timeLeftMs } from '../keys/deadlines.js';
+import { hasPassed } from '../keys/deadlines.js';
 import { findKey, removeKey } from '../keys/keys.js';
 import { convertKey } from '../older-formats/queues/conversion.js';
-import type { Reading } from '../reads.js';
+import { scanCurrent, type Reading } from '../reads.js';
+import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
+import { listDelayedParts, takeFirst, type PositionedJob } from './delayed-rows.js';
 import { splitKey } from './layout.js';
 import { Queue } from './queue.js';
 import { hasEnded } from './records.js';
@@ -17,11 +19,51 @@ const CLAIM_ENDED = 'the claim ended before the job was completed: its worker ha
 /** The keys must be in the working set. Returns how many of them existed. */
 export function* removeExpiredKeys(set: WorkingSet, keys: readonly string[]): Reading<number> {
   let count = 0;
-  for (const key of keys) {
+  const others = new Set(keys);
+  for (const [queue, delayed] of groupDelayedJobs(set, keys)) {
+    const moved = yield* moveDueJobs(new Queue(set, queue), delayed.length);
+    count += moved;
+    if (moved > 0) for (const key of delayed) others.delete(key);
+  }
+  for (const key of keys.filter((one) => others.has(one))) {
     // The move of an earlier job may have written or deleted it.
-    if (timeLeftMs(findKey(set, key).header?.deadlineMs ?? 0, set) !== 0) continue;
+    if (!hasPassed(findKey(set, key).header?.deadlineMs ?? 0, set)) continue;
     count += 1;
     if (!(yield* moveJob(set, key))) removeKey(set, findKey(set, key), 'expired');
+  }
+  return count;
+}
+
+/** By queue. The other records of jobs have a time to live. */
+function groupDelayedJobs(set: WorkingSet, keys: readonly string[]): Map<string, string[]> {
+  const byQueue = new Map<string, string[]>();
+  if (!supports(set.format, 'delayOrder')) return byQueue;
+  for (const key of keys) {
+    const parts = splitKey(key);
+    if (parts?.folder !== 'records' || (findKey(set, key).header?.deadlineMs ?? 0) >= 0) continue;
+    const delayed = byQueue.get(parts.queue) ?? [];
+    delayed.push(key);
+    byQueue.set(parts.queue, delayed);
+  }
+  return byQueue;
+}
+
+/**
+ * The leader finds due jobs by clock and by key, which is not their order. So as many jobs move as
+ * it has named, but the first ones of the queue's own list. It names the others again.
+ */
+function* moveDueJobs(queue: Queue, limit: number): Reading<number> {
+  const { set } = queue;
+  const due: PositionedJob[] = [];
+  for (const { dueRows, decode } of listDelayedParts(queue.key, set))
+    due.push(...(yield* scanCurrent(set, dueRows, limit, true)).map(decode));
+  const keys = takeFirst(due, limit).map(({ id }) => queue.keyIn('records', id));
+  yield* queue.fetch(keys);
+  let count = 0;
+  for (const key of keys) {
+    // The list still has the jobs of a pending delete.
+    const { header } = yield* queue.find(key);
+    if (hasPassed(header?.deadlineMs ?? 0, set) && (yield* moveJob(set, key))) count += 1;
   }
   return count;
 }

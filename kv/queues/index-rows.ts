@@ -4,7 +4,7 @@
  * - `s`: its summary (`summary.ts`), and `t`: its totals of earlier minutes
  * - `wa`: the waiting jobs that are ready, by priority and place
  * - `wb`: the waiting jobs that their groups block
- * - `l`: delayed jobs by their dates; `a` and `d`: active and dead jobs by their ids
+ * - `l`: delayed jobs by their deadlines; `a` and `d`: active and dead jobs by their ids
  * - `g`: groups, and `m`: their members in order
  */
 
@@ -51,17 +51,21 @@ export interface IndexedJob extends ListedJob {
   readonly state: JobState;
   readonly priority: number;
   readonly sequence: number;
-  /** 0 unless it is delayed. */
+  /** The reading of the clock at which it is due (`delayed-rows.ts`); 0 unless it is delayed. */
   readonly runAt: number;
+  readonly delaySequence?: number | undefined;
   /** Only while it has a place in that group. */
   readonly group: string | undefined;
 }
 
 /** For a job that is not ready. */
-export function listRow(queue: string, { state, sequence, runAt, id }: IndexedJob): Row {
+export function listRow(queue: string, { state, sequence, runAt, delaySequence, id }: IndexedJob): Row {
   const list = tableRow(queue, LISTS[state]);
   if (state === 'waiting') return `${list}b${encodeSequence(sequence)}${toLatin1(id)}`;
-  return list + (state === 'delayed' ? integerToLatin1(runAt) : '') + toLatin1(id);
+  if (state !== 'delayed') return list + toLatin1(id);
+  // No id begins with that byte, so the jobs of state format 7 come first.
+  const place = delaySequence === undefined ? '' : `\xff${integerToLatin1(delaySequence)}`;
+  return list + integerToLatin1(runAt) + place + toLatin1(id);
 }
 
 function readyPrefix(queue: string, priority: number): Row {

@@ -6,7 +6,6 @@
 
 import { DATE_MS_MAX } from '../../api/write-options.js';
 import { invariant } from '../invariant.js';
-import { dateOfDeadline } from '../keys/deadlines.js';
 import { blobRowOf, decodeHeader, inlineValue } from '../keys/records.js';
 import { fetchRows, readRows, scanCurrent, type Reading } from '../reads.js';
 import type { Row } from '../rows.js';
@@ -132,7 +131,7 @@ class QueueIndex {
     if (job === undefined || revision < summary.since) return;
     summary.counts[job.state] += sign;
     if (stored?.needsRoom === true) summary.needRoom = (summary.needRoom ?? 0) + sign;
-    summary.lastSequence = Math.max(summary.lastSequence, job.sequence);
+    summary.lastSequence = Math.max(summary.lastSequence, job.sequence, job.delaySequence ?? 0);
     if (summary.deleted !== null && revision < summary.deleted.revision)
       summary.deleted.counts[job.state] += sign;
     this.#moves.push([job, sign]);
@@ -224,10 +223,11 @@ class QueueIndex {
 
 /** A job that has ended is in no index. */
 function toIndexed(job: StoredJob, deadlineMs: number): IndexedJob | undefined {
-  const { id, priority = 0, sequence = 0, queuedAt = job.enqueuedAt } = job;
+  const { id, priority = 0, sequence = 0, queuedAt = job.enqueuedAt, delaySequence } = job;
   const state = isHold(job) ? 'active' : job.state;
   if (state === 'completed' || state === 'cancelled') return undefined;
   const hasPlace = state === 'delayed' ? job.sequence !== undefined : state !== 'dead';
-  const runAt = state === 'delayed' ? (dateOfDeadline(deadlineMs) ?? DATE_MS_MAX) : 0;
-  return { id, state, priority, sequence, queuedAt, runAt, group: hasPlace ? job.group : undefined };
+  const reading = deadlineMs < 0 ? -deadlineMs : DATE_MS_MAX;
+  const runAt = state === 'delayed' ? reading : 0;
+  return { id, state, priority, sequence, queuedAt, runAt, delaySequence, group: hasPlace ? job.group : undefined };
 }

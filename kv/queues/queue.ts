@@ -9,16 +9,16 @@
  * The deadline of that key is the end of a delay or of a claim (`expiry.ts`).
  */
 
-import { DATE_MS_MAX } from '../../api/write-options.js';
 import type { JobStatus } from '../../api/types/queues.js';
 import { invariant } from '../invariant.js';
-import { timeLeftMs } from '../keys/deadlines.js';
+import { deadlineAfter, deadlineAt, hasPassed, timeLeftMs } from '../keys/deadlines.js';
 import { putKey, recordOf } from '../keys/keys.js';
 import { findRoom } from '../keys/quotas.js';
 import { INLINE_BYTES_MAX } from '../keys/records.js';
 import { convertJob, previewJob } from '../older-formats/queues/conversion.js';
 import { fetchRows, type Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
+import { supports } from '../state-format.js';
 import { encodeJson } from './checks.js';
 import type { Claim, Failure } from './command.js';
 import { chooseHoldId } from './holds.js';
@@ -106,19 +106,29 @@ export class Queue extends QueueKeys {
     return keys > 0 && Buffer.byteLength(key) + value.length <= bytes;
   }
 
-  /** Puts a job at the end of the queue, now or later. One that has a place in a group keeps it. */
-  *append(job: StoredJob, delayMs = 0): Reading<JobStatus> {
+  /** Puts a job at the end of the queue: at that date, or else after that delay. */
+  append(job: StoredJob, delayMs = 0, runAt?: number): Reading<JobStatus> {
+    if (runAt !== undefined) return this.appendAt(job, runAt > 0 ? deadlineAt(runAt) : undefined);
+    return this.appendAt(job, delayMs > 0 ? deadlineAfter(delayMs, this.set) : undefined);
+  }
+
+  /** Without a deadline, it does so now. A job that has a place in a group keeps it. */
+  *appendAt(job: StoredJob, deadlineMs: number | undefined): Reading<JobStatus> {
     invariant(!hasEnded(job), 'a job that has ended joins its queue');
     let sequence = job.group === undefined ? undefined : job.sequence;
-    if (delayMs > 0) {
-      const expiresAt = delayMs === Infinity ? undefined : Math.min(this.nowMs + delayMs, DATE_MS_MAX);
-      return yield* this.save({ ...job, state: 'delayed', sequence }, { expiresAt });
+    if (deadlineMs !== undefined && !hasPassed(deadlineMs, this.set)) {
+      const delaySequence = supports(this.set.format, 'delayOrder') ? yield* this.#takeSequence() : undefined;
+      return yield* this.save({ ...job, state: 'delayed', sequence, delaySequence }, { deadlineMs });
     }
-    const summary = yield* this.summary();
     // By a new time, the index sees that the head of a group has joined the end again.
     const queuedAt = sequence !== undefined && job.queuedAt === this.nowMs ? this.nowMs + 1 : this.nowMs;
-    sequence ??= summary.lastSequence = Math.min(summary.lastSequence + 1, SEQUENCE_MAX);
-    return yield* this.save({ ...job, state: 'waiting', sequence, queuedAt, wakeOn: undefined });
+    sequence ??= yield* this.#takeSequence();
+    return yield* this.save({ ...job, state: 'waiting', sequence, queuedAt, wakeOn: undefined, delaySequence: undefined });
+  }
+
+  *#takeSequence(): Reading<number> {
+    const summary = yield* this.summary();
+    return (summary.lastSequence = Math.min(summary.lastSequence + 1, SEQUENCE_MAX));
   }
 
   /** Puts a job back to where it was claimed from, which is usually the front. */

@@ -55,6 +55,8 @@ interface JobFields extends RunOptions {
   queuedAt: number;
   /** Its place in the queue. For as long as a job has one, it holds up the rest of its group. */
   sequence: number;
+  /** While it is delayed: its place among the jobs that are due at the same time. */
+  delaySequence: number;
   /** While it is active: the revision of its claim. */
   claim: number;
   /** With `runTimeoutMs`: the log time from the start of that claim to its present deadline. */
@@ -116,8 +118,14 @@ interface ScheduleBase extends Required<RetryOptions> {
   readonly error?: string | undefined;
 }
 
+export type TimeSpan = readonly [from: number, to: number];
+
+export const SERVED_SPANS_MAX = 4;
+
 export interface ScheduleRecord extends ScheduleBase, RunOptions {
   readonly overlap?: OverlapPolicy | undefined;
+  /** The due times that have had their jobs, in order. */
+  readonly served?: readonly TimeSpan[] | undefined;
 }
 
 /** A longer value or result has a key of its own, since each change of a job writes its record. */
@@ -149,6 +157,7 @@ const JOB = listChecks<JobRecord>({
   enqueuedAt: TIME,
   queuedAt: optional(TIME),
   sequence: optional(between(-SEQUENCE_MAX, SEQUENCE_MAX)),
+  delaySequence: optional(between(0, SEQUENCE_MAX)),
   claim: optional(COUNT),
   grantedMs: optional(COUNT),
   startedAt: optional(TIME),
@@ -204,6 +213,7 @@ export function shapeJob<Job extends JobRecord>(
     enqueuedAt: job.enqueuedAt,
     queuedAt: job.queuedAt,
     sequence: job.sequence,
+    delaySequence: job.delaySequence,
     claim: job.claim,
     grantedMs: job.grantedMs,
     startedAt: job.startedAt,
@@ -330,6 +340,7 @@ const SCHEDULE = listChecks<ScheduleRecord>({
   ...BASE_FIELDS,
   ...RUN,
   overlap: among(undefined, 'allow', 'skip'),
+  served: optional(arrayOf((span) => Array.isArray(span) && span.length === 2 && span.every(TIME), SERVED_SPANS_MAX)),
 });
 
 export function encodeSchedule(schedule: ScheduleRecord): Buffer {

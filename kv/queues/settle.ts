@@ -104,12 +104,11 @@ function* snooze(
   { delayMs, runAt, wakeOn = [] }: Snooze,
 ): Reading<SettledState> {
   const snoozed = { ...job, ...UNCLAIMED, attempt: Math.max(0, job.attempt - 1), suspect: undefined };
-  const waitMs = runAt === undefined ? delayMs : runAt - queue.nowMs;
-  if (wakeOn.length === 0) return yield* queue.append(snoozed, waitMs);
+  if (wakeOn.length === 0) return yield* queue.append(snoozed, delayMs, runAt);
   for (const name of wakeOn)
     if ((yield* findStep(queue, job, name, true)) !== undefined) return yield* queue.append(snoozed);
   const fits = measureJson(wakeOn) <= queue.findFieldRoom(job);
-  return yield* queue.append({ ...snoozed, wakeOn: fits ? wakeOn : [] }, waitMs ?? Infinity);
+  return yield* queue.append({ ...snoozed, wakeOn: fits ? wakeOn : [] }, delayMs ?? Infinity, runAt);
 }
 
 function* settleById(queue: Queue, { action, id }: Exclude<JobAction, Claim>): Reading<SettledState> {

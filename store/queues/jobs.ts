@@ -1,6 +1,7 @@
 /** Reads jobs: one by its id, its steps, and those in one state. */
 
 import { keyRow } from '../../kv/key-order.js';
+import { listDelayedParts, takeFirst } from '../../kv/queues/delayed-rows.js';
 import { decodeListed, listRows } from '../../kv/queues/index-rows.js';
 import { keyIn } from '../../kv/queues/layout.js';
 import { decodeFailures, decodeStoredJob, hasEnded } from '../../kv/queues/records.js';
@@ -123,21 +124,36 @@ export async function readJobPage(reader: Reader, query: JobPageQuery): Promise<
 /** A cursor within the index is this mark, and then the end of a row in hexadecimal. */
 const INDEX_CURSOR = '#';
 
-async function listJobs(reader: Reader, { key, state, limit, after = INDEX_CURSOR }: JobPageQuery) {
-  const rows = listRows(key, state);
-  const suffix = Buffer.from(after.slice(INDEX_CURSOR.length), 'hex').toString('latin1');
-  const from = suffix === '' ? { isHead: true } : { gt: rows.gte + suffix };
-  const { entries, more } = await reader.state.scan({ ...rows, ...from, limit, bytesMax: Infinity });
-  const jobs = await readRecords(
-    reader,
-    key,
-    entries.map(([, record]) => decodeListed(record).id),
-  );
-  const listed = entries.map(([row], at): Listed => ({
+async function listJobs(reader: Reader, query: JobPageQuery) {
+  const { key, state, after = INDEX_CURSOR } = query;
+  const from = Buffer.from(after.slice(INDEX_CURSOR.length), 'hex').toString('latin1');
+  const { found, more } = await (state === 'delayed' ? scanDelayed : scanList)(reader, query, from);
+  const jobs = await readRecords(reader, key, found.map(({ id }) => id));
+  const listed = found.map(({ position }, at): Listed => ({
     job: jobs[at]?.state === state ? jobs[at] : undefined,
-    next: INDEX_CURSOR + Buffer.from(row.slice(rows.gte.length), 'latin1').toString('hex'),
+    next: INDEX_CURSOR + Buffer.from(position, 'latin1').toString('hex'),
   }));
   return { listed, more };
+}
+
+async function scanList(reader: Reader, { key, state, limit }: JobPageQuery, after: string) {
+  const rows = listRows(key, state);
+  const from = after === '' ? { isHead: true } : { gt: rows.gte + after };
+  const { entries, more } = await reader.state.scan({ ...rows, ...from, limit, bytesMax: Infinity });
+  const found = entries.map(([row, record]) => ({ id: decodeListed(record).id, position: row.slice(rows.gte.length) }));
+  return { found, more };
+}
+
+async function scanDelayed(reader: Reader, { key, limit }: JobPageQuery, after: string) {
+  const pages = await Promise.all(
+    listDelayedParts(key, reader.store.now()).map(async (part) => {
+      const range = { ...part.rowsAfter(after), isHead: after === '', limit, bytesMax: Infinity };
+      const { entries, more } = await reader.state.scan(range);
+      return { jobs: entries.map(part.decode), more };
+    }),
+  );
+  const jobs = pages.flatMap((page) => page.jobs);
+  return { found: takeFirst(jobs, limit), more: jobs.length > limit || pages.some(({ more }) => more) };
 }
 
 /** A dead job without its value is still listed, since somebody has to remove it. */
