@@ -1,7 +1,7 @@
 /**
  * Schedules. The leader adds a job and moves its schedule on in one transaction, which checks the
- * revision of the schedule. So a due time gets one job, whichever leaders try and whatever their
- * clocks say.
+ * revision of the schedule. So a due time gets one job, whichever leaders try. The schedule notes
+ * that time (`served-times.ts`), since a clock that is set back shows it again.
  */
 
 import { JOB_ERROR_LENGTH_MAX, scheduleNameError } from '../../../api/queues.js';
@@ -16,7 +16,8 @@ import type { TimeOfDay } from '../../node/time-of-day/time-of-day.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../service.js';
 import type { Authorize } from '../writes/authorize.js';
-import { isStrictCron, parseCron, planStep } from './cron.js';
+import { isStrictCron, parseCron, planStep, type DueTimes } from './cron.js';
+import { addServed, isServed, listServed, skipServed } from './served-times.js';
 import type { NewSchedule } from './types.js';
 
 export interface ScheduleParts {
@@ -25,8 +26,8 @@ export interface ScheduleParts {
   readonly timeOfDay: Pick<TimeOfDay, 'read'>;
 }
 
-/** If the time of day is set back by less, schedules wait, so that no time gets a second job. */
-export const SET_BACK_MS_MAX = 3 * 3_600_000;
+/** If the time of day is set back by less, schedules just wait for their next times. */
+export const SET_BACK_MS_MAX = 60_000;
 const REWIND_KEYS = 256;
 /** How often a key is read again, if another write came between reading and writing it. */
 export const PUT_ATTEMPTS_MAX = 20;
@@ -61,10 +62,11 @@ export async function putSchedule(
     const old = entry && decodeSchedule(entry.value);
     const isSame = old?.cron === definition.cron && old.timeZone === definition.timeZone;
     const nowMs = await timeOfDay.read();
-    const nextAt = (isSame ? old.nextAt : undefined) ?? times.after(Math.max(nowMs, old?.lastAt ?? 0));
+    const served = old === undefined ? [] : listServed(old);
+    const nextAt = (isSame ? old.nextAt : undefined) ?? skipServed(served, times, times.after(nowMs));
     if (nextAt === undefined)
       throw new ServiceError('bad-request', 'cron must match a time in the future', { field: 'cron' });
-    const schedule = { ...definition, nextAt, lastAt: old?.lastAt };
+    const schedule = { ...definition, nextAt, lastAt: old?.lastAt, served: old?.served };
     const ops: TxnCommand['ops'] = [
       ...(marker === undefined ? [{ op: 'set', key: queue, value: Buffer.alloc(0) } as const] : []),
       { op: 'set', key, value: encodeSchedule(schedule) },
@@ -94,13 +96,16 @@ export async function rewindSchedules({ node, service }: ScheduleParts, nowMs: n
       const plan = plans.get(times) ?? planRewind(schedule, nowMs);
       plans.set(times, plan);
       if (plan === undefined || schedule.nextAt <= plan.latestAt) continue;
-      const value = encodeSchedule({ ...schedule, nextAt: plan.nextAt, lastAt: undefined });
+      const nextAt = skipServed(listServed(schedule), plan.times, plan.nextAt);
+      if (nextAt === schedule.nextAt) continue;
+      const value = encodeSchedule({ ...schedule, nextAt });
       await service.update({ op: 'set', key: entry.key, value, ifRevision: entry.revision });
     }
   }
 }
 
 interface Rewind {
+  readonly times: DueTimes;
   /** A schedule whose next time is later has run ahead. */
   readonly latestAt: number;
   readonly nextAt: number | undefined;
@@ -110,7 +115,7 @@ interface Rewind {
 function planRewind({ cron, timeZone }: ScheduleRecord, nowMs: number): Rewind | undefined {
   try {
     const times = parseCron(cron, timeZone);
-    return { latestAt: times.after(nowMs + SET_BACK_MS_MAX) ?? Infinity, nextAt: times.after(nowMs) };
+    return { times, latestAt: times.after(nowMs + SET_BACK_MS_MAX) ?? Infinity, nextAt: times.after(nowMs) };
   } catch {
     return undefined;
   }
@@ -168,8 +173,10 @@ function planJob(
     const nameError = scheduleNameError(name);
     if (nameError !== undefined) throw new Error(`the name ${nameError}`);
     if (value === undefined) throw new Error('the key with the value of its jobs is missing');
-    const { dueAt, ...step } = planStep(parseCron(cron, timeZone), { nextAt, missed }, nowMs);
-    if (dueAt === undefined || isSkipped) return { next: { ...schedule, ...step }, jobOps: [] };
+    const [times, served] = [parseCron(cron, timeZone), listServed(schedule)];
+    const { dueAt, nextAt: followingAt } = planStep(times, { nextAt, missed }, nowMs);
+    const step = { nextAt: skipServed(served, times, followingAt) };
+    if (dueAt === undefined || isSkipped || isServed(served, dueAt)) return { next: { ...schedule, ...step }, jobOps: [] };
     const id = formatJobId(name, dueAt);
     const options = {
       delayMs: 0,
@@ -180,7 +187,7 @@ function planJob(
       ...pickRunOptions(schedule),
     };
     return {
-      next: { ...schedule, ...step, lastAt: dueAt },
+      next: { ...schedule, ...step, lastAt: dueAt, served: addServed(served, times, dueAt) },
       jobOps: [{ op: 'enqueue', key: queue, id, value, schedule: name, dueAt, ...options }],
     };
   } catch (cause) {

@@ -43,7 +43,7 @@ export interface PollQuery extends Waiting {
   readonly queues: readonly Interest[];
 }
 
-export interface NewSchedule extends Omit<ScheduleRecord, 'nextAt' | 'lastAt' | 'error'> {
+export interface NewSchedule extends Omit<ScheduleRecord, 'nextAt' | 'lastAt' | 'served' | 'error'> {
   readonly key: string;
   readonly name: string;
   readonly value: Uint8Array;
