@@ -56,7 +56,7 @@ export class Node implements Inbox {
     this.#ports = ports;
     this.#options = options;
     this.#events = events;
-    this.#scheduler = new Scheduler(ports.clock);
+    this.#scheduler = new Scheduler(ports.clock, () => this.timekeeper?.noticeJump());
     this.#core = new Raft(options.raft, seed);
     this.store = ports.store;
     this.#applyOrder = new ApplyOrder(
@@ -83,6 +83,7 @@ export class Node implements Inbox {
     this.#snapshots = ports.snapshots({
       state: this.#core.state,
       clock: ports.clock,
+      now: () => this.store.now(),
       drive: (action) => this.#drive(() => action(this.#core)),
       compact: (index, done) => this.#compact(index, done),
     });

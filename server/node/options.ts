@@ -6,6 +6,7 @@ import type { ChangeRefusal } from '../../raft/membership.js';
 import type { RaftOptions, RaftInitialState } from '../../raft/state.js';
 import type { AppliedEntry, Store, Applied } from '../../store/store.js';
 import type { LogTime } from './log-clock.js';
+import type { ClockReading } from './time-of-day/steady-clock.js';
 import type { Clock, Transport } from '../common/ports.js';
 import type { WriteStages } from './proposals/proposals.js';
 import type { LogExtent, NodeSnapshots, SnapshotHost } from '../snapshots/snapshot-host.js';
@@ -73,5 +74,7 @@ export interface Timekeeper {
   /** Undefined if the state has the time. Otherwise it resolves with whether it has got it. */
   prepareRead(): Promise<boolean> | undefined;
   /** The answer of this node to a poll of the clocks. */
-  readOwnClockMs(): number;
+  readOwnClock(): ClockReading;
+  /** Nothing reports a jump or a sleep, so even an idle node looks whenever a task wakes it. */
+  noticeJump(): void;
 }

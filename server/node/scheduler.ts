@@ -33,9 +33,11 @@ export class Scheduler {
   readonly #tasks = new Set<ScheduledTask>();
   /** The tasks for which nothing has changed since the start of their last run. */
   readonly #upToDate = new Set<ScheduledTask>();
+  readonly #beforeRun: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(clock: Pick<Clock, 'nowMs' | 'background'>) {
+  constructor(clock: Pick<Clock, 'nowMs' | 'background'>, beforeRun?: () => void) {
+    this.#beforeRun = beforeRun;
     this.#clock = clock;
   }
 
@@ -85,6 +87,7 @@ export class Scheduler {
 
   #run(task: ScheduledTask): void {
     task.dueMs = undefined;
+    this.#beforeRun?.();
     this.#upToDate.add(task);
     const result = task.run();
     if (typeof result === 'number') this.#finish(task, result);

@@ -74,9 +74,10 @@ export function createLeaderLink(
       control.call(leader, CLUSTER_STATUS_METHOD, {}, timeoutMs).then(readMembers, () => undefined),
     workers: (leader, query, timeoutMs) =>
       control.call(leader, KV_METHODS.workers, query, timeoutMs).then(readWorkerReports, () => undefined),
-    async time(member, timeoutMs) {
-      const answer = await control.call(member, KV_METHODS.time, {}, timeoutMs).catch(() => undefined);
-      return typeof answer === 'number' ? answer : undefined;
+    async time(member, timeoutMs, withJump) {
+      const answer = await control.call(member, KV_METHODS.time, withJump ? { withJump } : {}, timeoutMs).catch(() => undefined);
+      const [steadyMs, wallMs]: unknown[] = Array.isArray(answer) ? answer : [answer, answer];
+      return typeof steadyMs === 'number' && typeof wallMs === 'number' ? { steadyMs, wallMs } : undefined;
     },
     async space(member, timeoutMs) {
       try {

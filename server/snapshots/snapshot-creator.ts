@@ -1,5 +1,6 @@
 /** Creates snapshots when they are due, and truncates the log after them. */
 
+import { CALENDAR, readClock } from '../../kv/keys/deadlines.js';
 import type { Index, Position } from '../../raft/entry.js';
 import { isInactive } from '../../raft/reads.js';
 import type { CreationProgress } from '../../snapshot/create.js';
@@ -195,7 +196,9 @@ export class SnapshotCreator {
   async #create(): Promise<SnapshotFile> {
     const { content, store, codec, wallMs, creator, events } = this.#parts;
     const { freeBytes = 0, intervalMs } = creator;
-    const createdAtMs = wallMs();
+    const [now, startMs] = [this.#host.now(), this.#host.clock.nowMs()];
+    // A restore counts from this time, and refuses one that is ahead.
+    const createdAtMs = now.wallClockOffsetMs === 0 ? wallMs() : readClock(CALENDAR, now);
     const { id: nodeId, configuration } = this.#host.state;
     const logBytes = this.#sizes.totalBytes;
     const [stateFormat, estimate] = await Promise.all([
@@ -219,7 +222,7 @@ export class SnapshotCreator {
       this.#last = { logBytes, estimate };
       this.#failedEstimate = Infinity;
       this.#lacksSpace = false;
-      events.created(file, wallMs() - createdAtMs);
+      events.created(file, Math.round(this.#host.clock.nowMs() - startMs));
       this.cleanUp();
       return file;
     } catch (thrown) {

@@ -1,5 +1,6 @@
 /** The interface between a node and its snapshots. */
 
+import type { ClusterTime } from '../../kv/keys/deadlines.js';
 import type { NodeId } from '../../membership/configuration.js';
 import type { RowCounter } from '../../persistence/state/cache/buffered-state-store.js';
 import type { Index, Position, Snapshot } from '../../raft/entry.js';
@@ -46,7 +47,7 @@ export interface SnapshotsParts {
   readonly senders: Pick<SenderOptions, 'chunkBytes' | 'windowChunks' | 'resendMs' | 'giveUpMs'>;
   /** Shared by all transfers. */
   readonly throttle: Throttle;
-  /** The wall clock, for messages. */
+  /** The wall clock, for a state that has no time of day. */
   readonly wallMs: () => number;
   readonly log: LogExtent;
   readonly events: {
@@ -83,6 +84,7 @@ export interface NodeSnapshots {
 export interface SnapshotHost {
   readonly state: Readonly<RaftState>;
   readonly clock: Pick<Clock, 'nowMs' | 'after'>;
+  now(): ClusterTime;
   /** Passes an action to the core, and handles its results. Undefined once the node has stopped. */
   drive<T>(action: (core: SnapshotCore) => T): T | undefined;
   /**

@@ -12,17 +12,27 @@ import { electors, type NodeId } from '../../../membership/configuration.js';
 import { isMajority } from '../../../raft/reads.js';
 import type { RaftState } from '../../../raft/state.js';
 import type { Clock } from '../../common/ports.js';
-import { isJump } from './steady-clock.js';
+import { isJump, type ClockReading } from './steady-clock.js';
 
 export interface ClockQuery {
-  /** The `SteadyClock` of a member, in ms since 1970; undefined if it does not answer in time. */
-  time(member: NodeId, timeoutMs: number): Promise<number | undefined>;
+  /**
+   * The clock of a member, in ms since 1970; undefined if it does not answer in time.
+   *
+   * @param withJump needs the feature `corrections`; without it, both times are the steady one
+   */
+  time(member: NodeId, timeoutMs: number, withJump: boolean): Promise<ClockReading | undefined>;
 }
 
 /** The origins (`steady-clock.ts`) that no majority contradicts. */
 export interface OriginRange {
   readonly minMs: number;
   readonly maxMs: number;
+}
+
+/** The steady clocks move the time of day, and the wall clocks put it in doubt. */
+export interface PolledClocks {
+  readonly steady: OriginRange;
+  readonly wall: OriginRange;
 }
 
 const TIMEOUT_MS = 1000;
@@ -33,25 +43,28 @@ export const SAME_TIME_MS = 100;
 export function pollClocks(
   { link, clock }: { readonly link: ClockQuery; readonly clock: Pick<Clock, 'nowMs'> },
   state: Readonly<RaftState>,
-  ownOriginMs: number,
-): Promise<OriginRange | undefined> {
-  const origins = new Map([[state.id, ownOriginMs]]);
+  own: ClockReading,
+  withJump: boolean,
+): Promise<PolledClocks | undefined> {
+  const origins = new Map([[state.id, own]]);
   const awaited = new Set(electors(state.configuration).filter((id) => id !== state.id));
   const sentMs = clock.nowMs();
+  const toOrigin = (timeMs: number, ownMs: number): number => {
+    // It was read at some moment of the call. The lower bound makes nothing expire early.
+    const [minMs, maxMs] = [timeMs - clock.nowMs(), timeMs - sentMs];
+    return ownMs >= minMs - SAME_TIME_MS && ownMs <= maxMs + SAME_TIME_MS ? ownMs : minMs;
+  };
   return new Promise((resolve) => {
     const decide = (): void => {
-      const range = findRange(state, origins);
-      if (awaited.size === 0 || (range !== undefined && !isJump(range.minMs, range.maxMs))) resolve(range);
+      const [steady, wall] = [findRange(state, origins, 'steadyMs'), findRange(state, origins, 'wallMs')];
+      const agree = [steady, wall].every((range) => range !== undefined && !isJump(range.minMs, range.maxMs));
+      if (awaited.size === 0 || agree) resolve(steady && wall && { steady, wall });
     };
     const ask = async (id: NodeId): Promise<void> => {
-      const timeMs = await link.time(id, TIMEOUT_MS);
+      const time = await link.time(id, TIMEOUT_MS, withJump);
       awaited.delete(id);
-      if (timeMs !== undefined) {
-        // It was read at some moment of the call. The lower bound makes nothing expire early.
-        const [minMs, maxMs] = [timeMs - clock.nowMs(), timeMs - sentMs];
-        const isSame = ownOriginMs >= minMs - SAME_TIME_MS && ownOriginMs <= maxMs + SAME_TIME_MS;
-        origins.set(id, isSame ? ownOriginMs : minMs);
-      }
+      if (time !== undefined)
+        origins.set(id, { steadyMs: toOrigin(time.steadyMs, own.steadyMs), wallMs: toOrigin(time.wallMs, own.wallMs) });
       decide();
     };
     for (const id of awaited) void ask(id);
@@ -61,10 +74,32 @@ export function pollClocks(
 
 function findRange(
   state: Readonly<RaftState>,
-  origins: ReadonlyMap<NodeId, number>,
+  origins: ReadonlyMap<NodeId, ClockReading>,
+  kind: keyof ClockReading,
 ): OriginRange | undefined {
-  const sorted = [...origins.values()].sort((a, b) => a - b);
-  const minMs = sorted.findLast((ms) => isMajority(state, (id) => (origins.get(id) ?? -Infinity) >= ms));
-  const maxMs = sorted.find((ms) => isMajority(state, (id) => (origins.get(id) ?? Infinity) <= ms));
+  const sorted = [...origins.values()].map((one) => one[kind]).sort((a, b) => a - b);
+  const minMs = sorted.findLast((ms) => isMajority(state, (id) => (origins.get(id)?.[kind] ?? -Infinity) >= ms));
+  const maxMs = sorted.find((ms) => isMajority(state, (id) => (origins.get(id)?.[kind] ?? Infinity) <= ms));
   return minMs === undefined || maxMs === undefined ? undefined : { minMs, maxMs };
+}
+
+export interface Verdict {
+  /** That of the time of day. */
+  readonly originMs: number;
+  /** See `WallClockCommand`. */
+  readonly doubtMs: number | undefined;
+}
+
+/** A clock that falls back to before this date was never set, as after a boot without a battery. */
+const UNSET_BEFORE_MS = Date.UTC(2020, 0);
+
+/** @param currentMs the origin so far, which moves only as far as a majority demands */
+export function judgeClocks(clocks: PolledClocks | undefined, currentMs: number, nowMs: number): Verdict {
+  if (clocks === undefined) return { originMs: currentMs, doubtMs: 0 };
+  const { steady, wall } = clocks;
+  const isUnset = ({ maxMs }: OriginRange): boolean =>
+    maxMs + nowMs < UNSET_BEFORE_MS && currentMs + nowMs >= UNSET_BEFORE_MS;
+  const originMs = isUnset(steady) ? currentMs : Math.min(Math.max(currentMs, steady.minMs), steady.maxMs);
+  if (!isJump(originMs, wall.maxMs)) return { originMs, doubtMs: undefined };
+  return { originMs, doubtMs: isUnset(wall) ? 0 : Math.max(0, Math.ceil(originMs - wall.maxMs)) };
 }

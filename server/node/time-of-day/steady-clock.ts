@@ -1,18 +1,23 @@
 /**
  * The wall clock of this machine, without its jumps. Time that really passes moves the monotonic
- * clock as well. If the wall clock moves alone, somebody has set it, and the new time counts only
- * once it has lasted for `JUMPS.settleMs`.
+ * clock as well. If the wall clock moves alone, it was set or the machine has slept. The new time
+ * counts only once it has lasted for `JUMPS.settleMs`.
  *
  * Clocks are compared by their **origin**: what they would have shown at monotonic time 0. It stays
  * the same while a clock runs.
  */
 
+import { JUMP_MS_MIN } from '../../../kv/keys/corrections.js';
 import type { Clock } from '../../common/ports.js';
 
-/** A smaller step is a correction, as NTP makes them, and is followed at once. */
-export const JUMP_MS_MIN = 1000;
 /** An object, so that the tests of real nodes can change it. */
 export const JUMPS = { settleMs: 30_000 };
+
+/** Two origins or two times, which differ while a jump has not lasted. */
+export interface ClockReading {
+  readonly steadyMs: number;
+  readonly wallMs: number;
+}
 
 export class SteadyClock {
   readonly #clock: Pick<Clock, 'nowMs'>;
@@ -32,7 +37,7 @@ export class SteadyClock {
     return this.#jump !== undefined;
   }
 
-  readOriginMs(): number {
+  readOrigins(): ClockReading {
     // The wall clock has whole milliseconds, and the process may be interrupted between two calls.
     const beforeMs = this.#clock.nowMs();
     const wallMs = this.#wallMs();
@@ -42,11 +47,11 @@ export class SteadyClock {
       const last = this.#jump;
       const sinceMs = last === undefined || isJump(last.originMs, originMs) ? nowMs : last.sinceMs;
       this.#jump = { originMs, sinceMs };
-      if (nowMs - sinceMs < JUMPS.settleMs) return this.#originMs;
+      if (nowMs - sinceMs < JUMPS.settleMs) return { steadyMs: this.#originMs, wallMs: originMs };
     }
     this.#jump = undefined;
     this.#originMs = originMs;
-    return originMs;
+    return { steadyMs: originMs, wallMs: originMs };
   }
 }
 

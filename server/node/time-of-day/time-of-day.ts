@@ -4,17 +4,20 @@
  * before it confirms any read.
  *
  * A new leader learns the time from the clocks of the voters (`clock-poll.ts`), while its first
- * entry is committed. From there it counts on its monotonic clock, and polls now and then.
+ * entry is committed. From there it counts on its monotonic clock, and polls now and then. If
+ * its own clock jumps, it polls before it goes on, so that a doubt is in the log before the writes
+ * that it concerns.
  */
 
 import { encodeCommand } from '../../../kv/codec/commands.js';
+import type { WallClockCommand } from '../../../kv/command.js';
 import { sleep } from '../../common/clock.js';
 import type { Clock } from '../../common/ports.js';
 import type { Node } from '../node.js';
 import type { Timekeeper } from '../options.js';
 import { UNTIL_CHANGE } from '../scheduler.js';
-import { SAME_TIME_MS, pollClocks, type ClockQuery } from './clock-poll.js';
-import { SteadyClock, isJump } from './steady-clock.js';
+import { SAME_TIME_MS, judgeClocks, pollClocks, type ClockQuery, type Verdict } from './clock-poll.js';
+import { SteadyClock, isJump, type ClockReading } from './steady-clock.js';
 
 export interface TimeOfDayParts {
   readonly node: Node;
@@ -34,10 +37,9 @@ const RECHECK_EVERY_MS = 1000;
 const FIRST_POLL_MS_MAX = 2000;
 const RETRY_MS = 20;
 
-interface Poll {
-  /** The origin (`steady-clock.ts`) of the time of day, and that of this node's clock. */
-  readonly originMs: number;
-  readonly ownOriginMs: number;
+interface Poll extends Verdict {
+  /** The origins (`steady-clock.ts`) of this node's clock. */
+  readonly own: ClockReading;
   readonly hasMajority: boolean;
   readonly atMs: number;
 }
@@ -47,9 +49,11 @@ interface LeaderTime {
   readonly term: number;
   readonly hasDates: boolean;
   poll?: Poll;
+  /** There is a poll, and the clock of this node has not jumped since. */
+  isKnown?: boolean;
   polling?: Promise<void> | undefined;
   /** The newest offset that is proposed, and not yet applied. */
-  proposed?: { readonly offsetMs: number; readonly isApplied: Promise<boolean> } | undefined;
+  proposed?: (WallClockCommand & { readonly isApplied: Promise<boolean> }) | undefined;
 }
 
 export class TimeOfDay implements Timekeeper {
@@ -64,38 +68,43 @@ export class TimeOfDay implements Timekeeper {
     this.#parts = parts;
     parts.node.timekeeper = this;
     parts.node.schedule(RECHECK_EVERY_MS, () => {
-      const ownOriginMs = this.#own.readOriginMs();
+      const own = this.#own.readOrigins();
       const poll = this.#update()?.poll;
-      const isInDoubt = poll !== undefined && isDoubtful(poll, ownOriginMs);
+      const isInDoubt = poll !== undefined && isContested(poll, own);
       return isInDoubt || this.#own.hasJumped ? RECHECK_EVERY_MS : UNTIL_CHANGE;
     });
   }
 
   prepareAppend(): boolean {
-    return this.#update()?.poll !== undefined;
+    return this.#update()?.isKnown === true;
   }
 
   prepareRead(): Promise<boolean> | undefined {
     const time = this.#update();
-    if (time === undefined || time.poll !== undefined) return time?.proposed?.isApplied;
+    if (time === undefined || time.isKnown === true) return time?.proposed?.isApplied;
     return time.polling?.then(() => this.prepareRead() ?? true);
   }
 
-  readOwnClockMs(): number {
-    const originMs = this.#own.readOriginMs();
+  readOwnClock(): ClockReading {
+    const { steadyMs, wallMs } = this.#own.readOrigins();
     if (this.#own.hasJumped) this.#parts.node.wakeTasks();
-    return originMs + this.#parts.clock.nowMs();
+    const nowMs = this.#parts.clock.nowMs();
+    return { steadyMs: steadyMs + nowMs, wallMs: wallMs + nowMs };
+  }
+
+  noticeJump(): void {
+    if (this.#steadyClock?.hasJumped === false) this.readOwnClock();
   }
 
   /** The time of day, on any node. A follower's log time is behind after a restart or a pause. */
   async read(): Promise<number> {
     const { node, clock } = this.#parts;
     const loggedMs = node.store.timeOfDayMs();
-    if (Math.abs(this.readOwnClockMs() - loggedMs) <= SAME_TIME_MS) return loggedMs;
+    if (Math.abs(this.readOwnClock().steadyMs - loggedMs) <= SAME_TIME_MS) return loggedMs;
     let poll = this.#update()?.poll ?? this.#lastRead;
     if (poll === undefined || this.#isOutdated(poll)) poll = await this.#poll();
     this.#lastRead = poll;
-    return (poll.hasMajority ? poll.originMs : poll.ownOriginMs) + clock.nowMs();
+    return (poll.hasMajority ? poll.originMs : poll.own.steadyMs) + clock.nowMs();
   }
 
   /** The time of day on the leader. Other nodes, and a leader that still polls, use their clock. */
@@ -129,8 +138,11 @@ export class TimeOfDay implements Timekeeper {
     if (this.#leaderTime?.term !== term || this.#leaderTime.hasDates !== hasDates)
       this.#leaderTime = { term, hasDates };
     const time = this.#leaderTime;
-    if (time.poll === undefined || this.#isOutdated(time.poll)) time.polling ??= this.#refresh(time);
-    if (time.poll !== undefined && node.store.hasFeature('wallClock')) this.#correct(time, time.poll);
+    const { poll } = time;
+    const isKnown = poll !== undefined && !isJump(poll.own.wallMs, this.#own.readOrigins().wallMs);
+    time.isKnown = isKnown;
+    if (!isKnown || this.#isOutdated(poll)) time.polling ??= this.#refresh(time);
+    if (isKnown && node.store.hasFeature('wallClock')) this.#correct(time, poll);
     return time;
   }
 
@@ -142,9 +154,9 @@ export class TimeOfDay implements Timekeeper {
   #isOutdated(poll: Poll): boolean {
     const ageMs = this.#parts.clock.nowMs() - poll.atMs;
     if (ageMs < RECHECK_EVERY_MS) return false;
-    const ownOriginMs = this.#own.readOriginMs();
-    if (this.#own.hasJumped || isDoubtful(poll, ownOriginMs)) return true;
-    return ageMs >= POLL_EVERY_MS || Math.abs(ownOriginMs - poll.ownOriginMs) > DRIFT_MS_MAX;
+    const own = this.#own.readOrigins();
+    if (this.#own.hasJumped || isContested(poll, own)) return true;
+    return ageMs >= POLL_EVERY_MS || Math.abs(own.steadyMs - poll.own.steadyMs) > DRIFT_MS_MAX;
   }
 
   async #refresh(time: LeaderTime): Promise<void> {
@@ -154,7 +166,7 @@ export class TimeOfDay implements Timekeeper {
     time.polling = undefined;
     this.#update();
     node.resumeProposals();
-    if (this.#own.hasJumped || isDoubtful(poll, poll.ownOriginMs)) node.wakeTasks();
+    if (this.#own.hasJumped || isContested(poll, poll.own)) node.wakeTasks();
   }
 
   async #pollFirst({ term }: LeaderTime): Promise<Poll> {
@@ -177,32 +189,40 @@ export class TimeOfDay implements Timekeeper {
     return node.store.timeOfDayMs() - clock.nowMs();
   }
 
-  /** @param current the origin so far, which moves only as far as a majority demands */
+  /** @param current the origin so far */
   async #poll(current?: number | Promise<number>): Promise<Poll> {
     const { node, clock } = this.#parts;
-    const ownOriginMs = this.#own.readOriginMs();
-    const range = node.store.hasFeature('dates')
-      ? await pollClocks(this.#parts, node.state, ownOriginMs)
-      : { minMs: ownOriginMs, maxMs: ownOriginMs };
+    const own = this.#own.readOrigins();
+    const alone = { minMs: own.steadyMs, maxMs: own.steadyMs };
+    const clocks = node.store.hasFeature('dates')
+      ? await pollClocks(this.#parts, node.state, own, node.store.hasFeature('corrections'))
+      : { steady: alone, wall: alone };
     const currentMs = (await current) ?? node.store.timeOfDayMs() - clock.nowMs();
-    const originMs =
-      range === undefined ? currentMs : Math.min(Math.max(currentMs, range.minMs), range.maxMs);
-    return { originMs, ownOriginMs, hasMajority: range !== undefined, atMs: clock.nowMs() };
+    const atMs = clock.nowMs();
+    return { ...judgeClocks(clocks, currentMs, atMs), own, hasMajority: clocks !== undefined, atMs };
   }
 
-  #correct(time: LeaderTime, { originMs }: Poll): void {
+  #correct(time: LeaderTime, poll: Poll): void {
     const { node } = this.#parts;
-    const offsetMs = Math.max(0, Math.round(originMs + node.logClockLagMs));
-    if (Math.abs(offsetMs - (time.proposed?.offsetMs ?? node.store.now().wallClockOffsetMs)) <= DRIFT_MS_MAX)
-      return;
-    const isApplied = node.proposeFirst(encodeCommand({ op: 'wall-clock', offsetMs })).then(({ status }) => {
+    const offsetMs = Math.max(0, Math.round(poll.originMs + node.logClockLagMs));
+    const doubtMs = node.store.hasFeature('corrections') ? poll.doubtMs : undefined;
+    const { wallClockOffsetMs, corrections } = node.store.now();
+    const last = time.proposed ?? { offsetMs: wallClockOffsetMs, doubtMs: corrections?.doubtMs };
+    if (Math.abs(offsetMs - last.offsetMs) <= DRIFT_MS_MAX && isSameDoubt(doubtMs, last.doubtMs)) return;
+    const command = { op: 'wall-clock', offsetMs, doubtMs } as const;
+    const isApplied = node.proposeFirst(encodeCommand(command)).then(({ status }) => {
       if (time.proposed?.isApplied === isApplied) time.proposed = undefined;
       return status === 'applied';
     });
-    time.proposed = { offsetMs, isApplied };
+    time.proposed = { ...command, isApplied };
   }
 }
 
-function isDoubtful({ hasMajority, originMs }: Poll, ownOriginMs: number): boolean {
-  return !hasMajority || isJump(originMs, ownOriginMs);
+function isSameDoubt(oneMs: number | undefined, otherMs: number | undefined): boolean {
+  return oneMs === undefined || otherMs === undefined ? oneMs === otherMs : Math.abs(oneMs - otherMs) <= SAME_TIME_MS;
+}
+
+/** The time is in doubt, or this node is outvoted. */
+function isContested({ doubtMs, originMs }: Poll, own: ClockReading): boolean {
+  return doubtMs !== undefined || isJump(originMs, own.steadyMs);
 }

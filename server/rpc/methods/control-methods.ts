@@ -3,6 +3,7 @@
  * want to join.
  */
 
+import { z } from 'zod';
 import { batchBodyBytesMax } from '../../../api/limits.js';
 import type { ClusterStatusResponse, MembersReport } from '../../../api/types.js';
 import { decodeCommand } from '../../../kv/codec/commands.js';
@@ -104,7 +105,10 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
       startedNode();
       return status().space;
     }),
-    [KV_METHODS.time]: identifiedMethod(roster, {}, () => startedNode().timekeeper?.readOwnClockMs() ?? null),
+    [KV_METHODS.time]: identifiedMethod(roster, { withJump: z.optional(z.boolean()) }, ({ withJump }) => {
+      const { steadyMs = null, wallMs = null } = startedNode().timekeeper?.readOwnClock() ?? {};
+      return withJump === true ? [steadyMs, wallMs] : steadyMs;
+    }),
     [KV_METHODS.workers]: reportWorkers(options),
     [CLUSTER_STATUS_METHOD]: identifiedMethod(roster, {}, async () => {
       startedNode();
