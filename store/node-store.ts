@@ -122,7 +122,8 @@ export class NodeStore implements Store, StoreInternals {
   };
 
   now(): ClusterTime {
-    return { logTimeMs: this.host.logTimeMs(), wallClockOffsetMs: this.#applier.summary.wallClockOffsetMs };
+    const { wallClockOffsetMs, corrections } = this.#applier.summary;
+    return { logTimeMs: this.host.logTimeMs(), wallClockOffsetMs, corrections };
   }
 
   stats(): StoreStats {

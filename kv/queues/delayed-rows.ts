@@ -39,7 +39,10 @@ export function listDelayedParts(queue: string, now: ClusterTime): DelayedPart[]
       },
       decode([row, record]) {
         const date = Math.max(0, readTime(row.slice(list.length)) - offsetMs);
-        return { id: decodeListed(record).id, position: integerToLatin1(date) + row.slice(list.length + INTEGER_BYTES) };
+        return {
+          id: decodeListed(record).id,
+          position: integerToLatin1(date) + row.slice(list.length + INTEGER_BYTES),
+        };
       },
     };
   });

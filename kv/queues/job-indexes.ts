@@ -229,5 +229,14 @@ function toIndexed(job: StoredJob, deadlineMs: number): IndexedJob | undefined {
   const hasPlace = state === 'delayed' ? job.sequence !== undefined : state !== 'dead';
   const reading = deadlineMs < 0 ? -deadlineMs : DATE_MS_MAX;
   const runAt = state === 'delayed' ? reading : 0;
-  return { id, state, priority, sequence, queuedAt, runAt, delaySequence, group: hasPlace ? job.group : undefined };
+  return {
+    id,
+    state,
+    priority,
+    sequence,
+    queuedAt,
+    runAt,
+    delaySequence,
+    group: hasPlace ? job.group : undefined,
+  };
 }

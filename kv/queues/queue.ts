@@ -123,7 +123,14 @@ export class Queue extends QueueKeys {
     // By a new time, the index sees that the head of a group has joined the end again.
     const queuedAt = sequence !== undefined && job.queuedAt === this.nowMs ? this.nowMs + 1 : this.nowMs;
     sequence ??= yield* this.#takeSequence();
-    return yield* this.save({ ...job, state: 'waiting', sequence, queuedAt, wakeOn: undefined, delaySequence: undefined });
+    return yield* this.save({
+      ...job,
+      state: 'waiting',
+      sequence,
+      queuedAt,
+      wakeOn: undefined,
+      delaySequence: undefined,
+    });
   }
 
   *#takeSequence(): Reading<number> {

@@ -340,7 +340,9 @@ const SCHEDULE = listChecks<ScheduleRecord>({
   ...BASE_FIELDS,
   ...RUN,
   overlap: among(undefined, 'allow', 'skip'),
-  served: optional(arrayOf((span) => Array.isArray(span) && span.length === 2 && span.every(TIME), SERVED_SPANS_MAX)),
+  served: optional(
+    arrayOf((span) => Array.isArray(span) && span.length === 2 && span.every(TIME), SERVED_SPANS_MAX),
+  ),
 });
 
 export function encodeSchedule(schedule: ScheduleRecord): Buffer {

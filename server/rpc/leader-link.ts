@@ -75,8 +75,10 @@ export function createLeaderLink(
     workers: (leader, query, timeoutMs) =>
       control.call(leader, KV_METHODS.workers, query, timeoutMs).then(readWorkerReports, () => undefined),
     async time(member, timeoutMs, withJump) {
-      const answer = await control.call(member, KV_METHODS.time, withJump ? { withJump } : {}, timeoutMs).catch(() => undefined);
-      const [steadyMs, wallMs]: unknown[] = Array.isArray(answer) ? answer : [answer, answer];
+      const answer = await control
+        .call(member, KV_METHODS.time, withJump ? { withJump } : {}, timeoutMs)
+        .catch(() => undefined);
+      const [steadyMs, wallMs] = Array.isArray(answer) ? (answer as unknown[]) : [answer, answer];
       return typeof steadyMs === 'number' && typeof wallMs === 'number' ? { steadyMs, wallMs } : undefined;
     },
     async space(member, timeoutMs) {

@@ -18,6 +18,7 @@ import { readStamp } from '../../kv/codec/commands.js';
 import { commandsOf } from '../../kv/codec/batch.js';
 import { STRETCH_ROWS } from '../../kv/counts/stretch-rows.js';
 import { REVISION_ROW, readPosition, type CommandPosition } from '../../kv/keys/etcd-revision.js';
+import { NO_CORRECTIONS, decodeCorrections, type Corrections } from '../../kv/keys/corrections.js';
 import { FORMAT_ROW, decodeFormat } from '../../kv/state-format.js';
 import {
   CLOCK_ROW,
@@ -57,6 +58,7 @@ export interface StateSummary {
   readonly logTimeMs: number;
   /** See `WALL_CLOCK_ROW`. */
   readonly wallClockOffsetMs: number;
+  readonly corrections: Corrections;
   /** See `kv/state-format.ts`. */
   readonly stateFormat: number;
   /** See `PREVIOUS_SINCE_ROW`; 0: there is none. */
@@ -88,6 +90,7 @@ export class Applier {
     pendingDeletes: [],
     logTimeMs: 0,
     wallClockOffsetMs: 0,
+    corrections: NO_CORRECTIONS,
     stateFormat: 1,
     previousSince: 0,
     newestChange: { revision: 0, commandIndex: 0 },
@@ -384,6 +387,7 @@ export class Applier {
       pendingDeletes,
       logTimeMs: decodeTime(clock),
       wallClockOffsetMs: decodeTime(wallClock),
+      corrections: decodeCorrections(wallClock),
       stateFormat,
       previousSince,
       newestChange: newest === undefined ? this.#summary.newestChange : readPosition(newest, 0),

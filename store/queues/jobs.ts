@@ -128,7 +128,11 @@ async function listJobs(reader: Reader, query: JobPageQuery) {
   const { key, state, after = INDEX_CURSOR } = query;
   const from = Buffer.from(after.slice(INDEX_CURSOR.length), 'hex').toString('latin1');
   const { found, more } = await (state === 'delayed' ? scanDelayed : scanList)(reader, query, from);
-  const jobs = await readRecords(reader, key, found.map(({ id }) => id));
+  const jobs = await readRecords(
+    reader,
+    key,
+    found.map(({ id }) => id),
+  );
   const listed = found.map(({ position }, at): Listed => ({
     job: jobs[at]?.state === state ? jobs[at] : undefined,
     next: INDEX_CURSOR + Buffer.from(position, 'latin1').toString('hex'),
@@ -140,7 +144,10 @@ async function scanList(reader: Reader, { key, state, limit }: JobPageQuery, aft
   const rows = listRows(key, state);
   const from = after === '' ? { isHead: true } : { gt: rows.gte + after };
   const { entries, more } = await reader.state.scan({ ...rows, ...from, limit, bytesMax: Infinity });
-  const found = entries.map(([row, record]) => ({ id: decodeListed(record).id, position: row.slice(rows.gte.length) }));
+  const found = entries.map(([row, record]) => ({
+    id: decodeListed(record).id,
+    position: row.slice(rows.gte.length),
+  }));
   return { found, more };
 }
 

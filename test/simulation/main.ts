@@ -5,6 +5,7 @@
  * - `workload/`: the clients
  * - `history/`: the clients and the model of the workload `history`
  * - `lifecycle/`: starts, stops and the archive, with machines of their own
+ * - `clocks/`: sleeps, boots and corrections of clocks
  * - `search/`: runs many seeds, in parallel
  * - `mutants/`: known bugs that the simulator must find
  * - `regions/`: five nodes in three regions, for the figures of `docs/operations/regions.md`

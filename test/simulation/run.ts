@@ -13,6 +13,7 @@ import type { Fault } from '../../apps/testing/faults/faults.js';
 import { describeFault, drawFaults, inject } from '../../apps/testing/faults/faults.js';
 import type { Host } from '../../apps/testing/cluster/host.js';
 import { isActiveVoter, isMemberFault, isSettled } from '../../apps/testing/faults/member-faults.js';
+import { simulateClocks } from './clocks/run.js';
 import { HistoryWorkload, OLDER_FORMAT, CONTINUATIONS_FORMAT, drawProfile } from './history/workload.js';
 import { JobsWorkload } from './jobs/workload.js';
 import { LocksWorkload } from './locks/workload.js';
@@ -35,6 +36,7 @@ export const WORKLOADS = [
   'orders',
   'locks',
   'lifecycle',
+  'clocks',
 ] as const;
 export type Workload = (typeof WORKLOADS)[number];
 
@@ -147,14 +149,13 @@ function createWorkload(
 }
 
 export async function simulate(options: RunOptions): Promise<RunReport> {
+  const toFailure = (error: unknown, log: readonly string[]): Error =>
+    new SimulationFailure(options, messageOf(error), [], log, error);
+  if (options.workload === 'clocks') return simulateClocks(options.seed, LIMITS, toFailure);
   if (options.workload !== 'lifecycle') return simulateClients(options);
   // On demand, since no other workload needs the code of a start.
   const { simulateLifecycle } = await import('./lifecycle/run.js');
-  return simulateLifecycle(
-    options.seed,
-    LIMITS,
-    (error, log) => new SimulationFailure(options, messageOf(error), [], log, error),
-  );
+  return simulateLifecycle(options.seed, LIMITS, toFailure);
 }
 
 /** The first choices of a run. They are cheap, so a search can pick its seeds by them. */

@@ -19,6 +19,8 @@ interface Answer {
 
 export class DateInvariants {
   readonly answers = { found: 0, missing: 0 };
+  /** Until this true time the clocks are set back, and the earlier time counts. */
+  doubtedUntilMs = 0;
   readonly #rows: Rows = new Map();
   readonly #trueMs: () => number;
   readonly #mayBeLate: boolean;
@@ -44,7 +46,7 @@ export class DateInvariants {
   checkAnswer({ key, date, askedMs, isFound }: Answer): void {
     this.answers[isFound ? 'found' : 'missing'] += 1;
     if (!isFound) this.#checkPassed(key, date);
-    else if (!this.#mayBeLate)
+    else if (!this.#mayBeLate && askedMs > this.doubtedUntilMs)
       invariant(askedMs <= date + LATE_MS_MAX, () => `${key} was found ${askedMs - date} ms after its date`);
   }
 

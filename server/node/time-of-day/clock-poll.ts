@@ -64,7 +64,10 @@ export function pollClocks(
       const time = await link.time(id, TIMEOUT_MS, withJump);
       awaited.delete(id);
       if (time !== undefined)
-        origins.set(id, { steadyMs: toOrigin(time.steadyMs, own.steadyMs), wallMs: toOrigin(time.wallMs, own.wallMs) });
+        origins.set(id, {
+          steadyMs: toOrigin(time.steadyMs, own.steadyMs),
+          wallMs: toOrigin(time.wallMs, own.wallMs),
+        });
       decide();
     };
     for (const id of awaited) void ask(id);
@@ -78,7 +81,9 @@ function findRange(
   kind: keyof ClockReading,
 ): OriginRange | undefined {
   const sorted = [...origins.values()].map((one) => one[kind]).sort((a, b) => a - b);
-  const minMs = sorted.findLast((ms) => isMajority(state, (id) => (origins.get(id)?.[kind] ?? -Infinity) >= ms));
+  const minMs = sorted.findLast((ms) =>
+    isMajority(state, (id) => (origins.get(id)?.[kind] ?? -Infinity) >= ms),
+  );
   const maxMs = sorted.find((ms) => isMajority(state, (id) => (origins.get(id)?.[kind] ?? Infinity) <= ms));
   return minMs === undefined || maxMs === undefined ? undefined : { minMs, maxMs };
 }
@@ -99,7 +104,10 @@ export function judgeClocks(clocks: PolledClocks | undefined, currentMs: number,
   const { steady, wall } = clocks;
   const isUnset = ({ maxMs }: OriginRange): boolean =>
     maxMs + nowMs < UNSET_BEFORE_MS && currentMs + nowMs >= UNSET_BEFORE_MS;
-  const originMs = isUnset(steady) ? currentMs : Math.min(Math.max(currentMs, steady.minMs), steady.maxMs);
+  // It does not jump to a time that the wall clocks have left again.
+  const demandedMs = Math.min(Math.max(currentMs, steady.minMs), steady.maxMs);
+  const isWithdrawn = isJump(currentMs, demandedMs) && !isJump(currentMs, wall.maxMs);
+  const originMs = isUnset(steady) || isWithdrawn ? currentMs : demandedMs;
   if (!isJump(originMs, wall.maxMs)) return { originMs, doubtMs: undefined };
   return { originMs, doubtMs: isUnset(wall) ? 0 : Math.max(0, Math.ceil(originMs - wall.maxMs)) };
 }

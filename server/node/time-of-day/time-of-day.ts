@@ -219,7 +219,9 @@ export class TimeOfDay implements Timekeeper {
 }
 
 function isSameDoubt(oneMs: number | undefined, otherMs: number | undefined): boolean {
-  return oneMs === undefined || otherMs === undefined ? oneMs === otherMs : Math.abs(oneMs - otherMs) <= SAME_TIME_MS;
+  return oneMs === undefined || otherMs === undefined
+    ? oneMs === otherMs
+    : Math.abs(oneMs - otherMs) <= SAME_TIME_MS;
 }
 
 /** The time is in doubt, or this node is outvoted. */

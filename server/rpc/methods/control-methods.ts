@@ -105,10 +105,7 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
       startedNode();
       return status().space;
     }),
-    [KV_METHODS.time]: identifiedMethod(roster, { withJump: z.optional(z.boolean()) }, ({ withJump }) => {
-      const { steadyMs = null, wallMs = null } = startedNode().timekeeper?.readOwnClock() ?? {};
-      return withJump === true ? [steadyMs, wallMs] : steadyMs;
-    }),
+    [KV_METHODS.time]: identifiedMethod(roster, TIME_SHAPE, (query) => tellTime(startedNode(), query)),
     [KV_METHODS.workers]: reportWorkers(options),
     [CLUSTER_STATUS_METHOD]: identifiedMethod(roster, {}, async () => {
       startedNode();
@@ -188,4 +185,11 @@ function sizeFault(command: Command, commandBytes: number, valueBytesMax: number
   return commandBytes > bytesMax
     ? `it has ${commandBytes} bytes, at most ${bytesMax} are allowed`
     : undefined;
+}
+
+const TIME_SHAPE = { withJump: z.boolean().optional() };
+
+function tellTime({ timekeeper }: Node, { withJump }: { readonly withJump?: boolean | undefined }) {
+  const { steadyMs = null, wallMs = null } = timekeeper?.readOwnClock() ?? {};
+  return withJump === true ? [steadyMs, wallMs] : steadyMs;
 }

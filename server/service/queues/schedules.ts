@@ -176,7 +176,8 @@ function planJob(
     const [times, served] = [parseCron(cron, timeZone), listServed(schedule)];
     const { dueAt, nextAt: followingAt } = planStep(times, { nextAt, missed }, nowMs);
     const step = { nextAt: skipServed(served, times, followingAt) };
-    if (dueAt === undefined || isSkipped || isServed(served, dueAt)) return { next: { ...schedule, ...step }, jobOps: [] };
+    if (dueAt === undefined || isSkipped || isServed(served, dueAt))
+      return { next: { ...schedule, ...step }, jobOps: [] };
     const id = formatJobId(name, dueAt);
     const options = {
       delayMs: 0,

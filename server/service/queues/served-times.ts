@@ -19,15 +19,23 @@ export function isServed(served: readonly TimeSpan[], dueAt: number): boolean {
 }
 
 /** That due time, or else the next one that has had no job. */
-export function skipServed(served: readonly TimeSpan[], times: DueTimes, dueAt: number | undefined): number | undefined {
-  return served.reduce((at, span) => (at !== undefined && isServed([span], at) ? times.after(span[1]) : at), dueAt);
+export function skipServed(
+  served: readonly TimeSpan[],
+  times: DueTimes,
+  dueAt: number | undefined,
+): number | undefined {
+  return served.reduce(
+    (at, span) => (at !== undefined && isServed([span], at) ? times.after(span[1]) : at),
+    dueAt,
+  );
 }
 
 /** With too many spans, it closes the shortest gap, if possible one that lies in the past. */
 export function addServed(served: readonly TimeSpan[], times: DueTimes, dueAt: number): readonly TimeSpan[] {
   const before = served.filter(([, to]) => to < dueAt);
   const last = before.at(-1);
-  if (last !== undefined && times.after(last[1]) === dueAt) return served.with(before.length - 1, [last[0], dueAt]);
+  if (last !== undefined && times.after(last[1]) === dueAt)
+    return served.with(before.length - 1, [last[0], dueAt]);
   const spans = served.toSpliced(before.length, 0, [dueAt, dueAt]);
   if (spans.length <= SERVED_SPANS_MAX) return spans;
   const gaps = spans.flatMap(([from, to], at) => {

@@ -1,6 +1,7 @@
 import test from 'ava';
 import { JOB_FAILURES_MAX, JOB_RESULT_BYTES_MAX, JOB_STEPS_MAX } from '../../../api/queues.js';
 import { formatOf } from '../../../kv/commands/table.js';
+import { dateOfDeadline } from '../../../kv/keys/deadlines.js';
 import { minutesRow } from '../../../kv/queues/index-rows.js';
 import { decodeFailures, encodeSettings } from '../../../kv/queues/records.js';
 import { decodeSteps, stepKeys } from '../../../kv/queues/step-records.js';
@@ -129,7 +130,11 @@ test('jobs that fail together return apart, after a backoff that doubles up to i
     queue.settle(...queue.claim(50).map(({ id, claim }) => ({ action: 'fail', id, claim }) as const));
     const delays = queue.machine
       .entries()
-      .flatMap(({ deadlineMs }) => (deadlineMs === 0 ? [] : -deadlineMs - queue.nowMs));
+      .flatMap(({ deadlineMs }) =>
+        deadlineMs === 0
+          ? []
+          : dateOfDeadline(deadlineMs, { logTimeMs: queue.nowMs, wallClockOffsetMs: 0 })! - queue.nowMs,
+      );
     t.true(new Set(delays).size > 40);
     t.true(delays.every((delayMs) => delayMs >= 0.85 * backoffMs && delayMs <= backoffMs));
     queue.pass(backoffMs);

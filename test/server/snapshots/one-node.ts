@@ -67,7 +67,7 @@ export async function oneNode(
     options: { random: () => 0.5 },
   };
   const host: SnapshotHost = {
- now: () => ({ logTimeMs: 0, wallClockOffsetMs: 0 }),
+    now: () => ({ logTimeMs: 0, wallClockOffsetMs: 0 }),
     state: state as unknown as RaftState,
     clock: { nowMs: () => 0, after: (_, task) => (after(task), () => undefined) },
     compact(index, done) {

@@ -5,6 +5,7 @@
 
 import type { FaultKind } from '../../../apps/testing/faults/fault-kinds.js';
 import type { Workload } from '../run.js';
+import { CLOCK_MUTANTS } from './clocks.js';
 import { CORE_MUTANTS } from './core.js';
 import { HISTORY_MUTANTS } from './history.js';
 import { LIFECYCLE_MUTANTS } from './lifecycle.js';
@@ -46,4 +47,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...QUOTA_MUTANTS,
   ...QUEUE_MUTANTS,
   ...LIFECYCLE_MUTANTS,
+  ...CLOCK_MUTANTS,
 ];

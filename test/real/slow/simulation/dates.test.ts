@@ -36,7 +36,11 @@ async function restart(cluster: SimulatedCluster, random: Random, hosts: readonl
   for (const host of hosts) cluster.world.after(random.between(0, 300), () => cluster.restart(host));
 }
 
-const FAULTS: readonly ((cluster: SimulatedCluster, random: Random) => Promise<void>)[] = [
+const FAULTS: readonly ((
+  cluster: SimulatedCluster,
+  random: Random,
+  dates: DateInvariants,
+) => Promise<void>)[] = [
   (cluster, random) => restart(cluster, random, cluster.hostList),
   (cluster, random) => restart(cluster, random, [cluster.leader() ?? random.pick(cluster.hostList)]),
   async function pauseAll(cluster, random) {
@@ -44,8 +48,9 @@ const FAULTS: readonly ((cluster: SimulatedCluster, random: Random) => Promise<v
     for (const host of cluster.hostList) host.pause(durationMs);
     await pass(cluster, durationMs);
   },
-  async function jumpAll(cluster, random) {
+  async function jumpAll(cluster, random, dates) {
     const jumpMs = random.pick([FORTY_DAYS_MS, -FORTY_DAYS_MS, 5000]);
+    if (jumpMs < 0) dates.doubtedUntilMs = cluster.world.wallMs + 2500;
     for (const host of cluster.hostList) host.wallSkewMs += jumpMs;
     cluster.leader()?.arrive(({ node }) => void node.transfer('n1'));
     await pass(cluster, 2500);
@@ -118,7 +123,7 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
     const first = random.integer(0, FAULTS.length - 1);
     for (const fault of [...FAULTS.slice(first), ...FAULTS.slice(0, first)]) {
       await pass(cluster, 1500);
-      await fault(cluster, random);
+      await fault(cluster, random, dates);
     }
     await pass(cluster, 1000);
     stop();

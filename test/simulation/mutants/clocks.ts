@@ -1,0 +1,71 @@
+/** Mutants of the time of day. */
+
+import type { Mutant } from './mutants.js';
+
+const MUTANTS: readonly Mutant[] = [
+  {
+    name: 'correction-counts-as-time',
+    file: 'kv/keys/corrections.js',
+    breaks: 'no duration grows by a correction',
+    original: 'correctedMs + stepMs',
+    replacement: 'correctedMs',
+  },
+  {
+    name: 'reversal-counts-as-time',
+    file: 'kv/keys/corrections.js',
+    breaks: 'a clock that comes back from the past ends no duration',
+    original: 'stepMs < 0 || isReversal',
+    replacement: 'stepMs < 0',
+  },
+  {
+    name: 'sleep-counts-as-correction',
+    file: 'kv/keys/corrections.js',
+    breaks: 'a duration counts sleeps and outages',
+    original: 'stepMs < 0 || isReversal',
+    replacement: 'true',
+  },
+  {
+    name: 'sleep-before-the-start-counts',
+    file: 'kv/keys/corrections.js',
+    breaks: 'no duration ends early because of a doubt',
+    original: 'belatedMs + stepMs',
+    replacement: 'belatedMs',
+  },
+  {
+    name: 'doubted-time-deletes',
+    file: 'kv/keys/deadlines.js',
+    breaks: 'nothing is deleted by a time that is in doubt',
+    original: '=> doubtMs',
+    replacement: '=> 0',
+  },
+  {
+    name: 'write-before-the-doubt',
+    file: 'server/node/time-of-day/time-of-day.js',
+    breaks: 'a leader whose clock has jumped polls before it appends',
+    original: 'time.isKnown = isKnown',
+    replacement: 'time.isKnown = poll !== undefined',
+  },
+  {
+    name: 'unset-clock-followed',
+    file: 'server/node/time-of-day/clock-poll.js',
+    breaks: 'a boot in 1970 hides no outage',
+    original: 'isUnset(steady)',
+    replacement: 'false',
+  },
+  {
+    name: 'served-times-forgotten',
+    file: 'server/service/queues/served-times.js',
+    breaks: 'a due time never gets a second job',
+    original: 'from <= dueAt && dueAt <= to',
+    replacement: 'false',
+  },
+  {
+    name: 'due-jobs-by-id',
+    file: 'kv/queues/index-rows.js',
+    breaks: 'jobs that are due together keep their order',
+    original: 'delaySequence === undefined',
+    replacement: 'true',
+  },
+];
+
+export const CLOCK_MUTANTS = MUTANTS.map((mutant): Mutant => ({ ...mutant, workload: 'clocks' }));
