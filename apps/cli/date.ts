@@ -1,37 +1,43 @@
-/** Reads the dates of options and of files. */
+/** Reads and writes the dates at which keys expire and jobs run, in options and in files. */
 
 import { dateError } from '../../api/write-options.js';
+import { readTime, type ParsedTime } from './time.js';
 
-/** The zone is required, since the same file may be read anywhere. */
-const RFC_3339 = /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/;
-/** In 2001. A smaller number is rather a duration, a day such as 20300301, or 0 for never. */
-const NUMBER_MIN = 1e12;
+const EXAMPLE = '2030-03-01T14:00:00Z';
+/** Such as 20300301 or 20300301140000. As milliseconds, none would be within decades of today. */
+const COMPACT = /^((?:19|20|21|99)\d\d)(\d\d)(\d\d)(?:(\d\d)(\d\d)(\d\d)?)?$/;
+/** Until 2096. Other numbers of this length are milliseconds, such as the last `Date` for never. */
+const MICROSECONDS = /^[1-3]\d{15}$/;
+/** What `toISOString` makes of a year after 9999. */
+const LONG_YEAR = /^\+\d{6}-.*Z$/;
 
-/** In milliseconds since 1970. `refuse` gets what is wrong, to append to the name of the field. */
-export function readDate(given: unknown, refuse: (fault: string) => never): number {
-  const date = typeof given === 'string' ? parseText(given.trim()) : given;
-  if (typeof date !== 'number' || Number.isNaN(date))
-    return refuse('must be a time with its zone, such as 2030-03-01T14:00:00Z, or milliseconds since 1970');
-  const fault = dateError(date);
-  if (fault !== undefined) return refuse(fault);
-  if (Number(given) < NUMBER_MIN)
-    return refuse('is too small for milliseconds since 1970; write a time such as 2030-03-01T14:00:00Z');
-  return date;
+/** `refuse` gets what is wrong, to append to the name of the field. */
+export function readDate(given: unknown, refuse: (fault: string) => never): ParsedTime {
+  if (typeof given !== 'string' && typeof given !== 'number')
+    return refuse(`must be a date, such as ${EXAMPLE}`);
+  const parsed = parseText(String(given).trim(), refuse);
+  const fault = dateError(parsed.timeMs);
+  return fault === undefined ? parsed : refuse(fault);
 }
 
 /** As `readDate` reads it. RFC 3339 has no years of five digits. */
 export function formatDate(date: number): string {
   const text = new Date(date).toISOString();
-  return RFC_3339.test(text) ? text : String(date);
+  return LONG_YEAR.test(text) && !MICROSECONDS.test(String(date)) ? String(date) : text;
 }
 
-function parseText(text: string): number {
-  if (/^\d+$/.test(text)) return Number(text);
-  // PostgreSQL writes a zone as +01, and `strftime` as +0100.
-  const time = text
-    .replace(/ UTC$/, 'Z')
-    .replace(/ ?([+-]\d\d):?(\d\d)?$/, (_, hours: string, minutes?: string) => `${hours}:${minutes ?? '00'}`);
-  const day = RFC_3339.exec(time)?.[1] ?? '';
-  // `Date` takes February 30 for a day in March.
-  return new Date(day).getUTCDate() === Number(day.slice(-2)) ? Date.parse(time.replace(' ', 'T')) : NaN;
+function parseText(text: string, refuse: (fault: string) => never): ParsedTime {
+  const read = (words: string): ParsedTime =>
+    readTime(words, {
+      spellings: `write it as ${EXAMPLE}`,
+      refuse: (why) => refuse(`has no certain meaning as ${JSON.stringify(text.slice(0, 80))}: ${why}`),
+    });
+  const [, year, month, day, hours = '00', minutes = '00', seconds = '00'] = COMPACT.exec(text) ?? [];
+  if (year !== undefined) return read(`${[year, month, day].join('-')} ${hours}:${minutes}:${seconds}`);
+  if (LONG_YEAR.test(text)) return { timeMs: Date.parse(text) };
+  if (/^\d{13,16}(?:\.0+)?$/.test(text) && !MICROSECONDS.test(text)) return { timeMs: Number(text) };
+  // It may be a duration, the serial number of a day in a spreadsheet, or 0 for never.
+  if (/^\d{1,9}(?:[.,]\d+)?$/.test(text))
+    return refuse(`is too small for milliseconds since 1970; write a time such as ${EXAMPLE}`);
+  return read(text);
 }

@@ -30,7 +30,7 @@ export function parseDate(text: string): Date {
   return new Date(
     readDate(text, (fault) => {
       throw new InvalidArgumentError(`It ${fault}.`);
-    }),
+    }).timeMs,
   );
 }
 

@@ -6,7 +6,7 @@ import { formatDate, readDate } from '../../apps/cli/date.js';
 const read = (text: string): number =>
   readDate(text, (fault) => {
     throw new Error(fault);
-  });
+  }).timeMs;
 
 test('every date is read as it was written', (t) => {
   const dates = fc.oneof(fc.integer({ min: 1e10, max: 1e13 }), fc.integer({ min: 1e10, max: DATE_MS_MAX }));
@@ -18,19 +18,33 @@ test('every date is read as it was written', (t) => {
     t.is(read(`2030-03-01 ${time}`), Date.UTC(2030, 2, 1, 14));
 });
 
-test('a number that stands for never, a duration or a day is refused', (t) => {
-  for (const text of ['0', '60000', '47543', '20300301', '203003011400'])
+test('a number that stands for never or a duration is refused', (t) => {
+  for (const text of ['0', '60000', '47543'])
     t.throws(() => read(text), { message: /too small for milliseconds/ });
 });
 
-test('a date without its zone, or one that does not exist, is refused', (t) => {
+test('the dates of HTTP and Unix times are read', (t) => {
+  const time = Date.UTC(2030, 2, 1, 14);
+  for (const day of ['Fri, 01 Mar 2030', 'Friday, 01-Mar-30', 'Fri, 01-Mar-2030'])
+    t.is(read(`${day} 14:00:00 GMT`), time, day);
+  for (const text of [`${time / 1000}`, `${time}`, `${time}.0`, `${time}000`]) t.is(read(text), time, text);
+});
+
+test('a date without a zone is local, and a day alone is its start', (t) => {
   for (const text of [
-    '',
-    '2030-03-01',
-    '2030-03-01T14:00',
-    '2030-02-30T14:00Z',
-    '2030-03-01T25:00Z',
-    '1.9E+12',
+    '20300315140000',
+    '203003151400',
+    '2030-03-15T14:00',
+    '3/15/2030 2:00 PM',
+    '15.03.2030 14:00',
   ])
-    t.throws(() => read(text), { message: /must be a time with its zone/ });
+    t.is(read(text), new Date(2030, 2, 15, 14).getTime(), text);
+  for (const text of ['2030-03-15', '20300315', '15/03/2030', '15-Mar-30', 'Friday, March 15, 2030'])
+    t.is(read(text), new Date(2030, 2, 15).getTime(), text);
+});
+
+test('a date with two meanings, or with none, is refused', (t) => {
+  const vague = ['', '14:00', 'today', '3/1/2030', '2030-03-01 14:00 CST', '1.9E+12'];
+  for (const text of [...vague, '2030-02-30T14:00Z', '20300230140000', '2030-03-01T25:00Z'])
+    t.throws(() => read(text), { message: /has no certain meaning/ }, text);
 });

@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import fc from 'fast-check';
 import { fullBackupName } from '../../backup/names.js';
-import { formatTime, parseTime } from '../../apps/cli/backups/time.js';
+import { formatTime, parseTime } from '../../apps/cli/time.js';
 
 /** 00:30 on the next day in Berlin. */
 const NOW_MS = Date.parse('2026-12-01T23:30:00Z');

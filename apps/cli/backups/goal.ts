@@ -3,7 +3,7 @@
 import { formatMoment } from '../../../backup/describe.js';
 import type { Goal, Replayed } from '../../../backup/restore/replay.js';
 import { warn } from '../output.js';
-import { formatTime, parseTime } from './time.js';
+import { formatTime, parseTime } from '../time.js';
 
 export interface GoalFlags {
   readonly at?: string;

@@ -8,7 +8,7 @@ import { verifyArchive } from '../../../backup/restore/verify.js';
 import { EXIT, type Context } from '../context.js';
 import { jsonLine, print, printable, write } from '../output.js';
 import { withArchive, withTarget, type ArchiveFlags } from './archive.js';
-import { formatTime } from './time.js';
+import { formatTime } from '../time.js';
 
 export async function listBackups({ format, signal }: Context, flags: ArchiveFlags): Promise<void> {
   const catalog = await withTarget(flags, (target) => readBackups(target, signal));

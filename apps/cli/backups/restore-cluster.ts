@@ -12,7 +12,7 @@ import { RESTORE_FILE, placeBackup, withDataDirectories } from '../files/backup.
 import { printLine, printable } from '../output.js';
 import { withArchive, type ArchiveFlags, type OpenArchive } from './archive.js';
 import { readGoal, warnAboutReplay, type GoalFlags } from './goal.js';
-import { formatTime } from './time.js';
+import { formatTime } from '../time.js';
 
 /** The state is built in the first data directory, whose disk is meant to hold it. */
 const SCRATCH_PREFIX = `${RESTORE_FILE}.work-`;

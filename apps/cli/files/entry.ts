@@ -12,6 +12,8 @@ export interface Entry {
   readonly ttlMs?: number;
   /** In place of `ttlMs`. */
   readonly expiresAt?: number;
+  /** The zone of this machine, if `expiresAt` was written without one. */
+  readonly assumedZone?: string;
 }
 
 export interface EntryWithLine {
@@ -117,13 +119,12 @@ export function entryOf({ key, value, valueBase64, ttlMs, expiresAt }: Fields): 
 }
 
 /** A listing has both for a key with a date: its `ttlMs` is only the time that was left then. */
-function readExpiry(ttlMs: unknown, expiresAt: unknown): Pick<Entry, 'ttlMs' | 'expiresAt'> {
+function readExpiry(ttlMs: unknown, expiresAt: unknown): Omit<Entry, 'key' | 'value'> {
   if (expiresAt === undefined) return ttlMs === undefined ? {} : { ttlMs: ttlOf(ttlMs) };
-  return {
-    expiresAt: readDate(expiresAt, (fault) => {
-      throw new Error(`"expiresAt" ${fault}`);
-    }),
-  };
+  const { timeMs, ...zone } = readDate(expiresAt, (fault) => {
+    throw new Error(`"expiresAt" ${fault}`);
+  });
+  return { expiresAt: timeMs, ...zone };
 }
 
 /**

@@ -44,7 +44,7 @@ export async function importFile(
   const name = file === '-' ? 'standard input' : printable(file);
   const stats = file === '-' ? undefined : await stat(file);
   const started = performance.now();
-  const tally = { entries: 0, bytes: 0 };
+  const tally = new Tally();
   const progress = createProgress(stats?.size ?? 0);
   const options = { ...flags, onIgnored: createIgnoredWarning(name) };
   let source: Source = (signal) =>
@@ -61,9 +61,8 @@ export async function importFile(
       await checkEntries(context, readEntries(source(context.signal), options));
     }
     const isRereadable = flags.check || stats?.isFile() === true;
-    await load(context, source, { ...options, isRereadable }, ({ key, value }, bytesRead) => {
-      tally.entries += 1;
-      tally.bytes += Buffer.byteLength(key) + Buffer.byteLength(value);
+    await load(context, source, { ...options, isRereadable }, (entry, bytesRead) => {
+      tally.add(entry);
       progress.update(bytesRead, tally.entries);
     });
   } catch (error) {
@@ -76,14 +75,36 @@ export async function importFile(
     progress.stop();
     await copy?.close();
   }
-  const { entries, bytes } = tally;
+  const { entries, bytes, expired } = tally;
+  if (expired > 0) warn(`${expired} entries had expired already, so their keys don't exist`);
   const elapsedMs = Math.round(performance.now() - started);
   const perSecond = Math.round((entries * 1000) / Math.max(elapsedMs, 1));
   await printLine(
     context.format,
-    { imported: entries, bytes, elapsedMs, perSecond },
+    { imported: entries, bytes, elapsedMs, perSecond, ...(expired > 0 && { expired }) },
     `imported ${entries} entries (${bytes} bytes) in ${(elapsedMs / 1000).toFixed(1)} s, ${perSecond} per second`,
   );
+}
+
+/** What has been written. */
+class Tally {
+  entries = 0;
+  bytes = 0;
+  /** They are written like the others, so that a wrong clock on this machine loses none. */
+  expired = 0;
+  #hasNamedZone = false;
+
+  add({ key, value, expiresAt = Infinity, assumedZone }: Entry): void {
+    if (assumedZone !== undefined && !this.#hasNamedZone) {
+      this.#hasNamedZone = true;
+      warn(`dates without a zone are read in ${assumedZone}; set TZ for another zone`);
+    }
+    if (expiresAt <= Date.now() && !isTimedJobKey(key)) this.expired += 1;
+    else {
+      this.entries += 1;
+      this.bytes += Buffer.byteLength(key) + Buffer.byteLength(value);
+    }
+  }
 }
 
 /** Names each thing that is left out once, although the input is read twice. */

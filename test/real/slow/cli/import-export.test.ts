@@ -352,3 +352,18 @@ test.serial('an export to a closed pipe ends without an error', async (t) => {
   t.is(code, 141);
   t.is(stderr, '');
 });
+
+test.serial('an import reads the dates of other programs, and counts expired entries apart', async (t) => {
+  const store = await startProxiedNode(t);
+  const { address } = await store.serve();
+  const file = join(await directory(t), 'in.csv');
+  await store.service.setDate();
+  await writeFile(file, 'key,value,expiresAt\na,1,20900301140000\nb,1,2090-03-01\nold,1,2020-01-01T00:00Z\n');
+  const { stdout, stderr } = await kv(t, address, ['import', file]);
+  t.regex(stdout.toString(), /^imported 2 entries/);
+  t.regex(stderr, /without a zone are read in .*\n.*1 entries had expired/);
+  t.deepEqual(
+    [...(await store.entries()).values()].map(({ expiresAt }) => expiresAt),
+    [new Date(2090, 2, 1, 14).getTime(), new Date(2090, 2, 1).getTime()],
+  );
+});

@@ -1,14 +1,22 @@
 /**
- * Reads the time of `--at`. A misread time restores the wrong data, so whatever has two meanings is
- * refused: `03/04/2026`, the zone `CST`, the hour that autumn has twice.
+ * Reads times as people and programs write them. A misread time loses data, so whatever has two
+ * meanings is refused: `03/04/2026`, the zone `CST`, the hour that autumn has twice.
  */
 
-import { readDurationMs } from '../../../api/units.js';
+import { readDurationMs } from '../../api/units.js';
 
 export interface ParsedTime {
   readonly timeMs: number;
   /** The zone of this machine, if the text names none. */
   readonly assumedZone?: string;
+}
+
+interface Reading {
+  /** For a time without its day. If absent, the day is required, and the time of day is not. */
+  readonly nowMs?: number;
+  /** How to write it, for an error. */
+  readonly spellings: string;
+  readonly refuse: (why: string) => never;
 }
 
 type Day = readonly [year: number, month: number, day: number];
@@ -33,17 +41,24 @@ const CLOCK =
   /(?:^|[ t])(\d{1,2}):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?(?: ?([ap]m))? ?(z|utc|gmt)?(?: ?([+-])(\d\d?):?(\d\d)?)?(?= |$)/;
 const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]* /;
 
-/** @throws Error that says how to write it */
+/** The past time of `--at`. Throws an error that says how to write it. */
 export function parseTime(text: string, nowMs: number): ParsedTime {
   const refuse = (why: string): never => {
     throw new Error(`--at ${text}: ${why}`);
   };
-  const words = normalize(text, refuse);
-  const timeMs = readUnixTime(words) ?? readAgo(text, nowMs, refuse);
-  const parsed = timeMs === undefined ? readCalendarTime(words, nowMs, refuse) : { timeMs };
+  const timeMs = readAgo(text, nowMs, refuse);
+  const parsed = timeMs === undefined ? readTime(text, { nowMs, spellings: SPELLINGS, refuse }) : { timeMs };
   if (parsed.timeMs <= nowMs) return parsed;
   const zone = parsed.assumedZone === undefined ? '' : ` in the zone ${parsed.assumedZone}`;
   return refuse(`that is in the future${zone}; it is ${formatTime(nowMs)} now`);
+}
+
+export function readTime(text: string, reading: Reading): ParsedTime {
+  const words = normalize(text, reading.refuse);
+  const timeMs = readUnixTime(words);
+  if (timeMs !== undefined) return { timeMs };
+  const isDay = reading.nowMs === undefined && !words.includes(':');
+  return readCalendarTime(isDay ? `${words} 0:00` : words, reading);
 }
 
 /** In UTC, as `kv history` prints times, and as `--at` reads them. */
@@ -84,9 +99,9 @@ function readAgo(text: string, nowMs: number, refuse: (why: string) => never): n
   return ago.ok ? nowMs - ago.value : refuse(`${duration} ${ago.problem}`);
 }
 
-function readCalendarTime(words: string, nowMs: number, refuse: (why: string) => never): ParsedTime {
+function readCalendarTime(words: string, { nowMs, spellings, refuse }: Reading): ParsedTime {
   const clock = CLOCK.exec(words);
-  if (clock === null) return refuse(`it has no time of day; ${SPELLINGS}`);
+  if (clock === null) return refuse(`it has no time of day; ${spellings}`);
   const [all, hours, minutes, seconds = '0', fraction = '', half, utc, sign, zoneHours, zoneMinutes] = clock;
   const hour = half === undefined ? Number(hours) : (Number(hours) % 12) + (half === 'pm' ? 12 : 0);
   if (Number(hours) > (half === undefined ? 23 : 12) || Number(minutes) > 59 || Number(seconds) > 59)
@@ -97,9 +112,9 @@ function readCalendarTime(words: string, nowMs: number, refuse: (why: string) =>
     (sign === '-' ? -1 : 1) * (Number(zoneHours ?? 0) * HOUR_MS + Number(zoneMinutes ?? 0) * 60_000);
   const day = readDay(
     words.replace(all, ' ').replace(/ +/g, ' ').trim(),
-    nowMs + (isLocal ? localOffsetMs(nowMs) : givenOffsetMs),
+    nowMs === undefined ? undefined : nowMs + (isLocal ? localOffsetMs(nowMs) : givenOffsetMs),
   );
-  if (day === undefined) return refuse(`${SPELLINGS}; a zone is UTC or an offset such as +02:00`);
+  if (day === undefined) return refuse(`${spellings}; a zone is UTC or an offset such as +02:00`);
   const milliseconds = Number(fraction.padEnd(3, '0').slice(0, 3));
   const shown = new Date(Date.UTC(day[0], day[1] - 1, day[2], hour, Number(minutes), Number(seconds)));
   if (dayOf(shown.getTime()).join() !== day.join()) return refuse('there is no such day');
@@ -115,19 +130,21 @@ function readCalendarTime(words: string, nowMs: number, refuse: (why: string) =>
 }
 
 /** @param shownNowMs what the clocks of the zone show now, as if that were UTC */
-function readDay(words: string, shownNowMs: number): Day | undefined {
-  if (words === '' || words === 'today') return dayOf(shownNowMs);
-  if (words === 'yesterday') return dayOf(shownNowMs - DAY_MS);
+function readDay(words: string, shownNowMs: number | undefined): Day | undefined {
+  if (shownNowMs !== undefined && (words === '' || words === 'today')) return dayOf(shownNowMs);
+  if (shownNowMs !== undefined && words === 'yesterday') return dayOf(shownNowMs - DAY_MS);
   const date = words.replace(WEEKDAY, '');
   const { year, month, day } =
     (
       /^(?<year>\d{4})[-/](?<month>\d\d?)[-/](?<day>\d\d?)$/.exec(date) ??
       /^(?<day>\d\d?) (?<month>[a-z]{3,}) (?<year>\d{4})$/.exec(date) ??
+      /^(?<day>\d\d?)-(?<month>[a-z]{3})-(?<year>\d\d|\d{4})$/.exec(date) ??
       /^(?<month>[a-z]{3,}) (?<day>\d\d?) (?<year>\d{4})$/.exec(date)
     )?.groups ?? {};
   if (month === undefined) return undefined;
   const number = /^\d/.test(month) ? Number(month) : MONTHS.findIndex((name) => name.startsWith(month)) + 1;
-  return [Number(year), number, Number(day)];
+  // Two digits are a year from 1970 to 2069, as in a cookie (RFC 6265 §5.1.1).
+  return [year?.length === 2 ? 1970 + ((Number(year) + 30) % 100) : Number(year), number, Number(day)];
 }
 
 function dayOf(timeMs: number): Day {
