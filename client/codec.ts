@@ -2,7 +2,7 @@
 
 import { invalidArgument } from './errors.js';
 import { stringifyStrictly } from './json.js';
-import { createSchemaCodec, type SchemaInput, type StandardSchema } from './schema-codec.js';
+import { createSchemaCodec, type SchemaInput, type StandardSchema } from './schema/codec.js';
 
 /**
  * Converts values of type `V` to the bytes that are stored, and back.
@@ -24,6 +24,11 @@ export interface Codec<V, I = never> {
    * read. Only a codec that would change such a value needs it, in order to refuse.
    */
   forUpdate?(): Codec<V, I>;
+  /**
+   * Returns the codec with which `update` or `transact` overwrites these bytes, after reading them.
+   * Only a codec whose `decode` leaves something out needs it, in order to keep that.
+   */
+  replacing?(stored: Uint8Array): Codec<V, I>;
 }
 
 // Without `ignoreBOM`, a leading U+FEFF would be lost.
@@ -79,7 +84,8 @@ interface Codecs {
   /**
    * JSON that a Standard Schema (zod, valibot, …) validates, when it is written and when it is
    * read. Writes take the schema's input or output, and store only what it has validated. Reads
-   * return its output. The schema must be synchronous.
+   * return its output. The schema must be synchronous. `update` and `transact` keep the stored
+   * fields that the schema does not know.
    */
   readonly schema: <V, I = never>(schema: StandardSchema<V> & SchemaInput<I>) => Codec<V, I>;
 }

@@ -8,7 +8,7 @@ import type { Namespace } from '../namespace.js';
 import type { UpdateOptions } from '../options.js';
 import { checkFunction, checkOptions } from '../settings.js';
 import { linkedController, sleep } from '../transport/signals.js';
-import { fullKey } from './encoding.js';
+import { bytesOf, fullKey } from './encoding.js';
 import { deleteOperation, entryIfFound, getOperation, setOperation } from './keys.js';
 
 export async function update<V, R extends V | undefined>(
@@ -50,17 +50,19 @@ async function updateInTurn<V, R extends V | undefined>(
       namespace,
       key,
       { consistency: 'linearizable' },
-      (body) => entryIfFound(namespace, body),
+      (body) => ({ body, entry: entryIfFound(namespace, body) }),
       sending,
     );
-    const entry = await namespace.call(read, limits());
+    const { body, entry } = await namespace.call(read, limits());
+    const codec = entry && namespace.codec.replacing?.(bytesOf(body));
+    const writer = codec === undefined ? namespace : namespace.withCodec(codec);
     turn.recordAnswer();
     const value = await turn.run(() => change(entry?.value));
     const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.revision };
     try {
       if (value !== undefined)
         await namespace.call(
-          setOperation(namespace, key, value, { ...condition, ttlMs, expiresAt, keepTtl }, sending),
+          setOperation(writer, key, value, { ...condition, ttlMs, expiresAt, keepTtl }, sending),
           limits(),
         );
       else if (entry !== undefined)

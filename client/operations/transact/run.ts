@@ -26,6 +26,8 @@ export class Run {
   readonly #pending = new Map<string, Pending>();
   /** One for all namespaces with the same codec, since a value may move between them. */
   readonly #codecs = new Map<Codec<unknown>, Codec<unknown>>();
+  /** What the run has last read from each key, unless it has deleted the key since. */
+  readonly #lastRead = new Map<string, Uint8Array | undefined>();
   #hasEnded = false;
 
   /** @param root has no prefix */
@@ -74,12 +76,14 @@ export class Run {
       set: (key, given, options = {}) => {
         checkOptions('txSet', options);
         const full = fullKey(prefix, key);
-        const encoded = encodeValue(codec, given as V);
+        const stored = this.#lastRead.get(full);
+        const encoded = encodeValue((stored && codec.replacing?.(stored)) ?? codec, given as V);
         const value = typeof encoded === 'string' ? encodeText(encoded) : encoded;
         return write(() => this.#atomic.set(full, value, options), full, { value });
       },
       delete: (key) => {
         const full = fullKey(prefix, key);
+        this.#lastRead.delete(full);
         return write(() => this.#atomic.delete(full), full, { value: null });
       },
       increment: (key, by = 1, options) => {
@@ -104,6 +108,7 @@ export class Run {
     return reads.map(({ key, value = entries.get(prefix + key)?.value ?? null, added }) => {
       // A copy, since `codecs.bytes` hands it to the caller.
       const bytes = added === undefined ? value?.slice() : addToCounter(key, value, added);
+      this.#lastRead.set(prefix + key, bytes);
       return bytes && decodeValue(codec, key, bytes);
     });
   }

@@ -1,0 +1,140 @@
+/**
+ * An update changes what the schema has shown of a stored value, and must keep the rest. That is a
+ * merge of three versions: if `{ visits: 1, banned: true }` was shown as `{ visits: 1 }`, then
+ * `{ visits: 2 }` is stored as `{ visits: 2, banned: true }`.
+ */
+
+import { isRecord } from '../transport/response.js';
+import { fingerprint } from './fingerprint.js';
+
+/** Where a value that was read, or a part of it, has come from. All three are JSON. */
+interface Origin {
+  readonly stored: unknown;
+  readonly shown: unknown;
+  /** The part of `stored` that makes a difference to the schema. */
+  readonly known: () => unknown;
+}
+
+export class Origins {
+  readonly #keepKnown: (stored: unknown) => unknown;
+  readonly #byText = new Map<string | undefined, Origin>();
+  /** So an object keeps its fields when it moves, within a list or to another key. */
+  readonly #byObject = new Map<unknown, Origin>();
+
+  constructor(keepKnown: (stored: unknown) => unknown) {
+    this.#keepKnown = keepKnown;
+  }
+
+  /** Notes that the schema has made `value`, whose JSON is `shown`, of the stored `text`. */
+  add(value: unknown, text: string, shown: unknown): void {
+    const stored: unknown = JSON.parse(text);
+    let known: unknown;
+    const origin = { stored, shown, known: () => (known ??= this.#keepKnown(stored)) };
+    this.#byText.set(text, origin);
+    this.#track(value, origin);
+  }
+
+  #track(value: unknown, origin: Origin | undefined): void {
+    if (typeof value !== 'object' || value === null || origin === undefined) return;
+    this.#byObject.set(value, origin);
+    if (Array.isArray(value)) listItems(origin).forEach((item, index) => this.#track(value[index], item));
+    else for (const [name, field] of Object.entries(value)) this.#track(field, descend(origin, name));
+  }
+
+  /**
+   * What to store in place of `text` for the caller's `value`, whose validated JSON is `next`. The
+   * first choice keeps all that was not shown. The second is for a schema that converts old fields:
+   * it keeps only those that the schema ignores.
+   */
+  *merge(value: unknown, next: unknown, text: string | undefined): Generator {
+    for (const keepsAll of [true, false]) yield this.#merge(value, next, this.#byText.get(text), keepsAll);
+  }
+
+  #merge(value: unknown, next: unknown, atPlace: Origin | undefined, keepsAll: boolean): unknown {
+    const origin = this.#byObject.get(value) ?? atPlace;
+    if (Array.isArray(next)) {
+      const given = isAligned({ stored: value, shown: next }) ? value : undefined;
+      const items = this.#matchItems(given, next, origin);
+      return next.map((item, index) => this.#merge(readField(given, index), item, items[index], keepsAll));
+    }
+    // The schema may have shown a fallback, as for a member of an enum that it does not know.
+    if (!isRecord(next))
+      return keepsAll && origin !== undefined && origin.shown === next ? origin.stored : next;
+    const fields = Object.entries(next).map(([name, field]) => [
+      name,
+      this.#merge(readField(value, name), field, origin && descend(origin, name), keepsAll),
+    ]);
+    const hidden = Object.entries(isRecord(origin?.stored) ? origin.stored : {}).filter(([name]) =>
+      [next, origin?.shown, keepsAll || origin?.known()].every((one) => readField(one, name) === undefined),
+    );
+    return Object.fromEntries([...fields, ...hidden]);
+  }
+
+  /** An item is the object that was read, or an equal one. Its position proves nothing. */
+  #matchItems(value: unknown, next: readonly unknown[], list: Origin | undefined): (Origin | undefined)[] {
+    if (list === undefined) return [];
+    const same = next.map((_, index) => this.#byObject.get(readField(value, index)));
+    const taken = new Set(same.map((item) => item?.shown));
+    const left = new Map<string, Origin[]>();
+    for (const item of listItems(list).filter(({ shown }) => !taken.has(shown))) {
+      const content = fingerprint(item.shown);
+      if (left.get(content)?.push(item) === undefined) left.set(content, [item]);
+    }
+    const items = same.map((item, index) => item ?? left.get(fingerprint(next[index]))?.shift());
+    const lost = items.includes(undefined) ? [...left.values()].flat() : [];
+    const [name] = (isAligned(list) ? lost : [list]).flatMap(({ stored, known }) =>
+      typeof stored === 'object' ? listMissing(stored, known()) : [],
+    );
+    if (name === undefined) return items;
+    throw new Error(
+      `an item of a list would lose its stored field ${JSON.stringify(name)}, which the schema does not know; ` +
+        'add the field to the schema, or change the item in place instead of copying it',
+    );
+  }
+}
+
+function readField(value: unknown, name: string | number): unknown {
+  return typeof value === 'object' && value !== null && Object.hasOwn(value, name)
+    ? Reflect.get(value, name)
+    : undefined;
+}
+
+function descend(origin: Origin, name: string | number): Origin | undefined {
+  const [stored, shown] = [readField(origin.stored, name), readField(origin.shown, name)];
+  if (stored === undefined || shown === undefined) return undefined;
+  return { stored, shown, known: () => readField(origin.known(), name) };
+}
+
+function listItems(list: Origin): Origin[] {
+  const { shown } = list;
+  return Array.isArray(shown) && isAligned(list)
+    ? shown.flatMap((_, index) => descend(list, index) ?? [])
+    : [];
+}
+
+/** False if the schema has filtered or sorted the list. */
+function isAligned({ stored, shown }: Omit<Origin, 'known'>): boolean {
+  if (!Array.isArray(stored) || !Array.isArray(shown) || stored.length !== shown.length) return false;
+  const contents = shown.map((item) => fingerprint(item));
+  const all = new Set(contents);
+  return stored.every((item, index) => {
+    const content = fingerprint(overlay(item, shown[index]));
+    return content === contents[index] || !all.has(content);
+  });
+}
+
+/** `shown`, with the stored value in each of its fields that has one. */
+function overlay(stored: unknown, shown: unknown): unknown {
+  if (!isRecord(stored) || !isRecord(shown)) return stored === undefined ? shown : stored;
+  return Object.fromEntries(
+    Object.entries(shown).map(([name, field]) => [name, overlay(readField(stored, name), field)]),
+  );
+}
+
+/** The names of the fields, at any depth, that `part` lacks. */
+function listMissing(whole: unknown, part: unknown): string[] {
+  if (typeof whole !== 'object' || whole === null) return [];
+  return Object.entries(whole).flatMap(([name, field]) =>
+    readField(part, name) === undefined ? name : listMissing(field, readField(part, name)),
+  );
+}
