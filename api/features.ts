@@ -19,6 +19,8 @@ export const FEATURES = Object.freeze({
   queuePolls: 7,
   /** A preflight allows any header that the browser asks for. */
   corsHeaders: 7,
+  /** `/txn` reads at an earlier `revision`. */
+  pastTxn: 8,
 });
 
 export type Feature = keyof typeof FEATURES;

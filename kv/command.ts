@@ -245,14 +245,18 @@ export type ExpireResult =
 export type LockResult =
   /** `token` is the revision that created the key. */
   | { readonly status: 'locked'; readonly revision: number; readonly key: string; readonly token: number }
-  | {
-      readonly status: 'not-locked';
-      readonly revision: number;
-      /** The place in the queue, from 1; 0 for none. */
-      readonly position: number;
-      /** That of the first key; 0 if it is missing. */
-      readonly currentRevision: number;
-    };
+  | LockRefusal<'not-locked'>
+  /** No key of the lock has the value of a lock. */
+  | LockRefusal<'holds-data'>;
+
+interface LockRefusal<Status> {
+  readonly status: Status;
+  readonly revision: number;
+  /** The place in the queue, from 1; 0 for none. */
+  readonly position: number;
+  /** That of the first key; 0 if it is missing. */
+  readonly currentRevision: number;
+}
 
 export interface UnlockResult {
   readonly status: 'unlocked';

@@ -14,7 +14,7 @@ import type { WorkingSet } from './working-set.js';
 export type RowWithRecord = readonly [row: Row, record: Buffer];
 
 /** Returns whether it wants further rows. */
-type Visitor = (row: Row, record: Buffer) => boolean;
+export type Visitor = (row: Row, record: Buffer) => boolean;
 
 interface GetRequest {
   readonly rows: readonly Row[];

@@ -103,6 +103,10 @@ export const FIRST_FORMAT = {
   /** A job is one record under its id, and may have a group, a priority, steps and a result. */
   jobRecords: 7,
 
+  /** Locks and the ranges of a transaction don't see expired keys. */
+  liveRanges: 8,
+  /** A request for a lock learns that its key holds other data. */
+  lockOnData: 8,
   /** Durations are measured without the corrections of the time of day, which may be in doubt. */
   corrections: 8,
   /** Delayed jobs that are due together join their queue in the order of their enqueues. */

@@ -1,6 +1,6 @@
 /** Puts the store of a node (`store.ts`) together from its applier, its readers and its watches. */
 
-import { isReadOnly } from '../kv/compare-txn/command.js';
+import { isReadOnly } from '../kv/commands/txn.js';
 import type { KeyOrder } from '../kv/key-order.js';
 import { timeOfDayMs, type ClusterTime } from '../kv/keys/deadlines.js';
 import { etcdRevisionOf, type CommandPosition } from '../kv/keys/etcd-revision.js';
@@ -27,8 +27,9 @@ import { purgeDeletes, sweep } from './maintenance/sweeper.js';
 import { readJob, readJobPage, readProgress, readSteps } from './queues/jobs.js';
 import { findNextScheduleAt, forEachSchedule } from './queues/schedules.js';
 import { readMinutes, readQueuePage, readStats, readSupply } from './queues/stats.js';
+import { LiveReader } from './reads/live-reader.js';
 import { openMetadata } from './reads/metadata.js';
-import { readTxn } from './reads/read-txn.js';
+import { readTxn, readTxnAt } from './reads/read-txn.js';
 import { Reader } from './reads/reader.js';
 import { readCount, readQuotas } from './reads/recount.js';
 import type { StoreMetadata, Store, StoreStats } from './store.js';
@@ -43,6 +44,7 @@ export class NodeStore implements Store, StoreInternals {
   readonly #state: SharedState;
   readonly #applier: Applier;
   readonly #reader: Reader;
+  readonly #live: LiveReader;
 
   /** @param applied the position up to which `state` is applied */
   constructor(state: SharedState, applied: Applied, host: StoreHost, limits: WatchLimits) {
@@ -50,6 +52,7 @@ export class NodeStore implements Store, StoreInternals {
     this.#state = state;
     this.#applier = new Applier(state, applied, host);
     this.#reader = new Reader(state, host.clock, this);
+    this.#live = new LiveReader(this.#reader, this);
     this.keyCounts = this.#applier.keyCounts;
     this.metadata = openMetadata(state, this);
     this.watches = new Dispatcher({
@@ -70,11 +73,12 @@ export class NodeStore implements Store, StoreInternals {
   readonly reopen: Store['reopen'] = (applied, done) => this.#applier.reopen(applied, done);
   readonly stop: Store['stop'] = () => this.#applier.stop();
 
-  readonly get: Store['get'] = (keys, expire) => this.#reader.get(keys, expire);
+  readonly get: Store['get'] = (keys, expire) => this.#live.get(keys, expire);
   readonly getAt: Store['getAt'] = (keys, at) => readPast(this.#reader, keys, at);
-  readonly list: Store['list'] = (query, expire) => this.#reader.list(query, expire);
+  readonly list: Store['list'] = (query, expire) => this.#live.list(query, expire);
   readonly canRead: Store['canRead'] = (txn) => this.hasFeature('largeReads') && isReadOnly(txn);
   readonly readTxn: Store['readTxn'] = (txn, isStale) => readTxn(this.#reader, txn, isStale);
+  readonly readTxnAt: Store['readTxnAt'] = (txn, at) => readTxnAt(this.#reader, txn, at);
   readonly watch: Store['watch'] = (query, from) => this.watches.open(query, from);
   readonly listen: Store['listen'] = (listener) => void this.#applier.listeners.push(listener);
   readonly timeOfDayMs: Store['timeOfDayMs'] = () => timeOfDayMs(this.now());

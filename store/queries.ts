@@ -81,6 +81,8 @@ export interface ListQuery {
   readonly requiresFullAccess?: boolean;
   /** The keys as they were then; `revision-compacted` if that is no longer known. */
   readonly at?: Moment | undefined;
+  /** The client has asked for the present, and `at` only holds its pages together. */
+  readonly isCurrent?: boolean;
   /** Without `at`: the keys at this revision if this node has it, else the current ones. */
   readonly preferredRevision?: number | undefined;
   /** Only the keys in these ranges, which are sorted and disjoint. */

@@ -10,7 +10,7 @@
 import type { QueueMinute, QueueStats } from '../api/types.js';
 import type { LeaseId } from '../kv/codec/integers.js';
 import type { Command, CommandResult } from '../kv/command.js';
-import type { CompareTxnCommand } from '../kv/compare-txn/command.js';
+import type { AnyTxn } from '../kv/commands/txn.js';
 import type { ChainHash } from '../kv/hash-chain.js';
 import type { HistoryExtent } from '../kv/history/floor.js';
 import type { KeyOrder, KeyRange } from '../kv/key-order.js';
@@ -66,9 +66,11 @@ export interface Store {
   /** Lists or counts a range of keys, now or at an earlier moment. */
   list(query: ListQuery, expire?: Expire): Promise<ListResult>;
   /** Whether the transaction only reads, so that `readTxn` may answer it. */
-  canRead(txn: CompareTxnCommand): boolean;
-  /** Undefined if it needs an entry after all, as when it names an expired key. */
-  readTxn(txn: CompareTxnCommand, isStale: boolean): Promise<CommandResult | undefined>;
+  canRead(txn: AnyTxn): boolean;
+  /** Undefined if it needs an entry after all, as when it meets an expired key. */
+  readTxn(txn: AnyTxn, isStale: boolean): Promise<CommandResult | undefined>;
+  /** The transaction must only read, and name no range. */
+  readTxnAt(txn: AnyTxn, at: Moment): Promise<CommandResult>;
   /**
    * Follows the changes of some keys after `from`, or from now on. Also rejects with `overloaded`,
    * and with `bad-request` if `from` is too far ahead.
@@ -113,7 +115,7 @@ export interface AppliedEntry {
 
 /**
  * Commits the commands that delete expired keys, and resolves once they are applied here. A read
- * without it returns such keys, with no time left.
+ * without it is stale: it leaves out what has expired by the time of this node.
  */
 export type Expire = (commands: readonly Command[]) => Promise<void>;
 

@@ -52,6 +52,9 @@ export const MANY_KEYS_OPERATIONS = {
     method: 'POST',
     path: '/txn',
     summary: 'Check keys, then change and read several of them, atomically',
+    // The right to write is checked for each key.
+    rights: 'read',
+    query: ['revision'],
     body: json<Lists<'checks' | 'ops' | 'compares' | 'then' | 'else'>>(),
     output: json<TxnResponse | CompareTxnResponse>(),
     errors: [
@@ -61,6 +64,7 @@ export const MANY_KEYS_OPERATIONS = {
       'check-failed',
       'job-lost',
       'lease-not-found',
+      'revision-compacted',
       'upgrade-pending',
     ],
     // A session would store the result, and so limit its size.

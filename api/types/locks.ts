@@ -43,6 +43,8 @@ export interface LockResponse {
   readonly position?: number;
   /** If it is not acquired: the revision of the lock's key, or of the first permit. */
   readonly currentRevision?: string;
+  /** The value of that key is not that of a lock. Unless it expires, nobody gets a `position`. */
+  readonly holdsData?: true;
 }
 
 export interface UnlockResponse {

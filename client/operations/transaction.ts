@@ -198,6 +198,7 @@ export async function runTransaction<V>(
   namespace: Namespace<V>,
   transaction: Transaction<V>,
   options?: CallOptions,
+  revision?: string,
 ): Promise<TransactionResult<V>> {
   checkKnownOptions(transaction, ['compares', 'then', 'else'], '');
   const partsOf = (name: keyof Transaction<V>): readonly Part[] => {
@@ -208,7 +209,7 @@ export async function runTransaction<V>(
   const body = { compares: partsOf('compares'), then: partsOf('then'), else: partsOf('else') };
   const claims = claimsOf(body.compares, [...body.then, ...body.else]);
   const read = (response: ResponseBody) => resultOf(namespace, response);
-  const result = await namespace.request('txn', { body, claims }, read, options);
+  const result = await namespace.request('txn', { body, claims, query: { revision } }, read, options);
   if (result instanceof KVError) throw result;
   return result;
 }

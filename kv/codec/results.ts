@@ -188,6 +188,7 @@ const RESULT: Field<CommandResult> = variants('status', {
   unlocked: struct({ revision: INTEGER, isReleased: BOOLEAN }),
   'job-full': struct({ id: KEY }),
   'not-a-job': struct({ id: KEY }),
+  'holds-data': struct({ revision: INTEGER, position: UINT16, currentRevision: INTEGER }),
 });
 
 export const encodeResult = (result: CommandResult): Buffer => encode(RESULT, result);

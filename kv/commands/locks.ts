@@ -11,6 +11,7 @@ import {
   PERMITS_MAX,
   PLACE_MS_MAX,
   WAITERS_MAX,
+  decodeLockHolder,
   encodeLockValue,
   permitKey,
   permitKeys,
@@ -23,12 +24,12 @@ import { BOUND, KEY, PRESENT, TTL_MS, UINT16, struct, type Field } from '../code
 import type { LockCommand, LockResult, UnlockCommand, UnlockResult } from '../command.js';
 import { findKey, putKey, removeKey } from '../keys/keys.js';
 import { findRoom } from '../keys/quotas.js';
-import { decodeMetadata, inlineValue } from '../keys/records.js';
+import { decodeHeader, decodeMetadata, inlineValue } from '../keys/records.js';
 import { Waiter, decodeWaiters, encodeWaiters, startsWith, waitersRow } from '../keys/waiters.js';
 import type { Access } from '../operations/access.js';
 import type { KnownKeys, PlannedOp } from '../operations/plan.js';
 import type { Row } from '../rows.js';
-import { FIRST_FORMAT } from '../state-format.js';
+import { FIRST_FORMAT, supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 
 /**
@@ -53,11 +54,23 @@ export function applyLock(set: WorkingSet, command: LockCommand): LockResult {
   waiters[place < 0 ? waiters.length : place] = own;
   const key = handOver(set, keys, waiters, { own, ttlMs });
   const position = waiters.indexOf(own) + 1;
-  const isQueued = wait && position <= WAITERS_MAX;
+  const records = keys.map((one) => findKey(set, one).record);
+  const holdsData = supports(set.format, 'lockOnData') && records.every(isData);
+  // A value that expires may be the lock of a client that takes it by a plain `set`.
+  const isQueued = wait && position <= WAITERS_MAX && !(holdsData && records.every(isPermanent));
   storeWaiters(set, command, isQueued ? waiters : waiters.filter((waiter) => waiter !== own));
   if (key !== undefined) return { status: 'locked', revision, key, token: revision };
   const currentRevision = findKey(set, permitKey(command, 0)).header?.revision ?? 0;
-  return { status: 'not-locked', revision, position: isQueued ? position : 0, currentRevision };
+  const status = holdsData ? 'holds-data' : 'not-locked';
+  return { status, revision, position: isQueued ? position : 0, currentRevision };
+}
+
+function isData(record: Buffer | undefined): boolean {
+  return record !== undefined && decodeLockHolder(inlineValue(record).toString()) === undefined;
+}
+
+function isPermanent(record: Buffer | undefined): boolean {
+  return record !== undefined && decodeHeader(record).deadlineMs === 0 && decodeMetadata(record).lease === 0;
 }
 
 /** Gives up a permit or a place in the queue. The next waiter gets the permit in the same entry. */

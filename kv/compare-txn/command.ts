@@ -100,7 +100,3 @@ export type CompareTxnResult =
 export const COMPARE_TXN_READ_BYTES_MAX = 4 * 1024 * 1024;
 /** The same without a session, from state format 5 on. It must fit into a message between nodes. */
 export const LARGE_TXN_READ_BYTES_MAX = 32 * 1024 * 1024;
-
-export function isReadOnly(txn: CompareTxnCommand): boolean {
-  return txn.session === undefined && opsOf(txn).every(({ op }) => op === 'get');
-}

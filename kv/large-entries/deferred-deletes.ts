@@ -90,7 +90,11 @@ export class DeferredDeletes {
   *#measure(bounds: RowBounds): Reading<Usage> {
     const set = this.#set;
     const usage = yield* measureKeys(set, bounds);
-    for (const [row, record] of set.recordsIn(bounds))
+    // The store still has the expired keys that the command has deleted beforehand.
+    const gone = [...set.changesIn(bounds)].flatMap(([row, record]) => (record === undefined ? row : []));
+    const stored = gone.length > 0 && supports(set.format, 'liveRanges') ? yield* readHeaders(gone) : [];
+    const expired = stored.filter((key) => findDelete(set.pendingDeletes, ...key) === undefined);
+    for (const [row, record] of [...set.recordsIn(bounds), ...expired])
       addUsage(usage, { keys: 1, bytes: entryBytes(row, record, set.order) }, -1);
     return usage;
   }

@@ -22,13 +22,14 @@ export const DELETE: OperationDefinition<DeleteOp> = {
   *prepare(view, op) {
     const { previous = false } = op;
     const { count, rows } = yield* view.findAll(op, previous);
-    if (previous) view.willReturn(rows);
+    const live = 'key' in op ? rows : rows.filter((row) => !view.isExpired(row));
+    if (previous) view.willReturn(live);
     for (const row of rows) view.write(row, undefined);
     return {
       execute({ set }) {
-        const entries = previous ? view.readEntries(rows) : [];
+        const entries = previous ? view.readEntries(live) : [];
         for (const row of rows) removeKey(set, findKey(set, set.order.keyOfRow(row)));
-        return { count, entries };
+        return { count: count - (rows.length - live.length), entries };
       },
     };
   },

@@ -8,12 +8,13 @@ import { TXN_WRITE_BYTES_MAX } from '../command.js';
 import { RangeBudget } from '../commands/removals.js';
 import { countBelow, type KeyRange } from '../key-order.js';
 import { timeLeftMs } from '../keys/deadlines.js';
+import { isExpiredRecord } from '../keys/expiry.js';
 import { recordOf, valueOf } from '../keys/keys.js';
 import { decodeHeader, decodeMetadata } from '../keys/records.js';
 import { chooseQueues, type JobOps } from '../queues/by-format.js';
 import type { CompleteOp } from '../queues/command.js';
 import { openJobReader, type JobReader } from '../queues/queue.js';
-import { keepKey, scanKeys, fetchValues, fetchKeys, type Reading } from '../reads.js';
+import { keepKey, scanKeys, fetchValues, fetchKeys, type Reading, type Visitor } from '../reads.js';
 import type { Row } from '../rows.js';
 import { supports } from '../state-format.js';
 import { DeferredDeletes } from '../large-entries/deferred-deletes.js';
@@ -100,6 +101,13 @@ export class TxnView {
     return !supports(set.format, 'jobRecords') || !isTimedJobKey(set.order.keyOfRow(row));
   }
 
+  /** Whether readers must not see a key that a scan has found. */
+  isExpired(row: Row, record = this.set.get(row)): boolean {
+    const { set } = this;
+    if (record === undefined || this.#written.has(row)) return false;
+    return supports(set.format, 'liveRanges') && isExpiredRecord(row, record, set.order, set);
+  }
+
   get jobs(): JobOps {
     return (this.#jobs ??= chooseQueues(this.set.format).begin(this.set));
   }
@@ -173,10 +181,14 @@ export class TxnView {
    * Visits the keys that the store has in a range, while `visit` returns true. Before state format
    * 5, all of them count against the bounds of one entry.
    */
-  *scan(range: KeyRange, visit: (row: Row, record: Buffer) => boolean, isBounded = false): Reading {
+  *scan(range: KeyRange, visit: Visitor, use: RangeUse = 'read'): Reading {
     if (this.isTooLarge) return;
-    const isCharged = isBounded || !supports(this.set.format, 'largeReads');
+    const isCharged = use === 'take' || !supports(this.set.format, 'largeReads');
+    const isLive = supports(this.set.format, 'liveRanges');
     yield* scanKeys(this.set, this.set.order.rangeRows(range), (row, record) => {
+      // The command has deleted the expired keys that it names.
+      if (isLive && this.set.has(row) && this.set.get(row) === undefined) return true;
+      if (use === 'read' && this.isExpired(row, record)) return true;
       if (isCharged) this.#budget.charge(row, record);
       return visit(row, record) && !this.isTooLarge;
     });
@@ -207,7 +219,7 @@ export class TxnView {
       this.#isTooLarge ||= keptBytes > this.#limit.bytesMax;
       return true;
     };
-    yield* this.scan(range, visit, use === 'take');
+    yield* this.scan(range, visit, use);
     if (firstDeferred !== undefined) {
       const rest = { gte: firstDeferred, lt };
       const fetched = this.set.recordsIn(rest).flatMap(([row]) => (this.exists(row) ? row : []));

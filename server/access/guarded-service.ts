@@ -13,7 +13,7 @@ import type { Consistency, QueueUpdate } from '../../api/types.js';
 import type { LeaseId } from '../../kv/codec/integers.js';
 import type { Update } from '../../kv/command.js';
 import { accessOf } from '../../kv/commands/table.js';
-import { isReadOnly } from '../../kv/compare-txn/command.js';
+import { isReadOnly, type AnyTxn } from '../../kv/commands/txn.js';
 import { accessOfQueue } from '../../kv/operations/access.js';
 import type { WatchQuery } from '../../store/changes.js';
 import type { ListQuery, ListResult } from '../../store/queries.js';
@@ -117,12 +117,25 @@ export class GuardedService implements ClientService {
 
   update<C extends Update>(command: C) {
     return this.#write(
-      (rights) => rights.requireAccess(accessOf(command)),
+      (rights) => {
+        const leases = rights.requireAccess(accessOf(command));
+        // Even a transaction that only reads changes its session.
+        if (leases === undefined && (command.op === 'txn' || command.op === 'compare-txn') && command.session)
+          rights.requireWriter();
+        return leases;
+      },
       (authorize) => this.#service.update(command, authorize),
     );
   }
 
-  readTxn(...[txn, consistency]: Args<'readTxn'>) {
+  readTxnAt<C extends AnyTxn>(txn: C, at: Args<'readTxnAt'>[1]) {
+    return this.#read(async (rights) => {
+      await rights?.requireAccess(accessOf(txn));
+      return this.#service.readTxnAt(txn, at);
+    });
+  }
+
+  readTxn<C extends AnyTxn>(txn: C, consistency: Consistency) {
     if (!isReadOnly(txn)) return this.update(txn);
     return this.#read(() =>
       this.#write(

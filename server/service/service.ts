@@ -13,7 +13,7 @@ import type {
   StatusResponse,
 } from '../../api/types.js';
 import type { AuthCommand, AuthResult } from '../../kv/commands/auth.js';
-import type { CompareTxnCommand } from '../../kv/compare-txn/command.js';
+import type { AnyTxn } from '../../kv/commands/txn.js';
 import type { KeyRange, KeyOrder } from '../../kv/key-order.js';
 import type { Quota, QuotaCommand, QuotaResult } from '../../kv/keys/quotas.js';
 import type { ResultOf, Update } from '../../kv/command.js';
@@ -129,11 +129,9 @@ export interface ClientService extends QueueService {
    */
   update<C extends Update>(command: C, authorize?: Authorize): Promise<ResultOf<C>>;
   /** Answers a transaction that only reads like a read, and by `update` if that is not possible. */
-  readTxn(
-    txn: CompareTxnCommand,
-    consistency: Consistency,
-    authorize?: Authorize,
-  ): Promise<ResultOf<CompareTxnCommand>>;
+  readTxn<C extends AnyTxn>(txn: C, consistency: Consistency, authorize?: Authorize): Promise<ResultOf<C>>;
+  /** For a transaction that only reads single keys. */
+  readTxnAt<C extends AnyTxn>(txn: C, at: Moment): Promise<ResultOf<C>>;
   /**
    * Executes independent operations, in order per key: a read sees the earlier writes on its key
    * and no later ones, and after a failure, later operations on the same key are skipped. A

@@ -217,6 +217,11 @@ export class StoreService implements Service, ClientService {
     return this.update(txn, authorize);
   };
 
+  readonly readTxnAt: ClientService['readTxnAt'] = async (txn, at) => {
+    await this.#fresh('linearizable');
+    return updateResultOf(txn, await this.#store.readTxnAt(txn, at));
+  };
+
   readonly pipeline: ClientService['pipeline'] = async (ops, consistency, authorize) => {
     const refusals = new Map(this.#parts.node.stateFormat < STATE_FORMAT ? await this.#findTooNew(ops) : []);
     const deadline = this.#begin(

@@ -37,6 +37,7 @@ interface PastReader extends Pick<Store, 'list'> {
   readonly state: StateReads;
 }
 
+type Records = readonly (Buffer | undefined)[];
 type Rows = Pick<Scan, 'entries' | 'more'>;
 
 /** Keys that are scanned at a time, once the first ones were all too new. */
@@ -174,8 +175,22 @@ export async function readPast(
   return { entries, revision, etcdRevision: etcdRevisionOf(store.newestChange) };
 }
 
-async function getAt(state: StateReads, keys: readonly string[], at: number): Promise<ReadResult['entries']> {
-  const rows = keys.map(keyRow);
+/** Rejects with `revision-compacted` if the history has no versions of that moment. */
+export async function readRecordsAt(
+  state: StateReads,
+  rows: readonly Row[],
+  moment: Moment,
+): Promise<Records> {
+  const at = toEtcdRevision(moment);
+  const [format, since] = await state.get([FORMAT_ROW, VERSIONS_SINCE_ROW]);
+  if (!supports(decodeFormat(format), 'versionRows') || at < decodeCount(since))
+    throw new ServiceError('revision-compacted', `revision ${moment.revision} is from before state format 5`);
+  const records = await findRecords(state, rows, at);
+  await checkKept(state, at);
+  return records;
+}
+
+async function findRecords(state: StateReads, rows: readonly Row[], at: number): Promise<Records> {
   const current = (await state.get(rows, indexOfRevision(at))).map((record) =>
     record !== undefined && identifyRecord(record).etcdRevision <= at ? record : undefined,
   );
@@ -184,7 +199,11 @@ async function getAt(state: StateReads, keys: readonly string[], at: number): Pr
     rows.filter((_, index) => current[index] === undefined),
     at,
   );
-  const records = rows.map((row, index) => current[index] ?? versions.get(row));
+  return rows.map((row, index) => current[index] ?? versions.get(row));
+}
+
+async function getAt(state: StateReads, keys: readonly string[], at: number): Promise<ReadResult['entries']> {
+  const records = await findRecords(state, keys.map(keyRow), at);
   const blobs = await state.blobs(records);
   await checkKept(state, at);
   return keys.map((key, index) => {
@@ -221,4 +240,13 @@ async function checkKept(state: StateReads, at: number): Promise<HistoryExtent> 
   const oldestRevision = indexOfRevision(extent.oldestReadable);
   const message = `values are kept from revision ${oldestRevision} on`;
   throw new ServiceError('revision-compacted', message, { oldestRevision });
+}
+
+export async function unlessCompacted<T>(read: Promise<T>): Promise<T | undefined> {
+  try {
+    return await read;
+  } catch (error) {
+    if (error instanceof ServiceError && error.code === 'revision-compacted') return undefined;
+    throw error;
+  }
 }

@@ -6,7 +6,7 @@ import { LOCK_WAITERS_MAX, type LockContender, type LockSummary } from '../../ap
 import { HOLDER_LENGTH_MAX, decodeLockHolder, decodeLockId } from '../../api/types/locks.js';
 import { compareKeys } from '../../kv/key-order.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
-import { timeLeftMs } from '../../kv/keys/deadlines.js';
+import { hasPassed, timeLeftMs } from '../../kv/keys/deadlines.js';
 import { decodeLease, leaseRow } from '../../kv/keys/leases.js';
 import { decodeHeader, decodeMetadata, inlineValue, isBlob } from '../../kv/keys/records.js';
 import { WAITERS_ROWS, decodeWaiters, keyOfWaitersRow, waitersRow } from '../../kv/keys/waiters.js';
@@ -93,6 +93,7 @@ async function readSdkLock(state: StateReads, store: ReadInternals, key: string)
   const [record, queue] = await state.get([keyOrderOf(store.stateFormat).keyRow(key), waitersRow(key)]);
   const name = findSdkHolder(record);
   if (record === undefined || name === undefined) return 'released';
+  if (hasPassed(decodeHeader(record).deadlineMs, store.now())) return 'released';
   const holder = {
     key,
     name: shorten(name),

@@ -5,7 +5,8 @@
  * group the order stays that of the deadlines, in which delayed jobs must join their queue.
  */
 
-import type { Check } from '../../kv/command.js';
+import { KEY_BYTES_MAX } from '../../api/limits.js';
+import { EXPIRE_KEYS_MAX, type Check, type Command } from '../../kv/command.js';
 import type { KeyOrder } from '../../kv/key-order.js';
 import { keyOfExpiryRow } from '../../kv/keys/deadlines.js';
 import { splitKey } from '../../kv/queues/layout.js';
@@ -16,6 +17,7 @@ import type { Range, Scan, StateRow } from '../../persistence/state-store.js';
 const ROUND_KEYS = 256;
 /** A group with more keys in one round has a backlog. */
 const GROUP_KEYS_MAX = 64;
+const ENTRY_BYTES_MAX = 256 * 1024;
 const PAGES_AHEAD = 16;
 const PAGE = { limit: 1024, bytesMax: 256 * 1024 };
 
@@ -70,4 +72,14 @@ export class DueKeys {
 function findGroup(key: string): string {
   const parts = splitKey(key);
   return parts === undefined ? (/^.[^/:]*[/:]/.exec(key)?.[0] ?? '') : parts.queue + parts.folder;
+}
+
+/** Entries stay far below the size of a message, even with the longest keys. */
+export function planExpiry(expired: readonly Check[]): Command[] {
+  const keys = expired.map(({ key, revision }) => ({ key, revision }));
+  const commands: Command[] = [];
+  const perEntry = Math.min(EXPIRE_KEYS_MAX, Math.floor(ENTRY_BYTES_MAX / KEY_BYTES_MAX));
+  for (let from = 0; from < keys.length; from += perEntry)
+    commands.push({ op: 'expire-keys', keys: keys.slice(from, from + perEntry) });
+  return commands;
 }

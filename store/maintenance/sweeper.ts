@@ -16,8 +16,7 @@ import { keyOrderOf } from '../../kv/state-format.js';
 import { fetchRange, type StateStore } from '../../persistence/state-store.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE, type StoreHost } from '../host.js';
 import type { StoreInternals } from '../internals.js';
-import { planExpiry } from '../reads/expired-keys.js';
-import { DueKeys } from './due-keys.js';
+import { DueKeys, planExpiry } from './due-keys.js';
 
 /** A key expires late by at most this interval plus one commit. */
 const EVERY_MS = 100;

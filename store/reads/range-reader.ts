@@ -5,6 +5,8 @@
  */
 
 import type { KeyOrder } from '../../kv/key-order.js';
+import type { ClusterTime } from '../../kv/keys/deadlines.js';
+import { isExpiredRecord } from '../../kv/keys/expiry.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import { intersect, rowsUnder, type Row, type RowBounds } from '../../kv/rows.js';
 import { keyOrderOf } from '../../kv/state-format.js';
@@ -14,7 +16,7 @@ import type { Index } from '../../raft/entry.js';
 import { ServiceError, shuttingDown } from '../../api/service-error.js';
 import { decodeEntries, retryOnMissingBlob, type MissingBlob } from './entries.js';
 import { splitAfter } from '../history/versions.js';
-import { scanAt, walkAt } from '../history/past-reads.js';
+import { scanAt, unlessCompacted, walkAt } from '../history/past-reads.js';
 import { futureRevisionError, type ListQuery, type ListResult, type Moment } from '../queries.js';
 import { whenContinued, type StateReads, type ReadInternals } from './state-reads.js';
 import { Page } from './page.js';
@@ -31,9 +33,14 @@ export function rowRangesOf(query: ListQuery, order: KeyOrder): readonly RowBoun
   return reverse ? ranges.reverse() : ranges;
 }
 
+export interface RangeQuery extends ListQuery {
+  /** For counts and folders: reads every row, and leaves out what has expired by then. */
+  readonly liveAt?: ClusterTime;
+}
+
 /** One attempt at a query. */
 interface Attempt {
-  readonly query: ListQuery;
+  readonly query: RangeQuery;
   /** Undefined: the current keys. */
   readonly at: Moment | undefined;
   /** Counts by reading every row with the page, which is slow, but needs no history. */
@@ -58,7 +65,7 @@ export class RangeReader {
     this.#counter = new RangeCounter(state, store);
   }
 
-  async list(query: ListQuery): Promise<ListResult> {
+  async list(query: RangeQuery): Promise<ListResult> {
     const { at, within = [] } = query;
     const { appliedIndex } = this.#store;
     if (at !== undefined) {
@@ -74,7 +81,7 @@ export class RangeReader {
     const found =
       (preferred <= appliedIndex
         ? await unlessCompacted(this.#listAt(query, { revision: preferred }))
-        : undefined) ?? (await unlessCompacted(listCurrent(false)));
+        : undefined) ?? (await unlessCompacted(listCurrent(query.liveAt !== undefined)));
     return found ?? listCurrent(true);
   }
 
@@ -85,8 +92,8 @@ export class RangeReader {
     );
   }
 
-  async #listAt(query: ListQuery, at: Moment): Promise<ListResult> {
-    const found = await this.#read({ query, at, isPlain: false });
+  async #listAt(query: RangeQuery, at: Moment): Promise<ListResult> {
+    const found = await this.#read({ query, at, isPlain: query.liveAt !== undefined });
     if (!('missingBlob' in found)) return found;
     throw new ServiceError('revision-compacted', `a value of revision ${at.revision} is no longer kept`);
   }
@@ -115,7 +122,8 @@ export class RangeReader {
 
     const { rows, more, lastKey } = page;
     const blobs = query.keysOnly ? undefined : await this.#state.blobs(rows.map(([, record]) => record));
-    const entries = decodeEntries(rows, order, blobs, query.at ? undefined : this.#store.now());
+    const isPast = query.at !== undefined && query.isCurrent !== true;
+    const entries = decodeEntries(rows, order, blobs, isPast ? undefined : this.#store.now());
     if ('missingBlob' in entries) return entries;
     const etcdRevision = entries.reduce(
       (newest, { version }) => Math.max(newest, version?.etcdRevision ?? 0),
@@ -150,13 +158,15 @@ export class RangeReader {
   /** Offers rows to the page until it is full, or until it has begun a large folder. */
   async #walk(page: Page, bounds: RowBounds, attempt: Attempt, firstRows: number): Promise<Walk> {
     const { query, at, isPlain } = attempt;
-    const { reverse } = query;
+    const { reverse, liveAt } = query;
+    const order = keyOrderOf(this.#store.stateFormat);
     const readsAll = readsAllRows(attempt);
     const skipsFolders = !isPlain && query.countMax === undefined;
     let folder: Row | undefined;
     let largeFolder: RowBounds | undefined;
     const visit = (row: StateRow): boolean => {
       if (this.#isAbandoned(query)) return false;
+      if (liveAt !== undefined && isExpiredRecord(...row, order, liveAt)) return true;
       const before = folder;
       folder = page.add(row);
       if (folder !== undefined && folder !== before && skipsFolders) {
@@ -207,13 +217,4 @@ export class RangeReader {
 
 function readsAllRows({ query, isPlain }: Attempt): boolean {
   return isPlain && query.count === true;
-}
-
-async function unlessCompacted<T>(read: Promise<T>): Promise<T | undefined> {
-  try {
-    return await read;
-  } catch (error) {
-    if (error instanceof ServiceError && error.code === 'revision-compacted') return undefined;
-    throw error;
-  }
 }

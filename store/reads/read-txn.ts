@@ -3,47 +3,93 @@
  * machine, on the keys as they were at one revision.
  */
 
+import { ServiceError } from '../../api/service-error.js';
 import { METADATA_ROWS, rowsToFetch } from '../../kv/apply.js';
 import type { CommandResult } from '../../kv/command.js';
-import { findExpiredKeys } from '../../kv/commands/expired-keys.js';
+import { applyTxn, type AnyTxn } from '../../kv/commands/txn.js';
 import { applyCompareTxn, newestBefore } from '../../kv/compare-txn/apply.js';
-import type { CompareTxnCommand } from '../../kv/compare-txn/command.js';
+import { REVISION_ROW } from '../../kv/keys/etcd-revision.js';
+import { isExpiredRecord } from '../../kv/keys/expiry.js';
+import { PENDING_DELETES_ROW } from '../../kv/large-entries/pending-deletes.js';
+import type { Reading } from '../../kv/reads.js';
+import { isKeyRow, type Row } from '../../kv/rows.js';
+import { keyOrderOf } from '../../kv/state-format.js';
 import { WorkingSet } from '../../kv/working-set.js';
-import { ServiceError } from '../../api/service-error.js';
-import { scanAt } from '../history/past-reads.js';
+import { readRecordsAt, scanAt, unlessCompacted } from '../history/past-reads.js';
+import { futureRevisionError, type Moment } from '../queries.js';
 import type { Reader } from './reader.js';
+import type { StateReads } from './state-reads.js';
 
 /**
- * Requires state format 5. Undefined if it needs an entry after all: it names an expired key, or
- * the history lost the revision during the read.
+ * Requires state format 5. Undefined if it needs an entry after all: the log must confirm that a
+ * key has expired, or the history lost the revision during the read.
  */
 export async function readTxn(
   { store, state }: Reader,
-  txn: CompareTxnCommand,
+  txn: AnyTxn,
   isStale: boolean,
 ): Promise<CommandResult | undefined> {
+  // Taken before the read, which does not see what is applied while it is under way.
+  const { appliedIndex } = store;
   // One read has the keys that it names and the newest revision, so they are of one view.
-  const rows = [...METADATA_ROWS, ...rowsToFetch([{ commands: [txn], index: 0 }])];
-  const set = new WorkingSet(rows, await state.get(rows));
+  const rows = [
+    ...new Set([...METADATA_ROWS, REVISION_ROW, ...rowsToFetch([{ commands: [txn], index: 0 }])]),
+  ];
+  const records = await state.get(rows);
+  const [order, now] = [keyOrderOf(store.stateFormat), store.now()];
+  const isExpired = (row: Row, record: Buffer | undefined): boolean =>
+    record !== undefined && isKeyRow(row) && isExpiredRecord(row, record, order, now);
+  const needsEntry = isStale ? () => false : isExpired;
+  if (rows.some((row, at) => needsEntry(row, records[at]))) return undefined;
+  const live = rows.map((row, at) => (isExpired(row, records[at]) ? undefined : records[at]));
+  const set = new WorkingSet(rows, live);
   const at = newestBefore(set);
-  set.revision = Math.max(store.appliedIndex, at.revision);
+  set.revision = Math.max(appliedIndex, at.revision);
+  set.logTimeMs = now.logTimeMs;
+  return unlessCompacted(execute(state, set, txn, { at, needsEntry }));
+}
+
+/** For single keys. Each has the time that its deadline of then leaves now, which may be none. */
+export async function readTxnAt({ store, state }: Reader, txn: AnyTxn, at: Moment): Promise<CommandResult> {
+  const { revision } = at;
+  if (revision > store.appliedIndex) throw futureRevisionError(revision, store.appliedIndex);
+  const rows = [...METADATA_ROWS, ...rowsToFetch([{ commands: [txn], index: 0 }])];
+  const [keys, others] = [rows.filter(isKeyRow), rows.filter((row) => !isKeyRow(row))];
+  const [past, current] = await Promise.all([readRecordsAt(state, keys, at), state.get(others)]);
+  // A delete that is pending now may have come later.
+  const facts = current.map((record, index) => (others[index] === PENDING_DELETES_ROW ? undefined : record));
+  const set = new WorkingSet([...others, ...keys], [...facts, ...past]);
+  set.revision = revision;
   set.logTimeMs = store.now().logTimeMs;
-  if (!isStale && findExpiredKeys(set, txn).length > 0) return undefined;
-  const reading = applyCompareTxn(set, txn);
-  try {
-    for (let step = reading.next(); ; step = reading.next()) {
-      if (step.done === true) return step.value;
-      const request = step.value;
-      if ('range' in request) request.take(await scanAt(state, request.range, at));
-      else {
-        // All that is left to get are blobs, which never change.
-        const blobs = await state.get(request.rows);
-        if (blobs.includes(undefined)) return undefined;
-        request.take(blobs);
-      }
+  const result = await execute(state, set, txn, { at, needsEntry: () => false });
+  if (result !== undefined) return result;
+  throw new ServiceError('revision-compacted', `a value of revision ${revision} is no longer kept`);
+}
+
+interface View {
+  readonly at: Moment;
+  readonly needsEntry: (row: Row, record: Buffer) => boolean;
+}
+
+async function execute(
+  state: StateReads,
+  set: WorkingSet,
+  txn: AnyTxn,
+  { at, needsEntry }: View,
+): Promise<CommandResult | undefined> {
+  const reading: Reading<CommandResult> = txn.op === 'txn' ? applyTxn(set, txn) : applyCompareTxn(set, txn);
+  for (let step = reading.next(); ; step = reading.next()) {
+    if (step.done === true) return step.value;
+    const request = step.value;
+    if ('range' in request) {
+      const page = await scanAt(state, request.range, at);
+      if (page.entries.some((entry) => needsEntry(...entry))) return undefined;
+      request.take(page);
+    } else {
+      // All that is left to get are blobs, which never change.
+      const blobs = await state.get(request.rows);
+      if (blobs.includes(undefined)) return undefined;
+      request.take(blobs);
     }
-  } catch (error) {
-    if (error instanceof ServiceError && error.code === 'revision-compacted') return undefined;
-    throw error;
   }
 }

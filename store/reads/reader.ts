@@ -1,21 +1,18 @@
-/** Reads the current keys. The gets of one turn of the event loop share one read of the state. */
+/** Reads the stored keys. The gets of one turn of the event loop share one read of the state. */
 
 import { decodeHeader } from '../../kv/keys/records.js';
 import { keyOrderOf } from '../../kv/state-format.js';
 import type { StateStore } from '../../persistence/state-store.js';
 import type { StoreHost } from '../host.js';
-import type { Expire } from '../store.js';
 import { decodeEntry, retryOnMissingBlob, type MissingBlob } from './entries.js';
-import type { ListQuery, ListResult, ReadResult, StoredEntry } from '../queries.js';
-import { isExpired, listWithoutExpired, readWithoutExpired } from './expired-keys.js';
-import { RangeReader } from './range-reader.js';
+import type { ListResult, ReadResult, StoredEntry } from '../queries.js';
+import { RangeReader, type RangeQuery } from './range-reader.js';
 import { etcdRevisionOf } from '../../kv/keys/etcd-revision.js';
 import { StateReads, whenContinued, type ReadInternals } from './state-reads.js';
 
 interface PendingRead {
   readonly keys: readonly string[];
-  readonly expire: Expire | undefined;
-  readonly resolve: (result: ReadResult | Promise<ReadResult>) => void;
+  readonly resolve: (result: ReadResult) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -42,9 +39,9 @@ export class Reader {
     this.#ranges = new RangeReader(this.state, store);
   }
 
-  get(keys: readonly string[], expire?: Expire): Promise<ReadResult> {
+  get(keys: readonly string[]): Promise<ReadResult> {
     return new Promise((resolve, reject) => {
-      this.#pending.push({ keys, expire, resolve, reject });
+      this.#pending.push({ keys, resolve, reject });
       if (this.#pending.length === 1) this.#clock.soon(() => void this.#flush());
     });
   }
@@ -68,11 +65,8 @@ export class Reader {
       }
       const { entries, revision, etcdRevision } = read;
       let at = 0;
-      for (const { keys, expire, resolve } of requests) {
-        const found = { entries: entries.slice(at, (at += keys.length)), revision, etcdRevision };
-        const mustExpire = expire !== undefined && found.entries.some(isExpired);
-        resolve(mustExpire ? readWithoutExpired(this, expire, keys, found) : found);
-      }
+      for (const { keys, resolve } of requests)
+        resolve({ entries: entries.slice(at, (at += keys.length)), revision, etcdRevision });
     } catch (error) {
       for (const { reject } of requests) reject(error);
     }
@@ -106,8 +100,8 @@ export class Reader {
     return { entries, revision, etcdRevision };
   }
 
-  list(query: ListQuery, expire?: Expire): Promise<ListResult> {
-    return expire === undefined ? this.#ranges.list(query) : listWithoutExpired(this, expire, query);
+  list(query: RangeQuery): Promise<ListResult> {
+    return this.#ranges.list(query);
   }
 }
 

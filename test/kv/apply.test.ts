@@ -60,8 +60,13 @@ class Model {
       }
       case 'delete-prefix': {
         const keys = [...this.known.keys()].filter((key) => key.startsWith(command.prefix));
-        for (const key of keys) this.known.delete(key);
-        return { status: 'prefix-deleted', revision: index, deleted: keys.length };
+        if (this.#format >= FIRST_FORMAT.liveRanges)
+          this.#dropExpired(
+            keys.map((key) => ({ key })),
+            nowMs,
+          );
+        const deleted = keys.filter((key) => this.known.delete(key)).length;
+        return { status: 'prefix-deleted', revision: index, deleted };
       }
       case 'expire': {
         const { key, ttlMs } = command;

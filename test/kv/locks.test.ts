@@ -57,7 +57,12 @@ test('locks that share an entry are handed over as if each had its own', (t) => 
 
 test('a key that was deleted by other means goes to the first live waiter, not to a newcomer', (t) => {
   const machine = new Machine();
-  machine.apply(0, { op: 'set', key: 'l', value: Buffer.from('plain') }, lock('dead'), lock('b'));
+  machine.apply(
+    0,
+    { op: 'set', key: 'l', value: Buffer.from('plain'), ttlMs: 60_000 },
+    lock('dead'),
+    lock('b'),
+  );
   machine.apply(900, lock('b'), unlock('plain'), { op: 'delete', key: 'l' });
   t.like(machine.apply(1000, lock('new')), [{ status: 'not-locked', position: 1 }]);
   t.deepEqual(holdersOf(machine), ['b']);

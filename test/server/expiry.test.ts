@@ -58,13 +58,13 @@ test('a set without a ttl, and a delete, cancel the previous one', async (t) => 
   t.is(await ttlOf(cluster, leader, 'b'), undefined);
 });
 
-test('only an entry expires a key, and without a sweeper a read proposes it', async (t) => {
+test('only an entry deletes an expired key, and without a sweeper a read proposes it', async (t) => {
   const cluster = await startCluster({ size: 1 });
   const leader = await cluster.leader();
   await setFor(cluster, leader, 'a', 100);
   await cluster.clock.run(5000);
   const { entries, revision } = await cluster.clock.until(leader.service.read(['a'], 'stale'), 'a read');
-  t.is(entries[0]?.ttlMs, 0);
+  t.deepEqual([entries, leader.node.keyCount], [[undefined], 1]);
   t.is(await ttlOf(cluster, leader, 'a'), null);
   t.deepEqual([leader.node.appliedIndex, leader.node.keyCount], [revision + 1, 0]);
 });

@@ -195,3 +195,28 @@ for (const seed of [1, 2])
     await cluster.until(() => kv.transact(audit));
     t.is(await cluster.until(() => kv.get('transfers')), 80);
   });
+
+test('a lock on a key that holds data fails at once, unless the key expires', async (t) => {
+  const { cluster, kv } = setUp();
+  await cluster.until(async () => {
+    await kv.atomic().set('users/1', 1).set('brief', 1, { ttlMs: '5s' }).commit();
+    const startMs = cluster.nowMs;
+    const refusal = { name: 'ConflictError', message: /holds a value that is no lock.*"locks\// };
+    t.like(await t.throwsAsync(kv.lock('users/1', { waitMs: '10s' }), refusal), { retryable: false });
+    t.true(cluster.nowMs - startMs < 1000);
+    t.is(await kv.get('users/1'), 1);
+    await t.throwsAsync(kv.lock('brief', { waitMs: 100 }), refusal);
+    t.true(await (await kv.lock('brief')).release());
+  });
+});
+
+test('a Set as the result of a step fails its job', async (t) => {
+  const { cluster, kv } = setUp();
+  const error = await cluster.until(async () => {
+    await kv.queue('q').enqueue(1);
+    return new Promise((onError) =>
+      kv.queue('q').work((job) => job.step('ids', () => new Set([1])), { onError }),
+    );
+  });
+  t.regex(String(error), /step "ids".*a Set/);
+});

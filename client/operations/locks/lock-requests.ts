@@ -51,6 +51,7 @@ export interface Refusal {
   readonly seen: string;
   readonly currentRevision: string | undefined;
   readonly position?: number | undefined;
+  readonly holdsData?: true | undefined;
 }
 
 export class LockRequests {
@@ -103,10 +104,13 @@ export class LockRequests {
     lock.needs = 'lockQueues';
     lock.hasFallback = mayBePlain;
     try {
-      const { key, token, revision, currentRevision, position } = await this.#namespace.call(lock, limits);
+      const { key, token, revision, currentRevision, position, holdsData } = await this.#namespace.call(
+        lock,
+        limits,
+      );
       if (key !== undefined && token !== undefined) return { key: key.slice(prefix.length), token, revision };
       this.#hasWaited = true;
-      return { seen: revision, currentRevision, position };
+      return { seen: revision, currentRevision, position, holdsData };
     } catch (error) {
       if (!mayBePlain || !isRefusal(error)) throw error;
       this.#isPlain = true;

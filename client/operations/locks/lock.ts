@@ -124,6 +124,8 @@ class Acquisition {
     const wait = sentMs < this.#deadlineMs;
     const answer = await this.#requests.ask(wait, { signal, timeoutMs }, this.#isHandedOver);
     if ('token' in answer) return this.#hold(answer, sentMs);
+    if (answer.holdsData === true && answer.position === undefined)
+      throw this.#occupied(answer.currentRevision);
     this.#mayBeQueued = wait;
     // A request that does not wait has also given up the place.
     if (!wait) throw this.#conflict(answer.currentRevision);
@@ -165,6 +167,12 @@ class Acquisition {
       retryable: true,
       outcome: isGone ? 'not-applied' : 'unknown',
     });
+  }
+
+  #occupied(currentRevision: string | undefined): KVError {
+    const { key } = this.#spec;
+    const message = `${this.#name} can't be taken, since its key holds a value that is no lock; give the lock a key of its own, such as ${JSON.stringify(`locks/${key}`)}`;
+    return createError({ code: 'revision-mismatch', message, key, retryable: false, currentRevision });
   }
 
   #conflict(currentRevision: string | undefined): KVError {

@@ -1,27 +1,34 @@
 /** The reads of one run of `transact`, which all see the store at one revision. */
 
 import { TXN_CHECKS_MAX } from '../../../api/limits.js';
-import { CompactedError, invalidArgument } from '../../errors.js';
+import { isTimedJobKey } from '../../../api/queues.js';
+import { CompactedError, createError, invalidArgument, KVError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import type { ResponseBody } from '../../transport/response.js';
-import type { KVEntry } from '../../types.js';
+import type { KVEntry, Transaction } from '../../types.js';
 import { entryIfFound, getOperation } from '../keys.js';
 import { runTransaction } from '../transaction.js';
 
-type Found = KVEntry<Uint8Array> | undefined;
+type Found = ReadonlyMap<string, KVEntry<Uint8Array> | undefined>;
 
 export class Snapshot {
   /** The keys that the run has asked for. */
   readonly keys = new Set<string>();
   /** The revisions that the run has seen; null for a missing key. */
   readonly revisions = new Map<string, string | null>();
-  /** The servers' history no longer has its revision, so the run must start over. */
-  isCompacted = false;
+  /** The run must start over: the history has lost its revision, or an expiry has overtaken it. */
+  isOutdated = false;
   readonly #root: Namespace<Uint8Array>;
   readonly #limits: () => CallOptions;
-  readonly #entries = new Map<string, Promise<Found>>();
-  #revision: Promise<string> | undefined;
+  /** For each key, the answer that has it. */
+  readonly #answers = new Map<string, Promise<Found>>();
+  /** The keys that are asked for before the next request leaves share that request. */
+  #batch: { readonly keys: string[]; readonly answer: Promise<Found> } | undefined;
+  /** The revisions of all keys that have arrived, read or not. */
+  readonly #fetched: { readonly key: string; readonly revision: string | null }[] = [];
+  #previous: Promise<unknown> = Promise.resolve();
+  #revision: string | undefined;
 
   /**
    * @param root has no prefix
@@ -30,55 +37,94 @@ export class Snapshot {
   constructor(root: Namespace<Uint8Array>, limits: () => CallOptions, likelyKeys: readonly string[]) {
     this.#root = root;
     this.#limits = limits;
-    this.#fetch(likelyKeys);
+    for (const key of likelyKeys) this.#request(key);
   }
 
-  async read(keys: readonly string[]): Promise<ReadonlyMap<string, Found>> {
+  async read(keys: readonly string[]): Promise<Found> {
     for (const key of keys) this.keys.add(key);
     if (this.keys.size > TXN_CHECKS_MAX)
       throw invalidArgument('keys', `a transaction reads at most ${TXN_CHECKS_MAX} keys; split it`);
-    this.#fetch([...new Set(keys)].filter((key) => !this.#entries.has(key)));
-    const found = new Map<string, Found>();
+    for (const key of keys) if (!this.#answers.has(key)) this.#request(key);
+    const found = new Map<string, KVEntry<Uint8Array> | undefined>();
     for (const key of keys) {
-      const entry = await this.#entries.get(key);
+      const entry = (await this.#answers.get(key))?.get(key);
       found.set(key, entry);
       this.revisions.set(key, entry?.revision ?? null);
     }
     return found;
   }
 
-  #fetch(keys: readonly string[]): void {
-    if (keys.length === 0) return;
-    const gets = keys.map((key) => ({ op: 'get', key }) as const);
-    // After the first request, since none may see an older state than that.
-    const latest = Promise.resolve(this.#revision).then(() =>
-      runTransaction(this.#root, { then: gets }, this.#limits()),
-    );
-    const both = Promise.all([(this.#revision ??= latest.then(({ revision }) => revision)), latest]);
-    for (const [index, key] of keys.entries()) {
-      const found = both.then(([revision, answer]) => {
-        const entry = answer.results[index]?.entries[0];
-        const isUnchanged =
-          answer.revision === revision || (entry !== undefined && BigInt(entry.revision) <= BigInt(revision));
-        return isUnchanged ? entry : this.#readPast(key, revision);
+  #request(key: string): void {
+    if (this.#batch === undefined || this.#batch.keys.length === TXN_CHECKS_MAX) {
+      const keys: string[] = [];
+      // One request at a time, so that none sees an older state than the first.
+      const answer = this.#previous.then(() => {
+        if (this.#batch?.keys === keys) this.#batch = undefined;
+        return this.#fetch(keys);
       });
-      // Only a run that reads the key gets its error.
-      found.catch(() => undefined);
-      this.#entries.set(key, found);
+      // Only a run that reads one of the keys gets the error.
+      this.#previous = answer.catch(() => undefined);
+      this.#batch = { keys, answer };
+    }
+    this.#batch.keys.push(key);
+    this.#answers.set(key, this.#batch.answer);
+  }
+
+  async #fetch(keys: readonly string[]): Promise<Found> {
+    try {
+      const found = await this.#getAtRevision(keys);
+      for (const [key, entry] of found) this.#fetched.push({ key, revision: entry?.revision ?? null });
+      return found;
+    } catch (error) {
+      this.isOutdated ||= error instanceof CompactedError;
+      if (!(error instanceof KVError) || error.code !== 'too-large' || keys.length === 1) throw error;
+      const half = keys.length >> 1;
+      return new Map([...(await this.#fetch(keys.slice(0, half))), ...(await this.#fetch(keys.slice(half)))]);
     }
   }
 
-  async #readPast(key: string, revision: string): Promise<Found> {
-    const root = this.#root;
-    const read = (body: ResponseBody) => entryIfFound(root, body);
-    try {
-      return await root.call(
-        getOperation(root, key, { revision, consistency: 'linearizable' }, read),
-        this.#limits(),
-      );
-    } catch (error) {
-      this.isCompacted ||= error instanceof CompactedError;
-      throw error;
+  /** It asks for the current entries first, since those that are unchanged need no history. */
+  async #getAtRevision(keys: readonly string[]): Promise<Found> {
+    const latest = await this.#get(keys);
+    const revision = (this.#revision ??= latest.revision);
+    const changed = keys.filter(
+      (key) => BigInt(latest.found.get(key)?.revision ?? latest.revision) > BigInt(revision),
+    );
+    if (changed.length === 0) return latest.found;
+    const past = this.#root.cluster.has('pastTxn')
+      ? [...(await this.#get(changed, [], revision)).found]
+      : await Promise.all(changed.map((key) => this.#getPastAlone(key, revision)));
+    const hasExpired = past.some(([key, entry]) => entry?.ttlMs === 0 && !isTimedJobKey(key));
+    return hasExpired ? this.#advance(keys) : new Map([...latest.found, ...past]);
+  }
+
+  /**
+   * Moves to the current revision, if what has arrived is still true there. Just calling an expired
+   * key missing would mix two moments, since it may have outlived what was read before.
+   */
+  async #advance(keys: readonly string[]): Promise<Found> {
+    const latest = this.#fetched.length > TXN_CHECKS_MAX ? undefined : await this.#get(keys, this.#fetched);
+    if (latest?.succeeded === true) {
+      this.#revision = latest.revision;
+      return latest.found;
     }
+    this.isOutdated = true;
+    const message = 'a key has expired and others have changed, so the transaction starts over';
+    throw createError({ code: 'check-failed', message, retryable: true });
+  }
+
+  async #get(keys: readonly string[], compares: Transaction<Uint8Array>['compares'] = [], at?: string) {
+    const then = keys.map((key) => ({ op: 'get', key }) as const);
+    const { results, ...answer } = await runTransaction(this.#root, { compares, then }, this.#limits(), at);
+    return { ...answer, found: new Map(keys.map((key, index) => [key, results[index]?.entries[0]])) };
+  }
+
+  #getPastAlone(key: string, revision: string) {
+    const root = this.#root;
+    const read = (body: ResponseBody) => [key, entryIfFound(root, body)] as const;
+    return root.call(
+      getOperation(root, key, { revision, consistency: 'linearizable' }, read),
+      this.#limits(),
+    );
   }
 }

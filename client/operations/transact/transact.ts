@@ -46,7 +46,7 @@ export async function transact<V, R>(
     const run = new Run(root, snapshot, complete && (async (send) => complete(send, await result)));
     const result: Promise<R> = run.execute(namespace, body);
     const [outcome] = await Promise.allSettled([result]);
-    if (snapshot.isCompacted) return { failed: [] };
+    if (snapshot.isOutdated) return { failed: [] };
     if (outcome.status === 'rejected') throw outcome.reason;
     if (!run.hasWrites && complete === undefined) return { result: outcome.value };
     // A newcomer that overtook those who wait for their turn could starve them.

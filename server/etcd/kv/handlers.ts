@@ -12,6 +12,7 @@ import type { Handlers } from '../protocol/methods.js';
 import { EtcdError } from '../protocol/status.js';
 import { reportedRevision, revisionOfWrite } from './entries.js';
 import { futureRevision, readRange, streamRange } from './range.js';
+import { listRange } from './range/list-range.js';
 import { runOne, runTxn, type TxnCall } from './txn.js';
 
 export function kvHandlers(service: NodeStatusSource): Handlers {
@@ -20,7 +21,11 @@ export function kvHandlers(service: NodeStatusSource): Handlers {
   const txnCallOf = (call: Call): TxnCall => ({
     service: call.service,
     node: service,
-    readRange: async (request) => (await readRange(call, request, order())).found,
+    async readRange(request, consistency) {
+      const readMany: typeof listRange = (_, read) =>
+        listRange(call, { ...read, ...(consistency && { consistency, isCurrent: true }) });
+      return (await readRange(call, request, order(), readMany)).found;
+    },
   });
   return {
     async 'etcdserverpb.KV/Range'(request, call) {

@@ -30,7 +30,8 @@ export interface TxnOutcome {
 export interface TxnCall {
   readonly service: ClientService;
   readonly node: Pick<NodeStatusSource, 'hasFeature' | 'keyOrder' | 'etcdRevision'>;
-  readonly readRange: (request: RangeRequest) => Promise<RangeResponse>;
+  /** @param current is given if the client has named no revision, and so sees no expired keys */
+  readonly readRange: (request: RangeRequest, current?: Consistency) => Promise<RangeResponse>;
 }
 
 export async function runTxn(call: TxnCall, request: TxnRequest): Promise<TxnOutcome> {
@@ -66,6 +67,7 @@ function readTxn(
       if (revision > newest) throw futureRevision();
       return call.readRange(
         withOptions(range, { revision, serializable: call.node.etcdRevision() >= revision }),
+        range.revision > 0 ? undefined : consistency,
       );
     },
   });

@@ -123,8 +123,8 @@ export function createRoute<Name extends OperationName>(
 }
 
 /** Whether a follower may redirect it to the leader, instead of forwarding it. */
-function mayRedirect({ rights }: Pick<OperationSpec, 'rights'>): boolean {
-  return rights === 'write';
+function mayRedirect({ rights, isReadOnly }: Pick<OperationSpec, 'rights' | 'isReadOnly'>): boolean {
+  return rights === 'write' || isReadOnly !== undefined;
 }
 
 export type RouteHandler = (ctx: Exchange) => Promise<void>;

@@ -65,6 +65,10 @@ export const lockAnswer = z.strictObject({
   currentRevision: anyRevision
     .describe('The revision of the key that another client holds; for a semaphore, of its first permit')
     .optional(),
+  holdsData: z
+    .literal(true)
+    .describe('The value of that key is not that of a lock; unless it expires, nobody gets a `position`')
+    .optional(),
 });
 export const unlockAnswer = z.strictObject({
   released: z.boolean().describe('False if the client did not hold the lock'),

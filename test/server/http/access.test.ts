@@ -40,6 +40,7 @@ const READS: readonly TestRequest[] = [
   { path: '/cluster/members' },
   { path: '/cluster/log' },
   { method: 'POST', path: '/pipeline', body: { ops: [{ op: 'get', key: 'a' }] } },
+  { method: 'POST', path: '/txn', body: { ops: [{ op: 'get', key: 'a' }] } },
 ];
 const WRITES: readonly TestRequest[] = [
   { method: 'POST', path: '/set', body: { key: 'w', value: 'v' } },
@@ -50,7 +51,7 @@ const WRITES: readonly TestRequest[] = [
   { method: 'DELETE', path: '/delete?key=w' },
   { method: 'DELETE', path: '/kv/w' },
   { method: 'DELETE', path: '/kv?prefix=w' },
-  { method: 'POST', path: '/txn', body: { ops: [{ op: 'get', key: 'w' }] } },
+  { method: 'POST', path: '/txn', body: { ops: [{ op: 'delete', key: 'w' }] } },
   { method: 'POST', path: '/sessions' },
 ];
 const CHANGES: readonly TestRequest[] = [

@@ -55,6 +55,8 @@ export interface NodeOptions extends Pick<HttpServerOptions, 'memory' | 'isClien
   readonly metrics?: HttpAppOptions['metrics'];
   readonly observer?: HttpAppOptions['observer'];
   readonly consoleDirectory?: string;
+  /** Replaces the node. */
+  readonly service?: MemoryNode;
   /** Replaces the application. */
   readonly app?: HttpApp;
 }
@@ -75,7 +77,7 @@ export const METRICS = emptyMetrics();
 
 /** Starts a node in memory, and its server on a free port, which is closed when the test ends. */
 export async function startNode(t: ExecutionContext, options: NodeOptions = {}): Promise<Node> {
-  const service = await startMemoryNode();
+  const service = options.service ?? (await startMemoryNode());
   const logged: string[] = [];
   const logger = pino({ level: 'debug' }, { write: (line) => void logged.push(line) });
   const { requestsPerSecond = 0, valueBytes = VALUE_BYTES_MAX } = options;

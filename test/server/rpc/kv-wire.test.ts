@@ -28,6 +28,7 @@ const RESULTS: { readonly [S in CommandResult['status']]: Extract<CommandResult,
   incremented: { status: 'incremented', revision: 1, value: -5 },
   locked: { status: 'locked', revision: 2, key: 'l', token: 1 },
   'not-locked': { status: 'not-locked', revision: 2, position: 3, currentRevision: 1 },
+  'holds-data': { status: 'holds-data', revision: 2, position: 0, currentRevision: 1 },
   unlocked: { status: 'unlocked', revision: 2, isReleased: true },
   'not-an-integer': { status: 'not-an-integer', key: 'n' },
   'out-of-bounds': { status: 'out-of-bounds', key: 'n', current: -5 },
@@ -88,6 +89,7 @@ const SINCE_FORMAT_5 = [
   ...['enqueued', 'claimed', 'settled', 'job-lost', 'job-full'],
   'locked',
   'not-locked',
+  'holds-data',
   'unlocked',
 ];
 

@@ -31,6 +31,8 @@ export interface RangeRead {
   readonly keys: KeyRange;
   /** Undefined: the current revision. */
   readonly at: Moment | undefined;
+  /** `at` is that of the client's transaction, and no moment that it has asked for. */
+  readonly isCurrent?: boolean;
   readonly consistency: Consistency;
 }
 
@@ -98,22 +100,23 @@ async function readPages(
     keysOnly: request.keys_only && request.sort_target !== SortTarget.VALUE,
     bytesMax: size.bytesMax,
     signal: call.signal,
+    isCurrent: read.isCurrent ?? read.at === undefined,
   };
   // A read of every key counts them on the way.
   const firstPage = { limit: Math.min(wanted, size.limit), at: read.at, count: wanted < Infinity };
   const first = await call.service.list({ ...query, ...firstPage }, consistency);
   const at = read.at ?? { revision: first.revision };
   let seen = 0;
-  for (let page = first; ;) {
+  let page = first;
+  for (;;) {
     seen += page.entries.length;
     const isLast = !page.more || seen >= wanted;
     await onPage(page.entries, isLast);
     if (isLast) break;
     const nextPage = { limit: Math.min(wanted - seen, size.limit), at, after: page.lastKey };
-    // The local state is at least as fresh as it was for the first page.
-    page = await call.service.list({ ...query, ...nextPage }, 'stale');
+    page = await call.service.list({ ...query, ...nextPage }, consistency);
   }
-  const count = first.count ?? seen;
+  const count = page.more ? (first.count ?? seen) : seen;
   return { revision: first.etcdRevision, found: { more: !request.count_only && seen < count, count } };
 }
 

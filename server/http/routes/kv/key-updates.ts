@@ -85,6 +85,7 @@ export const KEY_UPDATES: { readonly [Name in KeyUpdateName]: KeyUpdateRoute<Nam
         acquired: false,
         ...(position > 0 && { position }),
         ...(currentRevision > 0 && { currentRevision: String(currentRevision) }),
+        ...(result.status === 'holds-data' && { holdsData: true as const }),
         revision,
       };
     },

@@ -2,6 +2,9 @@
 
 import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { ServiceError } from '../../../../api/service-error.js';
+import { isReadOnly, type AnyTxn } from '../../../../kv/commands/txn.js';
+import { partsOf } from '../../../../kv/compare-txn/command.js';
+import type { ClientService } from '../../../service/service.js';
 import { answerValues } from '../../answer.js';
 import { badField } from '../../errors.js';
 import { anyTxnBody, params } from '../../schema/requests.js';
@@ -27,10 +30,11 @@ export const manyKeysRoutes = [
   }),
   route('txn', {
     details:
-      'Either checks and ops, or compares, then and else, which take the same operations. If a check or the condition of an operation does not hold, it fails with check-failed.',
+      'Either checks and ops, or compares, then and else, which take the same operations. If a check or the condition of an operation does not hold, it fails with check-failed. One that only reads is a linearizable read; any other needs the right to write.',
+    query: params.txn,
     body: anyTxnBody,
     answers: 'TxnAnswer',
-    async answer(ctx, _, options) {
+    async answer(ctx, { revision }, options) {
       const { valueBytesMax } = options;
       refuseOctetStream(ctx);
       refuseConditions(ctx.req.headers);
@@ -39,7 +43,7 @@ export const manyKeysRoutes = [
       const queue = ctx.state.inTurn ?? inTurn;
       const order = options.service.keyOrder();
       const txn = await queue(() => parseTxn(body, { valueBytesMax, order }));
-      const result = await ctx.state.service.update({ ...txn.command, ...session });
+      const result = await runTxn(ctx.state.service, { ...txn.command, ...session }, revision);
       if ('revision' in result) ctx.state.revision = result.revision;
       return answerValues(ctx, countReturnedBytes(txn.command, result), () => {
         const output = txn.render(result);
@@ -64,3 +68,11 @@ export const manyKeysRoutes = [
     },
   }),
 ];
+
+function runTxn(service: ClientService, txn: AnyTxn, revision: number | undefined) {
+  if (revision === undefined)
+    return isReadOnly(txn) ? service.readTxn(txn, 'linearizable') : service.update(txn);
+  if (isReadOnly(txn) && (txn.op === 'txn' ? txn.ops : partsOf(txn)).every((part) => 'key' in part))
+    return service.readTxnAt(txn, { revision });
+  throw badField('revision', 'is for a transaction that only reads single keys, without a session');
+}

@@ -3,6 +3,7 @@
 import type { z } from 'zod';
 import type { CompareTxnResponse, FoundResponse, TxnResponse } from '../../../../api/types.js';
 import type { ResultOf, SetCommand, TxnCommand, TxnOpResult, Update } from '../../../../kv/command.js';
+import type { AnyTxn } from '../../../../kv/commands/txn.js';
 import type { Compare, CompareTxnCommand } from '../../../../kv/compare-txn/command.js';
 import type { KeyOrder } from '../../../../kv/key-order.js';
 import type { ExpireOp, OpOutcome, KeyOp, KeyOrRange } from '../../../../kv/operations/operation.js';
@@ -42,7 +43,6 @@ export interface Parsed<C extends Update, Output> {
   render(result: ResultOf<C>): Output | ServiceError;
 }
 
-type AnyTxn = TxnCommand | CompareTxnCommand;
 type OpFields = z.output<typeof txnOp>;
 
 export function parseTxn(

@@ -59,11 +59,11 @@ test('a follower serves no expired key, however late the sweeper is', async (t) 
   const txn = { op: 'compare-txn', compares: [], then: [{ op: 'get', key: '0005' }], else: [] } as const;
   t.like(await clock.until(service.readTxn(txn, 'linearizable'), 'a read'), { results: [{ count: 0 }] });
   t.like(await update({ op: 'set', key: '0006', value, ifAbsent: true, expiresAt: 0 }), { status: 'set' });
-  const list = (limit: number) =>
-    clock.until(service.list({ ...PAGE, limit, count: true }, 'lease'), 'a list');
-  const short = await list(2);
+  const list = (limit: number, count: boolean) =>
+    clock.until(service.list({ ...PAGE, limit, count }, 'lease'), 'a list');
+  const short = await list(2, false);
   t.deepEqual([short.entries, short.more], [[], true]);
-  const { entries, count } = await list(100);
+  const { entries, count } = await list(2, true);
   t.deepEqual([entries.map(({ key }) => key), count], [['stays'], 1]);
 });
 

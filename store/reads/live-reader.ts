@@ -1,0 +1,140 @@
+/**
+ * Reads the keys that have not expired. The log times of two nodes differ a little, so one that
+ * merely hid a key could be contradicted by the next. A read with `expire` therefore has the log
+ * confirm what it leaves out. A stale read waits for no leader, and goes by the time of its node.
+ */
+
+import type { Check } from '../../kv/command.js';
+import { entryBytes } from '../../kv/counts/stretches.js';
+import { DATE_ROWS, TTL_ROWS, dueRows, keyOfExpiryRow } from '../../kv/keys/deadlines.js';
+import { endsAtDeadline, isExpiredRecord } from '../../kv/keys/expiry.js';
+import { decodeCount, type RowBounds } from '../../kv/rows.js';
+import type { Scan } from '../../persistence/state-store.js';
+import { readRecordsAt, unlessCompacted } from '../history/past-reads.js';
+import { planExpiry } from '../maintenance/due-keys.js';
+import type { ListQuery, ListResult, ReadResult, StoredEntry } from '../queries.js';
+import type { Expire, Store } from '../store.js';
+import { rowRangesOf } from './range-reader.js';
+import type { Reader } from './reader.js';
+
+/** A page in the midst of a backlog would fill with further expired keys for a long time. */
+const LISTINGS_MAX = 3;
+
+/** With more due keys in the store, a count reads its range instead of waiting for them to go. */
+export const DUE_KEYS_MAX = 2048;
+
+type Facts = Pick<Store, 'now' | 'stampMs' | 'keyOrder'>;
+
+export class LiveReader {
+  readonly #reader: Reader;
+  readonly #store: Facts;
+
+  constructor(reader: Reader, store: Facts) {
+    this.#reader = reader;
+    this.#store = store;
+  }
+
+  async get(keys: readonly string[], expire?: Expire): Promise<ReadResult> {
+    const found = await this.#reader.get(keys);
+    if (!found.entries.some(isExpired)) return found;
+    if (expire === undefined)
+      return { ...found, entries: found.entries.map((entry) => (isExpired(entry) ? undefined : entry)) };
+    await expire(planExpiry(found.entries.filter((entry) => entry !== undefined).filter(isExpired)));
+    // What this still finds was alive at some moment of the request, or written since.
+    return this.#reader.get(keys);
+  }
+
+  /** A page that is not read again, as that of a cursor with its revision, gets shorter instead. */
+  async list(query: ListQuery, expire?: Expire): Promise<ListResult> {
+    if (query.at !== undefined && query.isCurrent !== true) return this.#reader.list(query);
+    // Counts and folders stand for keys that are never read.
+    const due = query.count === true || query.delimiter !== undefined ? await this.#findDue(query) : [];
+    if (due === 'backlog') return this.#listEveryRow(query, expire);
+    if (due.length > 0) await expire?.(planExpiry(due));
+    const seesDeletions = expire !== undefined && (query.at ?? query.preferredRevision) === undefined;
+    for (let listings = 1; ; listings += 1) {
+      const page = await this.#reader.list(query);
+      const expired = page.entries.filter(isExpired);
+      if (expired.length === 0 && (seesDeletions || due.length === 0)) return page;
+      if (expired.length > 0) await expire?.(planExpiry(expired));
+      if (seesDeletions && listings < LISTINGS_MAX) continue;
+      const gone = await this.#findGone([...due, ...expired], expire === undefined);
+      const entries = page.entries.filter((entry) => !isExpired(entry) || !gone.delete(entry.key));
+      const count = page.count && page.count - (page.entries.length - entries.length);
+      const shorter = { ...page, entries, count };
+      if (gone.size === 0) return shorter;
+      const exact = await unlessCompacted(this.#subtract(shorter, query, [...gone]));
+      return exact ?? this.#listEveryRow(query, expire);
+    }
+  }
+
+  /** The expired keys of the query, from the index by deadline. */
+  async #findDue(query: ListQuery): Promise<readonly Check[] | 'backlog'> {
+    const scans = await Promise.all([this.#scanDue(TTL_ROWS), this.#scanDue(DATE_ROWS)]);
+    if (scans.some(({ more }) => more)) return 'backlog';
+    const order = this.#store.keyOrder;
+    const ranges = rowRangesOf(query, order);
+    return scans
+      .flatMap(({ entries }) => entries)
+      .map(([row, revision]) => ({ key: keyOfExpiryRow(row, order), revision: decodeCount(revision) }))
+      .filter(({ key }) => {
+        const row = order.keyRow(key);
+        return endsAtDeadline(key) && ranges.some(({ gte, lt }) => row >= gte && row < lt);
+      });
+  }
+
+  async #scanDue(index: RowBounds): Promise<Pick<Scan, 'entries' | 'more'>> {
+    const { state } = this.#reader;
+    const due = dueRows(index, this.#store.now());
+    // A scan of the due rows alone would step over the deleted ones after them, time and again.
+    const [first] = (await state.scan({ ...index, limit: 1, bytesMax: 1, isHead: true })).entries;
+    if (first === undefined || first[0] >= due.lt) return { entries: [], more: false };
+    return state.scan({ ...due, gte: first[0], limit: DUE_KEYS_MAX, bytesMax: Infinity });
+  }
+
+  /** A key may have got a later deadline since the revision of the page. */
+  async #findGone(suspects: readonly Check[], isStale: boolean): Promise<Set<string>> {
+    const order = this.#store.keyOrder;
+    const keys = suspects.map(({ key }) => key);
+    const records = await this.#reader.state.get(keys.map(order.keyRow));
+    const now = this.#store.now();
+    const isGone = (key: string, record: Buffer | undefined): boolean =>
+      record === undefined || (isStale && isExpiredRecord(order.keyRow(key), record, order, now));
+    return new Set(keys.filter((key, at) => isGone(key, records[at])));
+  }
+
+  /** Takes these keys out of the count and the folders, if the page has them as expired. */
+  async #subtract(page: ListResult, query: ListQuery, keys: readonly string[]): Promise<ListResult> {
+    const order = this.#store.keyOrder;
+    const rows = keys.map(order.keyRow);
+    const records = await readRecordsAt(this.#reader.state, rows, query.at ?? { revision: page.revision });
+    const now = this.#store.now();
+    const last = order.keyRow(page.lastKey ?? '');
+    const folders = page.folders?.map((folder) => ({ ...folder }));
+    const prefixes = folders?.map(({ prefix }) => order.keyRow(prefix));
+    let { count } = page;
+    for (const [at, row] of rows.entries()) {
+      const record = records[at];
+      if (record === undefined || !isExpiredRecord(row, record, order, now)) continue;
+      count &&= count - 1;
+      const folder = folders?.[prefixes?.findIndex((prefix) => row.startsWith(prefix)) ?? -1];
+      if (folder === undefined || (query.reverse ? row < last : row > last)) continue;
+      folder.count -= 1;
+      folder.bytes -= entryBytes(row, record, order);
+    }
+    return { ...page, count, folders: folders?.filter((folder) => folder.count > 0) };
+  }
+
+  /** The stamp of one entry confirms all deadlines before it, since log time never decreases. */
+  async #listEveryRow(query: ListQuery, expire: Expire | undefined): Promise<ListResult> {
+    await expire?.([{ op: 'expire-keys', keys: [] }]);
+    const now = this.#store.now();
+    const liveAt = expire === undefined ? now : { ...now, logTimeMs: this.#store.stampMs };
+    // The revision of a cursor would show deadlines that have been moved since.
+    return this.#reader.list({ ...query, preferredRevision: undefined, liveAt });
+  }
+}
+
+function isExpired(entry: StoredEntry | undefined): boolean {
+  return entry?.ttlMs === 0 && endsAtDeadline(entry.key);
+}

@@ -1,0 +1,82 @@
+/** What the reads of `transact` cost, and which rights they need. */
+
+import { createHash } from 'node:crypto';
+import test from 'ava';
+import { startNode } from '../server/http/harness.js';
+import { clientOf } from './helpers.js';
+import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
+
+const KEYS = Array.from({ length: 200 }, (_, at) => `k${at}`);
+
+test.serial('reads take no entry of the log', async (t) => {
+  const { service, url } = await startNode(t);
+  const revision = await service.put('k3', 'v');
+  await clientOf(t, url).transact(async (tx) => {
+    for (const key of KEYS.slice(0, 20)) t.is(await tx.get(key), key === 'k3' ? 'v' : undefined);
+  });
+  t.is(service.revision(), revision);
+});
+
+test.serial('parallel reads share their requests, also for the past', async (t) => {
+  const node = await startProxiedNode(t);
+  const server = await node.serve();
+  const old = 'blob'.repeat(1000);
+  await node.put('k0', old);
+  const values = await clientOf(t, server.address).transact(async (tx) => {
+    await tx.get('first');
+    await Promise.all([node.put('k0', 'new'), node.put('k1', 'new')]);
+    return Promise.all(KEYS.map((key) => tx.get(key)));
+  });
+  t.deepEqual(
+    values,
+    KEYS.map((key) => (key === 'k0' ? old : undefined)),
+  );
+  t.is(server.seen.length, 3);
+});
+
+test.serial('parallel reads that are too large for one answer are split', async (t) => {
+  const { service, url } = await startNode(t);
+  const keys = KEYS.slice(0, 33);
+  for (const key of keys) await service.put(key, Buffer.alloc(VALUE_BYTES_MAX, 'v'));
+  const values = await clientOf(t, url).transact((tx) => Promise.all(keys.map((key) => tx.get(key))));
+  t.true(values.every((value) => value?.length === VALUE_BYTES_MAX));
+});
+
+test.serial('a token that may only read can read in a transaction, and write nothing', async (t) => {
+  const token = 'r'.repeat(32);
+  const { service, url } = await startNode(t, {
+    auth: {
+      clients: [{ name: 'reader', sha256: createHash('sha256').update(token).digest('hex'), rights: 'read' }],
+    },
+  });
+  const revision = await service.put('k', 'v');
+  t.is(await clientOf(t, url, { auth: { token } }).transact((tx) => tx.get('k')), 'v');
+  const post = async (query: string, op: object, session = {}) => {
+    const headers = { authorization: `Bearer ${token}`, ...session };
+    return (
+      await fetch(`${url}/txn${query}`, { method: 'POST', headers, body: JSON.stringify({ ops: [op] }) })
+    ).status;
+  };
+  t.is(await post('', { op: 'delete', key: 'k' }), 403);
+  t.is(await post('', { op: 'get', key: 'k' }, { 'kv-session': '1/0/0' }), 403);
+  t.is(await post(`?revision=${revision}`, { op: 'get', key: 'k' }), 200);
+  t.is(await post(`?revision=${revision}`, { op: 'delete', key: 'k' }), 400);
+  t.is(await post(`?revision=${revision}`, { op: 'get', prefix: 'k' }), 400);
+  t.is(service.revision(), revision);
+});
+
+test.serial('an expired key is missing, and costs a run only if an earlier read is outdated', async (t) => {
+  const node = await startProxiedNode(t);
+  const kv = clientOf(t, (await node.serve()).address);
+  for (const isChanged of [false, true]) {
+    await Promise.all([node.put('a', 'old'), node.put('brief', 'v', 100)]);
+    let runs = 0;
+    const seen = await kv.transact(async (tx) => {
+      const first = await tx.get('a');
+      if ((runs += 1) === 1 && isChanged) await node.put('a', 'new');
+      await node.pass(300);
+      return [first, await tx.get('brief')];
+    });
+    t.deepEqual([...seen, runs], isChanged ? ['new', undefined, 2] : ['old', undefined, 1]);
+  }
+});
