@@ -12,6 +12,7 @@ import { rootCertificates } from 'node:tls';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
 import { startProxiedNode } from './proxied-node.js';
+import { WAIT_MS } from '../integration/wait-for.js';
 import { blocksOf } from '../manual/blocks.js';
 
 const run = promisify(execFile);
@@ -84,7 +85,7 @@ async function checkProgram(
     (error: unknown) => (error as { stdout: string }).stdout,
   );
   t.is(compiled, '');
-  const { stdout } = await run(process.execPath, [join(folder, 'main.js')], { timeout: 20_000 });
+  const { stdout } = await run(process.execPath, [join(folder, 'main.js')], { timeout: WAIT_MS });
   const shown = [...source.matchAll(/console\.log\(.*\); \/\/ (.*)$/gm)].map(([, text]) => text);
   t.true(shown.length > 5);
   t.deepEqual(stdout.trim().split('\n'), shown);
