@@ -32,7 +32,7 @@ export type Step = (response: ServerResponse, seen: Seen, socket: Socket) => voi
 export interface Scripted {
   readonly address: string;
   readonly origin: string;
-  /** All requests except those for `/sessions` and `/status`, in order of arrival. */
+  /** All requests except those for `/sessions` and the SDK's for `/status`, in order of arrival. */
   readonly seen: Seen[];
   /** Every `POST /sessions`. */
   readonly openings: Seen[];
@@ -65,7 +65,7 @@ export async function scripted(t: ExecutionContext, ...steps: Step[]): Promise<S
     response.setHeader('kv-cluster', CLUSTER_ID);
     if (format !== undefined) response.setHeader('kv-format', format);
     // What a client asks a node that it has discovered.
-    if (request.url === PATHS.status) {
+    if (request.url === PATHS.status && request.headers['user-agent'] === 'quorumkv-client') {
       response.end('{}');
       return;
     }
