@@ -49,11 +49,12 @@ export const ERRORS = Object.freeze({
   'session-conflict': unrecoverable(409, 'The sequence number was used for another write'),
   'membership-conflict': refused(409, 'This membership change is not possible now'),
   'auth-conflict': refused(409, 'This change of users or roles is not possible now'),
+  // Not 421, after which `fetch` repeats even a write by itself.
+  'wrong-cluster': refused(409, 'The request is meant for another cluster'),
   'revision-compacted': refused(410, 'That revision is no longer in the history'),
   'revision-mismatch': refused(412, 'The condition on the revision does not hold'),
   'too-large': refused(413, 'The request is too large'),
   'unsupported-media-type': refused(415, 'This content type or encoding is not supported'),
-  'wrong-cluster': refused(421, 'The request is meant for another cluster'),
   'headers-too-large': refused(431, 'The request headers are too large'),
   'not-implemented': refused(501, 'This part of HTTP is not supported'),
   'rate-limited': temporary(429, 'Too many requests'),

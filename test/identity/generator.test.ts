@@ -14,7 +14,11 @@ test('no write reaches another cluster, or is applied by two', async (t) => {
 for (const fault of FAULTS)
   test(`the generator notices if ${fault}`, async (t) => {
     const search = async () => {
-      for (let seed = 1; seed <= 100; seed += 1) await checkSeed(seed, fault);
+      for (let seed = 1; seed <= 100; seed += 1)
+        await checkSeed(seed, fault).catch((error: unknown) => {
+          // It must find the harm to data, and not only a call that fails.
+          if (!String(error).includes('has not followed')) throw error;
+        });
     };
     await t.throwsAsync(search, { message: /^a write/ });
   });

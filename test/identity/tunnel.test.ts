@@ -90,7 +90,7 @@ for (const fastPath of [true, false])
         body: `{"key":"${id}","value":""}`,
       });
     const refused = await set('other');
-    t.like(await refused.json(), { status: 421, code: 'wrong-cluster', outcome: 'not-applied' });
+    t.like(await refused.json(), { status: 409, code: 'wrong-cluster', outcome: 'not-applied' });
     t.is(refused.headers.get('kv-cluster'), 'own');
     t.regex(refused.headers.get('access-control-expose-headers')!, /KV-Cluster, KV-Format/);
     t.is((await set('own')).status, 200);
