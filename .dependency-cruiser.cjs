@@ -153,6 +153,13 @@ module.exports = {
       to: { circular: true },
     },
     {
+      name: 'no-circular-workers',
+      severity: 'error',
+      comment: 'Nor in a queue and its workers. Only the public types of the SDK name each other.',
+      from: { path: '^client/operations/queues/', pathNot: '/types\\.ts$' },
+      to: { circular: true },
+    },
+    {
       name: 'older-formats-stay-apart',
       severity: 'error',
       comment: 'Only these files know what older state formats need. New code asks kv/state-format.ts.',
@@ -163,7 +170,7 @@ module.exports = {
           // They apply the entries of older releases.
           '^kv/(commands/table|history/history|keys/keys|large-entries/continuation)\\.ts$',
           // They meet the jobs of state format 6.
-          '^kv/(queues/(by-format|claim|expiry|queue)|operations/set)\\.ts$',
+          '^kv/(queues/(by-format|claim|expiry|steps|queue)|operations/set)\\.ts$',
           // They read and hash commands in the layouts of older releases.
           '^kv/(codec/commands|sessions/fingerprint)\\.ts$',
           // They meet history rows from before the upgrade.

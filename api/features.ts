@@ -21,6 +21,9 @@ export const FEATURES = Object.freeze({
   corsHeaders: 7,
   /** `/txn` reads at an earlier `revision`. */
   pastTxn: 8,
+
+  /** Jobs have a numbered journal, and claims may pass over suspects. */
+  stepJournal: 8,
 });
 
 export type Feature = keyof typeof FEATURES;

@@ -24,8 +24,8 @@ export const JOB_PRIORITY_MAX = 1000;
 /** The characters of the name of a group, a worker, a step or a message. */
 export const JOB_LABEL_LENGTH_MAX = 200;
 
-/** The steps and messages of one job, and the messages for which it waits at a time. */
-export const JOB_STEPS_MAX = 1000;
+/** The steps and messages of one job, and the names of messages that a delayed job keeps. */
+export const JOB_STEPS_MAX = 20_000;
 export const WAKE_ON_MAX = 16;
 /** The steps that one failure resets. */
 export const RESET_STEPS_MAX = 16;
@@ -34,7 +34,7 @@ export const RESET_STEPS_MAX = 16;
 export const JOB_RESULT_BYTES_MAX = 256 * 1024;
 
 /** All steps and messages of one job, with about 150 bytes for each besides its value. */
-export const JOB_STEPS_BYTES_MAX = 1024 * 1024;
+export const JOB_STEPS_BYTES_MAX = 40 * 1024 * 1024;
 
 /** The largest `concurrency` and `rate.max` of a queue. */
 export const QUEUE_LIMIT_MAX = 1_000_000;
@@ -72,6 +72,7 @@ export const JOB_DEFAULTS = Object.freeze({
 
 export const JOB_STATES = ['waiting', 'delayed', 'active', 'dead'] as const;
 export const STEP_KINDS = ['step', 'sleep', 'receive'] as const;
+export const STEP_MARKS = ['nested', 'received', 'retry'] as const;
 
 /** The key of the queue with this name. All of its other keys begin with it. */
 export function queueKey(name: string): string {

@@ -67,6 +67,26 @@ export function captureContext(): <R>(task: () => R) => R {
   return (task) => captured.runInAsyncScope(() => new AsyncResource('quorumkv.job').runInAsyncScope(task));
 }
 
+/**
+ * Calls `reject`, and marks as handled what that settles before the next tick. So an async function
+ * that nobody awaits yet does not end the process when its job is cancelled.
+ */
+export function rejectQuietly(reject: () => void): void {
+  const settled: Promise<unknown>[] = [];
+  try {
+    const { promiseHooks } = process.getBuiltinModule('node:v8');
+    const stop = promiseHooks.onSettled((promise) => settled.push(promise)) as () => void;
+    systemClock.afterMicrotasks(() => {
+      stop();
+      for (const promise of settled)
+        if (Object.getPrototypeOf(promise) === Promise.prototype) promise.catch(() => undefined);
+    });
+  } catch {
+    // Bun and Deno have no such hooks.
+  }
+  reject();
+}
+
 export function toBase64({ buffer, byteOffset, byteLength }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, byteLength).toString('base64');
 }

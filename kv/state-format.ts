@@ -115,6 +115,10 @@ export const FIRST_FORMAT = {
   lateConversion: 8,
   /** A plain write can't damage the record of a job (`queues/plain-writes.ts`). */
   checkedRecords: 8,
+  /** Steps are in a numbered journal, and a job is a suspect only after its second loss. */
+  stepJournal: 8,
+  /** The ids that the cluster chooses differ between queues. */
+  uniqueJobIds: 8,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

@@ -8,6 +8,7 @@ import type { KeyRange } from '../kv/key-order.js';
 import type { Quota } from '../kv/keys/quotas.js';
 import type { KnownKeys } from '../kv/operations/plan.js';
 import type { StoredJob } from '../kv/queues/records.js';
+import type { StepRecord } from '../kv/queues/step-records.js';
 import type { KeyChange } from '../kv/working-set.js';
 
 export interface StoredEntry {
@@ -267,4 +268,20 @@ export const RECOUNT_KEYS_MAX = 1024;
 
 export function futureRevisionError(revision: number, newest: number): ServiceError {
   return new ServiceError('bad-request', `there is no revision ${revision} yet; the newest is ${newest}`);
+}
+
+export interface StepQuery extends JobQuery {
+  /** All records as they were written, in place of the latest one of each name. */
+  readonly journal: boolean;
+  /** The number of a page of the journal, or else that of a step. */
+  readonly from: number;
+  readonly limit: number;
+}
+
+export type FoundStep = StepRecord & { readonly ttlMs?: number | undefined };
+
+export interface StepPage {
+  readonly steps: readonly FoundStep[];
+  readonly next: number;
+  readonly more: boolean;
 }

@@ -16,7 +16,6 @@ import type { HistoryExtent } from '../kv/history/floor.js';
 import type { KeyOrder, KeyRange } from '../kv/key-order.js';
 import type { ClusterTime } from '../kv/keys/deadlines.js';
 import type { Quota } from '../kv/keys/quotas.js';
-import type { StepRecord } from '../kv/queues/step-records.js';
 import type { SessionTag } from '../kv/sessions/session-rows.js';
 import type { StateFeature } from '../kv/state-format.js';
 import type { Applied } from '../persistence/state-store.js';
@@ -29,6 +28,8 @@ import type {
   JobPageQuery,
   JobProgress,
   JobQuery,
+  StepPage,
+  StepQuery,
   JobWithFailures,
   KeyHistory,
   KeyHistoryQuery,
@@ -166,7 +167,7 @@ export interface QueueReads {
   supply(queue: string): Promise<Supply>;
   job(query: JobQuery): Promise<JobWithFailures | undefined>;
   jobPage(query: JobPageQuery): Promise<JobPage>;
-  steps(query: JobQuery): Promise<readonly StepRecord[]>;
+  steps(query: StepQuery): Promise<StepPage>;
   progress(queue: string, ids: readonly string[]): Promise<readonly JobProgress[]>;
   /** It changes when jobs may have gone without a listener hearing of their keys. */
   epoch(): number;

@@ -143,7 +143,7 @@ export const QUEUE_OPERATIONS = {
     ...INSPECT,
     path: '/queue/steps',
     summary: 'List the steps and messages of a job, a page at a time',
-    query: ['key', 'id', 'limit', 'cursor', 'consistency'],
+    query: ['key', 'id', 'limit', 'cursor', 'consistency', 'journal'],
     output: json<StepsResponse>(),
   },
   queueActivity: {

@@ -85,6 +85,8 @@ export interface ClaimRequest {
   readonly worker?: string;
   /** The worker runs other jobs, so it gets no suspect. */
   readonly busy?: boolean;
+  /** With `busy`: a suspect is put off for a second, and the claim goes on behind it. */
+  readonly passSuspects?: boolean;
 }
 
 interface JobFacts extends RunOptions {
@@ -107,13 +109,22 @@ interface JobFacts extends RunOptions {
   readonly progress?: string;
   /** The number of its steps and messages, if it has any. */
   readonly steps?: number;
-  /** Its last claim ran out, so it may have crashed its worker. It is claimed and run alone. */
+  /** Its last claim ran out. */
+  readonly wasLost?: boolean;
+  /** Two of its claims ran out, so it may crash its workers. It is claimed alone. */
   readonly suspect?: boolean;
   /** It is active, and waits for room in the store or in a quota, to store a step. */
   readonly needsRoom?: boolean;
 }
 
-export type ClaimedJob = JobFacts & Value & { readonly claim: string };
+export type ClaimedJob = JobFacts &
+  Value & {
+    readonly claim: string;
+    /** The outcomes in its journal. Absent if its steps began before state format 8. */
+    readonly outcomes?: number;
+    /** What a `wake` has asked for. */
+    readonly holdMs?: number;
+  };
 
 export interface ClaimResponse {
   readonly revision: string;
@@ -150,6 +161,8 @@ export type Settlement =
   | (Claim & { readonly action: 'release' })
   | (Claim & { readonly action: 'await-room' })
   | (Claim & Snooze & { readonly action: 'snooze' })
+  | (Claim & Suspend & { readonly action: 'suspend' })
+  | (Claim & { readonly action: 'wake'; readonly holdMs: number })
   | { readonly action: 'cancel'; readonly id: string }
   | { readonly action: 'retry'; readonly id: string }
   | { readonly action: 'remove'; readonly id: string };
@@ -160,6 +173,18 @@ export interface Snooze {
   readonly runAt?: number;
   /** A message with one of these names wakes it earlier; at once, if it has one already. */
   readonly wakeOn?: readonly string[];
+}
+
+/** Gives a job with a journal back until one of its waits ends. */
+export interface Suspend {
+  /** The messages that the worker has seen. If there are more, the job returns at once. */
+  readonly messages: number;
+  /** The pending step at whose deadline it returns. */
+  readonly timer: string;
+  /** The messages that wake it. If it is empty, any does. */
+  readonly wakeOn?: readonly string[];
+  /** The handler may not have been idle, so the job also returns after ever longer times. */
+  readonly recheck?: boolean;
 }
 
 export interface SettleRequest {
@@ -183,6 +208,12 @@ export interface SettleResponse {
 export type StepKind = 'step' | 'sleep' | 'receive';
 
 /**
+ * `nested`: it ran within another step, and gets no position. `received`: its value is the message
+ * of its name. `retry`: an attempt has failed with the error in `value`, and `waitMs` is the pause.
+ */
+export type StepMark = 'nested' | 'received' | 'retry';
+
+/**
  * The record of a step, with or without a value. It may replace a pending one, whose `startedAt`
  * and `until` it keeps. If the step has finished before, its transaction fails with `check-failed`.
  */
@@ -190,6 +221,7 @@ export interface NewStep extends ValueFields {
   readonly name: string;
   /** Default: `step`. */
   readonly kind?: StepKind;
+  readonly mark?: StepMark;
   /** For how long it has run. */
   readonly durationMs?: number;
   /** It has only begun to wait: for `waitMs`, up to the date `until`, or else without an end. */
@@ -229,6 +261,10 @@ export interface StoredStep {
   readonly state: 'stored';
   /** The date at which the wait of a pending step ends. */
   readonly until?: number;
+  /** The time until then. */
+  readonly ttlMs?: number;
+  /** The place of its outcome in the journal. */
+  readonly position?: number;
 }
 
 export type TxnJobResponse = (EnqueuedJob | SettledJob | SentMessage | StoredStep) & { readonly key: string };
@@ -370,6 +406,16 @@ export interface JobDetails extends JobFacts, JobTimes, ValueFields, ResultField
 export interface StepInfo extends ValueFields {
   readonly name: string;
   readonly kind: StepKind | 'message';
+  /** Counts the steps and messages in the order of their first writes. */
+  readonly number?: number;
+  /** Counts the outcomes in the order in which the handler gets them. */
+  readonly position?: number;
+  /** `late`: the message came after the end of its wait. */
+  readonly mark?: StepMark | 'late';
+  readonly failedAttempts?: number;
+  readonly error?: string;
+  /** The time until its wait ends. */
+  readonly ttlMs?: number;
   /** The attempt that has written the step. */
   readonly attempt?: number;
   readonly startedAt: number;
@@ -382,6 +428,8 @@ export interface StepsResponse {
   /** In the order of their first writes. */
   readonly steps: readonly StepInfo[];
   readonly cursor: string | null;
+  /** With `journal`: further records are there already. */
+  readonly more?: boolean;
 }
 
 export interface JobsResponse {

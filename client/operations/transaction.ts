@@ -45,8 +45,12 @@ function findAccess({ op, group, replace }: Part): Access {
   return op === 'enqueue' && group === undefined && replace === undefined ? 'append' : 'write';
 }
 
-/** Commits a transaction together with one more operation, which comes first. */
-export type SendCommit = (op: Part, options: CallOptions) => Promise<CommitResult>;
+/** Commits a transaction together with one more operation, whose result `onResult` gets. */
+export type SendCommit = (
+  op: Part,
+  options: CallOptions,
+  onResult?: (result: object) => void,
+) => Promise<CommitResult>;
 
 /** Makes a transaction complete a job, or one of its steps. */
 interface Completion {
@@ -131,7 +135,7 @@ function createBuilder<V>(namespace: Namespace<V>, draft: Draft): Atomic<V> {
     send: (queue, id, name, value) => write(encodeSend(queue, id, name, value)),
     async commit(options) {
       if (completion === undefined) return sendCommit(namespace, draft, [...ops], options);
-      return completion.commit((op, limits) => sendCommit(namespace, draft, [op, ...ops], limits), options);
+      return completion.commit((op, ...rest) => sendCommit(namespace, draft, [op, ...ops], ...rest), options);
     },
   };
   return atomic;
@@ -142,13 +146,18 @@ function sendCommit(
   { checks, names }: Draft,
   ops: readonly Part[],
   options: CallOptions | undefined,
+  onFirst?: (result: object) => void,
 ): Promise<CommitResult> {
   if (checks.length + ops.length === 0)
     throw invalidArgument('ops', 'a transaction needs at least one check, set or delete');
   // Until the cluster has dates, the caller can give a time to live.
   const dated = ops.some((op) => 'expiresAt' in op) && ({ needs: 'dates', hasFallback: true } as const);
   const input = { body: { checks: [...checks], ops }, claims: claimsOf(checks, ops), ...dated };
-  return namespace.request('txn', input, (response) => readCommit(names, ops, response), options);
+  const read = (response: ResponseBody): CommitResult => {
+    if (Array.isArray(response['results'])) onFirst?.(response['results'][0] as object);
+    return readCommit(names, ops, response);
+  };
+  return namespace.request('txn', input, read, options);
 }
 
 function readCommit(names: Draft['names'], ops: readonly Part[], response: ResponseBody): CommitResult {

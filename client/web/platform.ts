@@ -96,3 +96,8 @@ export class EventEmitter {
     return this.#listeners.get(event)?.length ?? 0;
   }
 }
+
+/** An unhandled rejection ends nothing here. */
+export function rejectQuietly(reject: () => void): void {
+  reject();
+}

@@ -67,7 +67,12 @@ const ENTRY: Field<TxnEntry> = concat(
 const ENTRIES = list(ENTRY, Infinity, UINT32);
 const JOB_RESULTS = { enqueued: ENQUEUED_JOB, completed: struct<{ readonly id: string }>({ id: KEY }) };
 const NEWER_JOB_RESULTS = {
-  stored: struct<VariantOf<JobOpResult, 'status', 'stored'>>({ id: KEY, until: [1, INTEGER] }),
+  stored: struct<VariantOf<JobOpResult, 'status', 'stored'>>({
+    id: KEY,
+    until: [1, INTEGER],
+    ttlMs: [2, INTEGER],
+    position: [4, INTEGER],
+  }),
   sent: struct<VariantOf<JobOpResult, 'status', 'sent'>>({
     id: KEY,
     state: oneOf(['sent', 'duplicate', 'missing']),

@@ -13,6 +13,7 @@ import type {
   SendOp,
   StepOp,
 } from '../queues/command.js';
+import { INDEX_GROWTH_BYTES } from '../queues/journal.js';
 import { keyIn } from '../queues/layout.js';
 import { Queue } from '../queues/queue.js';
 import { INLINE_STEPS_BYTES_MAX, decodeStoredJob } from '../queues/records.js';
@@ -20,6 +21,7 @@ import { planCancel, planGrowth } from '../queues/settle.js';
 import { bucketKey, chooseBucket } from '../queues/step-records.js';
 import { checkStep, measureStep, sendMessage, storeStep } from '../queues/steps.js';
 import type { Reading } from '../reads.js';
+import { STATE_FORMAT, supports } from '../state-format.js';
 import { accessOfQueue } from './access.js';
 import { NAMED_KEY } from './codec.js';
 import type { OperationDefinition, Step } from './definition.js';
@@ -77,7 +79,10 @@ export const COMPLETE: OperationDefinition<CompleteOp> = {
 
 const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepare'> = {
   ...COMMON,
-  keys: ({ key, id, name }) => [keyIn(key, 'records', id), bucketKey(key, id, chooseBucket(name))],
+  keys: ({ key, id, name }, format = STATE_FORMAT) => [
+    keyIn(key, 'records', id),
+    ...(supports(format, 'stepJournal') ? [] : [bucketKey(key, id, chooseBucket(name))]),
+  ],
   plan(op, known) {
     const { key, id, value = new Uint8Array() } = op;
     const record = keyIn(key, 'records', id);
@@ -88,18 +93,20 @@ const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepar
       // It may still go into the record, whose size later plans must not rely on.
       { op: 'delete', key: record, isOptional: true },
       { ...planGrowth(key, 'steps', id, measureStep(op) - value.length), value },
+      planGrowth(key, 'steps', `index-${id}`, INDEX_GROWTH_BYTES),
     ];
   },
   *findRefusal(view, op, ops) {
     const at = ops.indexOf(op);
     const earlier = ops.slice(0, at).filter((one) => one.op === 'step' || one.op === 'send');
-    const status = yield* checkStep(view.readQueue(op.key), op, earlier);
+    const status = yield* checkStep(view.readQueue(op.key), op, earlier, view.set.format);
     return status === 'finished' ? { status: 'check-failed', failed: [at] } : status && { status, id: op.id };
   },
 };
 
 export const STEP: OperationDefinition<StepOp> = {
   ...NAMED_RECORD,
+  options: { mark: { feature: 'stepJournal' } },
   codec: concat(NAMED_KEY, NEW_STEP),
   prepare: (_view, op) => toStep(({ set }) => storeStep(new Queue(set, op.key), op)),
 };

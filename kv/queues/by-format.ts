@@ -91,7 +91,13 @@ export function* convertBeforePlanning(set: WorkingSet, op: KeyOp): Reading {
 }
 
 export function fetchNewJobs(set: WorkingSet, ops: readonly KeyOp[]): Reading {
-  return fetchKeys(set, chooseQueues(set.format).keysOfNewJobs(ops, set.revision).map(set.order.keyRow));
+  const first = supports(set.format, 'uniqueJobIds')
+    ? set.queues.chosenIdsOf(set.revision).idCount
+    : undefined;
+  return fetchKeys(
+    set,
+    chooseQueues(set.format).keysOfNewJobs(ops, set.revision, first).map(set.order.keyRow),
+  );
 }
 
 /** Without a format: all that it may free in any of them, for `planCompletion`. */

@@ -11,9 +11,11 @@ import type { WorkingSet } from '../working-set.js';
 import type { ClaimCommand, ClaimResult } from './command.js';
 import { decodeListed, readyRows, summaryRow } from './index-rows.js';
 import { updateJobIndexes } from './job-indexes.js';
+import { EMPTY_JOURNAL } from './journal.js';
 import { Queue, measureJson } from './queue.js';
 import { decodeJob, encodeJob, type StoredJob } from './records.js';
 import { stepKeys } from './step-records.js';
+import { usesJournal } from './steps.js';
 import {
   addStarts,
   countJobs,
@@ -23,6 +25,8 @@ import {
   type QueueSummary,
 } from './summary.js';
 
+/** How long a suspect is put off that a worker has passed over. */
+const PASS_MS = 1000;
 const NO_RECORD = Buffer.alloc(0);
 const INCOMPLETE = 'the value or a step of this job was missing when its turn came';
 
@@ -38,6 +42,10 @@ export function* applyClaim(set: WorkingSet, command: ClaimCommand): Reading<Cla
   let bytes = 0;
   for (const job of yield* findReadyJobs(queue, command.limit)) {
     const runsAlone = isolates && job.suspect === true;
+    if (runsAlone && command.busy === true && command.passSuspects === true) {
+      yield* queue.append(job, PASS_MS);
+      continue;
+    }
     if (runsAlone && (jobs.length > 0 || command.busy === true)) break;
     const valueBytes = yield* measureValue(queue, job);
     bytes += valueBytes ?? 0;
@@ -124,6 +132,8 @@ function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): 
     state: 'active',
     attempt: Math.min(job.attempt + 1, Number.MAX_SAFE_INTEGER),
     claim: queue.set.revision,
+    // Only a job that is still suspended may be woken.
+    suspension: job.suspension && { ...job.suspension, claim: 0 },
     grantedMs: job.runTimeoutMs === undefined ? undefined : ttlMs,
     startedAt: queue.nowMs,
     worker: measureJson(worker) <= queue.findFieldRoom(job, job.worker) ? worker : undefined,
@@ -134,7 +144,8 @@ function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): 
 
 function* readClaimed(queue: Queue, job: StoredJob): Reading<ClaimedJob> {
   const value = job.value ?? (yield* queue.valueOf(yield* queue.find(queue.keyIn('jobs', job.id))));
-  return { record: encodeJob(job), value: asBuffer(value) };
+  const journal = usesJournal(queue.set.format, job) ? (job.journal ?? EMPTY_JOURNAL) : undefined;
+  return { record: encodeJob({ ...job, journal }), value: asBuffer(value) };
 }
 
 /**

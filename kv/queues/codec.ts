@@ -1,6 +1,13 @@
 /** The binary encoding of the commands on queues, and of their results. */
 
-import { JOBS_MAX, JOB_STATES, RESET_STEPS_MAX, STEP_KINDS, WAKE_ON_MAX } from '../../api/queues.js';
+import {
+  JOBS_MAX,
+  JOB_STATES,
+  RESET_STEPS_MAX,
+  STEP_KINDS,
+  STEP_MARKS,
+  WAKE_ON_MAX,
+} from '../../api/queues.js';
 import type { EnqueuedJob, RunOptions } from '../../api/types/queues.js';
 import { FLAG_SESSION, SAFE_INTEGER, SESSION } from '../codec/bodies.js';
 import {
@@ -75,6 +82,7 @@ export const NEW_STEP = struct<Omit<StepOp, 'op' | 'key'>>({
   waitMs: [8, INTEGER],
   until: [16, INTEGER],
   value: [32, VALUE],
+  mark: [64, oneOf(STEP_MARKS)],
 });
 
 /** `complete` has no byte for flags, so one with a result is a variant of its own. */
@@ -102,6 +110,14 @@ const STORED_ACTION = variants<JobAction | (Completion & { readonly action: 'ret
   }),
   cancel: JOB_ID,
   'await-room': struct(CLAIMED),
+  suspend: struct({
+    ...CLAIMED,
+    messages: INTEGER,
+    timer: KEY,
+    wakeOn: [1, list(KEY, WAKE_ON_MAX)],
+    recheck: [2, PRESENT],
+  }),
+  wake: struct({ ...CLAIMED, holdMs: INTEGER }),
 });
 
 const JOB_ACTION: Field<JobAction> = {
@@ -123,10 +139,12 @@ function isNewerAction(job: JobAction): boolean {
 }
 
 export function formatOfSettle({ jobs, isFull }: SettleCommand): number {
+  if (jobs.some(({ action }) => action === 'suspend' || action === 'wake')) return FIRST_FORMAT.stepJournal;
   return isFull === true || jobs.some(isNewerAction) ? FIRST_FORMAT.jobRecords : FIRST_FORMAT.queues;
 }
 
-export function formatOfClaim({ worker, busy }: ClaimCommand): number {
+export function formatOfClaim({ worker, busy, passSuspects }: ClaimCommand): number {
+  if (passSuspects === true) return FIRST_FORMAT.stepJournal;
   return worker !== undefined || busy === true ? FIRST_FORMAT.jobRecords : FIRST_FORMAT.queues;
 }
 
@@ -142,6 +160,7 @@ export const CLAIM: Field<Omit<ClaimCommand, 'op'>> = struct({
   ttlMs: TTL_MS,
   worker: [1, KEY],
   busy: [2, PRESENT],
+  passSuspects: [8, PRESENT],
 });
 export const SETTLE: Field<Omit<SettleCommand, 'op'>> = struct({
   ...HEAD,

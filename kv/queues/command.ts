@@ -8,6 +8,8 @@ import type {
   SentMessage,
   SettledJob,
   Snooze,
+  StoredStep,
+  Suspend,
 } from '../../api/types/queues.js';
 import type { SessionTag } from '../sessions/session-rows.js';
 
@@ -41,6 +43,8 @@ export interface ClaimCommand {
   readonly worker?: string;
   /** The worker runs other jobs, so the claim stops at a suspect. */
   readonly busy?: boolean;
+  /** It puts that suspect off instead, and goes on. */
+  readonly passSuspects?: boolean;
   readonly session?: SessionTag;
 }
 
@@ -73,6 +77,8 @@ export type JobAction =
   | (Claim & { readonly action: 'await-room' })
   | (Claim & { readonly action: 'progress'; readonly progress: string })
   | (Claim & Snooze & { readonly action: 'snooze' })
+  | (Claim & Suspend & { readonly action: 'suspend' })
+  | (Claim & { readonly action: 'wake'; readonly holdMs: number })
   | { readonly action: 'cancel'; readonly id: string }
   | { readonly action: 'retry'; readonly id: string }
   | { readonly action: 'remove'; readonly id: string };
@@ -123,7 +129,7 @@ export interface ConvertJobsCommand {
 export type JobOpResult =
   | (EnqueuedJob & { readonly status: 'enqueued' })
   | { readonly status: 'completed'; readonly id: string }
-  | { readonly status: 'stored'; readonly id: string; readonly until?: number }
+  | (Omit<StoredStep, 'state'> & { readonly status: 'stored' })
   | (SentMessage & { readonly status: 'sent' })
   | { readonly status: 'cancelled'; readonly id: string; readonly state: 'cancelled' | 'missing' };
 

@@ -6,19 +6,21 @@ import { timeLeftMs } from '../keys/deadlines.js';
 import type { KeyOp } from '../operations/operation.js';
 import type { KnownKeys, PlannedOp } from '../operations/plan.js';
 import type { Reading } from '../reads.js';
+import { supports } from '../state-format.js';
 import type { EnqueueOp, JobInput } from './command.js';
 import { chooseId, keyIn } from './layout.js';
 import type { Queue } from './queue.js';
 import { JOB_INLINE_BYTES_MAX, encodeStoredJob, hasEnded, shapeJob, type StoredJob } from './records.js';
 
-/** The keys that new jobs are likely to read and write. */
-export function keysOfNewJobs(ops: readonly KeyOp[], revision: number): string[] {
+/** The keys that new jobs are likely to read and write. With `first`, queues share a count. */
+export function keysOfNewJobs(ops: readonly KeyOp[], revision: number, first?: number): string[] {
   const keys: string[] = [];
   const counts = new Map<string, number>();
   for (const op of ops) {
     if (op.op !== 'enqueue') continue;
-    const count = counts.get(op.key) ?? 0;
-    if (op.id === undefined) counts.set(op.key, count + 1);
+    const counter = first === undefined ? op.key : '';
+    const count = counts.get(counter) ?? first ?? 0;
+    if (op.id === undefined) counts.set(counter, count + 1);
     else keys.push(keyIn(op.key, 'done', op.id));
     const id = op.id ?? chooseId(revision, count);
     keys.push(keyIn(op.key, 'records', id));
@@ -37,9 +39,9 @@ export function* enqueueJob(queue: Queue, input: JobInput): Reading<EnqueuedJob>
   const isReplacing = other !== undefined && !hasEnded(other);
   if (isReplacing && other.state !== 'dead') {
     // The messages were sent to its id.
-    const { steps, stepBytes, stepBuckets, inlineSteps } = other;
-    job = { ...job, steps, stepBytes, stepBuckets, inlineSteps };
-    yield* queue.removeParts({ ...other, stepBuckets: undefined });
+    const { steps, stepBytes, stepBuckets, journal, inlineSteps } = other;
+    job = { ...job, steps, stepBytes, stepBuckets, journal, inlineSteps };
+    yield* queue.removeParts({ ...other, stepBuckets: undefined, journal: undefined });
   } else if (other !== undefined) yield* queue.removeParts(other);
   if (job.hasValueKey === true) yield* queue.put(queue.keyIn('jobs', id), input.value);
   yield* queue.append(job, input.delayMs, input.runAt);
@@ -48,9 +50,11 @@ export function* enqueueJob(queue: Queue, input: JobInput): Reading<EnqueuedJob>
 
 /** Passes over ids that are in use: imported jobs have the revisions of another cluster. */
 function* takeId(queue: Queue): Reading<string> {
+  const { format, revision, queues } = queue.set;
+  const counter = supports(format, 'uniqueJobIds') ? queues.chosenIdsOf(revision) : queue;
   for (;;) {
-    const id = chooseId(queue.set.revision, queue.idCount);
-    queue.idCount += 1;
+    const id = chooseId(revision, counter.idCount);
+    counter.idCount += 1;
     if (!(yield* queue.has(queue.keyIn('records', id))) && !(yield* hasOlderJob(queue, id))) return id;
   }
 }

@@ -5,7 +5,7 @@
  * - `records/<id>`: a job, with its value, result and steps if these are short; or a hold
  * - `jobs/<id>` and `results/<id>`: a longer value or result, which is written once
  * - `failures/<id>`: the latest failed attempts of a job
- * - `steps/<bucket>-<id>`: its further steps and messages (`step-records.ts`)
+ * - `steps/p<number>-<id>` and `steps/i<number>-<id>`: the pages and the index of its journal
  * - `schedules/<name>` and `schedule-values/<name>`: a schedule, and the value of its jobs
  */
 

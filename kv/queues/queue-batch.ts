@@ -20,6 +20,14 @@ export class QueueBatch {
   /** By the records of their keys, so that each is decoded once. */
   readonly jobs = new Map<Buffer, StoredJob | undefined>();
 
+  #chosenIds = { revision: 0, idCount: 0 };
+
+  /** Counts the ids that an entry has chosen, in all queues together. */
+  chosenIdsOf(revision: number): { idCount: number } {
+    if (this.#chosenIds.revision !== revision) this.#chosenIds = { revision, idCount: 0 };
+    return this.#chosenIds;
+  }
+
   get isChanged(): boolean {
     return this.changes.length > 0 || this.summaries.size > 0;
   }

@@ -56,7 +56,7 @@ export const measureJson = (value: unknown): number =>
 export type JobReader = Pick<Queue, 'key' | 'keyIn' | 'read' | 'findJob' | 'findClaimed'>;
 
 export class Queue extends QueueKeys {
-  /** The new jobs of this command, and the ids that it has passed over. */
+  /** Before state format 8: the new jobs of this command, and the ids that it has passed over. */
   idCount = 0;
   /** See `SettleCommand.isFull`. */
   isFull = false;
@@ -144,23 +144,25 @@ export class Queue extends QueueKeys {
     return this.save({ ...job, ...UNCLAIMED, state: 'waiting' });
   }
 
-  /** After a failed attempt, the job is dead or waits for its backoff. A suspect does not wait. */
+  /** After a failed attempt, the job is dead or waits for its backoff. A lost one doesn't wait. */
   *fail(
     job: StoredJob,
     { error: given, stack, delayMs, isFinal }: Failure,
-    suspect?: true,
+    isLost?: true,
   ): Reading<JobStatus> {
     const failedAt = this.nowMs;
     const hasFailures =
       (yield* this.#addFailure({ ...job, error: given, failedAt }, stack)) || job.hasFailures;
     const error = given && cutText(given, this.findFieldRoom(job, job.error));
-    const failed = { ...job, ...UNCLAIMED, error, failedAt, suspect, hasFailures };
+    // One loss says little, since a worker that dies takes all its jobs with it.
+    const wasLost = supports(this.set.format, 'stepJournal') ? isLost : undefined;
+    const mayRiskAnother = (job.wasLost ?? job.suspect) !== true && job.attempt + 1 < job.maxAttempts;
+    const suspect = wasLost && mayRiskAnother ? undefined : isLost;
+    const failed = { ...job, ...UNCLAIMED, error, failedAt, suspect, wasLost, hasFailures };
     yield* this.#count('failed');
     if (isFinal === true || job.attempt >= job.maxAttempts)
       return yield* this.save({ ...failed, state: 'dead', sequence: undefined });
-    return yield* suspect
-      ? this.putBack(failed)
-      : this.append(failed, delayMs ?? this.#calculateBackoff(job));
+    return yield* isLost ? this.putBack(failed) : this.append(failed, delayMs ?? this.#calculateBackoff(job));
   }
 
   /** Returns whether there was room for it. */

@@ -47,6 +47,17 @@ import {
 
 type Optional<T> = { readonly [Name in keyof T]?: T[Name] | undefined };
 
+export type JournalCounts = Readonly<Record<'pages' | 'records' | 'outcomes' | 'messages', number>>;
+
+/** The latest `suspend` of a job, until its next outcome. */
+export interface Suspension {
+  /** The claim that may wake it. */
+  readonly claim: number;
+  /** How many there were before it. */
+  readonly count: number;
+  readonly holdMs?: number | undefined;
+}
+
 /** Times are times of day, in ms since 1970. */
 interface JobFields extends RunOptions {
   /** Absent in state format 6. */
@@ -64,7 +75,8 @@ interface JobFields extends RunOptions {
   startedAt: number;
   worker: string;
   progress: string;
-  /** Its last claim ran out. */
+  /** Its last claim ran out; and so did the one before. */
+  wasLost: boolean;
   suspect: boolean;
   /** Its worker waits for room to store a step. */
   needsRoom: boolean;
@@ -80,6 +92,8 @@ interface JobFields extends RunOptions {
   steps: number;
   stepBytes: number;
   stepBuckets: number;
+  journal: JournalCounts;
+  suspension: Suspension;
   /** Whether it has a key in `jobs/`, `results/` and `failures/`. */
   hasValueKey: boolean;
   hasResultKey: boolean;
@@ -147,6 +161,17 @@ const RUN = {
   keepResultMs: optional(DURATION),
 };
 
+/** Above what the bytes of a journal allow. */
+export const JOURNAL_MAX = { pages: 2 ** 14, records: 2 ** 21 };
+const RECORDS = between(0, JOURNAL_MAX.records);
+const JOURNAL = listChecks<JournalCounts>({
+  pages: between(0, JOURNAL_MAX.pages),
+  records: RECORDS,
+  outcomes: RECORDS,
+  messages: RECORDS,
+});
+const SUSPENSION = listChecks<Suspension>({ claim: COUNT, count: COUNT, holdMs: optional(DURATION) });
+
 const JOB = listChecks<JobRecord>({
   id: text((id) => jobIdError(id) === undefined),
   state: among(undefined, ...JOB_STATES, 'completed', 'cancelled'),
@@ -163,6 +188,7 @@ const JOB = listChecks<JobRecord>({
   startedAt: optional(TIME),
   worker: optional(LABEL),
   progress: optional(textUpTo(JOB_PROGRESS_LENGTH_MAX)),
+  wasLost: FLAG,
   suspect: FLAG,
   needsRoom: FLAG,
   error: ERROR,
@@ -175,6 +201,8 @@ const JOB = listChecks<JobRecord>({
   steps: optional(COUNT),
   stepBytes: optional(COUNT),
   stepBuckets: optional(between(0, 0xffff)),
+  journal: optional((counts) => passes(JOURNAL, counts)),
+  suspension: optional((last) => passes(SUSPENSION, last)),
   hasValueKey: FLAG,
   hasResultKey: FLAG,
   hasFailures: FLAG,
@@ -219,6 +247,7 @@ export function shapeJob<Job extends JobRecord>(
     startedAt: job.startedAt,
     worker: job.worker,
     progress: job.progress,
+    wasLost: job.wasLost,
     suspect: job.suspect,
     needsRoom: job.needsRoom,
     error: job.error,
@@ -231,6 +260,8 @@ export function shapeJob<Job extends JobRecord>(
     steps: job.steps,
     stepBytes: job.stepBytes,
     stepBuckets: job.stepBuckets,
+    journal: job.journal,
+    suspension: job.suspension,
     hasValueKey: job.hasValueKey,
     hasResultKey: job.hasResultKey,
     hasFailures: job.hasFailures,

@@ -1,7 +1,7 @@
 /** `settle`: ends or extends the claims of jobs, and retries, removes or cancels jobs by id. */
 
-import type { SettledJob, SettledState, Snooze } from '../../api/types/queues.js';
-import { timeLeftMs } from '../keys/deadlines.js';
+import type { SettledJob, SettledState, Snooze, Suspend } from '../../api/types/queues.js';
+import { deadlineAfter, timeLeftMs } from '../keys/deadlines.js';
 import type { KnownKeys, PlannedOp } from '../operations/plan.js';
 import type { Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
@@ -20,7 +20,9 @@ import {
 import { findStep, resetSteps } from './steps.js';
 
 /** The actions by which a worker gives its job up. */
-const ENDS_CLAIM = new Set<JobAction['action']>(['complete', 'fail', 'release', 'snooze']);
+const ENDS_CLAIM = new Set<JobAction['action']>(['complete', 'fail', 'release', 'snooze', 'suspend']);
+/** A suspension in doubt lasts a minute, the next one an hour, and so on. The sixth is trusted. */
+const RECHECKS_MS = [1, 60, 24 * 60, 7 * 24 * 60, 30 * 24 * 60].map((minutes) => minutes * 60_000);
 
 /** The keys that an action usually reads or writes. */
 export function keysOfAction(queue: string, { action, id }: JobAction): string[] {
@@ -54,6 +56,7 @@ function* fetchParts(queue: Queue, actions: readonly JobAction[]): Reading {
 }
 
 function* settleClaimed(queue: Queue, action: Extract<JobAction, Claim>): Reading<SettledState> {
+  if (action.action === 'wake') return yield* wake(queue, action);
   const job = yield* queue.findClaimed(action);
   if (job === undefined) {
     if (ENDS_CLAIM.has(action.action)) yield* queue.remove(queue.keyIn('records', chooseHoldId(action)));
@@ -78,6 +81,8 @@ function* settleClaimed(queue: Queue, action: Extract<JobAction, Claim>): Readin
       return yield* queue.putBack({ ...job, attempt: Math.max(0, job.attempt - 1) });
     case 'snooze':
       return yield* snooze(queue, job, action);
+    case 'suspend':
+      return yield* suspend(queue, job, action);
   }
 }
 
@@ -98,12 +103,46 @@ function* extend(queue: Queue, job: StoredJob, ttlMs: number): Reading<SettledSt
   return 'lost';
 }
 
+function giveBack(job: StoredJob): StoredJob {
+  return {
+    ...job,
+    ...UNCLAIMED,
+    attempt: Math.max(0, job.attempt - 1),
+    suspect: undefined,
+    wasLost: undefined,
+  };
+}
+
+function* suspend(queue: Queue, job: StoredJob, action: Claim & Suspend): Reading<SettledState> {
+  if (action.messages !== job.journal?.messages) return yield* queue.append(giveBack(job));
+  const count = Math.min((job.suspension?.count ?? -1) + 1, RECHECKS_MS.length);
+  const suspension = { claim: action.claim, count, holdMs: job.suspension?.holdMs };
+  const { deadline = 0 } = (yield* findStep(queue, job, action.timer, false)) ?? {};
+  const recheckMs = (action.recheck === true ? RECHECKS_MS[count] : undefined) ?? Infinity;
+  const isRecheck = recheckMs < (timeLeftMs(deadline, queue.set) ?? Infinity);
+  const wakeOn = measureJson(action.wakeOn) <= queue.findFieldRoom(job) ? action.wakeOn : [];
+  return yield* queue.appendAt(
+    { ...giveBack(job), suspension, wakeOn },
+    isRecheck ? deadlineAfter(recheckMs, queue.set) : deadline,
+  );
+}
+
+/** Takes back the suspension that this claim has ended with. */
+function* wake(
+  queue: Queue,
+  { id, claim, holdMs }: Claim & { readonly holdMs: number },
+): Reading<SettledState> {
+  const job = yield* queue.findJob(id);
+  if (job?.state !== 'delayed' || job.suspension?.claim !== claim) return 'missing';
+  return yield* queue.append({ ...job, suspension: { claim: 0, count: 0, holdMs } });
+}
+
 function* snooze(
   queue: Queue,
   job: StoredJob,
   { delayMs, runAt, wakeOn = [] }: Snooze,
 ): Reading<SettledState> {
-  const snoozed = { ...job, ...UNCLAIMED, attempt: Math.max(0, job.attempt - 1), suspect: undefined };
+  const snoozed = giveBack(job);
   if (wakeOn.length === 0) return yield* queue.append(snoozed, delayMs, runAt);
   for (const name of wakeOn)
     if ((yield* findStep(queue, job, name, true)) !== undefined) return yield* queue.append(snoozed);
@@ -158,7 +197,7 @@ export function planCancel(queue: string, id: string, ifRoom: boolean): PlannedO
 function measureGrowth(job: JobAction): number {
   if (job.action === 'fail') return FAILURE_BYTES + 2 * measureJson(job.error) + measureJson(job.stack);
   if (job.action === 'progress') return measureJson(job.progress);
-  if (job.action === 'snooze') return measureJson(job.wakeOn);
+  if (job.action === 'snooze' || job.action === 'suspend') return measureJson(job.wakeOn);
   return job.action === 'complete' ? (job.result?.length ?? 0) : 0;
 }
 

@@ -1,15 +1,21 @@
-/**
- * The steps and messages that don't fit into the key of their job are spread over 16 buckets, by
- * the hash of their names. So a step reads and writes one further key, and a job with a thousand
- * steps is read or deleted without a scan. Each has a line of JSON, which its value follows.
- */
+/** The records of steps and messages, and their keys. Each is a line of JSON, then its value. */
 
-import { STEP_KINDS } from '../../api/queues.js';
-import type { StepKind } from '../../api/types/queues.js';
+import { JOB_RESULT_BYTES_MAX, STEP_KINDS, STEP_MARKS } from '../../api/queues.js';
+import type { StepKind, StepMark } from '../../api/types/queues.js';
 import { hashString } from '../hash-chain.js';
-import { COUNT, LABEL, TIME, among, decodeRecord, listChecks, optional, pickFields } from './checks.js';
+import {
+  COUNT,
+  LABEL,
+  TIME,
+  among,
+  between,
+  decodeRecord,
+  listChecks,
+  optional,
+  pickFields,
+} from './checks.js';
 import { keyIn } from './layout.js';
-import { LINE_FEED, type JobRecord } from './records.js';
+import { INLINE_STEPS_BYTES_MAX, LINE_FEED, type JobRecord } from './records.js';
 
 export interface StepRecord {
   readonly name: string;
@@ -20,12 +26,19 @@ export interface StepRecord {
   readonly startedAt: number;
   /** Absent while it is pending. */
   readonly finishedAt?: number | undefined;
+  /** When its wait ends: a date in state format 7, and then one of `keys/deadlines.ts`. */
   readonly until?: number | undefined;
+  readonly deadline?: number | undefined;
+  /** Counts the outcomes of its job from 0. */
+  readonly position?: number | undefined;
+  readonly mark?: StepMark | 'late' | undefined;
+  readonly failedAttempts?: number | undefined;
   readonly value?: Uint8Array | undefined;
 }
 
 const BUCKETS = Array.from({ length: 16 }, (_, bucket) => bucket);
 const LINE_BYTES_MAX = 1024;
+export const PAGE_BYTES_MAX = INLINE_STEPS_BYTES_MAX + LINE_BYTES_MAX + JOB_RESULT_BYTES_MAX;
 
 const STEP = listChecks<Omit<StepRecord, 'value'> & { readonly valueBytes?: number }>({
   name: LABEL,
@@ -35,8 +48,22 @@ const STEP = listChecks<Omit<StepRecord, 'value'> & { readonly valueBytes?: numb
   startedAt: TIME,
   finishedAt: optional(TIME),
   until: optional(TIME),
+  deadline: optional(between(Number.MIN_SAFE_INTEGER, 0)),
+  position: optional(COUNT),
+  mark: among(undefined, ...STEP_MARKS, 'late'),
+  failedAttempts: optional(COUNT),
   valueBytes: optional(COUNT),
 });
+
+/** A step and a message may have the same name. */
+export const isNamed = (name: string, isMessage: boolean) => (step: StepRecord) =>
+  step.name === name && (step.kind === 'message') === isMessage;
+
+export const pageKey = (queue: string, id: string, page: number): string =>
+  keyIn(queue, 'steps', `p${page}-${id}`);
+export const indexKey = (queue: string, id: string, index: number): string =>
+  keyIn(queue, 'steps', `i${index}-${id}`);
+export const countIndexKeys = (pages: number): number => Math.ceil(pages / 2);
 
 /** From 0 to below 1, and the same on every node. */
 export function hashToFraction(text: string): number {
@@ -57,8 +84,15 @@ export function hasBucket({ stepBuckets = 0 }: JobRecord, bucket: number): boole
   return (stepBuckets & (1 << bucket)) !== 0;
 }
 
-/** The keys with the steps of the job. Any other bucket is left from a job that had its id. */
+/** The keys with the steps of the job. Any other one is left from a job that had its id. */
 export function stepKeys(queue: string, job: JobRecord): string[] {
+  if (job.journal !== undefined)
+    return [
+      ...Array.from({ length: job.journal.pages }, (_, page) => pageKey(queue, job.id, page)),
+      ...Array.from({ length: countIndexKeys(job.journal.pages) }, (_, index) =>
+        indexKey(queue, job.id, index),
+      ),
+    ];
   if (job.stepBuckets === undefined) return [];
   return BUCKETS.filter((bucket) => hasBucket(job, bucket)).map((bucket) => bucketKey(queue, job.id, bucket));
 }
@@ -74,7 +108,7 @@ export function encodeSteps(steps: readonly StepRecord[]): Buffer {
   );
 }
 
-/** The steps of one bucket, up to the first bytes that are none. */
+/** The records in one key, up to the first bytes that are none. */
 export function decodeSteps(bytes: Uint8Array = new Uint8Array()): StepRecord[] {
   const steps: StepRecord[] = [];
   for (let at = 0; ;) {

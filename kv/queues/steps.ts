@@ -1,19 +1,18 @@
-/** `step` and `send`: the named records of a job (`step-records.ts`). */
+/** `step` and `send`: they add records to the journal of a job (`journal.ts`). */
 
-import { DATE_MS_MAX } from '../../api/write-options.js';
 import { JOB_STEPS_BYTES_MAX, JOB_STEPS_MAX } from '../../api/queues.js';
+import { DATE_MS_MAX } from '../../api/write-options.js';
+import { dateOfDeadline, deadlineAfter, deadlineAt, hasPassed, timeLeftMs } from '../keys/deadlines.js';
+import { BUCKET_LIMITS, findInBuckets, writeToBuckets } from '../older-formats/queues/step-buckets.js';
 import type { Reading } from '../reads.js';
+import { supports } from '../state-format.js';
+import { appendToJournal, findInJournal, type KeyReader } from './journal.js';
 import type { JobOpResult, SendOp, StepOp } from './command.js';
-import type { Queue, JobReader } from './queue.js';
-import { INLINE_STEPS_BYTES_MAX, hasEnded, type StoredJob } from './records.js';
-import {
-  bucketKey,
-  chooseBucket,
-  decodeSteps,
-  encodeSteps,
-  hasBucket,
-  type StepRecord,
-} from './step-records.js';
+import type { JobReader, Queue } from './queue.js';
+import { hasEnded, type JobRecord, type StoredJob } from './records.js';
+import type { StepRecord } from './step-records.js';
+
+type NewRecord = Omit<StepRecord, 'number'>;
 
 /** Above the size of the record of a step without its name and value, and its job's growth. */
 const STEP_RECORD_BYTES = 256;
@@ -22,26 +21,18 @@ export function measureStep({ name, value }: StepOp | SendOp): number {
   return STEP_RECORD_BYTES + 2 * Buffer.byteLength(name) + (value?.length ?? 0);
 }
 
-function* readBucket(queue: JobReader, job: StoredJob, bucket: number): Reading<StepRecord[]> {
-  if (!hasBucket(job, bucket)) return [];
-  return decodeSteps(yield* queue.read(bucketKey(queue.key, job.id, bucket), JOB_STEPS_BYTES_MAX));
+/** False if its first step or message came before state format 8. */
+export function usesJournal(format: number, job: JobRecord | undefined): boolean {
+  return supports(format, 'stepJournal') && (job?.journal !== undefined || job?.steps === undefined);
 }
 
-/** A step and a message may have the same name. */
-const isNamed = (name: string, isMessage: boolean) => (step: StepRecord) =>
-  step.name === name && (step.kind === 'message') === isMessage;
-
-export function* findStep(
-  queue: JobReader,
+export function findStep(
+  queue: KeyReader,
   job: StoredJob,
   name: string,
   isMessage: boolean,
 ): Reading<StepRecord | undefined> {
-  const isWanted = isNamed(name, isMessage);
-  return (
-    decodeSteps(job.inlineSteps).find(isWanted) ??
-    (yield* readBucket(queue, job, chooseBucket(name))).find(isWanted)
-  );
+  return (job.journal === undefined ? findInBuckets : findInJournal)(queue, job, name, isMessage);
 }
 
 /** @param earlier the steps and messages that come before it in its transaction */
@@ -49,6 +40,7 @@ export function* checkStep(
   queue: JobReader,
   op: StepOp | SendOp,
   earlier: readonly (StepOp | SendOp)[],
+  format: number,
 ): Reading<'job-lost' | 'job-full' | 'finished' | undefined> {
   const found = yield* op.op === 'step' ? queue.findClaimed(op) : queue.findJob(op.id);
   if (found === undefined && op.op === 'step') return 'job-lost';
@@ -60,12 +52,31 @@ export function* checkStep(
     other.op === 'step' && other.name === op.name && other.pending !== true;
   if (op.op === 'step' && (before?.finishedAt !== undefined || own.some(finishes))) return 'finished';
   const isDuplicate = op.op === 'send' && before !== undefined;
-  const count = (job?.steps ?? 0) + own.length + Number(before === undefined);
+  const isNew =
+    before === undefined &&
+    !(job && (yield* findPartner(queue, job, op.name, op.op === 'send' ? 'message' : op.kind)));
+  // The ends of waits add no steps, and a worker sends many of them together.
+  const count = (job?.steps ?? 0) + (isNew || !usesJournal(format, job) ? own.length + Number(isNew) : 0);
   const bytes = [...own, op].reduce(
     (sum, one) => sum + measureStep(one),
     isDuplicate ? 0 : (job?.stepBytes ?? 0),
   );
-  return count > JOB_STEPS_MAX || bytes > JOB_STEPS_BYTES_MAX ? 'job-full' : undefined;
+  if (usesJournal(format, job))
+    return count > JOB_STEPS_MAX || bytes > JOB_STEPS_BYTES_MAX ? 'job-full' : undefined;
+  const isCostly = supports(format, 'stepJournal') && own.length * bytes > BUCKET_LIMITS.rewrittenBytes;
+  return isCostly || count > BUCKET_LIMITS.steps || bytes > BUCKET_LIMITS.bytes ? 'job-full' : undefined;
+}
+
+/** The message of a receive, or the reverse. In a journal, the two count as one step. */
+function* findPartner(
+  queue: KeyReader,
+  job: StoredJob,
+  name: string,
+  kind?: StepRecord['kind'],
+): Reading<StepRecord | undefined> {
+  if (job.journal === undefined || (kind !== 'message' && kind !== 'receive')) return undefined;
+  const other = yield* findStep(queue, job, name, kind === 'receive');
+  return other?.kind === 'message' || other?.kind === 'receive' ? other : undefined;
 }
 
 export function* storeStep(queue: Queue, op: StepOp): Reading<JobOpResult> {
@@ -73,73 +84,100 @@ export function* storeStep(queue: Queue, op: StepOp): Reading<JobOpResult> {
   const job = yield* queue.findClaimed(op);
   // An earlier operation has completed, cancelled or deleted it.
   if (job === undefined) return { status: 'stored', id };
-  const { nowMs } = queue;
-  const date = op.until ?? (waitMs === undefined ? undefined : nowMs + waitMs);
-  const { startedAt, until } = (yield* findStep(queue, job, name, false)) ?? {
-    startedAt: Math.max(0, nowMs - durationMs),
-    until: date && Math.min(date, DATE_MS_MAX),
-  };
+  const { nowMs, set } = queue;
+  const before = yield* findStep(queue, job, name, false);
+  const startedAt = before?.startedAt ?? Math.max(0, nowMs - durationMs);
   const finishedAt = op.pending === true ? undefined : nowMs;
-  const step = { name, kind, attempt: job.attempt, startedAt, finishedAt, until, value };
+  const date = before ? before.until : (op.until ?? (waitMs === undefined ? undefined : nowMs + waitMs));
+  const step: NewRecord = {
+    ...{ name, kind, attempt: job.attempt, startedAt, finishedAt, value },
+    ...(usesJournal(set.format, job)
+      ? yield* numberStep(queue, job, op, before)
+      : { until: date && Math.min(date, DATE_MS_MAX) }),
+  };
   // After a wait for room, its `runTimeoutMs` begins anew.
   const resumed = job.needsRoom === true ? { ...job, needsRoom: undefined, grantedMs: 0 } : job;
-  yield* queue.save(yield* writeStep(queue, resumed, step), { keepTtl: true });
-  return until === undefined ? { status: 'stored', id } : { status: 'stored', id, until };
+  yield* queue.save(yield* writeStep(queue, resumed, step, before), { keepTtl: true });
+  const { deadline = 0, until = dateOfDeadline(deadline, set), position } = step;
+  const ttlMs = timeLeftMs(deadline, set);
+  return {
+    ...{ status: 'stored', id },
+    ...(until !== undefined && { until }),
+    ...(ttlMs !== undefined && { ttlMs }),
+    ...(position !== undefined && { position }),
+  };
 }
 
-export function* sendMessage(queue: Queue, { id, name, value }: SendOp): Reading<JobOpResult> {
+/** The fields that only a journal has. A pending step with a value has failed. */
+function* numberStep(
+  queue: Queue,
+  job: StoredJob,
+  op: StepOp,
+  before: StepRecord | undefined,
+): Reading<Partial<StepRecord>> {
+  const { mark, until, waitMs, value } = op;
+  const own =
+    until === undefined
+      ? waitMs === undefined
+        ? undefined
+        : deadlineAfter(waitMs, queue.set)
+      : deadlineAt(until);
+  if (mark === 'retry') return { mark, deadline: own, failedAttempts: (before?.failedAttempts ?? 0) + 1 };
+  const hasOutcome = op.pending !== true || value !== undefined;
+  const position = hasOutcome && mark !== 'nested' ? (job.journal?.outcomes ?? 0) : undefined;
+  // A worker of an earlier release sends the message back.
+  const message = value && (yield* findPartner(queue, job, op.name, op.kind))?.value;
+  const isCopy = value !== undefined && message !== undefined && Buffer.compare(value, message) === 0;
+  const deadline = before === undefined || before.mark === 'retry' ? own : before.deadline;
+  return isCopy ? { deadline, position, mark: 'received', value: undefined } : { deadline, position, mark };
+}
+
+export function* sendMessage(
+  queue: Queue,
+  { id, name, value }: Pick<SendOp, 'id' | 'name' | 'value'>,
+): Reading<JobOpResult> {
   const job = yield* queue.findJob(id);
   if (job === undefined || hasEnded(job)) return { status: 'sent', id, state: 'missing' };
   if ((yield* findStep(queue, job, name, true)) !== undefined)
     return { status: 'sent', id, state: 'duplicate' };
   const { nowMs } = queue;
+  const { deadline = 0 } = (yield* findPartner(queue, job, name, 'message')) ?? {};
+  const mark = hasPassed(deadline, queue.set) ? 'late' : undefined;
   const updated = yield* writeStep(queue, job, {
     name,
     kind: 'message',
     startedAt: nowMs,
     finishedAt: nowMs,
     value,
+    mark,
   });
   const wakes = job.state === 'delayed' && (job.wakeOn?.length === 0 || job.wakeOn?.includes(name) === true);
   yield* wakes ? queue.append(updated) : queue.save(updated, { keepTtl: true });
   return { status: 'sent', id, state: 'sent' };
 }
 
-/** Drops the values of pending steps. Returns the job as it must be saved then. */
+/** Drops the failures of pending steps. Returns the job as it must be saved then. */
 export function* resetSteps(queue: Queue, job: StoredJob, names: readonly string[] = []): Reading<StoredJob> {
   let updated = job;
   for (const name of names) {
     const step = yield* findStep(queue, updated, name, false);
-    if (step?.value !== undefined && step.finishedAt === undefined)
-      updated = yield* writeStep(queue, updated, { ...step, value: undefined });
+    if (step?.value === undefined || step.finishedAt !== undefined) continue;
+    const { value, position, mark, failedAttempts, ...reset } = step;
+    updated = yield* writeStep(queue, updated, reset, step);
   }
   return updated;
 }
 
-/** Returns the job as it must be saved then. A step that is in a bucket stays there. */
-function* writeStep(queue: Queue, job: StoredJob, step: Omit<StepRecord, 'number'>): Reading<StoredJob> {
-  const { id, steps = 0, stepBytes = 0, stepBuckets = 0 } = job;
-  const bucket = chooseBucket(step.name);
-  const isSame = isNamed(step.name, step.kind === 'message');
-  const [inline, inBucket] = [decodeSteps(job.inlineSteps), yield* readBucket(queue, job, bucket)];
-  const before = inline.find(isSame) ?? inBucket.find(isSame);
-  const added = encodeSteps([{ ...step, number: before?.number ?? steps }]);
-  const encodeOthers = (all: StepRecord[]): Buffer => encodeSteps(all.filter((one) => one !== before));
-  const kept = (before === undefined ? job.inlineSteps : undefined) ?? encodeOthers(inline);
-  const counted = {
-    ...job,
-    steps: steps + Number(before === undefined),
-    stepBytes: Math.max(
-      0,
-      stepBytes + added.length - (before === undefined ? 0 : encodeSteps([before]).length),
-    ),
-  };
-  if (kept.length + added.length <= INLINE_STEPS_BYTES_MAX && !inBucket.some(isSame))
-    return { ...counted, inlineSteps: Buffer.concat([kept, added]) };
-  yield* queue.put(bucketKey(queue.key, id, bucket), Buffer.concat([encodeOthers(inBucket), added]));
-  return {
-    ...counted,
-    inlineSteps: kept.length > 0 ? kept : undefined,
-    stepBuckets: stepBuckets | (1 << bucket),
-  };
+/** Returns the job as it must be saved then. */
+function* writeStep(queue: Queue, job: StoredJob, step: NewRecord, before?: StepRecord): Reading<StoredJob> {
+  if (!usesJournal(queue.set.format, job)) return yield* writeToBuckets(queue, job, step);
+  const isNew = (before ?? (yield* findPartner(queue, job, step.name, step.kind))) === undefined;
+  const number = before?.number ?? job.journal?.records ?? 0;
+  // The handler has got further, so its next suspension is at another place.
+  const suspension = step.position === undefined ? job.suspension : undefined;
+  return yield* appendToJournal(
+    queue,
+    { ...job, steps: (job.steps ?? 0) + Number(isNew), suspension },
+    { ...step, number },
+  );
 }

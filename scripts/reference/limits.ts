@@ -169,7 +169,7 @@ const QUEUES: readonly Limit[] = [
   },
   {
     routes: ['POST /queue/settle', 'POST /queue/send'],
-    text: `The result of a job or a step, and the value of a message, have at most ${size(queues.JOB_RESULT_BYTES_MAX)}. A job has at most ${count(queues.JOB_STEPS_MAX)} steps and messages of ${size(queues.JOB_STEPS_BYTES_MAX)} in all, and waits for ${queues.WAKE_ON_MAX} messages at a time. The name of a group, a worker, a step or a message has at most ${queues.JOB_LABEL_LENGTH_MAX} characters.`,
+    text: `The result of a job or a step, and the value of a message, have at most ${size(queues.JOB_RESULT_BYTES_MAX)}. A job has at most ${count(queues.JOB_STEPS_MAX)} steps and messages of ${size(queues.JOB_STEPS_BYTES_MAX)} in all. The name of a group, a worker, a step or a message has at most ${queues.JOB_LABEL_LENGTH_MAX} characters.`,
   },
   {
     routes: ['POST /queue/poll', 'GET /queue/wait', 'GET /queue/result'],

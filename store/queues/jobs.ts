@@ -1,11 +1,10 @@
-/** Reads jobs: one by its id, its steps, and those in one state. */
+/** Reads jobs: one by its id, and those in one state. */
 
 import { keyRow } from '../../kv/key-order.js';
 import { listDelayedParts, takeFirst } from '../../kv/queues/delayed-rows.js';
 import { decodeListed, listRows } from '../../kv/queues/index-rows.js';
 import { keyIn } from '../../kv/queues/layout.js';
 import { decodeFailures, decodeStoredJob, hasEnded } from '../../kv/queues/records.js';
-import { decodeSteps, stepKeys, type StepRecord } from '../../kv/queues/step-records.js';
 import type {
   StoredEntry,
   FoundJob,
@@ -25,7 +24,7 @@ const PAGE_BYTES = 1024 * 1024;
 /** Keys are read a few at a time, since their sizes are not known before. */
 const KEYS_AT_ONCE = 32;
 
-function decodeFound(id: string, entry: StoredEntry | undefined): FoundJob | undefined {
+export function decodeFound(id: string, entry: StoredEntry | undefined): FoundJob | undefined {
   const job = entry && decodeStoredJob(id, entry.value);
   if (job === undefined || (hasEnded(job) && entry?.ttlMs === 0)) return undefined;
   return { ...job, ttlMs: entry?.ttlMs, expiresAt: entry?.expiresAt };
@@ -54,20 +53,6 @@ export async function readJob(reader: Reader, { key, id }: JobQuery): Promise<Jo
       failures: job.hasFailures === true ? decodeFailures(failures?.value) : [],
     }
   );
-}
-
-/** The record names the keys of the steps, so it is read again together with them. */
-export async function readSteps(reader: Reader, { key, id }: JobQuery): Promise<StepRecord[]> {
-  for (let keys: string[] = []; ;) {
-    const [record, ...buckets] = (await reader.get([keyIn(key, 'records', id), ...keys])).entries;
-    const job = decodeFound(id, record);
-    const named = job === undefined ? [] : stepKeys(key, job);
-    if (named.join() === keys.join())
-      return [job?.inlineSteps, ...buckets.map((bucket) => bucket?.value)]
-        .flatMap((bytes) => decodeSteps(bytes))
-        .sort((a, b) => a.number - b.number);
-    keys = named;
-  }
 }
 
 export async function readProgress(

@@ -62,17 +62,18 @@ test('each order gets one invoice, though relays and handlers fail between the c
   t.teardown(() => node.stop());
   const queue = node.kv.queue('invoices', { backoffMs: 1 });
   await db.query(readCode('sql'));
+  await db.query("INSERT INTO outbox (value) VALUES (repeat('x', 5000000))");
   await Promise.all(Array.from({ length: ORDERS }, () => placeOrder(db, 'tea')));
 
   const crash = () => Promise.reject(new Error('crash'));
   const crashingAtDelete: Database = {
-    query: (text) => (text.startsWith('DELETE') ? crash() : db.query(text)),
+    query: (text, values) => (text.startsWith('DELETE') ? crash() : db.query(text, values)),
   };
   await t.throwsAsync(relay(db, { enqueue: crash }), { message: 'crash' });
   await t.throwsAsync(relay(crashingAtDelete, queue), { message: 'crash' });
   await Promise.all([relay(db, queue), relay(db, queue)]);
   t.is((await queue.stats()).waiting, ORDERS);
-  t.deepEqual((await db.query('SELECT * FROM outbox')).rows, []);
+  t.deepEqual((await db.query('SELECT error IS NOT NULL AS refused FROM outbox')).rows, [{ refused: true }]);
 
   const repeated = new Set<string>();
   const worker = queue.work(
@@ -89,4 +90,11 @@ test('each order gets one invoice, though relays and handlers fail between the c
     'SELECT count(*)::int AS invoices, count(DISTINCT order_id)::int AS orders FROM invoices',
   );
   t.deepEqual(rows, [{ invoices: ORDERS, orders: ORDERS }]);
+
+  const others = ['copies', 'reminders'].map((name) => node.kv.queue(name, { keepResultMs: '1m' }));
+  for (const other of others) {
+    other.work((job) => writeInvoice(db, job));
+    await other.result((await other.enqueue('1', { id: 'same' })).id);
+  }
+  t.is((await db.query('SELECT * FROM invoices WHERE order_id = 1')).rows.length, 3);
 });

@@ -182,22 +182,9 @@ test('a job that crashes its process takes no sound job with it', async (t) => {
     work(handler, { concurrency: 8, ttlMs: 1000 }, client);
   };
   startProcess();
-  await cluster.run(8000);
+  await cluster.run(12_000);
   t.like(await stats(), { ...EMPTY, dead: 1 });
   t.like(await cluster.until(() => queue.get('c')), { state: 'dead' });
-});
-
-test('a job that never ends holds up a suspect only for a while', async (t) => {
-  const { cluster, enqueue, work, runUntil } = setUp(1);
-  await enqueue('suspect', 'endless');
-  const client = cluster.client();
-  work(() => client.close(), { ttlMs: 1000 }, client);
-  await cluster.run(300);
-  const started: string[] = [];
-  work(({ id }) => (started.push(id), never()), { concurrency: 8 });
-  await cluster.run(5000);
-  t.deepEqual(started, ['endless']);
-  await runUntil(() => started.includes('suspect'));
 });
 
 /** Runs eight jobs, each of which blocks the event loop for the time that `compute` returns. */

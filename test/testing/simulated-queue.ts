@@ -1,6 +1,6 @@
 /** A queue on a simulated cluster, with the errors of its workers. */
 
-import type { JobHandler, WorkOptions } from 'quorumkv-client';
+import type { Job, JobHandler, WorkOptions } from 'quorumkv-client';
 import { messageOf } from '../../client/errors.js';
 import { simulateCluster } from '../../apps/testing/index.js';
 
@@ -25,6 +25,25 @@ export function setUp(nodes = 3) {
       cluster.until(async () => {
         while (!(await condition())) await cluster.sleep(10);
       }),
+  };
+}
+
+/** A queue with the job `a`, and a log for its handler. */
+export async function setUpJob() {
+  const parts = setUp(1);
+  const { cluster, queue } = parts;
+  await parts.enqueue('a');
+  const log: unknown[] = [];
+  return {
+    ...parts,
+    log,
+    note: (job: Job, name: string) => job.step(name, () => void log.push(name)),
+    failOnce: (job: Job, name: string, error = new Error(`no ${name}`)) =>
+      job.step(name, () => {
+        if (log.push(name) === log.indexOf(name) + 1) throw error;
+      }),
+    send: (name: string, value?: unknown) => cluster.until(() => queue.send('a', name, value)),
+    get: () => cluster.until(() => queue.get('a')),
   };
 }
 

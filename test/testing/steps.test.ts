@@ -3,26 +3,7 @@
 import test from 'ava';
 import type { Job } from 'quorumkv-client';
 import { messageOf } from '../../client/errors.js';
-import { EMPTY, never, setUp } from './simulated-queue.js';
-
-/** A queue with the job `a`, and a log for its handler. */
-async function setUpJob() {
-  const parts = setUp(1);
-  const { cluster, queue } = parts;
-  await parts.enqueue('a');
-  const log: unknown[] = [];
-  return {
-    ...parts,
-    log,
-    note: (job: Job, name: string) => job.step(name, () => void log.push(name)),
-    failOnce: (job: Job, name: string, error = new Error(`no ${name}`)) =>
-      job.step(name, () => {
-        if (log.push(name) === log.indexOf(name) + 1) throw error;
-      }),
-    send: (name: string, value?: unknown) => cluster.until(() => queue.send('a', name, value)),
-    get: () => cluster.until(() => queue.get('a')),
-  };
-}
+import { EMPTY, never, setUp, setUpJob } from './simulated-queue.js';
 
 test('a dead job goes on at the step that failed, with the same values and keys', async (t) => {
   const { cluster, kv, queue, log, work, get } = await setUpJob();
@@ -154,7 +135,6 @@ test('every run gets the same copy of an error, with its causes and data', async
 for (const [way, wrap] of Object.entries({
   'as it is': (error: Error) => error,
   'as a cause': (cause: Error) => new Error('not shipped', { cause }),
-  'by its message': ({ message }: Error) => new Error(`not shipped: ${message}`),
 }))
   test(`a final error that is thrown ${way} ends the job, and a retry runs only its steps`, async (t) => {
     const { cluster, queue, log, work, note, failOnce, get } = await setUpJob();

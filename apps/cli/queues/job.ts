@@ -62,7 +62,7 @@ function listFields(job: JobDetails<Value, Value>): Record<string, Cell> {
   };
 }
 
-function toStepRow({ name, kind, value, startedAt, finishedAt }: JobStep): Cell[] {
+function toStepRow({ name, kind, error, value = error, startedAt, finishedAt }: JobStep): Cell[] {
   const outcome = findStepOutcome(kind, finishedAt !== undefined, value !== undefined);
   const ms = finishedAt && finishedAt.getTime() - startedAt.getTime();
   return [name, outcome, startedAt.toISOString(), { ms }, stringify(value)];

@@ -143,9 +143,30 @@ export async function fetchSteps(
   return steps;
 }
 
+/** The records of a job's journal from a cursor on, and the cursor for those that will follow. */
+export async function fetchJournal(
+  { namespace, key }: { readonly namespace: Namespace<unknown>; readonly key: string },
+  { id, isNumbered, cursor }: { id: string; isNumbered: boolean; cursor: string | undefined },
+  limits: CallOptions,
+): Promise<{ steps: StepInfo[]; cursor?: string }> {
+  const consistency = 'linearizable';
+  if (!isNumbered) return { steps: await fetchSteps(namespace, key, id, { ...limits, consistency }) };
+  const read = (body: ResponseBody) => ({
+    records: readRecords<StepInfo>(body, 'steps'),
+    next: stringField(body, 'cursor'),
+    more: body['more'] === true,
+  });
+  for (let steps: StepInfo[] = [], from = cursor; ;) {
+    const query = { key, id, consistency, journal: 'true', cursor: from };
+    const { records, next, more } = await namespace.call(createOperation('steps', { query }, read), limits);
+    [steps, from] = [steps.concat(records), next];
+    if (!more) return { steps, cursor: next };
+  }
+}
+
 export function decodeSteps(steps: StepInfo[]): JobStep[] {
   return steps.map(
-    ({ value, valueBase64, ...step }) =>
+    ({ value, valueBase64, number, ttlMs, mark, ...step }) =>
       ({ ...withDates(step), value: parseJson(value) }) as unknown as JobStep,
   );
 }

@@ -11,7 +11,7 @@ import { linkedController, onAbort } from '../../transport/signals.js';
 import { bytesOf, decodeValue } from '../encoding.js';
 import { checkJobId, decodeFacts, withDates } from './encoding.js';
 import { subscribe, type Subscriber } from './poller.js';
-import type { QueueContext } from './queue.js';
+import type { QueueContext } from './context.js';
 import type { JobDetails, QueueReadOptions } from './types.js';
 
 type Context = QueueContext<unknown, unknown>;

@@ -11,13 +11,13 @@ import { checkCodec, checkOptions } from '../../settings.js';
 import { fieldOf, type ResponseBody } from '../../transport/response.js';
 import { encodeValue, nonEmptyString, wireValue } from '../encoding.js';
 import { createAtomic } from '../transaction.js';
+import type { QueueContext } from './context.js';
 import {
   checkDelay,
   checkJobId,
   encodeRunOptions,
   encodeJob,
   encodeLimits,
-  type QueueTarget,
   readRecords,
   registerQueue,
   RESULT_CODEC,
@@ -36,17 +36,6 @@ import { awaitResult, getJob } from './lookup.js';
 import type { EnqueuedJob, Queue, QueueOptions, QueueSettings, ScheduleOptions } from './types.js';
 import type { JobHandler } from './worker/types.js';
 import { QueueWorker } from './worker/worker.js';
-
-/** A queue as its workers see it. */
-export interface QueueContext<J, V> extends QueueTarget<J> {
-  readonly name: string;
-  readonly namespace: Namespace<V>;
-  readonly resultCodec: Codec<unknown>;
-  /** See `Namespace.pinned`. Another cluster may give the same ids and claims to other jobs. */
-  pinned(): QueueContext<J, V>;
-  /** Resolves with the job's new state. */
-  settle(settlement: Settlement, options?: CallOptions): Promise<unknown>;
-}
 
 export function createQueue<J, V, R>(
   namespace: Namespace<V>,

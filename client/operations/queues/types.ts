@@ -109,7 +109,9 @@ export interface StoredJob<J = string> {
   readonly progress?: unknown;
   /** The number of its steps and messages, if it has any. */
   readonly steps?: number;
-  /** Its last claim ran out, so it may have crashed its worker. It runs alone. */
+  /** Its last claim ran out. */
+  readonly wasLost?: boolean;
+  /** Two of its claims ran out, so it may crash its workers. It runs beside no other suspect. */
   readonly suspect?: boolean;
   /** It is active, and waits for room in the store or in a quota, to store a step. */
   readonly needsRoom?: boolean;
@@ -154,6 +156,11 @@ export interface JobStep {
   readonly startedAt: Date;
   /** Absent while it waits, or if it has failed. */
   readonly finishedAt?: Date;
+  /** The place of its outcome in the order in which the handler gets them, from 0. */
+  readonly position?: number;
+  /** While it pauses between attempts of its own: how many have failed, and why the last did. */
+  readonly failedAttempts?: number;
+  readonly error?: string;
   /** When its wait ends. */
   readonly until?: Date;
 }

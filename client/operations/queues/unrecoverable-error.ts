@@ -1,4 +1,16 @@
+/** Shared by all copies of this package. */
+const BRAND = Symbol.for('quorumkv.unrecoverable');
+
 /** Thrown by a handler, it makes the job dead at once, since no further attempt can succeed. */
 export class UnrecoverableError extends Error {
-  override readonly name = 'UnrecoverableError';
+  override readonly name: string = 'UnrecoverableError';
+
+  static {
+    Reflect.defineProperty(this.prototype, BRAND, { value: true });
+  }
+}
+
+/** The class of an earlier release, and that of BullMQ, have only the name. */
+export function isUnrecoverable(thrown: unknown): boolean {
+  return thrown instanceof Error && (BRAND in thrown || thrown.name === 'UnrecoverableError');
 }

@@ -66,6 +66,7 @@ const SECTIONS = {
       'consensus',
       'storage',
       'state-machine',
+      'workers',
       'archive',
       'testing',
     ),

@@ -79,6 +79,8 @@ function* settleClaimed(queue: Queue, settlement: Extract<JobAction, Claim>): Re
     case 'progress':
     case 'await-room':
     case 'snooze':
+    case 'suspend':
+    case 'wake':
       return 'active';
     case 'release':
       yield* queue.remove(activeKey);

@@ -18,6 +18,7 @@ import {
   SCHEDULE_NAME_LENGTH_MAX,
   RESET_STEPS_MAX,
   STEP_KINDS,
+  STEP_MARKS,
   WAIT_MS,
   WAIT_MS_MAX,
   WAKE_ON_MAX,
@@ -30,6 +31,7 @@ import {
   base64Field,
   booleanField,
   dateField,
+  flagField,
   boundaryField,
   consistencyField as consistency,
   countParam,
@@ -132,6 +134,7 @@ export const claimBody = object({
     .default(CLAIM_TTL_MS),
   worker,
   busy: flag('The worker runs other jobs, so it gets no suspect'),
+  passSuspects: flag('With `busy`: a suspect is put off for a second, and the claim goes on behind it'),
 });
 
 const action = <Name extends string>(which: Name) =>
@@ -198,13 +201,40 @@ const settlement = z.discriminatedUnion(
         error: 'or one of runAt and wakeOn is needed',
         path: ['delayMs'],
       }),
+    object({
+      action: action('suspend'),
+      ...claimed,
+      messages: whole(
+        0,
+        Number.MAX_SAFE_INTEGER,
+        'For `suspend`: the messages that the worker has seen. If there are more, the job returns at once',
+      ),
+      timer: label('For `suspend`: the pending step at whose deadline the job returns'),
+      wakeOn: optional(
+        strings(text(jobLabelError), WAKE_ON_MAX).describe(
+          'For `suspend`: the messages that wake the job. If it is empty, any does',
+        ),
+      ),
+      recheck: flag(
+        'For `suspend`: the job also returns after a minute, and after ever longer times while it gets no further',
+      ),
+    }),
+    object({
+      action: action('wake'),
+      ...claimed,
+      holdMs: duration(
+        'For `wake`, which takes back the `suspend` of that claim: a time that the next claims report',
+      ),
+    }),
     object({ action: action('await-room'), ...claimed }),
     object({ action: action('cancel'), id }),
     object({ action: action('retry'), id }),
     object({ action: action('remove'), id }),
   ],
   {
-    error: opError('complete, progress, extend, fail, release, snooze, await-room, cancel, retry or remove'),
+    error: opError(
+      'complete, progress, extend, fail, release, snooze, suspend, wake, await-room, cancel, retry or remove',
+    ),
   },
 );
 
@@ -278,6 +308,13 @@ export const stepOp = object({
     .describe('For a step: what the job does in it')
     .default('step'),
   ...value,
+  mark: optional(
+    z
+      .enum(STEP_MARKS, { error: `must be one of ${STEP_MARKS.join(', ')}` })
+      .describe(
+        'For a step: `nested` gets no position, `received` has the value of its message, and `retry` counts a failed attempt',
+      ),
+  ),
   durationMs: optional(duration('For a step: for how long it has run')),
   pending: flag('For a step: it has only begun to wait, and a later operation finishes it'),
   waitMs: optional(duration('For a pending step: its wait ends after this many milliseconds')),
@@ -332,6 +369,11 @@ export const queueParams = {
     id,
     ...page,
     limit: countParam(JOBS_MAX, 'Maximum size of the page', JOBS_MAX).optional(),
+    journal: flagField
+      .describe(
+        'List all records as they were written, whatever `limit` is. The last cursor gives later ones, and may repeat some',
+      )
+      .optional(),
   }),
   queue: object({ key, consistency }),
   queues: object({

@@ -9,7 +9,7 @@ import type {
   WorkerInfo,
 } from '../../../api/types.js';
 import { decodeSettings, encodeSettings } from '../../../kv/queues/records.js';
-import type { JobPageQuery, JobQuery, QueuePageQuery } from '../../../store/queries.js';
+import type { JobPageQuery, JobQuery, StepQuery, QueuePageQuery } from '../../../store/queries.js';
 import type { QueueReads, StateFeature } from '../../../store/store.js';
 import { deadlineAfter } from '../../common/deadline.js';
 import type { LeaderParts } from '../parts.js';
@@ -91,7 +91,7 @@ export class Queues implements QueueService {
     return this.#reads.jobPage(query);
   }
 
-  async jobSteps(query: JobQuery, consistency: Consistency) {
+  async jobSteps(query: StepQuery, consistency: Consistency) {
     await this.#prepareRead(consistency, 'jobRecords');
     return this.#reads.steps(query);
   }

@@ -11,11 +11,12 @@ import type {
 } from '../../../api/types.js';
 import type { Claim } from '../../../kv/queues/command.js';
 import type { ScheduleRecord } from '../../../kv/queues/records.js';
-import type { StepRecord } from '../../../kv/queues/step-records.js';
 import type {
   JobPage,
   JobPageQuery,
   JobQuery,
+  StepPage,
+  StepQuery,
   JobWithFailures,
   QueuePage,
   QueuePageQuery,
@@ -56,7 +57,7 @@ export interface QueueService {
   job(query: JobQuery, consistency: Consistency): Promise<JobWithFailures | undefined>;
   jobPage(query: JobPageQuery, consistency: Consistency): Promise<JobPage>;
   /** In the order of their first writes; none if there is no such job. */
-  jobSteps(query: JobQuery, consistency: Consistency): Promise<readonly StepRecord[]>;
+  jobSteps(query: StepQuery, consistency: Consistency): Promise<StepPage>;
   /** Resolves with true once a claim is worth trying, and with false after `waitMs`. */
   waitForJobs(query: WaitQuery): Promise<boolean>;
   /** Resolves with the first updates, and with none after `waitMs`. */

@@ -52,7 +52,11 @@ const COMMANDS: { readonly [C in Command as C['op']]: (draw: Draw) => Omit<C, 'o
     key: draw.queue(),
     limit: draw.of(1, 2, 10),
     ttlMs: draw.duration(),
-    ...draw.options<Omit<ClaimCommand, 'session'>>({ worker: draw.label, busy: draw.yes }),
+    ...draw.options<Omit<ClaimCommand, 'session'>>({
+      worker: draw.label,
+      busy: draw.yes,
+      passSuspects: draw.yes,
+    }),
   }),
   settle: (draw, key = draw.queue()) => ({
     key,

@@ -1,7 +1,7 @@
 /** Every operation, and every action on a job. A new one does not compile until it is here. */
 
-import { STEP_KINDS } from '../../../api/queues.js';
-import type { Snooze } from '../../../api/types/queues.js';
+import { STEP_KINDS, STEP_MARKS } from '../../../api/queues.js';
+import type { Snooze, Suspend } from '../../../api/types/queues.js';
 import { BYTE_ORDER } from '../../../kv/key-order.js';
 import type { GetOptions, KeyOp, KeyOrRange, Options } from '../../../kv/operations/operation.js';
 import type { Completion, Failure, JobAction, JobInput, SendOp, StepOp } from '../../../kv/queues/command.js';
@@ -98,6 +98,7 @@ export const OPERATIONS: { readonly [Name in KeyOp['op']]: (draw: Draw) => Extra
     name: draw.label(),
     ...draw.options<StepOp>({
       kind: () => draw.pick(STEP_KINDS),
+      mark: () => draw.pick(STEP_MARKS),
       durationMs: draw.duration,
       pending: draw.yes,
       waitMs: draw.duration,
@@ -140,6 +141,17 @@ const ACTIONS: { readonly [A in JobAction as A['action']]: (draw: Draw, key: str
         wakeOn: () => draw.many(2, draw.label),
       }),
     }),
+    suspend: (draw, key) => ({
+      ...draw.claim(key),
+      messages: draw.of(0, 0, 1),
+      timer: draw.label(),
+      ...draw.options<Suspend>({ wakeOn: () => draw.many(2, draw.label, 0), recheck: draw.yes }),
+    }),
+    wake(draw, key) {
+      const id = draw.id(key);
+      const claim = draw.jobs(key).find((job) => job.id === id)?.suspension?.claim ?? draw.revision();
+      return { id, claim, holdMs: draw.duration() };
+    },
     cancel: (draw, key) => ({ id: draw.id(key) }),
     retry: (draw, key) => ({ id: draw.id(key) }),
     remove: (draw, key) => ({ id: draw.id(key) }),

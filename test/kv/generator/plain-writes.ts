@@ -39,6 +39,7 @@ function drawRecord(draw: Draw): PlainWrite {
   const changes = draw.many(2, () =>
     draw.of<object>(
       { group: undefined },
+      { journal: { pages: draw.of(0, 3), records: draw.of(0, 2 ** 21), outcomes: 2 ** 21, messages: 0 } },
       { group: draw.label() },
       { state: draw.of(...JOB_STATES, 'completed', 'cancelled') },
       { sequence: draw.of(-1, 1, 2, SEQUENCE_MAX), claim: draw.revision() },

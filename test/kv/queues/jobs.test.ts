@@ -1,9 +1,14 @@
 import test from 'ava';
-import { JOB_FAILURES_MAX, JOB_RESULT_BYTES_MAX, JOB_STEPS_MAX } from '../../../api/queues.js';
+import {
+  JOB_FAILURES_MAX,
+  JOB_RESULT_BYTES_MAX,
+  JOB_STEPS_BYTES_MAX,
+  JOB_STEPS_MAX,
+} from '../../../api/queues.js';
 import { formatOf } from '../../../kv/commands/table.js';
 import { dateOfDeadline } from '../../../kv/keys/deadlines.js';
 import { minutesRow } from '../../../kv/queues/index-rows.js';
-import { decodeFailures, encodeSettings } from '../../../kv/queues/records.js';
+import { decodeFailures, encodeSettings, encodeStoredJob } from '../../../kv/queues/records.js';
 import { decodeSteps, stepKeys } from '../../../kv/queues/step-records.js';
 import { countJobs, findCapacity, listMinutes } from '../../../kv/queues/summary.js';
 import { DATA_BYTES_ROW } from '../../../kv/rows.js';
@@ -204,8 +209,8 @@ test('a step commits once with its writes, outlasts a death, and goes with its j
   t.deepEqual([String(queue.read('n')), queue.folders()], ['1', []]);
 });
 
-test('a step that outgrows the key of its job moves to a bucket, and stays there', (t) => {
-  const queue = new TestQueue();
+test('in format 7, a step that outgrows the key of its job moves to a bucket, and stays there', (t) => {
+  const queue = new TestQueue(FIRST_FORMAT.jobRecords);
   queue.enqueue(job('', { id: 'a' }));
   const claim = queue.take();
   const step = { op: 'step', key, ...claim, name: 's', pending: true } as const;
@@ -236,17 +241,22 @@ test('a message wakes the job that waits for it, whether it comes early or late'
   t.like(queue.claim(), [{ attempt: 1 }]);
 });
 
-test('the steps and messages of a job are bounded in number and size', (t) => {
-  const queue = new TestQueue();
-  queue.enqueue(job('', { id: 'a' }));
-  const send = (at: number) => ({ op: 'send', key, id: 'a', name: String(at) }) as const;
-  t.is(
-    queue.commit(...times(4, (at) => ({ ...send(at), value: Buffer.alloc(JOB_RESULT_BYTES_MAX) }))).status,
-    'job-full',
-  );
-  t.is(queue.commit(...times(JOB_STEPS_MAX, send)).status, 'txn');
-  t.is(queue.commit(send(-1)).status, 'job-full');
-});
+for (const [format, countMax, bytesMax] of [
+  [FIRST_FORMAT.jobRecords, 1000, 2 ** 20],
+  [FIRST_FORMAT.stepJournal, JOB_STEPS_MAX, JOB_STEPS_BYTES_MAX],
+] as const)
+  test(`the steps and messages of a job are bounded in number and size, in format ${format}`, (t) => {
+    const queue = new TestQueue(format);
+    queue.enqueue(job('', { id: 'a' }));
+    const send = (at: number) => ({ op: 'send', key, id: 'a', name: String(at) }) as const;
+    const large = (at: number) => ({ ...send(at), value: Buffer.alloc(JOB_RESULT_BYTES_MAX) });
+    queue.commit(send(-2));
+    const nearlyFull = { ...queue.get('a')!, steps: countMax - 100, stepBytes: bytesMax - 2 ** 20 };
+    queue.run(set(`${key}records/a`, encodeStoredJob(nearlyFull)));
+    t.is(queue.commit(...times(4, large)).status, 'job-full');
+    t.is(queue.commit(...times(100, send)).status, 'txn');
+    t.is(queue.commit(send(-1)).status, 'job-full');
+  });
 
 test('a job whose value or step has yet to be imported is dead, and runs once it is whole', (t) => {
   for (const folder of ['jobs', 'steps']) {

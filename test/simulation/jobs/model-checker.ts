@@ -80,7 +80,7 @@ export class ModelChecker {
     for (const [key, count] of this.#counters) compare(key, Number(this.values.get(key)), count);
     for (const key of this.values.keys()) {
       if (!key.startsWith(this.#queue) || key === this.#queue) continue;
-      const id = key.slice(this.#queue.length).replace(/^steps\/.-|^\w+\//, '');
+      const id = key.slice(this.#queue.length).replace(/^steps\/\w+-|^\w+\//, '');
       const isKept = this.model.jobs.get(id)?.input.keepResultMs !== undefined;
       invariant(isKept || key.includes('/records/'), `${key} has outlived its job`);
     }

@@ -49,7 +49,8 @@ interface Job {
   /** When that claim was last given time, and the whole milliseconds that it had used by then. */
   renewedMs: number;
   ranMs: number;
-  isSuspect: boolean;
+  /** Its claims that have run out in a row. The one before its last attempt counts twice. */
+  losses: number;
   /** When its state ends: a date if it is delayed, and otherwise a log time. */
   deadline: number;
   /** Since when it is ready: the revision, and its number among the jobs that this has enqueued. */
@@ -126,7 +127,7 @@ export class QueueModel {
       claim: 0,
       renewedMs: 0,
       ranMs: 0,
-      isSuspect: false,
+      losses: 0,
       deadline: 0,
       place: { revision: 0 },
       isReturned: false,
@@ -145,7 +146,7 @@ export class QueueModel {
 
   /** Checks that the cluster may hand out these jobs, and that it has held back no other. */
   claim({ limit, ttlMs, worker, busy }: ClaimCommand, ids: readonly string[]): void {
-    const isAlone = (job: Job): boolean => job.isSuspect && (worker ?? busy) !== undefined;
+    const isAlone = (job: Job): boolean => job.losses > 1 && (worker ?? busy) !== undefined;
     let hasSuspect = false;
     for (const id of ids) {
       const job = this.jobs.get(id);
@@ -245,9 +246,10 @@ export class QueueModel {
     if (hasEnded(job)) this.jobs.delete(id);
     else if (job.state === 'delayed') this.#append(job);
     else {
+      const { losses } = job;
       if (job.attempt >= job.input.maxAttempts) this.#fail(job, {});
       else this.#giveBack(job);
-      job.isSuspect = true;
+      job.losses = losses + (job.attempt + 1 < job.input.maxAttempts ? 1 : 2);
     }
   }
 
@@ -291,9 +293,12 @@ export class QueueModel {
       case 'release':
         job.attempt -= 1;
         return this.#giveBack(job);
+      case 'suspend':
+      case 'wake':
+        throw new Error(`the workload of the model sends no ${action.action}`);
       case 'snooze':
         job.attempt -= 1;
-        job.isSuspect = false;
+        job.losses = 0;
         job.wakeOn = action.wakeOn ?? [];
         if (!job.wakeOn.some((name) => job.messages.has(name)))
           return this.#delay(job, action.runAt ?? this.now.date + (action.delayMs ?? Infinity));
@@ -357,7 +362,7 @@ export class QueueModel {
 
   #fail(job: Job, { delayMs, isFinal }: Failure): JobStatus {
     const { maxAttempts, backoffMs, backoffMaxMs } = job.input;
-    job.isSuspect = false;
+    job.losses = 0;
     if (isFinal === true || job.attempt >= maxAttempts) {
       this.#leaveGroup(job);
       return (job.state = 'dead');

@@ -186,7 +186,7 @@ const MODEL_MUTANTS: readonly Mutant[] = [
 const STEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'steps-not-loaded',
-    file: 'client/operations/queues/worker/steps.js',
+    file: 'client/operations/queues/worker/job-run.js',
     breaks: 'a later run gets the stored results of steps',
     original: '(claim.job.steps ?? 0) > 0',
     replacement: 'false',

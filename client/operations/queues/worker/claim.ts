@@ -3,9 +3,14 @@
 import type { ClaimedJob, Settlement, Snooze } from '../../../../api/types/queues.js';
 import { createError, KVError } from '../../../errors.js';
 import type { CallOptions } from '../../../options.js';
-import type { QueueContext } from '../queue.js';
+import { sleep } from '../../../transport/signals.js';
+import type { QueueContext } from '../context.js';
+import { RUN_STATES, invariant, type RunEvent, type RunRight, type RunState } from './run-state.js';
 import { describeStack, describeThrown } from './failure.js';
 import type { JobAttempt } from './types.js';
+
+/** How often a step that has found no room is sent again. */
+const ROOM_RETRY_MS = 2000;
 
 export interface ClaimHost {
   readonly queue: QueueContext<unknown, unknown>;
@@ -17,10 +22,12 @@ export interface ClaimHost {
 export class Claim {
   readonly queue: QueueContext<unknown, unknown>;
   readonly job: ClaimedJob;
-  /** It was completed by a transaction, or its result is on the way: there is nothing to send. */
-  hasEnded = false;
-  /** The result, whatever the handler goes on to do. It can commit nothing any more. */
-  verdict: Settlement | undefined;
+  /** Called when the state changes, a transaction ends, or the worker closes. */
+  onChange: (() => void) | undefined;
+  /** The age from which `runTimeoutMs` counts. It begins anew after a wait for room. */
+  timedFromMs = 0;
+  #state: RunState = 'running';
+  #settlement: Settlement | undefined;
   readonly #host: ClaimHost;
   readonly #isRenewed: () => boolean;
   readonly #receivedMs: number;
@@ -49,6 +56,48 @@ export class Claim {
     this.#receivedMs = receivedMs;
   }
 
+  get state(): RunState {
+    return this.#state;
+  }
+
+  may(right: RunRight): boolean {
+    return RUN_STATES[this.#state].may.includes(right);
+  }
+
+  /** Returns whether the event has changed the state. */
+  move(event: RunEvent, settlement?: Settlement): boolean {
+    const next = RUN_STATES[this.#state][event];
+    if (next === undefined) return false;
+    this.#state = next;
+    this.#settlement ??= settlement;
+    this.onChange?.();
+    return true;
+  }
+
+  get isSuspended(): boolean {
+    return this.#state === 'suspending' || this.#state === 'suspended';
+  }
+
+  get isCommitting(): boolean {
+    return this.#commits > 0;
+  }
+
+  get reason(): Error | undefined {
+    return this.#abortReason;
+  }
+
+  /** An id may be used again, by a job that must not pass for a repetition. */
+  get key(): string {
+    return `${this.queue.key}${this.job.id}/${this.job.enqueuedAt}`;
+  }
+
+  /** The age at which a hold ends. It must not make the run reach its `runTimeoutMs`. */
+  limitHold(sinceMs: number, holdMs: number): number {
+    return (
+      sinceMs + Math.min(holdMs, 0.8 * (this.timedFromMs + (this.job.runTimeoutMs ?? Infinity) - sinceMs))
+    );
+  }
+
   get limits(): CallOptions {
     return this.#host.limits;
   }
@@ -73,7 +122,7 @@ export class Claim {
 
   /** Whether its end would be news. */
   get isWatched(): boolean {
-    return this.isHeld && !this.hasEnded && this.#commits === 0;
+    return this.isHeld && this.may('renew') && this.#commits === 0;
   }
 
   get signal(): AbortSignal {
@@ -85,14 +134,14 @@ export class Claim {
   /** Throws unless new work may begin. The handler then can't complete the job without it. */
   checkHeld(): void {
     if (this.#abortReason === undefined) return;
-    this.verdict ??= this.createRelease();
+    this.decide(this.createRelease());
     throw this.#abortReason;
   }
 
   /** Throws if work that has ended may not count: a signal may have cut it short. */
   checkMayFinish(): void {
-    if (this.#abortReason !== undefined && (this.#controller ?? this.verdict) !== undefined) {
-      this.verdict ??= this.createFailure(this.#abortReason);
+    if (this.#abortReason !== undefined && (this.#controller !== undefined || !this.may('commit'))) {
+      this.decide(this.createFailure(this.#abortReason));
       throw this.#abortReason;
     }
   }
@@ -131,25 +180,54 @@ export class Claim {
     }
   }
 
-  onStoreError(error: KVError): void {
-    this.decide(
-      error.code === 'disk-full'
-        ? this.createRelease()
-        : this.createFailure(error, error.code === 'too-large'),
-      error,
-    );
+  onStoreError(error: Error): void {
+    const code = error instanceof KVError ? error.code : undefined;
+    if (!this.may('commit')) this.abort(error);
+    else
+      this.decide(
+        code === 'disk-full' ? this.createRelease() : this.createFailure(error, code === 'too-large'),
+        error,
+      );
   }
 
-  /** Fixes the result, and asks the handler to stop. */
-  decide(verdict: Settlement, reason: Error): void {
-    this.verdict ??= verdict;
-    this.abort(reason);
+  /** Fixes the settlement. With a reason, it asks the handler to stop. */
+  decide(settlement: Settlement, reason?: Error): void {
+    this.move('decide', settlement);
+    if (reason !== undefined) this.abort(reason);
+  }
+
+  release(): void {
+    this.decide(this.createRelease(), createError({ code: 'closed', message: 'the worker is closed' }));
   }
 
   /** Asks the handler to stop. */
   abort(reason: Error): void {
     this.#abortReason ??= reason;
+    if (!this.move('lose')) this.onChange?.();
     this.#controller?.abort(reason);
+  }
+
+  /** Without room, it keeps the job and tries again, since another run would repeat the step. */
+  async commitWithRoom<T>(send: () => Promise<T>): Promise<T> {
+    const { queue, job, limits } = this;
+    for (let tries = 0; ; tries += 1) {
+      this.checkMayFinish();
+      try {
+        return await this.track(send());
+      } catch (error) {
+        if (!(error instanceof KVError && error.code === 'disk-full' && error.outcome === 'not-applied'))
+          throw error;
+        if (tries === 0) this.report(error);
+        // A worker that closes aborts this signal, and has none from then on.
+        if (limits.signal?.aborted !== false) throw error;
+        this.timedFromMs = this.ageMs + ROOM_RETRY_MS;
+        if (
+          (await queue.settle({ action: 'await-room', id: job.id, claim: job.claim }, this.limits)) === 'lost'
+        )
+          throw error;
+        await sleep(queue.namespace.clock, ROOM_RETRY_MS, limits.signal);
+      }
+    }
   }
 
   /** Follows a transaction that checks the claim. */
@@ -157,7 +235,7 @@ export class Claim {
     this.#commits += 1;
     try {
       const result = await commit;
-      if (completes?.(result) === true) this.hasEnded = true;
+      if (completes?.(result) === true) this.move('complete');
       if (this.#deferredLoss !== undefined) this.#deferredLoss.isQuiet = true;
       return result;
     } catch (error) {
@@ -165,6 +243,7 @@ export class Claim {
       throw error;
     } finally {
       this.#commits -= 1;
+      this.onChange?.();
       if (this.#deferredLoss !== undefined) this.#lose(this.#deferredLoss);
     }
   }
@@ -186,7 +265,7 @@ export class Claim {
   }
 
   #lose(loss: { readonly error: KVError; isQuiet: boolean }): void {
-    if (this.hasEnded || !this.isHeld) return;
+    if (!this.may('renew') || !this.isHeld) return;
     if (this.#commits > 0) this.#deferredLoss ??= loss;
     else {
       this.abort(loss.error);
@@ -196,7 +275,7 @@ export class Claim {
 
   /** Rejects if the claim may not have been extended. */
   async extend(ttlMs: number): Promise<void> {
-    if (this.hasEnded) return;
+    if (!this.may('renew')) return;
     const { id, claim } = this.job;
     if ((await this.queue.settle({ action: 'extend', id, claim, ttlMs })) === 'lost') this.onEnded();
   }
@@ -213,7 +292,7 @@ export class Claim {
     const { id, claim } = this.job;
     const progress = this.#progress;
     this.#progress = undefined;
-    if (progress === undefined || this.hasEnded || !this.isUpgraded) return;
+    if (progress === undefined || !this.may('renew') || !this.isUpgraded) return;
     try {
       if ((await this.queue.settle({ action: 'progress', id, claim, progress })) === 'lost') this.onEnded();
     } catch (error) {
@@ -222,10 +301,13 @@ export class Claim {
   }
 
   /** Sends the result, unless the claim has ended. Never rejects. */
-  async end(settlement: Settlement): Promise<void> {
-    if (this.hasEnded) return;
+  async end(): Promise<void> {
+    invariant(!this.may('commit'), 'a run ends without a settlement');
     if (this.#progress !== undefined) void this.#sendProgress();
-    this.hasEnded = true;
+    if (this.move('settle') && this.#settlement !== undefined) await this.#send(this.#settlement);
+  }
+
+  async #send(settlement: Settlement): Promise<void> {
     try {
       const isLost = (await this.queue.settle(settlement, this.limits)) === 'lost';
       if (isLost && settlement.action === 'complete' && this.isHeld && !this.#isRenewed()) {
@@ -235,10 +317,8 @@ export class Claim {
       }
     } catch (error) {
       const isRefused = error instanceof KVError && ['too-large', 'bad-request'].includes(error.code);
-      if (isRefused && settlement.action !== 'fail') {
-        this.hasEnded = false;
-        await this.end(this.createFailure(error, true));
-      } else this.report(error);
+      if (isRefused && settlement.action !== 'fail') await this.#send(this.createFailure(error, true));
+      else this.report(error);
     }
   }
 

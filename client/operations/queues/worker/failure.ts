@@ -23,11 +23,6 @@ export function listCauses(thrown: unknown, max: number): unknown[] {
   return [...found].slice(0, max);
 }
 
-/** By its name, since it may come from another copy of this package. */
-export function isUnrecoverable(thrown: unknown): boolean {
-  return thrown instanceof Error && thrown.name === 'UnrecoverableError';
-}
-
 /** One line, such as `fetch failed: connect ECONNREFUSED 127.0.0.1:25`. */
 export function describeThrown(thrown: unknown): string {
   let text = '';

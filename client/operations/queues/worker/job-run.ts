@@ -2,29 +2,35 @@
 
 import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import { JOB_PROGRESS_LENGTH_MAX } from '../../../../api/queues.js';
-import type { Settlement, Snooze } from '../../../../api/types/queues.js';
+import type { Snooze } from '../../../../api/types/queues.js';
 import { createError, invalidArgument, type KVError } from '../../../errors.js';
-import { toBase64 } from '../../../platform.js';
+import type { CallOptions } from '../../../options.js';
+import { captureContext, toBase64 } from '../../../platform.js';
 import { checkFunction, checkOptions } from '../../../settings.js';
 import type { Atomic, CommitResult } from '../../../types.js';
 import { bytesOf, checkDate, decodeValue, encodeValue } from '../../encoding.js';
-import { createAtomic } from '../../transaction.js';
-import { checkDelay, checkResultSize, stringifyJson } from '../encoding.js';
+import { transact } from '../../transact/transact.js';
+import type { Tx } from '../../transact/types.js';
+import { createAtomic, type SendCommit } from '../../transaction.js';
+import { checkDelay, checkResultSize, encodeRunOptions, stringifyJson } from '../encoding.js';
 import { fetchJob } from '../lookup.js';
 import type { Claim } from './claim.js';
-import { isUnrecoverable } from './failure.js';
+import { Journal } from './journal.js';
+import { type StepBody, withAtomic } from './step-body.js';
+import { StepFailures } from './step-failures.js';
 import { never } from './step-promise.js';
-import { Steps } from './steps.js';
-import type { Job, Snoozed } from './types.js';
+import { Steps, type StepsHost, type Suspension } from './steps.js';
+import type { ErrorClass, Job, Snoozed } from './types.js';
 
 const SNOOZED: Snoozed = Object.freeze({ snoozed: true });
-const GRACES_MAX = 1000;
-const GRACE_MS_MIN = 20;
+const HOLDS_MAX = 1000;
+const HOLD_MS_MIN = 20;
 
-export interface RunHost {
+type TxBody = (tx: Tx<unknown>) => unknown;
+
+export interface RunHost extends StepsHost {
   readonly handler: (job: Job<unknown, unknown>) => unknown;
-  /** By the names of some waits: how long the handler may be at work beside them. */
-  readonly gracesMs: Map<string, number>;
+  readonly errors: readonly ErrorClass[];
   /** Called when a transaction that completes the job is sent, and again if it fails. */
   readonly onCommit: (run: JobRun, isCompleting: boolean) => void;
   /** Called once, when the run no longer takes a slot. */
@@ -37,7 +43,11 @@ export class JobRun {
   readonly ended: Promise<void>;
   readonly #host: RunHost;
   #resolve: ((sent: Promise<void>) => void) | undefined;
+  /** Created on demand, since most jobs have no steps. */
+  #journal: Journal | undefined;
+  #failures: StepFailures | undefined;
   #steps: Steps | undefined;
+  #suspension: Suspension | undefined;
   /** The handler's commits. It never rejects. */
   #commits: Promise<unknown> | undefined;
   /** Why the job is not completed, once the handler has added a write or called `commit`. */
@@ -55,35 +65,36 @@ export class JobRun {
   async start(): Promise<void> {
     const { claim } = this;
     const { id, claim: token } = claim.job;
+    claim.timedFromMs = claim.ageMs;
     this.#startTimer();
-    let settlement: Settlement;
     try {
+      if ((claim.job.steps ?? 0) > 0) await (this.#journal = new Journal(claim)).load();
       const returned = await this.#host.handler(this.#createJob());
-      if (this.#steps !== undefined) await this.#steps.end();
-      this.#steps?.checkObserved();
+      if (this.#steps !== undefined) await this.#steps.drain();
+      // Nobody has awaited these steps.
+      for (const { error } of this.#failures?.held.values() ?? []) throw error;
       if (this.#commits !== undefined) await this.#commits;
-      if (!claim.hasEnded) claim.checkMayFinish();
-      if (!claim.hasEnded && this.#createCommitError !== undefined) throw this.#createCommitError();
-      settlement = { action: 'complete', id, claim: token, ...this.#encodeResult(returned) };
+      if (claim.may('commit')) {
+        claim.checkMayFinish();
+        if (this.#createCommitError !== undefined) throw this.#createCommitError();
+        claim.decide({ action: 'complete', id, claim: token, ...this.#encodeResult(returned) });
+      }
     } catch (error) {
-      if (this.#steps !== undefined) await this.#steps.end();
-      settlement =
-        claim.verdict ??
-        this.#steps?.createFailure(error) ??
-        claim.createFailure(error, isUnrecoverable(error));
+      claim.move('throw');
+      this.#failures?.onThrow(error);
+      if (this.#steps !== undefined) await this.#steps.drain();
+      if (claim.may('commit') || claim.state === 'completed')
+        claim.decide(this.#openFailures().createSettlement(error, this.#steps?.isCaughtUp === true));
     }
     if (this.#steps?.isAtWork === true)
-      claim.decide(settlement, createError({ code: 'aborted', message: 'the handler has ended' }));
-    void this.#finish(settlement);
+      claim.abort(createError({ code: 'aborted', message: 'the handler has ended' }));
+    void this.#finish();
   }
 
   /** The next run finds free what this one has held. Never rejects. */
-  async #finish(settlement: Settlement): Promise<void> {
-    if (this.#cleanups.length > 0) {
-      this.claim.verdict ??= settlement;
-      await this.#cleanUp();
-    }
-    this.#end(settlement);
+  async #finish(): Promise<void> {
+    if (this.#cleanups.length > 0) await this.#cleanUp();
+    this.#end();
   }
 
   async #cleanUp(): Promise<void> {
@@ -98,16 +109,16 @@ export class JobRun {
 
   /** Gives the job back, without using up an attempt, and without waiting for its handler. */
   release(): void {
-    this.claim.abort(createError({ code: 'closed', message: 'the worker is closed' }));
-    this.#end(this.claim.createRelease());
+    this.claim.release();
+    this.#end();
   }
 
-  #end(settlement: Settlement): void {
+  #end(): void {
     const resolve = this.#resolve;
     if (resolve === undefined) return;
     this.#resolve = undefined;
     this.#cancelTimeout?.();
-    resolve(this.claim.end(this.claim.verdict ?? settlement));
+    resolve(this.claim.end());
     this.#host.onEnd(this);
   }
 
@@ -115,25 +126,26 @@ export class JobRun {
     const { claim } = this;
     const { runTimeoutMs } = claim.job;
     if (runTimeoutMs === undefined || this.#resolve === undefined) return;
+    const findLeftMs = () => claim.timedFromMs + runTimeoutMs - claim.ageMs;
     const expire = (): void => {
       const message = `the handler has not ended within its runTimeoutMs of ${runTimeoutMs} ms`;
       const error = createError({ code: 'timeout', message, retryable: true });
-      const failure = claim.hasEnded ? claim.createRelease() : claim.createFailure(error);
-      claim.decide(failure, error);
-      this.#end(failure);
+      claim.decide(claim.may('renew') ? claim.createFailure(error) : claim.createRelease(), error);
+      this.#end();
     };
     // A commit that was sent in time decides by itself.
-    const onTime = () => void Promise.resolve(this.#commits).then(expire);
+    const onTime = () =>
+      void Promise.resolve(this.#commits).then(() => (findLeftMs() > 0 ? this.#startTimer() : expire()));
     this.#cancelTimeout = claim.queue.namespace.clock.after(
-      Math.min(runTimeoutMs, TIMER_MS_MAX),
+      Math.min(Math.max(0, Math.ceil(findLeftMs())), TIMER_MS_MAX),
       onTime,
       true,
     );
   }
 
   #encodeResult(result: unknown) {
-    const { job, queue, hasEnded } = this.claim;
-    if (result === undefined || hasEnded || (job.keepResultMs ?? 0) === 0) return undefined;
+    const { job, queue } = this.claim;
+    if (result === undefined || (job.keepResultMs ?? 0) === 0) return undefined;
     const encoded = this.claim.encodeResult(() =>
       checkResultSize(
         'the result of the job',
@@ -145,22 +157,11 @@ export class JobRun {
 
   #createJob(): Job<unknown, unknown> {
     const { claim } = this;
-    const {
-      id,
-      attempt,
-      maxAttempts,
-      enqueuedAt,
-      error,
-      schedule,
-      dueAt,
-      group,
-      traceparent,
-      value,
-      valueBase64,
-    } = claim.job;
+    const { id, attempt, maxAttempts, enqueuedAt, error, schedule, dueAt, group, traceparent } = claim.job;
     return {
       id,
-      value: decodeValue(claim.queue.codec, id, bytesOf({ value, valueBase64 })),
+      key: claim.key,
+      value: decodeValue(claim.queue.codec, id, bytesOf({ ...claim.job })),
       attempt,
       maxAttempts,
       enqueuedAt: new Date(enqueuedAt),
@@ -176,14 +177,21 @@ export class JobRun {
         checkOptions('jobAtomic', options);
         return this.#createAtomic(options.result);
       },
-      progress: (progress) => claim.setProgress(encodeProgress(progress)),
+      transact: (...args: unknown[]) => this.#transact(args) as Promise<never>,
+      progress: async (progress) => {
+        try {
+          await claim.setProgress(encodeProgress(progress));
+        } catch (invalid) {
+          claim.report(invalid);
+        }
+      },
       defer: (cleanup) => {
         checkFunction('cleanup', cleanup);
         this.#cleanups.push(cleanup);
       },
       snooze: (time) => {
         this.#checkUpgraded();
-        this.#steps?.onSnooze();
+        this.#failures?.onSnooze();
         const reason = createError({
           code: 'job-lost',
           message: 'the job is snoozed; return from its handler',
@@ -191,42 +199,58 @@ export class JobRun {
         claim.decide(claim.createSnooze(encodeTime(time)), reason);
         return SNOOZED;
       },
-      step: (name, run) => this.#openSteps().step(name, run) as Promise<never>,
+      step: (name, run, options = {}) => {
+        checkFunction('run', run);
+        checkOptions('step', options);
+        const retry = encodeRunOptions(options, {});
+        const body = { run: withAtomic(claim, name, run), enter: captureContext() };
+        return this.#call(name, 'step', { body: Object.keys(retry).length > 0 ? { ...body, retry } : body });
+      },
       sleep: (name, time) => {
         const { runAt: until, delayMs: waitMs = 0 } = encodeTime(time);
-        return this.#openSteps().wait(
-          name,
-          'sleep',
-          until === undefined ? { waitMs } : { until },
-        ) as Promise<void>;
+        return this.#call(name, 'sleep', until === undefined ? { waitMs } : { until });
       },
       receive: (name: string, options: { waitMs?: unknown } = {}) => {
         checkOptions('receive', options);
         const waitMs = options.waitMs === Infinity ? undefined : checkWait('waitMs', options.waitMs);
-        return this.#openSteps().wait(
-          name,
-          'receive',
-          waitMs === undefined ? {} : { waitMs },
-        ) as Promise<never>;
+        return this.#call(name, 'receive', waitMs === undefined ? {} : { waitMs });
       },
     };
   }
 
   #createAtomic(result: unknown): Atomic<unknown> {
-    const { claim } = this;
-    const op = claim.createOp('complete', this.#encodeResult(result));
-    return createAtomic(claim.queue.namespace, {
+    const encoded = this.#encodeResult(result);
+    return createAtomic(this.claim.queue.namespace, {
       onWrite: () => (this.#createCommitError ??= createUncommittedError),
-      commit: (send, options = {}) => {
-        this.#steps?.reportActivity();
-        if (this.#steps?.isSuspended === true) return never();
-        if (claim.verdict !== undefined) throw createDecidedError(claim.signal.reason as Error | undefined);
-        const { signal = claim.limits.signal, timeoutMs = claim.limits.timeoutMs } = options;
-        const commit = claim.track(send(op, { ...options, signal, timeoutMs }), ({ ok }) => ok);
-        this.#follow(commit);
-        return this.#steps?.track(commit) ?? commit;
-      },
+      commit: (send, options) => this.#complete(send, encoded, options),
     });
+  }
+
+  /** With a name, it is a step. Without one, it completes the job. */
+  #transact(args: unknown[]): Promise<unknown> {
+    const name = typeof args[0] === 'string' ? String(args.shift()) : undefined;
+    const [body, options = {}] = args as [TxBody, CallOptions?];
+    checkFunction('body', body);
+    const withoutTx: TxBody = async (tx) => {
+      const result = await body(tx);
+      return result === tx ? undefined : result;
+    };
+    const run: StepBody['run'] = (commit) => transact(this.claim.queue.namespace, withoutTx, options, commit);
+    if (name !== undefined) return this.#call(name, 'step', { body: { run, enter: captureContext() } });
+    this.#createCommitError ??= createUncommittedError;
+    return run((send, result) => this.#complete(send, this.#encodeResult(result)), 1);
+  }
+
+  #complete(send: SendCommit, result: object | undefined, options: CallOptions = {}): Promise<CommitResult> {
+    const { claim } = this;
+    this.#onActivity();
+    if (claim.isSuspended) return never();
+    if (!claim.may('commit')) throw createDecidedError(claim.reason);
+    const { signal = claim.limits.signal, timeoutMs = claim.limits.timeoutMs } = options;
+    const sent = send(claim.createOp('complete', result), { ...options, signal, timeoutMs });
+    const commit = claim.track(sent, ({ ok }) => ok);
+    this.#follow(commit);
+    return commit;
   }
 
   #follow(commit: Promise<CommitResult>): void {
@@ -249,36 +273,55 @@ export class JobRun {
     throw createError({ code: 'upgrade-pending', message, retryable: true });
   }
 
-  #openSteps(): Steps {
+  #openFailures(): StepFailures {
+    return (this.#failures ??= new StepFailures(this.claim, this.#host.errors));
+  }
+
+  #call(...args: Parameters<Steps['call']>): Promise<never> {
+    const { claim } = this;
     this.#checkUpgraded();
-    if (this.claim.hasEnded && this.#resolve !== undefined)
+    if (claim.state === 'completed' && this.#resolve !== undefined)
       throw invalidArgument(
         'name',
         'job.atomic() has completed the job, so no step can follow; use the atomic of a step',
       );
-    return (this.#steps ??= new Steps(this.claim, {
-      graceMs: (waits) => this.#host.gracesMs.get(waits) ?? 0,
-      suspend: (snooze) => void this.#finish(this.claim.createSnooze(snooze)),
-      onRoom: (hasRoom) => (hasRoom ? this.#startTimer() : this.#cancelTimeout?.()),
-      onLate: (waits, lateMs) =>
-        void this.#resume(waits, lateMs).catch((error: unknown) => this.claim.report(error)),
-    }));
+    if (this.#host.holdsMs.size > HOLDS_MAX) this.#host.holdsMs.clear();
+    this.#steps ??= new Steps(claim, this.#host, this.#journal ?? new Journal(claim), this.#openFailures(), {
+      onActivity: () => this.#onActivity(),
+      suspend: (suspension) => {
+        this.#suspension = suspension;
+        if (claim.move('suspend', suspension.settlement)) void this.#finish();
+      },
+    });
+    return this.#steps.call(...args) as Promise<never>;
   }
 
-  /**
-   * The handler was awaiting something that is no step, as in `Promise.all([job.receive(…), f()])`,
-   * which can't be seen. So the job is woken, and its next run is given the time for that.
-   */
-  async #resume(waits: string, lateMs: number): Promise<void> {
-    const { gracesMs } = this.#host;
-    const { queue, job } = this.claim;
-    if (gracesMs.size >= GRACES_MAX) gracesMs.clear();
-    gracesMs.set(waits, 2 * lateMs + GRACE_MS_MIN);
+  #onActivity(): void {
+    if (this.#suspension !== undefined)
+      this.#wake(this.#suspension).catch((error: unknown) => this.claim.report(error));
+    this.#suspension = undefined;
+  }
+
+  /** The handler was in an `await` of its own. Its next run gets the time for that. */
+  async #wake({ place, idleSinceMs }: Suspension): Promise<void> {
+    const { queue, job, ageMs } = this.claim;
+    const holdMs = Math.ceil(2 * (ageMs - idleSinceMs)) + HOLD_MS_MIN;
+    this.#host.holdsMs.set(place, holdMs);
     await this.ended;
     await this.#cleanUp();
-    const stored = await fetchJob(queue, job.id, { ...this.claim.limits, consistency: 'linearizable' });
+    if (this.claim.limitHold(idleSinceMs, holdMs) < ageMs)
+      throw invalidArgument(
+        'runTimeoutMs',
+        'the work beside a wait takes most of runTimeoutMs; put it into a step',
+      );
+    const { id, claim } = job;
+    if (job.outcomes !== undefined) {
+      await queue.settle({ action: 'wake', id, claim, holdMs });
+      return;
+    }
+    const stored = await fetchJob(queue, id, { consistency: 'linearizable' });
     if (stored?.state === 'delayed' && stored.startedAt === job.startedAt)
-      await queue.settle({ action: 'retry', id: job.id }, this.claim.limits);
+      await queue.settle({ action: 'retry', id });
   }
 }
 
@@ -306,13 +349,14 @@ function encodeProgress(progress: unknown): string {
 function createDecidedError(cause: Error | undefined): KVError {
   return createError({
     code: 'job-lost',
-    message: `this attempt can commit nothing more: ${cause?.message ?? 'its handler has ended'}`,
+    message: `this attempt can commit nothing more: ${cause?.message ?? 'it has ended'}`,
     cause,
   });
 }
 
 function createUncommittedError(): KVError {
-  const message = 'the handler returned without committing job.atomic(); await its commit()';
+  const message =
+    'the handler returned without committing job.atomic(); await its commit(), or job.transact()';
   return invalidArgument('handler', message);
 }
 

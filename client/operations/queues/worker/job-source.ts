@@ -8,7 +8,7 @@ import type { ResponseBody } from '../../../transport/response.js';
 import { onAbort, sleep } from '../../../transport/signals.js';
 import { readRecords } from '../encoding.js';
 import { type Poller, subscribe, type Subscriber } from '../poller.js';
-import type { QueueContext } from '../queue.js';
+import type { QueueContext } from '../context.js';
 import type { Claim } from './claim.js';
 
 /** Jobs per claim. */
@@ -22,12 +22,12 @@ export const PAUSE_MS = 100;
 
 export interface Consumer {
   readonly name: string;
-  readonly concurrency: number;
+  getConcurrency(): number;
   readonly ttlMs: number;
   /** Aborted when it takes no further jobs. */
   readonly stopped: AbortSignal;
   countSlots(): number;
-  /** Whether a suspect would have company. */
+  /** Whether it runs a suspect. */
   isBusy(): boolean;
   listClaims(): Claim[];
 }
@@ -51,10 +51,13 @@ export class JobSource implements Subscriber {
     this.#queue = queue;
     this.#consumer = consumer;
     this.#poller = subscribe(queue.namespace.context, this);
-    onAbort(consumer.stopped, () => {
-      this.#endWait?.(0);
-      this.#poller.refresh();
-    });
+    onAbort(consumer.stopped, () => this.interrupt());
+  }
+
+  /** Ends the wait, whose poll is outdated. */
+  interrupt(): void {
+    this.#endWait?.(0);
+    this.#poller.refresh();
   }
 
   close(): void {
@@ -70,21 +73,21 @@ export class JobSource implements Subscriber {
     const { namespace, key } = queue;
     const consumer = this.#consumer;
     let limit: number | undefined;
-    let busy: boolean | undefined;
+    const busy = consumer.isBusy();
+    const passes = busy && namespace.cluster.has('stepJournal');
     const body = {
       key,
       ttlMs: consumer.ttlMs,
       get limit() {
         return (limit ??= Math.max(1, Math.min(consumer.countSlots(), limitMax, CLAIM_LIMIT)));
       },
-      get busy() {
-        return (busy ??= consumer.isBusy());
-      },
+      busy,
+      ...(passes && { passSuspects: true }),
       worker: consumer.name,
     };
     const read = (response: ResponseBody): Claimed => {
       const [jobs, more] = [readRecords<ClaimedJob>(response, 'jobs'), response['more'] === true];
-      return { queue, jobs, more, isBlocked: more && jobs.length === 0 && busy === true };
+      return { queue, jobs, more, isBlocked: more && jobs.length === 0 && busy && !passes };
     };
     return namespace.call(claimOperation(body, read), {});
   }
@@ -128,7 +131,7 @@ export class JobSource implements Subscriber {
   }
 
   describe(): PolledQueue {
-    const { name: worker, concurrency } = this.#consumer;
+    const [worker, concurrency] = [this.#consumer.name, this.#consumer.getConcurrency()];
     const claims = this.#consumer
       .listClaims()
       .filter((claim) => claim.isWatched && claim.ageMs >= POLLED_AGE_MS)

@@ -2,8 +2,9 @@
 
 import { JOB_ERROR_LENGTH_MAX } from '../../../../api/queues.js';
 import { isRecord } from '../../../transport/response.js';
-import { UnrecoverableError } from '../unrecoverable-error.js';
+import { isUnrecoverable, UnrecoverableError } from '../unrecoverable-error.js';
 import { readMessage } from './failure.js';
+import type { ErrorClass } from './types.js';
 
 const DEPTH_MAX = 5;
 const FIELDS_MAX = 32;
@@ -12,6 +13,8 @@ const LENGTH_MAX = 8192;
 /** HTTP clients attach their requests to errors, with the credentials. */
 const OMITTED = /^(_.*|stack|config|options|req|request|socket|.*authorization|.*cookie)$/i;
 const CLASSES = [TypeError, RangeError, SyntaxError, ReferenceError, URIError, AggregateError];
+/** The field with the names of an error's classes, its own first. */
+const LINEAGE = '$classes';
 
 export function encodeError(thrown: unknown): string {
   const message = readMessage(thrown).slice(0, JOB_ERROR_LENGTH_MAX);
@@ -46,16 +49,33 @@ function copyFields(source: object, depth: number, path: readonly unknown[]): ob
       // Its getter has thrown.
     }
   }
-  return fields;
+  if (!(source instanceof Error)) return fields;
+  const lineage: string[] = [];
+  for (
+    let type: unknown = source.constructor;
+    typeof type === 'function' && type !== Error;
+    type = Object.getPrototypeOf(type)
+  )
+    lineage.push(type.name);
+  // A class that sets no name has inherited that of `Error`.
+  if (fields['name'] === 'Error' && lineage[0]) fields['name'] = lineage[0];
+  if (isUnrecoverable(source)) lineage.push('UnrecoverableError');
+  return lineage.length === 0 ? fields : { ...fields, [LINEAGE]: lineage };
 }
 
-export function decodeError(fields: unknown): unknown {
-  if (!isRecord(fields) || typeof fields['message'] !== 'string') return fields;
+/** It gets the nearest of its classes that is known. No constructor of the application runs. */
+export function decodeError(stored: unknown, classes: readonly ErrorClass[] = []): unknown {
+  if (!isRecord(stored) || typeof stored['message'] !== 'string') return stored;
+  const { [LINEAGE]: lineage, ...fields } = stored;
   const { name, message, cause, errors } = fields;
-  const type = name === 'UnrecoverableError' ? UnrecoverableError : CLASSES.find((one) => one.name === name);
-  return Object.assign(Reflect.construct(Error, [message], type ?? Error), {
-    ...fields,
-    ...(cause !== undefined && { cause: decodeError(cause) }),
-    ...(Array.isArray(errors) && { errors: errors.map(decodeError) }),
-  });
+  const [type = Error] = [lineage, name]
+    .flat()
+    .flatMap(
+      (one) =>
+        [...classes, ...CLASSES].find((known) => known.name === one) ??
+        (one === 'UnrecoverableError' ? UnrecoverableError : []),
+    );
+  if (cause !== undefined) fields['cause'] = decodeError(cause, classes);
+  if (Array.isArray(errors)) fields['errors'] = errors.map((one) => decodeError(one, classes));
+  return Object.setPrototypeOf(Object.assign(new Error(String(message)), fields), type.prototype as object);
 }

@@ -1,101 +1,199 @@
 /**
  * A promise that knows whether anything waits for it. By ECMA-262 (PromiseResolve), `await` reads
- * its `constructor`. `Promise.race` and its like read that too, and then call `then`.
+ * its `constructor`. `Promise.race` and its like read that too, and then call `then`: a race with
+ * the same `resolve` for all its promises, and `Promise.all` with the same `reject`.
  */
 
-/**
- * The resolving functions that have been called. `Promise.race` passes the same ones to all its
- * promises (ECMA-262, PerformPromiseRace), so this tells its losers.
- */
-const spent = new WeakSet();
-/** How many promises have each function for their values. `Promise.all` gives each its own. */
-const uses = new WeakMap<object, number>();
-
-interface Reaction {
-  readonly callbacks: readonly unknown[];
-  readonly next: StepPromise<unknown>;
+/** An `await`, or one call of `Promise.race` or its like. */
+interface Waiter {
+  /** The promises of the job in it. With only one, a combinator has others that can't be seen. */
+  size: number;
+  pending: number;
+  kind: 'await' | 'all' | 'race';
+  /** Unlike `Promise.any`. */
+  endsOnError?: boolean;
+  /** The earliest position of the outcomes that were there when it began. */
+  first: number;
 }
 
+/** What the promises of one run share. */
+export interface Observer {
+  /** Where the handler has last stopped. Undefined once any branch of it has gone on. */
+  latest: Waiter | undefined;
+  /** That of the outcome which the handler has got last. */
+  position: number;
+  onAwait(): void;
+  /** Resolves once the handler has reacted to all that has happened. */
+  nextTurn(): Promise<void>;
+}
+
+type Callback<T, R> = ((value: T) => R | PromiseLike<R>) | null | undefined;
+
+const combinators = new WeakMap<object, Waiter>();
+
 export class StepPromise<T> extends Promise<T> {
-  readonly #reactions: Reaction[] = [];
-  /** The reads of `constructor` that no call of `then` has followed. */
-  #awaits = 0;
-  #onObserved: (() => void) | undefined;
+  readonly #observer: Observer;
+  readonly #source: StepPromise<unknown> | undefined;
+  readonly #settle: (result: PromiseSettledResult<T>) => void;
+  readonly #waiters: Waiter[] = [];
+  readonly #derived: StepPromise<unknown>[] = [];
+  /** The place of its outcome in the journal, once it is settled. */
+  #position: number | undefined;
+  #isCaught = false;
+  /** Who has just read `constructor`. */
+  #reader: 'self' | 'other' | undefined;
 
   static {
     Reflect.defineProperty(this.prototype, 'constructor', {
       get(this: object) {
-        if (#awaits in this) {
-          this.#awaits += 1;
-          this.#onObserved?.();
+        if (#reader in this && this.#reader !== 'self') {
+          this.#reader = 'other';
+          void Promise.resolve().then(() => (this.#reader = undefined));
+          this.#addAwait();
         }
         return Promise;
       },
     });
   }
 
-  /** Its rejection never counts as unhandled, since no error of a job may end the process. */
-  static follow<T>(source: Promise<T>, onObserved: () => void): StepPromise<T> {
-    const promise = new StepPromise<T>((resolve) => resolve(source));
-    void Promise.prototype.then.call(promise, undefined, () => undefined);
-    promise.#awaits = 0;
-    promise.#onObserved = onObserved;
-    return promise;
+  constructor(observer: Observer, source?: StepPromise<unknown>) {
+    let settle: ((result: PromiseSettledResult<T>) => void) | undefined;
+    super((resolve, reject) => {
+      settle = (result) =>
+        result.status === 'fulfilled' ? resolve(result.value) : reject(result.reason as Error);
+    });
+    this.#settle = (result) => settle?.(result);
+    this.#observer = observer;
+    this.#source = source;
+    // No error of a job may end the process.
+    void this.#subscribe(undefined, () => undefined);
   }
 
-  /** Whether its outcome reaches the handler at all. */
-  get isObserved(): boolean {
-    return this.#awaits + this.#reactions.length > 0;
+  settle(result: PromiseSettledResult<T>): void {
+    this.#position = this.#observer.position;
+    for (const waiter of this.#waiters) if (waiter.kind === 'await') this.#resume(waiter, true);
+    this.#settle(result);
   }
 
-  /** Whether it is awaited, also through a chain of `then`, and not only by a race that is over. */
+  /** Whether the handler is stopped at it, or at a promise that `then` has made of it. */
   get isAwaited(): boolean {
-    if (this.#awaits > 0) return true;
-    return this.#reactions.some(({ callbacks, next }) =>
-      next.isObserved ? next.isAwaited : !callbacks.some((callback) => spent.has(callback as object)),
-    );
+    return this.#some((one) => one.#waiters.some(({ pending }) => pending > 0));
+  }
+
+  /** Whether a callback gets its outcome, and nothing awaits that callback. */
+  get hasListener(): boolean {
+    return this.#some((one) => one !== this && one.#waiters.length + one.#derived.length === 0);
+  }
+
+  /** Whether its error would reach the handler. */
+  get isHandled(): boolean {
+    return this.#some((one) => one.#isCaught || one.#waiters.length > 0);
+  }
+
+  get isRacing(): boolean {
+    return this.#some((one) => one.#waiters.some(({ kind, pending }) => kind === 'race' && pending > 0));
   }
 
   /** Whether its outcome goes only to races that are over. */
   get hasLost(): boolean {
-    if (!this.isObserved || this.isAwaited) return false;
-    return this.#reactions.every(({ callbacks: [onValue], next }) =>
-      next.isObserved ? next.hasLost : (uses.get(onValue as object) ?? 0) > 1,
+    const isWanted = this.#some((one) =>
+      one.#waiters.some(({ kind, pending }) => kind !== 'race' || pending > 0),
     );
-  }
-
-  /**
-   * The resolving functions that get its error. The promises of one `Promise.all` have the same.
-   */
-  get catchers(): unknown[] {
-    return this.#reactions.flatMap(({ callbacks: [, onError], next }) =>
-      typeof onError !== 'function' ? next.catchers : onError.name === '' ? onError : [],
-    );
+    return this.isHandled && !isWanted && !this.hasListener;
   }
 
   // oxlint-disable-next-line unicorn/no-thenable
-  override then<A = T, B = never>(
-    onValue?: ((value: T) => A | PromiseLike<A>) | null,
-    onError?: ((error: unknown) => B | PromiseLike<B>) | null,
-  ): Promise<A | B> {
-    const awaits = Math.max(0, this.#awaits - 1);
-    if (typeof onValue === 'function') uses.set(onValue, (uses.get(onValue) ?? 0) + 1);
-    const derived = super.then(spendOnCall(onValue), spendOnCall(onError));
-    this.#awaits = awaits;
-    const next = new StepPromise<A | B>((resolve) => resolve(derived));
-    next.#onObserved = this.#onObserved;
-    this.#reactions.push({ callbacks: [onValue, onError], next });
+  override then<A = T, B = never>(onValue?: Callback<T, A>, onError?: Callback<unknown, B>): Promise<A | B> {
+    if (typeof onValue !== 'function' || typeof onError !== 'function') return this.#derive(onValue, onError);
+    if (this.#reader === 'other') return this.#combine(onValue, onError);
+    // An async function has returned it.
+    this.#addAwait();
+    return this.#derive(onValue, onError);
+  }
+
+  override finally(onEnd?: (() => unknown) | null): Promise<T> {
+    return this.#follow(
+      this.#subscribe<T, never>(undefined, undefined).finally(onEnd && (() => this.#watch(onEnd()))),
+    );
+  }
+
+  #some(test: (promise: StepPromise<unknown>) => boolean): boolean {
+    return test(this as StepPromise<unknown>) || this.#derived.some((one) => one.#some(test));
+  }
+
+  #findPosition(): number {
+    return this.#position ?? (this.#source === undefined ? Infinity : this.#source.#findPosition());
+  }
+
+  #subscribe<A, B>(onValue: Callback<T, A>, onError: Callback<unknown, B>): Promise<A | B> {
+    this.#reader = 'self';
+    const next = super.then(onValue, onError);
+    this.#reader = undefined;
     return next;
   }
-}
 
-/** Resolving functions have no name, unlike one that a program passes to several promises. */
-function spendOnCall<T, R>(callback: ((value: T) => R) | null | undefined) {
-  if (callback?.name !== '') return callback;
-  return (value: T): R => {
-    spent.add(callback);
-    return callback(value);
-  };
+  #addAwait(): void {
+    const waiter: Waiter = { kind: 'await', size: 1, pending: 1, first: Infinity };
+    this.#waiters.push((this.#observer.latest = waiter));
+    if (this.#position !== undefined) this.#resume(waiter, true);
+    this.#observer.onAwait();
+  }
+
+  #resume(waiter: Waiter, isOver: boolean): void {
+    if (waiter.pending === 0) return;
+    waiter.pending = isOver ? 0 : waiter.pending - 1;
+    if (waiter.pending === 0) this.#observer.latest = undefined;
+  }
+
+  #combine<A, B>(
+    onValue: NonNullable<Callback<T, A>>,
+    onError: NonNullable<Callback<unknown, B>>,
+  ): Promise<A | B> {
+    const [race, all] = [combinators.get(onValue), combinators.get(onError)];
+    const waiter: Waiter = race ?? all ?? { kind: 'all', size: 0, pending: 0, first: Infinity };
+    const position = this.#findPosition();
+    combinators.set(onValue, waiter).set(onError, waiter);
+    if (race !== undefined) waiter.kind = 'race';
+    waiter.endsOnError = all !== undefined;
+    waiter.size += 1;
+    waiter.pending += 1;
+    waiter.first = Math.min(waiter.first, position);
+    this.#waiters.splice(-1, 1, (this.#observer.latest = waiter));
+    const pass = <R>(isOver: boolean, callback: () => R | PromiseLike<R>) => {
+      const go = () => (this.#resume(waiter, isOver), callback());
+      // Of the outcomes that were there before their race, the earliest wins.
+      const yields = isOver && position > waiter.first && position < Infinity;
+      return yields ? this.#observer.nextTurn().then(go) : go();
+    };
+    return this.#subscribe(
+      (value) => pass(waiter.kind === 'race', () => onValue(value)),
+      (error) => pass(waiter.endsOnError === true, () => onError(error)),
+    );
+  }
+
+  #derive<A, B>(onValue: Callback<T, A>, onError: Callback<unknown, B>): Promise<A | B> {
+    const wrap = <V, R>(callback: Callback<V, R>) =>
+      typeof callback === 'function' ? (value: V) => this.#watch(callback(value)) : undefined;
+    this.#isCaught ||= typeof onError === 'function';
+    return this.#follow(this.#subscribe(wrap(onValue), wrap(onError)));
+  }
+
+  /** A callback that returns a promise goes on where it can't be seen. */
+  #watch<R>(returned: R): R {
+    if (returned instanceof Promise) this.#observer.latest = undefined;
+    return returned;
+  }
+
+  #follow<R>(native: Promise<R>): Promise<R> {
+    const next = new StepPromise<R>(this.#observer, this as StepPromise<unknown>);
+    this.#derived.push(next as StepPromise<unknown>);
+    native.then(
+      (value) => next.settle({ status: 'fulfilled', value }),
+      (reason: unknown) => next.settle({ status: 'rejected', reason }),
+    );
+    this.#observer.onAwait();
+    return next;
+  }
 }
 
 /** A new one each time, so that whatever awaits it can be collected as garbage. */

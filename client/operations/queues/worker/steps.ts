@@ -1,311 +1,437 @@
 /**
- * `job.step`, `job.sleep` and `job.receive` in one run of a handler.
- *
- * A wait throws nothing, so no `catch` sees it. Once the handler awaits nothing but waits, the job
- * is suspended: it is snoozed, their promises never settle, and a later run gets past them.
+ * `job.step`, `job.sleep` and `job.receive` in one run of a handler. The handler gets one outcome
+ * in each turn, in the order of the journal, and has reacted to it before it gets the next. So all
+ * runs take the same way; see docs/internals/workers.md.
  */
 
 import { TIMER_MS_MAX } from '../../../../api/limits.js';
-import { RESET_STEPS_MAX, WAKE_ON_MAX } from '../../../../api/queues.js';
-import type { NewStep, Settlement, Snooze, StepInfo, StepKind } from '../../../../api/types/queues.js';
+import type { Settlement, StepKind } from '../../../../api/types/queues.js';
 import { invalidArgument } from '../../../errors.js';
-import { checkFunction } from '../../../settings.js';
+import { rejectQuietly } from '../../../platform.js';
 import { checkLabel, parseJson } from '../encoding.js';
 import type { Claim } from './claim.js';
-import { isUnrecoverable } from './failure.js';
-import { never, StepPromise } from './step-promise.js';
-import { findEnclosingStep, runInStep } from './step-scope.js';
-import { StepStore } from './step-store.js';
-import type { StepContext } from './types.js';
+import { describeThrown } from './failure.js';
+import type { Journal, Outcome } from './journal.js';
+import { invariant } from './run-state.js';
+import { calculateBackoff, runStep, findEnclosingStep, type StepBody } from './step-body.js';
+import type { StepFailures } from './step-failures.js';
+import { never, type Observer, StepPromise } from './step-promise.js';
+import { Waits, type WaitTime } from './waits.js';
 
-/** How often a run that can't be suspended looks for its messages. */
-const RELOAD_MS = 1000;
-/** How often a job looks for the messages that are too many to wake it. */
-const OVERFLOW_MS = 60_000;
+/** How long a job is kept whose handler may be at work, and one whose handler probably is. */
+const DOUBT_MS = 5000;
+const STRONG_DOUBT_MS = 60_000;
 
 export interface StepsHost {
-  /** How long to hold the job before it is suspended at these waits. */
-  graceMs(waits: string): number;
-  suspend(snooze: Snooze): void;
-  /** The handler has gone on this long after it had seemed to await nothing but these waits. */
-  onLate(waits: string, lateMs: number): void;
-  /** Called when a wait for room begins, and when it ends. */
-  readonly onRoom: (hasRoom: boolean) => void;
+  readonly idleMs: number | undefined;
+  /** What the worker has learnt: how long to keep a job at a place of its handler. */
+  readonly holdsMs: Map<string, number>;
+  /** Aborted when the worker closes. */
+  readonly stopped: AbortSignal;
 }
 
-interface Wait {
+export interface Suspension {
+  readonly settlement: Settlement;
+  /** The names of its waits, and the age of the claim since which the handler seems idle. */
+  readonly place: string;
+  readonly idleSinceMs: number;
+}
+
+interface Run {
+  suspend(suspension: Suspension): void;
+  onActivity(): void;
+}
+
+interface Call {
   readonly name: string;
-  readonly kind: StepKind;
-  readonly until: number;
-  readonly resolve: (value: Promise<unknown>) => void;
+  readonly promise: StepPromise<unknown>;
+  /** The step within which it was called. */
+  readonly outer: string | undefined;
+  readonly body: StepBody | undefined;
+  failedAttempts: number;
 }
 
 export class Steps {
   readonly #claim: Claim;
   readonly #host: StepsHost;
-  readonly #store: StepStore;
-  readonly #calls = new Map<string, StepPromise<unknown>>();
-  /** Finished steps that have been asked for. */
-  readonly #replays: { readonly position: number; readonly resolve: () => void }[] = [];
-  readonly #waits = new Set<Wait>();
-  /** Requests, and running steps with their names. They never reject. */
-  readonly #work = new Map<Promise<unknown>, string | undefined>();
-  readonly #loaded: Promise<void> | undefined;
+  readonly #journal: Journal;
+  readonly #failures: StepFailures;
+  readonly #waits: Waits;
+  readonly #observer: Observer;
+  readonly #run: Run;
+  readonly #names = new Set<string>();
+  /** The calls whose promises are not settled. A step is first `ready`, and then `running`. */
+  readonly #open = new Map<string, Call>();
+  readonly #ready = new Set<Call>();
+  readonly #running = new Set<Call>();
+  /** The position of the next outcome, and the outcomes that need not wait for theirs. */
+  #cursor = 0;
+  readonly #unordered: Outcome[] = [];
+  readonly #turns: (() => void)[] = [];
+  /** Failures and the ends of waits are stored in turn. It never rejects. */
+  #flushing: Promise<void> | undefined;
+  #idleSinceMs = 0;
   #isScheduled = false;
-  #isEndingWait = false;
-  #isReloading = false;
   #cancelTimer: (() => void) | undefined;
-  #hasEnded = false;
-  #onLate: (() => void) | undefined;
-  isSuspended = false;
+  /** Set once the handler has ended. */
+  #onDrained: (() => void) | undefined;
 
-  constructor(claim: Claim, host: StepsHost) {
-    this.#claim = claim;
-    this.#host = host;
-    this.#store = new StepStore(claim, host.onRoom);
-    if ((claim.job.steps ?? 0) > 0) this.#loaded = this.track(this.#store.load());
-  }
-
-  step(name: string, body: (step: StepContext<unknown>) => unknown): Promise<unknown> {
-    checkFunction('run', body);
-    const { queue, job } = this.#claim;
-    // An id may be used again, by a job that must not pass for a repetition.
-    const key = `${queue.key}${job.id}/${job.enqueuedAt}/${name}`;
-    const run = async (): Promise<unknown> => {
-      await this.#store.storeFailures();
-      try {
-        return await this.#store.run(name, (atomic) => runInStep(this, name, () => body({ key, atomic })));
-      } catch (thrown) {
-        const error = this.#store.addFailure(name, thrown);
-        if (this.#isObserved(name)) this.#store.onObserved(name);
-        throw error;
-      }
+  constructor(claim: Claim, host: StepsHost, journal: Journal, failures: StepFailures, run: Run) {
+    [this.#claim, this.#host, this.#journal, this.#failures, this.#run] = [
+      claim,
+      host,
+      journal,
+      failures,
+      run,
+    ];
+    this.#waits = new Waits(claim, journal);
+    this.#observer = {
+      latest: undefined,
+      position: 0,
+      onAwait: () => this.#onActivity(),
+      nextTurn: () => new Promise((resolve) => void this.#turns.push(resolve)),
     };
-    return this.#call(name, 'step', () => this.track(run(), name));
+    claim.onChange = () => this.#schedule();
   }
 
-  wait(name: string, kind: StepKind, time: Pick<NewStep, 'waitMs' | 'until'>): Promise<unknown> {
-    const outer = findEnclosingStep(this);
-    if (outer !== undefined)
-      throw invalidArgument(
-        'name',
-        `the ${kind} ${JSON.stringify(name)} is inside the step ${JSON.stringify(outer)}, where it would hold the worker; wait between two steps`,
-      );
-    return this.#call(name, kind, async (record) => {
-      const isKnown = record !== undefined || (kind === 'receive' && this.#store.messages.has(name));
-      const begun = isKnown ? record : this.#store.write({ name, kind, pending: true, ...time });
-      const [stored] = await this.track(Promise.all([begun, this.#store.storeFailures()]));
-      return new Promise(
-        (resolve) => void this.#waits.add({ name, kind, until: stored?.until ?? Infinity, resolve }),
-      );
+  call(name: string, kind: StepKind, work: { readonly body: StepBody } | WaitTime): Promise<unknown> {
+    this.#onActivity();
+    if (this.#claim.isSuspended) return never();
+    const [record, outcome] = [this.#journal.records.get(name), this.#journal.outcomes.get(name)];
+    const outer = findEnclosingStep(this.#claim);
+    checkCall(checkLabel('name', name), kind, {
+      isUsed: this.#names.has(name),
+      storedKind: record?.kind,
+      outer,
     });
-  }
-
-  /**
-   * Called when the handler has ended. Running steps are still stored, so that one failure in a
-   * `Promise.all` does not repeat the others. Only the losers of races are left behind.
-   */
-  async end(): Promise<void> {
-    this.reportActivity();
-    this.#store.stopStoringFailures();
-    await this.#loaded?.catch(() => undefined);
-    for (const [work, name] of this.#work)
-      if (name === undefined || this.#calls.get(name)?.hasLost !== true) await work;
-    this.#hasEnded = true;
-    this.#cancelTimer?.();
-  }
-
-  get isAtWork(): boolean {
-    return this.#work.size > 0;
-  }
-
-  /** Throws the error of a step that nobody has awaited. */
-  checkObserved(): void {
-    for (const { name, error, isStored } of this.#store.failures.values())
-      if (!isStored && !this.#isObserved(name)) throw error;
-  }
-
-  /**
-   * A stored failure would end every further attempt in the same way, so the job is dead. Its step
-   * is reset in the same command, and thus runs again only if somebody retries the job.
-   */
-  createFailure(thrown: unknown): Settlement {
-    const causes = this.#store.findCauses(thrown);
-    const original = causes.find(({ error }) => error === thrown)?.original ?? thrown;
-    const failure = this.#claim.createFailure(original, isUnrecoverable(thrown));
-    const [first] = causes;
-    if (first === undefined || !this.#claim.isHeld || causes.some(({ isStored }) => !isStored))
-      return failure;
-    const error = `${failure.error} (${describeStored(first.name)}; only a retry of the dead job runs it again)`;
-    return { ...failure, error, final: true, resetSteps: this.#addSiblings(causes.map(({ name }) => name)) };
-  }
-
-  /** A `Promise.all` passes on only the first of its failures. */
-  #addSiblings(names: readonly string[]): string[] {
-    const listCatchers = (name: string) => this.#calls.get(name)?.catchers ?? [];
-    const catchers = new Set(names.flatMap(listCatchers));
-    const siblings = [...this.#store.failures.keys()].filter((name) =>
-      listCatchers(name).some((one) => catchers.has(one)),
-    );
-    return [...new Set([...names, ...siblings])].slice(0, RESET_STEPS_MAX);
-  }
-
-  /** A handler that snoozes to try a failed step again would do so for ever, and in silence. */
-  onSnooze(): void {
-    const last = [...this.#store.failures.values()].at(-1);
-    if (last?.isStored !== true) return;
-    const remedy = 'to try it again, snooze before any further step; to wait, use job.sleep';
-    this.#claim.report(
-      invalidArgument('handler', `${describeStored(last.name)}, also after a snooze; ${remedy}`),
-    );
-  }
-
-  /** Called when the handler does something. If it was suspended, that was too early. */
-  reportActivity(): void {
-    this.#onLate?.();
-    this.#onLate = undefined;
-  }
-
-  #isObserved(name: string): boolean {
-    return this.#calls.get(name)?.isObserved === true;
-  }
-
-  #call(name: string, kind: StepKind, start: (pending?: StepInfo) => Promise<unknown>): Promise<unknown> {
-    this.reportActivity();
-    if (this.#hasEnded) return never();
-    if (this.#calls.has(checkLabel('name', name)))
-      throw invalidArgument(
-        'name',
-        `this job has used the name ${JSON.stringify(name)} for a step already; ${kind === 'receive' ? 'to wait for a message again, keep the promise of its receive' : 'in a loop, add a number to it'}`,
-      );
-    const run = async (): Promise<unknown> => {
-      await this.#loaded;
-      const record = this.#store.records.get(name);
-      if (record !== undefined && record.kind !== kind)
-        throw invalidArgument(
-          'name',
-          `${JSON.stringify(name)} is stored as a ${record.kind}; give this ${kind} another name`,
-        );
-      if (record?.finishedAt === undefined && record?.value === undefined) return start(record);
-      this.#schedule();
-      await new Promise<void>((resolve) => void this.#replays.push({ position: record.position, resolve }));
-      if (record.finishedAt === undefined) throw this.#store.restoreFailure(record);
-      return parseJson(record.value);
+    const [promise, isNested] = [new StepPromise(this.#observer), outer !== undefined];
+    const call = {
+      name,
+      promise,
+      outer,
+      body: 'body' in work ? work.body : undefined,
+      failedAttempts: record?.failedAttempts ?? 0,
     };
-    const promise = StepPromise.follow(run(), () => {
-      this.#store.onObserved(name);
-      this.#schedule();
-    });
-    this.#calls.set(name, promise);
+    this.#names.add(name);
+    this.#open.set(name, call);
+    this.#failures.onCall(outer);
+    if (outcome !== undefined) {
+      if (isNested || (outcome.position ?? -1) < this.#cursor) this.#unordered.push(outcome);
+    } else if (!('body' in work)) this.#waits.begin(name, kind, work);
+    else if (record?.mark === 'retry') this.#waits.begin(name, kind, {});
+    else if (isNested || this.#claim.may('begin')) this.#ready.add(call);
     return promise;
   }
 
-  /** The job is not suspended while this work is under way. */
-  track<T>(work: Promise<T>, step?: string): Promise<T> {
-    const remove = (): void => {
-      this.#work.delete(ended);
-      this.#schedule();
-    };
-    const ended = work.then(remove, remove);
-    this.#work.set(ended, step);
-    this.#schedule();
-    return work;
+  /** Called when the handler has ended. Waits for its steps, except for the losers of races. */
+  drain(): Promise<void> {
+    this.#onActivity();
+    return new Promise((resolve) => (this.#onDrained = resolve));
   }
 
-  /** Advances once the handler has reacted to all that has happened so far. */
+  /** Whether the handler has made every call that an earlier run has stored. */
+  get isCaughtUp(): boolean {
+    return [...this.#journal.records.values()].every(
+      ({ name, mark }) => mark === 'nested' || this.#names.has(name),
+    );
+  }
+
+  get isAtWork(): boolean {
+    return this.#running.size > 0;
+  }
+
+  #onActivity(): void {
+    this.#idleSinceMs = this.#claim.ageMs;
+    this.#run.onActivity();
+    this.#schedule();
+  }
+
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#claim.queue.namespace.clock.afterMicrotasks(() => {
       this.#isScheduled = false;
       this.#cancelTimer?.();
-      if (!this.#hasEnded && !this.#claim.hasEnded) this.#advance();
+      const leftMs = this.#advance() - this.#claim.ageMs;
+      if (leftMs <= 0) this.#schedule();
+      else if (leftMs < Infinity)
+        this.#cancelTimer = this.#claim.queue.namespace.clock.after(
+          Math.min(Math.ceil(leftMs), TIMER_MS_MAX),
+          () => this.#schedule(),
+          true,
+        );
     });
   }
 
-  /** Settles one promise at a time, the oldest first, so that each run has the same race winner. */
-  #advance(): void {
-    const replay = this.#replays.sort((a, b) => b.position - a.position).pop();
-    const [first] = [...this.#waits].sort((a, b) => this.#findEnd(a) - this.#findEnd(b));
-    if (replay !== undefined) {
-      replay.resolve();
-      this.#schedule();
-    } else if (first !== undefined && !this.#isEndingWait) {
-      const isOver = this.#findMessage(first) !== undefined || first.until <= this.#store.loadedAt;
-      if (isOver || !this.#claim.isHeld) this.#endWait(first);
-      else this.#holdOrSuspend();
+  /** One turn. Returns the age of the claim at which the next one is due, if nothing happens. */
+  #advance(): number {
+    const claim = this.#claim;
+    if (this.#turns.length > 0) {
+      for (const resolve of this.#turns.splice(0)) resolve();
+      return 0;
     }
+    if (!claim.isHeld || !claim.may('commit')) return this.#stop();
+    if (this.#deliverNext()) return 0;
+    // A failure may not overtake an outcome that is on its way into the journal.
+    const failureMs = this.#flushing !== undefined || claim.isCommitting ? Infinity : this.#deliverFailure();
+    if (failureMs === 0) return 0;
+    for (const call of this.#ready)
+      // A step that has lost its race before it began is left alone.
+      if (call.outer !== undefined || !(this.#host.stopped.aborted || call.promise.hasLost))
+        void this.#attempt(call);
+    const waitsMs = this.#waits.nextMs;
+    if (this.#flushing === undefined && waitsMs <= claim.ageMs) void this.#flush();
+    if (this.#flushing !== undefined) return Infinity;
+    if (claim.isCommitting) return waitsMs;
+    return Math.min(waitsMs, failureMs, this.#rest());
   }
 
-  /** A message that came after the end of the wait does not count, however late the job runs. */
-  #findMessage({ name, kind, until }: Wait): StepInfo | undefined {
-    const message = kind === 'receive' ? this.#store.messages.get(name) : undefined;
-    return message !== undefined && message.startedAt <= until ? message : undefined;
+  #deliverNext(): boolean {
+    const { order } = this.#journal;
+    let outcome = this.#unordered.sort((a, b) => (b.position ?? -1) - (a.position ?? -1)).pop();
+    for (; outcome === undefined; this.#cursor += 1) {
+      const next = order[this.#cursor];
+      if (next === undefined || (next !== null && !this.#names.has(next.name))) return false;
+      if (next !== null && this.#open.has(next.name)) outcome = next;
+    }
+    this.#deliver(outcome);
+    return true;
   }
 
-  #findEnd(wait: Wait): number {
-    return this.#findMessage(wait)?.startedAt ?? Math.min(wait.until, Number.MAX_SAFE_INTEGER);
+  #deliver({ name, value, isFailure, position }: Outcome): void {
+    const call = this.#open.get(name);
+    invariant(call !== undefined, `the handler does not wait for the outcome of ${name}`);
+    this.#open.delete(name);
+    this.#idleSinceMs = this.#claim.ageMs;
+    if (this.#journal.isNumbered) this.#observer.position = position ?? this.#cursor;
+    if (!isFailure) call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
+    else
+      call.promise.settle({
+        status: 'rejected',
+        reason: this.#failures.deliver(call, value, isWanted(call)),
+      });
   }
 
-  #endWait(wait: Wait): void {
-    const { name, kind } = wait;
-    const message = this.#findMessage(wait);
-    const value = message && (message.value ?? JSON.stringify(message.valueBase64 ?? null));
-    this.#waits.delete(wait);
-    this.#isEndingWait = true;
-    const write = this.#store.write({ name, kind, ...(value !== undefined && { value }) });
-    wait.resolve(this.track(write.finally(() => (this.#isEndingWait = false))).then(() => parseJson(value)));
+  /** A new failure waits until no other branch can go on, so what follows is a reaction to it. */
+  #deliverFailure(): number {
+    let nextMs = Infinity;
+    for (const [name, { sinceMs }] of this.#failures.held) {
+      const call = this.#open.get(name);
+      if (call?.promise.isHandled !== true) continue;
+      if (call.outer === undefined && this.#cursor < this.#journal.order.length) continue;
+      // A running step may itself wait for that reaction.
+      const isBlocked =
+        call.outer === undefined &&
+        isWanted(call) &&
+        !call.promise.isRacing &&
+        (hasWanted(this.#running) || hasWanted(this.#ready));
+      nextMs = Math.min(nextMs, isBlocked ? this.#claim.limitHold(sinceMs, STRONG_DOUBT_MS) : 0);
+      if (nextMs > this.#claim.ageMs) continue;
+      this.#deliver({
+        name,
+        value: undefined,
+        isFailure: true,
+        position: this.#cursor + this.#failures.unstoredCount,
+      });
+      if (call.body?.retry !== undefined) void this.#flush(true);
+      return 0;
+    }
+    return nextMs;
   }
 
-  #holdOrSuspend(): void {
-    const awaited = [...this.#waits].filter(({ name }) => this.#calls.get(name)?.isAwaited === true);
-    if (this.isAtWork || awaited.length === 0) this.#hold();
-    else if (this.#store.hasNewFailures) void this.track(this.#store.storeFailures());
-    else this.#suspend(awaited);
+  /** Nothing can be delivered. Ends the run, if the handler has no more to do in it. */
+  #rest(): number {
+    if (this.#cursor < this.#journal.order.length) {
+      const skipMs = this.#skipUnasked();
+      if (skipMs < Infinity) return skipMs;
+    }
+    if (hasWanted(this.#running)) return Infinity;
+    const isFailing = this.#claim.state === 'failing';
+    const pending =
+      this.#onDrained === undefined
+        ? this.#ready
+        : [...this.#open.values()].filter((call) => this.#isUnfinished(call));
+    if (isFailing || !hasWanted(pending)) {
+      if (this.#onDrained === undefined) return this.isAtWork ? Infinity : this.#suspend();
+      this.#onDrained();
+    } else if (this.#host.stopped.aborted) this.#claim.release();
+    return Infinity;
   }
 
-  /** The handler is still at work, so its waits have to end within this run. */
-  #hold(): void {
-    if (this.#isReloading) return;
-    const { delayMs = Infinity, wakeOn } = this.#createSnooze([...this.#waits]);
-    this.#after(Math.min(delayMs, wakeOn === undefined ? Infinity : RELOAD_MS), () => this.#reload());
+  #isUnfinished(call: Call): boolean {
+    return this.#ready.has(call) || this.#waits.pending.get(call.name)?.kind === 'step';
   }
 
-  #suspend(waits: readonly Wait[]): void {
-    const names = waits.map(({ name }) => name).join('\n');
-    const idleAtMs = this.#claim.ageMs;
-    const suspend = (): void => {
-      this.isSuspended = this.#hasEnded = true;
-      this.#onLate = () => this.#host.onLate(names, this.#claim.ageMs - idleAtMs);
-      this.#host.suspend(this.#createSnooze(waits));
+  /**
+   * The handler has not asked for the next outcome. It is in an `await` on its way there, or it was
+   * changed. Only time tells, so the order is given up after a hold, up to what it does ask for.
+   */
+  #skipUnasked(): number {
+    const { order, outcomes } = this.#journal;
+    const missing = order[this.#cursor];
+    const blocked = [...this.#open.values()].filter((call) => !this.#running.has(call) && isWanted(call));
+    const [first] = blocked;
+    if (!missing || first === undefined) return Infinity;
+    const place = `${missing.name}\t${first.name}`;
+    // What began before that outcome says nothing about the way to it.
+    const isBeside = blocked.every(
+      ({ name }) => (this.#journal.beginnings.get(name) ?? Infinity) <= this.#cursor,
+    );
+    const { holdsMs, idleMs = 0 } = this.#host;
+    const holdMs = isBeside
+      ? Math.max(idleMs, STRONG_DOUBT_MS)
+      : (holdsMs.get(place) ?? Math.max(idleMs, DOUBT_MS));
+    const isCertain =
+      this.#onDrained !== undefined || blocked.some(({ name }) => this.#journal.resets.has(name));
+    const endMs = isCertain ? 0 : this.#claim.limitHold(this.#idleSinceMs, holdMs);
+    if (endMs > this.#claim.ageMs) return endMs;
+    if (!isBeside && !isCertain) holdsMs.set(place, 0);
+    this.#cursor = [...this.#open.keys()].reduce(
+      (least, name) => Math.min(least, outcomes.get(name)?.position ?? least),
+      order.length,
+    );
+    return 0;
+  }
+
+  /** Nothing proves that a handler is idle. The weaker the signs, the longer the job stays. */
+  #suspend(): number {
+    const calls = [...this.#open.values()].filter(({ name }) => this.#waits.pending.has(name));
+    if (!calls.some(isWanted) || (!this.#journal.isNumbered && calls.some(({ body }) => body !== undefined)))
+      return Infinity;
+    const waits = calls
+      .filter((call) => isWanted(call) || call.body !== undefined)
+      .flatMap(({ name }) => this.#waits.pending.get(name) ?? []);
+    const { latest } = this.#observer;
+    const isPlain = latest !== undefined && (latest.kind === 'await' || latest.size > 1);
+    const doubtMs = calls.some(({ promise }) => promise.isAwaited)
+      ? isPlain
+        ? 0
+        : DOUBT_MS
+      : STRONG_DOUBT_MS;
+    const { holdsMs, idleMs = doubtMs } = this.#host;
+    const place = waits
+      .slice(0, 4)
+      .map(({ name }) => name)
+      .join('\n');
+    const idleSinceMs = this.#idleSinceMs;
+    const endMs = this.#claim.limitHold(
+      idleSinceMs,
+      Math.max(idleMs, holdsMs.get(place) ?? 0, this.#claim.job.holdMs ?? 0),
+    );
+    if (endMs > this.#claim.ageMs) return endMs;
+    if (this.#failures.unstoredCount > 0) void this.#flush(true);
+    else
+      this.#run.suspend({ settlement: this.#waits.createSuspension(waits, doubtMs > 0), place, idleSinceMs });
+    return Infinity;
+  }
+
+  /** The run is over. Unless it is suspended, the handler learns why, so that it can clean up. */
+  #stop(): number {
+    const claim = this.#claim;
+    if (claim.isSuspended) return Infinity;
+    const calls = [...this.#open.values()].filter((call) => !this.#running.has(call) && isWanted(call));
+    const { reason } = claim;
+    if (reason !== undefined) {
+      // The handler can't complete the job without them.
+      if (calls.length > 0 || hasWanted(this.#ready)) claim.decide(claim.createRelease());
+      for (const { name } of calls) this.#open.delete(name);
+      if (calls.length > 0)
+        rejectQuietly(() => calls.forEach(({ promise }) => promise.settle({ status: 'rejected', reason })));
+    }
+    if (!hasWanted(this.#running)) this.#onDrained?.();
+    return Infinity;
+  }
+
+  /** Stores what has happened so far, so that it comes before the next outcome. */
+  #flush(withFailures = false): Promise<void> {
+    const flush = async (): Promise<void> => {
+      if (withFailures || this.#waits.hasUnstored) await this.#journal.write(this.#failures.takeUnstored());
+      const over = await this.#waits.update();
+      const ends = over.filter(({ kind }) => kind !== 'step');
+      if (ends.length > 0) await this.#journal.write([...this.#failures.takeUnstored(), ...ends]);
+      for (const call of over.flatMap(({ name }) => this.#open.get(name) ?? []))
+        if (call.body !== undefined) this.#ready.add(call);
     };
-    const graceMs = this.#host.graceMs(names);
-    if (graceMs === 0) suspend();
-    else this.#after(graceMs, suspend);
+    const flushing: Promise<void> = Promise.resolve(this.#flushing)
+      .then(flush)
+      .catch((error: unknown) => this.#claim.onStoreError(error as Error))
+      .then(() => {
+        if (this.#flushing === flushing) this.#flushing = undefined;
+        this.#schedule();
+      });
+    return (this.#flushing = flushing);
   }
 
-  /** It ends with the first of these waits. */
-  #createSnooze(waits: readonly Wait[]): Snooze {
-    const wakeOn = waits.filter(({ kind }) => kind === 'receive').map(({ name }) => name);
-    const leftMs = Math.min(...waits.map(({ until }) => until)) - this.#claim.now;
-    const delayMs = Math.max(0, Math.min(leftMs, wakeOn.length > WAKE_ON_MAX ? OVERFLOW_MS : Infinity));
-    return {
-      ...(delayMs < Infinity && { delayMs }),
-      ...(wakeOn.length > 0 && { wakeOn: wakeOn.slice(0, WAKE_ON_MAX) }),
-    };
+  /** Runs a step once. Never rejects. */
+  async #attempt(call: Call): Promise<void> {
+    const { name, body } = call;
+    // What follows an error that has ended the handler has no place in the order either.
+    const isNested = call.outer !== undefined || this.#claim.state === 'failing';
+    invariant(body !== undefined && !this.#running.has(call), `the step ${name} can't begin`);
+    this.#ready.delete(call);
+    this.#running.add(call);
+    try {
+      if (this.#failures.unstoredCount > 0) void this.#flush(true);
+      await this.#flushing;
+      await runStep(this.#claim, name, body, call.failedAttempts + 1, async (send, step) => {
+        // A message or a timer that came while the step ran wins a race against it.
+        await this.#flushing;
+        if (this.#waits.pending.size > 0) await (this.#flushing ?? this.#flush(true));
+        if (this.#failures.unstoredCount > 0) await this.#flush(true);
+        return this.#journal.commit(send, { ...step, ...(isNested && { mark: 'nested' }) });
+      });
+      const outcome = this.#journal.outcomes.get(name);
+      if (isNested && outcome !== undefined) this.#unordered.push(outcome);
+    } catch (error) {
+      if (this.#claim.isHeld)
+        await this.#fail(call, error).catch((own: unknown) => this.#claim.onStoreError(own as Error));
+      else this.#claim.decide(this.#claim.createFailure(error));
+    }
+    this.#running.delete(call);
+    this.#idleSinceMs = this.#claim.ageMs;
+    this.#schedule();
   }
 
-  #after(ms: number, task: () => void): void {
-    this.#cancelTimer = this.#claim.queue.namespace.clock.after(Math.min(ms, TIMER_MS_MAX), task, true);
-  }
-
-  #reload(): void {
-    if (this.#claim.hasEnded) return;
-    this.#isReloading = true;
-    void this.track(this.#store.load().finally(() => (this.#isReloading = false)));
+  async #fail(call: Call, error: unknown): Promise<void> {
+    const { name, body } = call;
+    const waitMs = calculateBackoff(body?.retry, (call.failedAttempts += 1), error);
+    if (waitMs === undefined)
+      return void this.#failures.held.set(name, { error, sinceMs: this.#claim.ageMs });
+    this.#claim.report(error);
+    const retry = { name, pending: true, mark: 'retry', waitMs, value: describeThrown(error) } as const;
+    const [stored = { ttlMs: waitMs }] = this.#journal.isNumbered ? await this.#journal.write([retry]) : [];
+    this.#waits.add(name, 'step', stored);
   }
 }
 
-function describeStored(name: string): string {
-  return `the job has gone on after the error of the step ${JSON.stringify(name)}, so that stays failed`;
+function isWanted({ promise }: Call): boolean {
+  return promise.isAwaited || promise.hasListener;
+}
+
+/** Whether any of these steps is more than the loser of a race. */
+function hasWanted(calls: Iterable<Call>): boolean {
+  for (const { promise } of calls) if (!promise.hasLost) return true;
+  return false;
+}
+
+function checkCall(
+  name: string,
+  kind: StepKind,
+  known: { isUsed: boolean; storedKind: string | undefined; outer: string | undefined },
+): void {
+  const { isUsed, storedKind = kind, outer } = known;
+  const quoted = JSON.stringify(name);
+  const remedy =
+    kind === 'receive'
+      ? 'to wait for a message again, keep the promise of its receive'
+      : 'in a loop, add a number to it';
+  if (isUsed)
+    throw invalidArgument('name', `this job has used the name ${quoted} for a step already; ${remedy}`);
+  if (storedKind !== kind)
+    throw invalidArgument('name', `${quoted} is stored as a ${storedKind}; give this ${kind} another name`);
+  if (outer !== undefined && kind !== 'step')
+    throw invalidArgument(
+      'name',
+      `the ${kind} ${quoted} is inside the step ${JSON.stringify(outer)}, where it would hold the worker; wait between two steps`,
+    );
 }

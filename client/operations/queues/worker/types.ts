@@ -2,8 +2,9 @@
 
 /** The public types of workers, and of the jobs that they run. */
 
-import type { Duration } from '../../../options.js';
+import type { CallOptions, Duration } from '../../../options.js';
 import type { Atomic, CommitResult } from '../../../types.js';
+import type { Tx } from '../../transact/types.js';
 
 /**
  * One attempt at a job, as its handler gets it.
@@ -13,8 +14,10 @@ import type { Atomic, CommitResult } from '../../../types.js';
  * @typeParam R the type of the job's result.
  */
 export interface Job<J = string, V = string, R = unknown> {
-  /** The same in every attempt, so other systems can use it to recognise a repetition. */
+  /** Unique within its queue, for as long as the job is kept. */
   readonly id: string;
+  /** The same in every attempt, and in no other job of any queue: an idempotency key. */
+  readonly key: string;
   readonly value: J;
   /** 1 in the first attempt. */
   readonly attempt: number;
@@ -46,8 +49,18 @@ export interface Job<J = string, V = string, R = unknown> {
    */
   atomic(options?: { result?: R | undefined }): Atomic<V>;
   /**
+   * Like `kv.transact`, but its commit also completes the job, with what `body` returns. With a
+   * name, it is a step instead. After a conflict, `body` runs again, which uses no attempt.
+   */
+  transact<T extends R, W = V>(body: (tx: Tx<W>) => T | Promise<T>, options?: CallOptions): Promise<T>;
+  transact<T, W = V>(
+    name: string,
+    body: (tx: Tx<W>) => T,
+    options?: CallOptions,
+  ): Promise<Stored<Awaited<T>>>;
+  /**
    * Stores any JSON value of up to 1,000 characters, for `Queue.get` and the console. The promise
-   * never rejects, and need not be awaited.
+   * never rejects, and need not be awaited. Any other value is dropped, and `onError` is told.
    */
   progress(progress: unknown): Promise<void>;
   /**
@@ -63,11 +76,11 @@ export interface Job<J = string, V = string, R = unknown> {
   /**
    * Calls `run`, and stores its result as JSON, together with its writes. A later run of the
    * handler gets that result without the call. If `run` throws, the promise rejects with a copy
-   * of the error, which has its data, but no class of your own.
+   * of the error, with its name and data; see `WorkOptions.errors`.
    *
    * @param name unique among the steps, sleeps and receives of the job.
    */
-  step<T>(name: string, run: (step: StepContext<V>) => T): Promise<Stored<Awaited<T>>>;
+  step<T>(name: string, run: (step: StepContext<V>) => T, options?: StepOptions): Promise<Stored<Awaited<T>>>;
   /**
    * Goes on after that time, counted from the first call. Meanwhile the job holds no worker. The
    * handler then runs again from its start, in the same attempt.
@@ -85,10 +98,25 @@ export interface Job<J = string, V = string, R = unknown> {
   ): Promise<Stored<T> | undefined>;
 }
 
+/** With any of these, a step has attempts of its own, and only its last error reaches the job. */
+export interface StepOptions {
+  /** Default: 10. */
+  maxAttempts?: number | undefined;
+  /** The first pause, which doubles each time. It is a wait, like a sleep. Default: 1 s. */
+  backoffMs?: Duration | undefined;
+  /** The longest pause. Default: one hour, or `backoffMs` if longer. */
+  backoffMaxMs?: Duration | undefined;
+}
+
+/** A class of errors. */
+export type ErrorClass = abstract new (...values: never[]) => Error;
+
 /** What the function of a step gets. */
 export interface StepContext<V = string> {
   /** The same in every attempt at this step, and in no other: an idempotency key. */
   readonly key: string;
+  /** Counts the attempts that `StepOptions` give it, from 1. */
+  readonly attempt: number;
   /** Its writes are committed with the result of the step, exactly once. Don't call `commit`. */
   readonly atomic: Atomic<V>;
 }
@@ -135,6 +163,13 @@ export interface WorkOptions {
    * claims, so a job may take longer. Default: 30 s.
    */
   ttlMs?: Duration | undefined;
+  /** The classes that the errors of steps keep, for `instanceof`. Their names must differ. */
+  errors?: readonly ErrorClass[] | undefined;
+  /**
+   * How long a job that seems only to wait keeps its slot, in case its handler is in an `await`
+   * outside of a step. Default: 0 at a plain wait, and 5 s or more in doubt.
+   */
+  idleMs?: Duration | undefined;
   /**
    * Gets every error of a handler, and of the worker's own calls. `job` is absent if the error
    * concerns none. The worker goes on in any case. Default: a warning of the process.
@@ -156,9 +191,11 @@ export interface WorkerCloseOptions {
 
 /** Runs the jobs of a queue. It keeps the process alive until it or its client is closed. */
 export interface Worker extends AsyncDisposable {
+  /** How many handlers run at a time. If you lower it, those that run go on. */
+  concurrency: number;
   /**
    * Claims no further jobs, and resolves once the running ones have ended and the cluster has their
-   * results. A handler must not await it, since it waits for that handler.
+   * results. A job with steps is given back before its next one. A handler must not await it.
    */
   close(options?: WorkerCloseOptions): Promise<void>;
 }

@@ -7,14 +7,14 @@ import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import { CLAIM_TTL_MS, JOB_LABEL_LENGTH_MAX } from '../../../../api/queues.js';
 import { stopError } from '../../../calls/call.js';
 import type { Clock } from '../../../clock.js';
-import { createError, KVError } from '../../../errors.js';
+import { createError, invalidArgument, KVError } from '../../../errors.js';
 import type { CallOptions } from '../../../options.js';
 import { captureContext, type Platform, warn } from '../../../platform.js';
 import { checkCount, checkFunction, checkOptions } from '../../../settings.js';
 import { linkedController, onAbort, sleep, withTimeout } from '../../../transport/signals.js';
 import { Renewer, ttlMsOf } from '../../renewer.js';
 import { checkDelay, checkLabel } from '../encoding.js';
-import type { QueueContext } from '../queue.js';
+import type { QueueContext } from '../context.js';
 import { Claim, type ClaimHost } from './claim.js';
 import { describeThrown } from './failure.js';
 import { JobRun, type RunHost } from './job-run.js';
@@ -31,15 +31,14 @@ const TURN_FRACTION = 0.01;
 const HOLD_MS = 100;
 /** How long no job is claimed ahead after that. */
 const NOT_AHEAD_MS = 60_000;
-/** How long a suspect waits for the running jobs, and how often the worker asks for it. */
-const DRAIN_MS = 30_000;
-const DRAIN_CHECK_MS = 1000;
+/** Before state format 8: how often it asks again while a second suspect blocks the queue. */
+const BLOCKED_MS = 1000;
 
 export class QueueWorker implements Worker {
   readonly #host: ClaimHost & RunHost;
   readonly #clock: Clock;
   readonly #source: JobSource;
-  readonly #concurrency: number;
+  #concurrency: number;
   readonly #ttlMs: number;
   /** Aborted when no further jobs are to be claimed. */
   readonly #stop: AbortController;
@@ -50,10 +49,8 @@ export class QueueWorker implements Worker {
   /** One for each answer to a claim, until the cluster has the results of all its jobs. */
   readonly #batches = new Set<Promise<void>>();
   readonly #ended: Promise<void>;
-  /** While it runs, no other job is claimed. */
+  /** While it runs, no other suspect is claimed. */
   #suspect: JobRun | undefined;
-  /** Since when the next job has been a suspect. */
-  #blockedSinceMs = Infinity;
   #notAheadUntilMs = -Infinity;
   /** Claims in a row that had run out when they were answered. One is normal after an outage. */
   #lateClaims = 0;
@@ -69,13 +66,20 @@ export class QueueWorker implements Worker {
     this.#concurrency = checkCount('concurrency', options.concurrency) ?? 1;
     this.#ttlMs = ttlMsOf({ ttlMs: options.ttlMs ?? CLAIM_TTL_MS });
     const runInContext = captureContext();
+    this.#stop = linkedController(closed);
+    const { errors = [] } = options;
+    if (!Array.isArray(errors) || errors.some((type) => typeof type !== 'function'))
+      throw invalidArgument('errors', 'errors must be an array of classes');
     this.#host = {
       queue,
       handler: (job) => runInContext(() => handler(job)),
       onError: createReporter(queue, options),
       // A claim does not age while the cluster is down, so a result is worth sending however late.
       limits: { timeoutMs: TIMER_MS_MAX, signal: this.#stopResults.signal },
-      gracesMs: new Map(),
+      errors,
+      idleMs: checkDelay('idleMs', options.idleMs),
+      holdsMs: new Map(),
+      stopped: this.#stop.signal,
       onCommit: (run, isCompleting) => {
         if (!isCompleting) this.#completing.delete(run);
         else if (this.#running.has(run) && clock.nowMs() >= this.#notAheadUntilMs) this.#completing.add(run);
@@ -88,18 +92,30 @@ export class QueueWorker implements Worker {
         this.#onChange?.();
       },
     };
-    this.#stop = linkedController(closed);
-    onAbort(this.#stop.signal, () => this.#onChange?.());
+    onAbort(this.#stop.signal, () => {
+      this.#onChange?.();
+      for (const { claim } of this.#running) claim.onChange?.();
+    });
     this.#source = new JobSource(queue, {
       name,
-      concurrency: this.#concurrency,
+      getConcurrency: () => this.#concurrency,
       ttlMs: this.#ttlMs,
       stopped: this.#stop.signal,
       countSlots: () => this.#slots,
-      isBusy: () => this.#slots < this.#concurrency && clock.nowMs() - this.#blockedSinceMs < DRAIN_MS,
+      isBusy: () => this.#suspect !== undefined,
       listClaims: () => [...this.#running].map(({ claim }) => claim),
     });
     this.#ended = this.#work();
+  }
+
+  get concurrency(): number {
+    return this.#concurrency;
+  }
+
+  set concurrency(concurrency: number) {
+    this.#concurrency = checkCount('concurrency', concurrency) ?? 1;
+    this.#onChange?.();
+    this.#source.interrupt();
   }
 
   async close(options: WorkerCloseOptions = {}): Promise<void> {
@@ -135,7 +151,7 @@ export class QueueWorker implements Worker {
   }
 
   get #slots(): number {
-    return this.#suspect === undefined ? this.#concurrency - this.#running.size + this.#completing.size : 0;
+    return this.#concurrency - this.#running.size + this.#completing.size;
   }
 
   async #work(): Promise<void> {
@@ -184,8 +200,7 @@ export class QueueWorker implements Worker {
     const slots = this.#slots;
     const claimed = await this.#source.claim(share);
     const { jobs, more, isBlocked } = claimed;
-    this.#blockedSinceMs = isBlocked ? Math.min(this.#blockedSinceMs, sentMs) : Infinity;
-    if (isBlocked) await this.#waitUntil(() => this.#running.size === 0, DRAIN_CHECK_MS);
+    if (isBlocked) await this.#waitUntil(() => this.#suspect === undefined, BLOCKED_MS);
     if (jobs.length > 0) await this.#startBatch(claimed, sentMs);
     // What is left after a share that did not fill its slots is meant for other workers.
     if (share < slots) return 0;

@@ -117,15 +117,18 @@ export const queueRoutes = [
   route('steps', {
     query: queueParams.steps,
     answers: 'StepsAnswer',
-    async answer(ctx, { consistency, limit = JOBS_MAX, cursor, ...job }) {
+    async answer(ctx, { consistency, limit = JOBS_MAX, cursor, journal = false, ...job }) {
       const from = Number(decodeCursor(cursor) ?? 0);
-      if (!Number.isInteger(from)) throw badCursor();
-      const rest = (await ctx.state.service.jobSteps(job, consistency)).filter(
-        ({ number }) => number >= from,
+      if (!Number.isInteger(from) || from < 0) throw badCursor();
+      const { steps, next, more } = await ctx.state.service.jobSteps(
+        { ...job, from, limit, journal },
+        consistency,
       );
-      const steps = rest.slice(0, limit);
-      const next = encodeCursor(rest[limit]?.number.toString());
-      return answerValues(ctx, sumValueBytes(steps), () => ({ steps: steps.map(wireStep), cursor: next }));
+      return answerValues(ctx, sumValueBytes(steps), () => ({
+        steps: steps.map(wireStep),
+        cursor: encodeCursor(more || journal ? String(next) : undefined),
+        ...(journal && { more }),
+      }));
     },
   }),
   route('queueActivity', {

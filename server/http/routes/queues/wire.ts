@@ -5,8 +5,7 @@ import { asBuffer } from '../../../../kv/codec/cursor.js';
 import { invariant } from '../../../../kv/invariant.js';
 import type { ClaimResult, JobOpResult } from '../../../../kv/queues/command.js';
 import { decodeJob, type JobRecord, type ScheduleRecord } from '../../../../kv/queues/records.js';
-import type { StepRecord } from '../../../../kv/queues/step-records.js';
-import type { FoundJob, JobWithFailures } from '../../../../store/queries.js';
+import type { FoundJob, FoundStep, JobWithFailures } from '../../../../store/queries.js';
 import { wireValue } from '../../answer.js';
 
 type Defined<T> = { [Name in keyof T]: Exclude<T[Name], undefined> };
@@ -21,7 +20,7 @@ function pick<T, Name extends keyof T>(record: T, names: readonly Name[]): Defin
 const JOB_FACTS = [
   ...(['id', 'attempt', 'maxAttempts', 'enqueuedAt', 'error', 'failedAt', 'schedule', 'dueAt'] as const),
   ...(['group', 'priority', 'runTimeoutMs', 'keepResultMs', 'traceparent'] as const),
-  ...(['startedAt', 'worker', 'progress', 'steps', 'suspect', 'needsRoom'] as const),
+  ...(['startedAt', 'worker', 'progress', 'steps', 'wasLost', 'suspect', 'needsRoom'] as const),
 ] satisfies (keyof JobRecord)[];
 
 export function wireClaim({ revision, jobs, more }: ClaimResult): ClaimResponse {
@@ -30,7 +29,13 @@ export function wireClaim({ revision, jobs, more }: ClaimResult): ClaimResponse 
     jobs: jobs.map(({ record, value }) => {
       const job = decodeJob(record);
       invariant(job !== undefined, 'a claim has returned something that is no job');
-      return { claim: String(revision), ...pick(job, JOB_FACTS), ...wireValue(value) };
+      return {
+        claim: String(revision),
+        ...pick(job, JOB_FACTS),
+        ...(job.journal && pick(job.journal, ['outcomes'])),
+        ...(job.suspension && pick(job.suspension, ['holdMs'])),
+        ...wireValue(value),
+      };
     }),
     more,
   };
@@ -58,10 +63,12 @@ export function wireJobDetails(job: JobWithFailures): JobDetails {
   };
 }
 
-export function wireStep(step: StepRecord): StepInfo {
+export function wireStep(step: FoundStep): StepInfo {
   return {
     ...pick(step, ['name', 'kind', 'attempt', 'startedAt', 'finishedAt', 'until']),
-    ...(step.value && wireValue(asBuffer(step.value))),
+    ...pick(step, ['ttlMs', 'number', 'position', 'mark', 'failedAttempts']),
+    ...(step.value &&
+      (step.mark === 'retry' ? { error: asBuffer(step.value).toString() } : wireValue(asBuffer(step.value)))),
   };
 }
 
@@ -72,7 +79,7 @@ export function wireJobOp(result: JobOpResult) {
     case 'completed':
       return { id: result.id, state: result.status };
     case 'stored':
-      return { ...pick(result, ['id', 'until']), state: result.status };
+      return { ...pick(result, ['id', 'until', 'ttlMs', 'position']), state: result.status };
     case 'sent':
       return pick(result, ['id', 'state']);
     case 'cancelled':

@@ -1,7 +1,13 @@
 /** The answers about queues and schedules; see `api/types/queues.ts`. */
 
 import { z } from 'zod';
-import { ACTIVITY_MINUTES, JOB_FAILURES_MAX, JOB_STATES, STEP_KINDS } from '../../../../api/queues.js';
+import {
+  ACTIVITY_MINUTES,
+  JOB_FAILURES_MAX,
+  JOB_STATES,
+  STEP_KINDS,
+  STEP_MARKS,
+} from '../../../../api/queues.js';
 import { anyRevision, base64Field, valueField } from '../fields.js';
 import { cursor, text, uint } from './common.js';
 
@@ -15,7 +21,11 @@ const value = {
   value: valueField.describe('The value, if its bytes are UTF-8').optional(),
   valueBase64: base64Field.describe('The value in base64, if its bytes are not UTF-8').optional(),
 };
-const until = time('When the wait of the step ends').optional();
+const stored = {
+  until: time('When the wait of the step ends').optional(),
+  ttlMs: uint.describe('The time until then').optional(),
+  position: uint.describe('Counts the outcomes of the job from 0, in the order for its handler').optional(),
+};
 const JOB_STATUSES = [...JOB_STATES, 'completed', 'cancelled'] as const;
 
 const enqueued = z.strictObject({
@@ -46,7 +56,7 @@ export const txnJobAnswers = [
   enqueued.extend({ key }),
   settled.extend({ key }),
   sent.extend({ key }),
-  z.strictObject({ key, id, state: z.literal('stored').describe('For a step'), until }),
+  z.strictObject({ key, id, state: z.literal('stored').describe('For a step'), ...stored }),
 ] as const;
 
 const job = z.strictObject({
@@ -67,7 +77,8 @@ const job = z.strictObject({
   worker: text.describe('The worker that last claimed it').optional(),
   progress: text.describe('What its handler has last reported').optional(),
   steps: uint.describe('The number of its steps and messages, if it has any').optional(),
-  suspect: flag('True if its last claim ran out. It may have crashed its worker, so it is to run alone'),
+  wasLost: flag('True if its last claim ran out'),
+  suspect: flag('True if two of its claims ran out. It may crash its workers, so it is claimed alone'),
   needsRoom: flag('True while its worker waits for room to store a step'),
   ...value,
 });
@@ -93,7 +104,14 @@ const step = z.strictObject({
   attempt: uint.describe('The attempt that has written the step').optional(),
   startedAt: time('When the step began, or the message arrived'),
   finishedAt: time('Unless it is pending: when it finished').optional(),
-  until,
+  ...stored,
+  number: uint.describe('Counts the steps and messages in the order of their first writes').optional(),
+  mark: z
+    .enum([...STEP_MARKS, 'late'])
+    .describe('As it was written, or `late` for a message that missed its wait')
+    .optional(),
+  failedAttempts: uint.describe('With `retry`: the attempts of the step that have failed').optional(),
+  error: text.describe('With `retry`: why the last one did').optional(),
   ...value,
 });
 
@@ -174,7 +192,15 @@ export const queueAnswers = {
   ClaimAnswer: z.strictObject({
     revision,
     jobs: z
-      .array(job.extend({ claim }))
+      .array(
+        job.extend({
+          claim,
+          outcomes: uint
+            .describe('The outcomes in its journal; absent if its steps began before version 0.6.0')
+            .optional(),
+          holdMs: uint.describe('What a `wake` has stored').optional(),
+        }),
+      )
       .describe('The claimed jobs, in the order of the queue; empty if none waits'),
     more: z.boolean().describe('Whether further jobs can be claimed'),
   }),
@@ -203,6 +229,7 @@ export const queueAnswers = {
     failures: z.array(failure).describe(`Its last ${JOB_FAILURES_MAX} failed attempts, the oldest first`),
   }),
   StepsAnswer: z.strictObject({
+    more: flag('With `journal`: true if further records are there already'),
     steps: z.array(step).describe('The steps and messages, in the order of their first writes'),
     cursor,
   }),

@@ -89,7 +89,9 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
       </Fact>
       <Fact
         name={ATTEMPT_LABELS[state]}
-        note={job.suspect === true ? 'It runs alone, since its last claim ran out.' : undefined}
+        note={
+          job.suspect === true ? 'It may crash its workers, so it runs beside no other such job.' : undefined
+        }
       >
         {job.attempt} of {job.maxAttempts}
       </Fact>

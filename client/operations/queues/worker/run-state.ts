@@ -1,0 +1,47 @@
+/**
+ * The states of one run of a handler. Each row says whether a step may begin, whether a result may
+ * be committed, whether the claim is renewed, and where the events lead. Others change nothing.
+ */
+
+export type RunEvent = 'throw' | 'lose' | 'decide' | 'suspend' | 'complete' | 'settle';
+export type RunRight = 'begin' | 'commit' | 'renew';
+export type RunState =
+  | 'running'
+  | 'failing'
+  | 'lost'
+  | 'decided'
+  | 'completed'
+  | 'settled'
+  | 'suspending'
+  | 'suspended';
+
+type Row = { readonly may: readonly RunRight[] } & Partial<Record<RunEvent, RunState>>;
+
+const ENDS = { decide: 'decided', complete: 'completed' } as const;
+
+export const RUN_STATES: Readonly<Record<RunState, Row>> = {
+  running: {
+    may: ['begin', 'commit', 'renew'],
+    throw: 'failing',
+    lose: 'lost',
+    suspend: 'suspending',
+    ...ENDS,
+  },
+  /** The handler has thrown. Steps that have begun are still stored, so that none runs twice. */
+  failing: { may: ['commit', 'renew'], lose: 'lost', ...ENDS },
+  /** The claim has ended, or may have. Only the cluster can tell whether a result still counts. */
+  lost: { may: ['commit', 'renew'], ...ENDS },
+  /** The settlement is fixed, whatever the handler goes on to do. */
+  decided: { may: ['renew'], complete: 'completed', settle: 'settled' },
+  /** A transaction of the handler has completed the job, so there is nothing to settle. */
+  completed: { may: [] },
+  settled: { may: [] },
+  /** The handler seems to await nothing but waits. Its cleanups run. */
+  suspending: { may: ['renew'], settle: 'suspended' },
+  /** The job is given back. If the handler stirs after all, the job is woken. */
+  suspended: { may: [] },
+};
+
+export function invariant(holds: boolean, broken: string): asserts holds {
+  if (!holds) throw new Error(`a bug in the worker of quorumkv: ${broken}`);
+}

@@ -1,0 +1,32 @@
+/**
+ * Generated handlers on real nodes, whose timing no simulator has. `HANDLERS` sets their number.
+ */
+
+import { setTimeout } from 'node:timers/promises';
+import test from 'ava';
+import { KVClient } from 'quorumkv';
+import { startCluster } from '../../integration/cluster.js';
+import { JOBS_PER_TRIAL, Trial } from '../../testing/handlers/trial.js';
+
+const TRIALS = Number(process.env['HANDLERS'] ?? 200) / JOBS_PER_TRIAL;
+/** Beyond it, a job counts as stranded. */
+const TRIAL_SECONDS_MAX = 300;
+
+test('generated handlers keep their ways and limits on real nodes', async (t) => {
+  t.timeout(2000 * TRIAL_SECONDS_MAX);
+  const cluster = await startCluster(t);
+  const connect = () => new KVClient(cluster.urls, { timeoutMs: 60_000 });
+  const trials = Array.from({ length: TRIALS }, async (_, seed) => {
+    const trial = new Trial(seed, seed % 2 === 0 ? 'plain' : 'declared', {
+      connect,
+      sleep: setTimeout,
+      ttlMs: 5000,
+      idleMs: 200,
+    });
+    await trial.start();
+    for (let waited = 0; waited < TRIAL_SECONDS_MAX && !(await trial.isOver()); waited += 1)
+      await setTimeout(1000);
+    return trial.finish();
+  });
+  t.deepEqual((await Promise.all(trials)).flat(), []);
+});

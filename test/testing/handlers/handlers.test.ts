@@ -1,0 +1,7 @@
+import test from 'ava';
+import { simulateCluster } from '../../../apps/testing/index.js';
+import { simulateTrial } from './simulated.js';
+
+test('generated handlers keep their ways and limits, and end, through kills, closes and cancels', async (t) => {
+  for (let seed = 0; seed < 18; seed += 1) t.deepEqual(await simulateTrial(simulateCluster, seed), []);
+});

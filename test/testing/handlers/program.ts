@@ -1,0 +1,208 @@
+/** Draws handlers. Each choice that one makes leads to a step, whose function reports it. */
+
+import type { Job } from 'quorumkv';
+import type { Random } from '../../../apps/testing/random.js';
+
+/** What a handler does besides the calls of its job. */
+export interface Scene {
+  readonly job: Job;
+  /** An `await` outside of a step. */
+  lookUp(): Promise<void>;
+  /** The function of a step. Resolves with the number of its earlier calls. */
+  work(name: string, ms: number): Promise<number>;
+  choose(choice: string, way: string): void;
+  send(name: string): Promise<unknown>;
+  /** A fault may strike here. */
+  tick(): void;
+}
+
+interface Part {
+  readonly text: string;
+  readonly run: (scene: Scene) => Promise<unknown>;
+}
+
+/** Few and short, so that many outcomes share their millisecond. */
+const TIMES_MS = [0, 0, 1, 2, 5, 5, 30];
+
+export class Program {
+  /** When each is sent; 0 is together with the job. */
+  readonly messages = new Map<string, number>();
+  readonly main: Part;
+  readonly #random: Random;
+  readonly #hidesWork: boolean;
+  #count = 0;
+
+  /** @param hidesWork whether look-ups may run while another branch begins to wait */
+  constructor(random: Random, hidesWork: boolean) {
+    this.#random = random;
+    this.#hidesWork = hidesWork;
+    const draw = () =>
+      random.pick([
+        () => this.#draw(2),
+        () => this.#race(1),
+        () => this.#lookUp(),
+        () => this.#flaky(),
+        () => this.#lateRace(),
+      ])();
+    this.main = inTurn([...this.#several(draw), this.#lookUp(), this.#sleep(50), this.#step()]);
+  }
+
+  #name(kind: string): string {
+    return `${kind}${(this.#count += 1)}`;
+  }
+
+  #several(draw: () => Part): Part[] {
+    return Array.from({ length: this.#random.integer(2, 3) }, draw);
+  }
+
+  #draw(depth: number): Part {
+    if (depth === 0) return this.#leaf();
+    const below = () => this.#several(() => this.#draw(depth - 1));
+    const hidden = this.#hidesWork
+      ? [() => this.#lookUp(), () => this.#ask(), () => this.#background(depth)]
+      : [];
+    return this.#random.pick([
+      () => this.#leaf(),
+      () => this.#race(depth - 1),
+      () => this.#catch(),
+      () => inTurn(below()),
+      () => together('all', below()),
+      () => together('allSettled', below()),
+      ...hidden,
+    ])();
+  }
+
+  #leaf(): Part {
+    return this.#random.pick([() => this.#step(), () => this.#sleep(), () => this.#receive()])();
+  }
+
+  #step(failures = 0): Part {
+    const [name, ms] = [this.#name('step'), this.#random.pick(TIMES_MS)];
+    return {
+      text: `${name}(${ms} ms, ${failures} failures)`,
+      run: (scene) =>
+        scene.job.step(name, async () => {
+          if ((await scene.work(name, ms)) < failures) throw new Error('declined');
+          return name;
+        }),
+    };
+  }
+
+  #sleep(ms = this.#random.pick(TIMES_MS)): Part {
+    const name = this.#name('sleep');
+    return {
+      text: `${name}(${ms} ms)`,
+      run: (scene) => (scene.tick(), scene.job.sleep(name, ms).then(() => name)),
+    };
+  }
+
+  #receive(atMs = this.#random.pick([0, 0, 10, 40, 300])): Part {
+    const name = this.#name('receive');
+    const waitMs = atMs < Infinity && this.#random.chance(0.3) ? 20 : undefined;
+    if (atMs < Infinity) this.messages.set(name, atMs);
+    return {
+      text: `${name}(at ${atMs}, wait ${waitMs})`,
+      run: (scene) => (scene.tick(), scene.job.receive(name, { waitMs })),
+    };
+  }
+
+  #lookUp(): Part {
+    return inTurn([{ text: 'lookUp', run: (scene) => scene.lookUp() }, this.#step()]);
+  }
+
+  /** Its error ends the attempt. */
+  #flaky(): Part {
+    return together('all', [this.#step(1), inTurn([this.#step(), this.#step()])]);
+  }
+
+  #choose({ text, run }: Part): Part {
+    const name = this.#name('choice');
+    return {
+      text: `${name}(${text})`,
+      async run(scene) {
+        const way = JSON.stringify([await run(scene)]);
+        await scene.job.step(`${name} ${way}`.slice(0, 200), () => scene.choose(name, way));
+        return name;
+      },
+    };
+  }
+
+  #race(depth: number): Part {
+    const unsent = () => this.#receive(Infinity);
+    const rival = () =>
+      this.#random.pick([
+        () => this.#draw(this.#hidesWork ? depth : 0),
+        () => this.#leaf(),
+        () => inTurn([this.#leaf()]),
+        () => together('all', [unsent(), unsent()]),
+      ])();
+    const parts = this.#several(rival).slice(1);
+    parts.splice(this.#random.integer(0, parts.length), 0, this.#leaf());
+    return this.#choose(together('race', parts));
+  }
+
+  /** The race begins when any number of its promises may be settled. */
+  #lateRace(): Part {
+    const parts = this.#several(() => this.#leaf());
+    return this.#choose({
+      text: `lateRace(${parts.map(({ text }) => text).join(', ')})`,
+      async run(scene) {
+        const promises = parts.map(({ run }) => run(scene));
+        await scene.lookUp();
+        return Promise.race(promises);
+      },
+    });
+  }
+
+  #catch(): Part {
+    const step = this.#step(1);
+    const { text, run } = this.#random.pick([step, inTurn([step]), together('all', [step, this.#step()])]);
+    return this.#choose({ text: `catch(${text})`, run: (scene) => run(scene).catch(() => 'caught') });
+  }
+
+  /** Only the work that the worker can't see brings the message about. */
+  #ask(): Part {
+    const name = this.#name('ask');
+    return together('all', [
+      inTurn([{ text: `receive ${name}`, run: ({ job }) => job.receive(name) }]),
+      inTurn([
+        this.#lookUp(),
+        {
+          text: name,
+          run: (scene) => scene.job.step(`send ${name}`, () => scene.send(name)),
+        },
+      ]),
+    ]);
+  }
+
+  /** Nothing awaits the first part while the second runs. */
+  #background(depth: number): Part {
+    const [first, second] = [this.#draw(depth - 1), this.#draw(depth - 1)];
+    return {
+      text: `background(${first.text}, ${second.text})`,
+      async run(scene) {
+        const promise = first.run(scene);
+        return [await second.run(scene), await promise];
+      },
+    };
+  }
+}
+
+function inTurn(parts: readonly Part[]): Part {
+  return {
+    text: `async { ${parts.map(({ text }) => text).join('; ')} }`,
+    async run(scene) {
+      let last: unknown;
+      for (const { run } of parts) last = await run(scene);
+      return last;
+    },
+  };
+}
+
+function together(kind: 'all' | 'allSettled' | 'race', parts: readonly Part[]): Part {
+  const combine: (promises: Promise<unknown>[]) => Promise<unknown> = Promise[kind].bind(Promise);
+  return {
+    text: `${kind}(${parts.map(({ text }) => text).join(', ')})`,
+    run: (scene) => combine(parts.map(({ run }) => run(scene))),
+  };
+}

@@ -1,0 +1,25 @@
+import type { simulateCluster } from '../../../apps/testing/index.js';
+import { Trial, type Mode } from './trial.js';
+
+export const MODES: readonly Mode[] = ['plain', 'hidden', 'declared'];
+
+/** Resolves with the faults of one trial on a simulated node. */
+export async function simulateTrial(
+  simulate: typeof simulateCluster,
+  seed: number,
+  modes = MODES,
+): Promise<string[]> {
+  const cluster = simulate({ seed, nodes: 1 });
+  const around = {
+    connect: () => cluster.client(),
+    sleep: (ms: number) => cluster.sleep(ms),
+    ttlMs: 2000,
+    idleMs: 200,
+  };
+  const trial = new Trial(seed, modes[seed % modes.length] ?? 'plain', around);
+  await cluster.until(() => trial.start());
+  // A job whose workers vanish twice during the same hidden work returns only after an hour.
+  for (let round = 0; round < 300 && !(await cluster.until(() => trial.isOver())); round += 1)
+    await (round < 290 ? cluster.run(1000) : cluster.skip('3h'));
+  return cluster.until(() => trial.finish());
+}

@@ -1,0 +1,165 @@
+/**
+ * Runs a few generated handlers on one queue, while workers are killed or closed and jobs are
+ * cancelled. It uses only the public API, so it runs on any cluster, and with earlier releases.
+ */
+
+import type { Job, KVClient, Worker } from 'quorumkv';
+import { Random } from '../../../apps/testing/random.js';
+import { Program, type Scene } from './program.js';
+
+export const JOBS_PER_TRIAL = 4;
+const CONCURRENCY = 2;
+
+/**
+ * `plain`: look-ups run between the other parts. `hidden`: also beside them, where a worker can't
+ * see them, and so can't keep its limits. `declared`: the same with `idleMs`, where it can.
+ */
+export type Mode = 'plain' | 'hidden' | 'declared';
+
+export interface Surroundings {
+  connect(): KVClient;
+  sleep(ms: number): Promise<unknown>;
+  readonly ttlMs: number;
+  readonly idleMs: number;
+}
+
+interface Process {
+  readonly client: KVClient;
+  readonly worker: Worker;
+  /** The runs that are in a look-up, each with their number. */
+  readonly busy: Map<Job, number>;
+  isKilled: boolean;
+}
+
+export class Trial {
+  readonly #faults = new Set<string>();
+  readonly #random: Random;
+  readonly #mode: Mode;
+  readonly #around: Surroundings;
+  readonly #client: KVClient;
+  readonly #queue;
+  readonly #programs: Program[];
+  readonly #ways = new Map<string, string>();
+  readonly #calls = new Map<string, number>();
+  readonly #strikes: number[];
+  readonly #tasks: Promise<unknown>[] = [];
+  #ticks = 0;
+  #process: Process | undefined;
+
+  constructor(seed: number, mode: Mode, around: Surroundings) {
+    const random = (this.#random = new Random(seed));
+    [this.#mode, this.#around, this.#client] = [mode, around, around.connect()];
+    this.#queue = this.#client.queue(`seed ${seed}`, { maxAttempts: 50, backoffMs: 5, backoffMaxMs: 5 });
+    this.#programs = Array.from({ length: JOBS_PER_TRIAL }, () => new Program(random, mode !== 'plain'));
+    this.#strikes = Array.from({ length: random.integer(0, 5) }, () => random.integer(1, 100));
+  }
+
+  async start(): Promise<void> {
+    const atomic = this.#client.atomic();
+    const messages = this.#programs.flatMap((program, id) =>
+      [...program.messages].map(([name, ms]) => ({ id: String(id), name, ms })),
+    );
+    for (const id of this.#programs.keys()) atomic.enqueue(this.#queue, '', { id: String(id) });
+    for (const { id, name, ms } of messages) if (ms === 0) atomic.send(this.#queue, id, name, name);
+    await atomic.commit();
+    this.#startProcess();
+    for (const { id, name, ms } of messages)
+      if (ms > 0) this.#tasks.push(this.#around.sleep(ms).then(() => this.#queue.send(id, name, name)));
+  }
+
+  async isOver(): Promise<boolean> {
+    const { waiting, delayed, active } = await this.#queue.stats();
+    return waiting + delayed + active === 0;
+  }
+
+  /** Resolves with what has gone wrong. */
+  async finish(): Promise<string[]> {
+    for (const id of this.#programs.keys()) {
+      const { state, error = '' } = (await this.#queue.get(String(id))) ?? { state: 'completed' };
+      if (state !== 'completed' && state !== 'cancelled')
+        this.#report(String(id), `is stranded as ${state} ${error}`);
+    }
+    await this.#process?.client.close();
+    if (this.#faults.size === 0) await Promise.all(this.#tasks);
+    await this.#client.close();
+    return [...this.#faults];
+  }
+
+  #report(id: string, fault: string): void {
+    this.#faults.add(
+      `${this.#queue.name}, ${this.#mode}: job ${id} ${fault}\n  ${this.#programs[Number(id)]?.main.text}`,
+    );
+  }
+
+  #startProcess(): void {
+    const client = this.#around.connect();
+    const { ttlMs, idleMs } = this.#around;
+    const worker = client.queue(this.#queue.name).work((job) => this.#handle(job, own), {
+      ...{ concurrency: CONCURRENCY, ttlMs, ...(this.#mode === 'declared' && { idleMs }) },
+      onError: (error, job) => {
+        if (job !== undefined && !/declined|is lost/.test(String(error)))
+          this.#report(job.id, `has got ${String(error)}`);
+      },
+    });
+    const own: Process = (this.#process = { client, worker, busy: new Map(), isKilled: false });
+  }
+
+  #strike(id: string, own: Process): void {
+    const kind = this.#random.pick(['kill', 'kill', 'close', 'close', 'cancel']);
+    if (kind === 'cancel') this.#tasks.push(this.#queue.cancel(id));
+    else if (own === this.#process) {
+      own.isKilled = kind === 'kill';
+      this.#tasks.push(own.isKilled ? own.client.close() : own.worker.close().then(() => own.client.close()));
+      this.#startProcess();
+    }
+  }
+
+  async #handle(job: Job, own: Process): Promise<void> {
+    const { id } = job;
+    const run = { isReleased: false, hasEnded: false };
+    job.defer(() => (run.isReleased = true));
+    const tick = (): void => {
+      if (!this.#strikes.includes((this.#ticks += 1))) return;
+      this.#tasks.push(
+        this.#around.sleep(this.#random.pick([0, 1, 3, 10])).then(() => this.#strike(id, own)),
+      );
+    };
+    const pause = async (ms: number): Promise<void> => {
+      tick();
+      if (ms > 0) await this.#around.sleep(ms);
+      if (own.isKilled) await new Promise(() => undefined);
+    };
+    const scene: Scene = {
+      job,
+      tick,
+      send: (name) => this.#queue.send(id, name),
+      lookUp: async () => {
+        if (!run.hasEnded) own.busy.set(job, (own.busy.get(job) ?? 0) + 1);
+        await pause(this.#random.pick([1, 5, 40, 80]));
+        if (run.hasEnded || this.#mode === 'hidden') return;
+        if (run.isReleased) this.#report(id, 'has used what defer had released');
+        if ([...own.busy.values()].filter(Boolean).length > CONCURRENCY)
+          this.#report(id, 'has exceeded the concurrency');
+        own.busy.set(job, (own.busy.get(job) ?? 0) - 1);
+      },
+      work: async (name, ms) => {
+        const earlier = this.#calls.get(id + name) ?? 0;
+        this.#calls.set(id + name, earlier + 1);
+        await pause(ms);
+        return earlier;
+      },
+      choose: (choice, way) => {
+        const first = this.#ways.get(id + choice) ?? way;
+        this.#ways.set(id + choice, first);
+        if (way !== first) this.#report(id, `has changed its way at ${choice}, from ${first} to ${way}`);
+        tick();
+      },
+    };
+    try {
+      await this.#programs[Number(id)]?.main.run(scene);
+    } finally {
+      run.hasEnded = true;
+      own.busy.delete(job);
+    }
+  }
+}

@@ -1,0 +1,233 @@
+/** What the journal promises to handlers: one order, no stranded job, and errors by identity. */
+
+import test from 'ava';
+import { type Job, UnrecoverableError } from 'quorumkv-client';
+import { never, setUp, setUpJob } from './simulated-queue.js';
+
+const times = (length: number) => Array.from({ length }, (_, at) => String(at));
+
+test('no order is both shipped and refunded when its race ends within a millisecond', async (t) => {
+  const { cluster, queue, enqueue, work, runUntil } = setUp(1);
+  await enqueue(...times(40));
+  await cluster.until(() => Promise.all(times(20).map((id) => queue.send(id, 'cancel'))));
+  const ways: string[] = [];
+  work(
+    async (job) => {
+      const pay = job.step('pay', () => cluster.sleep((Number(job.id) % 20) / 2).then(() => 'paid'));
+      const first = await Promise.race([pay, job.sleep('limit', 3), job.receive('cancel')]);
+      await job.step(first === 'paid' ? 'ship' : 'refund', () => ways.push(job.id));
+      await job.sleep('later', 1500);
+    },
+    { concurrency: 20 },
+  );
+  await runUntil(async () => (await queue.stats()).completed === 40);
+  t.is(ways.length, 40);
+});
+
+test('a look-up after a race keeps its slot and what it has deferred, also through a close', async (t) => {
+  const { cluster, log, work, get, runUntil } = await setUpJob();
+  const client = cluster.client();
+  const handler = async (job: Job) => {
+    await Promise.race([Promise.all([job.receive('a'), job.receive('b')]), job.sleep('limit', 100)]);
+    job.defer(() => log.push('released'));
+    log.push('begun');
+    await cluster.sleep(2000);
+    log.push('ended');
+  };
+  const worker = work(handler, {}, client);
+  await runUntil(() => log.length > 0);
+  await cluster.until(() => worker.close().then(() => client.close()));
+  t.deepEqual([log, (await get())?.state], [['begun', 'ended', 'released'], 'completed']);
+});
+
+test('a job returns if its worker dies during work that it could not see', async (t) => {
+  const { cluster, queue, work, get } = await setUpJob();
+  const client = cluster.client();
+  const handler = (job: Job) =>
+    Promise.all([
+      (async () => [await job.receive('answer')])(),
+      cluster.sleep(1000).then(() => job.step('ask', ({ atomic }) => atomic.send(queue, 'a', 'answer'))),
+    ]);
+  work(handler, {}, client);
+  await cluster.run(500);
+  await cluster.until(() => client.close());
+  work(handler);
+  await cluster.skip('2m');
+  t.like(await get(), { state: 'completed' });
+});
+
+test('an error with the text of a caught one is another error', async (t) => {
+  const { cluster, log, work, note, failOnce, get } = await setUpJob();
+  work(async (job) => {
+    await failOnce(job, 'charge').catch(() => note(job, 'bill'));
+    if (job.attempt === 1) throw new Error('no charge');
+  });
+  await cluster.run(2000);
+  t.deepEqual([log, (await get())?.state], [['charge', 'bill'], 'completed']);
+});
+
+test('the next step of another branch does not make a failure final', async (t) => {
+  const { cluster, log, work, note, failOnce, get } = await setUpJob();
+  work(async (job) => {
+    const other = job.step('slow', () => cluster.sleep(100)).then(() => note(job, 'next'));
+    const [first] = await Promise.allSettled([failOnce(job, 'flaky'), other, job.sleep('rest', 300)]);
+    if (first.status === 'rejected') throw first.reason;
+  });
+  await cluster.run(3000);
+  t.deepEqual([log, (await get())?.state], [['flaky', 'next', 'flaky'], 'completed']);
+});
+
+test('a cancel leaves no rejection unhandled, and reaches the finally', async (t) => {
+  const { cluster, queue, log, work } = await setUpJob();
+  work(async (job) => {
+    const paid = job.receive('paid').then(() => true);
+    const helper = (async () => [await job.receive('other')])();
+    await job.step('remind', () => cluster.sleep(3000)).finally(() => log.push('finally'));
+    await Promise.all([paid, helper]);
+  });
+  await cluster.run(300);
+  await cluster.until(() => queue.cancel('a'));
+  await cluster.run(4000);
+  t.deepEqual(log, ['finally']);
+});
+
+test('jobs that were lost once share a worker, and no new job waits for those lost twice', async (t) => {
+  const { cluster, enqueue, work } = setUp(1);
+  await enqueue(...times(20));
+  const counts: number[] = [];
+  for (const fresh of [[], [], ['x', 'y']]) {
+    const [client, started] = [cluster.client(), new Set<string>()];
+    await enqueue(...fresh);
+    work(({ id }) => (started.add(id), never()), { concurrency: 20, ttlMs: 1000 }, client);
+    await cluster.run(500);
+    counts.push(started.size);
+    await cluster.until(() => client.close());
+    await cluster.run(2000);
+  }
+  t.deepEqual(counts, [20, 20, 3]);
+});
+
+test('a closing worker begins no further step', async (t) => {
+  const { cluster, log, errors, work, get } = await setUpJob();
+  const handler = async (job: Job) => {
+    for (const name of times(3)) await job.step(name, () => (log.push(name), cluster.sleep(1000)));
+  };
+  const worker = work(handler);
+  await cluster.run(500);
+  await cluster.until(() => worker.close({ timeoutMs: 1000 }));
+  work(handler);
+  await cluster.run(3000);
+  t.deepEqual([log, errors], [times(3), []]);
+  t.like(await get(), { state: 'completed', attempt: 1 });
+});
+
+test('the last of many awaited messages wakes the job at once, and counts once', async (t) => {
+  const { cluster, log, work, send, get } = await setUpJob();
+  work(async (job) => {
+    log.push(await Promise.race(times(30).map((name) => job.receive(name))));
+    await job.sleep('rest', '1h');
+  });
+  await cluster.run(500);
+  await send('29', 'last');
+  await cluster.run(500);
+  t.deepEqual([log, (await get())?.steps], [['last'], 31]);
+});
+
+test('the jobs of one transaction differ in their ids and keys', async (t) => {
+  const { cluster, kv } = setUp(1);
+  const [a, b, seen] = [kv.queue('a'), kv.queue('b'), new Set<string>()];
+  await cluster.until(() => kv.atomic().enqueue(a, '').enqueue(b, '').commit());
+  for (const queue of [a, b]) queue.work(({ id, key }) => seen.add(id).add(key));
+  await cluster.run(500);
+  t.is(seen.size, 4);
+});
+
+test('a step has attempts of its own, whose pauses hold no worker', async (t) => {
+  const { cluster, queue, log, work, get } = await setUpJob();
+  const fail = ({ attempt }: { attempt: number }) =>
+    Promise.reject(new Error(String(log.push(`${attempt} at ${cluster.now.getUTCHours()}`))));
+  work((job) => job.step('ship', fail, { maxAttempts: 4, backoffMs: '1h', backoffMaxMs: '3h' }));
+  await cluster.skip('2h');
+  t.like(await get(), { state: 'delayed' });
+  t.like(await cluster.until(() => queue.steps('a')), [{ failedAttempts: 2, error: '2' }]);
+  await cluster.skip('5h');
+  t.like(await get(), { state: 'dead', attempt: 1 });
+  await cluster.until(() => queue.retry('a'));
+  await cluster.run(500);
+  t.deepEqual(log, ['1 at 0', '2 at 1', '3 at 3', '4 at 6', '1 at 7']);
+});
+
+test('an error keeps the name of its class, and the classes that the worker is given', async (t) => {
+  const { cluster, log, work, failOnce } = await setUpJob();
+  class PaymentError extends Error {}
+  class Declined extends PaymentError {}
+  const inspect = (error: unknown) => log.push(error instanceof PaymentError && error.name);
+  work(
+    (job) =>
+      failOnce(job, 'charge', new Declined('no'))
+        .catch(inspect)
+        .then(() => job.sleep('rest', 500)),
+    { errors: [PaymentError] },
+  );
+  await cluster.run(2000);
+  t.deepEqual(log, ['charge', 'Declined', 'Declined']);
+});
+
+test('a subclass of UnrecoverableError is one, whatever its name', async (t) => {
+  const { cluster, work, failOnce, get } = await setUpJob();
+  class Fraud extends UnrecoverableError {
+    override readonly name = 'Fraud';
+  }
+  work((job) => failOnce(job, 'check', new Fraud('no')));
+  await cluster.run(2000);
+  t.like(await get(), { state: 'dead', attempt: 1 });
+});
+
+test('a conflict in the transact of a step or of a job uses no attempt', async (t) => {
+  const { cluster, kv, queue, errors, work } = setUp(1);
+  work(
+    async (job) => {
+      await job.transact('count', async (tx) => tx.set('steps', `${(await tx.get('steps')) ?? ''}x`));
+      await job.sleep('rest', 100);
+      return job.transact(async (tx) => {
+        const count = Number((await tx.get('jobs')) ?? 0);
+        tx.set('jobs', String(count + 1));
+        return String(count);
+      });
+    },
+    { concurrency: 20 },
+  );
+  const run = async () => queue.result((await queue.enqueue('', { maxAttempts: 1, keepResultMs: '1h' })).id);
+  t.deepEqual(new Set(await cluster.until(() => Promise.all(times(20).map(run)))).size, 20);
+  t.deepEqual([await cluster.until(() => kv.get('steps')), errors], ['x'.repeat(20), []]);
+});
+
+test('a Set as the result of a step is refused', async (t) => {
+  const { cluster, work, get } = await setUpJob();
+  work((job) => job.step('tags', () => ({ tags: new Set(['a']) })));
+  await cluster.run(500);
+  t.regex((await get())?.error ?? '', /"tags".*Set/);
+});
+
+test('a progress that is too long is reported, and fails nothing', async (t) => {
+  const { cluster, errors, work, get } = await setUpJob();
+  work((job) => job.progress('x'.repeat(1001)));
+  await cluster.run(500);
+  t.deepEqual(
+    [(await get())?.state, errors],
+    ['completed', ['progress must have at most 1000 characters as JSON']],
+  );
+});
+
+test('the concurrency of a worker can change', async (t) => {
+  const { cluster, enqueue, work } = setUp(1);
+  await enqueue(...times(20));
+  let running = 0;
+  const worker = work(() => ((running += 1), cluster.sleep(700).then(() => (running -= 1))));
+  for (const concurrency of [1, 5, 2]) {
+    worker.concurrency = concurrency;
+    await cluster.run(1000);
+    t.is(running, concurrency);
+  }
+  t.throws(() => (worker.concurrency = 0), { code: 'invalid-argument' });
+});
