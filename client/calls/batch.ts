@@ -13,13 +13,13 @@ import { type Consistency, HEADERS } from '../../api/types.js';
 import { TRACEPARENT } from '../../api/types/trace-context.js';
 import { recordOutcome, type Channel } from '../transport/attempt.js';
 import type { ClusterHints } from '../transport/nodes.js';
+import type { Failure } from '../transport/failure.js';
 import {
   asBatchRefusal,
   hintsOf,
   interpret,
   interpretResult,
   isFailedCondition,
-  type Failure,
   type CallResponse,
 } from '../transport/response.js';
 import type { Exchange, Request } from '../transport/transport.js';

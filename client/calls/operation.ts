@@ -13,7 +13,8 @@ import {
 import type { OpKind } from '../../api/pipeline-codec.js';
 import type { Consistency } from '../../api/types.js';
 import type { Route } from '../transport/nodes.js';
-import type { ResponseBody, Failure } from '../transport/response.js';
+import type { Failure } from '../transport/failure.js';
+import type { ResponseBody } from '../transport/response.js';
 import type { RequestLimits } from '../transport/transport.js';
 import type { KeyClaim } from './key-claims.js';
 

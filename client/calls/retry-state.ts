@@ -4,7 +4,8 @@ import type { Outcome } from '../../api/errors.js';
 import { createError, type KVError } from '../errors.js';
 import type { Channel } from '../transport/attempt.js';
 import type { NodeRequest } from '../transport/nodes.js';
-import { type Failure, isFailedCondition } from '../transport/response.js';
+import type { Failure } from '../transport/failure.js';
+import { isFailedCondition } from '../transport/response.js';
 import type { FailedAttempt, Operation } from './operation.js';
 
 /** How often a write is retried in a new session. Once is normal after an idle period. */

@@ -2,7 +2,8 @@
 
 import { HEADERS } from '../../api/types.js';
 import { TRACEPARENT } from '../../api/types/trace-context.js';
-import { interpret, decodingFailure, type Failure, type CallResponse } from './response.js';
+import type { Failure } from './failure.js';
+import { interpret, decodingFailure, type CallResponse } from './response.js';
 import { type ClusterHints, NodePool } from './nodes.js';
 import type { Clock } from '../clock.js';
 import { messageOf } from '../errors.js';

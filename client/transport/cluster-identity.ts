@@ -18,7 +18,8 @@ import type { Clock } from '../clock.js';
 import { KnownCluster, replacedFailure } from './known-cluster.js';
 import { isFromNode, isProxyPage, type NodeFacts, readFacts, readStatusFacts } from './node-facts.js';
 import type { NodePool } from './nodes.js';
-import { type Failure, interpret } from './response.js';
+import type { Failure } from './failure.js';
+import { interpret } from './response.js';
 import { linkedController, withTimeout } from './signals.js';
 import type { Exchange, Rejected, Request, ResponseHeaders, Transport } from './transport.js';
 

@@ -1,7 +1,7 @@
 /** One cluster as a client knows it. A wipe or a restore makes another one. */
 
 import { type Feature, FEATURES } from '../../api/features.js';
-import type { Failure } from './response.js';
+import type { Failure } from './failure.js';
 
 /** Sessions, revisions, leases and claims mean something only in the cluster that gave them out. */
 export class KnownCluster {

@@ -6,21 +6,10 @@
 import { isConditionCode, isErrorCode, ERRORS } from '../../api/errors.js';
 import { RESULT_KINDS, type BinaryResult } from '../../api/pipeline-codec.js';
 import { HEADERS } from '../../api/types.js';
-import { KVError, messageOf, type ErrorDetails, type KVErrorCode } from '../errors.js';
+import { KVError, messageOf, type KVErrorCode } from '../errors.js';
+import type { Failure } from './failure.js';
 import type { ClusterHints } from './nodes.js';
 import type { Exchange, ResponseHeaders } from './transport.js';
-
-/** A failed attempt; `outcome` is what it may have done to the store if it was a write. */
-export interface Failure extends ErrorDetails {
-  /** From `Retry-After`. */
-  readonly retryAfterMs?: number | undefined;
-  /** The node did not respond, or is shutting down: try another one next. */
-  readonly nodeFailed?: boolean;
-  /** The node redirected the call to the leader (307). */
-  readonly redirected?: boolean;
-  /** Refused only because of other calls in the same batch, so not counted as an attempt. */
-  readonly isBatchRefusal?: boolean;
-}
 
 /**
  * The body of a response. Two error responses also count as results: `key-not-found` of a read, and

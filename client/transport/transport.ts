@@ -8,7 +8,7 @@ import type { Method } from '../../api/operations/operation.js';
 import type { Clock } from '../clock.js';
 import type { AbortSignalLike, AuthOptions, KVClientOptions } from '../options.js';
 import { checkToken } from '../settings.js';
-import type { Failure } from './response.js';
+import type { Failure } from './failure.js';
 import { withTimeout } from './signals.js';
 
 export type TransportOptions = Pick<KVClientOptions, 'tls' | 'fastPath' | 'connect'>;

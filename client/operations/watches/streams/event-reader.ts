@@ -2,7 +2,8 @@
 
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
 import { progressOf, SWITCH_EVENT } from '../../../../api/watch-stream.js';
-import { badResponse, type Failure } from '../../../transport/response.js';
+import type { Failure } from '../../../transport/failure.js';
+import { badResponse } from '../../../transport/response.js';
 
 /**
  * The limit of one event: the largest value that a server can be configured for (64 MiB), with six

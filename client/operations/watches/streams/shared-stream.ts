@@ -9,14 +9,8 @@ import { type ChangeStreamResponse, STREAM_CHANGES_MAX } from '../../../../api/w
 import { OPERATIONS } from '../../../../api/operations/table.js';
 import { createOperation, encodeQuery } from '../../../calls/operation.js';
 import { attempt, type Channel, recordOutcome } from '../../../transport/attempt.js';
-import {
-  badResponse,
-  bodyWith,
-  type Failure,
-  failureOfResponse,
-  hintsOf,
-  interpret,
-} from '../../../transport/response.js';
+import type { Failure } from '../../../transport/failure.js';
+import { badResponse, bodyWith, failureOfResponse, hintsOf, interpret } from '../../../transport/response.js';
 import { sleep } from '../../../transport/signals.js';
 import type { Exchange } from '../../../transport/transport.js';
 import { EventReader } from './event-reader.js';

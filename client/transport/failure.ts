@@ -1,0 +1,15 @@
+/** Why an attempt has failed, with all that decides on its retry. */
+
+import type { ErrorDetails } from '../errors.js';
+
+/** A failed attempt; `outcome` is what it may have done to the store if it was a write. */
+export interface Failure extends ErrorDetails {
+  /** From `Retry-After`. */
+  readonly retryAfterMs?: number | undefined;
+  /** The node did not respond, or is shutting down: try another one next. */
+  readonly nodeFailed?: boolean;
+  /** The node redirected the call to the leader (307). */
+  readonly redirected?: boolean;
+  /** Refused only because of other calls in the same batch, so not counted as an attempt. */
+  readonly isBatchRefusal?: boolean;
+}
