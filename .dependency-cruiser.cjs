@@ -103,7 +103,8 @@ const storeRules = [
     from: { path: '^(server|backup|apps)/', pathNot: '^server/assembly/store\\.ts$' },
     to: {
       path: '^store/',
-      pathNot: '^store/(store|queries|changes|host|users|snapshots|scratch-state|restored-state)\\.ts$',
+      pathNot:
+        '^store/(store|queries|changes|host|users|snapshots|offline-applier|scratch-state|restored-state)\\.ts$',
     },
   },
   {

@@ -7,7 +7,7 @@ import { claimForThread } from '../../persistence/directory/claim.js';
 import { LogOutput } from '../log-output.js';
 import { classifyFailure, describeFailure, NodeRunner } from '../node-runner.js';
 import type { Stopped } from '../assembly/stop-node.js';
-import { LocalClients } from './local-clients.js';
+import { LocalClients } from '../startup/local-clients.js';
 import type { ThreadData, ThreadReport, ThreadRequest } from './messages.js';
 import type { NodeErrorCode } from './node-error.js';
 import { adaptToRuntime, checkDataDirectory } from './other-runtimes.js';

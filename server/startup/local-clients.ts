@@ -13,7 +13,7 @@ import type { Command } from '../../kv/command.js';
 import { StorageError } from '../../persistence/errors.js';
 import { errorCode, ifExists, jsonOf, replaceFileSync } from '../../persistence/files.js';
 import type { Store } from '../../store/store.js';
-import type { ReadyNode } from '../startup/options.js';
+import type { ReadyNode } from './options.js';
 
 const FILE = 'local-clients.json';
 const PAGE_LIMIT = 100;
