@@ -69,6 +69,19 @@ test('a sleep counts only for the delays that began before it, and a later outag
   t.deepEqual(Object.fromEntries(await minutesLeft()), { after: 60, before: 120 });
 });
 
+test('a wait for a message that begins after a sleep lasts its whole time', async (t) => {
+  const { update, enqueue, skew, settle, minutesLeft } = await start();
+  await enqueue({ id: 'a' });
+  skew(8 * HOUR_MS);
+  const claimed = await update({ op: 'claim', key, limit: 1, ttlMs: 1000 });
+  const job = { id: 'a', claim: claimed.status === 'claimed' ? claimed.revision : 0 };
+  const wait = { name: 'paid', kind: 'receive', pending: true, waitMs: HOUR_MS } as const;
+  await update({ op: 'txn', checks: [], ops: [{ op: 'step', key, ...job, ...wait }] });
+  await update({ op: 'settle', key, jobs: [{ action: 'suspend', ...job, messages: 0, timer: 'paid' }] });
+  await settle();
+  t.deepEqual(await minutesLeft(), [['a', 60]]);
+});
+
 for (const year of [1970, 2025])
   test(`a boot in ${year} gives no due time a second job, and ends no delay`, async (t) => {
     const { ask, update, enqueue, skew, settle, boot, ids } = await start();
