@@ -86,3 +86,6 @@ export const QUOTAS_MAX = 100;
 
 /** The most keys of one lease in a state without `largeLeases`. */
 export const LEASE_KEYS_MAX = 10_000;
+
+/** A smaller step of a clock only makes up for drift, and is followed at once. */
+export const JUMP_MS_MIN = 1000;

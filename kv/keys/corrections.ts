@@ -4,11 +4,10 @@
  * measured without them (`deadlines.ts`). So a correction changes one row, and no deadline.
  */
 
+import { JUMP_MS_MIN } from '../../api/limits.js';
 import { INTEGER_BYTES } from '../codec/integers.js';
-import type { WallClockCommand } from '../command.js';
-import { WALL_CLOCK_ROW, encodeTime } from '../rows.js';
+import { WALL_CLOCK_ROW, encodeTime, type Row } from '../rows.js';
 import { supports } from '../state-format.js';
-import type { WorkingSet } from '../working-set.js';
 
 export interface Corrections {
   /** The sum of the steps that were corrections. */
@@ -23,9 +22,6 @@ export interface Corrections {
 
 export const NO_CORRECTIONS: Corrections = { correctedMs: 0, belatedMs: 0, setBackMs: 0, doubtMs: undefined };
 
-/** A smaller step only makes up for drift, and every clock follows it at once. */
-export const JUMP_MS_MIN = 1000;
-
 const NO_DOUBT = -1;
 
 /** They follow the offset in `WALL_CLOCK_ROW`. */
@@ -36,7 +32,18 @@ export function decodeCorrections(record: Buffer | undefined): Corrections {
   return { correctedMs: read(1), belatedMs: read(2), setBackMs: read(3), doubtMs };
 }
 
-export function setWallClock(set: WorkingSet, command: Omit<WallClockCommand, 'op'>): void {
+/** The part of a working set that holds the time of day. */
+interface ClockState {
+  readonly format: number;
+  readonly wallClockOffsetMs: number;
+  readonly corrections: Corrections;
+  putUnchained(row: Row, record: Buffer): void;
+}
+
+export function setWallClock(
+  set: ClockState,
+  command: { readonly offsetMs: number; readonly doubtMs?: number | undefined },
+): void {
   const { offsetMs, doubtMs = NO_DOUBT } = command;
   const { correctedMs, belatedMs, setBackMs } = addStep(set.corrections, offsetMs - set.wallClockOffsetMs);
   const fields = supports(set.format, 'corrections') ? [correctedMs, belatedMs, setBackMs, doubtMs] : [];

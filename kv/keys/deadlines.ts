@@ -43,7 +43,7 @@ function createClockAfter({ last }: DeadlineClock, skippedMs: DeadlineClock['ski
 }
 
 /** For dates. While the time of day is in doubt, it shows the earliest time that it may be. */
-export const CALENDAR: DeadlineClock = {
+const CALENDAR: DeadlineClock = {
   first: 0,
   last: DATE_MS_MAX,
   skippedMs: ({ doubtMs = 0 }) => doubtMs,

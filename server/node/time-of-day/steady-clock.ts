@@ -7,7 +7,7 @@
  * the same while a clock runs.
  */
 
-import { JUMP_MS_MIN } from '../../../kv/keys/corrections.js';
+import { JUMP_MS_MIN } from '../../../api/limits.js';
 import type { Clock } from '../../common/ports.js';
 
 /** An object, so that the tests of real nodes can change it. */
