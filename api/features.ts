@@ -24,6 +24,8 @@ export const FEATURES = Object.freeze({
 
   /** Jobs have a numbered journal, and claims may pass over suspects. */
   stepJournal: 8,
+  /** Queues announce the ends of their jobs. */
+  jobEnds: 8,
 });
 
 export type Feature = keyof typeof FEATURES;

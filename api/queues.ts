@@ -71,12 +71,18 @@ export const JOB_DEFAULTS = Object.freeze({
 });
 
 export const JOB_STATES = ['waiting', 'delayed', 'active', 'dead'] as const;
+export const JOB_STATUSES = [...JOB_STATES, 'completed', 'cancelled'] as const;
 export const STEP_KINDS = ['step', 'sleep', 'receive'] as const;
 export const STEP_MARKS = ['nested', 'received', 'retry'] as const;
 
 /** The key of the queue with this name. All of its other keys begin with it. */
 export function queueKey(name: string): string {
   return `queues/${name}/`;
+}
+
+/** A watch of this key gets the ends of the queue's jobs. It never exists between two revisions. */
+export function endsKey(queue: string): string {
+  return `${queue}@ends`;
 }
 
 const QUEUE_KEY = /queues\/[^/]+\/$/;
@@ -95,7 +101,7 @@ export function isTimedJobKey(key: string): boolean {
 }
 
 const FOLDER_AND_NAME =
-  /(?:records|jobs|results|failures|steps|waiting|delayed|active|dead|done|schedules|schedule-values)\/[^/]+$/;
+  /(?:records|jobs|results|failures|steps|waiting|delayed|active|dead|done|dedupe|schedules|schedule-values)\/[^/]+$/;
 
 /** The queue to which the key belongs by its form, such as `queues/mail/`; see `kv/queues/`. */
 export function queueOfKey(key: string): string | undefined {

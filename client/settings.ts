@@ -100,8 +100,8 @@ const READ_NAMES = [...CALL_NAMES, 'consistency', 'revision'];
 const RANGE_NAMES = [...READ_NAMES, 'prefix', 'start', 'end'];
 const LIST_NAMES = [...RANGE_NAMES, 'limit', 'reverse', 'cursor', 'keysOnly', 'verbose', 'onDecodeError'];
 const ATTEMPT_NAMES = ['maxAttempts', 'backoffMs', 'backoffMaxMs'];
-const RUN_NAMES = [...ATTEMPT_NAMES, 'group', 'priority', 'runTimeoutMs', 'keepResultMs'];
-const JOB_NAMES = [...RUN_NAMES, 'id', 'delayMs', 'runAt', 'keepIdMs', 'replace'];
+const RUN_NAMES = [...ATTEMPT_NAMES, 'group', 'priority', 'runTimeoutMs', 'keepResultMs', 'keepDeadMs'];
+const JOB_NAMES = [...RUN_NAMES, 'id', 'delayMs', 'runAt', 'keepIdMs', 'replace', 'dedupe'];
 
 const CALL_OPTIONS = Object.freeze({
   plain: CALL_NAMES,
@@ -125,6 +125,8 @@ const CALL_OPTIONS = Object.freeze({
   list: LIST_NAMES,
   listPages: [...LIST_NAMES, 'delimiter', 'pageSize'],
   queue: [...RUN_NAMES, 'codec', 'resultCodec', 'keepIdMs'],
+  drain: [...CALL_NAMES, 'delayed'],
+  jobEvents: [...CALL_NAMES, 'after'],
   queueLimits: ['concurrency', 'rate'],
   queueRead: [...CALL_NAMES, 'consistency'],
   jobs: [...CALL_NAMES, 'consistency', 'onDecodeError'],

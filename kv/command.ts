@@ -25,6 +25,7 @@ import type {
   JobOpResult,
   SettleCommand,
   SettleResult,
+  DrainCommand,
 } from './queues/command.js';
 import type { SessionTag } from './sessions/session-rows.js';
 
@@ -104,6 +105,7 @@ export type Update =
   | EnqueueCommand
   | ClaimCommand
   | SettleCommand
+  | DrainCommand
   | DeletePrefixCommand;
 
 /** The updates of one key or queue that may be operations of a pipeline. */
@@ -293,6 +295,7 @@ interface UpdateResults {
   readonly enqueue: EnqueueResult;
   readonly claim: ClaimResult;
   readonly settle: SettleResult;
+  readonly drain: SettleResult;
   readonly lock: LockResult;
   readonly unlock: UnlockResult;
   readonly txn: TxnResult;

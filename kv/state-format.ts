@@ -119,6 +119,14 @@ export const FIRST_FORMAT = {
   stepJournal: 8,
   /** The ids that the cluster chooses differ between queues. */
   uniqueJobIds: 8,
+  /** The ends of jobs are announced and listed, dead jobs may expire, and results hold no ids. */
+  jobEnds: 8,
+  dedupe: 8,
+  drain: 8,
+  /** Ready jobs with a priority are also indexed by their age. */
+  ageIndex: 8,
+  /** Every node that may lead runs schedules with `@every`. */
+  intervals: 8,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

@@ -2,7 +2,8 @@
 
 import type { LockSummary } from '../api/inspection/locks.js';
 import { ServiceError } from '../api/service-error.js';
-import type { FailedAttempt, JobState, QueueStats } from '../api/types/queues.js';
+import type { JobStatus } from '../api/types.js';
+import type { FailedAttempt, QueueStats } from '../api/types/queues.js';
 import type { LeaseId } from '../kv/codec/integers.js';
 import type { KeyRange } from '../kv/key-order.js';
 import type { Quota } from '../kv/keys/quotas.js';
@@ -226,7 +227,7 @@ export interface JobWithFailures extends FoundJob {
 
 export interface JobPageQuery {
   readonly key: string;
-  readonly state: JobState;
+  readonly state: JobStatus;
   readonly limit: number;
   /** The `next` of the previous page. */
   readonly after?: string | undefined;

@@ -4,6 +4,8 @@ import type {
   ClaimRequest,
   ClaimResponse,
   ConfigureRequest,
+  DrainRequest,
+  DrainResponse,
   EnqueueRequest,
   EnqueueResponse,
   JobDetails,
@@ -76,6 +78,13 @@ export const QUEUE_OPERATIONS = {
     summary: 'Send a message to a job, and wake the job if it waits for that message',
     body: json<SendRequest>(),
     output: json<SendResponse>(),
+  },
+  drainQueue: {
+    ...CHANGE,
+    path: '/queue/drain',
+    summary: 'Remove the first waiting jobs of a queue, and keep its schedules and limits',
+    body: json<DrainRequest>(),
+    output: json<DrainResponse>(),
   },
   configureQueue: {
     ...CONFIGURE,

@@ -26,6 +26,36 @@ export interface RunOptions {
   readonly runTimeoutMs?: number;
   /** For how long the job and its result can be read after its end. Default: 0. */
   readonly keepResultMs?: number;
+  /** A dead job is deleted after this time. Default: never. */
+  readonly keepDeadMs?: number;
+}
+
+/** No job is added while the latest one with this key is waiting, delayed or active. */
+export interface Dedupe {
+  readonly key: string;
+  /** That job gets the new value instead. If it is under way, one more job follows it. */
+  readonly keepLast?: boolean;
+}
+
+/** The value of `endsKey` is an array of these. */
+export interface JobEnd {
+  readonly id: string;
+  readonly state: 'completed' | 'cancelled' | 'dead' | 'removed';
+  /** Why it is dead. */
+  readonly error?: string;
+}
+
+export interface DrainRequest {
+  readonly key: string;
+  /** Also removes the delayed jobs. */
+  readonly delayed?: boolean;
+}
+
+export interface DrainResponse {
+  readonly revision: string;
+  readonly removed: number;
+  /** Jobs may be left, so the request is to be repeated. */
+  readonly more: boolean;
 }
 
 /** What a handler has returned: at most one of the two. */
@@ -54,6 +84,7 @@ export interface NewJob extends ValueFields, RetryOptions, RunOptions {
   readonly keepIdMs?: number;
   /** It takes the place of a job with its id, unless that is active or between its steps. */
   readonly replace?: boolean;
+  readonly dedupe?: Dedupe;
   /** The W3C `traceparent` of the call that enqueues it. */
   readonly traceparent?: string;
 }
@@ -380,7 +411,9 @@ interface JobTimes {
   readonly wakeOn?: readonly string[];
 }
 
-export type JobInfo = JobFacts & JobTimes & Value & { readonly state: JobState };
+export type JobInfo = JobFacts &
+  JobTimes &
+  Value & { readonly state: JobStatus; readonly finishedAt?: number };
 
 export interface FailedAttempt {
   readonly attempt: number;

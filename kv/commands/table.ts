@@ -25,6 +25,7 @@ import {
   rest,
   struct,
   VALUE,
+  PRESENT,
 } from '../codec/fields.js';
 import type { Command, CommandResult, ResultOf, Update, SetCommand, TxnCommand } from '../command.js';
 import { EXPIRE_KEYS_MAX, RENEWALS_MAX, TRIM_REVISIONS_MAX } from '../command.js';
@@ -42,6 +43,7 @@ import { applyQuota } from '../keys/quotas.js';
 import { trimHistory } from '../older-formats/history.js';
 import { findOlderLayout, formatOfLease } from '../older-formats/layouts.js';
 import { convertNextJobs } from '../older-formats/queues/conversion.js';
+import { formatOfValue } from '../older-formats/queues/newer-fields.js';
 import { applyUpgrade } from '../older-formats/upgrade.js';
 import { accessOfQueue, type Access } from '../operations/access.js';
 import { NAMED_KEY, optionsField } from '../operations/codec.js';
@@ -61,6 +63,7 @@ import {
 import { chooseQueues } from '../queues/by-format.js';
 import { condenseClaim, mayClaimFollow, restoreClaim } from '../queues/claim.js';
 import { CLAIM, ENQUEUE, SETTLE, formatOfClaim, formatOfSettle } from '../queues/codec.js';
+import { applyDrain } from '../queues/drain.js';
 import { QueueKeys } from '../queues/queue-keys.js';
 import { planSettle } from '../queues/settle.js';
 import type { Reading } from '../reads.js';
@@ -380,6 +383,15 @@ export const COMMANDS: Definitions = {
     branches: (settle) => [planSettle(settle)],
     apply: (set, settle) => chooseQueues(set.format).applySettle(set, settle),
   },
+  drain: {
+    code: 56,
+    format: FIRST_FORMAT.drain,
+    codec: struct({ session: [FLAG_SESSION, SESSION], delayed: [1, PRESENT], queue: KEY }),
+    keys: ({ queue }) => [queue],
+    isAlone: always,
+    access: ({ queue }) => accessOfQueue(queue),
+    apply: applyDrain,
+  },
   'convert-jobs': {
     code: 53,
     format: FIRST_FORMAT.jobRecords,
@@ -422,7 +434,10 @@ export function chooseLayout(command: Command): Layout<Command> {
 /** The format that the state must have before the command is proposed. */
 export function formatOf(command: Command): number {
   const layout = chooseLayout(command);
-  return Math.max(layout.format, layout.formatOfOptions?.(command) ?? FIRST_FORMAT.base);
+  const parts =
+    command.op === 'compare-txn' ? opsOf(command) : command.op === 'txn' ? command.ops : [command];
+  const values = parts.flatMap((part) => (part.op === 'set' ? formatOfValue(part) : []));
+  return Math.max(layout.format, layout.formatOfOptions?.(command) ?? FIRST_FORMAT.base, ...values);
 }
 
 /** Whether the command must be the only one of its batch, unless it `mayFollow`. */

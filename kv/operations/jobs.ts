@@ -61,6 +61,7 @@ function* cancel(queue: Queue, id: string): Reading<JobOpResult> {
 
 export const ENQUEUE: OperationDefinition<EnqueueOp> = {
   ...COMMON,
+  options: { keepDeadMs: { feature: 'jobEnds' }, dedupe: { feature: 'dedupe' } },
   codec: concat(NAMED_KEY, JOB_INPUT),
   plan: (op, known) => chooseQueues(known?.format).planEnqueue(op, known),
   prepare: (_view, op) => toStep(({ jobs }) => enqueue(jobs, op)),

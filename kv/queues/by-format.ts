@@ -1,6 +1,8 @@
 /** Chooses between the queues of this folder and those of state format 6, which are frozen. */
 
+import { endsKey } from '../../api/queues.js';
 import type { EnqueuedJob } from '../../api/types.js';
+import { keyRow } from '../key-order.js';
 import { applyClaim as applyOlderClaim } from '../older-formats/queues/claim.js';
 import * as olderEnqueue from '../older-formats/queues/enqueue.js';
 import { removeExpiredKeys as removeOlderKeys } from '../older-formats/queues/expiry.js';
@@ -43,8 +45,8 @@ const CURRENT = {
   removeExpiredKeys,
   keysOfAction,
   keysOfNewJobs,
-  /** What every change of a job reads besides keys. */
-  rowsOfQueue: (queue: string) => [summaryRow(queue)],
+  /** What every change of a job reads besides the keys of that job. */
+  rowsOfQueue: (queue: string) => [summaryRow(queue), keyRow(endsKey(queue))],
   planEnqueue,
   findClaimed: (set: WorkingSet, op: CompleteOp): Reading<object | undefined> =>
     openJobReader(set, op.key).findClaimed(op),

@@ -8,7 +8,7 @@ import {
   STEP_MARKS,
   WAKE_ON_MAX,
 } from '../../api/queues.js';
-import type { EnqueuedJob, RunOptions } from '../../api/types/queues.js';
+import type { EnqueuedJob, RunOptions, Dedupe } from '../../api/types/queues.js';
 import { FLAG_SESSION, SAFE_INTEGER, SESSION } from '../codec/bodies.js';
 import {
   BOOLEAN,
@@ -43,7 +43,7 @@ import type {
   StepOp,
 } from './command.js';
 
-type NewerOptions = Pick<JobInput, keyof RunOptions | 'replace' | 'traceparent'>;
+type NewerOptions = Pick<JobInput, keyof RunOptions | 'replace' | 'traceparent' | 'dedupe'>;
 
 export const JOB_INPUT: Field<JobInput> = concat(
   struct<NewerOptions>({
@@ -53,6 +53,8 @@ export const JOB_INPUT: Field<JobInput> = concat(
     keepResultMs: [8, INTEGER],
     replace: [16, PRESENT],
     traceparent: [32, KEY],
+    keepDeadMs: [64, INTEGER],
+    dedupe: [128, struct<Dedupe>({ key: KEY, keepLast: [1, PRESENT] })],
   }),
   struct<Omit<JobInput, keyof NewerOptions>>({
     id: [1, KEY],

@@ -10,6 +10,7 @@ import type {
   Snooze,
   StoredStep,
   Suspend,
+  Dedupe,
 } from '../../api/types/queues.js';
 import type { SessionTag } from '../sessions/session-rows.js';
 
@@ -24,6 +25,8 @@ export interface JobInput extends Required<RetryOptions>, RunOptions {
   readonly schedule?: string;
   readonly dueAt?: number;
   readonly replace?: boolean;
+  /** Only without an `id`. */
+  readonly dedupe?: Dedupe;
   readonly traceparent?: string;
 }
 
@@ -90,6 +93,14 @@ export interface SettleCommand {
   readonly jobs: readonly JobAction[];
   /** Set by the leader at `limits.dataBytes`, which the state does not know: nothing may grow. */
   readonly isFull?: boolean;
+  readonly session?: SessionTag;
+}
+
+/** Removes the next waiting jobs. Its result names them, and none once the queue is drained. */
+export interface DrainCommand {
+  readonly op: 'drain';
+  readonly queue: string;
+  readonly delayed?: boolean;
   readonly session?: SessionTag;
 }
 

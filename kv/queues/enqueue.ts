@@ -1,7 +1,7 @@
 /** `enqueue`: adds a job to the end of a queue, unless its id is taken. */
 
 import { JOBS_MAX } from '../../api/queues.js';
-import type { EnqueuedJob } from '../../api/types.js';
+import type { EnqueuedJob, Dedupe } from '../../api/types.js';
 import { timeLeftMs } from '../keys/deadlines.js';
 import type { KeyOp } from '../operations/operation.js';
 import type { KnownKeys, PlannedOp } from '../operations/plan.js';
@@ -30,10 +30,50 @@ export function keysOfNewJobs(ops: readonly KeyOp[], revision: number, first?: n
 }
 
 export function* enqueueJob(queue: Queue, input: JobInput): Reading<EnqueuedJob> {
+  if (input.id === undefined && input.dedupe !== undefined)
+    return yield* enqueueDeduped(queue, input, input.dedupe);
   const id = input.id ?? (yield* takeId(queue));
   const other = input.id === undefined ? undefined : yield* queue.findJob(id);
   if (input.id !== undefined && (yield* isIdTaken(queue, id, other, input.replace === true)))
     return { id, duplicate: true };
+  return yield* addJob(queue, input, id, other);
+}
+
+/** The jobs with one key share a group, so the one that follows waits for the one under way. */
+function* enqueueDeduped(queue: Queue, input: JobInput, { key, keepLast }: Dedupe): Reading<EnqueuedJob> {
+  const latestId = yield* queue.findLatestId(key);
+  const latest = latestId === undefined ? undefined : yield* queue.findJob(latestId);
+  const isOpen = latest?.dedupeKey === key && !hasEnded(latest) && latest.state !== 'dead';
+  if (isOpen && keepLast !== true) return { id: latest.id, duplicate: true };
+  const other = isOpen && !isUnderWay(latest) ? latest : undefined;
+  const added = yield* addJob(
+    queue,
+    input,
+    other?.id ?? (yield* takeId(queue)),
+    other && { ...other, dedupeKey: undefined },
+  );
+  if (other === undefined) yield* queue.put(queue.keyIn('dedupe', key), Buffer.from(added.id));
+  return added;
+}
+
+/** Otherwise a key that changes often would never reach the front of a long queue. */
+function keepsPlace({ dedupe, delayMs, runAt }: JobInput, job: StoredJob, other: StoredJob): boolean {
+  return (
+    dedupe !== undefined &&
+    delayMs === 0 &&
+    runAt === undefined &&
+    other.state === 'waiting' &&
+    other.group === job.group
+  );
+}
+
+/** @param other the job that has this id so far */
+function* addJob(
+  queue: Queue,
+  input: JobInput,
+  id: string,
+  other: StoredJob | undefined,
+): Reading<EnqueuedJob> {
   yield* queue.create();
   let job = createJob(input, id, queue.nowMs);
   const isReplacing = other !== undefined && !hasEnded(other);
@@ -44,7 +84,9 @@ export function* enqueueJob(queue: Queue, input: JobInput): Reading<EnqueuedJob>
     yield* queue.removeParts({ ...other, stepBuckets: undefined, journal: undefined });
   } else if (other !== undefined) yield* queue.removeParts(other);
   if (job.hasValueKey === true) yield* queue.put(queue.keyIn('jobs', id), input.value);
-  yield* queue.append(job, input.delayMs, input.runAt);
+  if (isReplacing && keepsPlace(input, job, other))
+    yield* queue.save({ ...job, sequence: other.sequence, queuedAt: other.queuedAt });
+  else yield* queue.append(job, input.delayMs, input.runAt);
   return isReplacing ? { id, duplicate: false, replaced: true } : { id, duplicate: false };
 }
 
@@ -78,7 +120,11 @@ function* isIdTaken(
   // The ids that state format 6 has kept stay in `done/` until they expire.
   const { header } = yield* queue.find(queue.keyIn(job === undefined ? 'done' : 'records', id));
   if (header === undefined) return false;
-  return timeLeftMs(header.deadlineMs, queue.set) !== 0 || (job?.keepIdMs ?? 0) > (job?.keepResultMs ?? 0);
+  const leftMs = timeLeftMs(header.deadlineMs, queue.set) ?? Infinity;
+  const { keepIdMs = 0, keepResultMs = 0 } = job ?? {};
+  if (!supports(queue.set.format, 'jobEnds')) return leftMs > 0 || keepIdMs > keepResultMs;
+  // The deadline is that of the result, if there is one, and the id may be free long before it.
+  return keepResultMs > 0 ? Math.max(0, keepResultMs - leftMs) < keepIdMs : leftMs > 0;
 }
 
 /** It runs, or has stored steps that belong to its present value. */
@@ -89,7 +135,15 @@ function isUnderWay(job: StoredJob): boolean {
 function createJob(input: JobInput, id: string, enqueuedAt: number): StoredJob {
   const isInline = input.value.length <= JOB_INLINE_BYTES_MAX;
   const { maxAttempts, backoffMs, backoffMaxMs, schedule, dueAt } = input;
-  const { group, priority, runTimeoutMs, keepResultMs, traceparent } = input;
+  const {
+    dedupe,
+    group = dedupe?.key,
+    keepDeadMs,
+    priority,
+    runTimeoutMs,
+    keepResultMs,
+    traceparent,
+  } = input;
   const record = {
     id,
     state: 'waiting',
@@ -104,6 +158,8 @@ function createJob(input: JobInput, id: string, enqueuedAt: number): StoredJob {
     priority,
     runTimeoutMs,
     keepResultMs,
+    keepDeadMs,
+    dedupeKey: dedupe?.key,
     traceparent,
     keepIdMs: input.id === undefined ? 0 : input.keepIdMs,
     hasValueKey: isInline ? undefined : true,
@@ -126,10 +182,11 @@ export function planEnqueue(op: EnqueueOp, known?: KnownKeys): PlannedOp[] {
     queuedAt: LONGEST_TIME,
     sequence: known.revision * JOBS_MAX,
   };
+  const dedupeKey = op.dedupe?.key ?? '';
   const inline = job?.value ?? EMPTY;
   const extraBytes =
     job === undefined
-      ? NEW_RECORD_BYTES + 2 * Buffer.byteLength(id + schedule + group + traceparent)
+      ? NEW_RECORD_BYTES + 2 * Buffer.byteLength(id + schedule + group + traceparent + dedupeKey.repeat(2))
       : encodeStoredJob(job).length - inline.length;
   const planned: PlannedOp[] = [
     { op: 'set', key: queue },
@@ -137,5 +194,12 @@ export function planEnqueue(op: EnqueueOp, known?: KnownKeys): PlannedOp[] {
   ];
   if (job?.value === undefined)
     planned.push({ op: 'set', key: keyIn(queue, 'jobs', id), value, isOptional: true });
+  if (dedupeKey !== '')
+    planned.push({
+      op: 'set',
+      key: keyIn(queue, 'dedupe', dedupeKey),
+      value: Buffer.from(id),
+      isOptional: true,
+    });
   return planned;
 }

@@ -5,18 +5,21 @@
  * - `wa`: the waiting jobs that are ready, by priority and place
  * - `wb`: the waiting jobs that their groups block
  * - `l`: delayed jobs by their deadlines; `a` and `d`: active and dead jobs by their ids
+ * - `c` and `x`: completed and cancelled jobs with `keepResultMs`, the latest first
+ * - `o`: the ready jobs whose priority is not 0, the oldest first
  * - `g`: groups, and `m`: their members in order
  */
 
 import { JOB_PRIORITY_MAX } from '../../api/queues.js';
-import type { JobState } from '../../api/types.js';
+import type { JobState, JobStatus } from '../../api/types.js';
+import { DATE_MS_MAX } from '../../api/write-options.js';
 import { INTEGER, KEY, decode, encode, struct } from '../codec/fields.js';
 import { integerToLatin1 } from '../codec/integers.js';
 import { encodeKey } from '../key-order.js';
 import { rowsUnder, toLatin1, type Row, type RowBounds } from '../rows.js';
-import { SEQUENCE_MAX } from './records.js';
+import { SEQUENCE_MAX, type StoredJob } from './records.js';
 
-const LISTS = { waiting: 'w', delayed: 'l', active: 'a', dead: 'd' } as const;
+const LISTS = { waiting: 'w', delayed: 'l', active: 'a', dead: 'd', completed: 'c', cancelled: 'x' } as const;
 
 const encodeUint16 = (value: number): string => String.fromCharCode(value >> 8, value & 0xff);
 const encodeSequence = (sequence: number): string => integerToLatin1(sequence + SEQUENCE_MAX);
@@ -43,8 +46,18 @@ export const encodeListed = (job: ListedJob): Buffer => encode(LISTED, job);
 export const decodeListed = (record: Buffer): ListedJob => decode(LISTED, record);
 
 /** The jobs in a state. Those of a large delete stay here until they are purged. */
-export function listRows(queue: string, state: JobState): RowBounds {
+export function listRows(queue: string, state: JobStatus): RowBounds {
   return rowsUnder(tableRow(queue, LISTS[state]));
+}
+
+export function endedRow(queue: string, { state, finishedAt = 0, id }: StoredJob): Row {
+  return tableRow(queue, LISTS[state]) + integerToLatin1(DATE_MS_MAX - finishedAt) + toLatin1(id);
+}
+
+export const ageRows = (queue: string): RowBounds => rowsUnder(tableRow(queue, 'o'));
+
+export function ageRow(queue: string, { queuedAt, id }: ListedJob): Row {
+  return tableRow(queue, 'o') + integerToLatin1(queuedAt) + toLatin1(id);
 }
 
 export interface IndexedJob extends ListedJob {

@@ -7,8 +7,10 @@
 import { DATE_MS_MAX } from '../../api/write-options.js';
 import { invariant } from '../invariant.js';
 import { blobRowOf, decodeHeader, inlineValue } from '../keys/records.js';
+import { dropNewerFields } from '../older-formats/queues/newer-fields.js';
 import { fetchRows, readRows, scanCurrent, type Reading } from '../reads.js';
 import type { Row } from '../rows.js';
+import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import { encodeJson } from './checks.js';
 import { isHold } from './holds.js';
@@ -21,6 +23,8 @@ import {
   minutesRow,
   readyRow,
   summaryRow,
+  ageRow,
+  endedRow,
   type IndexedJob,
   type Turn,
 } from './index-rows.js';
@@ -49,7 +53,8 @@ export function* readStoredJob(set: WorkingSet, id: string, record: Buffer): Rea
   const blobRow = blobRowOf(header);
   if (blobRow !== undefined) yield* fetchRows(set, [blobRow]);
   const bytes = blobRow === undefined ? inlineValue(record) : set.get(blobRow);
-  const job = bytes && decodeStoredJob(id, bytes);
+  const job =
+    bytes && decodeStoredJob(id, supports(set.format, 'checkedRecords') ? bytes : dropNewerFields(bytes));
   set.queues.jobs.set(record, job);
   return job;
 }
@@ -128,6 +133,7 @@ class QueueIndex {
     const summary = this.#summary;
     const { revision, deadlineMs } = decodeHeader(record);
     const job = stored && toIndexed(stored, deadlineMs);
+    if (stored !== undefined && job === undefined) this.#listEnded(stored, sign);
     if (job === undefined || revision < summary.since) return;
     summary.counts[job.state] += sign;
     if (stored?.needsRoom === true) summary.needRoom = (summary.needRoom ?? 0) + sign;
@@ -202,12 +208,21 @@ class QueueIndex {
     this.#listReady([head, sign], turn);
   }
 
+  #listEnded(job: StoredJob, sign: Move[1]): void {
+    const { id, enqueuedAt: queuedAt, keepResultMs = 0 } = job;
+    if (keepResultMs > 0 && supports(this.#set.format, 'jobEnds'))
+      this.#write(endedRow(this.#queue, job), sign > 0 ? encodeListed({ id, queuedAt }) : undefined);
+  }
+
   #list([job, sign]: Move): void {
     this.#write(listRow(this.#queue, job), sign > 0 ? encodeListed(job) : undefined);
   }
 
   #listReady([job, sign]: Move, turn?: Turn): void {
-    this.#write(readyRow(this.#queue, job, turn), sign > 0 ? encodeListed(job) : undefined);
+    const record = sign > 0 ? encodeListed(job) : undefined;
+    this.#write(readyRow(this.#queue, job, turn), record);
+    if (job.priority !== 0 && supports(this.#set.format, 'ageIndex'))
+      this.#write(ageRow(this.#queue, job), record);
     addReady(this.#summary, job.priority, sign);
   }
 
@@ -221,7 +236,7 @@ class QueueIndex {
   }
 }
 
-/** A job that has ended is in no index. */
+/** A job that has ended has no place, and is not counted. */
 function toIndexed(job: StoredJob, deadlineMs: number): IndexedJob | undefined {
   const { id, priority = 0, sequence = 0, queuedAt = job.enqueuedAt, delaySequence } = job;
   const state = isHold(job) ? 'active' : job.state;

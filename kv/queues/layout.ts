@@ -6,6 +6,7 @@
  * - `jobs/<id>` and `results/<id>`: a longer value or result, which is written once
  * - `failures/<id>`: the latest failed attempts of a job
  * - `steps/p<number>-<id>` and `steps/i<number>-<id>`: the pages and the index of its journal
+ * - `dedupe/<key>`: the id of the latest job with that key
  * - `schedules/<name>` and `schedule-values/<name>`: a schedule, and the value of its jobs
  */
 
@@ -21,6 +22,7 @@ export type Folder =
   | 'results'
   | 'failures'
   | 'steps'
+  | 'dedupe'
   | 'schedules'
   | 'schedule-values'
   | OlderFolder;

@@ -1,3 +1,4 @@
+import type { JobEnd } from '../../api/types/queues.js';
 import type { StoredJob } from './records.js';
 import type { QueueSummary } from './summary.js';
 
@@ -17,6 +18,8 @@ export class QueueBatch {
   /** `updateJobIndexes` empties these two after each command. */
   readonly changes: QueueChange[] = [];
   readonly summaries = new Map<string, QueueSummary>();
+  /** By queue, until `announceEnds`. */
+  readonly ends = new Map<string, JobEnd[]>();
   /** By the records of their keys, so that each is decoded once. */
   readonly jobs = new Map<Buffer, StoredJob | undefined>();
 

@@ -9,6 +9,7 @@
  * The deadline of that key is the end of a delay or of a claim (`expiry.ts`).
  */
 
+import { JOB_ID_LENGTH_MAX } from '../../api/queues.js';
 import type { JobStatus } from '../../api/types/queues.js';
 import { invariant } from '../invariant.js';
 import { deadlineAfter, deadlineAt, hasPassed, timeLeftMs } from '../keys/deadlines.js';
@@ -21,6 +22,7 @@ import type { WorkingSet } from '../working-set.js';
 import { supports } from '../state-format.js';
 import { encodeJson } from './checks.js';
 import type { Claim, Failure } from './command.js';
+import { noteEnd } from './ends.js';
 import { chooseHoldId } from './holds.js';
 import { minutesRow } from './index-rows.js';
 import { loadSummary, readStoredJob } from './job-indexes.js';
@@ -160,9 +162,14 @@ export class Queue extends QueueKeys {
     const suspect = wasLost && mayRiskAnother ? undefined : isLost;
     const failed = { ...job, ...UNCLAIMED, error, failedAt, suspect, wasLost, hasFailures };
     yield* this.#count('failed');
-    if (isFinal === true || job.attempt >= job.maxAttempts)
-      return yield* this.save({ ...failed, state: 'dead', sequence: undefined });
+    if (isFinal === true || job.attempt >= job.maxAttempts) return yield* this.#markDead(failed);
     return yield* isLost ? this.putBack(failed) : this.append(failed, delayMs ?? this.#calculateBackoff(job));
+  }
+
+  #markDead(job: StoredJob): Reading<JobStatus> {
+    const { id, error, keepDeadMs } = job;
+    noteEnd(this, { id, state: 'dead', ...(error !== undefined && { error }) });
+    return this.save({ ...job, state: 'dead', sequence: undefined }, { ttlMs: keepDeadMs });
   }
 
   /** Returns whether there was room for it. */
@@ -210,8 +217,9 @@ export class Queue extends QueueKeys {
     yield* this.save(hold, { ttlMs: Math.max(1, leftMs) });
   }
 
-  *#end(job: StoredJob, state: JobStatus): Reading<JobStatus> {
+  *#end(job: StoredJob, state: 'completed' | 'cancelled'): Reading<JobStatus> {
     invariant(!hasEnded(job), 'a job ends twice');
+    noteEnd(this, { id: job.id, state });
     if (keepsResult(job)) {
       const cleared = {
         ...UNCLAIMED,
@@ -235,6 +243,12 @@ export class Queue extends QueueKeys {
     const keys = listPartKeys(this, job);
     if (keys.length > 1) yield* this.fetch(keys);
     for (const key of keys) yield* this.remove(key);
+    if (job.dedupeKey !== undefined && (yield* this.findLatestId(job.dedupeKey)) === job.id)
+      yield* this.remove(this.keyIn('dedupe', job.dedupeKey));
+  }
+
+  *findLatestId(dedupeKey: string): Reading<string | undefined> {
+    return (yield* this.read(this.keyIn('dedupe', dedupeKey), JOB_ID_LENGTH_MAX))?.toString();
   }
 
   *#count(total: 'completed' | 'failed'): Reading {

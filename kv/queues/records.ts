@@ -6,11 +6,11 @@ import {
   JOB_PRIORITY_MAX,
   JOB_PROGRESS_LENGTH_MAX,
   JOB_STACK_LENGTH_MAX,
-  JOB_STATES,
   QUEUE_LIMIT_MAX,
   WAKE_ON_MAX,
   jobIdError,
   scheduleNameError,
+  JOB_STATUSES,
 } from '../../api/queues.js';
 import type {
   FailedAttempt,
@@ -86,6 +86,7 @@ interface JobFields extends RunOptions {
   schedule: string;
   dueAt: number;
   traceparent: string;
+  dedupeKey: string;
   /** The messages that end its delay. If it is empty, any message does. */
   wakeOn: readonly string[];
   /** The number and size of its steps and messages, and a bit for each bucket that has some. */
@@ -159,6 +160,7 @@ const RUN = {
   priority: optional(between(-JOB_PRIORITY_MAX, JOB_PRIORITY_MAX)),
   runTimeoutMs: optional(DURATION),
   keepResultMs: optional(DURATION),
+  keepDeadMs: optional(DURATION),
 };
 
 /** Above what the bytes of a journal allow. */
@@ -174,7 +176,7 @@ const SUSPENSION = listChecks<Suspension>({ claim: COUNT, count: COUNT, holdMs: 
 
 const JOB = listChecks<JobRecord>({
   id: text((id) => jobIdError(id) === undefined),
-  state: among(undefined, ...JOB_STATES, 'completed', 'cancelled'),
+  state: among(undefined, ...JOB_STATUSES),
   attempt: COUNT,
   ...RETRY,
   ...RUN,
@@ -197,6 +199,7 @@ const JOB = listChecks<JobRecord>({
   schedule: optional(text((name) => scheduleNameError(name) === undefined)),
   dueAt: optional(TIME),
   traceparent: optional(LABEL),
+  dedupeKey: optional(LABEL),
   wakeOn: optional(arrayOf(LABEL, WAKE_ON_MAX)),
   steps: optional(COUNT),
   stepBytes: optional(COUNT),
@@ -237,6 +240,7 @@ export function shapeJob<Job extends JobRecord>(
     priority: job.priority,
     runTimeoutMs: job.runTimeoutMs,
     keepResultMs: job.keepResultMs,
+    keepDeadMs: job.keepDeadMs,
     keepIdMs: job.keepIdMs,
     enqueuedAt: job.enqueuedAt,
     queuedAt: job.queuedAt,
@@ -256,6 +260,7 @@ export function shapeJob<Job extends JobRecord>(
     schedule: job.schedule,
     dueAt: job.dueAt,
     traceparent: job.traceparent,
+    dedupeKey: job.dedupeKey,
     wakeOn: job.wakeOn,
     steps: job.steps,
     stepBytes: job.stepBytes,

@@ -6,6 +6,7 @@ import type { KnownKeys, PlannedOp } from '../operations/plan.js';
 import type { Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
 import type { Claim, JobAction, SettleCommand, SettleResult } from './command.js';
+import { noteEnd } from './ends.js';
 import { LONGEST_TIME } from './enqueue.js';
 import { HOLD_BYTES, chooseHoldId } from './holds.js';
 import { keyIn, type Folder } from './layout.js';
@@ -156,6 +157,7 @@ function* settleById(queue: Queue, { action, id }: Exclude<JobAction, Claim>): R
   if (job === undefined || job.state === 'active' || hasEnded(job)) return 'missing';
   if (action === 'remove') {
     yield* queue.keepOnlyId(job, 0);
+    noteEnd(queue, { id, state: 'removed' });
     return 'removed';
   }
   if (job.state === 'waiting') return 'missing';

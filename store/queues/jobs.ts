@@ -83,8 +83,10 @@ export async function readProgress(
 export async function readJobPage(reader: Reader, query: JobPageQuery): Promise<JobPage> {
   const { key, state } = query;
   let { after } = query;
+  const isOpen = state !== 'completed' && state !== 'cancelled';
   let isOlder =
-    after === undefined ? (await readSummary(reader, key)).hasOlderKeys : isOlderCursor(key, state, after);
+    isOpen &&
+    (after === undefined ? (await readSummary(reader, key)).hasOlderKeys : isOlderCursor(key, state, after));
   const jobs: FoundJob[] = [];
   for (let [left, bytes] = [query.limit, 0]; left > 0 && bytes < PAGE_BYTES;) {
     const part = { key, state, after, limit: Math.min(left, KEYS_AT_ONCE / 2) };
@@ -99,7 +101,7 @@ export async function readJobPage(reader: Reader, query: JobPageQuery): Promise<
     }
     left -= listed.length;
     if (more) after = listed.at(-1)?.next;
-    else if (isOlder && (await readSummary(reader, key)).counts[state] > 0)
+    else if (isOpen && isOlder && (await readSummary(reader, key)).counts[state] > 0)
       [isOlder, after] = [false, INDEX_CURSOR];
     else return { jobs, next: undefined };
   }

@@ -16,6 +16,7 @@ export interface Listed {
 }
 
 export async function listOlderJobs(reader: Reader, { key, state, limit, after }: JobPageQuery) {
+  if (state === 'completed' || state === 'cancelled') return { listed: [], more: false };
   const page = { prefix: folderPrefix(key, state), after, limit, bytesMax: 1024 * 1024 };
   const { entries, more } = await reader.list({ ...page, reverse: false, keysOnly: false });
   const listed = entries.map(({ key: next, value, ttlMs, expiresAt }): Listed => {

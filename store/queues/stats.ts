@@ -4,7 +4,7 @@ import { isFailing } from '../../api/queue-trouble.js';
 import { JOBS_MAX, JOB_STATES } from '../../api/queues.js';
 import type { QueueMinute, QueueStats } from '../../api/types.js';
 import { keyRow, prefixRows } from '../../kv/key-order.js';
-import { decodeListed, minutesRow, readyRows, summaryRow } from '../../kv/queues/index-rows.js';
+import { decodeListed, minutesRow, readyRows, summaryRow, ageRows } from '../../kv/queues/index-rows.js';
 import { queueOfRow, queueRow, queueRows } from '../../kv/queues/indexes.js';
 import { folderPrefix, type Folder } from '../../kv/queues/layout.js';
 import {
@@ -16,6 +16,7 @@ import {
   listMinutes,
   type QueueSummary,
 } from '../../kv/queues/summary.js';
+import type { RowBounds } from '../../kv/rows.js';
 import { supports } from '../../kv/state-format.js';
 import type { StoreHost } from '../host.js';
 import type { QueuePage, QueuePageQuery, Supply } from '../queries.js';
@@ -90,12 +91,28 @@ export async function readStats(reader: Reader, host: StoreHost, key: string): P
   };
 }
 
-/** Of the first ready job of each priority, the time at which the earliest began to wait. */
+/**
+ * The lists of which one begins with the oldest ready job. The index by age lacks the jobs from
+ * before state format 8, so the lowest priority, where jobs wait longest, is always among them.
+ */
+function listHeads({ store }: Reader, key: string, summary: QueueSummary): RowBounds[] {
+  const after = findUnpurged(summary, key, store.pendingDeletes)?.lastSequence;
+  const { ready } = summary;
+  const usesIndex = ready.length > 2 && after === undefined && supports(store.stateFormat, 'ageIndex');
+  const levels = usesIndex
+    ? ready.filter(([priority], at) => priority === 0 || at === ready.length - 1)
+    : ready;
+  return [
+    ...levels.map(([priority]) => readyRows(key, priority, after)),
+    ...(usesIndex ? [ageRows(key)] : []),
+  ];
+}
+
+/** The time at which the oldest ready job began to wait. */
 async function findOldest(reader: Reader, key: string, summary: QueueSummary): Promise<number> {
-  const after = findUnpurged(summary, key, reader.store.pendingDeletes)?.lastSequence;
   let queuedAt = Infinity;
-  for (const [priority] of summary.ready) {
-    const range = { ...readyRows(key, priority, after), limit: 1, bytesMax: 1, isHead: true };
+  for (const rows of listHeads(reader, key, summary)) {
+    const range = { ...rows, limit: 1, bytesMax: 1, isHead: true };
     const [first] = (await reader.state.scan(range)).entries;
     if (first !== undefined) queuedAt = Math.min(queuedAt, decodeListed(first[1]).queuedAt);
   }

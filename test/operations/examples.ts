@@ -41,6 +41,7 @@ function extrasOf(key: string, prefix: string): Partial<Record<OperationName, Fi
     locks: { prefix },
     enqueue: { jobs: [{ value: 'v', id: 'new' }] },
     settle: { jobs: [{ action: 'retry', id: 'delayed' }] },
+    drainQueue: { key: `${prefix}queues/other/` },
     sendToJob: { id: 'delayed' },
     configureQueue: { concurrency: 1000, rate: { max: 1000, perMs: 1 } },
     pollQueues: { queues: [{ key: `${prefix}queues/q/`, results: ['missing'] }] },

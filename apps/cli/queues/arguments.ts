@@ -13,6 +13,7 @@ export interface RunFlags extends Flags, Pick<RunOptions, 'maxAttempts' | 'group
   readonly backoff?: number;
   readonly runTimeout?: number;
   readonly keepResult?: number;
+  readonly keepDead?: number;
 }
 
 export function toRunOptions({
@@ -22,6 +23,7 @@ export function toRunOptions({
   backoff,
   runTimeout,
   keepResult,
+  keepDead,
 }: RunFlags): RunOptions {
   return {
     maxAttempts,
@@ -30,6 +32,7 @@ export function toRunOptions({
     backoffMs: backoff,
     runTimeoutMs: runTimeout,
     keepResultMs: keepResult,
+    keepDeadMs: keepDead,
   };
 }
 

@@ -1,6 +1,7 @@
 /** The commands of `kv queue`, with their options and help. */
 
 import { Argument, InvalidArgumentError, Option } from 'commander';
+import { JOB_STATUSES } from '../../../api/queues.js';
 import type { KVCommand } from '../command.js';
 import { parseCount, parseDate, parseDuration, parseInteger, parseTtl } from '../options.js';
 import * as job from './job.js';
@@ -8,7 +9,6 @@ import * as jobs from './jobs.js';
 import * as queues from './queues.js';
 import * as schedules from './schedules.js';
 
-const STATES = ['waiting', 'delayed', 'active', 'dead'];
 const VALUE_HELP = 'the value of the job; - reads standard input';
 
 export function addQueueCommands(program: KVCommand): void {
@@ -42,7 +42,8 @@ function addRunOptions(command: KVCommand): void {
     .option('--group <name>', 'jobs of one group run one at a time, and in order')
     .option('--priority <n>', 'jobs with a higher number run first; default: 0', parseInteger)
     .option('--run-timeout <duration>', 'an attempt fails after this time', parseTtl)
-    .option('--keep-result <duration>', 'keep a job and its result for this time after its end', parseTtl);
+    .option('--keep-result <duration>', 'keep a job and its result for this time after its end', parseTtl)
+    .option('--keep-dead <duration>', 'delete a dead job after this time; default: never', parseTtl);
 }
 
 function addStatsCommands(group: KVCommand): void {
@@ -81,6 +82,8 @@ function addJobCommands(group: KVCommand): void {
     .option('--id <id>', 'add no job if one has this id, or had it in the last day')
     .option('--delay <duration>', 'hold the job back for this time, such as 90s or 2h', parseTtl)
     .option('--run-at <date>', 'hold it back until this date, such as 2030-03-01T14:00Z', parseDate)
+    .option('--dedupe <key>', 'add no job while one with this key is waiting, delayed or active')
+    .option('--keep-last', 'with --dedupe: give that job this value, or add one more if it is under way')
     .option('--replace', 'take the place of a job with that id, unless that is active or between its steps');
   addRunOptions(add);
   group
@@ -88,7 +91,7 @@ function addJobCommands(group: KVCommand): void {
     .examples(`
   kv queue jobs mail --limit 10        the next ten
   kv queue jobs mail dead              with their errors`)
-    .addArgument(new Argument('[state]').choices(STATES).default('waiting'))
+    .addArgument(new Argument('[state]').choices(JOB_STATUSES).default('waiting'))
     .option('--limit <n>', 'the maximum number of jobs', parseCount);
   group.add(
     'get <queue> <id>',
@@ -104,6 +107,10 @@ function addJobCommands(group: KVCommand): void {
     .examples(`
   kv queue result reports "$(kv queue add reports 2030-01 --keep-result 1h)" --wait 5m`)
     .option('--wait <duration>', 'give up after this time; default: never', parseDuration);
+  group
+    .add('events <queue>', 'Print the ends of jobs as they happen.', jobs.events)
+    .option('--after <cursor>', 'go on after the event with this cursor')
+    .option('--limit <n>', 'exit after this many events', parseCount);
 }
 
 function addChangeCommands(group: KVCommand): void {
@@ -129,6 +136,13 @@ function addChangeCommands(group: KVCommand): void {
   kv queue remove mail receipt-7       exits with 2 if there is no such job
   kv queue remove mail --dead`)
     .option('--dead', 'delete all dead jobs, and print their number');
+  group
+    .add(
+      'drain <queue>',
+      'Delete the waiting jobs, and print their number. Schedules and limits stay.',
+      jobs.drain,
+    )
+    .option('--delayed', 'delete the delayed jobs too');
 }
 
 function addControlCommands(group: KVCommand): void {
@@ -164,7 +178,8 @@ function addScheduleCommands(group: KVCommand): void {
       schedules.schedule,
     )
     .examples(`
-  kv queue schedule mail digest '0 7 * * *' '{}' --time-zone Europe/Berlin`)
+  kv queue schedule mail digest '0 7 * * *' '{}' --time-zone Europe/Berlin
+  kv queue schedule feeds refresh '@every 90s' '{}'`)
     .argument('<cron>', 'when a job is due, as five fields in quotes; six fields start with the second')
     .argument('<value>', VALUE_HELP)
     .option('--time-zone <name>', 'such as Europe/Berlin; default: UTC')

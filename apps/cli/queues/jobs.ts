@@ -13,10 +13,18 @@ export async function add(
   context: Context,
   name: string,
   argument: string,
-  flags: RunFlags & Pick<JobOptions, 'id' | 'runAt' | 'replace'> & { readonly delay?: number },
+  flags: RunFlags &
+    Pick<JobOptions, 'id' | 'runAt' | 'replace'> & {
+      readonly delay?: number;
+      readonly dedupe?: string;
+      readonly keepLast?: boolean;
+    },
 ): Promise<void> {
   const { format, signal } = context;
+  const { dedupe: key, keepLast } = flags;
+  if (keepLast === true && key === undefined) throw new Error('--keep-last needs --dedupe with a key');
   const options = {
+    dedupe: key === undefined ? undefined : { key, keepLast },
     id: flags.id,
     delayMs: flags.delay,
     runAt: flags.runAt,
@@ -72,6 +80,31 @@ export async function jobs(
     if (remaining === 0) break;
   }
   await flush();
+}
+
+export async function events(
+  context: Context,
+  name: string,
+  flags: Flags & { readonly after?: string; readonly limit?: number },
+): Promise<void> {
+  const { format, signal } = context;
+  let remaining = flags.limit ?? Infinity;
+  for await (const event of openQueue(context, name, flags).events({ after: flags.after, signal })) {
+    const row = [event.state, event.id, event.cursor, event.error];
+    await print(format === 'json' ? 'json' : 'plain', [event], [], [row]);
+    remaining -= 1;
+    if (remaining === 0) break;
+  }
+}
+
+export async function drain(
+  context: Context,
+  name: string,
+  flags: Flags & { readonly delayed?: boolean },
+): Promise<void> {
+  const { format, signal } = context;
+  const removed = await openQueue(context, name, flags).drain({ delayed: flags.delayed, signal });
+  await printLine(format, { removed }, removed, `removed ${removed} jobs`);
 }
 
 export const retry = createSettleCommand('retry', 'retried', 'dead or delayed');

@@ -57,6 +57,7 @@ export function encodeJob<J>({ codec, defaults }: QueueTarget<J>, value: J, opti
     ...(runAt !== undefined && { runAt }),
     ...(keepIdMs !== undefined && { keepIdMs }),
     ...(replace && { replace }),
+    ...(options.dedupe !== undefined && { dedupe: encodeDedupe(options.dedupe, id) }),
     ...encodeRunOptions(options, defaults),
   };
 }
@@ -71,6 +72,7 @@ export function encodeRunOptions(options: RunOptions, defaults: RunOptions) {
     priority = defaults.priority,
     runTimeoutMs = defaults.runTimeoutMs,
   } = options;
+  const keepDeadMs = checkTtl('keepDeadMs', options.keepDeadMs ?? defaults.keepDeadMs);
   const keepResultMs = checkDelay('keepResultMs', options.keepResultMs ?? defaults.keepResultMs);
   return {
     ...(maxAttempts !== undefined && { maxAttempts }),
@@ -82,6 +84,17 @@ export function encodeRunOptions(options: RunOptions, defaults: RunOptions) {
       runTimeoutMs: Math.ceil(checkDuration('runTimeoutMs', runTimeoutMs, 0)),
     }),
     ...(keepResultMs !== undefined && { keepResultMs }),
+    ...(keepDeadMs !== undefined && { keepDeadMs }),
+  };
+}
+
+function encodeDedupe(dedupe: NonNullable<JobOptions['dedupe']>, id: string | undefined) {
+  if (id !== undefined)
+    throw invalidArgument('dedupe', 'dedupe and id contradict each other; give one of them');
+  checkKnownOptions(dedupe, ['key', 'keepLast'], 'dedupe.');
+  return {
+    key: checkLabel('dedupe.key', dedupe.key),
+    keepLast: checkFlag('dedupe.keepLast', dedupe.keepLast, false),
   };
 }
 

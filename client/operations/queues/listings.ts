@@ -1,7 +1,7 @@
 /** Reads queues, jobs and schedules, page by page. */
 
 import { queueKey } from '../../../api/queues.js';
-import type { StepInfo } from '../../../api/types/queues.js';
+import type { StepInfo, JobStatus } from '../../../api/types/queues.js';
 import { stopError } from '../../calls/call.js';
 import { createOperation, type Input } from '../../calls/operation.js';
 import type { Namespace } from '../../namespace.js';
@@ -12,7 +12,6 @@ import { bytesOf, innerKey, tryDecode } from '../encoding.js';
 import { checkJobId, decodeFacts, parseJson, type QueueTarget, readRecords, withDates } from './encoding.js';
 import type {
   JobListOptions,
-  JobState,
   JobStep,
   QueueActivity,
   QueueReadOptions,
@@ -74,7 +73,7 @@ export function listQueues(namespace: Namespace<unknown>, options: QueueReadOpti
 
 export async function* listJobs<J>(
   { namespace, key, codec }: QueueTarget<J> & { readonly namespace: Namespace<unknown> },
-  state: JobState,
+  state: JobStatus,
   options: JobListOptions,
 ): AsyncGenerator<StoredJob<J>, void> {
   checkOptions('jobs', options);

@@ -124,6 +124,7 @@ async function waitForEnd({ namespace, key }: Context, id: string, signal: Abort
   await new Promise<void>((resolve, reject) => {
     const subscriber: Subscriber = {
       isWaiting: true,
+      isPassive: true,
       describe: () => ({ key, results: [id] }),
       onUpdate: () => resolve(),
       onFailure: (error) => (error.retryable ? undefined : reject(error)),

@@ -12,6 +12,12 @@ import { readRecords } from './encoding.js';
 
 /** How long a node holds a poll. It is short, since only silence shows that a leader hangs. */
 const WAIT_MS = 1000;
+/**
+ * One short poll is enough to notice that. Once it has so many subscribers, further passive ones
+ * get long polls, which are sent anew when the short one has recovered from a failure.
+ */
+const SHORT_POLL_SIZE = 25;
+const LONG_WAIT_MS = 30_000;
 /** Each change sends the whole poll again, so further subscribers get another one. */
 const SUBSCRIBERS_MAX = 250;
 /** The pause between two polls while nobody waits, which then only ask about claims. */
@@ -22,6 +28,8 @@ const REFUSAL_PAUSE_MS = 5000;
 export interface Subscriber {
   /** It waits for a job or a result, so the next poll must follow at once. */
   readonly isWaiting: boolean;
+  /** It always asks the same, as a caller does that awaits a result. */
+  readonly isPassive?: boolean;
   /** What the next poll asks for it. */
   describe(): PolledQueue;
   onUpdate(update: QueueUpdate): void;
@@ -33,26 +41,33 @@ const pollers = new WeakMap<ClientContext, Set<Poller>>();
 /** Adds the subscriber to a poller of the client, until `unsubscribe`. */
 export function subscribe(context: ClientContext, subscriber: Subscriber): Poller {
   const all = pollers.get(context) ?? new Set();
-  const poller = [...all].find(({ size }) => size < SUBSCRIBERS_MAX) ?? new Poller(context);
+  const [first] = all;
+  const isPassive = subscriber.isPassive === true && (first?.size ?? 0) >= SHORT_POLL_SIZE;
+  const poller =
+    [...all].find((one) => one.isPassive === isPassive && one.size < SUBSCRIBERS_MAX) ??
+    new Poller(context, isPassive);
   pollers.set(context, all.add(poller));
   poller.add(subscriber);
   return poller;
 }
 
 export class Poller {
+  readonly isPassive: boolean;
   readonly #context: ClientContext;
   readonly #name: string;
   readonly #subscribers = new Set<Subscriber>();
   /** They would end each poll at once, so they are left out until they ask again. */
   readonly #forbidden = new WeakSet<Subscriber>();
-  readonly #stop = new AbortController();
+  #stop = new AbortController();
+  #hasFailed = false;
   /** At most two: a poll, and the one that ends it. */
   #pending = 0;
   #sent = 0;
   #isOutdated = false;
   #cancelPause: (() => void) | undefined;
 
-  constructor(context: ClientContext) {
+  constructor(context: ClientContext, isPassive: boolean) {
+    this.isPassive = isPassive;
     this.#context = context;
     this.#name = context.platform.uniqueId();
   }
@@ -71,7 +86,9 @@ export class Poller {
   unsubscribe(subscriber: Subscriber): void {
     this.#subscribers.delete(subscriber);
     if (this.size > 0) return;
+    const [first, second] = this.#listAll();
     pollers.get(this.#context)?.delete(this);
+    if (first === this && second !== undefined) second.#restart(this.#hasFailed);
     this.#cancelPause?.();
     this.#stop.abort();
   }
@@ -85,6 +102,27 @@ export class Poller {
     });
   }
 
+  /** The polls of the first one are short in any case. */
+  #listAll(): Poller[] {
+    return [...(pollers.get(this.#context) ?? [])];
+  }
+
+  /** Gives up a long poll, whose node may hang. */
+  #restart(hasFailed = false): void {
+    this.#hasFailed ||= hasFailed;
+    if (!this.isPassive) return;
+    this.#stop.abort();
+    this.#stop = new AbortController();
+    this.refresh();
+  }
+
+  #noteSuccess(): void {
+    if (!this.#hasFailed) return;
+    this.#hasFailed = false;
+    const [first, ...others] = this.#listAll();
+    if (first === this) for (const other of others) other.#restart();
+  }
+
   async #poll(): Promise<void> {
     this.#isOutdated = false;
     this.#cancelPause?.();
@@ -93,8 +131,11 @@ export class Poller {
     let pauseMs = PAUSE_MS;
     this.#pending += 1;
     const number = (this.#sent += 1);
+    const { signal } = this.#stop;
     try {
-      for (const update of await this.#send(subscribers)) {
+      const updates = await this.#send(subscribers);
+      this.#noteSuccess();
+      for (const update of updates) {
         const subscriber = subscribers[update.index];
         if (subscriber !== undefined && update.forbidden === true) this.#forbidden.add(subscriber);
         subscriber?.onUpdate(update);
@@ -103,7 +144,8 @@ export class Poller {
     } catch (thrown) {
       const error = thrown as KVError;
       if (!error.retryable) pauseMs = REFUSAL_PAUSE_MS;
-      for (const subscriber of subscribers) subscriber.onFailure(error);
+      this.#hasFailed ||= !signal.aborted;
+      if (!signal.aborted) for (const subscriber of subscribers) subscriber.onFailure(error);
     }
     this.#pending -= 1;
     this.#pollAgain(number === this.#sent, pauseMs);
@@ -126,11 +168,12 @@ export class Poller {
       room -= claims.length;
       return claims.length === 0 ? queue : { ...queue, claims };
     });
-    const input = { query: { waitMs: String(WAIT_MS) }, body: { poller: this.#name, queues }, isSlow: true };
+    const waitMs = this.isPassive && this.#listAll()[0] !== this ? LONG_WAIT_MS : WAIT_MS;
+    const input = { query: { waitMs: String(waitMs) }, body: { poller: this.#name, queues }, isSlow: true };
     const operation = createOperation('pollQueues', input, (body) =>
       readRecords<QueueUpdate>(body, 'updates'),
     );
-    const timeoutMs = WAIT_MS + this.#context.retry.attemptTimeoutMs / 3;
+    const timeoutMs = waitMs + this.#context.retry.attemptTimeoutMs / 3;
     const limits = { timeoutMs, isDefault: false, signal: this.#stop.signal, closed: [] };
     return new Call(this.#context, operation, limits).run();
   }

@@ -1,14 +1,14 @@
 /** `kv.queue(name)`. */
 
 import { queueKey, queueKeyError } from '../../../api/queues.js';
-import type { ConfigureRequest, Settlement } from '../../../api/types/queues.js';
+import type { ConfigureRequest, Settlement, DrainResponse, JobStatus } from '../../../api/types/queues.js';
 import { jobOperation } from '../../calls/pipelined.js';
 import type { Codec } from '../../codec.js';
 import { invalidArgument } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
-import { checkCodec, checkOptions } from '../../settings.js';
-import { fieldOf, type ResponseBody } from '../../transport/response.js';
+import { checkCodec, checkOptions, checkFlag } from '../../settings.js';
+import { fieldOf, bodyWith, type ResponseBody } from '../../transport/response.js';
 import { encodeValue, nonEmptyString, wireValue } from '../encoding.js';
 import { createAtomic } from '../transaction.js';
 import type { QueueContext } from './context.js';
@@ -22,6 +22,7 @@ import {
   registerQueue,
   RESULT_CODEC,
 } from './encoding.js';
+import { watchEnds } from './events.js';
 import {
   decodeSchedule,
   decodeSteps,
@@ -33,7 +34,14 @@ import {
   readStats,
 } from './listings.js';
 import { awaitResult, getJob } from './lookup.js';
-import type { EnqueuedJob, Queue, QueueOptions, QueueSettings, ScheduleOptions } from './types.js';
+import type {
+  EnqueuedJob,
+  Queue,
+  QueueOptions,
+  QueueSettings,
+  ScheduleOptions,
+  DrainOptions,
+} from './types.js';
 import type { JobHandler } from './worker/types.js';
 import { QueueWorker } from './worker/worker.js';
 
@@ -71,7 +79,9 @@ export function createQueue<J, V, R>(
     resume: (options) => configure({ paused: false }, options).then(() => undefined),
     activity: (options = {}) => readActivity(namespace, key, options),
     stats: (options = {}) => readStats(namespace, key, options),
-    jobs: (state, options = {}) => listJobs(context, state, options),
+    jobs: ((state: JobStatus, options = {}) => listJobs(context, state, options)) as Queue<J>['jobs'],
+    events: (options = {}) => watchEnds(namespace, name, options),
+    drain: (options = {}) => drain(context, options),
     retry: (id, options = {}) => settleOne(context, 'retry', id, options),
     remove: (id, options = {}) => settleOne(context, 'remove', id, options),
     retryDead: (options = {}) => settleDead(context, 'retry', options),
@@ -146,6 +156,23 @@ async function settleDead<J, V>(
     count += results.filter(({ state }) => state !== 'missing').length;
   }
   return count;
+}
+
+async function drain<J, V>({ namespace, key }: QueueContext<J, V>, options: DrainOptions): Promise<number> {
+  checkOptions('drain', options);
+  const { delayed, ...limits } = options;
+  const body = { key, delayed: checkFlag('delayed', delayed, false) };
+  const input = { body, claims: [{ access: 'write', key }] as const };
+  for (let count = 0; ;) {
+    const { removed, more } = await namespace.request(
+      'drainQueue',
+      input,
+      bodyWith<DrainResponse>('removed'),
+      limits,
+    );
+    count += removed;
+    if (!more) return count;
+  }
 }
 
 async function putSchedule<J, V>(

@@ -25,6 +25,8 @@ export interface RunOptions extends AttemptOptions {
   runTimeoutMs?: Duration | undefined;
   /** How long `get` and `result` find the job and its result after its end. Default: 0. */
   keepResultMs?: Duration | undefined;
+  /** How long a dead job stays. Default: until it is retried or removed. */
+  keepDeadMs?: Duration | undefined;
 }
 
 /** All but the codecs are defaults for the jobs that this object enqueues or schedules. */
@@ -51,6 +53,12 @@ export interface JobOptions extends RunOptions {
    * it to debounce, or to move a reminder. Default: false.
    */
   replace?: boolean | undefined;
+  /**
+   * In place of `id`: no job is added while the latest one with this `key` is waiting, delayed or
+   * active. With `keepLast`, that job gets the new value, or if it is under way, one more job
+   * follows it. The key is also the default of `group`.
+   */
+  dedupe?: { key: string; keepLast?: boolean | undefined } | undefined;
   /** How long the job is held back before it joins the end of the queue. Default: 0. */
   delayMs?: Duration | undefined;
   /** In place of `delayMs`: the date until which it is held back. A past date means now. */
@@ -97,6 +105,7 @@ export interface StoredJob<J = string> {
   readonly priority?: number;
   readonly runTimeoutMs?: number;
   readonly keepResultMs?: number;
+  readonly keepDeadMs?: number;
   /** When a delayed job is due. */
   readonly runAt?: Date;
   /** The names of the messages for which a delayed job waits. */
@@ -117,6 +126,33 @@ export interface StoredJob<J = string> {
   readonly needsRoom?: boolean;
   /** The trace of the call that has enqueued it. */
   readonly traceparent?: string;
+}
+
+/** A job in a listing of those that have ended. `get` also has its result. */
+export interface EndedJob<J = string> extends Omit<StoredJob<J>, 'state'> {
+  readonly state: 'completed' | 'cancelled';
+  readonly finishedAt: Date;
+}
+
+/** The end of a job. A dead job has another one if it is retried, cancelled or removed. */
+export interface JobEvent {
+  readonly id: string;
+  readonly state: 'completed' | 'cancelled' | 'dead' | 'removed';
+  /** Why it is dead. */
+  readonly error?: string;
+  /** Pass it as `after`, to go on with the next event. */
+  readonly cursor: string;
+}
+
+/** `timeoutMs` limits only the start. */
+export interface JobEventOptions extends CallOptions {
+  /** The `cursor` of the last event that was handled. Default: the events begin now. */
+  after?: string | undefined;
+}
+
+export interface DrainOptions extends CallOptions {
+  /** Also delete the delayed jobs, among them those that sleep between steps. Default: false. */
+  delayed?: boolean | undefined;
 }
 
 /** A job as `get` returns it. */
@@ -315,8 +351,18 @@ export interface Queue<J = string, V = string, I = never, R = unknown> {
   activity(options?: QueueReadOptions): Promise<QueueActivity>;
   /** Counts the jobs. */
   stats(options?: QueueReadOptions): Promise<QueueStats>;
+  /** Lists the jobs that have ended within their `keepResultMs`, the latest first. */
+  jobs(state: EndedJob['state'], options?: JobListOptions): AsyncIterableIterator<EndedJob<J>>;
   /** Lists the jobs in a state, page by page: waiting ones in order, delayed ones by time. */
   jobs(state: JobState, options?: JobListOptions): AsyncIterableIterator<StoredJob<J>>;
+  /**
+   * Yields the ends of jobs in their order, without a gap through a failover.
+   *
+   * @throws {KVError} with the code `revision-compacted`, if the history no longer reaches `after`.
+   */
+  events(options?: JobEventOptions): AsyncIterableIterator<JobEvent>;
+  /** Deletes the waiting jobs, page by page, and resolves with their number. All else stays. */
+  drain(options?: DrainOptions): Promise<number>;
   /**
    * Moves a dead or delayed job to the end of the queue. A dead one starts at its first attempt
    * again. Resolves with false if there is no such job.
@@ -333,6 +379,7 @@ export interface Queue<J = string, V = string, I = never, R = unknown> {
    * instance of an application may call it at its start.
    *
    * @param cron five fields, from the minute to the day of the week; or six, with seconds first.
+   * An interval is written as `@every 90s`.
    */
   schedule(name: string, cron: string, value: J | I, options?: ScheduleOptions): Promise<Schedule>;
   /** Deletes a schedule, but not the jobs that it has made. Resolves with true if it existed. */

@@ -11,7 +11,7 @@ import {
   JOB_PRIORITY_MAX,
   JOB_PROGRESS_LENGTH_MAX,
   JOB_STACK_LENGTH_MAX,
-  JOB_STATES,
+  JOB_STATUSES,
   POLL_ITEMS_MAX,
   QUEUE_LIMIT_MAX,
   QUEUE_PAGE_LIMIT,
@@ -89,6 +89,9 @@ const template = {
     whole(-JOB_PRIORITY_MAX, JOB_PRIORITY_MAX, 'Higher ones are claimed first; 0 by default'),
   ),
   runTimeoutMs: optional(whole(1, TTL_MS_MAX, 'An attempt fails after this many milliseconds')),
+  keepDeadMs: optional(
+    whole(1, TTL_MS_MAX, 'A dead job is deleted after this many milliseconds; by default never'),
+  ),
   keepResultMs: optional(
     duration('For how long the job and its result can be read after its end; 0 by default'),
   ),
@@ -111,6 +114,12 @@ const newJob = {
     JOB_DEFAULTS.keepIdMs,
   ),
   replace: flag('The job takes the place of one with its id, unless that is active or between its steps'),
+  dedupe: optional(
+    object({
+      key: label('No job is added while the latest one with this key is waiting, delayed or active'),
+      keepLast: flag('That job gets the new value instead. If it is under way, one more job follows it'),
+    }).describe('In place of `id`. Its key is also the default of `group`'),
+  ),
   traceparent: optional(anyText('The W3C trace context of the caller. An invalid one is ignored')),
 };
 const ONE_DELAY = [
@@ -250,6 +259,8 @@ export const sendBody = object({
   ...value,
 });
 
+export const drainBody = object({ key, delayed: flag('Also remove the delayed jobs') });
+
 export const configureBody = object({
   key,
   concurrency: optional(
@@ -335,7 +346,9 @@ const shortAscii = (lengthMax: number) =>
 export const scheduleBody = object({
   key,
   name,
-  cron: shortAscii(500).describe('When jobs are due: five fields of cron, or six with the seconds first'),
+  cron: shortAscii(500).describe(
+    'When jobs are due: five fields of cron, six with the seconds first, or an interval such as `@every 90s`',
+  ),
   timeZone: shortAscii(100).describe('The time zone of `cron`, such as `Europe/Berlin`').default('UTC'),
   missed: z
     .enum(['once', 'skip'], { error: 'must be once or skip' })
@@ -383,8 +396,10 @@ export const queueParams = {
   jobs: object({
     key,
     state: z
-      .enum(JOB_STATES, { error: `must be one of ${JOB_STATES.join(', ')}` })
-      .describe('Which jobs to list'),
+      .enum(JOB_STATUSES, { error: `must be one of ${JOB_STATUSES.join(', ')}` })
+      .describe(
+        'Which jobs to list. Completed and cancelled ones are listed for their `keepResultMs`, the latest first',
+      ),
     ...page,
   }),
   schedules: object({ key, ...page }),

@@ -5,6 +5,7 @@
 
 import { createRequire } from 'node:module';
 import type * as Croner from 'croner';
+import { TTL_MS_MAX } from '../../../api/limits.js';
 import { MISSED_AFTER_MS } from '../../../api/queues.js';
 import type { ScheduleRecord } from '../../../kv/queues/records.js';
 import { ServiceError } from '../../../api/service-error.js';
@@ -37,6 +38,24 @@ export function isStrictCron(cron: string): boolean {
   }
 }
 
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+export const isInterval = (cron: string): boolean => cron.startsWith('@every');
+
+/** Its times are the multiples of the interval since 1970, so they don't drift with a restart. */
+function parseInterval(cron: string): DueTimes {
+  const [, count, unit = ''] = /^@every (\d+)(ms|[smhd])$/.exec(cron) ?? [];
+  const everyMs = Number(count) * (UNIT_MS[unit] ?? NaN);
+  if (everyMs % 1000 !== 0 || everyMs === 0 || everyMs > TTL_MS_MAX) {
+    const message = `cron must give an interval of 1 to ${TTL_MS_MAX / 1000} whole seconds, such as "@every 90s"; the units are ms, s, m, h and d`;
+    throw new ServiceError('bad-request', message, { field: 'cron' });
+  }
+  return {
+    after: (timeMs) => (Math.floor(timeMs / everyMs) + 1) * everyMs,
+    before: (timeMs) => (Math.ceil(timeMs / everyMs) - 1) * everyMs,
+  };
+}
+
 /** Throws `bad-request`. */
 export function parseCron(cron: string, timeZone: string): DueTimes {
   const { Cron } = loadCroner();
@@ -46,6 +65,7 @@ export function parseCron(cron: string, timeZone: string): DueTimes {
     const message = 'timeZone must be the name of a time zone, such as "UTC" or "Europe/Berlin"';
     throw new ServiceError('bad-request', message, { field: 'timeZone' });
   }
+  if (isInterval(cron)) return parseInterval(cron);
   try {
     // The parser would take it for a date.
     if (cron.includes(':')) throw new Error('it contains ":"');

@@ -87,7 +87,8 @@ export class Queues implements QueueService {
   }
 
   async jobPage(query: JobPageQuery, consistency: Consistency) {
-    await this.#prepareRead(consistency);
+    const hasEnded = query.state === 'completed' || query.state === 'cancelled';
+    await this.#prepareRead(consistency, hasEnded ? 'jobEnds' : 'queues');
     return this.#reads.jobPage(query);
   }
 

@@ -16,7 +16,7 @@ import type { TimeOfDay } from '../../node/time-of-day/time-of-day.js';
 import { ServiceError } from '../../../api/service-error.js';
 import type { ClientService } from '../service.js';
 import type { Authorize } from '../writes/authorize.js';
-import { isStrictCron, parseCron, planStep, type DueTimes } from './cron.js';
+import { isStrictCron, parseCron, planStep, isInterval, type DueTimes } from './cron.js';
 import { addServed, isServed, listServed, skipServed } from './served-times.js';
 import type { NewSchedule } from './types.js';
 
@@ -36,12 +36,14 @@ export const PUT_ATTEMPTS_MAX = 20;
 export function findScheduleFeature(schedule: NewSchedule): StateFeature {
   const { cron, timeZone, overlap } = schedule;
   parseCron(cron, timeZone);
+  if (isInterval(cron)) return 'intervals';
+  if (schedule.keepDeadMs !== undefined) return 'jobEnds';
   const hasOptions = overlap === 'skip' || Object.keys(pickRunOptions(schedule)).length > 0;
   return hasOptions || !isStrictCron(cron) ? 'jobRecords' : 'queues';
 }
 
-function pickRunOptions({ group, priority, runTimeoutMs, keepResultMs }: RunOptions): RunOptions {
-  const options = Object.entries({ group, priority, runTimeoutMs, keepResultMs });
+function pickRunOptions({ group, priority, runTimeoutMs, keepResultMs, keepDeadMs }: RunOptions): RunOptions {
+  const options = Object.entries({ group, priority, runTimeoutMs, keepResultMs, keepDeadMs });
   return Object.fromEntries(options.filter(([, value]) => value !== undefined));
 }
 

@@ -63,6 +63,7 @@ const COMMANDS: { readonly [C in Command as C['op']]: (draw: Draw) => Omit<C, 'o
     jobs: draw.many(3, () => drawAction(draw, key)),
     ...draw.options<Omit<SettleCommand, 'session'>>({ isFull: draw.yes }),
   }),
+  drain: (draw) => ({ queue: draw.queue(), delayed: draw.chance(0.5) }),
   'convert-jobs': (draw) => ({ key: draw.queue() }),
 
   register: (draw) => ({ ttlMs: draw.duration(), sessionsMax: 5 }),

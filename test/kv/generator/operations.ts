@@ -28,6 +28,8 @@ export function drawJob(draw: Draw): JobInput {
       runTimeoutMs: draw.duration,
       keepResultMs: draw.duration,
       replace: draw.yes,
+      keepDeadMs: draw.duration,
+      dedupe: () => ({ key: draw.label(), keepLast: draw.chance(0.7) }),
       schedule: draw.label,
       dueAt: draw.date,
       traceparent: draw.label,

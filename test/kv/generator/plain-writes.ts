@@ -2,7 +2,7 @@
  * Keys and values, most of them below queues: what an import brings, or somebody writes by hand.
  */
 
-import { JOB_DEFAULTS, JOB_STATES } from '../../../api/queues.js';
+import { JOB_DEFAULTS, JOB_STATES, endsKey } from '../../../api/queues.js';
 import { slotAt } from '../../../kv/older-formats/queues/records.js';
 import { encodeJson } from '../../../kv/queues/checks.js';
 import { keyIn } from '../../../kv/queues/layout.js';
@@ -24,7 +24,14 @@ export function drawKey(draw: Draw): string {
   if (keys.length > 0 && draw.chance(0.5)) return draw.pick(keys).key;
   const queue = draw.queue();
   const folder = draw.of('records', 'records', 'jobs', 'results', 'failures', 'done', ...JOB_STATES);
-  return draw.of('a/paid', 'z', queue, `${queue}records/l%2F%`, keyIn(queue, folder, draw.newId()));
+  return draw.of(
+    'a/paid',
+    'z',
+    queue,
+    endsKey(queue),
+    `${queue}records/l%2F%`,
+    keyIn(queue, folder, draw.newId()),
+  );
 }
 
 export function drawPrefix(draw: Draw): string {

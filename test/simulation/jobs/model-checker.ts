@@ -1,8 +1,8 @@
 /** Gives the committed commands to the model, and compares their results and keys with it. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { JOB_STATES } from '../../../api/queues.js';
-import type { EnqueuedJob, QueueSettings } from '../../../api/types/queues.js';
+import { JOB_STATES, endsKey } from '../../../api/queues.js';
+import type { EnqueuedJob, QueueSettings, JobEnd } from '../../../api/types/queues.js';
 import type { Command, CommandResult, TxnCommand } from '../../../kv/command.js';
 import type { JobInput } from '../../../kv/queues/command.js';
 import { chooseHoldId, isHold } from '../../../kv/queues/holds.js';
@@ -55,12 +55,14 @@ export class ModelChecker {
     const date = logTimeMs + decodeTime(this.#rows.get(WALL_CLOCK_ROW));
     this.model.now = { revision: entry.index, logTimeMs, date };
     const records = `${this.#queue}records/`;
+    const ends: JobEnd[] = [];
     const changedIds = new Set<string>();
     for (const { key, value } of changes) {
       const text = value && Buffer.from(value).toString();
       if (text === undefined) this.values.delete(key);
       else this.values.set(key, text);
       if (key === this.#queue) this.model.configure(text ? (JSON.parse(text) as QueueSettings) : {});
+      if (key === endsKey(this.#queue)) ends.push(...(JSON.parse(text ?? '[]') as JobEnd[]));
       if (!key.startsWith(records)) continue;
       const id = key.slice(records.length);
       const job = value && decodeStoredJob(id, value);
@@ -72,6 +74,11 @@ export class ModelChecker {
       if (command.op === 'expire-keys') for (const id of changedIds) this.#expire(id);
       else if (this.#isExecuted(command, result)) this.#execute(command, result);
     }
+    compare(
+      `the ends at ${entry.index}`,
+      ends.map(({ state, id }) => `${state} ${id}`),
+      this.model.ends.splice(0),
+    );
     this.#compareJobs(`after ${applied.map(({ command }) => command.op).join()} at ${entry.index}`);
   }
 
@@ -80,7 +87,9 @@ export class ModelChecker {
     for (const [key, count] of this.#counters) compare(key, Number(this.values.get(key)), count);
     for (const key of this.values.keys()) {
       if (!key.startsWith(this.#queue) || key === this.#queue) continue;
-      const id = key.slice(this.#queue.length).replace(/^steps\/\w+-|^\w+\//, '');
+      const id = key.includes('/dedupe/')
+        ? this.values.get(key)!
+        : key.slice(this.#queue.length).replace(/^steps\/\w+-|^\w+\//, '');
       const isKept = this.model.jobs.get(id)?.input.keepResultMs !== undefined;
       invariant(isKept || key.includes('/records/'), `${key} has outlived its job`);
     }
@@ -118,7 +127,11 @@ export class ModelChecker {
     else if (command.op === 'settle' && result.status === 'settled')
       for (const [at, action] of command.jobs.entries())
         compare(JSON.stringify(action), result.jobs[at]?.state, model.settle(action));
-    else if (command.op === 'claim' && result.status === 'claimed') {
+    else if (command.op === 'drain' && result.status === 'settled') {
+      const due = [...model.list('waiting'), ...(command.delayed === true ? model.list('delayed') : [])];
+      compare('a drain', result.jobs.map(({ id }) => id).sort(), due.map(({ id }) => id).sort());
+      for (const { id } of result.jobs) model.settle({ action: 'remove', id });
+    } else if (command.op === 'claim' && result.status === 'claimed') {
       const jobs = result.jobs.map(({ record, value }) => ({ id: decodeJob(record)?.id ?? '', value }));
       model.claim(
         command,
@@ -136,7 +149,7 @@ export class ModelChecker {
   #enqueue(input: JobInput, result: EnqueuedJob | undefined): void {
     invariant(result !== undefined, 'an enqueue has no result');
     const outcome = result.duplicate ? 'duplicate' : result.replaced === true ? 'replaced' : 'added';
-    compare(`the enqueue of ${result.id}`, outcome, this.model.enqueue(input.id ?? result.id, input));
+    compare(`the enqueue of ${result.id}`, [result.id, outcome], this.model.enqueue(result.id, input));
   }
 
   #transact({ checks, ops }: TxnCommand, result: CommandResult): void {

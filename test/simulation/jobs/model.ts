@@ -35,6 +35,9 @@ export const MODEL_CASES = [
   'replaced a job that had run',
   'gave up a cancelled job',
   'timed out',
+  'kept the last value',
+  'followed a job under way',
+  'reused the id of a result',
   'woken by a message',
   'had its message already',
 ] as const;
@@ -53,6 +56,7 @@ interface Job {
   losses: number;
   /** When its state ends: a date if it is delayed, and otherwise a log time. */
   deadline: number;
+  idFreeAtMs?: number;
   /** Since when it is ready: the revision, and its number among the jobs that this has enqueued. */
   place: { readonly revision: number; readonly number?: number };
   /** It was given back, and may be ahead of its place. */
@@ -64,6 +68,10 @@ interface Job {
 }
 
 const hasEnded = ({ state }: Job): boolean => state === 'completed' || state === 'cancelled';
+
+const isUnderWay = (job: Job): boolean =>
+  job.state === 'active' ||
+  (job.claim > 0 && job.state !== 'dead' && (job.hasSteps || job.messages.size > 0));
 
 function mustPrecede(a: Job, b: Job): boolean {
   const higher = (a.input.priority ?? 0) - (b.input.priority ?? 0);
@@ -78,6 +86,10 @@ export class QueueModel {
   readonly jobs = new Map<string, Job>();
   /** Cancelled jobs whose handlers may still run. They keep their groups and their slots. */
   readonly stopping = new Set<Job>();
+  /** The states and ids of the jobs that have ended, until the checker takes them. */
+  readonly ends: string[] = [];
+  /** By the keys of `dedupe`. */
+  readonly #latest = new Map<string, string>();
   #settings: QueueSettings = {};
   /** The jobs that have joined their groups, in order. Only the first of each group may run. */
   #members: Job[] = [];
@@ -101,20 +113,37 @@ export class QueueModel {
     if (settings.rate === undefined) this.#starts = [];
   }
 
-  enqueue(id: string, input: JobInput): 'added' | 'replaced' | 'duplicate' {
+  /** Returns the id that the cluster must answer, where it has no choice, and the outcome. */
+  enqueue(chosenId: string, input: JobInput): readonly [id: string, outcome: string] {
+    const { id = chosenId, dedupe } = input;
+    if (dedupe === undefined) return [id, this.#add(id, input)];
+    const grouped = { ...input, group: input.group ?? dedupe.key };
+    const old = this.list('waiting', 'delayed', 'active').find(
+      (job) => job.id === this.#latest.get(dedupe.key),
+    );
+    if (old !== undefined && dedupe.keepLast !== true) return [old.id, 'duplicate'];
+    if (old === undefined || isUnderWay(old)) {
+      if (old !== undefined) this.#reached('followed a job under way');
+      this.#latest.set(dedupe.key, id);
+      return [id, this.#add(id, grouped)];
+    }
+    this.#reached('kept the last value');
+    if (old.state !== 'waiting' || input.delayMs > 0 || old.input.group !== grouped.group)
+      return [old.id, this.#add(old.id, { ...grouped, replace: true })];
+    Object.assign(old, { input: grouped, attempt: 0, claim: 0, isSuspect: false, wasLost: false });
+    return [old.id, 'replaced'];
+  }
+
+  #add(id: string, input: JobInput): 'added' | 'replaced' | 'duplicate' {
     const old = this.jobs.get(id);
-    const isReplaced =
-      input.replace === true &&
-      old !== undefined &&
-      !hasEnded(old) &&
-      (old.claim === 0 ||
-        old.state === 'dead' ||
-        (old.state !== 'active' && !old.hasSteps && old.messages.size === 0));
+    const isReplaced = input.replace === true && old !== undefined && !hasEnded(old) && !isUnderWay(old);
     const isFree =
       old === undefined ||
       old.state === 'cancelled' ||
-      (hasEnded(old) && (input.replace === true || old.deadline <= this.now.logTimeMs));
+      (hasEnded(old) && (input.replace === true || (old.idFreeAtMs ?? 0) <= this.now.logTimeMs));
     if (!isFree && !isReplaced) return 'duplicate';
+    if (old?.state === 'completed' && old.deadline > this.now.logTimeMs)
+      this.#reached('reused the id of a result');
     if (isReplaced) {
       this.#reached(old.claim > 0 && old.state !== 'dead' ? 'replaced a job that had run' : 'replaced a job');
       this.#leaveGroup(old);
@@ -205,6 +234,7 @@ export class QueueModel {
     if (action.action === 'remove') {
       this.#leaveGroup(job);
       this.jobs.delete(job.id);
+      this.ends.push(`removed ${job.id}`);
       return 'removed';
     }
     if (job.state === 'waiting') return 'missing';
@@ -240,10 +270,10 @@ export class QueueModel {
   /** The cluster has noticed the deadline of the job. */
   expire(id: string): void {
     const job = this.jobs.get(id);
-    invariant(job !== undefined && job.state !== 'waiting' && job.state !== 'dead', `${id} had no deadline`);
+    invariant(job !== undefined && job.state !== 'waiting', `${id} had no deadline`);
     const earlyMs = job.deadline - (job.state === 'delayed' ? this.now.date : this.now.logTimeMs);
     invariant(earlyMs <= ROUNDING_MS, `${id} should have been ${job.state} for another ${earlyMs} ms`);
-    if (hasEnded(job)) this.jobs.delete(id);
+    if (hasEnded(job) || job.state === 'dead') this.jobs.delete(id);
     else if (job.state === 'delayed') this.#append(job);
     else {
       const { losses } = job;
@@ -365,6 +395,8 @@ export class QueueModel {
     job.losses = 0;
     if (isFinal === true || job.attempt >= maxAttempts) {
       this.#leaveGroup(job);
+      this.ends.push(`dead ${job.id}`);
+      job.deadline = this.now.logTimeMs + (job.input.keepDeadMs ?? Infinity);
       return (job.state = 'dead');
     }
     const pauseMs = Math.min(backoffMs * 2 ** (job.attempt - 1), backoffMaxMs) * (1 - JITTER);
@@ -376,6 +408,8 @@ export class QueueModel {
     const keepMs = Math.max(keepResultMs, id === undefined ? 0 : keepIdMs);
     this.#leaveGroup(job);
     job.deadline = this.now.logTimeMs + keepMs;
+    job.idFreeAtMs = this.now.logTimeMs + keepIdMs;
+    this.ends.push(`${state} ${job.id}`);
     if (keepMs === 0) this.jobs.delete(job.id);
     return (job.state = state);
   }

@@ -89,6 +89,7 @@ export class JobsWorkload {
     const random = this.#random;
     const roll = random.next();
     if (roll < 0.002) return { op: 'delete-prefix', prefix: key };
+    if (roll < 0.008) return { op: 'drain', queue: key, delayed: random.chance(0.5) };
     if (roll < 0.06) return configure(this.#drawSettings());
     if (roll < 0.2) return { op: 'enqueue', key, jobs: this.#drawSome(() => this.#drawJob()) };
     if (roll < 0.45) return { op: 'settle', key, jobs: this.#drawSome(() => this.#drawAction()) };
@@ -115,7 +116,10 @@ export class JobsWorkload {
       maxAttempts: random.integer(1, 4),
       backoffMs: random.pick([0, 20]),
       backoffMaxMs: 60,
-      ...(random.chance(0.9) && { id: this.#drawId(), ...(random.chance(0.3) && { replace: true }) }),
+      ...(random.chance(0.75)
+        ? { id: this.#drawId(), ...(random.chance(0.3) && { replace: true }) }
+        : random.chance(0.7) && { dedupe: { key: random.pick(NAMES), keepLast: random.chance(0.7) } }),
+      ...(random.chance(0.3) && { keepDeadMs: 150 }),
       ...(random.chance(this.#groupShare) && { group: random.pick(GROUPS) }),
       ...(random.chance(0.3) && { priority: random.pick([-1, 1, 300]) }),
       ...(random.chance(0.5) && { runTimeoutMs: random.pick([10, 50]) }),

@@ -84,6 +84,20 @@ const MODEL_MUTANTS: readonly Mutant[] = [
     replacement: 'set.logTimeMs, Math.min(1, jobs.length))',
   },
   {
+    name: 'running-job-deduped',
+    file: 'kv/queues/enqueue.js',
+    breaks: 'a change during a run gives one more run',
+    original: '!isUnderWay(latest)',
+    replacement: 'true',
+  },
+  {
+    name: 'ends-of-an-entry-lost',
+    file: 'kv/queues/ends.js',
+    breaks: 'every end of a job is announced',
+    original: 'set.queues.ends.get(key) ?? []',
+    replacement: '[]',
+  },
+  {
     name: 'pause-ignored',
     file: 'kv/queues/summary.js',
     breaks: 'a paused queue hands out no job',

@@ -25,6 +25,8 @@ type JobFields = z.output<typeof enqueueBody>['jobs'][number];
 export function toJobInput<Fields extends JobFields>(fields: Fields, valueBytesMax: number) {
   const { id, replace, traceparent } = fields;
   if (replace === true && id === undefined) throw badField('replace', 'needs the id of the job to replace');
+  if (fields.dedupe !== undefined && id !== undefined)
+    throw badField('dedupe', 'and id contradict each other; give one of them');
   if (traceparent !== undefined && parseTraceparent(traceparent) === undefined) delete fields.traceparent;
   return withValue(withBackoffMax(fields), valueBytesMax);
 }

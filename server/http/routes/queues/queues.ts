@@ -12,7 +12,14 @@ import type { JobQuery } from '../../../../store/queries.js';
 import { answerValues } from '../../answer.js';
 import type { Exchange } from '../../context.js';
 import { badField } from '../../errors.js';
-import { configureBody, pollBody, queueParams, scheduleBody, sendBody } from '../../schema/queue-requests.js';
+import {
+  configureBody,
+  pollBody,
+  queueParams,
+  scheduleBody,
+  sendBody,
+  drainBody,
+} from '../../schema/queue-requests.js';
 import { refuseConditions } from '../kv/conditions.js';
 import { bodyOf, disconnectSignal, sessionOf, withValue } from '../request.js';
 import { route } from '../route.js';
@@ -39,6 +46,24 @@ export const queueRoutes = [
       invariant(result.status === 'txn' && result.results[0]?.status === 'sent', 'a send has no result');
       ctx.state.revision = result.revision;
       return { revision: String(result.revision), id: message.id, state: result.results[0].state };
+    },
+  }),
+  route('drainQueue', {
+    body: drainBody,
+    answers: 'DrainAnswer',
+    async answer(ctx) {
+      refuseConditions(ctx.req.headers);
+      const session = sessionOf(ctx.req.headers);
+      const { key: queue, ...options } = await bodyOf(ctx, drainBody);
+      const { revision, jobs } = await ctx.state.service.update({
+        op: 'drain',
+        queue,
+        ...options,
+        ...session,
+      });
+      ctx.state.revision = revision;
+      const removed = jobs.filter(({ state }) => state === 'removed').length;
+      return { revision: String(revision), removed, more: jobs.length > 0 };
     },
   }),
   route('configureQueue', {

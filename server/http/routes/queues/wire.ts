@@ -19,7 +19,7 @@ function pick<T, Name extends keyof T>(record: T, names: readonly Name[]): Defin
 
 const JOB_FACTS = [
   ...(['id', 'attempt', 'maxAttempts', 'enqueuedAt', 'error', 'failedAt', 'schedule', 'dueAt'] as const),
-  ...(['group', 'priority', 'runTimeoutMs', 'keepResultMs', 'traceparent'] as const),
+  ...(['group', 'priority', 'runTimeoutMs', 'keepResultMs', 'keepDeadMs', 'traceparent'] as const),
   ...(['startedAt', 'worker', 'progress', 'steps', 'wasLost', 'suspect', 'needsRoom'] as const),
 ] satisfies (keyof JobRecord)[];
 
@@ -49,7 +49,11 @@ function wireTimes(job: FoundJob) {
 }
 
 export function wireListedJob(job: FoundJob) {
-  return { ...wireTimes(job), ...pick(job, JOB_FACTS), ...wireValue(asBuffer(job.value ?? Buffer.alloc(0))) };
+  return {
+    ...wireTimes(job),
+    ...pick(job, [...JOB_FACTS, 'finishedAt']),
+    ...wireValue(asBuffer(job.value ?? Buffer.alloc(0))),
+  };
 }
 
 export function wireJobDetails(job: JobWithFailures): JobDetails {

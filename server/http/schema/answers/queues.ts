@@ -4,7 +4,7 @@ import { z } from 'zod';
 import {
   ACTIVITY_MINUTES,
   JOB_FAILURES_MAX,
-  JOB_STATES,
+  JOB_STATUSES,
   STEP_KINDS,
   STEP_MARKS,
 } from '../../../../api/queues.js';
@@ -26,7 +26,6 @@ const stored = {
   ttlMs: uint.describe('The time until then').optional(),
   position: uint.describe('Counts the outcomes of the job from 0, in the order for its handler').optional(),
 };
-const JOB_STATUSES = [...JOB_STATES, 'completed', 'cancelled'] as const;
 
 const enqueued = z.strictObject({
   id,
@@ -72,6 +71,7 @@ const job = z.strictObject({
   priority: z.int().describe('Its priority').optional(),
   runTimeoutMs: uint.describe('An attempt fails after this time').optional(),
   keepResultMs: uint.describe('For how long it can be read after its end').optional(),
+  keepDeadMs: uint.describe('For how long it is kept once it is dead').optional(),
   traceparent: text.describe('The trace of the call that enqueued it').optional(),
   startedAt: time('When it was last claimed').optional(),
   worker: text.describe('The worker that last claimed it').optional(),
@@ -84,6 +84,8 @@ const job = z.strictObject({
 });
 
 const storedJob = job.extend({
+  state: z.enum(JOB_STATUSES).describe('The state of the job'),
+  finishedAt: time('When it was completed or cancelled').optional(),
   ttlMs: uint.describe('The time until a delayed job is due, or a claim ends').optional(),
   runAt: time('When a delayed job is due').optional(),
   wakeOn: z.array(text).describe('The names of the messages that wake it').optional(),
@@ -208,6 +210,11 @@ export const queueAnswers = {
     revision,
     jobs: z.array(settled).describe('One result for each job, in order'),
   }),
+  DrainAnswer: z.strictObject({
+    revision,
+    removed: uint.describe('The jobs that this request has removed'),
+    more: z.boolean().describe('True if jobs may be left; repeat the request then'),
+  }),
   WaitAnswer: z.strictObject({
     ready: z.boolean().describe('True if a claim is worth trying; false if `waitMs` has passed'),
   }),
@@ -221,8 +228,6 @@ export const queueAnswers = {
     minutes: z.array(minute).describe(`The last ${ACTIVITY_MINUTES} minutes, ending with the current one`),
   }),
   JobAnswer: storedJob.extend({
-    state: z.enum(JOB_STATUSES).describe('The state of the job'),
-    finishedAt: time('When it was completed or cancelled').optional(),
     result: text.describe('Its result, if the bytes are UTF-8').optional(),
     resultBase64: base64Field.describe('Its result in base64, if the bytes are not UTF-8').optional(),
     resultDropped: flag('True if a full quota had no room for its result'),
@@ -240,7 +245,7 @@ export const queueAnswers = {
   }),
   JobsAnswer: z.strictObject({
     jobs: z
-      .array(storedJob.extend({ state: z.enum(JOB_STATES).describe('The state of the job') }))
+      .array(storedJob)
       .describe(
         'Waiting jobs in the order of the queue, and delayed ones by their time. A page may be shorter than `limit`',
       ),

@@ -1,0 +1,43 @@
+/** `queue.events()`: a watch of the key by which the cluster announces the ends of jobs. */
+
+import { endsKey, queueKey } from '../../../api/queues.js';
+import type { JobEnd } from '../../../api/types/queues.js';
+import { codecs } from '../../codec.js';
+import { createError, invalidArgument } from '../../errors.js';
+import type { Namespace } from '../../namespace.js';
+import { checkOptions } from '../../settings.js';
+import { createWatchSource } from '../watches/http-source.js';
+import { interruptible, watch } from '../watches/watch.js';
+import type { JobEvent, JobEventOptions } from './types.js';
+
+/** A revision, and the number of its events up to this one. */
+const CURSOR = /^([1-9]\d*)\.(\d+)$/;
+
+export function watchEnds(
+  namespace: Namespace<unknown>,
+  name: string,
+  options: JobEventOptions,
+): AsyncGenerator<JobEvent, void> {
+  checkOptions('jobEvents', options);
+  const { after, ...limits } = options;
+  const [, fromRevision, seen] = CURSOR.exec(after ?? '') ?? [];
+  if (after !== undefined && seen === undefined)
+    throw invalidArgument('after', 'after must be the cursor of an event');
+  const source = createWatchSource(namespace.withCodec(codecs.json<JobEnd[]>()));
+  const changes = watch(source, { key: endsKey(queueKey(name)) }, { ...limits, fromRevision });
+
+  async function* events(): AsyncGenerator<JobEvent, void> {
+    if (!(await namespace.supports('jobEnds', limits)))
+      throw createError({
+        code: 'upgrade-pending',
+        message: 'queues have events once all nodes run 0.6.0 or later; finish the upgrade',
+      });
+    for await (const change of changes) {
+      if (change.type !== 'put') continue;
+      const { revision, value } = change;
+      const all = value.map((end, at) => ({ ...end, cursor: `${revision}.${at + 1}` }));
+      yield* all.slice(revision === fromRevision ? Number(seen) : 0);
+    }
+  }
+  return interruptible(events(), () => void changes.return());
+}
