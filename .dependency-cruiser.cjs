@@ -170,8 +170,8 @@ module.exports = {
           'older-formats',
           // They apply the entries of older releases.
           '^kv/(commands/table|history/history|keys/keys|large-entries/continuation)\\.ts$',
-          // They meet the jobs of state format 6.
-          '^kv/(queues/(by-format|claim|expiry|steps|queue)|operations/set)\\.ts$',
+          // They meet the jobs of state formats 6 and 7.
+          '^kv/queues/(by-format|claim|drain|expiry|job-indexes|plain-writes|steps|queue)\\.ts$',
           // They read and hash commands in the layouts of older releases.
           '^kv/(codec/commands|sessions/fingerprint)\\.ts$',
           // They meet history rows from before the upgrade.
