@@ -2,6 +2,7 @@
 
 import type { DeletePrefixResponse } from '../api/types.js';
 import { createAuth } from './operations/auth.js';
+import { subscribe, type ChannelSubscription, type SubscribeOptions } from './operations/channels.js';
 import { createCluster } from './operations/cluster.js';
 import type { Codec } from './codec.js';
 import { fieldOf, type ResponseBody } from './transport/response.js';
@@ -309,6 +310,23 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
     options: WatchOptions = {},
   ): AsyncIterableIterator<WatchEvent<V>> {
     return watch(createWatchSource(this.#namespace), target, options);
+  }
+
+  /** Sends a message to all subscribers of a channel. It is a write that leaves no key behind. */
+  async publish(channel: string, value: V | I, options?: CallOptions): Promise<{ revision: string }> {
+    // Without checks, a commit succeeds or rejects.
+    const { revision } = (await this.atomic().publish(channel, value).commit(options)) as { revision: string };
+    return { revision };
+  }
+
+  /**
+   * Follows a channel, or all channels with a prefix. The subscription yields every message that is
+   * published after this call has resolved: once, in order, and through the loss of nodes.
+   *
+   * @throws {CompactedError} `fromRevision`, or the next message, has left the servers' history.
+   */
+  subscribe(channel: string | { prefix: string }, options: SubscribeOptions = {}): Promise<ChannelSubscription<V>> {
+    return subscribe(createWatchSource(this.#namespace), channel, options);
   }
 
   /**

@@ -29,6 +29,7 @@ export type { CallTrace } from './calls/tracing.js';
 export { KVClient } from './client.js';
 export { codecs, type Codec } from './codec.js';
 export type { StandardSchema } from './schema/codec.js';
+export type { ChannelMessage, ChannelSubscription, SubscribeOptions } from './operations/channels.js';
 export type { Tx } from './operations/transact/types.js';
 export {
   AbortedError,

@@ -211,6 +211,8 @@ export interface Atomic<V = string> {
   cancel(queue: QueueFor<never>, id: string): this;
   /** Sends a message to a job, like `Queue.send`. The other writes take effect in any case. */
   send(queue: QueueFor<never>, id: string, name: string, value?: unknown): this;
+  /** Publishes a message, like `KVClient.publish`, if the transaction commits. */
+  publish(channel: string, value: V): this;
   /**
    * Sends the transaction, which is one entry of the log. A failed check is a result, not an error.
    * Like every write, it is applied only once, even if it is retried.

@@ -8,6 +8,7 @@ import type { CallOptions } from '../options.js';
 import { checkOptions, checkKnownOptions } from '../settings.js';
 import { isRecord, stringField, type ResponseBody } from '../transport/response.js';
 import type { Atomic, CommitResult, NamespaceFor, Transaction, TransactionResult } from '../types.js';
+import { channelKey } from './channels.js';
 import {
   checkRevision,
   encodeExpiry,
@@ -128,6 +129,10 @@ function createBuilder<V>(namespace: Namespace<V>, draft: Draft): Atomic<V> {
     delete(key, options = {}) {
       checkOptions('atomicDelete', options);
       return write({ op: 'delete', key: resolveKey(key), ...encodeOptions('delete', options) });
+    },
+    publish(channel, value) {
+      const key = channelKey(namespace.prefix, channel);
+      return atomic.set(key, value).delete(key);
     },
     deletePrefix: (prefix) => write({ op: 'delete', prefix: fullPrefix(namespace.prefix, prefix) }),
     enqueue: (queue, value, options = {}) => write(encodeEnqueue(queue, value, options)),

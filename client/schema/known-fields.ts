@@ -19,7 +19,7 @@ export function keepKnownFields(input: unknown, validate: (value: unknown) => un
       return false;
     }
   };
-  // A schema that copies its input, as arktype does, has read every field. So those that the
+  // A schema that copies its input, as by `{ ...old }`, has read every field. So those that the
   // output lacks are left out on trial: all at once, and else by halves.
   let known = used();
   let probes = 0;

@@ -6,6 +6,7 @@ import type { Namespace } from '../../namespace.js';
 import type { CallOptions } from '../../options.js';
 import { checkOptions } from '../../settings.js';
 import type { Atomic, CommitResult } from '../../types.js';
+import { channelKey } from '../channels.js';
 import { checkKeys, decodeValue, encodeValue, fullKey } from '../encoding.js';
 import { createAtomic, findNamespace, type SendCommit } from '../transaction.js';
 import type { Snapshot } from './snapshot.js';
@@ -77,8 +78,7 @@ export class Run {
         checkOptions('txSet', options);
         const full = fullKey(prefix, key);
         const stored = this.#lastRead.get(full);
-        const encoded = encodeValue((stored && codec.replacing?.(stored)) ?? codec, given as V);
-        const value = typeof encoded === 'string' ? encodeText(encoded) : encoded;
+        const value = encodeBytes((stored && codec.replacing?.(stored)) ?? codec, given as V);
         return write(() => this.#atomic.set(full, value, options), full, { value });
       },
       delete: (key) => {
@@ -91,6 +91,12 @@ export class Run {
         const before = this.#pending.get(full);
         const pending = { ...before, added: (before?.added ?? 0) + by };
         return write(() => this.#atomic.increment(full, by, options), full, pending);
+      },
+      publish: (channel, given) => {
+        const key = prefix + channelKey(prefix, channel);
+        // Not the codec for updates, which would add the stored fields that a schema hides.
+        const value = encodeBytes(own, given as V);
+        return write(() => this.#atomic.set(key, value).delete(key));
       },
       enqueue: (queue, value, options) => write(() => this.#atomic.enqueue(queue, value, options)),
       cancel: (queue, id) => write(() => this.#atomic.cancel(queue, id)),
@@ -117,6 +123,11 @@ export class Run {
     if (this.#hasEnded)
       throw invalidArgument('tx', 'the function of this transaction has returned; await all its work in it');
   }
+}
+
+function encodeBytes<V>(codec: Codec<V>, value: V): Uint8Array {
+  const encoded = encodeValue(codec, value);
+  return typeof encoded === 'string' ? encodeText(encoded) : encoded;
 }
 
 /** Refuses text that UTF-8 would change. */

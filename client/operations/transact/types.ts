@@ -21,6 +21,8 @@ export interface Tx<V = string, I = never> {
   delete(key: string): this;
   /** Adds to a counter, like `Atomic.increment`. That is no read, so it causes no conflict. */
   increment(key: string, by?: number, options?: CounterOptions): this;
+  /** Publishes a message, like `Atomic.publish`. */
+  publish(channel: string, value: V | I): this;
   /** Adds a job to a queue, like `Atomic.enqueue`. */
   enqueue<J>(queue: QueueFor<J>, value: J, options?: JobOptions): this;
   /** Cancels a job, like `Atomic.cancel`. */

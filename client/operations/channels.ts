@@ -1,0 +1,89 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+/**
+ * Messages to all subscribers. A message is a key that one transaction sets and deletes again, so
+ * it exists only in the history. A subscription is a watch of that key.
+ */
+
+import { stopError } from '../calls/call.js';
+import type { WatchOptions } from '../options.js';
+import { checkDuration, checkKnownOptions, checkOptions, toMs } from '../settings.js';
+import { linkedController } from '../transport/signals.js';
+import { checkRevision, fullKey, nonEmptyString, tryDecode } from './encoding.js';
+import { interruptible } from './watches/watch.js';
+import type { WatchSource, WatchTarget } from './watches/watch-source.js';
+
+const PREFIX = 'pubsub/';
+
+/** What a subscriber gets. */
+export interface ChannelMessage<V = string> {
+  readonly channel: string;
+  readonly value: V;
+  /** That of the write that has published it. The messages of one transaction share it. */
+  readonly revision: string;
+}
+
+/** The messages of a channel, in the order of the log. Breaking out of its loop closes it. */
+export interface ChannelSubscription<V = string> extends AsyncIterableIterator<ChannelMessage<V>>, AsyncDisposable {
+  /** Ends the subscription, and the loop that reads it. */
+  close(): Promise<void>;
+}
+
+/** Options of `subscribe`, which mean the same as for a watch. */
+export type SubscribeOptions = Omit<WatchOptions, 'initial' | 'previous'>;
+
+/** Relative to the namespace. Throws an `InvalidArgumentError`. */
+export function channelKey(namespace: string, channel: unknown): string {
+  return fullKey(namespace, PREFIX + nonEmptyString('channel', channel), 'channel').slice(namespace.length);
+}
+
+export async function subscribe<V>(
+  unpinned: WatchSource<V>,
+  channels: string | { prefix: string },
+  options: SubscribeOptions,
+): Promise<ChannelSubscription<V>> {
+  checkKnownOptions(options, ['fromRevision', 'onDecodeError', 'signal', 'timeoutMs'], '');
+  checkOptions('watch', options);
+  checkRevision(options.fromRevision, 'fromRevision');
+  checkDuration('timeoutMs', options.timeoutMs, 0);
+  const source = unpinned.pinned();
+  const target = findTarget(source.prefix, channels);
+  const ended = new AbortController();
+  const messages = interruptible(follow(source, target, options, ended.signal), () => ended.abort());
+  await messages.next();
+  const close = async (): Promise<void> => void (await messages.return());
+  return Object.assign(messages as AsyncGenerator<ChannelMessage<V>, void>, { close, [Symbol.asyncDispose]: close });
+}
+
+function findTarget(namespace: string, channels: string | { prefix: string }): WatchTarget {
+  if (typeof channels !== 'object') return { key: channelKey(namespace, channels) };
+  checkKnownOptions(channels, ['prefix'], '');
+  return { prefix: channels.prefix === '' ? PREFIX : channelKey(namespace, channels.prefix) };
+}
+
+/** Yields `open` first, once a node has accepted the watch. From then on it outlasts any outage. */
+async function* follow<V>(
+  source: WatchSource<V>,
+  target: WatchTarget,
+  { fromRevision: given, onDecodeError, signal, timeoutMs }: SubscribeOptions,
+  ended: AbortSignal,
+): AsyncGenerator<ChannelMessage<V> | 'open', void> {
+  const { codec, closed } = source;
+  const stop = linkedController([...closed, signal, ended]);
+  const limits = { signal: stop.signal, timeoutMs: toMs('timeoutMs', timeoutMs) };
+  let connections = 0;
+  try {
+    const fromRevision = BigInt(given ?? (await source.nextRevision(target, limits)));
+    for await (const item of source.stream(target, { fromRevision, previous: false, ...limits })) {
+      if (item.type === 'connected' && (connections += 1) === 1) yield 'open';
+      if (item.type !== 'put') continue;
+      const channel = item.key.slice(PREFIX.length);
+      const decoded = tryDecode(codec, channel, item.value, onDecodeError);
+      if (decoded !== undefined) yield { channel, value: decoded.value, revision: item.revision };
+    }
+  } catch (error) {
+    if (!ended.aborted) throw stop.signal.aborted ? stopError({ closed, signal }) : error;
+  } finally {
+    stop.abort();
+  }
+}
