@@ -315,7 +315,9 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
   /** Sends a message to all subscribers of a channel. It is a write that leaves no key behind. */
   async publish(channel: string, value: V | I, options?: CallOptions): Promise<{ revision: string }> {
     // Without checks, a commit succeeds or rejects.
-    const { revision } = (await this.atomic().publish(channel, value).commit(options)) as { revision: string };
+    const { revision } = (await this.atomic().publish(channel, value).commit(options)) as {
+      revision: string;
+    };
     return { revision };
   }
 
@@ -325,7 +327,10 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
    *
    * @throws {CompactedError} `fromRevision`, or the next message, has left the servers' history.
    */
-  subscribe(channel: string | { prefix: string }, options: SubscribeOptions = {}): Promise<ChannelSubscription<V>> {
+  subscribe(
+    channel: string | { prefix: string },
+    options: SubscribeOptions = {},
+  ): Promise<ChannelSubscription<V>> {
     return subscribe(createWatchSource(this.#namespace), channel, options);
   }
 

@@ -1,6 +1,6 @@
 /** Puts the store of a node (`store.ts`) together from its applier, its readers and its watches. */
 
-import { isReadOnly } from '../kv/commands/txn.js';
+import { isReadOnly } from '../kv/operations/any-txn.js';
 import type { KeyOrder } from '../kv/key-order.js';
 import { timeOfDayMs, type ClusterTime } from '../kv/keys/deadlines.js';
 import { etcdRevisionOf, type CommandPosition } from '../kv/keys/etcd-revision.js';

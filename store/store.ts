@@ -10,7 +10,7 @@
 import type { QueueMinute, QueueStats } from '../api/types.js';
 import type { LeaseId } from '../kv/codec/integers.js';
 import type { Command, CommandResult } from '../kv/command.js';
-import type { AnyTxn } from '../kv/commands/txn.js';
+import type { AnyTxn } from '../kv/operations/any-txn.js';
 import type { ChainHash } from '../kv/hash-chain.js';
 import type { HistoryExtent } from '../kv/history/floor.js';
 import type { KeyOrder, KeyRange } from '../kv/key-order.js';

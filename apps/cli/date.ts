@@ -38,6 +38,8 @@ function parseText(text: string, refuse: (fault: string) => never): ParsedTime {
   if (/^\d{13,16}(?:\.0+)?$/.test(text) && !MICROSECONDS.test(text)) return { timeMs: Number(text) };
   // It may be a duration, the serial number of a day in a spreadsheet, or 0 for never.
   if (/^\d{1,9}(?:[.,]\d+)?$/.test(text))
-    return refuse(`is too small for milliseconds since 1970; write a time such as ${EXAMPLE}, or format the cell of a spreadsheet as a date`);
+    return refuse(
+      `is too small for milliseconds since 1970; write a time such as ${EXAMPLE}, or format the cell of a spreadsheet as a date`,
+    );
   return read(text);
 }

@@ -1,7 +1,12 @@
 /** An adapter for Socket.IO: its servers reach each other by `publish` and `subscribe`. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClusterAdapterWithHeartbeat, type Adapter, type ClusterMessage, type ClusterResponse } from 'socket.io-adapter';
+import {
+  ClusterAdapterWithHeartbeat,
+  type Adapter,
+  type ClusterMessage,
+  type ClusterResponse,
+} from 'socket.io-adapter';
 import type { KVClient } from '../client.js';
 import { codecs, type Codec } from '../codec.js';
 import { ClosedError, InvalidArgumentError, invalidArgument, messageOf } from '../errors.js';
@@ -51,7 +56,10 @@ export function createAdapter<V>(kv: KVClient<V>, options: SocketIoAdapterOption
   return class extends ChannelAdapter {
     constructor(namespace: SocketNamespace) {
       if (namespace.server._opts?.connectionStateRecovery !== undefined)
-        throw invalidArgument('connectionStateRecovery', 'the adapter of quorumkv has no connectionStateRecovery; remove that option');
+        throw invalidArgument(
+          'connectionStateRecovery',
+          'the adapter of quorumkv has no connectionStateRecovery; remove that option',
+        );
       super(namespace, settings);
     }
   };
@@ -156,6 +164,8 @@ const codec: Codec<Message> = {
   decode: (bytes) =>
     JSON.parse(codecs.string.decode(bytes), (_, value: unknown) => {
       if (typeof value !== 'string' || !value.startsWith(MARK)) return value;
-      return value.startsWith(BYTES) ? Buffer.from(value.slice(BYTES.length), 'base64') : value.slice(TEXT.length);
+      return value.startsWith(BYTES)
+        ? Buffer.from(value.slice(BYTES.length), 'base64')
+        : value.slice(TEXT.length);
     }) as Message,
 };

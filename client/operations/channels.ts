@@ -24,7 +24,8 @@ export interface ChannelMessage<V = string> {
 }
 
 /** The messages of a channel, in the order of the log. Breaking out of its loop closes it. */
-export interface ChannelSubscription<V = string> extends AsyncIterableIterator<ChannelMessage<V>>, AsyncDisposable {
+export interface ChannelSubscription<V = string>
+  extends AsyncIterableIterator<ChannelMessage<V>>, AsyncDisposable {
   /** Ends the subscription, and the loop that reads it. */
   close(): Promise<void>;
 }
@@ -52,7 +53,10 @@ export async function subscribe<V>(
   const messages = interruptible(follow(source, target, options, ended.signal), () => ended.abort());
   await messages.next();
   const close = async (): Promise<void> => void (await messages.return());
-  return Object.assign(messages as AsyncGenerator<ChannelMessage<V>, void>, { close, [Symbol.asyncDispose]: close });
+  return Object.assign(messages as AsyncGenerator<ChannelMessage<V>, void>, {
+    close,
+    [Symbol.asyncDispose]: close,
+  });
 }
 
 function findTarget(namespace: string, channels: string | { prefix: string }): WatchTarget {

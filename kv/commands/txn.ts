@@ -2,7 +2,6 @@
 
 import type { TxnCommand, TxnResult } from '../command.js';
 import { TXN_READ_BYTES_MAX, TXN_SESSION_READ_BYTES_MAX } from '../command.js';
-import { opsOf, type CompareTxnCommand } from '../compare-txn/command.js';
 import { invariant } from '../invariant.js';
 import { executeOps } from '../operations/execute.js';
 import type { OpRefusal } from '../operations/operation.js';
@@ -11,15 +10,6 @@ import { TxnView } from '../operations/txn-view.js';
 import type { Reading } from '../reads.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
-
-/** A transaction in either form. */
-export type AnyTxn = TxnCommand | CompareTxnCommand;
-
-export function isReadOnly(txn: AnyTxn): boolean {
-  return (
-    txn.session === undefined && (txn.op === 'txn' ? txn.ops : opsOf(txn)).every(({ op }) => op === 'get')
-  );
-}
 
 export function* applyTxn(
   set: WorkingSet,

@@ -13,7 +13,7 @@ import type { Consistency, QueueUpdate } from '../../api/types.js';
 import type { LeaseId } from '../../kv/codec/integers.js';
 import type { Update } from '../../kv/command.js';
 import { accessOf } from '../../kv/commands/table.js';
-import { isReadOnly, type AnyTxn } from '../../kv/commands/txn.js';
+import { isReadOnly, type AnyTxn } from '../../kv/operations/any-txn.js';
 import { accessOfQueue } from '../../kv/operations/access.js';
 import type { WatchQuery } from '../../store/changes.js';
 import type { ListQuery, ListResult } from '../../store/queries.js';

@@ -13,7 +13,7 @@ import type {
   StatusResponse,
 } from '../../api/types.js';
 import type { AuthCommand, AuthResult } from '../../kv/commands/auth.js';
-import type { AnyTxn } from '../../kv/commands/txn.js';
+import type { AnyTxn } from '../../kv/operations/any-txn.js';
 import type { KeyRange, KeyOrder } from '../../kv/key-order.js';
 import type { Quota, QuotaCommand, QuotaResult } from '../../kv/keys/quotas.js';
 import type { ResultOf, Update } from '../../kv/command.js';

@@ -6,11 +6,12 @@
 import { ServiceError } from '../../api/service-error.js';
 import { METADATA_ROWS, rowsToFetch } from '../../kv/apply.js';
 import type { CommandResult } from '../../kv/command.js';
-import { applyTxn, type AnyTxn } from '../../kv/commands/txn.js';
+import { applyTxn } from '../../kv/commands/txn.js';
 import { applyCompareTxn, newestBefore } from '../../kv/compare-txn/apply.js';
 import { REVISION_ROW } from '../../kv/keys/etcd-revision.js';
 import { isExpiredRecord } from '../../kv/keys/expiry.js';
 import { PENDING_DELETES_ROW } from '../../kv/large-entries/pending-deletes.js';
+import type { AnyTxn } from '../../kv/operations/any-txn.js';
 import type { Reading } from '../../kv/reads.js';
 import { isKeyRow, type Row } from '../../kv/rows.js';
 import { keyOrderOf } from '../../kv/state-format.js';

@@ -12,15 +12,20 @@ import { waitFor } from '../integration/wait-for.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
 
-const receive = (socket: Socket, event: string) => new Promise<unknown>((resolve) => socket.once(event, resolve));
+const receive = (socket: Socket, event: string) =>
+  new Promise<unknown>((resolve) => socket.once(event, resolve));
 
 async function startInstance(t: ExecutionContext, address: string) {
   const errors: unknown[] = [];
   const kv = clientOf(t, address, { autoPipeline: true });
   const http = createServer().listen(0, '127.0.0.1');
-  const io = new Server(http, { adapter: createAdapter(kv, { heartbeatMs: '1h', onError: (error) => errors.push(error) }) });
+  const io = new Server(http, {
+    adapter: createAdapter(kv, { heartbeatMs: '1h', onError: (error) => errors.push(error) }),
+  });
   await once(http, 'listening');
-  const browser = connect(`http://127.0.0.1:${(http.address() as AddressInfo).port}`, { transports: ['websocket'] });
+  const browser = connect(`http://127.0.0.1:${(http.address() as AddressInfo).port}`, {
+    transports: ['websocket'],
+  });
   t.teardown(() => (browser.close(), io.close()));
   await receive(browser, 'connect');
   return { io, browser, errors };
@@ -52,7 +57,10 @@ test('rooms, bytes, acknowledgements and requests reach the other server', async
   const ids = [a.browser.id, b.browser.id];
   for (const { browser } of [a, b]) browser.on('who', (answer: (id: unknown) => void) => answer(browser.id));
   t.deepEqual(new Set((await a.io.timeout(60_000).emitWithAck('who')) as unknown[]), new Set(ids));
-  t.deepEqual((await a.io.timeout(60_000).fetchSockets()).map(({ id }) => id), ids);
+  t.deepEqual(
+    (await a.io.timeout(60_000).fetchSockets()).map(({ id }) => id),
+    ids,
+  );
   a.io.serverSideEmit('hello', 1);
   t.is(await new Promise((resolve) => b.io.on('hello', resolve)), 1);
 

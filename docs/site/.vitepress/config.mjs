@@ -23,7 +23,15 @@ const SECTIONS = {
   ],
   'Build an application': [
     'client/README.md',
-    ...inFolder('docs/applications', 'queues', 'steps', 'move-from-bullmq', 'postgresql', 'publish', 'embedding'),
+    ...inFolder(
+      'docs/applications',
+      'queues',
+      'steps',
+      'move-from-bullmq',
+      'postgresql',
+      'publish',
+      'embedding',
+    ),
     ...inFolder('docs/applications', 'web-application', 'runtimes', 'testing-your-application'),
     ...inFolder('docs/applications', 'http-api', 'etcd'),
   ],

@@ -86,7 +86,7 @@ const SINCE_FORMAT_5 = [
   'not-an-integer',
   'out-of-bounds',
   'rights-changed',
-  ...['enqueued', 'claimed', 'settled', 'job-lost', 'job-full'],
+  ...['enqueued', 'claimed', 'settled', 'job-lost', 'job-full', 'not-a-job'],
   'locked',
   'not-locked',
   'holds-data',

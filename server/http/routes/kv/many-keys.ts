@@ -2,7 +2,7 @@
 
 import { batchBodyBytesMax } from '../../../../api/limits.js';
 import { ServiceError } from '../../../../api/service-error.js';
-import { isReadOnly, type AnyTxn } from '../../../../kv/commands/txn.js';
+import { isReadOnly, type AnyTxn } from '../../../../kv/operations/any-txn.js';
 import { partsOf } from '../../../../kv/compare-txn/command.js';
 import type { ClientService } from '../../../service/service.js';
 import { answerValues } from '../../answer.js';

@@ -3,7 +3,7 @@
 import type { z } from 'zod';
 import type { CompareTxnResponse, FoundResponse, TxnResponse } from '../../../../api/types.js';
 import type { ResultOf, SetCommand, TxnCommand, TxnOpResult, Update } from '../../../../kv/command.js';
-import type { AnyTxn } from '../../../../kv/commands/txn.js';
+import type { AnyTxn } from '../../../../kv/operations/any-txn.js';
 import type { Compare, CompareTxnCommand } from '../../../../kv/compare-txn/command.js';
 import type { KeyOrder } from '../../../../kv/key-order.js';
 import type { ExpireOp, OpOutcome, KeyOp, KeyOrRange } from '../../../../kv/operations/operation.js';
