@@ -52,7 +52,9 @@ export async function subscribe<V>(
   const ended = new AbortController();
   const messages = interruptible(follow(source, target, options, ended.signal), () => ended.abort());
   await messages.next();
-  const close = async (): Promise<void> => void (await messages.return());
+  const close = async (): Promise<void> => {
+    await messages.return();
+  };
   return Object.assign(messages as AsyncGenerator<ChannelMessage<V>, void>, {
     close,
     [Symbol.asyncDispose]: close,
