@@ -1,5 +1,5 @@
 /**
- * What a starting node does. The first rule that holds decides; `docs/operations/start.md` has the
+ * What a starting node does. The first rule that holds decides; `docs/reference/start.md` has the
  * same table. Any sign of a cluster with data outweighs silence.
  */
 

@@ -155,7 +155,7 @@ test('neither a clean close nor an operator outweighs a sign of life', (t) => {
 });
 
 test('the manual lists every rule with its action, in their order', (t) => {
-  const page = readFileSync(path.join(ROOT, 'docs/operations/start.md'), 'utf8');
+  const page = readFileSync(path.join(ROOT, 'docs/reference/start.md'), 'utf8');
   const rows = [...page.matchAll(/^\| `([\w-]+)` +\|.*\| \*\*([\w ]+)\*\*/gm)];
   t.deepEqual(
     rows.map(([, name, action]) => [name, action]),
