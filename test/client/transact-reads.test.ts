@@ -2,9 +2,10 @@
 
 import { createHash } from 'node:crypto';
 import test from 'ava';
+import { ServiceError } from '../../api/service-error.js';
 import { startNode } from '../server/http/harness.js';
 import { clientOf } from './helpers.js';
-import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
+import { startProxiedNode } from './proxied-node.js';
 
 const KEYS = Array.from({ length: 200 }, (_, at) => `k${at}`);
 
@@ -36,10 +37,11 @@ test.serial('parallel reads share their requests, also for the past', async (t) 
 
 test.serial('parallel reads that are too large for one answer are split', async (t) => {
   const { service, url } = await startNode(t);
-  const keys = KEYS.slice(0, 33);
-  for (const key of keys) await service.put(key, Buffer.alloc(VALUE_BYTES_MAX, 'v'));
-  const values = await clientOf(t, url).transact((tx) => Promise.all(keys.map((key) => tx.get(key))));
-  t.true(values.every((value) => value?.length === VALUE_BYTES_MAX));
+  const keys = KEYS.slice(0, 5);
+  for (const key of keys) await service.put(key, key);
+  service.failure = new ServiceError('too-large', 'it reads too much');
+  t.deepEqual(await clientOf(t, url).transact((tx) => Promise.all(keys.map((key) => tx.get(key)))), keys);
+  t.is(service.callsOf('readTxn').length, 2);
 });
 
 test.serial('a token that may only read can read in a transaction, and write nothing', async (t) => {

@@ -112,7 +112,9 @@ test('the table gives no operation to more clients than it should', (t) => {
   t.deepEqual(namesWith('read-all'), ['clusterLog', 'events', 'clusterEvents', 'clusterWatches']);
   for (const { name, method, path, rights } of ROUTES) {
     const isRead =
-      method === 'GET' || method === 'HEAD' || ['pipeline', 'changeStream', 'pollQueues'].includes(name);
+      method === 'GET' ||
+      method === 'HEAD' ||
+      ['pipeline', 'txn', 'changeStream', 'pollQueues'].includes(name);
     const isForAdmins =
       /^\/(auth|snapshot|backups|compact)/.test(path) || (!isRead && path.startsWith('/cluster/'));
     t.is(rights === 'admin', isForAdmins, name);
@@ -132,7 +134,12 @@ test('every route admits the right clients, with any kind of credentials', async
   };
   for (const route of ROUTES) {
     const { name, rights, stream, isOrdered } = route;
-    const expected = WITHOUT_KEY[name] ?? VERDICTS[rights];
+    // A transaction needs the rights of its operations, and that of the example writes.
+    const expected = WITHOUT_KEY[name] ?? VERDICTS[name === 'txn' ? 'write' : rights];
+    for (const query of name === 'txn' ? [{}, { revision: String(node.service.revision()) }] : []) {
+      const reading = { ...exampleOf(route), query, body: { ops: [{ op: 'get', key: 'app/k' }] } };
+      t.is(await verdicts((token) => verdictOf(node, route, token, reading)), VERDICTS.read, 'a txn of gets');
+    }
     t.is(await verdicts((token) => verdictOf(node, route, token)), expected, name);
     const asStream = { ...exampleOf(route), headers: { Accept: 'text/event-stream' } };
     if (stream === 'if-accepted')
