@@ -52,14 +52,14 @@ export class Origins {
 
   #merge(value: unknown, next: unknown, atPlace: Origin | undefined, keepsAll: boolean): unknown {
     const origin = this.#byObject.get(value) ?? atPlace;
+    if (keepsAll && origin !== undefined && isOpaque(origin) && fingerprint(origin.shown) === fingerprint(next))
+      return origin.stored;
     if (Array.isArray(next)) {
       const given = isAligned({ stored: value, shown: next }) ? value : undefined;
       const items = this.#matchItems(given, next, origin);
       return next.map((item, index) => this.#merge(readField(given, index), item, items[index], keepsAll));
     }
-    // The schema may have shown a fallback, as for a member of an enum that it does not know.
-    if (!isRecord(next))
-      return keepsAll && origin !== undefined && origin.shown === next ? origin.stored : next;
+    if (!isRecord(next)) return next;
     const fields = Object.entries(next).map(([name, field]) => [
       name,
       this.#merge(readField(value, name), field, origin && descend(origin, name), keepsAll),
@@ -73,6 +73,11 @@ export class Origins {
   /** An item is the object that was read, or an equal one. Its position proves nothing. */
   #matchItems(value: unknown, next: readonly unknown[], list: Origin | undefined): (Origin | undefined)[] {
     if (list === undefined) return [];
+    if (hidesItems(list))
+      throw new Error(
+        'a list would lose stored items that the schema does not show; ' +
+          'let the schema accept them, or replace the value with set',
+      );
     const same = next.map((_, index) => this.#byObject.get(readField(value, index)));
     const taken = new Set(same.map((item) => item?.shown));
     const left = new Map<string, Origin[]>();
@@ -110,6 +115,22 @@ function listItems(list: Origin): Origin[] {
   return Array.isArray(shown) && isAligned(list)
     ? shown.flatMap((_, index) => descend(list, index) ?? [])
     : [];
+}
+
+/**
+ * What was shown has no parts that stand for the stored ones, so it can only be kept as a whole. It
+ * may be a fallback, as for a member of an enum that the schema does not know.
+ */
+function isOpaque(origin: Origin): boolean {
+  const { stored, shown } = origin;
+  if (Array.isArray(shown)) return !Array.isArray(stored) || hidesItems(origin);
+  return !isRecord(shown) || !isRecord(stored);
+}
+
+/** Duplicates are no loss. */
+function hidesItems({ stored, shown }: Origin): boolean {
+  if (!Array.isArray(stored) || !Array.isArray(shown) || stored.length <= shown.length) return false;
+  return new Set(stored.map((item) => fingerprint(item))).size > shown.length;
 }
 
 /** False if the schema has filtered or sorted the list. */

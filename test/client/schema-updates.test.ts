@@ -132,6 +132,39 @@ test('an update keeps a value for which the schema has shown a fallback', (t) =>
   );
 });
 
+const isKnownRole = (role: string): boolean => role !== 'banned';
+for (const [name, roles] of Object.entries({
+  'falls back': z.array(z.string().refine(isKnownRole)).catch(() => []),
+  filters: z.array(z.string()).transform((all) => all.filter(isKnownRole)),
+}))
+  test(`an update loses no item of a list whose schema ${name}`, (t) => {
+    const schema = z.object({ n: z.number(), roles });
+    const stored = { n: 1, roles: ['user', 'banned'] };
+    t.deepEqual(
+      update(schema, stored, (value) => ({ ...value, n: 2 })),
+      { ...stored, n: 2 },
+    );
+    t.throws(() => update(schema, stored, (value) => ({ ...value, roles: [...value.roles, 'editor'] })), {
+      message: /items that the schema does not show/,
+    });
+  });
+
+test('an update keeps a value of another type, for which the schema has shown an object', (t) => {
+  const schema = z.object({ n: z.number(), plan: z.object({ seats: z.number() }).catch({ seats: 1 }) });
+  t.deepEqual(
+    update(schema, { n: 1, plan: 'unlimited' }, (value) => ({ ...value, n: 2 })),
+    { n: 2, plan: 'unlimited' },
+  );
+});
+
+test('an update changes a list from which the schema removes duplicates', (t) => {
+  const schema = z.array(z.string()).transform((all) => [...new Set(all)]);
+  t.deepEqual(
+    update(schema, ['a', 'a'], (all) => [...all, 'b']),
+    ['a', 'b'],
+  );
+});
+
 test('an update drops an old field that the schema converts', (t) => {
   const convert = (old: { name?: string }) => ('name' in old ? { ...old, title: old.name } : old);
   const schema = z.preprocess(convert, z.object({ title: z.string() }));
