@@ -74,6 +74,11 @@ export function readClock(clock: DeadlineClock, now: ClusterTime): number {
   return clock.first + Math.max(0, timeMs);
 }
 
+/** The latest date that has passed, even if the time of day is in doubt. */
+export function readCalendar(now: ClusterTime): number {
+  return readClock(CALENDAR, now);
+}
+
 /** What to subtract from a reading of the clock, to get the date for which it stands now. */
 export function offsetOfClock(clock: DeadlineClock, { corrections = NO_CORRECTIONS }: ClusterTime): number {
   return clock === CALENDAR

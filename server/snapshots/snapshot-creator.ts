@@ -1,5 +1,6 @@
 /** Creates snapshots when they are due, and truncates the log after them. */
 
+import { readCalendar } from '../../kv/keys/deadlines.js';
 import type { Index, Position } from '../../raft/entry.js';
 import { isInactive } from '../../raft/reads.js';
 import type { CreationProgress } from '../../snapshot/create.js';
@@ -197,8 +198,7 @@ export class SnapshotCreator {
     const { freeBytes = 0, intervalMs } = creator;
     const [now, startMs] = [this.#host.now(), this.#host.clock.nowMs()];
     // A restore counts from this time, and refuses one that is ahead.
-    const earliestMs = now.logTimeMs + now.wallClockOffsetMs - (now.corrections?.doubtMs ?? 0);
-    const createdAtMs = now.wallClockOffsetMs === 0 ? wallMs() : Math.max(0, Math.floor(earliestMs));
+    const createdAtMs = now.wallClockOffsetMs === 0 ? wallMs() : readCalendar(now);
     const { id: nodeId, configuration } = this.#host.state;
     const logBytes = this.#sizes.totalBytes;
     const [stateFormat, estimate] = await Promise.all([

@@ -81,6 +81,24 @@ test('a sleep counts for a delay that began before it, and not for one that begi
   t.is(Math.round((await queue.get('after'))!.ttlMs! / HOUR_MS), 2);
 });
 
+test('the waits of a job that begin after a sleep last their whole time', async (t) => {
+  const { kv, queue, skew } = await start(t, 0);
+  await kv.set('session', 'x', { expiresAt: new Date(Date.now() + HOUR_MS) });
+  skew(8 * HOUR_MS);
+  await delay(CACHE_MS);
+  await queue.enqueue('x', { id: 'a' });
+  const outcomes: unknown[] = [];
+  const worker = queue.work(async (job) => {
+    outcomes.push(await Promise.race([job.receive('paid', { waitMs: '1h' }), job.sleep('pause', '1h')]));
+  });
+  t.teardown(() => worker.close());
+  await outlastDoubt();
+  await waitFor('the sleep has counted', async () => !(await kv.get('session')));
+  t.is(await queue.send('a', 'paid', 'in time'), 'sent');
+  await waitFor('the job goes on', () => outcomes.length > 0);
+  t.deepEqual(outcomes, ['in time']);
+});
+
 test('a boot in 1970 gives no due time a second job', async (t) => {
   const { queue, boot } = await start(t, 0);
   await queue.schedule('bill', '0 0 1 * *', 'x');

@@ -4,6 +4,7 @@
  * group rests, and only one of its schedules is tried each second.
  */
 
+import { readCalendar } from '../../../kv/keys/deadlines.js';
 import { splitKey } from '../../../kv/queues/layout.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../node/scheduler.js';
 import { ServiceError } from '../../../api/service-error.js';
@@ -72,15 +73,16 @@ export class ScheduleRunner {
       const firstAt = await node.store.queues.nextScheduleAt(0);
       if (firstAt === Infinity) break;
       if ((await node.timekeeper?.prepareRead()) === false) return NEXT_INTERVAL;
-      const nowMs = Math.floor(node.store.timeOfDayMs());
+      const nowMs = readCalendar(node.store.now());
       this.#due = firstAt > nowMs ? new Map<string, DueGroup>() : await this.#findDue(firstAt, nowMs);
       const hasStepped = await this.#step([...this.#planRetries(), ...this.#planTurns()], nowMs);
-      await this.#rewind(nowMs);
+      // Not by the calendar: a jump back may not last.
+      await this.#rewind(Math.floor(node.store.timeOfDayMs()));
       if (hasStepped && [...this.#due.values()].some(({ count }) => count > GROUP_SCHEDULES_MAX)) continue;
       const nextAt = firstAt > nowMs ? firstAt : await node.store.queues.nextScheduleAt(nowMs + 1);
       return Math.min(
         this.#resting.size > 0 ? RETRY_EVERY_MS : SLEEP_MS_MAX,
-        nextAt - node.store.timeOfDayMs(),
+        nextAt - readCalendar(node.store.now()),
       );
     }
     this.#resting.clear();

@@ -102,6 +102,32 @@ for (const year of [1970, 2025])
     t.deepEqual(await ids('waiting'), []);
   });
 
+test('a clock that returns after several boots in the past ends no delay', async (t) => {
+  const { enqueue, skew, settle, boot, minutesLeft } = await start();
+  await enqueue({ id: 'a', delayMs: HOUR_MS });
+  // Without a battery, each boot begins at the same date, and so is a further step back.
+  for (const behindMs of [YEAR_MS, YEAR_MS + MINUTE_MS]) {
+    await boot(-behindMs);
+    await settle();
+  }
+  skew(0);
+  await settle();
+  t.deepEqual(await minutesLeft(), [['a', 59]]);
+});
+
+test('a schedule adds no job by a time that is in doubt', async (t) => {
+  const { ask, skew, settle, boot, ids } = await start(DAY_MS - 10_000);
+  const { keepIdMs: _, ...retry } = JOB_DEFAULTS;
+  const times = { cron: '0 0 16 * *', timeZone: 'UTC', missed: 'once' } as const;
+  await ask((service) => service.putSchedule({ key, name: 'bill', value, ...times, ...retry }));
+  skew(0);
+  await settle();
+  t.deepEqual(await ids('waiting'), []);
+  await boot(DAY_MS);
+  await settle();
+  t.deepEqual(await ids('waiting'), ['bill@2030-01-16T00:00:00.000Z']);
+});
+
 test('a correction by a year moves a date, and no backoff', async (t) => {
   const { clock, update, enqueue, skew, settle, ids } = await start(YEAR_MS);
   await enqueue(

@@ -35,8 +35,11 @@ const EPISODES: Record<string, (scene: Scene, wrong: readonly Host[]) => Promise
     scene.setClocks(wrong, 0);
   },
   async 'clock-behind'(scene, wrong) {
-    await setOrBoot(scene, wrong, -scene.random.between(2, 60) * DAY_MS);
-    await scene.work(FOLLOW_MS);
+    const behindMs = scene.random.between(2, 60) * DAY_MS;
+    for (const furtherMs of scene.random.pick([[0], [0, HOUR_MS / 4]])) {
+      await setOrBoot(scene, wrong, -behindMs - furtherMs);
+      await scene.work(FOLLOW_MS);
+    }
     await setOrBoot(scene, wrong, 0);
   },
   async 'clock-ahead'(scene, wrong) {
