@@ -52,7 +52,12 @@ export class Origins {
 
   #merge(value: unknown, next: unknown, atPlace: Origin | undefined, keepsAll: boolean): unknown {
     const origin = this.#byObject.get(value) ?? atPlace;
-    if (keepsAll && origin !== undefined && isOpaque(origin) && fingerprint(origin.shown) === fingerprint(next))
+    if (
+      keepsAll &&
+      origin !== undefined &&
+      isOpaque(origin) &&
+      fingerprint(origin.shown) === fingerprint(next)
+    )
       return origin.stored;
     if (Array.isArray(next)) {
       const given = isAligned({ stored: value, shown: next }) ? value : undefined;

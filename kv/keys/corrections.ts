@@ -23,7 +23,12 @@ export interface Corrections {
   readonly doubtMs: number | undefined;
 }
 
-export const NO_CORRECTIONS: Corrections = { correctedMs: 0, belatedMs: 0, setBacksMs: [], doubtMs: undefined };
+export const NO_CORRECTIONS: Corrections = {
+  correctedMs: 0,
+  belatedMs: 0,
+  setBacksMs: [],
+  doubtMs: undefined,
+};
 
 const NO_DOUBT = -1;
 
@@ -65,7 +70,11 @@ function addStep(before: Corrections, stepMs: number): Corrections {
   const isReversal = setBacksMs.some((backMs) => stepMs > backMs - JUMP_MS_MIN && stepMs < 2 * backMs);
   if (stepMs < 0 || isReversal) {
     const longer = setBacksMs.filter((backMs) => backMs >= 2 * Math.abs(stepMs));
-    return { ...before, correctedMs: correctedMs + stepMs, setBacksMs: isReversal ? longer : [-stepMs, ...longer] };
+    return {
+      ...before,
+      correctedMs: correctedMs + stepMs,
+      setBacksMs: isReversal ? longer : [-stepMs, ...longer],
+    };
   }
   return doubtMs === undefined ? before : { ...before, belatedMs: belatedMs + stepMs };
 }
