@@ -48,6 +48,8 @@ interface LocalNode {
   initialConfiguration?: Configuration | undefined;
   /** The node serves no client, and adds no node, before the archive can restore this index. */
   awaitedIndex?: Index | undefined;
+  /** The terms that this node has led since its start. */
+  readonly ledTerms: Set<number>;
   /** Undefined until this node has read which entries it skips. */
   skips?: SkipReport;
   /** Undefined until this node takes part in consensus. */
@@ -68,7 +70,7 @@ export type NodeContext = ReturnType<typeof createContext>;
 export function createContext(options: StartOptions, settings: Settings, data: OpenedData) {
   const { logger } = options;
   const { identity } = data.storage;
-  const local: LocalNode = { identity, clusterId: identity.clusterId ?? undefined };
+  const local: LocalNode = { identity, clusterId: identity.clusterId ?? undefined, ledTerms: new Set() };
   const users = new Users(logger);
   settings.credentials.isAuthEnabled = () => users.isRequired;
   return {

@@ -1,6 +1,7 @@
 /** `cluster.skip`: what a member knows of an entry that can't be applied. */
 
 import { z } from 'zod';
+import { ENDED_TERMS } from '../../../persistence/log/ended-terms.js';
 import { POSITION, SKIPS } from '../../../persistence/log/skipped-entries.js';
 import type { Methods } from '../connection/rpc-server.js';
 import type { ControlClient } from '../control-client.js';
@@ -16,6 +17,9 @@ const schema = SKIPS.extend({
   applied: z.int(),
   /** The committed entry that it can't apply: it fails there, or has never received it. */
   blockedAt: POSITION.optional(),
+  /** The terms of the commands in its log, from that entry on. */
+  pendingTerms: z.array(z.int()).optional(),
+  endedTerms: ENDED_TERMS.optional(),
   /** Why that entry must not be skipped. */
   objection: z.string().optional(),
   /** The end of its log. */

@@ -1,6 +1,7 @@
 /**
- * Whether to skip an entry that stops every node. A write is acknowledged only once its entry is
- * applied, so an entry that no member can apply holds no acknowledged write, even if it is a batch.
+ * Whether to skip an entry that stops every node. No member may be able to apply it. That alone is
+ * not enough, since they may be replaying what an earlier run has acknowledged. So the leaders
+ * must also have recorded that they ended before it (`persistence/log/ended-terms.ts`).
  *
  * The log can't carry this decision, since nothing after the entry is applied. So it is a two-phase
  * commit without a coordinator: a member prepares when all are blocked, and skips when all have
@@ -12,13 +13,15 @@ import { endsBefore } from '../../../persistence/watermark.js';
 import { isSamePosition, type Position } from '../../../raft/entry.js';
 import type { SkipReport } from '../../rpc/methods/skip-methods.js';
 
+export const NEEDS_RELEASE = 'start a release that can apply it, or restore a backup';
+
 export type SkipStep =
   | { readonly action: 'go on' }
   | { readonly action: 'wait'; readonly why: string }
   | { readonly action: 'try' | 'prepare' | 'skip' | 'fetch'; readonly entry: Position };
 
 /** Has every other member; undefined for one that does not answer. */
-type Reports = ReadonlyMap<NodeId, SkipReport | undefined>;
+export type Reports = ReadonlyMap<NodeId, SkipReport | undefined>;
 
 export function decideSkip(own: SkipReport, others: Reports): SkipStep {
   const entry = own.prepared ?? own.blockedAt;
@@ -38,9 +41,23 @@ export function decideSkip(own: SkipReport, others: Reports): SkipStep {
   if (reports.some((report) => canSendState(report, own, entry))) return { action: 'fetch', entry };
   if (objection !== undefined)
     return { action: 'wait', why: `the entry ${entry.index} is not skipped: ${objection}` };
-  return own.prepared === undefined
-    ? (awaitAll(others, (one) => isEntry(one.prepared ?? one.blockedAt)) ?? { action: 'prepare', entry })
-    : (awaitAll(others, (one) => isEntry(one.prepared)) ?? { action: 'skip', entry });
+  if (own.prepared !== undefined)
+    return awaitAll(others, (one) => isEntry(one.prepared)) ?? { action: 'skip', entry };
+  return (
+    awaitAll(others, (one) => isEntry(one.prepared ?? one.blockedAt)) ??
+    awaitProof(entry, [own, ...reports]) ?? { action: 'prepare', entry }
+  );
+}
+
+/** A later leader counts too: it may have acknowledged a retry, or a write that builds on it. */
+function awaitProof(entry: Position, reports: readonly (SkipReport | undefined)[]): SkipStep | undefined {
+  const ended = reports.flatMap((report) => report?.endedTerms ?? []);
+  const unproven = [entry.term, ...reports.flatMap((report) => report?.pendingTerms ?? [])].find(
+    (term) => !ended.some((one) => one.term === term && one.applied < entry.index),
+  );
+  if (unproven === undefined) return undefined;
+  const why = `the entry ${entry.index} is not skipped: the leader of term ${unproven} may have acknowledged it; ${NEEDS_RELEASE}`;
+  return { action: 'wait', why };
 }
 
 /** A node without a state can't lead, so it drops its own only for a member that gets its vote. */

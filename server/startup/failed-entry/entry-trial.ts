@@ -1,18 +1,17 @@
 /** Applies committed entries before the node runs, to find out whether one fails here. */
 
-import { commandsOf } from '../../../kv/codec/batch.js';
 import { termAt } from '../../../persistence/log/log-shape.js';
 import type { LogStore } from '../../../persistence/log-store.js';
-import type { Entry, Index, Position } from '../../../raft/entry.js';
+import type { Entry, Index, Position, Term } from '../../../raft/entry.js';
 import { EntryError, OfflineApplier, findUnfinishedEntry } from '../../../store/offline-applier.js';
 import type { Recovered } from '../../node/options.js';
 import type { SkipReport } from '../../rpc/methods/skip-methods.js';
 import type { NodeContext } from '../context.js';
+import { NEEDS_RELEASE } from './decide-skip.js';
 
 const READ_BYTES = 1024 * 1024;
-const NEEDS_RELEASE = 'start a release that can apply it, or restore a backup';
 
-type Outcome = Pick<SkipReport, 'applied' | 'blockedAt' | 'objection'>;
+type Outcome = Pick<SkipReport, 'applied' | 'blockedAt' | 'pendingTerms' | 'objection'>;
 
 export class EntryTrial {
   readonly #context: NodeContext;
@@ -40,11 +39,12 @@ export class EntryTrial {
   }
 
   /** @param entry committed on another member, and so is all before it in a log that has it */
-  tryEntry(entry: Position): Promise<Outcome> {
+  async tryEntry(entry: Position): Promise<Outcome> {
     const { log } = this.#recovered.seed;
-    if (termAt(log, entry.index) === entry.term && log.applied >= log.base.index)
-      return this.applyTo(entry.index);
-    return Promise.resolve({ applied: this.#applier.applied.index, blockedAt: entry });
+    const hasEntry = termAt(log, entry.index) === entry.term;
+    if (hasEntry && log.applied >= log.base.index) return this.applyTo(entry.index);
+    const pendingTerms = hasEntry ? await this.#findPendingTerms(entry.index) : [];
+    return { applied: this.#applier.applied.index, blockedAt: entry, pendingTerms };
   }
 
   /** @param lastIndex must be committed in this log */
@@ -60,25 +60,29 @@ export class EntryTrial {
       options.logger.error({ err: error }, error.message);
       const { index } = error;
       const blockedAt = { index, term: termAt(this.#recovered.seed.log, index) ?? 0 };
-      return { applied: index - 1, blockedAt, objection: await this.#findObjection(index) };
+      const pendingTerms = await this.#findPendingTerms(index);
+      return { applied: index - 1, blockedAt, pendingTerms, objection: await this.#findObjection(index) };
     }
     // The others rely on the answer, even after a crash.
     await new Promise((resolve) => data.storage.state.persist(resolve));
     return { applied: applier.applied.index };
   }
 
-  /** A node that replays its log may fail at an entry that it has applied in an earlier run. */
+  async #findPendingTerms(from: Index): Promise<Term[]> {
+    const terms = new Set<Term>();
+    for await (const entries of this.#read(from, Infinity))
+      for (const { type, term } of entries) if (type === 'command') terms.add(term);
+    return [...terms];
+  }
+
+  /** Why this node could not do without the entry, even if it was never acknowledged. */
   async #findObjection(index: Index): Promise<string | undefined> {
     const { snapshots, storage } = this.#context.data;
-    const { base, lastIndex } = this.#recovered.seed.log;
+    const { base } = this.#recovered.seed.log;
     const snapshotIndex = snapshots.list().at(-1)?.position.index ?? 0;
-    const wasApplied = `it was applied in an earlier run; ${NEEDS_RELEASE}`;
-    if (snapshotIndex >= index) return wasApplied;
-    for await (const entries of this.#read(index, lastIndex)) {
-      if (entries.some((entry) => entry.index === index && entry.type !== 'command'))
-        return `it is no command; ${NEEDS_RELEASE}`;
-      if (entries.some((entry) => readAttestedIndex(entry) >= index)) return wasApplied;
-    }
+    if (snapshotIndex >= index) return `it was applied in an earlier run; ${NEEDS_RELEASE}`;
+    for await (const [entry] of this.#read(index, index))
+      if (entry?.type !== 'command') return `it is no command; ${NEEDS_RELEASE}`;
     if (snapshotIndex < base.index && (await findUnfinishedEntry(storage.state)) !== undefined)
       return `a part of it is written, and no snapshot can undo that; ${NEEDS_RELEASE}`;
     return undefined;
@@ -96,16 +100,5 @@ export class EntryTrial {
       next += entries.length;
       yield entries;
     }
-  }
-}
-
-/** How far a node had applied the log, if the entry tells that; otherwise 0. */
-function readAttestedIndex({ type, data }: Entry): Index {
-  try {
-    const [command] = type === 'command' ? commandsOf(data) : [];
-    return command?.op === 'attest' ? command.index : 0;
-  } catch {
-    // The failure may be that the entry can't be decoded.
-    return 0;
   }
 }

@@ -2,6 +2,7 @@
 
 import { voters } from '../../../membership/configuration.js';
 import { StorageError } from '../../../persistence/errors.js';
+import { readEndedTerms, writeEndedTerms } from '../../../persistence/log/ended-terms.js';
 import { lastPositionOf, termAt } from '../../../persistence/log/log-shape.js';
 import { readSkips, skipEntries, withSkips, writeSkips } from '../../../persistence/log/skipped-entries.js';
 import {
@@ -17,7 +18,7 @@ import { askAboutSkip, type SkipReport } from '../../rpc/methods/skip-methods.js
 import { createWaitReporter } from '../cluster/find-cluster.js';
 import type { NodeContext } from '../context.js';
 import { isRecoveryDue } from '../data/requested-recovery.js';
-import { decideSkip } from './decide-skip.js';
+import { decideSkip, type Reports } from './decide-skip.js';
 import { EntryTrial } from './entry-trial.js';
 
 const ROUND_MS = 200;
@@ -35,7 +36,8 @@ export async function skipFailedEntry(context: NodeContext, found: Recovered): P
     options.skipFailedEntry === true ||
     (config.recovery.skipFailedEntry && isRecoveryDue(config, Date.now()));
   let recovered = found;
-  local.skips = { ...skips, hasTried: false, applied: 0, last: lastPositionOf(found.seed.log) };
+  const endedTerms = await readEndedTerms(config.raft.dataDir);
+  local.skips = { ...skips, endedTerms, hasTried: false, applied: 0, last: lastPositionOf(found.seed.log) };
   if (isRequested || skips.prepared !== undefined) {
     const trial = new EntryTrial(context, found, withSkips(data.storage.log.store, skips.skipped));
     const stoppedAt = readStateMarker(config.raft.dataDir)?.index ?? 0;
@@ -65,6 +67,24 @@ export function reportSkips({ local: { skips, running } }: NodeContext): SkipRep
   };
 }
 
+/** To be called once this node applies no further entry. */
+export function recordEndedTerms({ options, local }: NodeContext): void {
+  const node = local.running?.node;
+  if (node === undefined || node.appliedIndex >= node.state.log.lastIndex) return;
+  const { index: applied, term: appliedTerm } = node.store.applied;
+  const own = [...local.ledTerms].map((term) => ({ term, applied }));
+  const terms = [...(local.skips?.endedTerms ?? []), ...own].filter(({ term }) => term >= appliedTerm);
+  if (terms.length > 0) writeEndedTerms(options.config.raft.dataDir, terms);
+}
+
+/** Keeps the proofs of the others too, since `--force-new-cluster` may leave only this node. */
+function collectEndedTerms(dataDir: string, own: SkipReport, others: Reports): SkipReport {
+  const all = [own, ...others.values()].flatMap((report) => report?.endedTerms ?? []);
+  const endedTerms = [...new Map(all.map((ended) => [ended.term, ended])).values()];
+  if (endedTerms.length !== own.endedTerms?.length) writeEndedTerms(dataDir, endedTerms);
+  return { ...own, endedTerms };
+}
+
 async function agree(context: NodeContext, trial: EntryTrial, first: SkipReport): Promise<SkipReport> {
   const { options, local, control, clock } = context;
   const { dataDir, nodeID } = options.config.raft;
@@ -73,8 +93,10 @@ async function agree(context: NodeContext, trial: EntryTrial, first: SkipReport)
   for (let own = first; ;) {
     local.skips = own;
     const answers = others.map(async ({ id }) => [id, await askAboutSkip(control, id)] as const);
-    const step = decideSkip(own, new Map(await Promise.all(answers)));
-    const settled = { skipped: own.skipped, applied: own.applied, hasTried: true };
+    const reports = new Map(await Promise.all(answers));
+    own = collectEndedTerms(dataDir, own, reports);
+    const step = decideSkip(own, reports);
+    const settled = { skipped: own.skipped, endedTerms: own.endedTerms, applied: own.applied, hasTried: true };
     switch (step.action) {
       case 'try':
         own = { ...own, ...(await trial.tryEntry(step.entry)) };

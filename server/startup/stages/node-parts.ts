@@ -15,6 +15,7 @@ import { isRefusedBy, sendHello } from '../cluster/find-peers.js';
 import type { NodeContext } from '../context.js';
 import { currentKeys } from '../data/claim-data.js';
 import { flagSuspectState } from '../data/suspect-state.js';
+import { recordEndedTerms } from '../failed-entry/skip-failed-entry.js';
 import { nodeEvents } from '../status-log.js';
 
 type OpenedDisk = Pick<DiskParts, 'logTime'>;
@@ -52,9 +53,15 @@ export function createNodeParts(
     // A cluster that begins with a backup has no log from the first index on.
     isUnused: () => local.awaitedIndex !== undefined && recovered.log.base === 0,
     events: {
-      ...nodeEvents(options, metrics.raftStatus),
+      ...nodeEvents(options, (now, before) => {
+        if (now.role === 'leader') local.ledTerms.add(now.term);
+        metrics.raftStatus(now, before);
+      }),
       stages: metrics.stages,
-      applyFailed: (index, error) => fatal(flagSuspectState(dataDir, index, error)),
+      applyFailed(index, error) {
+        recordEndedTerms(context);
+        fatal(flagSuspectState(dataDir, index, error));
+      },
       removed,
       unusable(mark) {
         writeStateMarker(dataDir, mark);

@@ -29,6 +29,7 @@ import { stopServer } from '../stop.js';
 import { isClusterOfOne } from '../../../membership/configuration.js';
 import type { OtherCluster, OtherClusters } from '../cluster/other-clusters.js';
 import { watchAdminFile } from '../data/add-admin.js';
+import { recordEndedTerms } from '../failed-entry/skip-failed-entry.js';
 import { assembleNode } from '../../assembly/assemble-node.js';
 import type { Stopped } from '../../assembly/stop-node.js';
 import { createNodeParts } from './node-parts.js';
@@ -99,12 +100,14 @@ export async function run(
       node.wakeTasks();
       return settings.config;
     },
-    stop() {
+    async stop() {
       monitoring.stop();
       stopWatching();
       const stores = [storage.log.store, state, data.snapshots, logTime];
       const { transport, control } = context;
-      return stopServer({ running, listeners, transport, control, stores, logger });
+      const stopped = await stopServer({ running, listeners, transport, control, stores, logger });
+      recordEndedTerms(context);
+      return stopped;
     },
   };
 }

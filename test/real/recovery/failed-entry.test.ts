@@ -158,6 +158,42 @@ test.serial('an acknowledged entry is not skipped, and a restore loses only its 
   for (const key of ['left', 'right']) t.is((await cluster.http.get(cluster.url('n1'), key)).status, 200);
 });
 
+test.serial('an acknowledged entry is not skipped, even if only the log has it', async (t) => {
+  let env = {};
+  const cluster = await startCluster(t, { nodes: 1, env: () => env });
+  await sendPoison(cluster, 'n1');
+  t.deepEqual(await findKeys(cluster, 'n1'), ['poison']);
+  await cluster.kill9('n1');
+
+  env = BUG;
+  rmSync(path.join(cluster.dataDir('n1'), 'state'), { recursive: true });
+  cluster.start('n1');
+  t.is(await cluster.exitCode('n1'), 70);
+  cluster.start('n1', SKIP);
+  await logged(cluster, 'n1', ' skipped');
+  t.regex(cluster.logs('n1').join('\n'), /may have acknowledged it/);
+  await cluster.stop('n1');
+
+  env = {};
+  await cluster.restart('n1');
+  t.deepEqual(await findKeys(cluster, 'n1'), ['poison']);
+});
+
+test.serial('the entry is skipped after its client has tried the other nodes', async (t) => {
+  const { cluster, kv } = await setUp(t, 3, () => BUG);
+  const first = await cluster.leader();
+  const abort = new AbortController();
+  const write = t.throwsAsync(kv.set('poison', 'x', { signal: abort.signal }));
+  t.is(await cluster.exitCode(first), 70);
+  const others = cluster.ids.filter((id) => id !== first);
+  await Promise.any(others.map((id) => cluster.exitCode(id)));
+  abort.abort();
+  await write;
+  for (const id of cluster.ids) await cluster.kill9(id);
+  for (const id of cluster.ids) cluster.start(id, SKIP);
+  for (const id of cluster.ids) await logged(cluster, id, 'is skipped, since no member');
+});
+
 test.serial('a node that has diverged gets the state of the leader, and replays nothing', async (t) => {
   let env = {};
   const { cluster, kv } = await setUp(t, 3, () => env);

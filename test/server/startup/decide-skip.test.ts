@@ -6,6 +6,7 @@ import type { SkipReport } from '../../../server/rpc/methods/skip-methods.js';
 import { decideSkip } from '../../../server/startup/failed-entry/decide-skip.js';
 
 const ENTRY = { index: 5, term: 1 };
+const ENDED = [{ term: 1, applied: 4 }];
 
 interface Member {
   report: SkipReport;
@@ -40,7 +41,7 @@ function restart(member: Member, hasOption: boolean): void {
 }
 
 function step(member: Member, decide: typeof decideSkip): void {
-  const { action } = decide(member.report, member.heard);
+  const { action } = decide({ ...member.report, endedTerms: ENDED }, member.heard);
   if (action === 'try') tryEntry(member);
   else if (action === 'prepare') member.report = { ...member.report, prepared: ENTRY };
   else if (action !== 'wait') {
@@ -88,6 +89,33 @@ test('the generator finds members that skip without preparing', (t) => {
     return next.action === 'prepare' ? { ...next, action: 'skip' } : next;
   };
   t.true(fc.check(agreement(hasty), { numRuns: 1000, endOnFailure: true }).failed);
+});
+
+/** A leader of the entry's term or a later one, whose state has lost the entry since. */
+const LEADER = fc.record({ at: fc.nat(2), applied: fc.integer({ min: 3, max: 5 }), wasKilled: fc.boolean() });
+
+function keepsAcknowledged(decide: typeof decideSkip) {
+  return fc.property(fc.array(LEADER, { minLength: 1, maxLength: 3 }), (history) => {
+    const leaders = history.map((leader, turn) => ({ ...leader, term: ENTRY.term + turn }));
+    const report = (member: number): SkipReport => {
+      const led = leaders.filter(({ at }) => at === member);
+      const pendingTerms = led.map(({ term }) => term);
+      const endedTerms = led.filter(({ wasKilled }) => !wasKilled);
+      return { skipped: [], applied: 4, hasTried: true, blockedAt: ENTRY, pendingTerms, endedTerms };
+    };
+    const { action } = decide(report(0), new Map([1, 2].map((at) => [`n${at}`, report(at)])));
+    if (leaders.some(({ applied }) => applied >= ENTRY.index)) return action === 'wait';
+    return action === 'prepare' || leaders.some(({ wasKilled }) => wasKilled);
+  });
+}
+
+test('an entry that some leader has applied is not skipped at a replay', (t) => {
+  t.notThrows(() => fc.assert(keepsAcknowledged(decideSkip), { numRuns: 1000 }));
+});
+
+test('the generator finds members that overlook a later leader', (t) => {
+  const hasty: typeof decideSkip = (own, others) => decideSkip({ ...own, pendingTerms: [] }, others);
+  t.true(fc.check(keepsAcknowledged(hasty), { numRuns: 1000, endOnFailure: true }).failed);
 });
 
 test('a node drops its state only for a member that has applied the entry, and can be elected', (t) => {
