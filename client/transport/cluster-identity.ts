@@ -6,8 +6,9 @@
  * - Only an endpoint can say which cluster is the client's.
  * - A discovered address gets requests only after it has named the same one. Behind a tunnel, the
  *   advertised `127.0.0.1:8080` may be any program, which need not know the header.
- * - The client moves to another cluster when an endpoint names one, and no node that it knows
- *   answers for the old one any more.
+ * - The client moves to another cluster only if that has taken the place of its own: no node
+ *   answers for the old one, and an endpoint that led there now leads to the new one, or all do.
+ *   Silence alone may be a restart.
  */
 
 import type { Outcome } from '../../api/errors.js';
@@ -135,8 +136,10 @@ export class ClusterIdentity {
     const isAccepted = id === cluster.id || (id === undefined && node.isEndpoint);
     const validMs = node.isLegacy && id !== undefined ? LEGACY_CONFIRMED_MS : CONFIRMED_MS;
     node.confirmedUntilMs = isAccepted ? this.#clock.nowMs() + validMs : 0;
-    if (isAccepted) cluster.recordFormat(format);
-    return isAccepted;
+    if (!isAccepted) return false;
+    node.isOwn = true;
+    cluster.recordFormat(format);
+    return true;
   }
 
   async #refuse(cluster: KnownCluster, target: Target, { id }: NodeFacts): Promise<Failure> {
@@ -151,29 +154,35 @@ export class ClusterIdentity {
     if (id === undefined)
       return { code: 'unavailable', message: `${origin} does not name its cluster`, ...retry };
     const remedy = isEndpoint
-      ? 'correct the endpoints, or stop the nodes of the cluster that was replaced'
+      ? 'correct the endpoints, or stop the nodes of the cluster that was replaced and restart this client'
       : 'a member advertises this address, but from here it leads elsewhere';
     const message = `${origin} belongs to the cluster ${id}, not to ${cluster.id ?? 'that of the endpoints'}; ${remedy}`;
     return { code: 'wrong-cluster', message, ...retry };
   }
 
-  /** Moves to the cluster of this endpoint, unless some node still answers for the present one. */
+  /** Moves to the cluster of this endpoint, if that has taken the place of the present one. */
   async #followReplacement(endpoint: string): Promise<void> {
     const old = this.#cluster;
-    const candidate = this.#greet(endpoint);
+    const nodes = this.#nodes;
+    const answers = new Map<string, NodeFacts>();
     const isAlive = await new Promise<boolean>((resolve) => {
-      const asked = this.#nodes.origins.map(async (origin) => {
+      const asked = nodes.origins.map(async (origin) => {
         const greeting = await this.#greet(origin);
-        if ('id' in greeting && greeting.id === old.id) resolve(true);
+        if ('failure' in greeting) return;
+        answers.set(origin, greeting);
+        if (greeting.id === old.id) resolve(true);
       });
       void Promise.all(asked).then(() => resolve(false));
     });
-    if (isAlive) return;
-    const facts = await candidate;
-    if ('failure' in facts || facts.id === undefined) return;
+    if (isAlive) nodes.identityOf(endpoint).isOwn = false;
+    const facts = answers.get(endpoint);
+    if (isAlive || facts?.id === undefined) return;
+    const endpoints = nodes.origins.filter((origin) => nodes.identityOf(origin).isEndpoint);
+    const moved = endpoints.filter((origin) => answers.get(origin)?.id === facts.id);
+    if (moved.length < endpoints.length && !moved.some((origin) => nodes.wasOwn(origin))) return;
     this.#cluster = new KnownCluster(facts.id);
-    this.#cluster.recordFormat(facts.format);
-    this.#nodes.forgetCluster();
+    nodes.forgetCluster();
+    for (const origin of moved) this.#accept(this.#cluster, origin, facts);
     old.markReplaced();
   }
 

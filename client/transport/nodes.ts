@@ -50,6 +50,8 @@ export interface NodeIdentity {
   isLegacy: boolean;
   /** Until then, it need not be asked for its cluster. */
   confirmedUntilMs: number;
+  /** True once it has answered for the cluster; false once it has named another that runs too. */
+  isOwn?: boolean | undefined;
 }
 
 interface Node extends NodeIdentity {
@@ -105,13 +107,23 @@ export class NodePool {
     return this.#find(origin) ?? createNode(origin, false, 0);
   }
 
+  /** Whether this address is known to have led to the client's cluster. */
+  wasOwn(origin: string): boolean {
+    // The advertised addresses count only if one of them has proved right from here.
+    const areMembersOwn = this.#all.some((node) => node.isOwn === true && this.#members.has(node.origin));
+    return this.#find(origin)?.isOwn ?? (areMembersOwn && this.#members.has(origin));
+  }
+
   /** Keeps only the endpoints, behind which there is another cluster now. */
   forgetCluster(): void {
     this.#others = [];
     this.#members = new Set();
     this.membersIndex = this.#membersReadIndex = -1;
     this.#leader = undefined;
-    for (const node of this.#endpoints) node.confirmedUntilMs = 0;
+    for (const node of this.#endpoints) {
+      node.confirmedUntilMs = 0;
+      node.isOwn = undefined;
+    }
   }
 
   /** Picks the node for the next attempt. */

@@ -28,6 +28,8 @@ export const FAULTS = [
 type Fault = (typeof FAULTS)[number];
 
 const ENDPOINTS = ['http://first:1', 'http://second:1'];
+/** An endpoint by mistake: it leads to the stranger once the client knows its cluster. */
+const MISTAKEN = 'http://mistaken:1';
 const ADVERTISED = 'advertised:1';
 const STEPS = 40;
 
@@ -123,7 +125,7 @@ class Scenario {
 
   #createClient(): KVClient {
     const random = this.#random;
-    const endpoints = ENDPOINTS.slice(random.integer(0, 1));
+    const endpoints = random.chance(0.5) && !this.#isLegacy ? [ENDPOINTS[0]!, MISTAKEN] : ENDPOINTS.slice(random.integer(0, 1));
     const settings = settingsOf<string>({ endpoints, autoPipeline: random.chance(0.7) });
     const platform: Platform = {
       ...systemPlatform,
@@ -132,23 +134,24 @@ class Scenario {
       createTransport: () => ({
         exchange: async (request) => {
           const timedOutMs = Math.min(request.remainingMs, request.phaseMs);
-          const result = await withTimeout(this.#clock, this.#deliver(request), timedOutMs, request.signal);
+          const result = await withTimeout(this.#clock, this.#deliver(request, context.identity.cluster.id !== undefined), timedOutMs, request.signal);
           return result.settled ? result.value : { kind: 'failed', sent: true, timedOutMs, cause: 'late' };
         },
         stream: () => assert.fail('nothing is watched'),
         destroy: () => undefined,
       }),
     };
-    return new KVClient(new Namespace(settings, createContext(settings, platform)));
+    const context: ReturnType<typeof createContext> = createContext(settings, platform);
+    return new KVClient(new Namespace(settings, context));
   }
 
-  async #deliver({ method, origin, url, headers: given, body: createBody }: Request): Promise<Exchange> {
+  async #deliver({ method, origin, url, headers: given, body: createBody }: Request, knowsCluster: boolean): Promise<Exchange> {
     const random = this.#random;
     const travel = () => this.#clock.sleep(random.between(1, random.chance(this.#lossRate) ? 4000 : 20));
     const fail = (sent: boolean) => ({ kind: 'failed', sent, timedOutMs: undefined, cause: 'lost' }) as const;
     const body = createBody?.();
     await travel();
-    const cluster = this.#routes.get(origin);
+    const cluster = origin === MISTAKEN && knowsCluster ? this.#clusters[0] : this.#routes.get(origin);
     if (cluster === undefined)
       return random.chance(0.7)
         ? fail(false)

@@ -52,6 +52,28 @@ test('with followReplacement: false, calls fail in place of following', async (t
   t.deepEqual(await readValues(next), {});
 });
 
+test('a client follows the one survivor of its cluster, even if it has never used it', async (t) => {
+  const { old, next, proxy } = await setUp(t);
+  const survivor = await startProxy(t, old.url);
+  const status = old.service.clusterStatus();
+  const [member] = (await startNamed(t, 'old', proxy.host)).service.clusterStatus().members;
+  const members = [member!, { ...member!, id: 'survivor', http: survivor.host }];
+  old.service.clusterStatus = () => ({ ...status, members });
+  old.service.leaderMembers = () => Promise.resolve({ members, waitingFor: null });
+  old.service.leaderHint = { id: member!.id, http: proxy.host };
+  const kv = clientOf(t, [proxy.url, survivor.url], { timeoutMs: '1m', retry: { attemptTimeoutMs: '1m' } });
+  // The client probes this address once it has read the members.
+  const third = await startProxy(t, old.url);
+  members.push({ ...member!, id: 'third', http: third.host });
+  await kv.increment('n');
+  await waitFor('the members', () => third.paths.length > 0);
+  t.deepEqual(survivor.paths, []);
+  for (const lost of [proxy, third]) lost.pointTo(undefined);
+  survivor.pointTo(next.url);
+  t.is(await kv.get('n'), undefined);
+  t.is(await kv.increment('n'), 1);
+});
+
 test('a watch ends with its cluster, and a mirror loads the new one', async (t) => {
   const { old, next, replace, kv } = await setUp(t);
   await old.service.put('old', '');

@@ -11,7 +11,7 @@ import { directory, kv as runKv } from '../cli/kv.js';
 import { clientOf } from '../client/helpers.js';
 import { waitFor } from '../integration/wait-for.js';
 import { WRITERS } from './clients.js';
-import { readValues, startNamed, startProxy } from './proxy.js';
+import { describeAs, readValues, startNamed, startProxy } from './proxy.js';
 
 async function setUp(t: ExecutionContext, isLegacy = false) {
   const local = await startNamed(t, 'development');
@@ -78,6 +78,31 @@ test('a client does not leave a cluster that still answers for an endpoint of an
   t.true(reused.paths.includes('/status'));
   t.deepEqual(await readValues(other), {});
 });
+
+for (const wasOwn of [false, true])
+  test(`an outage moves no client to the cluster of a ${wasOwn ? 'reused' : 'wrong'} endpoint`, async (t) => {
+    const [own, other] = [await startNamed(t, 'own'), await startNamed(t, 'other')];
+    const [right, wrong] = [await startProxy(t, own.url), await startProxy(t, own.url)];
+    describeAs(own.service, 'own', right.host);
+    const kv = clientOf(t, [right.url, wrong.url], { timeoutMs: '1m', retry: { attemptsMax: 4, attemptTimeoutMs: '1m' } });
+    const askBoth = async () => {
+      for (let turn = 0; turn < 2; turn += 1) await kv.get('n', { consistency: 'stale' });
+    };
+    await kv.increment('n');
+    if (wasOwn) await askBoth();
+    else t.deepEqual(wrong.paths, []);
+    wrong.pointTo(other.url);
+    if (wasOwn) await askBoth();
+
+    right.pointTo(undefined);
+    await t.throwsAsync(kv.increment('n'));
+    right.pointTo(own.url);
+    t.is(await kv.increment('n'), 2);
+    t.deepEqual(await readValues(other), {});
+
+    right.pointTo(other.url);
+    t.is(await kv.increment('n'), 1);
+  });
 
 for (const fastPath of [true, false])
   test(`a node refuses a request for another cluster, and lets a page read why (fastPath: ${fastPath})`, async (t) => {
