@@ -21,7 +21,7 @@ import { ENTRIES_MAX } from '../../server/access/records.js';
 import { RECORDS_MAX } from '../../server/access/user-admin.js';
 import * as memory from '../../server/common/memory-budget.js';
 import { LIMITS as RANGE_LIMITS } from '../../server/etcd/kv/range/reserve.js';
-import { BUSY_FACTOR } from '../../server/etcd/protocol/grpc/arrival.js';
+import { BUSY_FACTOR } from '../../server/http/arrival.js';
 import * as grpc from '../../server/etcd/protocol/grpc/server.js';
 import { HEADER_LIST_BYTES_MAX } from '../../server/etcd/protocol/http2/http2.js';
 import { FIELDS_MAX, SHORT_REQUEST_BYTES_MAX } from '../../server/etcd/protocol/request-size.js';
@@ -256,7 +256,7 @@ const ADMINISTRATION: readonly Limit[] = [
 
 const REQUESTS: readonly Limit[] = [
   {
-    text: `A node answers within \`http.requestTimeout\` (${seconds(http.requestTimeoutMs)} by default), if need be with \`timeout\`. Watches, \`GET /snapshot\` and deletes of very many keys may take longer. A request that has not arrived completely in that time fails with \`request-timeout\`.`,
+    text: `A node answers within \`http.requestTimeout\` (${seconds(http.requestTimeoutMs)} by default), if need be with \`timeout\`. Watches, \`GET /snapshot\` and deletes of very many keys may take longer. A request that has not arrived completely in that time, or in ${BUSY_FACTOR} times that while its connection is busy, fails with \`request-timeout\`.`,
   },
   {
     text: `A node keeps \`http.connectionsMax\` connections open (${count(http.connectionsMax)} by default), and closes further ones.`,

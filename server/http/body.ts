@@ -29,7 +29,7 @@ export function hasBody(request: Pick<IncomingMessage, 'headers'>): boolean {
 /**
  * Reads the whole body. Fails with `too-large` as soon as it is known to exceed `bytesMax`,
  * `unsupported-media-type` if it is encoded, `overloaded` if there is no room for it, and
- * `ClientGone` if the connection breaks. The server's `requestTimeout` limits the time.
+ * `ClientGone` if the connection breaks. The server limits the time.
  */
 export async function readBody(
   request: IncomingMessage | BufferedRequest,

@@ -9,7 +9,7 @@ import {
   createServer,
 } from 'node:http';
 import { type Server as TlsServer, createServer as createTlsServer } from 'node:https';
-import { Server as NetServer, type Socket } from 'node:net';
+import { Server as NetServer, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
 import type { Logger } from 'pino';
@@ -18,6 +18,8 @@ import type { NodeTls } from '../common/credentials.js';
 import { type Account, type ClientCheck, MemoryBudget } from '../common/memory-budget.js';
 import type { RpcHost } from '../rpc/connection/host.js';
 import type { Service } from '../service/service.js';
+import { BUSY_FACTOR, limitArrival } from './arrival.js';
+import { hasBody } from './body.js';
 import { divertHttp2 } from './divert-http2.js';
 import { type FastConnection, interceptConnections } from './fast/connection.js';
 import type { FastHandler } from './fast/fast-path.js';
@@ -62,6 +64,7 @@ const LINGER_MS = 200;
 const SETTLE_MS = 300;
 
 const HEADER_OVERFLOW = Object.assign(new Error('too many headers'), { code: 'HPE_HEADER_OVERFLOW' });
+const BODY_TIMEOUT = Object.assign(new Error('the body is late'), { code: 'ERR_HTTP_REQUEST_TIMEOUT' });
 
 export type HttpServer = ReturnType<typeof createHttpServer>;
 
@@ -88,6 +91,7 @@ export function createHttpServer(options: HttpServerOptions) {
     if (request.rawHeaders.length > 2 * HEADERS_MAX)
       server.emit('clientError', HEADER_OVERFLOW, request.socket);
     if (account.isClosed || request.socket.writableEnded || request.socket.destroyed) return;
+    limitUpload(server, request, requestTimeoutMs);
     // Stopping: the client sends its next request to another node.
     if (isStopping) response.setHeader('Connection', 'close');
     const connection = connections.get(request.socket) ?? new Connection();
@@ -101,7 +105,7 @@ export function createHttpServer(options: HttpServerOptions) {
   });
 
   // With a listener, node:http no longer closes a silent connection by itself.
-  server.on('timeout', (socket: Socket) => onTimeout(socket, connections.get(socket)));
+  server.on('timeout', (socket: Socket) => onTimeout(server, socket, connections.get(socket)));
 
   if (upgrade !== undefined)
     server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
@@ -139,6 +143,17 @@ export function createHttpServer(options: HttpServerOptions) {
   };
 }
 
+/** The limit of node:http can't tell a stalled upload from one on a slow line. */
+function limitUpload(server: Server | TlsServer, request: IncomingMessage, timeoutMs: number): void {
+  const { socket } = request;
+  // The connections of an application to its embedded node count no bytes.
+  if (!hasBody(request) || !(socket instanceof Socket)) return;
+  const cancel = limitArrival(socket, timeoutMs, () => {
+    if (!request.complete) server.emit('clientError', BODY_TIMEOUT, socket);
+  });
+  request.once('close', cancel);
+}
+
 function answerMalformed(
   socket: Duplex,
   code: string | undefined,
@@ -157,12 +172,14 @@ function answerMalformed(
  * Closes a silent connection, unless its client still waits for an answer that has not begun: a
  * range delete with continuations takes minutes for millions of keys.
  */
-function onTimeout(socket: Socket, connection: Connection | undefined): void {
+function onTimeout(server: Server | TlsServer, socket: Socket, connection: Connection | undefined): void {
   const { req, headersSent } = connection?.response ?? {};
   const isWorking = req?.complete === true && headersSent === false;
   // Unsent bytes are an earlier answer, which the client does not read.
   if (isWorking && socket.writableLength === 0 && !socket.readableEnded)
     socket.setTimeout(socket.timeout ?? 0);
+  else if (req?.complete === false && headersSent === false && socket.writable)
+    server.emit('clientError', BODY_TIMEOUT, socket);
   else socket.destroy();
 }
 
@@ -212,7 +229,7 @@ function boundedServer({ limits, tls, http2, upgrade }: HttpServerOptions): Serv
   const settings = {
     ServerResponse: ChargedResponse as typeof ServerResponse,
     maxHeaderSize: HEADER_BYTES_MAX,
-    requestTimeout: requestTimeoutMs,
+    requestTimeout: BUSY_FACTOR * requestTimeoutMs,
     headersTimeout: headersTimeoutMs,
     keepAliveTimeout: keepAliveTimeoutMs,
     connectionsCheckingInterval: Math.max(20, Math.min(1000, Math.floor(headersTimeoutMs / 4))),

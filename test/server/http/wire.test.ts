@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import test from 'ava';
-import { exchange, rawConnection, startNode } from './harness.js';
+import { exchange, MIB, rawConnection, startNode } from './harness.js';
 
 const SET_BODY = '{"key":"k","value":"v"}';
 const SET = `POST /set HTTP/1.1\r\nHost: x\r\nContent-Length: ${SET_BODY.length}\r\n\r\n${SET_BODY}`;
@@ -132,6 +132,18 @@ test('an endless body is cut off', async (t) => {
   pump();
   t.regex(await all, /^HTTP\/1\.1 413 /);
   t.true(sentBytes < 100 * 1024 * 1024);
+});
+
+test('a body that keeps arriving may take longer than one that has stalled', async (t) => {
+  const { port, server } = await startNode(t, { valueBytes: MIB, limits: { requestTimeoutMs: 2000 } });
+  const head = 'POST /set HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 300022\r\n\r\n';
+  const slow = await rawConnection(t, port);
+  slow.socket.write(`${head}{"key":"k","value":"`);
+  await once(server, 'request');
+  slow.socket.write('x'.repeat(300_000));
+  t.regex(await exchange(t, port, head), /^HTTP\/1\.1 408 /);
+  slow.socket.write('"}');
+  t.regex(await slow.all, /^HTTP\/1\.1 200 /);
 });
 
 test('an incomplete body is answered 408 in time, one of a closed connection not at all', async (t) => {

@@ -3,6 +3,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Socket } from 'node:net';
 import { BUFFER_OVERHEAD_BYTES, Charge } from '../../../common/memory-budget.js';
+import { limitArrival } from '../../../http/arrival.js';
 import { ClientGone } from '../../../http/errors.js';
 import { beginInTurn } from '../../../http/turns.js';
 import { encodeInPieces } from '../../../../api/etcd/codec.js';
@@ -12,7 +13,6 @@ import type { Fields, Http2Stream, StreamListener } from '../http2/http2.js';
 import type { Method } from '../methods.js';
 import { SHORT_REQUEST_BYTES_MAX, requestTooLarge, tooManyRequests } from '../request-size.js';
 import { EtcdError } from '../status.js';
-import { limitArrival } from './arrival.js';
 import { decodeRequest } from './decode-request.js';
 import {
   OK_TRAILERS,
@@ -224,8 +224,8 @@ export class GrpcExchange implements Exchange, StreamListener {
   async #nextData(): Promise<void> {
     // A stream may be silent between its requests for any time.
     if (this.#isUnary || this.#reader.heldBytes > 0)
-      this.#cancelArrival ??= limitArrival(this.socket, this.#limits.requestTimeoutMs, (failure) =>
-        this.refuse(failure),
+      this.#cancelArrival ??= limitArrival(this.socket, this.#limits.requestTimeoutMs, () =>
+        this.refuse(new EtcdError('DEADLINE_EXCEEDED', 'quorumkv: the request was not complete in time (http.requestTimeout)')),
       );
     this.#stream.resume();
     await new Promise<void>((resolve) => {
