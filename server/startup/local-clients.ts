@@ -111,7 +111,9 @@ async function planReleases(store: Store, isFormer: IsFormer, earlier: Content['
   }
   const commands: Command[] = [];
   for await (const { key, jobs: active } of listActiveJobs(store)) {
-    const jobs = active.flatMap(({ id, claim = 0 }) => {
+    const jobs = active.flatMap(({ id, claim = 0, attempt, maxAttempts }) => {
+      // With `maxAttempts: 1`, a job must never run twice.
+      if (attempt >= maxAttempts) return [];
       const count = (releases.get(`${key}\0${id}`)?.count ?? 0) + 1;
       if (!isFormer(claim) || count > RELEASES_MAX) return [];
       releases.set(`${key}\0${id}`, { key, id, count });

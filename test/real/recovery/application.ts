@@ -9,7 +9,7 @@ import type * as Embedded from '../../../server/embedded/index.js';
 
 const { startNode } = (await import(import.meta.resolve('quorumkv/node'))) as typeof Embedded;
 
-const [dataDir, way] = process.argv.slice(2);
+const [dataDir, way, maxAttempts] = process.argv.slice(2);
 const LONG = { ttlMs: 3_600_000 };
 
 const [httpAddr] = way === 'port' ? await freeAddresses(1) : [];
@@ -20,7 +20,7 @@ const endpoints = `http://${httpAddr ?? `127.0.0.1:${(server.address() as Addres
 const kv = way === 'local' ? node.kv : new KVClient({ endpoints });
 
 const queue = kv.queue('mail');
-await queue.enqueue('hello', { id: 'job' });
+await queue.enqueue('hello', { id: 'job', maxAttempts: Number(maxAttempts) });
 const { state, attempt } = (await queue.get('job'))!;
 const locks = await kv.count({ prefix: 'locks/' });
 if (locks === 0) {

@@ -14,8 +14,8 @@ const APPLICATION = fileURLToPath(new URL('application.js', import.meta.url));
 const FREE = { locks: 0, state: 'waiting', attempt: 0 };
 const TAKEN = { locks: 3, state: 'active', attempt: 1 };
 
-async function run(dataDir: string, way: 'local' | 'handler' | 'port'): Promise<unknown> {
-  const child = spawn(process.execPath, [APPLICATION, dataDir, way], {
+async function run(dataDir: string, way: 'local' | 'handler' | 'port', maxAttempts = 3): Promise<unknown> {
+  const child = spawn(process.execPath, [APPLICATION, dataDir, way, String(maxAttempts)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const [found] = await Promise.all([json(child.stdout), once(child, 'close')]);
@@ -26,6 +26,12 @@ test('a restart frees locks and claims, but not for ever those of a job that may
   const dataDir = temporaryTarget(t).location;
   for (let runs = 0; runs < 4; runs += 1) t.deepEqual(await run(dataDir, 'local'), FREE);
   t.deepEqual(await run(dataDir, 'local'), { ...TAKEN, locks: 0 });
+});
+
+test('a job with one attempt does not run again', async (t) => {
+  const dataDir = temporaryTarget(t).location;
+  await run(dataDir, 'local', 1);
+  t.deepEqual(await run(dataDir, 'local', 1), { ...TAKEN, locks: 0 });
 });
 
 test('a client of the handler keeps its locks and claims, over any number of restarts', async (t) => {
