@@ -8,11 +8,7 @@ const BUSY_BYTES = 64 * 1024;
 export const BUSY_FACTOR = 12;
 
 /** Returns a function to call once the request is complete. */
-export function limitArrival(
-  socket: Socket,
-  timeoutMs: number,
-  onTimeout: () => void,
-): () => void {
+export function limitArrival(socket: Socket, timeoutMs: number, onTimeout: () => void): () => void {
   let { bytesRead } = socket;
   let periodCount = 0;
   const timer = setInterval(() => {

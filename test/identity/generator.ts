@@ -125,7 +125,10 @@ class Scenario {
 
   #createClient(): KVClient {
     const random = this.#random;
-    const endpoints = random.chance(0.5) && !this.#isLegacy ? [ENDPOINTS[0]!, MISTAKEN] : ENDPOINTS.slice(random.integer(0, 1));
+    const endpoints =
+      random.chance(0.5) && !this.#isLegacy
+        ? [ENDPOINTS[0]!, MISTAKEN]
+        : ENDPOINTS.slice(random.integer(0, 1));
     const settings = settingsOf<string>({ endpoints, autoPipeline: random.chance(0.7) });
     const platform: Platform = {
       ...systemPlatform,
@@ -134,7 +137,12 @@ class Scenario {
       createTransport: () => ({
         exchange: async (request) => {
           const timedOutMs = Math.min(request.remainingMs, request.phaseMs);
-          const result = await withTimeout(this.#clock, this.#deliver(request, context.identity.cluster.id !== undefined), timedOutMs, request.signal);
+          const result = await withTimeout(
+            this.#clock,
+            this.#deliver(request, context.identity.cluster.id !== undefined),
+            timedOutMs,
+            request.signal,
+          );
           return result.settled ? result.value : { kind: 'failed', sent: true, timedOutMs, cause: 'late' };
         },
         stream: () => assert.fail('nothing is watched'),
@@ -145,7 +153,10 @@ class Scenario {
     return new KVClient(new Namespace(settings, context));
   }
 
-  async #deliver({ method, origin, url, headers: given, body: createBody }: Request, knowsCluster: boolean): Promise<Exchange> {
+  async #deliver(
+    { method, origin, url, headers: given, body: createBody }: Request,
+    knowsCluster: boolean,
+  ): Promise<Exchange> {
     const random = this.#random;
     const travel = () => this.#clock.sleep(random.between(1, random.chance(this.#lossRate) ? 4000 : 20));
     const fail = (sent: boolean) => ({ kind: 'failed', sent, timedOutMs: undefined, cause: 'lost' }) as const;

@@ -84,7 +84,10 @@ for (const wasOwn of [false, true])
     const [own, other] = [await startNamed(t, 'own'), await startNamed(t, 'other')];
     const [right, wrong] = [await startProxy(t, own.url), await startProxy(t, own.url)];
     describeAs(own.service, 'own', right.host);
-    const kv = clientOf(t, [right.url, wrong.url], { timeoutMs: '1m', retry: { attemptsMax: 4, attemptTimeoutMs: '1m' } });
+    const kv = clientOf(t, [right.url, wrong.url], {
+      timeoutMs: '1m',
+      retry: { attemptsMax: 4, attemptTimeoutMs: '1m' },
+    });
     const askBoth = async () => {
       for (let turn = 0; turn < 2; turn += 1) await kv.get('n', { consistency: 'stale' });
     };

@@ -96,7 +96,12 @@ async function agree(context: NodeContext, trial: EntryTrial, first: SkipReport)
     const reports = new Map(await Promise.all(answers));
     own = collectEndedTerms(dataDir, own, reports);
     const step = decideSkip(own, reports);
-    const settled = { skipped: own.skipped, endedTerms: own.endedTerms, applied: own.applied, hasTried: true };
+    const settled = {
+      skipped: own.skipped,
+      endedTerms: own.endedTerms,
+      applied: own.applied,
+      hasTried: true,
+    };
     switch (step.action) {
       case 'try':
         own = { ...own, ...(await trial.tryEntry(step.entry)) };

@@ -225,7 +225,12 @@ export class GrpcExchange implements Exchange, StreamListener {
     // A stream may be silent between its requests for any time.
     if (this.#isUnary || this.#reader.heldBytes > 0)
       this.#cancelArrival ??= limitArrival(this.socket, this.#limits.requestTimeoutMs, () =>
-        this.refuse(new EtcdError('DEADLINE_EXCEEDED', 'quorumkv: the request was not complete in time (http.requestTimeout)')),
+        this.refuse(
+          new EtcdError(
+            'DEADLINE_EXCEEDED',
+            'quorumkv: the request was not complete in time (http.requestTimeout)',
+          ),
+        ),
       );
     this.#stream.resume();
     await new Promise<void>((resolve) => {
