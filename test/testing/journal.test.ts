@@ -157,6 +157,13 @@ test('a step has attempts of its own, whose pauses hold no worker', async (t) =>
   t.deepEqual(log, ['1 at 0', '2 at 1', '3 at 3', '4 at 6', '1 at 7']);
 });
 
+test('a step within a step runs once, however many attempts the outer one takes', async (t) => {
+  const { cluster, log, work, note, failOnce, get } = await setUpJob();
+  work((job) => job.step('outer', () => note(job, 'alert').then(() => failOnce(job, 'inner')), { backoffMs: 0 }));
+  await cluster.run(500);
+  t.deepEqual([log, (await get())?.state], [['alert', 'inner', 'inner'], 'completed']);
+});
+
 test('an error keeps the name of its class, and the classes that the worker is given', async (t) => {
   const { cluster, log, work, failOnce } = await setUpJob();
   class PaymentError extends Error {}

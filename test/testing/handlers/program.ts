@@ -16,6 +16,13 @@ export interface Scene {
   tick(): void;
 }
 
+/**
+ * `plain`: look-ups run between the other parts. `hidden`: also beside them, where a worker can't
+ * see them, and so can't keep its limits. `declared`: the same with `idleMs`, where it can.
+ * Only that mode uses what version 0.5.0 lacks.
+ */
+export type Mode = 'plain' | 'hidden' | 'declared';
+
 interface Part {
   readonly text: string;
   readonly run: (scene: Scene) => Promise<unknown>;
@@ -29,13 +36,12 @@ export class Program {
   readonly messages = new Map<string, number>();
   readonly main: Part;
   readonly #random: Random;
-  readonly #hidesWork: boolean;
+  readonly #mode: Mode;
   #count = 0;
 
-  /** @param hidesWork whether look-ups may run while another branch begins to wait */
-  constructor(random: Random, hidesWork: boolean) {
+  constructor(random: Random, mode: Mode) {
     this.#random = random;
-    this.#hidesWork = hidesWork;
+    this.#mode = mode;
     const draw = () =>
       random.pick([
         () => this.#draw(2),
@@ -58,7 +64,7 @@ export class Program {
   #draw(depth: number): Part {
     if (depth === 0) return this.#leaf();
     const below = () => this.#several(() => this.#draw(depth - 1));
-    const hidden = this.#hidesWork
+    const hidden = this.#mode !== 'plain'
       ? [() => this.#lookUp(), () => this.#ask(), () => this.#background(depth)]
       : [];
     return this.#random.pick([
@@ -78,13 +84,13 @@ export class Program {
 
   #step(failures = 0): Part {
     const [name, ms] = [this.#name('step'), this.#random.pick(TIMES_MS)];
-    return {
-      text: `${name}(${ms} ms, ${failures} failures)`,
+    const retries = failures === 0 && this.#mode === 'declared' && this.#random.chance(0.15) ? 2 : 0;
+const options = retries === 0 ? {} : { backoffMs: this.#random.pick([0, 300]) };
+return { text: `${name}(${ms} ms, ${failures} failures, ${retries} retries)`,
       run: (scene) =>
         scene.job.step(name, async () => {
-          if ((await scene.work(name, ms)) < failures) throw new Error('declined');
-          return name;
-        }),
+          if ((await scene.work(name, ms)) < failures + retries) throw new Error('declined');
+ return name; }, options),
     };
   }
 
@@ -131,7 +137,7 @@ export class Program {
     const unsent = () => this.#receive(Infinity);
     const rival = () =>
       this.#random.pick([
-        () => this.#draw(this.#hidesWork ? depth : 0),
+        () => this.#draw(this.#mode !== 'plain' ? depth : 0),
         () => this.#leaf(),
         () => inTurn([this.#leaf()]),
         () => together('all', [unsent(), unsent()]),

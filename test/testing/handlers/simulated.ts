@@ -1,5 +1,6 @@
 import type { simulateCluster } from '../../../apps/testing/index.js';
-import { Trial, type Mode } from './trial.js';
+import type { Mode } from './program.js';
+import { Trial } from './trial.js';
 
 export const MODES: readonly Mode[] = ['plain', 'hidden', 'declared'];
 

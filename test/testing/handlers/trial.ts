@@ -5,16 +5,10 @@
 
 import type { Job, KVClient, Worker } from 'quorumkv';
 import { Random } from '../../../apps/testing/random.js';
-import { Program, type Scene } from './program.js';
+import { Program, type Mode, type Scene } from './program.js';
 
 export const JOBS_PER_TRIAL = 4;
 const CONCURRENCY = 2;
-
-/**
- * `plain`: look-ups run between the other parts. `hidden`: also beside them, where a worker can't
- * see them, and so can't keep its limits. `declared`: the same with `idleMs`, where it can.
- */
-export type Mode = 'plain' | 'hidden' | 'declared';
 
 export interface Surroundings {
   connect(): KVClient;
@@ -50,7 +44,7 @@ export class Trial {
     const random = (this.#random = new Random(seed));
     [this.#mode, this.#around, this.#client] = [mode, around, around.connect()];
     this.#queue = this.#client.queue(`seed ${seed}`, { maxAttempts: 50, backoffMs: 5, backoffMaxMs: 5 });
-    this.#programs = Array.from({ length: JOBS_PER_TRIAL }, () => new Program(random, mode !== 'plain'));
+    this.#programs = Array.from({ length: JOBS_PER_TRIAL }, () => new Program(random, mode));
     this.#strikes = Array.from({ length: random.integer(0, 5) }, () => random.integer(1, 100));
   }
 

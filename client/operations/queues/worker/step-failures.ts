@@ -37,7 +37,7 @@ export class StepFailures {
   readonly held = new Map<string, { readonly error: unknown; readonly sinceMs: number }>();
   readonly #claim: Claim;
   readonly #classes: readonly ErrorClass[];
-  readonly #all: Failure[] = [];
+  #all: Failure[] = [];
   #unstored: Failure[] = [];
 
   constructor(claim: Claim, classes: readonly ErrorClass[]) {
@@ -80,7 +80,12 @@ export class StepFailures {
     }
   }
 
-  /** A pool begins its next step while an error is on its way out, which is no reaction to it. */
+  /** The failures within a step that has failed itself have had no reaction. */
+forgetWithin(outer: string): void {
+this.#all = this.#all.filter((one) => one.outer !== outer || one.state === 'final');
+}
+
+/** A pool begins its next step while an error is on its way out, which is no reaction to it. */
   onThrow(thrown: unknown): void {
     const causes = this.#findCauses(thrown);
     this.#unstored = this.#unstored.filter((one) => one.state === 'final' && !causes.includes(one));

@@ -59,7 +59,8 @@ export class Steps {
   readonly #waits: Waits;
   readonly #observer: Observer;
   readonly #run: Run;
-  readonly #names = new Set<string>();
+  /** Of all calls, each with its `outer`. */
+readonly #names = new Map<string, string | undefined>();
   /** The calls whose promises are not settled. A step is first `ready`, and then `running`. */
   readonly #open = new Map<string, Call>();
   readonly #ready = new Set<Call>();
@@ -112,7 +113,7 @@ export class Steps {
       body: 'body' in work ? work.body : undefined,
       failedAttempts: record?.failedAttempts ?? 0,
     };
-    this.#names.add(name);
+    this.#names.set(name, outer);
     this.#open.set(name, call);
     this.#failures.onCall(outer);
     if (outcome !== undefined) {
@@ -398,6 +399,11 @@ export class Steps {
     if (waitMs === undefined)
       return void this.#failures.held.set(name, { error, sinceMs: this.#claim.ageMs });
     this.#claim.report(error);
+// Its next attempt calls the steps within it again.
+this.#failures.forgetWithin(name);
+const within = new Set<string | undefined>([name]);
+for (const [inner, outer] of this.#names)
+ if (within.has(outer) && !this.#open.has(inner) && this.#names.delete(inner)) within.add(inner);
     const retry = { name, pending: true, mark: 'retry', waitMs, value: describeThrown(error) } as const;
     const [stored = { ttlMs: waitMs }] = this.#journal.isNumbered ? await this.#journal.write([retry]) : [];
     this.#waits.add(name, 'step', stored);
