@@ -32,7 +32,8 @@ export interface StepRecord {
   /** Counts the outcomes of its job from 0. */
   readonly position?: number | undefined;
   readonly mark?: StepMark | 'late' | undefined;
-  readonly failedAttempts?: number | undefined;
+  readonly afterAwait?: true | undefined;
+readonly failedAttempts?: number | undefined;
   readonly value?: Uint8Array | undefined;
 }
 
@@ -51,7 +52,8 @@ const STEP = listChecks<Omit<StepRecord, 'value'> & { readonly valueBytes?: numb
   deadline: optional(between(Number.MIN_SAFE_INTEGER, 0)),
   position: optional(COUNT),
   mark: among(undefined, ...STEP_MARKS, 'late'),
-  failedAttempts: optional(COUNT),
+  afterAwait: among(undefined, true),
+failedAttempts: optional(COUNT),
   valueBytes: optional(COUNT),
 });
 

@@ -31,7 +31,7 @@ test('a look-up after a race keeps its slot and what it has deferred, also throu
     await Promise.race([Promise.all([job.receive('a'), job.receive('b')]), job.sleep('limit', 100)]);
     job.defer(() => log.push('released'));
     log.push('begun');
-    await cluster.sleep(2000);
+    await cluster.sleep(10_000);
     log.push('ended');
   };
   const worker = work(handler, {}, client);
@@ -54,6 +54,31 @@ test('a job returns if its worker dies during work that it could not see', async
   work(handler);
   await cluster.skip('2m');
   t.like(await get(), { state: 'completed' });
+});
+
+test('a race keeps its winner when a look-up before it is slow in a later run', async (t) => {
+  const { cluster, log, work, note, get } = await setUpJob();
+  const lookUpsMs = [10, 7000];
+  work(async (job) => {
+    const step = async (name: string, ms: number) => [await job.step(name, () => cluster.sleep(ms).then(() => name))];
+    const fast = cluster.sleep(lookUpsMs.shift() ?? 0).then(() => step('fast', 0));
+    await note(job, `after ${String(await Promise.race([fast, step('slow', 100)]))}`);
+    await job.sleep('rest', 500);
+    if (job.attempt === 1) throw new Error('once');
+  });
+  await cluster.run(10_000);
+  t.deepEqual([log, (await get())?.state], [['after fast'], 'completed']);
+});
+
+test('a step may fail in an async function that is awaited only later', async (t) => {
+  const { cluster, errors, work, failOnce, get } = await setUpJob();
+  work(async (job) => {
+    const later = (async () => { await failOnce(job, 'mail'); })();
+    await cluster.sleep(100);
+    await later;
+  });
+  await cluster.run(2000);
+  t.deepEqual([errors, (await get())?.state], [['no mail'], 'completed']);
 });
 
 test('an error with the text of a caught one is another error', async (t) => {
@@ -110,7 +135,7 @@ test('jobs that were lost once share a worker, and no new job waits for those lo
 test('a closing worker begins no further step', async (t) => {
   const { cluster, log, errors, work, get } = await setUpJob();
   const handler = async (job: Job) => {
-    for (const name of times(3)) await job.step(name, () => (log.push(name), cluster.sleep(1000)));
+    for (const name of times(3)) await job.step(name, () => (log.push(name), cluster.sleep(1000))).catch(() => log.push('caught'));
   };
   const worker = work(handler);
   await cluster.run(500);

@@ -101,7 +101,8 @@ export const OPERATIONS: { readonly [Name in KeyOp['op']]: (draw: Draw) => Extra
     ...draw.options<StepOp>({
       kind: () => draw.pick(STEP_KINDS),
       mark: () => draw.pick(STEP_MARKS),
-      durationMs: draw.duration,
+      afterAwait: draw.yes,
+durationMs: draw.duration,
       pending: draw.yes,
       waitMs: draw.duration,
       until: draw.date,

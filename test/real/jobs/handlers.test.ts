@@ -16,8 +16,10 @@ test('generated handlers keep their ways and limits on real nodes', async (t) =>
   t.timeout(2000 * TRIAL_SECONDS_MAX);
   const cluster = await startCluster(t);
   const connect = () => new KVClient(cluster.urls, { timeoutMs: 60_000 });
-  const trials = Array.from({ length: TRIALS }, async (_, seed) => {
-    const trial = new Trial(seed, seed % 2 === 0 ? 'plain' : 'declared', {
+  let next = 0;
+const lanes = Array.from({ length: 10 }, async () => {
+for (let seed = next++; seed < TRIALS; seed = next++) {
+const trial = new Trial(seed, seed % 2 === 0 ? 'plain' : 'declared', {
       connect,
       sleep: setTimeout,
       ttlMs: 5000,
@@ -26,7 +28,8 @@ test('generated handlers keep their ways and limits on real nodes', async (t) =>
     await trial.start();
     for (let waited = 0; waited < TRIAL_SECONDS_MAX && !(await trial.isOver()); waited += 1)
       await setTimeout(1000);
-    return trial.finish();
+    t.deepEqual(await trial.finish(), []);
+}
   });
-  t.deepEqual((await Promise.all(trials)).flat(), []);
+  await Promise.all(lanes);
 });

@@ -48,6 +48,7 @@ export class JobRun {
   #failures: StepFailures | undefined;
   #steps: Steps | undefined;
   #suspension: Suspension | undefined;
+#isStarting = true;
   /** The handler's commits. It never rejects. */
   #commits: Promise<unknown> | undefined;
   /** Why the job is not completed, once the handler has added a write or called `commit`. */
@@ -69,7 +70,9 @@ export class JobRun {
     this.#startTimer();
     try {
       if ((claim.job.steps ?? 0) > 0) await (this.#journal = new Journal(claim)).load();
-      const returned = await this.#host.handler(this.#createJob());
+      const running = this.#host.handler(this.#createJob());
+this.#isStarting = false;
+const returned = await running;
       if (this.#steps !== undefined) await this.#steps.drain();
       // Nobody has awaited these steps.
       for (const { error } of this.#failures?.held.values() ?? []) throw error;
@@ -288,6 +291,7 @@ export class JobRun {
     if (this.#host.holdsMs.size > HOLDS_MAX) this.#host.holdsMs.clear();
     this.#steps ??= new Steps(claim, this.#host, this.#journal ?? new Journal(claim), this.#openFailures(), {
       onActivity: () => this.#onActivity(),
+isStarting: () => this.#isStarting,
       suspend: (suspension) => {
         this.#suspension = suspension;
         if (claim.move('suspend', suspension.settlement)) void this.#finish();

@@ -44,7 +44,9 @@ export class Journal {
   readonly beginnings = new Map<string, number>();
   /** The steps whose failures were dropped, after which the handler takes another way. */
   readonly resets = new Set<string>();
-  readonly isNumbered: boolean;
+  /** The calls of this run that are stored with that flag. */
+readonly afterAwait = new Set<string>();
+readonly isNumbered: boolean;
   /** The age of the claim when `records` were read. */
   loadedMs = 0;
   readonly #claim: Claim;
@@ -117,8 +119,8 @@ export class Journal {
   }
 
   #createOp(step: NewStep) {
-    const older = this.isNumbered ? undefined : { mark: undefined, value: this.#findValue(step) };
-    return this.#claim.createOp('step', { ...step, ...older });
+    const fields = this.isNumbered ? { afterAwait: this.afterAwait.has(step.name) || undefined } : { mark: undefined, value: this.#findValue(step) };
+    return this.#claim.createOp('step', { ...step, ...fields });
   }
 
   #findValue({ name, mark, value }: Entry): string | undefined {

@@ -32,7 +32,7 @@ export interface StepsHost {
 
 export interface Suspension {
   readonly settlement: Settlement;
-  /** The names of its waits, and the age of the claim since which the handler seems idle. */
+  /** The name of its first wait, and the age of the claim since which the handler seems idle. */
   readonly place: string;
   readonly idleSinceMs: number;
 }
@@ -40,6 +40,8 @@ export interface Suspension {
 interface Run {
   suspend(suspension: Suspension): void;
   onActivity(): void;
+/** Whether the handler has yet to reach its first `await`. */
+isStarting(): boolean;
 }
 
 interface Call {
@@ -72,20 +74,21 @@ readonly #names = new Map<string, string | undefined>();
   /** Failures and the ends of waits are stored in turn. It never rejects. */
   #flushing: Promise<void> | undefined;
   #idleSinceMs = 0;
+/** What has made the handler go on in this turn, and whether an `await` ever has beside a call. */
+#cause: 'outcome' | 'await' | undefined;
+#awaitsBeside = false;
   #isScheduled = false;
   #cancelTimer: (() => void) | undefined;
   /** Set once the handler has ended. */
   #onDrained: (() => void) | undefined;
 
   constructor(claim: Claim, host: StepsHost, journal: Journal, failures: StepFailures, run: Run) {
-    [this.#claim, this.#host, this.#journal, this.#failures, this.#run] = [
-      claim,
-      host,
-      journal,
-      failures,
-      run,
-    ];
-    this.#waits = new Waits(claim, journal);
+    this.#claim = claim;
+this.#host = host;
+this.#journal = journal;
+this.#failures = failures;
+this.#run = run;
+this.#waits = new Waits(claim, journal);
     this.#observer = {
       latest: undefined,
       position: 0,
@@ -114,6 +117,7 @@ readonly #names = new Map<string, string | undefined>();
       failedAttempts: record?.failedAttempts ?? 0,
     };
     this.#names.set(name, outer);
+if (this.#cause === 'await' || this.#awaitsBeside) this.#journal.afterAwait.add(name);
     this.#open.set(name, call);
     this.#failures.onCall(outer);
     if (outcome !== undefined) {
@@ -142,6 +146,8 @@ readonly #names = new Map<string, string | undefined>();
   }
 
   #onActivity(): void {
+if (this.#cause === undefined && this.#open.size > 0) this.#awaitsBeside = true;
+this.#cause ??= this.#run.isStarting() ? 'outcome' : 'await';
     this.#idleSinceMs = this.#claim.ageMs;
     this.#run.onActivity();
     this.#schedule();
@@ -171,7 +177,8 @@ readonly #names = new Map<string, string | undefined>();
       for (const resolve of this.#turns.splice(0)) resolve();
       return 0;
     }
-    if (!claim.isHeld || !claim.may('commit')) return this.#stop();
+    this.#cause = undefined;
+if (!claim.isHeld || !claim.may('commit')) return this.#stop();
     if (this.#deliverNext()) return 0;
     // A failure may not overtake an outcome that is on its way into the journal.
     const failureMs = this.#flushing !== undefined || claim.isCommitting ? Infinity : this.#deliverFailure();
@@ -205,15 +212,12 @@ readonly #names = new Map<string, string | undefined>();
     this.#open.delete(name);
     this.#idleSinceMs = this.#claim.ageMs;
     if (this.#journal.isNumbered) this.#observer.position = position ?? this.#cursor;
-    if (!isFailure) call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
-    else
-      call.promise.settle({
-        status: 'rejected',
-        reason: this.#failures.deliver(call, value, isWanted(call)),
-      });
-  }
+    this.#cause = 'outcome';
+if (isFailure) reject([call], this.#failures.deliver(call, value, isWanted(call)));
+else call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
+}
 
-  /** A new failure waits until no other branch can go on, so what follows is a reaction to it. */
+/** A new failure waits until no other branch can go on, so what follows is a reaction to it. */
   #deliverFailure(): number {
     let nextMs = Infinity;
     for (const [name, { sinceMs }] of this.#failures.held) {
@@ -247,82 +251,58 @@ readonly #names = new Map<string, string | undefined>();
       if (skipMs < Infinity) return skipMs;
     }
     if (hasWanted(this.#running)) return Infinity;
-    const isFailing = this.#claim.state === 'failing';
-    const pending =
-      this.#onDrained === undefined
-        ? this.#ready
-        : [...this.#open.values()].filter((call) => this.#isUnfinished(call));
-    if (isFailing || !hasWanted(pending)) {
-      if (this.#onDrained === undefined) return this.isAtWork ? Infinity : this.#suspend();
-      this.#onDrained();
-    } else if (this.#host.stopped.aborted) this.#claim.release();
+    if (this.#onDrained === undefined) return this.isAtWork ? Infinity : this.#suspend();
+    const steps = this.#listParked().filter(({ body }) => body !== undefined);
+    if (this.#claim.state === 'failing' || !hasWanted(steps)) this.#onDrained();
+    else if (this.#host.stopped.aborted) this.#claim.release();
     return Infinity;
   }
 
-  #isUnfinished(call: Call): boolean {
-    return this.#ready.has(call) || this.#waits.pending.get(call.name)?.kind === 'step';
+  /** The waits, and the steps that pause or that a closing worker does not begin. */
+  #listParked(): Call[] {
+    return [...this.#open.values()].filter((call) => this.#ready.has(call) || this.#waits.pending.has(call.name));
   }
 
   /**
-   * The handler has not asked for the next outcome. It is in an `await` on its way there, or it was
-   * changed. Only time tells, so the order is given up after a hold, up to what it does ask for.
+   * The handler has not asked for the next outcome. Either its code was changed, or it is in an
+   * `await` on its way there. If the journal shows any sign of that, the order is kept for a hold.
    */
   #skipUnasked(): number {
-    const { order, outcomes } = this.#journal;
+    const { order, records, beginnings, resets } = this.#journal;
     const missing = order[this.#cursor];
     const blocked = [...this.#open.values()].filter((call) => !this.#running.has(call) && isWanted(call));
-    const [first] = blocked;
-    if (!missing || first === undefined) return Infinity;
-    const place = `${missing.name}\t${first.name}`;
-    // What began before that outcome says nothing about the way to it.
-    const isBeside = blocked.every(
-      ({ name }) => (this.#journal.beginnings.get(name) ?? Infinity) <= this.#cursor,
-    );
-    const { holdsMs, idleMs = 0 } = this.#host;
-    const holdMs = isBeside
-      ? Math.max(idleMs, STRONG_DOUBT_MS)
-      : (holdsMs.get(place) ?? Math.max(idleMs, DOUBT_MS));
-    const isCertain =
-      this.#onDrained !== undefined || blocked.some(({ name }) => this.#journal.resets.has(name));
-    const endMs = isCertain ? 0 : this.#claim.limitHold(this.#idleSinceMs, holdMs);
-    if (endMs > this.#claim.ageMs) return endMs;
-    if (!isBeside && !isCertain) holdsMs.set(place, 0);
-    this.#cursor = [...this.#open.keys()].reduce(
-      (least, name) => Math.min(least, outcomes.get(name)?.position ?? least),
-      order.length,
-    );
+    if (!missing || blocked.length === 0) return Infinity;
+    const isBeside = blocked.every(({ name }) => (beginnings.get(name) ?? Infinity) <= this.#cursor);
+    const holdMs = isBeside || records.get(missing.name)?.afterAwait === true ? STRONG_DOUBT_MS : this.#measureDoubt();
+    const isCertain = this.#onDrained !== undefined || blocked.some(({ name }) => resets.has(name));
+    const endMs = this.#claim.limitHold(this.#idleSinceMs, Math.max(holdMs, this.#host.idleMs ?? 0));
+    if (!isCertain && endMs > this.#claim.ageMs) return endMs;
+    this.#cursor += 1;
     return 0;
   }
 
-  /** Nothing proves that a handler is idle. The weaker the signs, the longer the job stays. */
-  #suspend(): number {
-    const calls = [...this.#open.values()].filter(({ name }) => this.#waits.pending.has(name));
-    if (!calls.some(isWanted) || (!this.#journal.isNumbered && calls.some(({ body }) => body !== undefined)))
-      return Infinity;
-    const waits = calls
-      .filter((call) => isWanted(call) || call.body !== undefined)
-      .flatMap(({ name }) => this.#waits.pending.get(name) ?? []);
+  /** Nothing proves that a handler is idle. The weaker the signs, the longer the hold. */
+  #measureDoubt(): number {
     const { latest } = this.#observer;
-    const isPlain = latest !== undefined && (latest.kind === 'await' || latest.size > 1);
-    const doubtMs = calls.some(({ promise }) => promise.isAwaited)
-      ? isPlain
-        ? 0
-        : DOUBT_MS
-      : STRONG_DOUBT_MS;
+    if (latest === undefined) return STRONG_DOUBT_MS;
+    return latest.kind === 'await' || latest.size > 1 ? 0 : DOUBT_MS;
+  }
+
+  #suspend(): number {
+    const claim = this.#claim;
+    const calls = this.#listParked().filter((call) => isWanted(call) || call.body !== undefined);
+    const waits = calls.flatMap(({ name }) => this.#waits.pending.get(name) ?? []);
+    const isClosing = hasWanted(this.#ready);
+    const isUnstored = !this.#journal.isNumbered && waits.some(({ kind }) => kind === 'step');
+    if (!calls.some(isWanted) || (isUnstored && !isClosing)) return Infinity;
+    const doubtMs = Math.min(this.#measureDoubt(), isClosing ? DOUBT_MS : Infinity);
     const { holdsMs, idleMs = doubtMs } = this.#host;
-    const place = waits
-      .slice(0, 4)
-      .map(({ name }) => name)
-      .join('\n');
-    const idleSinceMs = this.#idleSinceMs;
-    const endMs = this.#claim.limitHold(
-      idleSinceMs,
-      Math.max(idleMs, holdsMs.get(place) ?? 0, this.#claim.job.holdMs ?? 0),
-    );
-    if (endMs > this.#claim.ageMs) return endMs;
+    const [place, idleSinceMs] = [calls[0]?.name ?? '', this.#idleSinceMs];
+    const endMs = claim.limitHold(idleSinceMs, Math.max(idleMs, holdsMs.get(place) ?? 0, claim.job.holdMs ?? 0));
+    if (endMs > claim.ageMs) return endMs;
+    const settlement = isClosing ? claim.createRelease() : this.#waits.createSuspension(waits, doubtMs > 0);
     if (this.#failures.unstoredCount > 0) void this.#flush(true);
-    else
-      this.#run.suspend({ settlement: this.#waits.createSuspension(waits, doubtMs > 0), place, idleSinceMs });
+    else this.#run.suspend({ settlement, place, idleSinceMs });
     return Infinity;
   }
 
@@ -337,7 +317,7 @@ readonly #names = new Map<string, string | undefined>();
       if (calls.length > 0 || hasWanted(this.#ready)) claim.decide(claim.createRelease());
       for (const { name } of calls) this.#open.delete(name);
       if (calls.length > 0)
-        rejectQuietly(() => calls.forEach(({ promise }) => promise.settle({ status: 'rejected', reason })));
+        reject(calls, reason);
     }
     if (!hasWanted(this.#running)) this.#onDrained?.();
     return Infinity;
@@ -408,6 +388,10 @@ for (const [inner, outer] of this.#names)
     const [stored = { ttlMs: waitMs }] = this.#journal.isNumbered ? await this.#journal.write([retry]) : [];
     this.#waits.add(name, 'step', stored);
   }
+}
+
+function reject(calls: readonly Call[], reason: unknown): void {
+rejectQuietly(() => calls.forEach(({ promise }) => promise.settle({ status: 'rejected', reason })));
 }
 
 function isWanted({ promise }: Call): boolean {

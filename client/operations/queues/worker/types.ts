@@ -167,7 +167,7 @@ export interface WorkOptions {
   errors?: readonly ErrorClass[] | undefined;
   /**
    * How long a job that seems only to wait keeps its slot, in case its handler is in an `await`
-   * outside of a step. Default: 0 at a plain wait, and 5 s or more in doubt.
+   * outside of a step. Default: 0 at a plain wait, and up to a minute in doubt.
    */
   idleMs?: Duration | undefined;
   /**

@@ -28,6 +28,8 @@ export class Waits {
   readonly #unstored: (NewStep & { readonly kind: StepKind })[] = [];
   /** The age of the claim up to which the journal has all messages. */
   #refreshedMs: number;
+/** The next look counts from the end of the last, or slow reads would leave no turn between. */
+#updatedMs = 0;
 
   constructor(claim: Claim, journal: Journal) {
     this.#claim = claim;
@@ -65,7 +67,7 @@ export class Waits {
       nextMs = Math.min(
         nextMs,
         wait.dueMs,
-        wait.kind === 'receive' ? this.#refreshedMs + REFRESH_MS : Infinity,
+        wait.kind === 'receive' ? this.#updatedMs + REFRESH_MS : Infinity,
       );
     }
     return nextMs;
@@ -85,7 +87,8 @@ export class Waits {
       if (lacksMessage) await this.#journal.refresh();
       this.#refreshedMs = ageMs;
     }
-    const over = waits.filter(
+    this.#updatedMs = this.#claim.ageMs;
+const over = waits.filter(
       (wait) => wait.dueMs <= this.#refreshedMs || this.#findMessage(wait) !== undefined,
     );
     const findEnd = (wait: Wait): number => this.#findMessage(wait)?.startedAt ?? wait.until;

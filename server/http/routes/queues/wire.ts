@@ -70,7 +70,7 @@ export function wireJobDetails(job: JobWithFailures): JobDetails {
 export function wireStep(step: FoundStep): StepInfo {
   return {
     ...pick(step, ['name', 'kind', 'attempt', 'startedAt', 'finishedAt', 'until']),
-    ...pick(step, ['ttlMs', 'number', 'position', 'mark', 'failedAttempts']),
+    ...pick(step, ['ttlMs', 'number', 'position', 'mark', 'afterAwait', 'failedAttempts']),
     ...(step.value &&
       (step.mark === 'retry' ? { error: asBuffer(step.value).toString() } : wireValue(asBuffer(step.value)))),
   };

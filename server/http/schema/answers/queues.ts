@@ -112,7 +112,8 @@ const step = z.strictObject({
     .enum([...STEP_MARKS, 'late'])
     .describe('As it was written, or `late` for a message that missed its wait')
     .optional(),
-  failedAttempts: uint.describe('With `retry`: the attempts of the step that have failed').optional(),
+  afterAwait: flag('As it was written'),
+failedAttempts: uint.describe('With `retry`: the attempts of the step that have failed').optional(),
   error: text.describe('With `retry`: why the last one did').optional(),
   ...value,
 });
