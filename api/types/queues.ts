@@ -253,8 +253,8 @@ export interface NewStep extends ValueFields {
   /** Default: `step`. */
   readonly kind?: StepKind;
   readonly mark?: StepMark;
-/** An `await` outside of a step came before it, so a later run may take time to get there. */
-readonly afterAwait?: boolean;
+  /** An `await` outside of a step came before it, so a later run may take time to get there. */
+  readonly afterAwait?: boolean;
   /** For how long it has run. */
   readonly durationMs?: number;
   /** It has only begun to wait: for `waitMs`, up to the date `until`, or else without an end. */
@@ -448,7 +448,7 @@ export interface StepInfo extends ValueFields {
   /** `late`: the message came after the end of its wait. */
   readonly mark?: StepMark | 'late';
   readonly afterAwait?: boolean;
-readonly failedAttempts?: number;
+  readonly failedAttempts?: number;
   readonly error?: string;
   /** The time until its wait ends. */
   readonly ttlMs?: number;

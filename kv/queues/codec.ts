@@ -85,7 +85,7 @@ export const NEW_STEP = struct<Omit<StepOp, 'op' | 'key'>>({
   until: [16, INTEGER],
   value: [32, VALUE],
   mark: [64, oneOf(STEP_MARKS)],
-afterAwait: [128, PRESENT],
+  afterAwait: [128, PRESENT],
 });
 
 /** `complete` has no byte for flags, so one with a result is a variant of its own. */

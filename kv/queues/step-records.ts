@@ -33,7 +33,7 @@ export interface StepRecord {
   readonly position?: number | undefined;
   readonly mark?: StepMark | 'late' | undefined;
   readonly afterAwait?: true | undefined;
-readonly failedAttempts?: number | undefined;
+  readonly failedAttempts?: number | undefined;
   readonly value?: Uint8Array | undefined;
 }
 
@@ -53,7 +53,7 @@ const STEP = listChecks<Omit<StepRecord, 'value'> & { readonly valueBytes?: numb
   position: optional(COUNT),
   mark: among(undefined, ...STEP_MARKS, 'late'),
   afterAwait: among(undefined, true),
-failedAttempts: optional(COUNT),
+  failedAttempts: optional(COUNT),
   valueBytes: optional(COUNT),
 });
 

@@ -91,7 +91,7 @@ export function* storeStep(queue: Queue, op: StepOp): Reading<JobOpResult> {
   const date = before ? before.until : (op.until ?? (waitMs === undefined ? undefined : nowMs + waitMs));
   const step: NewRecord = {
     ...{ name, kind, attempt: job.attempt, startedAt, finishedAt, value },
-...(op.afterAwait === true && { afterAwait: true }),
+    ...(op.afterAwait === true && { afterAwait: true }),
     ...(usesJournal(set.format, job)
       ? yield* numberStep(queue, job, op, before)
       : { until: date && Math.min(date, DATE_MS_MAX) }),

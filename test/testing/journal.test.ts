@@ -60,7 +60,9 @@ test('a race keeps its winner when a look-up before it is slow in a later run', 
   const { cluster, log, work, note, get } = await setUpJob();
   const lookUpsMs = [10, 7000];
   work(async (job) => {
-    const step = async (name: string, ms: number) => [await job.step(name, () => cluster.sleep(ms).then(() => name))];
+    const step = async (name: string, ms: number) => [
+      await job.step(name, () => cluster.sleep(ms).then(() => name)),
+    ];
     const fast = cluster.sleep(lookUpsMs.shift() ?? 0).then(() => step('fast', 0));
     await note(job, `after ${String(await Promise.race([fast, step('slow', 100)]))}`);
     await job.sleep('rest', 500);
@@ -73,7 +75,9 @@ test('a race keeps its winner when a look-up before it is slow in a later run', 
 test('a step may fail in an async function that is awaited only later', async (t) => {
   const { cluster, errors, work, failOnce, get } = await setUpJob();
   work(async (job) => {
-    const later = (async () => { await failOnce(job, 'mail'); })();
+    const later = (async () => {
+      await failOnce(job, 'mail');
+    })();
     await cluster.sleep(100);
     await later;
   });
@@ -135,7 +139,8 @@ test('jobs that were lost once share a worker, and no new job waits for those lo
 test('a closing worker begins no further step', async (t) => {
   const { cluster, log, errors, work, get } = await setUpJob();
   const handler = async (job: Job) => {
-    for (const name of times(3)) await job.step(name, () => (log.push(name), cluster.sleep(1000))).catch(() => log.push('caught'));
+    for (const name of times(3))
+      await job.step(name, () => (log.push(name), cluster.sleep(1000))).catch(() => log.push('caught'));
   };
   const worker = work(handler);
   await cluster.run(500);
@@ -184,7 +189,9 @@ test('a step has attempts of its own, whose pauses hold no worker', async (t) =>
 
 test('a step within a step runs once, however many attempts the outer one takes', async (t) => {
   const { cluster, log, work, note, failOnce, get } = await setUpJob();
-  work((job) => job.step('outer', () => note(job, 'alert').then(() => failOnce(job, 'inner')), { backoffMs: 0 }));
+  work((job) =>
+    job.step('outer', () => note(job, 'alert').then(() => failOnce(job, 'inner')), { backoffMs: 0 }),
+  );
   await cluster.run(500);
   t.deepEqual([log, (await get())?.state], [['alert', 'inner', 'inner'], 'completed']);
 });

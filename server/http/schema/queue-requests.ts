@@ -326,8 +326,10 @@ export const stepOp = object({
         'For a step: `nested` gets no position, `received` has the value of its message, and `retry` counts a failed attempt',
       ),
   ),
-  afterAwait: flag('For a step: an `await` outside of a step came before it, so a later run may take time to get there'),
-durationMs: optional(duration('For a step: for how long it has run')),
+  afterAwait: flag(
+    'For a step: an `await` outside of a step came before it, so a later run may take time to get there',
+  ),
+  durationMs: optional(duration('For a step: for how long it has run')),
   pending: flag('For a step: it has only begun to wait, and a later operation finishes it'),
   waitMs: optional(duration('For a pending step: its wait ends after this many milliseconds')),
   until: optional(dateField.describe('For a pending step: its wait ends at this date')),

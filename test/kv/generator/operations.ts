@@ -102,7 +102,7 @@ export const OPERATIONS: { readonly [Name in KeyOp['op']]: (draw: Draw) => Extra
       kind: () => draw.pick(STEP_KINDS),
       mark: () => draw.pick(STEP_MARKS),
       afterAwait: draw.yes,
-durationMs: draw.duration,
+      durationMs: draw.duration,
       pending: draw.yes,
       waitMs: draw.duration,
       until: draw.date,

@@ -17,19 +17,19 @@ test('generated handlers keep their ways and limits on real nodes', async (t) =>
   const cluster = await startCluster(t);
   const connect = () => new KVClient(cluster.urls, { timeoutMs: 60_000 });
   let next = 0;
-const lanes = Array.from({ length: 10 }, async () => {
-for (let seed = next++; seed < TRIALS; seed = next++) {
-const trial = new Trial(seed, seed % 2 === 0 ? 'plain' : 'declared', {
-      connect,
-      sleep: setTimeout,
-      ttlMs: 5000,
-      idleMs: 200,
-    });
-    await trial.start();
-    for (let waited = 0; waited < TRIAL_SECONDS_MAX && !(await trial.isOver()); waited += 1)
-      await setTimeout(1000);
-    t.deepEqual(await trial.finish(), []);
-}
+  const lanes = Array.from({ length: 10 }, async () => {
+    for (let seed = next++; seed < TRIALS; seed = next++) {
+      const trial = new Trial(seed, seed % 2 === 0 ? 'plain' : 'declared', {
+        connect,
+        sleep: setTimeout,
+        ttlMs: 5000,
+        idleMs: 200,
+      });
+      await trial.start();
+      for (let waited = 0; waited < TRIAL_SECONDS_MAX && !(await trial.isOver()); waited += 1)
+        await setTimeout(1000);
+      t.deepEqual(await trial.finish(), []);
+    }
   });
   await Promise.all(lanes);
 });

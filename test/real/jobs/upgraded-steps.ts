@@ -28,7 +28,11 @@ export async function beginOrders(t: ExecutionContext, clients: readonly KVClien
     const queue = first.queue(name, { keepResultMs: '1h' });
     await first.atomic().enqueue(queue, '', { id: 'a' }).send(queue, 'a', 'early', 'early').commit();
     const starter = queue.work((job) => handleOrder(job, log));
-    await waitFor(name, async () => (await queue.get('a'))?.wakeOn?.includes('shipped') === true, WAIT_MS_MAX);
+    await waitFor(
+      name,
+      async () => (await queue.get('a'))?.wakeOn?.includes('shipped') === true,
+      WAIT_MS_MAX,
+    );
     await starter.close();
     return async (): Promise<void> => {
       for (const message of ['cancel', 'shipped']) await queue.send('a', message, message);

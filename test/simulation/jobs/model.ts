@@ -65,6 +65,8 @@ interface Job {
   readonly messages: Set<string>;
   readonly finishedSteps: Set<string>;
   hasSteps: boolean;
+  /** When the wait of each step ends. */
+  readonly timers: Map<string, number>;
 }
 
 const hasEnded = ({ state }: Job): boolean => state === 'completed' || state === 'cancelled';
@@ -164,6 +166,7 @@ export class QueueModel {
       messages: new Set(isReplaced && old.state !== 'dead' ? old.messages : []),
       finishedSteps: new Set(),
       hasSteps: false,
+      timers: new Map(),
     };
     this.jobs.set(id, job);
     this.#delay(job, input.runAt ?? this.now.date + input.delayMs);
@@ -171,6 +174,13 @@ export class QueueModel {
     if (this.#turns.get(input.group) !== this.now.revision)
       job.place = { revision: this.now.revision, number: (this.#enqueued += 1) };
     return isReplaced ? 'replaced' : 'added';
+  }
+
+  /** A claim has put the job off. */
+  passOver(id: string): void {
+    const job = this.jobs.get(id);
+    invariant(job?.state === 'waiting' && job.losses > 1, `${id} was passed over, but is no suspect`);
+    this.#delay(job, this.now.date + 1000);
   }
 
   /** Checks that the cluster may hand out these jobs, and that it has held back no other. */
@@ -248,9 +258,10 @@ export class QueueModel {
     return hasFinished;
   }
 
-  step({ id, name, pending }: StepOp): 'stored' {
+  step({ id, name, pending, waitMs = Infinity }: StepOp): 'stored' {
     const job = this.jobs.get(id);
     if (job !== undefined) job.hasSteps = true;
+    if (job?.timers.has(name) === false) job.timers.set(name, Math.floor(this.now.date) + waitMs);
     if (pending !== true) job?.finishedSteps.add(name);
     return 'stored';
   }
@@ -323,9 +334,16 @@ export class QueueModel {
       case 'release':
         job.attempt -= 1;
         return this.#giveBack(job);
-      case 'suspend':
       case 'wake':
-        throw new Error(`the workload of the model sends no ${action.action}`);
+        return 'missing';
+      case 'suspend': {
+        job.attempt -= 1;
+        job.losses = 0;
+        if (action.messages !== job.messages.size) return this.#append(job);
+        job.wakeOn = action.wakeOn ?? [];
+        const recheckAt = action.recheck === true ? this.now.date + 60_000 : Infinity;
+        return this.#delay(job, Math.min(job.timers.get(action.timer) ?? Infinity, recheckAt));
+      }
       case 'snooze':
         job.attempt -= 1;
         job.losses = 0;

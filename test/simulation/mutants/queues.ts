@@ -171,8 +171,8 @@ const MODEL_MUTANTS: readonly Mutant[] = [
     name: 'snooze-uses-attempt',
     file: 'kv/queues/settle.js',
     breaks: 'a snooze uses no attempt',
-    original: 'job.attempt - 1), suspect',
-    replacement: 'job.attempt), suspect',
+    original: 'job.attempt - 1),',
+    replacement: 'job.attempt),',
   },
   {
     name: 'early-message-missed',

@@ -64,9 +64,8 @@ export class Program {
   #draw(depth: number): Part {
     if (depth === 0) return this.#leaf();
     const below = () => this.#several(() => this.#draw(depth - 1));
-    const hidden = this.#mode !== 'plain'
-      ? [() => this.#lookUp(), () => this.#ask(), () => this.#background(depth)]
-      : [];
+    const hidden =
+      this.#mode !== 'plain' ? [() => this.#lookUp(), () => this.#ask(), () => this.#background(depth)] : [];
     return this.#random.pick([
       () => this.#leaf(),
       () => this.#race(depth - 1),
@@ -85,12 +84,18 @@ export class Program {
   #step(failures = 0): Part {
     const [name, ms] = [this.#name('step'), this.#random.pick(TIMES_MS)];
     const retries = failures === 0 && this.#mode === 'declared' && this.#random.chance(0.15) ? 2 : 0;
-const options = retries === 0 ? {} : { backoffMs: this.#random.pick([0, 300]) };
-return { text: `${name}(${ms} ms, ${failures} failures, ${retries} retries)`,
+    const options = retries === 0 ? {} : { backoffMs: this.#random.pick([0, 300]) };
+    return {
+      text: `${name}(${ms} ms, ${failures} failures, ${retries} retries)`,
       run: (scene) =>
-        scene.job.step(name, async () => {
-          if ((await scene.work(name, ms)) < failures + retries) throw new Error('declined');
- return name; }, options),
+        scene.job.step(
+          name,
+          async () => {
+            if ((await scene.work(name, ms)) < failures + retries) throw new Error('declined');
+            return name;
+          },
+          options,
+        ),
     };
   }
 

@@ -183,7 +183,7 @@ export class Claim {
   onStoreError(error: Error): void {
     const code = error instanceof KVError ? error.code : undefined;
     if (code === 'job-lost' && this.#deferredLoss?.isQuiet === true) this.abort(this.#deferredLoss.error);
-if (!this.may('commit')) this.abort(error);
+    if (!this.may('commit')) this.abort(error);
     else
       this.decide(
         code === 'disk-full' ? this.createRelease() : this.createFailure(error, code === 'too-large'),

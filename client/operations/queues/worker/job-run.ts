@@ -48,7 +48,7 @@ export class JobRun {
   #failures: StepFailures | undefined;
   #steps: Steps | undefined;
   #suspension: Suspension | undefined;
-#isStarting = true;
+  #isStarting = true;
   /** The handler's commits. It never rejects. */
   #commits: Promise<unknown> | undefined;
   /** Why the job is not completed, once the handler has added a write or called `commit`. */
@@ -71,8 +71,8 @@ export class JobRun {
     try {
       if ((claim.job.steps ?? 0) > 0) await (this.#journal = new Journal(claim)).load();
       const running = this.#host.handler(this.#createJob());
-this.#isStarting = false;
-const returned = await running;
+      this.#isStarting = false;
+      const returned = await running;
       if (this.#steps !== undefined) await this.#steps.drain();
       // Nobody has awaited these steps.
       for (const { error } of this.#failures?.held.values() ?? []) throw error;
@@ -291,7 +291,7 @@ const returned = await running;
     if (this.#host.holdsMs.size > HOLDS_MAX) this.#host.holdsMs.clear();
     this.#steps ??= new Steps(claim, this.#host, this.#journal ?? new Journal(claim), this.#openFailures(), {
       onActivity: () => this.#onActivity(),
-isStarting: () => this.#isStarting,
+      isStarting: () => this.#isStarting,
       suspend: (suspension) => {
         this.#suspension = suspension;
         if (claim.move('suspend', suspension.settlement)) void this.#finish();

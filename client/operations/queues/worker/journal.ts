@@ -45,8 +45,8 @@ export class Journal {
   /** The steps whose failures were dropped, after which the handler takes another way. */
   readonly resets = new Set<string>();
   /** The calls of this run that are stored with that flag. */
-readonly afterAwait = new Set<string>();
-readonly isNumbered: boolean;
+  readonly afterAwait = new Set<string>();
+  readonly isNumbered: boolean;
   /** The age of the claim when `records` were read. */
   loadedMs = 0;
   readonly #claim: Claim;
@@ -119,7 +119,9 @@ readonly isNumbered: boolean;
   }
 
   #createOp(step: NewStep) {
-    const fields = this.isNumbered ? { afterAwait: this.afterAwait.has(step.name) || undefined } : { mark: undefined, value: this.#findValue(step) };
+    const fields = this.isNumbered
+      ? { afterAwait: this.afterAwait.has(step.name) || undefined }
+      : { mark: undefined, value: this.#findValue(step) };
     return this.#claim.createOp('step', { ...step, ...fields });
   }
 

@@ -81,11 +81,11 @@ export class StepFailures {
   }
 
   /** The failures within a step that has failed itself have had no reaction. */
-forgetWithin(outer: string): void {
-this.#all = this.#all.filter((one) => one.outer !== outer || one.state === 'final');
-}
+  forgetWithin(outer: string): void {
+    this.#all = this.#all.filter((one) => one.outer !== outer || one.state === 'final');
+  }
 
-/** A pool begins its next step while an error is on its way out, which is no reaction to it. */
+  /** A pool begins its next step while an error is on its way out, which is no reaction to it. */
   onThrow(thrown: unknown): void {
     const causes = this.#findCauses(thrown);
     this.#unstored = this.#unstored.filter((one) => one.state === 'final' && !causes.includes(one));

@@ -40,8 +40,8 @@ export interface Suspension {
 interface Run {
   suspend(suspension: Suspension): void;
   onActivity(): void;
-/** Whether the handler has yet to reach its first `await`. */
-isStarting(): boolean;
+  /** Whether the handler has yet to reach its first `await`. */
+  isStarting(): boolean;
 }
 
 interface Call {
@@ -62,7 +62,7 @@ export class Steps {
   readonly #observer: Observer;
   readonly #run: Run;
   /** Of all calls, each with its `outer`. */
-readonly #names = new Map<string, string | undefined>();
+  readonly #names = new Map<string, string | undefined>();
   /** The calls whose promises are not settled. A step is first `ready`, and then `running`. */
   readonly #open = new Map<string, Call>();
   readonly #ready = new Set<Call>();
@@ -74,9 +74,11 @@ readonly #names = new Map<string, string | undefined>();
   /** Failures and the ends of waits are stored in turn. It never rejects. */
   #flushing: Promise<void> | undefined;
   #idleSinceMs = 0;
-/** What has made the handler go on in this turn, and whether an `await` ever has beside a call. */
-#cause: 'outcome' | 'await' | undefined;
-#awaitsBeside = false;
+  /**
+   * What has made the handler go on in this turn, and whether an `await` ever has beside a call.
+   */
+  #cause: 'outcome' | 'await' | undefined;
+  #awaitsBeside = false;
   #isScheduled = false;
   #cancelTimer: (() => void) | undefined;
   /** Set once the handler has ended. */
@@ -84,11 +86,11 @@ readonly #names = new Map<string, string | undefined>();
 
   constructor(claim: Claim, host: StepsHost, journal: Journal, failures: StepFailures, run: Run) {
     this.#claim = claim;
-this.#host = host;
-this.#journal = journal;
-this.#failures = failures;
-this.#run = run;
-this.#waits = new Waits(claim, journal);
+    this.#host = host;
+    this.#journal = journal;
+    this.#failures = failures;
+    this.#run = run;
+    this.#waits = new Waits(claim, journal);
     this.#observer = {
       latest: undefined,
       position: 0,
@@ -117,7 +119,7 @@ this.#waits = new Waits(claim, journal);
       failedAttempts: record?.failedAttempts ?? 0,
     };
     this.#names.set(name, outer);
-if (this.#cause === 'await' || this.#awaitsBeside) this.#journal.afterAwait.add(name);
+    if (this.#cause === 'await' || this.#awaitsBeside) this.#journal.afterAwait.add(name);
     this.#open.set(name, call);
     this.#failures.onCall(outer);
     if (outcome !== undefined) {
@@ -146,8 +148,8 @@ if (this.#cause === 'await' || this.#awaitsBeside) this.#journal.afterAwait.add(
   }
 
   #onActivity(): void {
-if (this.#cause === undefined && this.#open.size > 0) this.#awaitsBeside = true;
-this.#cause ??= this.#run.isStarting() ? 'outcome' : 'await';
+    if (this.#cause === undefined && this.#open.size > 0) this.#awaitsBeside = true;
+    this.#cause ??= this.#run.isStarting() ? 'outcome' : 'await';
     this.#idleSinceMs = this.#claim.ageMs;
     this.#run.onActivity();
     this.#schedule();
@@ -178,7 +180,7 @@ this.#cause ??= this.#run.isStarting() ? 'outcome' : 'await';
       return 0;
     }
     this.#cause = undefined;
-if (!claim.isHeld || !claim.may('commit')) return this.#stop();
+    if (!claim.isHeld || !claim.may('commit')) return this.#stop();
     if (this.#deliverNext()) return 0;
     // A failure may not overtake an outcome that is on its way into the journal.
     const failureMs = this.#flushing !== undefined || claim.isCommitting ? Infinity : this.#deliverFailure();
@@ -213,11 +215,11 @@ if (!claim.isHeld || !claim.may('commit')) return this.#stop();
     this.#idleSinceMs = this.#claim.ageMs;
     if (this.#journal.isNumbered) this.#observer.position = position ?? this.#cursor;
     this.#cause = 'outcome';
-if (isFailure) reject([call], this.#failures.deliver(call, value, isWanted(call)));
-else call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
-}
+    if (isFailure) reject([call], this.#failures.deliver(call, value, isWanted(call)));
+    else call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
+  }
 
-/** A new failure waits until no other branch can go on, so what follows is a reaction to it. */
+  /** A new failure waits until no other branch can go on, so what follows is a reaction to it. */
   #deliverFailure(): number {
     let nextMs = Infinity;
     for (const [name, { sinceMs }] of this.#failures.held) {
@@ -260,7 +262,9 @@ else call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
 
   /** The waits, and the steps that pause or that a closing worker does not begin. */
   #listParked(): Call[] {
-    return [...this.#open.values()].filter((call) => this.#ready.has(call) || this.#waits.pending.has(call.name));
+    return [...this.#open.values()].filter(
+      (call) => this.#ready.has(call) || this.#waits.pending.has(call.name),
+    );
   }
 
   /**
@@ -273,7 +277,8 @@ else call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
     const blocked = [...this.#open.values()].filter((call) => !this.#running.has(call) && isWanted(call));
     if (!missing || blocked.length === 0) return Infinity;
     const isBeside = blocked.every(({ name }) => (beginnings.get(name) ?? Infinity) <= this.#cursor);
-    const holdMs = isBeside || records.get(missing.name)?.afterAwait === true ? STRONG_DOUBT_MS : this.#measureDoubt();
+    const holdMs =
+      isBeside || records.get(missing.name)?.afterAwait === true ? STRONG_DOUBT_MS : this.#measureDoubt();
     const isCertain = this.#onDrained !== undefined || blocked.some(({ name }) => resets.has(name));
     const endMs = this.#claim.limitHold(this.#idleSinceMs, Math.max(holdMs, this.#host.idleMs ?? 0));
     if (!isCertain && endMs > this.#claim.ageMs) return endMs;
@@ -298,7 +303,10 @@ else call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
     const doubtMs = Math.min(this.#measureDoubt(), isClosing ? DOUBT_MS : Infinity);
     const { holdsMs, idleMs = doubtMs } = this.#host;
     const [place, idleSinceMs] = [calls[0]?.name ?? '', this.#idleSinceMs];
-    const endMs = claim.limitHold(idleSinceMs, Math.max(idleMs, holdsMs.get(place) ?? 0, claim.job.holdMs ?? 0));
+    const endMs = claim.limitHold(
+      idleSinceMs,
+      Math.max(idleMs, holdsMs.get(place) ?? 0, claim.job.holdMs ?? 0),
+    );
     if (endMs > claim.ageMs) return endMs;
     const settlement = isClosing ? claim.createRelease() : this.#waits.createSuspension(waits, doubtMs > 0);
     if (this.#failures.unstoredCount > 0) void this.#flush(true);
@@ -316,8 +324,7 @@ else call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
       // The handler can't complete the job without them.
       if (calls.length > 0 || hasWanted(this.#ready)) claim.decide(claim.createRelease());
       for (const { name } of calls) this.#open.delete(name);
-      if (calls.length > 0)
-        reject(calls, reason);
+      if (calls.length > 0) reject(calls, reason);
     }
     if (!hasWanted(this.#running)) this.#onDrained?.();
     return Infinity;
@@ -379,11 +386,11 @@ else call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
     if (waitMs === undefined)
       return void this.#failures.held.set(name, { error, sinceMs: this.#claim.ageMs });
     this.#claim.report(error);
-// Its next attempt calls the steps within it again.
-this.#failures.forgetWithin(name);
-const within = new Set<string | undefined>([name]);
-for (const [inner, outer] of this.#names)
- if (within.has(outer) && !this.#open.has(inner) && this.#names.delete(inner)) within.add(inner);
+    // Its next attempt calls the steps within it again.
+    this.#failures.forgetWithin(name);
+    const within = new Set<string | undefined>([name]);
+    for (const [inner, outer] of this.#names)
+      if (within.has(outer) && !this.#open.has(inner) && this.#names.delete(inner)) within.add(inner);
     const retry = { name, pending: true, mark: 'retry', waitMs, value: describeThrown(error) } as const;
     const [stored = { ttlMs: waitMs }] = this.#journal.isNumbered ? await this.#journal.write([retry]) : [];
     this.#waits.add(name, 'step', stored);
@@ -391,7 +398,7 @@ for (const [inner, outer] of this.#names)
 }
 
 function reject(calls: readonly Call[], reason: unknown): void {
-rejectQuietly(() => calls.forEach(({ promise }) => promise.settle({ status: 'rejected', reason })));
+  rejectQuietly(() => calls.forEach(({ promise }) => promise.settle({ status: 'rejected', reason })));
 }
 
 function isWanted({ promise }: Call): boolean {

@@ -28,8 +28,8 @@ export class Waits {
   readonly #unstored: (NewStep & { readonly kind: StepKind })[] = [];
   /** The age of the claim up to which the journal has all messages. */
   #refreshedMs: number;
-/** The next look counts from the end of the last, or slow reads would leave no turn between. */
-#updatedMs = 0;
+  /** The next look counts from the end of the last, or slow reads would leave no turn between. */
+  #updatedMs = 0;
 
   constructor(claim: Claim, journal: Journal) {
     this.#claim = claim;
@@ -88,7 +88,7 @@ export class Waits {
       this.#refreshedMs = ageMs;
     }
     this.#updatedMs = this.#claim.ageMs;
-const over = waits.filter(
+    const over = waits.filter(
       (wait) => wait.dueMs <= this.#refreshedMs || this.#findMessage(wait) !== undefined,
     );
     const findEnd = (wait: Wait): number => this.#findMessage(wait)?.startedAt ?? wait.until;

@@ -113,7 +113,7 @@ const step = z.strictObject({
     .describe('As it was written, or `late` for a message that missed its wait')
     .optional(),
   afterAwait: flag('As it was written'),
-failedAttempts: uint.describe('With `retry`: the attempts of the step that have failed').optional(),
+  failedAttempts: uint.describe('With `retry`: the attempts of the step that have failed').optional(),
   error: text.describe('With `retry`: why the last one did').optional(),
   ...value,
 });
