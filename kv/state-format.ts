@@ -127,6 +127,8 @@ export const FIRST_FORMAT = {
   ageIndex: 8,
   /** Every node that may lead runs schedules with `@every`. */
   intervals: 8,
+  /** A new job may go to the front of its queue. */
+  lifo: 8,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

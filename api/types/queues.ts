@@ -85,6 +85,8 @@ export interface NewJob extends ValueFields, RetryOptions, RunOptions {
   /** It takes the place of a job with its id, unless that is active or between its steps. */
   readonly replace?: boolean;
   readonly dedupe?: Dedupe;
+  /** It goes before the waiting jobs of its priority. Not with a group, `dedupe` or a delay. */
+  readonly lifo?: boolean;
   /** The W3C `traceparent` of the call that enqueues it. */
   readonly traceparent?: string;
 }

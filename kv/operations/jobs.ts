@@ -61,7 +61,7 @@ function* cancel(queue: Queue, id: string): Reading<JobOpResult> {
 
 export const ENQUEUE: OperationDefinition<EnqueueOp> = {
   ...COMMON,
-  options: { keepDeadMs: { feature: 'jobEnds' }, dedupe: { feature: 'dedupe' } },
+  options: { keepDeadMs: { feature: 'jobEnds' }, dedupe: { feature: 'dedupe' }, lifo: { feature: 'lifo' } },
   codec: concat(NAMED_KEY, JOB_INPUT),
   plan: (op, known) => chooseQueues(known?.format).planEnqueue(op, known),
   prepare: (_view, op) => toStep(({ jobs }) => enqueue(jobs, op)),

@@ -61,6 +61,7 @@ export const JOB_INPUT: Field<JobInput> = concat(
     schedule: [2, KEY],
     dueAt: [4, INTEGER],
     runAt: [8, INTEGER],
+    lifo: [128, PRESENT],
     delayMs: INTEGER,
     maxAttempts: INTEGER,
     backoffMs: INTEGER,

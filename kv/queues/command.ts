@@ -27,6 +27,7 @@ export interface JobInput extends Required<RetryOptions>, RunOptions {
   readonly replace?: boolean;
   /** Only without an `id`. */
   readonly dedupe?: Dedupe;
+  readonly lifo?: boolean;
   readonly traceparent?: string;
 }
 

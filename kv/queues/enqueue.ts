@@ -86,6 +86,7 @@ function* addJob(
   if (job.hasValueKey === true) yield* queue.put(queue.keyIn('jobs', id), input.value);
   if (isReplacing && keepsPlace(input, job, other))
     yield* queue.save({ ...job, sequence: other.sequence, queuedAt: other.queuedAt });
+  else if (input.lifo === true) yield* queue.prepend(job);
   else yield* queue.append(job, input.delayMs, input.runAt);
   return isReplacing ? { id, duplicate: false, replaced: true } : { id, duplicate: false };
 }
@@ -180,7 +181,7 @@ export function planEnqueue(op: EnqueueOp, known?: KnownKeys): PlannedOp[] {
   const job = known && {
     ...createJob(op, id, LONGEST_TIME),
     queuedAt: LONGEST_TIME,
-    sequence: known.revision * JOBS_MAX,
+    sequence: known.revision * (op.lifo === true ? -JOBS_MAX : JOBS_MAX),
   };
   const dedupeKey = op.dedupe?.key ?? '';
   const inline = job?.value ?? EMPTY;

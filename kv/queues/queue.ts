@@ -140,6 +140,12 @@ export class Queue extends QueueKeys {
     return (summary.lastSequence = Math.min(summary.lastSequence + 1, SEQUENCE_MAX));
   }
 
+  /** Puts a job before all others of its priority, by a sequence that falls as theirs rise. */
+  *prepend(job: StoredJob): Reading<JobStatus> {
+    const sequence = -(yield* this.#takeSequence());
+    return yield* this.save({ ...job, state: 'waiting', sequence, queuedAt: this.nowMs });
+  }
+
   /** Puts a job back to where it was claimed from, which is usually the front. */
   putBack(job: StoredJob): Reading<JobStatus> {
     invariant(job.state === 'active', 'a job is put back that was not claimed');

@@ -152,7 +152,7 @@ export const INLINE_STEPS_BYTES_MAX = 4096;
 export const JOB_RECORD_BYTES_MAX = 36 * 1024;
 export const FAILURES_BYTES_MAX = 96 * 1024;
 
-/** Sequences begin at 1. The negative ones are for the jobs of state format 6. */
+/** Sequences begin at 1. The negative ones are for `lifo`, and for the jobs of state format 6. */
 export const SEQUENCE_MAX = 2 ** 52 - 1;
 
 const RUN = {

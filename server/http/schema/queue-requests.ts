@@ -120,6 +120,7 @@ const newJob = {
       keepLast: flag('That job gets the new value instead. If it is under way, one more job follows it'),
     }).describe('In place of `id`. Its key is also the default of `group`'),
   ),
+  lifo: flag('The job goes before the waiting jobs of its priority. Not with a group, `dedupe` or a delay'),
   traceparent: optional(anyText('The W3C trace context of the caller. An invalid one is ignored')),
 };
 const ONE_DELAY = [

@@ -30,6 +30,7 @@ export function drawJob(draw: Draw): JobInput {
       replace: draw.yes,
       keepDeadMs: draw.duration,
       dedupe: () => ({ key: draw.label(), keepLast: draw.chance(0.7) }),
+      lifo: draw.yes,
       schedule: draw.label,
       dueAt: draw.date,
       traceparent: draw.label,
