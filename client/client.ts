@@ -67,6 +67,7 @@ import type {
   TransactionResult,
   WatchEvent,
 } from './types.js';
+import { exposeInternals } from './internals.js';
 import { Namespace } from './namespace.js';
 import { createWatchSource } from './operations/watches/http-source.js';
 import { openMirror } from './operations/watches/mirror.js';
@@ -126,6 +127,7 @@ export class KVClient<V = string, I = never> implements AsyncDisposable {
       ? endpoints
       : new Namespace(settingsOf(optionsOf<KVClientOptions<V>>(endpoints, options)));
     registerNamespace(this, this.#namespace);
+    exposeInternals(this, this.#namespace);
     this.cluster = createCluster(this.#namespace);
     this.auth = createAuth(this.#namespace);
     this.leases = createLeases(this.#namespace);

@@ -17,7 +17,14 @@ import { blocks, code, fence, link, page, table, type Block } from './markdown.j
 const SOURCE = 'the types and doc comments of';
 
 export function clientPage(): string {
-  const entries = ['index', 'keyv', 'adapters/session', 'adapters/rate-limit', 'adapters/socket.io'];
+  const entries = [
+    'index',
+    'bullmq',
+    'keyv',
+    'adapters/session',
+    'adapters/rate-limit',
+    'adapters/socket.io',
+  ];
   const api = new Api(
     entries.map((name) => `client/${name}.ts`),
     /^(client|api)\//,
@@ -36,7 +43,7 @@ export function clientPage(): string {
   return page(
     'SDK reference',
     `${SOURCE} client/`,
-    'This page lists everything that `quorumkv-client` exports, also in `/keyv`, `/session`, `/socket.io` and `/rate-limit`. ' +
+    'This page lists everything that `quorumkv-client` exports, also in `/bullmq`, `/keyv`, `/session`, `/socket.io` and `/rate-limit`. ' +
       'The package `quorumkv` exports the same. The [README](README.md) explains it with examples.',
     api.contents(),
     ...objects,

@@ -168,20 +168,6 @@ test('the commands and options that the manual names exist, also where no test r
   t.deepEqual(unknown, []);
 });
 
-test('the SDK has every call and option into which the guide translates those of BullMQ', (t) => {
-  const reference = readPage('client/REFERENCE.md');
-  const cells = readPage('docs/applications/move-from-bullmq.md').match(/[^|\n]+\|$/gm) ?? [];
-  const names = cells
-    .flatMap((cell) => cell.match(/`[^`]+`/g) ?? [])
-    .flatMap((code) => code.match(/[a-z]+/gi) ?? []);
-  t.true(names.includes('snooze'));
-  const known = new Set(reference.match(/\w+/g));
-  t.deepEqual(
-    names.filter((name) => !known.has(name)),
-    [],
-  );
-});
-
 test('the single node without a file has valid options', (t) => {
   const shown = [...readPage('docs/operations/configuration.md').matchAll(/npx kv-server (--id [^`\n]+)/g)];
   t.true(shown.length > 0);

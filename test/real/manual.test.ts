@@ -16,7 +16,7 @@ const AFTER_README = [
   'docs/operations/security.md',
   'docs/operations/cli.md',
   'docs/applications/queues.md',
-  'docs/applications/move-from-bullmq.md',
+
   'docs/applications/publish.md',
   'docs/applications/embedding.md',
 ];

@@ -76,6 +76,7 @@ const SECTIONS = {
       'state-machine',
       'workers',
       'archive',
+      'bullmq',
       'testing',
     ),
   ],

@@ -27,7 +27,10 @@ export function toJobInput<Fields extends JobFields>(fields: Fields, valueBytesM
   if (replace === true && id === undefined) throw badField('replace', 'needs the id of the job to replace');
   if (fields.dedupe !== undefined && id !== undefined)
     throw badField('dedupe', 'and id contradict each other; give one of them');
-  if (fields.lifo === true && (fields.delayMs > 0 || (fields.runAt ?? fields.group ?? fields.dedupe) !== undefined))
+  if (
+    fields.lifo === true &&
+    (fields.delayMs > 0 || (fields.runAt ?? fields.group ?? fields.dedupe) !== undefined)
+  )
     throw badField('lifo', 'contradicts a group, dedupe and a delay; give one of them');
   if (traceparent !== undefined && parseTraceparent(traceparent) === undefined) delete fields.traceparent;
   return withValue(withBackoffMax(fields), valueBytesMax);

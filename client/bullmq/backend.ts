@@ -1,0 +1,475 @@
+/** BullMQ's `IQueueBackend`, for one `Queue`, `Worker`, `QueueEvents` or `FlowProducer`. */
+
+import {
+  ConnectionClosedError,
+  type FinishedStatus,
+  type IQueueBackend,
+  type JobJson,
+  type JobProgress,
+  type JobsOptions,
+  type KeepJobs,
+  type KeysMap,
+  type MinimalJob,
+  type MoveToDelayedOpts,
+  type MoveToWaitingChildrenOpts,
+  type ParentKeyOpts,
+  QUEUE_EVENT_SUFFIX,
+  QueueKeys,
+  type RepeatableOptions,
+  type RetryJobOpts,
+  type RetryOptions,
+  type StreamReadRaw,
+} from 'bullmq';
+import { clean, obliterate, removeTree, removeUnprocessedChildren, requeue } from './bulk.js';
+import { errors } from './errors.js';
+import { EventReader } from './event-reader.js';
+import { Getters, toState } from './getters.js';
+import {
+  addLog,
+  changePriority,
+  checkState,
+  promote,
+  reopen,
+  toJsonText,
+  trimLogs,
+  updateProgress,
+} from './jobs/changes.js';
+import { freeId } from './jobs/deduplication.js';
+import { findJob, type Job, requireJob, saveData } from './jobs/job.js';
+import { removeDependency } from './jobs/remove.js';
+import { advanceScheduler, removeScheduler, upsertScheduler } from './jobs/schedulers.js';
+import { choosePosition, moveToDelayed, moveToWaiting } from './jobs/states.js';
+import { keys, qualify, splitQueue } from './layout.js';
+import { Presence } from './presence.js';
+import { addJobs, type Entry } from './producer.js';
+import type { Draft, QueueEvent } from './store/draft.js';
+import type { Store } from './store/store.js';
+import { Consumer, type Fetched } from './worker/consumer.js';
+import {
+  ANY_TOKEN,
+  awaitChildren,
+  checkLock,
+  countAttempt,
+  type Outcome,
+  pickFailure,
+  toRetention,
+} from './worker/finish.js';
+import { closeWindow, measureWait, type Meta } from './worker/rate-limit.js';
+import type { Options } from './worker/start.js';
+
+type Role = 'producer' | 'worker' | 'listener';
+type AnyJob = Pick<MinimalJob, 'id' | 'opts' | 'parent'>;
+type Removal = boolean | number | KeepJobs | undefined;
+
+export class Backend extends Getters implements IQueueBackend {
+  readonly minimumBlockTimeout = 0.001;
+  readonly qualifiedName: string;
+  readonly keys: KeysMap;
+  closing: Promise<void> | undefined;
+  readonly #options: Options;
+  readonly #consumer: Consumer;
+  readonly #events: EventReader;
+  readonly #presence: Presence | undefined;
+  readonly #ready: Promise<unknown>;
+
+  constructor(store: Store, name: string, options: Options, role: Role) {
+    const names = new QueueKeys(options.prefix);
+    super(store, names.getQueueQualifiedName(name));
+    this.qualifiedName = this.queue;
+    this.keys = names.getKeys(name);
+    this.#options = options;
+    this.#consumer = new Consumer(store, this.queue, options, (error) => {
+      if (this.listenerCount('error') > 0) this.emit('error', error);
+    });
+    this.#events = new EventReader(store, this.queue);
+    const started = role === 'listener' ? this.#events.start() : undefined;
+    const suffix = role === 'listener' ? QUEUE_EVENT_SUFFIX : options.name && `:w:${options.name}`;
+    if (role !== 'producer') this.#presence = new Presence(store, this.queue, this.clientName(suffix));
+    // An outage at the start must not be final. Each call reports its own failure.
+    this.#ready = Promise.allSettled([started, this.#presence?.announced]);
+  }
+
+  // The connection, which belongs to the client
+
+  async waitUntilReady(): Promise<void> {
+    await this.#ready;
+  }
+
+  close(): Promise<void> {
+    return (this.closing ??= this.#close());
+  }
+
+  async #close(): Promise<void> {
+    this.#consumer.waiter.close();
+    this.#events.close();
+    await Promise.all([this.#presence?.close(), this.store.idle()]);
+    this.emit('close');
+  }
+
+  disconnect(): Promise<void> {
+    return this.close();
+  }
+
+  /** BullMQ gives only the name that the constructor has announced. */
+  setName(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  disconnectBlocking(): Promise<void> {
+    this.#consumer.waiter.interrupt();
+    return Promise.resolve();
+  }
+
+  reconnectBlocking(): Promise<void> {
+    this.#consumer.waiter.isInterrupted = false;
+    return Promise.resolve();
+  }
+
+  // Names
+
+  forQueue(name: string, prefix = splitQueue(this.queue).prefix): Backend {
+    return new Backend(this.store, name, { prefix }, 'producer');
+  }
+
+  toKey(id: string): string {
+    return qualify(this.ref(id));
+  }
+
+  parseNodeKey(key: string) {
+    const at = key.lastIndexOf(':');
+    return { ...splitQueue(key.slice(0, at)), id: key.slice(at + 1) };
+  }
+
+  clientName(suffix = ''): string {
+    const { prefix, queueName } = splitQueue(this.queue);
+    return `${prefix}:${Buffer.from(queueName).toString('base64')}${suffix}`;
+  }
+
+  // Adding jobs
+
+  async addJob(job: JobJson, jobId: string, parentKeyOpts?: ParentKeyOpts): Promise<string> {
+    const [id = jobId] = await this.addJobs([{ job, jobId, parentKeyOpts }]);
+    return id;
+  }
+
+  addJobs(entries: Omit<Entry, 'queue'>[], onAdded?: (index: number, id: string) => void): Promise<string[]> {
+    return addJobs(
+      this.store,
+      entries.map((entry) => ({ ...entry, queue: this.queue })),
+      onAdded,
+    );
+  }
+
+  /** It throws, since BullMQ passes over most errors among the results. */
+  async addFlow(nodes: Parameters<IQueueBackend['addFlow']>[0]): Promise<[null, string][]> {
+    const entries = nodes.map(({ prefix, queueName, jobData, ...rest }) => ({
+      ...rest,
+      queue: new QueueKeys(prefix).getQueueQualifiedName(queueName),
+      job: jobData,
+    }));
+    return (await addJobs(this.store, entries)).map((id) => [null, id]);
+  }
+
+  addJobScheduler(
+    id: string,
+    next: number,
+    data: string,
+    opts: JobsOptions,
+    repeat: RepeatableOptions,
+    jobOptions: JobsOptions,
+  ) {
+    const template = { ...repeat, queue: this.queue, id, next, data, opts };
+    return this.store.run((draft) => upsertScheduler(draft, template, jobOptions));
+  }
+
+  updateJobSchedulerNextMillis(
+    id: string,
+    next: number,
+    _data: string,
+    options: JobsOptions,
+    producerId?: string,
+  ) {
+    return this.store.run((draft) =>
+      advanceScheduler(draft, { queue: this.queue, id, next }, options, producerId),
+    );
+  }
+
+  async removeJobScheduler(id: string): Promise<number> {
+    return (await this.store.run((draft) => removeScheduler(draft, this.queue, id))) ? 0 : 1;
+  }
+
+  // Running jobs
+
+  async waitForJob(seconds: number): Promise<null> {
+    await this.#consumer.waiter.wait(seconds * 1000);
+    return null;
+  }
+
+  async moveToActive(token: string): Promise<Fetched> {
+    await this.#ready;
+    return this.#consumer.fetch(token);
+  }
+
+  moveToCompleted(job: AnyJob, value: unknown, removal: Removal, token: string, fetchNext: boolean) {
+    const keep = toRetention(removal ?? this.#options.removeOnComplete);
+    return this.#finish(job, token, fetchNext, {
+      state: 'completed',
+      keep,
+      fields: { returnvalue: toJsonText(value) },
+    });
+  }
+
+  moveToFailed(
+    job: AnyJob,
+    reason: unknown,
+    removal: Removal,
+    token: string,
+    fetchNext: boolean,
+    update?: object,
+  ) {
+    const keep = toRetention(removal ?? this.#options.removeOnFail);
+    const fields = { ...pickFailure(update), failedReason: typeof reason === 'string' ? reason : '' };
+    return this.#finish(job, token, fetchNext, { state: 'failed', keep, fields });
+  }
+
+  async #finish(job: AnyJob, token: string, fetchNext: boolean, outcome: Omit<Outcome, 'finishedOn'>) {
+    const finishedOn = Date.now();
+    return {
+      finishedOn,
+      result: await this.#consumer.finish(job, token, { ...outcome, finishedOn }, fetchNext),
+    };
+  }
+
+  async moveToDelayed(
+    id: string,
+    from: number,
+    delay: number,
+    token = ANY_TOKEN,
+    options: MoveToDelayedOpts = {},
+  ) {
+    await this.#changeLocked(id, token, 'moveToDelayed', (draft, job) => {
+      Object.assign(job, pickFailure(options.fieldsToUpdate));
+      if (!options.skipAttempt) countAttempt(job);
+      moveToDelayed(draft, job, from, delay);
+    });
+    const next = options.fetchNext ? await this.#consumer.fetchNext(token) : undefined;
+    return next?.[0] ? next : [];
+  }
+
+  async retryJob(id: string, lifo: boolean, token = ANY_TOKEN, options: RetryJobOpts = {}): Promise<void> {
+    await this.#consumer.promoteDueJobs();
+    await this.#changeLocked(id, token, 'retryJob', (draft, job) => {
+      Object.assign(job, pickFailure(options.fieldsToUpdate));
+      countAttempt(job);
+      moveToWaiting(draft, job, choosePosition(job, lifo));
+    });
+  }
+
+  moveJobFromActiveToWait(id: string, token = ANY_TOKEN): Promise<number> {
+    return this.#changeLocked(id, token, 'moveJobFromActiveToWait', (draft, job) => {
+      moveToWaiting(draft, job, { isFirst: true });
+      return measureWait(draft, this.queue, 0);
+    });
+  }
+
+  moveToWaitingChildren(id: string, token: string, { child }: MoveToWaitingChildrenOpts = {}) {
+    return this.#change(id, 'moveToWaitingChildren', (draft, job) => awaitChildren(draft, job, token, child));
+  }
+
+  async extendLock(id: string, token: string, ttlMs: number): Promise<number> {
+    return Number(await this.#consumer.extendLock(id, token, ttlMs));
+  }
+
+  async extendLocks(ids: string[], tokens: string[], ttlMs: number): Promise<string[]> {
+    const held = await Promise.all(
+      ids.map((id, at) => this.#consumer.extendLock(id, tokens[at] ?? '', ttlMs)),
+    );
+    return ids.filter((_, at) => !held[at]);
+  }
+
+  moveStalledJobsToWait(): Promise<string[]> {
+    return this.#consumer.findStalled();
+  }
+
+  // Changing one job
+
+  #change<T>(id: string, command: string, script: (draft: Draft, job: Job) => T | Promise<T>): Promise<T> {
+    const ref = this.ref(id);
+    const reads = [keys.job(ref), keys.record(ref)];
+    return this.store.run(async (draft) => script(draft, await requireJob(draft, ref, command)), { reads });
+  }
+
+  #changeLocked<T>(
+    id: string,
+    token: string,
+    command: string,
+    script: (draft: Draft, job: Job) => T | Promise<T>,
+  ): Promise<T> {
+    return this.#change(id, command, async (draft, job) => {
+      await checkLock(draft, job, token, command);
+      return script(draft, job);
+    });
+  }
+
+  retryFinishedJob({ id = '' }: AnyJob, state: FinishedStatus, options?: RetryOptions): Promise<void> {
+    return this.#change(id, 'reprocessJob', async (draft, job) => {
+      checkState(job, state, 'reprocessJob');
+      await reopen(draft, job, options);
+      moveToWaiting(draft, job, choosePosition(job, job.opts.lifo));
+    });
+  }
+
+  promote(id: string): Promise<void> {
+    return this.#change(id, 'promote', (draft, job) => {
+      checkState(job, 'delayed', 'promote');
+      promote(draft, job);
+    });
+  }
+
+  changeDelay(id: string, delay: number): Promise<void> {
+    return this.#change(id, 'changeDelay', (draft, job) => {
+      checkState(job, 'delayed', 'changeDelay');
+      moveToDelayed(draft, job, draft.now, delay);
+    });
+  }
+
+  changePriority(id: string, priority = 0, lifo = false): Promise<void> {
+    return this.#change(id, 'changePriority', (draft, job) => changePriority(draft, job, priority, lifo));
+  }
+
+  updateData({ id = '' }: AnyJob, data: unknown): Promise<void> {
+    const text = toJsonText(data);
+    return this.#change(id, 'updateData', (draft, job) => saveData(draft, job, text));
+  }
+
+  updateProgress(id: string, progress: JobProgress): Promise<void> {
+    return this.#change(id, 'updateProgress', (draft, job) => updateProgress(draft, job, progress));
+  }
+
+  addLog(id: string, line: unknown, keep = 0): Promise<number> {
+    return this.#change(id, 'addLog', (draft, job) => addLog(draft, job, String(line), keep || Infinity));
+  }
+
+  clearLogs(id: string, keep = 0): Promise<void> {
+    return this.store.run(async (draft) => {
+      const job = await findJob(draft, this.ref(id));
+      if (job !== undefined) trimLogs(draft, job, keep);
+    });
+  }
+
+  removeChildDependency(id: string, parentKey: string): Promise<boolean> {
+    return this.store.run((draft) => removeDependency(draft, this.ref(id), parentKey));
+  }
+
+  async removeDeduplicationKey(id: string, jobId?: string): Promise<number> {
+    return Number(await this.store.run((draft) => freeId(draft, this.queue, id, jobId)));
+  }
+
+  deleteDeduplicationKey(id: string): Promise<number> {
+    return this.removeDeduplicationKey(id);
+  }
+
+  // Changing many jobs. The cursor 0 tells BullMQ that nothing is left.
+
+  async remove(id: string, withChildren: boolean): Promise<number> {
+    return Number(await removeTree(this.store, this.ref(id), withChildren));
+  }
+
+  removeUnprocessedChildren(id: string): Promise<void> {
+    return removeUnprocessedChildren(this.store, this.ref(id));
+  }
+
+  async retryFinishedJobs(state: FinishedStatus = 'failed', _count?: number, until = Date.now()) {
+    await requeue(this.store, { queue: this.queue, state, until });
+    return 0;
+  }
+
+  async promoteJobs(): Promise<number> {
+    await requeue(this.store, { queue: this.queue, state: 'delayed' });
+    return 0;
+  }
+
+  async drain(withDelayed: boolean): Promise<void> {
+    for (const state of ['waiting', 'delayed', 'prioritized'] as const)
+      if (withDelayed || state !== 'delayed') await clean(this.store, { queue: this.queue, state });
+  }
+
+  async cleanJobsByState(type: string, until: number, limit = 0): Promise<string[]> {
+    const selection = { queue: this.queue, state: toState(type), limit: limit || undefined };
+    const isFinished = type === 'completed' || type === 'failed';
+    const ids = await clean(this.store, isFinished ? { ...selection, until } : selection, until);
+    await this.publishEvent({ event: 'cleaned', count: ids.length });
+    return ids;
+  }
+
+  async obliterate({ force }: { force: boolean }): Promise<number> {
+    await obliterate(this.store, this.queue, force);
+    return 0;
+  }
+
+  /** There are none, since a job and its index change in one transaction. */
+  removeOrphanedJobs(): Promise<number> {
+    return Promise.resolve(0);
+  }
+
+  /** Only earlier releases of BullMQ wrote that key. */
+  removeDeprecatedPriorityKey(): Promise<number> {
+    return Promise.resolve(0);
+  }
+
+  // Settings
+
+  async pause(paused: boolean): Promise<void> {
+    await this.store.engine.configure(this.queue, { paused });
+    await this.publishEvent({ event: paused ? 'paused' : 'resumed' });
+  }
+
+  async setQueueMeta(values: Record<string, string | number>): Promise<number> {
+    const { concurrency, ...rest } = values;
+    if (concurrency !== undefined)
+      await this.store.engine.configure(this.queue, { concurrency: Number(concurrency) });
+    await this.#changeMeta(Object.entries(rest).map(([name, value]) => [name, String(value)]));
+    return Object.keys(values).length;
+  }
+
+  async removeQueueMetaFields(fields: string[]): Promise<number> {
+    const before = await this.getQueueMeta();
+    if (fields.includes('concurrency')) await this.store.engine.configure(this.queue, { concurrency: null });
+    await this.#changeMeta(fields.map((name) => [name, undefined]));
+    return fields.filter((name) => name in before).length;
+  }
+
+  #changeMeta(changes: readonly (readonly [name: string, value: string | undefined])[]): Promise<void> {
+    const key = keys.meta(this.queue);
+    const script = async (draft: Draft) => {
+      const meta = await draft.get<Meta>(key);
+      if (changes.some(([name, value]) => meta?.[name] !== value))
+        draft.set(key, { ...meta, ...Object.fromEntries(changes) });
+    };
+    return this.store.run(script, { reads: [key] });
+  }
+
+  setRateLimit(forMs: number): Promise<void> {
+    return this.store.run((draft) => closeWindow(draft, this.queue, forMs));
+  }
+
+  async removeRateLimitKey(): Promise<number> {
+    return Number(await this.store.kv.delete(keys.limiter(this.queue)));
+  }
+
+  // Events
+
+  async publishEvent(event: QueueEvent): Promise<string> {
+    const { revision } = await this.store.kv.set(keys.events(this.queue), JSON.stringify([event]));
+    return `${revision}-0`;
+  }
+
+  async readEvents(lastId: string): Promise<StreamReadRaw> {
+    if (this.closing !== undefined) throw new ConnectionClosedError();
+    return [['events', await this.#events.read(lastId)]];
+  }
+
+  trimEvents(): Promise<number> {
+    return Promise.reject(errors.unsupported('trimEvents', 'events expire after watch.historyTime'));
+  }
+}

@@ -1,0 +1,175 @@
+/**
+ * Calls on any number of jobs. They list an index, and run a script for each job that is still in
+ * that state. So they are atomic for each job, but not as a whole.
+ */
+
+import type { JobState } from 'bullmq';
+import { errors } from './errors.js';
+import { reopen } from './jobs/changes.js';
+import { findJob, isLocked, type Job } from './jobs/job.js';
+import { type Child, listParentKeys } from './jobs/parents.js';
+import { detach, purgeJob, removeJob } from './jobs/remove.js';
+import { isNextIteration } from './jobs/schedulers.js';
+import { deleteJob, moveToWaiting } from './jobs/states.js';
+import { type ChildState, encodeNumber, type JobRef, keys, qualify } from './layout.js';
+import type { Draft } from './store/draft.js';
+import type { Store } from './store/store.js';
+import type { Outcome } from './worker/finish.js';
+
+/** The jobs that the end of one job removes for their age, unless BullMQ names a limit. */
+const TRIM_LIMIT = 1000;
+/** The jobs that are removed at a time for exceeding a count. */
+const TRIM_BATCH = 64;
+
+export interface Selection {
+  readonly queue: string;
+  readonly state: JobState;
+  /** The latest time at which a job is due, or has finished. */
+  readonly until?: number | undefined;
+  readonly limit?: number | undefined;
+}
+
+/** Returns the ids of the jobs for which the script has returned true. */
+export async function changeEach(
+  store: Store,
+  { queue, state, until, limit }: Selection,
+  script: (draft: Draft, job: Job) => Promise<boolean>,
+): Promise<string[]> {
+  const prefix = keys.index(queue, state);
+  const end = until === undefined ? undefined : encodeNumber(Math.max(0, until + 1));
+  const isSelected = (job: Job) => job.state === state && (end === undefined || (job.place ?? '') < end);
+  const change = (ref: JobRef) =>
+    store.run(
+      async (draft) => {
+        const job = await findJob(draft, ref);
+        return job !== undefined && isSelected(job) && script(draft, job);
+      },
+      { reads: [keys.job(ref), keys.record(ref)] },
+    );
+  const changed: string[] = [];
+  for await (const ids of store.pages<string>({ prefix, end: end && prefix + end, limit })) {
+    const results = await Promise.all(ids.map((id) => change({ queue, id })));
+    changed.push(...ids.filter((_, at) => results[at]));
+  }
+  return changed;
+}
+
+/** `retryJobs` and `promoteJobs`, which pass over priorities in Redis too. */
+export function requeue(store: Store, selection: Selection): Promise<string[]> {
+  return changeEach(store, selection, async (draft, job) => {
+    if (job.state !== 'delayed') await reopen(draft, job);
+    moveToWaiting(draft, job, { priority: 0 });
+    return true;
+  });
+}
+
+/** Removes the jobs that last changed up to that time, unless they are locked or scheduled. */
+export function clean(store: Store, selection: Selection, until = Infinity): Promise<string[]> {
+  return changeEach(store, selection, async (draft, job) => {
+    const startedOn = job.state === 'prioritized' ? undefined : job.processedOn;
+    if ((job.finishedOn ?? startedOn ?? job.timestamp) > until || (await isLocked(draft, job))) return false;
+    if (job.finishedOn === undefined && (await isNextIteration(draft, job))) return false;
+    await purgeJob(draft, job);
+    return true;
+  });
+}
+
+/** Applies the `age` and the `count` of `removeOnComplete` or `removeOnFail`. */
+export async function trim(store: Store, queue: string, { state, keep, finishedOn }: Outcome): Promise<void> {
+  const { age, count = -1, limit = TRIM_LIMIT } = keep;
+  const remove = async (draft: Draft, job: Job) => {
+    await detach(draft, job);
+    deleteJob(draft, job);
+    return true;
+  };
+  if (count === 0) return;
+  if (age !== undefined)
+    await changeEach(store, { queue, state, limit, until: finishedOn - age * 1000 }, remove);
+  if (count < 0) return;
+  // The count and the oldest jobs come from one revision, or two workers would remove too many.
+  const { total, first } = await store.head(keys.index(queue, state), TRIM_BATCH);
+  const excess = new Set(first.slice(0, Math.max(0, total - count)));
+  if (excess.size === 0) return;
+  await changeEach(
+    store,
+    { queue, state, limit: excess.size },
+    async (draft, job) => excess.has(job.id) && remove(draft, job),
+  );
+  if (total - count > TRIM_BATCH)
+    await trim(store, queue, { state, keep: { count }, finishedOn, fields: {} });
+}
+
+export async function obliterate(store: Store, queue: string, force: boolean): Promise<void> {
+  const { paused } = await store.engine.stats(queue);
+  if (paused !== true) throw new Error('Cannot obliterate non-paused queue');
+  if (!force && (await store.count({ prefix: keys.index(queue, 'active') })) > 0)
+    throw new Error('Cannot obliterate queue with active jobs');
+  // Their parents in other queues would wait for ever.
+  for await (const jobs of store.pages<Job>({ prefix: keys.jobs(queue) }))
+    await removeAll(
+      store,
+      jobs.filter(({ parent }) => parent !== undefined && parent.queueKey !== queue),
+      purgeJob,
+    );
+  await store.kv.deletePrefix(keys.root(queue));
+  store.ids.forget(queue);
+}
+
+async function removeAll(store: Store, jobs: readonly Job[], remove: typeof removeJob): Promise<void> {
+  const removeOne = async (draft: Draft, ref: JobRef) => {
+    const job = await findJob(draft, ref);
+    if (job !== undefined) await remove(draft, job);
+  };
+  await Promise.all(
+    jobs.map((job) =>
+      store.run((draft) => removeOne(draft, job), { reads: [keys.job(job), ...listParentKeys(job)] }),
+    ),
+  );
+}
+
+async function removeUnlocked(draft: Draft, job: Job): Promise<void> {
+  if (!(await isLocked(draft, job))) await removeJob(draft, job);
+}
+
+/** Parents come before their children, so that removing them in order releases none. */
+async function listDescendants(
+  store: Store,
+  root: JobRef,
+  state?: ChildState,
+  accepts: (job: Job) => boolean = () => true,
+): Promise<Job[]> {
+  const found = new Map<string, Job>();
+  const parents = [root];
+  for (const parent of parents) {
+    const children = await store.list<Child>({ prefix: keys.children(parent, state) });
+    for (const job of await Promise.all(children.map((child) => store.get<Job>(keys.job(child))))) {
+      if (job === undefined || found.has(qualify(job)) || !accepts(job)) continue;
+      found.set(qualify(job), job);
+      if (job.children !== undefined) parents.push(job);
+    }
+  }
+  return [...found.values()];
+}
+
+/** Returns false if the job or one of those descendants is locked. */
+export async function removeTree(store: Store, ref: JobRef, withChildren: boolean): Promise<boolean> {
+  const descendants = withChildren ? await listDescendants(store, ref) : [];
+  const isRemoved = await store.run(
+    async (draft) => {
+      const job = await findJob(draft, ref);
+      if (job === undefined) return true;
+      if (await isNextIteration(draft, job)) throw errors.scheduledJob(job.id);
+      for (const one of [job, ...descendants]) if (await isLocked(draft, one)) return false;
+      await removeJob(draft, job);
+      return true;
+    },
+    { reads: [keys.job(ref)] },
+  );
+  if (isRemoved) await removeAll(store, descendants, removeUnlocked);
+  return isRemoved;
+}
+
+export async function removeUnprocessedChildren(store: Store, ref: JobRef): Promise<void> {
+  const isPending = ({ state }: Job) => state !== 'active' && state !== 'failed';
+  await removeAll(store, await listDescendants(store, ref, 'unprocessed', isPending), removeUnlocked);
+}

@@ -1,0 +1,82 @@
+/**
+ * Each transaction writes its events to one key of their queue, so the history of that key is the
+ * stream. The id of an event is the revision, and its position there.
+ */
+
+import type { EntryRaw } from 'bullmq';
+import type { CompactedError } from '../errors.js';
+import type { WatchEvent } from '../types.js';
+import { errors, translateError } from './errors.js';
+import { keys } from './layout.js';
+import type { QueueEvent } from './store/draft.js';
+import type { Store } from './store/store.js';
+
+export class EventReader {
+  readonly #store: Store;
+  readonly #key: string;
+  readonly #closed = new AbortController();
+  /** The first event that has not been returned. */
+  #next: { readonly revision: bigint; readonly position: number } | undefined;
+  #start: Promise<bigint> | undefined;
+  #changes: AsyncIterator<WatchEvent> | undefined;
+
+  constructor(store: Store, queue: string) {
+    this.#store = store;
+    this.#key = keys.events(queue);
+  }
+
+  /** Fixes the revision from which events are new. */
+  async start(): Promise<bigint> {
+    const read = () => this.#store.engine.transact([], [{ op: 'get', key: this.#key }]);
+    try {
+      return await (this.#start ??= read().then(({ revision }) => BigInt(revision) + 1n));
+    } catch (error) {
+      this.#start = undefined;
+      throw error;
+    }
+  }
+
+  /** Waits for further events. `lastId` matters only at first; `$` stands for now. */
+  async read(lastId: string): Promise<EntryRaw[]> {
+    const { signal } = this.#closed;
+    try {
+      const { revision, position } = (this.#next ??= await this.#locate(lastId));
+      this.#changes ??= this.#store.kv.watch({ key: this.#key }, { fromRevision: String(revision), signal });
+      const next = await this.#changes.next();
+      if (next.done === true) throw new Error('the client of these QueueEvents is closed; close them first');
+      const change = next.value;
+      this.#next = { revision: BigInt(change.revision) + 1n, position: 0 };
+      return decodeEvents(change).slice(BigInt(change.revision) === revision ? position : 0);
+    } catch (error) {
+      this.#changes = undefined;
+      if (signal.aborted) return [];
+      const { oldestRevision, code } = error as Partial<CompactedError>;
+      if (code === 'wrong-cluster') this.#next = { revision: 1n, position: 0 };
+      if (oldestRevision === undefined) throw translateError(error);
+      const wantsAll = this.#next?.revision === 1n;
+      this.#next = { revision: BigInt(oldestRevision), position: 0 };
+      if (wantsAll) return [];
+      throw new Error('events were missed, since they are older than watch.historyTime', { cause: error });
+    }
+  }
+
+  async #locate(lastId: string) {
+    if (lastId === '$') return { revision: await this.start(), position: 0 };
+    const [, revision, position = '0'] = /^(\d+)(?:-(\d+))?$/.exec(lastId) ?? [];
+    if (revision === undefined)
+      throw errors.unsupported(`the lastEventId ${lastId}`, 'use the id of an event');
+    return revision === '0'
+      ? { revision: 1n, position: 0 }
+      : { revision: BigInt(revision), position: Number(position) + 1 };
+  }
+
+  close(): void {
+    this.#closed.abort();
+  }
+}
+
+function decodeEvents(change: WatchEvent): EntryRaw[] {
+  if (change.type === 'delete') return [];
+  const events = JSON.parse(change.value) as QueueEvent[];
+  return events.map((event, at) => [`${change.revision}-${at}`, Object.entries(event).flat().map(String)]);
+}

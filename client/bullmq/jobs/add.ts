@@ -1,0 +1,47 @@
+/** Adds one job. */
+
+import { errors } from '../errors.js';
+import { qualify } from '../layout.js';
+import type { Draft } from '../store/draft.js';
+import { deduplicate } from './deduplication.js';
+import { checkJob, findJob, type Job, type NewJob, saveData, saveJob } from './job.js';
+import { findParent, link } from './parents.js';
+import { choosePosition, emit, moveToDelayed, moveToWaiting, moveToWaitingChildren } from './states.js';
+
+/** Returns its id, or that of the job which stands in for it. */
+export async function addJob(draft: Draft, given: NewJob, isParent = false): Promise<string> {
+  const parent = await findParent(draft, given);
+  const existing = await findJob(draft, given);
+  if (existing !== undefined) {
+    if (parent !== undefined) await adopt(draft, parent, existing, given);
+    emit(draft, existing, 'duplicated');
+    return existing.id;
+  }
+  const otherId = await deduplicate(draft, given, isParent);
+  if (otherId !== undefined) return otherId;
+  storeJob(draft, given, isParent);
+  if (parent !== undefined) await link(draft, parent, 'unprocessed', given);
+  return given.id;
+}
+
+/** Its id must be free. */
+export function storeJob(draft: Draft, given: NewJob, isParent = false): void {
+  checkJob(given);
+  const { lifo } = given.opts;
+  const job = { ...given, delay: given.opts.delay ?? 0, priority: given.opts.priority ?? 0 };
+  saveData(draft, job, given.data);
+  emit(draft, job, 'added', { name: job.name });
+  if (isParent) moveToWaitingChildren(draft, job);
+  else if (job.delay > 0) moveToDelayed(draft, job, job.timestamp, job.delay);
+  else moveToWaiting(draft, job, choosePosition(job, lifo));
+}
+
+async function adopt(draft: Draft, parent: Job, child: Job, given: NewJob): Promise<void> {
+  const former = await findParent(draft, child);
+  if (former !== undefined && former !== parent) throw errors.otherParent(qualify(parent));
+  child.parent = given.parent;
+  child.parentKey = given.parentKey;
+  saveJob(draft, child);
+  if (child.state === 'completed') await link(draft, parent, 'processed', child, child.returnvalue);
+  else await link(draft, parent, 'unprocessed', child);
+}

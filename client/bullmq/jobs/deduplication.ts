@@ -1,0 +1,81 @@
+/** The option `deduplication`: one job at a time holds each of its ids. */
+
+import type { DeduplicationOptions } from 'bullmq';
+import { keys } from '../layout.js';
+import type { Draft } from '../store/draft.js';
+import { findJob, type Job, type NewJob } from './job.js';
+import { deleteJob, emit, moveToDelayed } from './states.js';
+
+interface Holder {
+  readonly jobId: string;
+  /** If absent, it holds the id until it has finished. */
+  readonly until?: number | undefined;
+  /** With `keepLastIfActive`: the job that is added then. */
+  readonly next?: NewJob | undefined;
+}
+
+export async function findHolder(reader: Pick<Draft, 'get'>, key: string): Promise<Holder | undefined> {
+  const holder = await reader.get<Holder>(key);
+  return (holder?.until ?? Infinity) > Date.now() ? holder : undefined;
+}
+
+function saveHolder(draft: Draft, key: string, holder: Holder): void {
+  draft.set(key, holder, holder.until && Math.max(1, Math.ceil(holder.until - draft.now)));
+}
+
+function calculateEnd(draft: Draft, { ttl = 0, keepLastIfActive }: DeduplicationOptions): number | undefined {
+  return ttl > 0 && !keepLastIfActive ? draft.now + ttl : undefined;
+}
+
+/** Returns the id of the job that stands in for the new one, if there is such a job. */
+export async function deduplicate(draft: Draft, job: NewJob, isParent: boolean): Promise<string | undefined> {
+  const options = job.opts.deduplication;
+  if (options === undefined) return undefined;
+  const key = keys.deduplication(job.queue, options.id);
+  const until = calculateEnd(draft, options);
+  const holder = await findHolder(draft, key);
+  const other = holder && (await findJob(draft, { queue: job.queue, id: holder.jobId }));
+  if (holder === undefined || (other === undefined && holder.until === undefined)) {
+    saveHolder(draft, key, { jobId: job.id, until });
+    return undefined;
+  }
+  const report = (jobId: string, deduplicatedJobId: string) =>
+    draft.emit(job.queue, 'deduplicated', { jobId, deduplicationId: options.id, deduplicatedJobId });
+  const replaces = options.replace === true && !isParent;
+  if (replaces && other?.state === 'delayed') {
+    deleteJob(draft, other);
+    emit(draft, other, 'removed', { prev: 'delayed' });
+    report(job.id, other.id);
+    saveHolder(draft, key, { jobId: job.id, until: options.extend ? until : until && holder.until });
+    return undefined;
+  }
+  if (options.keepLastIfActive && other?.state === 'active') {
+    saveHolder(draft, key, { jobId: other.id, next: job });
+    report(other.id, job.id);
+  } else if (!replaces) {
+    if (options.extend && options.ttl) saveHolder(draft, key, { ...holder, until });
+    report(holder.jobId, job.id);
+    if (options.reschedule && !isParent && other?.state === 'delayed')
+      moveToDelayed(draft, other, job.timestamp, job.opts.delay ?? 0);
+  }
+  return holder.jobId;
+}
+
+/** Frees the id of a job that has finished. Returns the job that has waited for that. */
+export async function passOnId(draft: Draft, job: Job): Promise<NewJob | undefined> {
+  if (job.deduplicationId === undefined) return undefined;
+  const key = keys.deduplication(job.queue, job.deduplicationId);
+  const holder = await findHolder(draft, key);
+  if (holder?.jobId !== job.id) return undefined;
+  if (holder.until === undefined || holder.next !== undefined) draft.delete(key);
+  return holder.next && { ...holder.next, timestamp: draft.now };
+}
+
+/** Returns whether it was held: by that job, or without `jobId` by any. */
+export async function freeId(draft: Draft, queue: string, id: string, jobId?: string): Promise<boolean> {
+  const key = keys.deduplication(queue, id);
+  const holder = await findHolder(draft, key);
+  if (holder === undefined || holder.jobId !== (jobId ?? holder.jobId)) return false;
+  draft.delete(key);
+  return true;
+}

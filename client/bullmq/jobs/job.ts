@@ -1,0 +1,84 @@
+/** The document of a job: what BullMQ knows of it, and its state. */
+
+import type { JobJson, JobsOptions, JobState } from 'bullmq';
+import { JOB_PRIORITY_MAX, jobIdError } from '../../../api/queues.js';
+import type { JobStatus } from '../../../api/types/queues.js';
+import { errors } from '../errors.js';
+import { type JobRef, keys } from '../layout.js';
+import type { Draft } from '../store/draft.js';
+
+/** Longer data has a key of its own, since each change of a job writes its document. */
+const INLINE_DATA_LENGTH_MAX = 700;
+
+type Optional<T> = { [Name in keyof T]?: T[Name] | undefined };
+
+interface OwnFields {
+  /** Absent only while the job is being added. */
+  state: JobState;
+  /** Its position in the index of that state. */
+  place: string;
+  /** BullMQ's token, and the engine's claim, which may have run out. */
+  lock: { readonly token: string; readonly claim: string };
+  /** The numbers of its first line, and of the line after its last. */
+  logs: { readonly start: number; readonly end: number };
+  /** Absent if it has never had a child. */
+  children: { unprocessed: number; failed: number };
+  /** A later transaction adds further children. */
+  isIncomplete: boolean;
+}
+
+export interface Job extends JobRef, Optional<OwnFields & Omit<JobJson, 'id'>> {
+  name: string;
+  opts: JobsOptions;
+  timestamp: number;
+}
+
+export type NewJob = Job & { readonly data: string };
+
+/** Throws for what the engine would refuse, perhaps only when the job's turn comes. */
+export function checkJob({ id, opts }: Job): void {
+  const fault = jobIdError(id);
+  if (fault !== undefined) throw errors.unsupported(`the job id ${JSON.stringify(id)}`, `it ${fault}`);
+  checkPriority(opts.priority ?? 0);
+}
+
+export function checkPriority(priority: number): void {
+  if (!Number.isInteger(priority) || priority < 0 || priority > JOB_PRIORITY_MAX)
+    throw errors.unsupported(`the priority ${priority}`, `use an integer from 0 to ${JOB_PRIORITY_MAX}`);
+}
+
+export const findJob = (draft: Draft, ref: JobRef) => draft.get<Job>(keys.job(ref));
+export const saveJob = (draft: Draft, job: Job): void => draft.set(keys.job(job), job);
+
+export async function requireJob(draft: Draft, ref: JobRef, command: string): Promise<Job> {
+  const job = await findJob(draft, ref);
+  if (job === undefined) throw errors.missingJob(ref.id, command);
+  return job;
+}
+
+export function saveData(draft: Draft, job: Job, data: string): void {
+  const isInline = data.length <= INLINE_DATA_LENGTH_MAX;
+  if (!isInline) draft.set(keys.data(job), JSON.parse(data));
+  else if (job.data === undefined) draft.delete(keys.data(job));
+  job.data = isInline ? data : undefined;
+  saveJob(draft, job);
+}
+
+export async function toJson(reader: Pick<Draft, 'get'>, job: Job): Promise<JobJson> {
+  const { queue, state, place, lock, logs, children, isIncomplete, ...json } = job;
+  return { ...json, data: job.data ?? JSON.stringify(await reader.get(keys.data(job))) } as JobJson;
+}
+
+/** What the engine has of the job. The commit fails if that changes. */
+export async function readRecord(draft: Draft, ref: JobRef): Promise<{ state?: JobStatus; claim?: number }> {
+  const text = await draft.readText(keys.record(ref));
+  return text === undefined ? {} : (JSON.parse(text.slice(0, text.indexOf('\n'))) as object);
+}
+
+export async function holdsClaim(draft: Draft, ref: JobRef, claim: string): Promise<boolean> {
+  return (await readRecord(draft, ref)).claim === Number(claim);
+}
+
+export async function isLocked(draft: Draft, job: Job): Promise<boolean> {
+  return job.lock !== undefined && holdsClaim(draft, job, job.lock.claim);
+}

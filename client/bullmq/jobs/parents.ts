@@ -1,0 +1,101 @@
+/** A parent has a key for each child, and counts those that hold it back. */
+
+import type { ParentKeys } from 'bullmq';
+import { type ChildState, type JobRef, keys, qualify } from '../layout.js';
+import type { Draft } from '../store/draft.js';
+import { findJob, type Job, saveJob } from './job.js';
+import { choosePosition, emit, moveToDelayed, reposition } from './states.js';
+
+export interface Child extends JobRef {
+  /** Its result as JSON, or why it has failed. */
+  readonly value?: string | undefined;
+}
+
+type MaybeChild = JobRef & { readonly parent?: ParentKeys | undefined };
+
+export function toParentRef({ parent }: MaybeChild): JobRef | undefined {
+  return parent && { queue: parent.queueKey, id: parent.id ?? '' };
+}
+
+/** What a script is likely to read if it changes the state of this job. */
+export function listParentKeys(job: MaybeChild): string[] {
+  const parent = toParentRef(job);
+  return parent === undefined ? [] : [keys.job(parent), keys.child(parent, 'unprocessed', job)];
+}
+
+export async function findParent(draft: Draft, job: Job): Promise<Job | undefined> {
+  const ref = toParentRef(job);
+  return ref && findJob(draft, ref);
+}
+
+const isCounted = (state: ChildState) => state === 'unprocessed' || state === 'failed';
+
+export async function link(
+  draft: Draft,
+  parent: Job,
+  state: ChildState,
+  { queue, id }: JobRef,
+  value?: string,
+): Promise<void> {
+  const key = keys.child(parent, state, { queue, id });
+  parent.children ??= { unprocessed: 0, failed: 0 };
+  if (isCounted(state) && (await draft.get(key)) === undefined) parent.children[state] += 1;
+  draft.set(key, { queue, id, value } satisfies Child);
+  saveJob(draft, parent);
+}
+
+/** Returns whether the parent had the child in that state. */
+export async function unlink(draft: Draft, parent: Job, state: ChildState, child: JobRef): Promise<boolean> {
+  const key = keys.child(parent, state, child);
+  if (parent.children === undefined || (await draft.get(key)) === undefined) return false;
+  if (isCounted(state)) parent.children[state] -= 1;
+  draft.delete(key);
+  saveJob(draft, parent);
+  return true;
+}
+
+export function isReady({ state, children, isIncomplete }: Job): boolean {
+  return state === 'waiting-children' && (children?.unprocessed ?? 0) === 0 && isIncomplete !== true;
+}
+
+export function release(draft: Draft, parent: Job): void {
+  const { delay = 0 } = parent;
+  if (delay > 0) moveToDelayed(draft, parent, draft.now, delay);
+  else {
+    reposition(draft, parent, choosePosition(parent, true));
+    emit(draft, parent, 'waiting', { prev: 'waiting-children' });
+  }
+}
+
+export async function reportCompletion(draft: Draft, child: Job): Promise<void> {
+  const parent = await findParent(draft, child);
+  if (parent === undefined || !(await unlink(draft, parent, 'unprocessed', child))) return;
+  await link(draft, parent, 'processed', child, child.returnvalue);
+  if (isReady(parent)) release(draft, parent);
+}
+
+/** Without an option for this case, the parent waits until the child is retried or removed. */
+export async function reportFailure(draft: Draft, child: Job): Promise<void> {
+  const { fpof: failsParent, cpof: continuesParent, idof: isIgnored, rdof: isDropped } = child.parent ?? {};
+  if (!(failsParent || continuesParent || isIgnored || isDropped)) return;
+  const parent = await findParent(draft, child);
+  if (parent === undefined || !(await unlink(draft, parent, 'unprocessed', child))) return;
+  if (failsParent) {
+    await link(draft, parent, 'failed', child);
+    if (parent.state !== 'failed') parent.deferredFailure = `child ${qualify(child)} failed`;
+    if (parent.state === 'delayed') parent.delay = 0;
+    if (parent.state === 'delayed' || parent.state === 'waiting-children') release(draft, parent);
+    return;
+  }
+  if (continuesParent || isIgnored) await link(draft, parent, 'ignored', child, child.failedReason);
+  if (continuesParent ? parent.state === 'waiting-children' : isReady(parent)) release(draft, parent);
+}
+
+/** A finished child runs again, so its parent depends on it again. */
+export async function reportRetry(draft: Draft, child: Job): Promise<void> {
+  const parent = await findParent(draft, child);
+  if (parent === undefined) return;
+  const states: ChildState[] = child.state === 'failed' ? ['failed', 'ignored'] : ['processed'];
+  for (const state of states)
+    if (await unlink(draft, parent, state, child)) await link(draft, parent, 'unprocessed', child);
+}

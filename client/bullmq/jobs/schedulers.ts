@@ -1,0 +1,125 @@
+/**
+ * Job schedulers. They are not our schedules: BullMQ calculates their times, perhaps with the
+ * application's own strategy, and the worker that starts one of their jobs adds the next.
+ */
+
+import type { JobsOptions, RepeatableOptions } from 'bullmq';
+import { errors } from '../errors.js';
+import { keys } from '../layout.js';
+import type { Draft } from '../store/draft.js';
+import { storeJob } from './add.js';
+import { findJob, type Job } from './job.js';
+import { purgeJob } from './remove.js';
+import { deleteJob, emit } from './states.js';
+
+/** So many times of an interval are passed over if they have jobs already. */
+const TAKEN_SLOTS_MAX = 32;
+
+export interface Template extends RepeatableOptions {
+  readonly queue: string;
+  readonly id: string;
+  readonly data: string;
+  readonly opts: JobsOptions;
+  /** When its latest job is due. For an interval, BullMQ leaves that to the backend. */
+  next: number;
+}
+
+export interface Scheduler extends Template {
+  iterations: number;
+}
+
+const toJobRef = ({ queue, id, next }: Template) => ({ queue, id: `repeat:${id}:${next}` });
+
+export async function findScheduler(draft: Draft, queue: string, id: string | undefined) {
+  return id === undefined ? undefined : draft.get<Scheduler>(keys.scheduler(queue, id));
+}
+
+/** Without this job, its scheduler would stop. */
+export async function isNextIteration(draft: Draft, job: Job): Promise<boolean> {
+  const scheduler = await findScheduler(draft, job.queue, job.repeatJobKey);
+  return scheduler !== undefined && toJobRef(scheduler).id === job.id;
+}
+
+/** Times that were missed get no jobs. */
+function calculateNext({ every = 1, offset = 0, startDate }: Template, now: number, last?: number): number {
+  const inThisPeriod = now - (now % every) + offset;
+  const upcoming = inThisPeriod > now ? inThisPeriod : inThisPeriod + every;
+  if (last !== undefined) return Math.floor(last + every >= now ? last + every : upcoming);
+  if (startDate !== undefined) return Math.max(startDate, now);
+  return offset > 0 ? Math.floor(upcoming) : now;
+}
+
+function addIteration(draft: Draft, scheduler: Scheduler, options: JobsOptions): [id: string, delay: number] {
+  const { queue, id, name, data, next } = scheduler;
+  const ref = toJobRef(scheduler);
+  const opts = { ...options, jobId: ref.id, delay: Math.max(0, next - draft.now) };
+  draft.set(keys.scheduler(queue, id), scheduler);
+  storeJob(draft, { ...ref, name, data, opts, timestamp: draft.now, repeatJobKey: id });
+  return [ref.id, opts.delay];
+}
+
+export async function upsertScheduler(draft: Draft, template: Template, options: JobsOptions) {
+  const former = await findScheduler(draft, template.queue, template.id);
+  const pending = former && (await findJob(draft, toJobRef(former)));
+  const isReplacing =
+    pending !== undefined && ['delayed', 'waiting', 'prioritized'].includes(pending.state ?? '');
+  if (isReplacing) await purgeJob(draft, pending);
+  const scheduler = { ...template, offset: template.offset ?? 0, iterations: former?.iterations ?? 1 };
+  const { every = 0 } = scheduler;
+  if (every > 0) {
+    const last = former?.every === every ? former.next : undefined;
+    scheduler.next = isReplacing && last !== undefined ? last : calculateNext(scheduler, draft.now, last);
+    scheduler.offset ||= Math.floor(scheduler.next % every);
+  }
+  if (isReplacing) scheduler.offset = template.offset ?? former?.offset ?? 0;
+  // The job of that time has been promoted, so the one that is replaced keeps its turn.
+  if (!every && isReplacing && former && (await findJob(draft, toJobRef(scheduler))))
+    scheduler.next = former.next;
+  for (let taken = 0; (await findJob(draft, toJobRef(scheduler))) !== undefined; taken += 1) {
+    if (!every) throw errors.takenIteration();
+    if (taken === TAKEN_SLOTS_MAX) throw errors.takenSlots();
+    scheduler.next += every;
+  }
+  return addIteration(draft, scheduler, options);
+}
+
+/** Adds the job after `producerId`, unless that has been done. */
+export async function advanceScheduler(
+  draft: Draft,
+  { queue, id, next }: Pick<Template, 'queue' | 'id' | 'next'>,
+  options: JobsOptions,
+  producerId: string | undefined,
+): Promise<string | null> {
+  const former = await findScheduler(draft, queue, id);
+  if (former === undefined || toJobRef(former).id !== producerId) return null;
+  const scheduler = { ...former, next, iterations: former.iterations + 1 };
+  if (former.every) scheduler.next = calculateNext(former, draft.now, former.next);
+  const existing = await findJob(draft, toJobRef(scheduler));
+  if (existing === undefined) return addIteration(draft, scheduler, options)[0];
+  emit(draft, existing, 'duplicated');
+  return null;
+}
+
+export async function removeScheduler(draft: Draft, queue: string, id: string): Promise<boolean> {
+  const scheduler = await findScheduler(draft, queue, id);
+  if (scheduler === undefined) return false;
+  draft.delete(keys.scheduler(queue, id));
+  const job = await findJob(draft, toJobRef(scheduler));
+  if (job?.state === 'delayed') {
+    deleteJob(draft, job);
+    emit(draft, job, 'removed', { prev: 'delayed' });
+  }
+  return true;
+}
+
+/** As BullMQ reads it from Redis. */
+export function toHash({ queue, id, next, iterations, opts, ...rest }: Scheduler): Record<string, string> {
+  const fields = Object.entries<string | number | null>({
+    ...rest,
+    ic: iterations,
+    opts: JSON.stringify(opts),
+  });
+  return Object.fromEntries(
+    fields.flatMap(([name, value]) => (value === null || value === '{}' ? [] : [[name, String(value)]])),
+  );
+}

@@ -1,0 +1,108 @@
+/** Moves a job between states: in its document, in the indexes, and in the engine. */
+
+import type { JobState } from 'bullmq';
+import { TTL_MS_MAX } from '../../../api/limits.js';
+import { encodeNumber, keys } from '../layout.js';
+import type { Draft, QueueEvent } from '../store/draft.js';
+import { type Job, saveJob } from './job.js';
+
+/** BullMQ decides when a job has failed for good. */
+const ENGINE_ATTEMPTS = 1_000_000;
+/** Workers promote delayed jobs, by their clocks and in order. The engine does if they are late. */
+const PROMOTION_GRACE_MS = 5000;
+/** The end of an index grows upwards from here, and its front downwards. */
+const MIDDLE = 2 ** 52;
+
+let lastStamp = 0;
+
+export function emit(draft: Draft, job: Job, event: string, fields?: QueueEvent): void {
+  draft.emit(job.queue, event, { jobId: job.id, ...fields });
+}
+
+function unindex(draft: Draft, job: Job): void {
+  if (job.state !== undefined) draft.delete(keys.indexEntry(job, job.state, job.place ?? ''));
+}
+
+/** Leaves the engine alone. An index is ordered by `score`, and then by arrival. */
+export function setState(draft: Draft, job: Job, state: JobState, score: number, isFirst = false): void {
+  unindex(draft, job);
+  lastStamp = Math.max(lastStamp + 1, draft.now * 1000);
+  job.state = state;
+  job.place = encodeNumber(score) + encodeNumber(isFirst ? MIDDLE - lastStamp : MIDDLE + lastStamp);
+  job.lock = undefined;
+  draft.set(keys.indexEntry(job, state, job.place), job.id);
+  saveJob(draft, job);
+}
+
+export function setWaiting(draft: Draft, job: Job, isFirst: boolean, priority = job.priority ?? 0): void {
+  setState(draft, job, priority > 0 ? 'prioritized' : 'waiting', priority, isFirst);
+}
+
+/** Takes the job out of the engine. */
+export function dequeue(draft: Draft, job: Job): void {
+  const { queue, id, state, lock } = job;
+  if (state === undefined || state === 'completed' || state === 'waiting-children') return;
+  draft.jobOps.push([job, { op: 'cancel' }]);
+  // A cancelled claim counts against the queue's concurrency until it is given up.
+  if (lock !== undefined) draft.settlements.push([queue, { action: 'release', id, claim: lock.claim }]);
+}
+
+/** The value is for those who look at the queue with the console or with `kv`. */
+function enqueue(draft: Draft, job: Job, priority: number, when: { lifo?: true; delayMs?: number }): void {
+  dequeue(draft, job);
+  const value = `{"name":${JSON.stringify(job.name || '')}${job.data === undefined ? '' : `,"data":${job.data}`}}`;
+  const options = { maxAttempts: ENGINE_ATTEMPTS, keepIdMs: 0, ...(priority > 0 && { priority: -priority }) };
+  draft.jobOps.push([job, { op: 'enqueue', value, ...options, ...when }]);
+}
+
+export interface Position {
+  readonly isFirst?: boolean | undefined;
+  /** In place of its own. */
+  readonly priority?: number;
+}
+
+export function reposition(draft: Draft, job: Job, position: Position): void {
+  const { isFirst = false, priority = job.priority ?? 0 } = position;
+  enqueue(draft, job, priority, isFirst ? { lifo: true } : {});
+  setWaiting(draft, job, isFirst, priority);
+}
+
+export function moveToWaiting(draft: Draft, job: Job, position: Position = {}): void {
+  emit(draft, job, 'waiting', { prev: job.state });
+  reposition(draft, job, position);
+}
+
+/** BullMQ heeds `lifo` only for a job without a priority. */
+export function choosePosition({ priority = 0 }: Job, lifo: boolean | undefined): Position {
+  return { isFirst: lifo === true && priority === 0 };
+}
+
+export function moveToDelayed(draft: Draft, job: Job, from: number, delay: number): void {
+  const dueAt = Math.min(from + Math.max(0, delay), draft.now + TTL_MS_MAX);
+  job.delay = delay;
+  enqueue(draft, job, job.priority ?? 0, {
+    delayMs: Math.max(0, Math.ceil(dueAt - draft.now)) + PROMOTION_GRACE_MS,
+  });
+  setState(draft, job, 'delayed', dueAt);
+  emit(draft, job, 'delayed', { delay: dueAt });
+}
+
+export function moveToWaitingChildren(draft: Draft, job: Job): void {
+  emit(draft, job, 'waiting-children', { prev: job.state });
+  dequeue(draft, job);
+  setState(draft, job, 'waiting-children', draft.now);
+}
+
+/** Leaves the engine alone. */
+export function deleteKeys(draft: Draft, job: Job): void {
+  unindex(draft, job);
+  draft.delete(keys.job(job));
+  if (job.data === undefined) draft.delete(keys.data(job));
+  if (job.logs !== undefined) draft.deleteFolder(keys.logs(job));
+  if (job.children !== undefined) draft.deleteFolder(keys.children(job));
+}
+
+export function deleteJob(draft: Draft, job: Job): void {
+  dequeue(draft, job);
+  deleteKeys(draft, job);
+}

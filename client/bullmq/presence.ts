@@ -1,0 +1,31 @@
+import { keys } from './layout.js';
+import type { Store } from './store/store.js';
+
+/** For so long, a process that has died is still listed. */
+const TTL_MS = 60_000;
+
+/** The key by which `getWorkers` and `getQueueEvents` find a worker or a listener. */
+export class Presence {
+  readonly announced: Promise<void>;
+  readonly #store: Store;
+  readonly #key: string;
+  #cancelRenewal: (() => void) | undefined;
+
+  constructor(store: Store, queue: string, name: string) {
+    const id = store.internals.namespace.context.platform.uniqueId();
+    this.#store = store;
+    this.#key = keys.clients(queue) + id;
+    this.announced = this.#renew(JSON.stringify(`id=${id} name=${name}`));
+  }
+
+  /** A worker that is not listed works all the same, so failures are passed over. */
+  async #renew(value: string): Promise<void> {
+    this.#cancelRenewal = this.#store.clock.after(TTL_MS / 3, () => void this.#renew(value), true);
+    await this.#store.kv.set(this.#key, value, { ttlMs: TTL_MS }).catch(() => undefined);
+  }
+
+  async close(): Promise<void> {
+    this.#cancelRenewal?.();
+    await this.#store.kv.delete(this.#key).catch(() => undefined);
+  }
+}

@@ -1,0 +1,65 @@
+import type { NewJob, Settlement } from '../../../api/types/queues.js';
+import type { JobRef } from '../layout.js';
+import type { KeyRange } from './engine.js';
+
+export type QueueEvent = Readonly<Record<string, string | number | undefined>>;
+
+type JobOp = (NewJob & { op: 'enqueue' }) | { op: 'complete'; claim: string } | { op: 'cancel' };
+
+export const isInRange = (key: string, { start, end }: KeyRange): boolean => start <= key && key < end;
+
+/**
+ * What one script reads and writes with. Values are JSON. A key gives the same object each time it
+ * is read, and a written object is encoded only when the script has returned.
+ */
+export class Draft {
+  readonly now = Date.now();
+  /** Without a value, the key is deleted. */
+  readonly writes = new Map<string, { readonly value?: unknown; readonly ttlMs?: number | undefined }>();
+  readonly deletedRanges: KeyRange[] = [];
+  readonly jobOps: (readonly [job: JobRef, op: JobOp])[] = [];
+  readonly events: (readonly [queue: string, event: QueueEvent])[] = [];
+  /** They follow the commit. If one is lost, its claim runs out instead. */
+  readonly settlements: (readonly [queue: string, settlement: Settlement])[] = [];
+  readonly readText: (key: string) => Promise<string | undefined>;
+  readonly #values = new Map<string, unknown>();
+
+  constructor(readText: Draft['readText']) {
+    this.readText = readText;
+  }
+
+  async get<T>(key: string): Promise<T | undefined> {
+    if (!this.#values.has(key) && !this.deletedRanges.some((range) => isInRange(key, range))) {
+      const text = await this.readText(key);
+      this.#values.set(key, text === undefined ? undefined : JSON.parse(text));
+    }
+    return this.#values.get(key) as T | undefined;
+  }
+
+  set(key: string, value: unknown, ttlMs?: number): void {
+    this.#values.set(key, value);
+    this.writes.set(key, { value, ttlMs });
+  }
+
+  delete(key: string): void {
+    this.set(key, undefined);
+  }
+
+  deleteRange(range: KeyRange): void {
+    this.deletedRanges.push(range);
+    for (const key of this.#values.keys()) {
+      if (!isInRange(key, range)) continue;
+      this.#values.delete(key);
+      this.writes.delete(key);
+    }
+  }
+
+  /** @param folder ends with a slash, which "0" follows */
+  deleteFolder(folder: string): void {
+    this.deleteRange({ start: folder, end: `${folder.slice(0, -1)}0` });
+  }
+
+  emit(queue: string, event: string, fields: QueueEvent = {}): void {
+    this.events.push([queue, { event, ...fields }]);
+  }
+}

@@ -1,0 +1,69 @@
+/** The operations of the HTTP API that the adapter uses, with keys relative to the namespace. */
+
+import type { CompareTxnResponse } from '../../../api/types/keys.js';
+import type { ClaimResponse, ConfigureRequest, QueueStats, Settlement } from '../../../api/types/queues.js';
+import { claimOperation, jobOperation } from '../../calls/pipelined.js';
+import type { Namespace } from '../../namespace.js';
+import { keys } from '../layout.js';
+
+/** A compare or an operation of a transaction. */
+export type Part = Readonly<Record<string, unknown>> & ({ readonly key: string } | KeyRange);
+
+export interface KeyRange {
+  readonly start: string;
+  readonly end: string;
+}
+
+export class Engine {
+  readonly #namespace: Namespace<unknown>;
+
+  constructor(namespace: Namespace<unknown>) {
+    this.#namespace = namespace;
+  }
+
+  /** See `Namespace.pinned`. */
+  pinned(): Engine {
+    return new Engine(this.#namespace.pinned());
+  }
+
+  queueKey(queue: string): string {
+    return this.#namespace.prefix + keys.root(queue);
+  }
+
+  transact(compares: readonly Part[], ops: readonly Part[]): Promise<CompareTxnResponse> {
+    const { prefix } = this.#namespace;
+    const resolve = (part: Part) =>
+      typeof part.key === 'string'
+        ? { ...part, key: prefix + part.key }
+        : { ...part, start: prefix + String(part.start), end: prefix + String(part.end) };
+    const body = { compares: compares.map(resolve), then: ops.map(resolve), else: [] };
+    return this.#namespace.request('txn', { body }, (response: unknown) => response as CompareTxnResponse);
+  }
+
+  /** It names no worker, since BullMQ has no way to run a suspect alone. */
+  claim(queue: string, limit: number, ttlMs: number): Promise<ClaimResponse> {
+    const body = { key: this.queueKey(queue), limit, ttlMs };
+    return this.#namespace.call(
+      claimOperation(body, (response: unknown) => response as ClaimResponse),
+      {},
+    );
+  }
+
+  /** Resolves with whether the claim still held. */
+  async settle(queue: string, job: Settlement): Promise<boolean> {
+    const key = this.queueKey(queue);
+    const { state } = await this.#namespace.call(jobOperation({ name: 'settle', key, lane: key, job }), {});
+    return state !== 'lost';
+  }
+
+  configure(queue: string, settings: Omit<ConfigureRequest, 'key'>): Promise<void> {
+    const key = this.queueKey(queue);
+    const input = { body: { key, ...settings }, claims: [{ access: 'write', key }] as const };
+    return this.#namespace.request('configureQueue', input, () => undefined);
+  }
+
+  stats(queue: string): Promise<QueueStats> {
+    const query = { key: this.queueKey(queue) };
+    return this.#namespace.request('queue', { query }, (response: unknown) => response as QueueStats);
+  }
+}

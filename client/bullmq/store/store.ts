@@ -1,0 +1,102 @@
+import type { KVClient } from '../../client.js';
+import type { Clock } from '../../clock.js';
+import { codecs } from '../../codec.js';
+import { invalidArgument } from '../../errors.js';
+import { INTERNALS, type Internals } from '../../internals.js';
+import type { CountOptions, ListOptions } from '../../options.js';
+import { NAMESPACE } from '../layout.js';
+import { Engine } from './engine.js';
+import { IdAllocator } from './id-allocator.js';
+import { type Hints, type Script, ScriptRunner } from './script-runner.js';
+
+/** Whatever the client's default is. */
+const FRESH = { consistency: 'linearizable' } as const;
+
+/** What all queues and workers of one factory share. Its reads follow its earlier scripts. */
+export class Store {
+  readonly kv: KVClient;
+  readonly engine: Engine;
+  readonly ids: IdAllocator;
+  readonly clock: Clock;
+  readonly internals: Internals;
+  readonly #runner: ScriptRunner;
+
+  constructor(kv: KVClient<unknown>) {
+    this.kv = kv.namespace(NAMESPACE, { codec: codecs.string });
+    if (!(INTERNALS in this.kv))
+      throw invalidArgument('kv', 'the client is older than this adapter; upgrade it');
+    this.internals = this.kv[INTERNALS] as Internals;
+    const { namespace } = this.internals;
+
+    this.engine = new Engine(namespace);
+    this.ids = new IdAllocator(this.kv);
+    this.clock = namespace.clock;
+    this.#runner = new ScriptRunner(namespace, this.engine);
+  }
+
+  run<T>(script: Script<T>, hints: Hints = {}): Promise<T> {
+    return this.#runner.run(script, hints);
+  }
+
+  /** Resolves when the calls so far have ended, so that a read sees even those not awaited. */
+  async idle(): Promise<void> {
+    if (this.ids.reserving !== undefined) {
+      await this.ids.reserving;
+      await new Promise<void>((resolve) => this.clock.soon(resolve));
+    }
+    await this.#runner.idle;
+  }
+
+  async get<T>(key: string): Promise<T | undefined> {
+    await this.idle();
+    return this.getAtOnce<T>(key);
+  }
+
+  async getAtOnce<T>(key: string): Promise<T | undefined> {
+    const text = await this.kv.get(key, FRESH);
+    return text === undefined ? undefined : (JSON.parse(text) as T);
+  }
+
+  async count(range: CountOptions): Promise<number> {
+    await this.idle();
+    return this.kv.count({ ...range, ...FRESH });
+  }
+
+  /** The number of keys under each prefix, all at one revision. */
+  async countEach(ranges: readonly { prefix: string; end?: string }[]): Promise<number[]> {
+    await this.idle();
+    if (ranges.length === 0) return [];
+    const then = ranges.map((range) => ({ op: 'get', limit: 1, ...range }) as const);
+    return (await this.kv.transaction({ then })).results.map(({ count }) => count);
+  }
+
+  /** The number of keys with the prefix, and their first values, at one revision. */
+  async head(prefix: string, limit: number): Promise<{ total: number; first: string[] }> {
+    const { results } = await this.kv.transaction({ then: [{ op: 'get', prefix, limit }] });
+    const { count = 0, entries = [] } = results[0] ?? {};
+    return { total: count, first: entries.map(({ value }) => JSON.parse(value) as string) };
+  }
+
+  async *pages<T>(range: ListOptions): AsyncGenerator<T[], void> {
+    await this.idle();
+    for await (const { entries } of this.kv.listPages({ ...range, ...FRESH }))
+      yield entries.map(({ value }) => JSON.parse(value) as T);
+  }
+
+  async list<T>(range: ListOptions): Promise<T[]> {
+    const values: T[] = [];
+    for await (const page of this.pages<T>(range)) values.push(...page);
+    return values;
+  }
+
+  /** See `sliceRange`. */
+  async slice<T>(prefix: string, start: number, end: number, reverse = false): Promise<T[]> {
+    const limit = start < 0 || end < 0 || end >= Number.MAX_SAFE_INTEGER ? undefined : end + 1;
+    return sliceRange(await this.list<T>({ prefix, limit, reverse }), start, end);
+  }
+}
+
+/** As in Redis, the end is included, and negative positions count from the last item. */
+export function sliceRange<T>(items: readonly T[], start: number, end: number): T[] {
+  return items.slice(start, end === -1 ? undefined : end + 1);
+}

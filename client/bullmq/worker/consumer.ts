@@ -1,0 +1,240 @@
+import type { JobJson, MinimalJob } from 'bullmq';
+import { CLAIM_TTL_MS, JOBS_MAX } from '../../../api/queues.js';
+import { changeEach, trim } from '../bulk.js';
+import { isOutage, translateError } from '../errors.js';
+import { promote } from '../jobs/changes.js';
+import { isLocked, type Job, requireJob } from '../jobs/job.js';
+import { listParentKeys } from '../jobs/parents.js';
+import { keys } from '../layout.js';
+import { coalesce } from '../store/coalesce.js';
+import type { Draft } from '../store/draft.js';
+import type { Store } from '../store/store.js';
+import { checkChildren, checkLock, finish, type Outcome } from './finish.js';
+import { JobWaiter } from './job-waiter.js';
+import { countFinished } from './metrics.js';
+import { findLimit, measureWait } from './rate-limit.js';
+import { type Claimed, failIfCancelled, listStartKeys, type Options, stall, start } from './start.js';
+
+/** BullMQ fetches again at once after a refusal. */
+const REFUSAL_PAUSE_MS = 1000;
+
+/** As BullMQ's worker expects it. */
+export type Fetched = [job: JobJson | null, id: string, rateLimitMs: number, nextDueAt: number];
+
+interface Step {
+  readonly script: (draft: Draft) => Promise<void>;
+  readonly reads: readonly string[];
+}
+
+/** Takes and finishes the jobs of one worker. */
+export class Consumer {
+  readonly waiter: JobWaiter;
+  readonly #store: Store;
+  readonly #queue: string;
+  readonly #options: Options;
+  readonly #onError: (error: unknown) => void;
+  readonly #claimTogether;
+  readonly #lookTogether;
+  readonly #trimTogether;
+  readonly #reportTogether;
+  /** The jobs that were found stalled when they were claimed, until the next check reports them. */
+  readonly #stalled: string[] = [];
+  /** A job has finished since the event `drained`. */
+  #hasFinished = false;
+
+  constructor(store: Store, queue: string, options: Options, onError: (error: unknown) => void) {
+    const { clock, engine } = store;
+    const ttlMs = Math.ceil(options.lockDuration ?? CLAIM_TTL_MS);
+    this.waiter = new JobWaiter(store, queue, options.name);
+    this.#store = store;
+    this.#queue = queue;
+    this.#options = options;
+    this.#onError = onError;
+    this.#claimTogether = coalesce(clock, ({ length }) =>
+      engine.claim(queue, Math.min(length, JOBS_MAX), ttlMs),
+    );
+    this.#lookTogether = coalesce(clock, () => this.#look());
+    this.#trimTogether = coalesce(clock, async (outcomes: readonly Outcome[]) => {
+      const distinct = new Map(outcomes.map((one) => [JSON.stringify([one.state, one.keep]), one]));
+      for (const outcome of distinct.values()) await trim(store, queue, outcome);
+    });
+    this.#reportTogether = coalesce(clock, () => this.#reportDrained());
+  }
+
+  /** Whether the next job can be claimed without a look at the queue. */
+  get #hasBacklog(): boolean {
+    return this.waiter.hasReadyJobs && Date.now() < this.waiter.nextDueAt;
+  }
+
+  async fetch(token: string): Promise<Fetched> {
+    try {
+      return await this.#fetch(token);
+    } catch (error) {
+      await new Promise<void>((resolve) => this.#store.clock.after(REFUSAL_PAUSE_MS, resolve));
+      throw translateError(error);
+    }
+  }
+
+  /** After the end of a run. It never rejects. */
+  async fetchNext(token: string): Promise<Fetched | undefined> {
+    return this.waiter.isInterrupted ? undefined : this.#aside(this.#fetch(token));
+  }
+
+  async #fetch(token: string): Promise<Fetched> {
+    const first = this.#hasBacklog ? await this.#start(await this.#claim(), token) : undefined;
+    if (first !== undefined) return first;
+    const [{ rateLimitMs, hasJobs }] = await this.#lookTogether(token);
+    if (rateLimitMs > 0) return [null, '', rateLimitMs, 0];
+    const second = hasJobs ? await this.#start(await this.#claim(), token) : undefined;
+    const { nextDueAt } = this.waiter;
+    return second ?? [null, '', 0, nextDueAt === Infinity ? 0 : nextDueAt];
+  }
+
+  /** Promotes the jobs that are due. Otherwise it only reads, so an idle worker commits nothing. */
+  async #look(): Promise<{ rateLimitMs: number; hasJobs: boolean }> {
+    const [store, queue] = [this.#store, this.#queue];
+    await store.idle();
+    const [stats, limit] = await Promise.all([
+      store.engine.stats(queue),
+      findLimit(store, queue, this.#options.limiter),
+      this.waiter.refresh(),
+    ]);
+    const isDue = this.waiter.nextDueAt <= Date.now();
+    if (isDue) await this.promoteDueJobs();
+    const { paused = false, waiting, active, concurrency = Infinity } = stats;
+    const rateLimitMs = await measureWait(store, queue, limit?.max);
+    return { rateLimitMs, hasJobs: !paused && active < concurrency && (isDue || waiting > 0) };
+  }
+
+  async promoteDueJobs(): Promise<void> {
+    const until = Date.now();
+    if (until < this.waiter.nextDueAt) return;
+    await changeEach(
+      this.#store,
+      { queue: this.#queue, state: 'delayed', until, limit: JOBS_MAX },
+      async (draft, job) => {
+        if (!(await failIfCancelled(draft, job))) promote(draft, job);
+        return true;
+      },
+    );
+    await this.waiter.refresh();
+  }
+
+  async #claim(): Promise<Claimed | undefined> {
+    const [{ jobs, more }, position] = await this.#claimTogether(undefined);
+    this.waiter.hasReadyJobs = more;
+    const job = jobs[position];
+    return job && { ...job, queue: this.#queue };
+  }
+
+  /** Starts the claimed job, if there is one, in one script with what comes `before`. */
+  async #start(claimed: Claimed | undefined, token: string, before?: Step): Promise<Fetched | undefined> {
+    if (claimed === undefined) {
+      if (before !== undefined) await this.#store.run(before.script, before);
+      return undefined;
+    }
+    const { queue, id, claim } = claimed;
+    const script = async (draft: Draft) => {
+      await before?.script(draft);
+      return start(draft, claimed, token, this.#options);
+    };
+    try {
+      const started = await this.#store.run(script, {
+        reads: [...(before?.reads ?? []), ...listStartKeys(claimed)],
+      });
+      if (started === undefined) this.waiter.hasReadyJobs = false;
+      if (started?.hasStalled && !this.#options.skipStalledCheck) this.#stalled.push(id);
+      return started && [started.job, id, 0, 0];
+    } catch (error) {
+      void this.#aside(this.#store.engine.settle(queue, { action: 'release', id, claim }));
+      throw error;
+    }
+  }
+
+  /** Resolves with the next job, if one is asked for. */
+  async finish(
+    job: Pick<MinimalJob, 'id' | 'opts' | 'parent'>,
+    token: string,
+    outcome: Outcome,
+    fetchNext: boolean,
+  ): Promise<Fetched | []> {
+    // A job that can't put another one first ends in the same commit in which the next one starts.
+    const isPlain = job.parent === undefined && job.opts.deduplication === undefined;
+    const claimed = fetchNext && isPlain && this.#hasBacklog ? await this.#aside(this.#claim()) : undefined;
+    let next = await this.#start(claimed, token, this.#prepareFinish(job, token, outcome));
+    this.#hasFinished = true;
+    const { count = -1, age } = outcome.keep;
+    if (count > 0 || age !== undefined) await this.#aside(this.#trimTogether(outcome));
+    if (fetchNext) next ??= await this.fetchNext(token);
+    if (next?.some(Boolean)) return next;
+    await this.#aside(this.#reportTogether(undefined));
+    return [];
+  }
+
+  async #reportDrained(): Promise<void> {
+    if (!this.#hasFinished) return;
+    const { waiting, active } = await this.#store.engine.stats(this.#queue);
+    if (waiting + active > 0) return;
+    await this.#store.run((draft) => draft.emit(this.#queue, 'drained'));
+    this.#hasFinished = false;
+  }
+
+  #prepareFinish(
+    { id = '', parent }: Pick<MinimalJob, 'id' | 'parent'>,
+    token: string,
+    outcome: Outcome,
+  ): Step {
+    const ref = { queue: this.#queue, id, parent };
+    const pointsMax = this.#options.metrics?.maxDataPoints;
+    const script = async (draft: Draft) => {
+      const job = await requireJob(draft, ref, 'moveToFinished');
+      if (outcome.state === 'completed') checkChildren(job);
+      await checkLock(draft, job, token, 'moveToFinished');
+      await finish(draft, job, outcome);
+      if (pointsMax)
+        await countFinished(draft, keys.metrics(ref.queue, outcome.state), outcome.finishedOn, pointsMax);
+    };
+    return { script, reads: [keys.job(ref), keys.record(ref), ...listParentKeys(ref)] };
+  }
+
+  /** For work whose failure must not look like one of the job that has finished. */
+  async #aside<T>(work: Promise<T>): Promise<T | undefined> {
+    try {
+      return await work;
+    } catch (error) {
+      if (!isOutage(error)) this.#onError(error);
+      return undefined;
+    }
+  }
+
+  /** Resolves with whether the lock still held. */
+  async extendLock(id: string, token: string, ttlMs: number): Promise<boolean> {
+    const { lock } = (await this.#store.getAtOnce<Job>(keys.job({ queue: this.#queue, id }))) ?? {};
+    if (lock?.token !== token) return false;
+    return this.#store.engine.settle(this.#queue, {
+      action: 'extend',
+      id,
+      claim: lock.claim,
+      ttlMs: Math.ceil(ttlMs),
+    });
+  }
+
+  async findStalled(): Promise<string[]> {
+    const [store, queue] = [this.#store, this.#queue];
+    const stalled = await changeEach(store, { queue, state: 'active' }, async (draft, job) => {
+      if ((await isLocked(draft, job)) || (await failIfCancelled(draft, job))) return false;
+      await stall(draft, job, this.#options);
+      return true;
+    });
+    await this.#failCancelled();
+    return [...this.#stalled.splice(0), ...stalled];
+  }
+
+  /** Cancelled jobs gather at the front of an index, since the others leave it. */
+  async #failCancelled(): Promise<void> {
+    const [store, queue] = [this.#store, this.#queue];
+    for (const state of ['waiting', 'prioritized'] as const)
+      while ((await changeEach(store, { queue, state, limit: 1 }, failIfCancelled)).length > 0)
+        await changeEach(store, { queue, state, limit: JOBS_MAX }, failIfCancelled);
+  }
+}

@@ -1,0 +1,94 @@
+/** The ways in which the holder of a lock ends a run. */
+
+import type { FinishedStatus, KeepJobs } from 'bullmq';
+import { errors } from '../errors.js';
+import { addJob } from '../jobs/add.js';
+import { checkState } from '../jobs/changes.js';
+import { passOnId } from '../jobs/deduplication.js';
+import { isLocked, type Job } from '../jobs/job.js';
+import { reportCompletion, reportFailure } from '../jobs/parents.js';
+import { detach } from '../jobs/remove.js';
+import { deleteKeys, dequeue, emit, moveToWaitingChildren, setState } from '../jobs/states.js';
+import { type JobRef, keys } from '../layout.js';
+import type { Draft } from '../store/draft.js';
+
+/** With this token, BullMQ asks for no lock. */
+export const ANY_TOKEN = '0';
+
+export type Retention = Partial<Record<'count' | 'age' | 'limit', number>>;
+
+export interface Outcome {
+  readonly state: FinishedStatus;
+  readonly fields: Pick<Job, 'returnvalue' | 'failedReason' | 'stacktrace'>;
+  readonly finishedOn: number;
+  readonly keep: Retention;
+}
+
+export function toRetention(option: boolean | number | KeepJobs | undefined): Retention {
+  if (typeof option === 'object') return option;
+  return typeof option === 'number' ? { count: option } : option === true ? { count: 0 } : {};
+}
+
+/** The part of BullMQ's `fieldsToUpdate` that it reads again. */
+export function pickFailure({ failedReason, stacktrace }: Outcome['fields'] = {}): Outcome['fields'] {
+  return stacktrace === undefined ? {} : { failedReason, stacktrace };
+}
+
+export async function checkLock(draft: Draft, job: Job, token: string, command: string): Promise<void> {
+  if (token !== ANY_TOKEN) {
+    if (!(await isLocked(draft, job))) throw errors.missingLock(job.id, command);
+    if (job.lock?.token !== token) throw errors.foreignLock(job.id, command);
+  }
+  checkState(job, 'active', command);
+}
+
+export function checkChildren({ id, children }: Job): void {
+  if (children === undefined) return;
+  if (children.unprocessed > 0) throw errors.pendingChildren(id);
+  if (children.failed > 0) throw errors.failedChildren(id, 'moveToFinished');
+}
+
+export function countAttempt(job: Job): number {
+  return (job.attemptsMade = (job.attemptsMade ?? 0) + 1);
+}
+
+export async function finish(draft: Draft, job: Job, outcome: Outcome): Promise<void> {
+  const { state, fields, finishedOn, keep } = outcome;
+  Object.assign(job, fields, { finishedOn, deferredFailure: undefined });
+  const attemptsMade = countAttempt(job);
+  await endClaim(draft, job, outcome);
+  if (keep.count === 0) deleteKeys(draft, job);
+  else setState(draft, job, state, finishedOn);
+  const successor = await passOnId(draft, job);
+  if (successor !== undefined) await addJob(draft, successor);
+  await (state === 'completed' ? reportCompletion : reportFailure)(draft, job);
+  if (keep.count === 0) await detach(draft, job);
+  const { returnvalue, failedReason } = fields;
+  emit(draft, job, state, { returnvalue, failedReason, prev: 'active' });
+  if (state === 'failed' && attemptsMade >= (job.opts.attempts ?? 0))
+    emit(draft, job, 'retries-exhausted', { attemptsMade });
+}
+
+async function endClaim(draft: Draft, job: Job, { state, keep }: Outcome): Promise<void> {
+  const claim = (await isLocked(draft, job)) ? job.lock?.claim : undefined;
+  if (claim !== undefined && state === 'completed') draft.jobOps.push([job, { op: 'complete', claim }]);
+  else if (claim !== undefined && keep.count !== 0) markDead(draft, job, claim, job.failedReason);
+  else dequeue(draft, job);
+}
+
+/** A failed job is a dead one to the engine, so that the console and the alarms show it. */
+export function markDead(draft: Draft, { queue, id }: JobRef, claim: string, reason = ''): void {
+  draft.settlements.push([queue, { action: 'fail', id, claim, final: true, error: reason.toWellFormed() }]);
+}
+
+/** Returns false if there is nothing to wait for. */
+export async function awaitChildren(draft: Draft, job: Job, token: string, child?: JobRef): Promise<boolean> {
+  const { unprocessed = 0, failed = 0 } = job.children ?? {};
+  if (failed > 0) throw errors.failedChildren(job.id, 'moveToWaitingChildren');
+  if (unprocessed === 0) return false;
+  if (child !== undefined && (await draft.get(keys.child(job, 'unprocessed', child))) === undefined)
+    return false;
+  await checkLock(draft, job, token, 'moveToWaitingChildren');
+  moveToWaitingChildren(draft, job);
+  return true;
+}

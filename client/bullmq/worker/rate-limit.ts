@@ -1,0 +1,47 @@
+/** BullMQ's rate limit is a fixed window, which a handler can close. The engine's slides. */
+
+import type { RateLimiterOptions } from 'bullmq';
+import { keys } from '../layout.js';
+import type { Draft } from '../store/draft.js';
+
+export type Meta = Record<string, string>;
+
+interface Window {
+  readonly starts: number;
+  readonly until: number;
+}
+
+type Reader = Pick<Draft, 'get'>;
+
+/** That of the queue comes before that of the worker. */
+export async function findLimit(
+  reader: Reader,
+  queue: string,
+  own?: RateLimiterOptions,
+): Promise<RateLimiterOptions | undefined> {
+  const { max, duration } = (await reader.get<Meta>(keys.meta(queue))) ?? {};
+  return max === undefined ? own : { max: Number(max), duration: Number(duration) };
+}
+
+/** The time until a further job may start. */
+export async function measureWait(reader: Reader, queue: string, max: number | undefined): Promise<number> {
+  if (max === undefined) return 0;
+  const window = await reader.get<Window>(keys.limiter(queue));
+  return window === undefined || window.starts < max ? 0 : Math.max(0, window.until - Date.now());
+}
+
+export async function countStart(
+  draft: Draft,
+  queue: string,
+  { duration }: RateLimiterOptions,
+): Promise<void> {
+  const { starts = 0, until = 0 } = (await draft.get<Window>(keys.limiter(queue))) ?? {};
+  const now = Date.now();
+  const window =
+    until > now ? { starts: starts + 1, until } : { starts: 1, until: now + Math.floor(Math.abs(duration)) };
+  draft.set(keys.limiter(queue), window);
+}
+
+export function closeWindow(draft: Draft, queue: string, forMs: number): void {
+  draft.set(keys.limiter(queue), { starts: Number.MAX_SAFE_INTEGER, until: draft.now + forMs });
+}

@@ -1,0 +1,82 @@
+/** Brings the document of a job up to what the engine has done: a claim, an expiry or a cancel. */
+
+import type { JobJson, WorkerOptions } from 'bullmq';
+import type { ClaimedJob } from '../../../api/types/queues.js';
+import { reopen } from '../jobs/changes.js';
+import { findJob, holdsClaim, type Job, readRecord, toJson } from '../jobs/job.js';
+import { findScheduler } from '../jobs/schedulers.js';
+import { emit, setState, setWaiting } from '../jobs/states.js';
+import { keys } from '../layout.js';
+import type { Draft } from '../store/draft.js';
+import { finish, markDead } from './finish.js';
+import { countStart, findLimit, measureWait } from './rate-limit.js';
+
+const FOREIGN_JOB = 'this queue belongs to BullMQ; add its jobs with BullMQ';
+const CANCELLED = 'the job was cancelled or removed in quorumkv';
+
+export type Options = Partial<Omit<WorkerOptions, 'connection'>>;
+export type Claimed = ClaimedJob & { readonly queue: string };
+
+export interface Start {
+  readonly job: JobJson;
+  readonly hasStalled: boolean;
+}
+
+/** What `start` is likely to read. */
+export function listStartKeys(job: Claimed): string[] {
+  const data = job.value?.includes(',"data":') === true ? [] : [keys.data(job)];
+  return [keys.job(job), keys.record(job), keys.meta(job.queue), keys.limiter(job.queue), ...data];
+}
+
+/** Returns undefined, and gives the claim up, if the job must not run now. */
+export async function start(
+  draft: Draft,
+  claimed: Claimed,
+  token: string,
+  options: Options,
+): Promise<Start | undefined> {
+  const { queue, id, claim, attempt } = claimed;
+  const limit = await findLimit(draft, queue, options.limiter);
+  if (!(await holdsClaim(draft, claimed, claim)) || (await measureWait(draft, queue, limit?.max)) > 0) {
+    draft.settlements.push([queue, { action: 'release', id, claim }]);
+    return undefined;
+  }
+  const job = await findJob(draft, claimed);
+  // A failed job returns if `markDead` was lost, or with its first attempt by an operator's retry.
+  if (job === undefined || (job.state === 'failed' && attempt > 1)) {
+    markDead(draft, claimed, claim, job === undefined ? FOREIGN_JOB : job.failedReason);
+    return undefined;
+  }
+  const hasStalled = job.state === 'active';
+  if (hasStalled) await stall(draft, job, options);
+  if (job.state === 'failed') await reopen(draft, job);
+  if (job.state === 'delayed') job.delay = 0;
+  if (job.state === 'failed' || job.state === 'delayed') emit(draft, job, 'waiting', { prev: job.state });
+  if (limit !== undefined && job.deferredFailure === undefined) await countStart(draft, queue, limit);
+  setState(draft, job, 'active', 0);
+  job.lock = { token, claim };
+  job.processedOn = draft.now;
+  job.processedBy = options.name ?? job.processedBy;
+  job.attemptsStarted = (job.attemptsStarted ?? 0) + 1;
+  emit(draft, job, 'active', { prev: 'waiting' });
+  return { job: await toJson(draft, job), hasStalled };
+}
+
+/** The claim has run out, and the engine has put the job back. */
+export async function stall(draft: Draft, job: Job, { maxStalledCount = 1 }: Options): Promise<void> {
+  job.stalledCounter = (job.stalledCounter ?? 0) + 1;
+  if (job.stalledCounter > maxStalledCount && !(await findScheduler(draft, job.queue, job.repeatJobKey)))
+    job.deferredFailure = 'job stalled more than allowable limit';
+  setWaiting(draft, job, true);
+  emit(draft, job, 'waiting', { prev: 'active' });
+  emit(draft, job, 'stalled');
+}
+
+/** Fails a job that an operator has taken out of the engine. Returns whether it has. */
+export async function failIfCancelled(draft: Draft, job: Job): Promise<boolean> {
+  const { state } = await readRecord(draft, job);
+  if (state === 'waiting' || state === 'delayed' || state === 'active') return false;
+  const fields = { failedReason: CANCELLED };
+  await finish(draft, job, { state: 'failed', fields, finishedOn: draft.now, keep: {} });
+  return true;
+}

@@ -1,0 +1,182 @@
+/** What a comparison with Valkey can't show: the engine below BullMQ, limits and outages. */
+
+import { once } from 'node:events';
+import test, { type ExecutionContext } from 'ava';
+import { ConnectionClosedError, Job, type JobJson } from 'bullmq';
+import { startNode } from 'quorumkv/node';
+import { simulateCluster, type SimulatedCluster } from '../../apps/testing/index.js';
+import { Store } from '../../client/bullmq/store/store.js';
+import { createFlow, createInstance, LOCK_MS, TOKEN } from './instance.js';
+
+type Body = (
+  t: ExecutionContext,
+  one: ReturnType<typeof createInstance>,
+  cluster: SimulatedCluster,
+) => Promise<void>;
+
+function simulate(title: string, body: Body): void {
+  test.serial(title, async (t) => {
+    const cluster = simulateCluster({ seed: 1, nodes: 1 });
+    await cluster.until(() => body(t, createInstance(cluster.client()), cluster), '10m');
+  });
+}
+
+simulate(
+  'a job of a busy queue takes three commits, and leaves no key',
+  async (t, { kv, worker, queue, take }) => {
+    const JOBS = 10;
+    const add = () => queue.add('job', {}, { removeOnComplete: true });
+    const measure = async () => [Number((await kv.set('mark', '')).revision), await kv.count()] as const;
+    await Promise.all([add(), add(), add()]);
+    let job = (await take())!;
+    const [revision, keys] = await measure();
+    for (let count = 0; count < JOBS; count += 1) {
+      await add();
+      const [next] = (await job.moveToCompleted(1, TOKEN, true)) as [JobJson];
+      job = Job.fromJSON(worker, next);
+    }
+    t.deepEqual(await measure(), [revision + 3 * JOBS + 1, keys]);
+  },
+);
+
+simulate(
+  'a failed job is dead in the engine, where an operator can retry it',
+  async (t, { queue, engine, take }) => {
+    const { id } = await queue.add('greet', { to: 'Ada' });
+    await (await take())!.moveToFailed(new Error('no route'), TOKEN);
+    t.like(await engine.get(id!), {
+      state: 'dead',
+      error: 'no route',
+      value: '{"name":"greet","data":{"to":"Ada"}}',
+    });
+    await engine.retry(id!);
+    await (await take())!.moveToCompleted(1, TOKEN, false);
+    t.like(await queue.getJobCounts(), { completed: 1, failed: 0 });
+  },
+);
+
+simulate(
+  'a job that an operator cancels fails, and a foreign one is dead',
+  async (t, { queue, worker, engine, take }) => {
+    const { id } = await queue.add('job', {});
+    await engine.cancel(id!);
+    await engine.enqueue('', { id: 'foreign' });
+    t.is(await take(), undefined);
+    await worker.getBackend().moveStalledJobsToWait();
+    t.regex((await queue.getJob(id!))!.failedReason, /cancelled/);
+    t.regex((await engine.get('foreign'))!.error!, /belongs to BullMQ/);
+  },
+);
+
+simulate(
+  'a stalled job goes to another worker, and the first can no longer end it',
+  async (t, { queue, take }, cluster) => {
+    await queue.add('job', {});
+    const first = (await take())!;
+    await cluster.sleep(2 * LOCK_MS);
+    await t.throwsAsync(first.moveToCompleted(1, TOKEN), { message: /Missing lock/ });
+    t.like(await createInstance(cluster.client()).take('other'), { stalledCounter: 1, attemptsStarted: 2 });
+    await t.throwsAsync(first.moveToCompleted(1, TOKEN), { message: /Lock mismatch/ });
+  },
+);
+
+simulate('what is not supported throws, and fails no other call', async (t, { queue }) => {
+  await Promise.all([
+    t.throwsAsync(queue.add('job', {}, { priority: 1001 }), { message: /from 0 to 1000/ }),
+    t.throwsAsync(queue.add('job', {}, { jobId: 'x'.repeat(201) }), { message: /200 characters/ }),
+    t.throwsAsync(queue.setGlobalConcurrency(0), { message: /concurrency/ }),
+    t.throwsAsync(
+      queue.addBulk([{ name: 'job', data: {}, opts: { parent: { id: 'none', queue: 'bull:mail' } } }]),
+      { message: /Missing key for parent/ },
+    ),
+    t.throwsAsync(queue.trimEvents(1), { message: /does not support trimEvents/ }),
+    queue.add('job', {}),
+    t.throwsAsync(queue.add('job', 'x'.repeat(2 ** 20)), { code: 'too-large' }),
+    queue.add('job', {}),
+  ]);
+  t.is(await queue.count(), 2);
+});
+
+simulate(
+  'an outage is an error of the connection, after which a worker tries again',
+  async (t, { queue, take }, cluster) => {
+    await queue.add('job', {});
+    const job = (await take())!;
+    cluster.crash('n1');
+    await t.throwsAsync(job.moveToCompleted(1, TOKEN), { instanceOf: ConnectionClosedError });
+  },
+);
+
+simulate('ids that were reserved before an obliterate drop no job', async (t, { queue }, cluster) => {
+  const other = createInstance(cluster.client()).queue;
+  await queue.add('job', {});
+  await other.obliterate();
+  for (const one of [other, other, queue, other, queue]) await one.add('job', {});
+  t.is(await queue.count(), 5);
+});
+
+simulate(
+  'the parent of a flow that was cut short waits until it is added again',
+  async (t, { queue, flows, take }) => {
+    const flow = createFlow('parent', 120);
+    const children = flow.children.map((child, at) =>
+      at === 110 ? { ...child, data: 'x'.repeat(2 ** 20) } : child,
+    );
+    const workOff = async () => {
+      const jobs = await Promise.all(children.map(() => take()));
+      await Promise.all(jobs.flatMap((job) => job?.moveToCompleted(1, TOKEN, false) ?? []));
+    };
+    await t.throwsAsync(flows.add({ ...flow, children }), { code: 'too-large' });
+    await workOff();
+    t.like(await queue.getJobCounts(), { completed: 99, waiting: 0, 'waiting-children': 1 });
+    await flows.add(flow);
+    await workOff();
+    t.is(Object.keys(await (await take())!.getChildrenValues()).length, 120);
+  },
+);
+
+simulate('events resume after an id, also within one transaction', async (t, { queue, listen }) => {
+  await queue.addBulk(['first', 'second'].map((name) => ({ name, data: {} })));
+  let lastId = '0-0';
+  for (const name of ['first', 'second']) {
+    const listener = listen(lastId);
+    const [event, id] = (await once(listener, 'added')) as [object, string];
+    t.like(event, { name });
+    lastId = id;
+    await listener.close();
+  }
+});
+
+simulate('lifo puts a job before those of its priority', async (t, { queue, take }) => {
+  for (const name of 'abcd') await queue.add(name, {}, { lifo: name === 'b' || name === 'd' });
+  for (const name of 'dbac') t.is((await take())!.name, name);
+});
+
+simulate('the engine refuses lifo with a group or a delay', async (t, { kv }) => {
+  for (const option of [{ group: 'g' }, { delayMs: 1 }, { runAt: 1 }]) {
+    const op = { op: 'enqueue', key: 'queues/q/', value: '', lifo: true, ...option };
+    await t.throwsAsync(new Store(kv as never).engine.transact([], [op]), { message: /lifo contradicts/ });
+  }
+});
+
+simulate('an upsert does not repeat a time whose job was promoted', async (t, { queue, take }) => {
+  const upsert = () => queue.upsertJobScheduler('leap', { pattern: '0 0 29 2 *' });
+  await (await upsert()).promote();
+  await take();
+  const [next] = await queue.getDelayed();
+  t.is((await upsert()).id, next!.id);
+  t.like(await queue.getJobCounts(), { active: 1, delayed: 1 });
+});
+
+test.serial('a full quota loses no job, and removing some lets the others run', async (t) => {
+  const node = await startNode({ raft: { nodeID: 'test' } }, { temporary: true });
+  t.teardown(() => node.stop());
+  const { kv, queue, take } = createInstance(node.kv, { lockDuration: 600_000 });
+  const jobs: Job[] = [];
+  while (jobs.length < 10) jobs.push(await queue.add('job', {}));
+  await kv.auth.setQuota('bullmq/', { bytesMax: 4000 });
+  await t.throwsAsync(queue.add('job', {}), { code: 'disk-full' });
+  await t.throwsAsync(take(), { code: 'disk-full' });
+  for (const job of jobs.slice(1)) await job.remove();
+  t.like(await take(), { id: '1', attemptsStarted: 1 });
+});

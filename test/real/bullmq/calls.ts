@@ -1,0 +1,134 @@
+/** Random calls of BullMQ. Equal seeds give equal calls, for as long as the systems agree. */
+
+import type { FlowJob, Job, JobsOptions, JobType } from 'bullmq';
+import type { Random } from '../../../apps/testing/random.js';
+import { DEDUPLICATION_IDS, HOUR_MS, QUEUES, type System } from './system.js';
+
+const STATES: JobType[] = [
+  'waiting',
+  'prioritized',
+  'active',
+  'delayed',
+  'completed',
+  'failed',
+  'waiting-children',
+];
+const TOKEN = 'token';
+const FAILURE_OPTIONS = [
+  'failParentOnFailure',
+  'continueParentOnFailure',
+  'ignoreDependencyOnFailure',
+  'removeDependencyOnFailure',
+];
+
+function drawOptions(random: Random, jobId: string): JobsOptions {
+  return {
+    jobId,
+    ...(random.chance(0.2) && { delay: random.integer(1, 5) * HOUR_MS }),
+    ...(random.chance(0.25) && { priority: random.integer(1, 3) }),
+    ...(random.chance(0.15) && { lifo: true }),
+    ...(random.chance(0.3) && { attempts: 2, backoff: random.pick([0, HOUR_MS]) }),
+    ...(random.chance(0.3) && { removeOnComplete: random.pick([true, 2, { age: 10 }]) }),
+    ...(random.chance(0.2) && { removeOnFail: random.pick([true, 2]) }),
+  };
+}
+
+function drawFlow(random: Random, id: string, depth = 0): FlowJob {
+  const length = random.integer(depth === 0 ? 1 : 0, 2 - depth);
+  const onFailure = depth > 0 && random.chance(0.8) && { [random.pick(FAILURE_OPTIONS)]: true };
+  return {
+    name: 'flow',
+    queueName: random.pick(QUEUES),
+    opts: { ...drawOptions(random, id), ...onFailure },
+    children: Array.from({ length }, (_, at) => drawFlow(random, `${id}.${at}`, depth + 1)),
+  };
+}
+
+/** Returns the name of the call, and its result or the message of its error. */
+export async function makeCall(system: System, random: Random, step: number): Promise<[string, unknown]> {
+  const at = Number(random.chance(0.25));
+  const [queue, worker] = [system.queues[at]!, system.workers[at]!];
+  const id = `j${step}`;
+  const data = { step, text: 'x'.repeat(random.pick([0, 0, 800])) };
+  /** Mostly one in the state that the call needs. */
+  const onJob = (state: JobType | undefined, call: (job: Job) => Promise<unknown>) => async () => {
+    const ids = await queue.getRanges(
+      [(random.chance(0.85) ? state : undefined) ?? random.pick(STATES)],
+      0,
+      -1,
+    );
+    if (ids.length === 0) return undefined;
+    const job = (await queue.getJob(random.pick(ids.sort())))!;
+    return [job.id, (await call(job)) || undefined];
+  };
+  const add = async (options: JobsOptions) => (await queue.add('job', data, options)).id;
+  const deduplication = {
+    id: random.pick(DEDUPLICATION_IDS),
+    ...random.pick([
+      {},
+      { replace: true },
+      { keepLastIfActive: true },
+      { reschedule: true },
+      { ttl: HOUR_MS },
+    ]),
+  };
+  const calls: Record<string, [weight: number, call: () => Promise<unknown>]> = {
+    add: [8, () => add(drawOptions(random, random.chance(0.3) ? `again${random.integer(1, 3)}` : id))],
+    deduplicate: [8, () => add({ ...drawOptions(random, id), deduplication })],
+    flow: [5, async () => (await system.flows.add(drawFlow(random, id))).job.id],
+    child: [
+      2,
+      onJob('active', (job) => add({ jobId: id, parent: { id: job.id!, queue: queue.qualifiedName } })),
+    ],
+    take: [25, async () => ((await worker.getNextJob(TOKEN, { block: false })) as Job | undefined)?.id],
+    complete: [
+      12,
+      onJob('active', (job) => job.moveToCompleted({ step }, random.chance(0.9) ? TOKEN : 'other', false)),
+    ],
+    fail: [10, onJob('active', (job) => job.moveToFailed(new Error(id), TOKEN))],
+    postpone: [1, onJob('active', (job) => job.moveToDelayed(Date.now() + HOUR_MS, TOKEN))],
+    awaitChildren: [2, onJob('active', (job) => job.moveToWaitingChildren(TOKEN))],
+    retry: [2, onJob('failed', (job) => job.retry())],
+    repeat: [1, onJob('completed', (job) => job.retry('completed'))],
+    promote: [3, onJob('delayed', (job) => job.promote())],
+    changeDelay: [1, onJob('delayed', (job) => job.changeDelay(7 * HOUR_MS))],
+    changePriority: [2, onJob('waiting', (job) => job.changePriority({ priority: random.integer(0, 2) }))],
+    updateData: [1, onJob(undefined, (job) => job.updateData(data))],
+    progress: [1, onJob(undefined, (job) => job.updateProgress(step))],
+    log: [2, onJob('active', async (job) => [await job.log(id), await queue.getJobLogs(job.id!)])],
+    children: [
+      3,
+      onJob('waiting-children', async (job) => [
+        await job.getDependenciesCount(),
+        await job.getChildrenValues(),
+      ]),
+    ],
+    remove: [3, onJob(undefined, (job) => job.remove({ removeChildren: false }))],
+    detach: [1, onJob('waiting', (job) => job.removeChildDependency())],
+    retryJobs: [1, () => queue.retryJobs()],
+    promoteJobs: [1, () => queue.promoteJobs()],
+    clean: [
+      2,
+      () => queue.clean(5000, 3, random.pick(['completed', 'failed', 'delayed', 'prioritized'] as const)),
+    ],
+    pause: [3, () => (random.chance(0.25) ? queue.pause() : queue.resume())],
+    limit: [
+      2,
+      () =>
+        (random.chance(0.4) ? queue.setGlobalConcurrency(2) : queue.removeGlobalConcurrency()).then(() =>
+          queue.isMaxed(),
+        ),
+    ],
+    schedule: [
+      1,
+      async () =>
+        (await queue.isPaused()) ||
+        (await queue.upsertJobScheduler('s', { every: random.integer(1, 2) * HOUR_MS })).id,
+    ],
+    unschedule: [1, () => queue.removeJobScheduler('s')],
+  };
+  const name = random.pick(
+    Object.entries(calls).flatMap(([one, [length]]) => Array.from({ length }, () => one)),
+  );
+  return [name, await calls[name]![1]().catch((error: unknown) => (error as Error).message)];
+}
