@@ -11,6 +11,7 @@ import {
 } from '../../kv/codec/commands.js';
 import type { Command } from '../../kv/command.js';
 import { CommandFormatError } from '../../kv/codec/cursor.js';
+import { STATE_FORMAT } from '../../kv/state-format.js';
 import { allCommands, commands, keys } from './arbitraries.js';
 
 /** Converts bytes to strings, so that Buffers and other arrays compare equal. */
@@ -147,7 +148,11 @@ const MALFORMED: readonly [what: string, hex: string, message: RegExp][] = [
   ['too many checks', '010600' + '03e9', /1001 elements exceed the limit of 1000/],
   ['an expiry of too many keys', '0105' + (hex8(1) + '0001' + '6b').repeat(257), /more than 256 elements/],
   ['bytes after a prefix', '010700' + '0001' + '6b' + '00', /has trailing bytes/],
-  ['an unknown state format', '020e' + hex8(8), /unknown state format 8/],
+  [
+    'an unknown state format',
+    '020e' + hex8(STATE_FORMAT + 1),
+    new RegExp(`unknown state format ${STATE_FORMAT + 1}`),
+  ],
   ['a revision that is not a safe integer', '010101' + '0020000000000001' + '0001' + '6b', /beyond 2\^53/],
 ];
 for (const [what, hex, message] of MALFORMED) {
