@@ -16,9 +16,10 @@ export const RELEASES = {
   '0.2.0': '59b61c7',
   '0.3.0': '614c5b1',
   '0.4.0': '58756db',
+  '0.5.0': '3d948e4',
 } as const;
 /** The one that may share a cluster with this release. */
-export const PREVIOUS_RELEASE = RELEASES['0.4.0'];
+export const PREVIOUS_RELEASE = RELEASES['0.5.0'];
 
 const UPGRADE_MS_MAX = 120_000;
 

@@ -13,7 +13,7 @@ import { messageOf, waitFor } from '../integration/wait-for.js';
 import { Reader } from '../manual/reader.js';
 import { checkBacklog, fillBacklog, startJobs } from './jobs/upgraded-queues.js';
 import { run, temporaryFolder } from './programs.js';
-import { PREVIOUS_RELEASE, buildRelease, waitForFormat } from './releases.js';
+import { PREVIOUS_RELEASE, RELEASES, buildRelease, waitForFormat } from './releases.js';
 
 const WRITERS_PER_CLIENT = 16;
 /** Between two steps of the upgrade, so that every mix of releases serves requests. */
@@ -27,6 +27,9 @@ const keyFor = (client: number, writer: number): string =>
   keyFromBytes(Buffer.concat([Buffer.from(`counter/${client}/`), Buffer.of(0x78 + writer)]));
 
 const previousRelease = shared((scope) => buildRelease(scope, PREVIOUS_RELEASE));
+/** Its jobs have another layout, and are converted after the upgrade. */
+const firstWithQueues = shared((scope) => buildRelease(scope, RELEASES['0.4.0']));
+const RELEASE_BUILDS = { '0.4.0': firstWithQueues, '0.5.0': previousRelease };
 
 /**
  * Each writer counts up in its own key, on condition of the revision that it wrote last, and reads
@@ -96,9 +99,9 @@ async function post({ http }: ClusterNode, path: string, body: object): Promise<
   return answer.json();
 }
 
-for (const order of ['last', 'first'])
-  test.serial(`no request fails during an upgrade from ${PREVIOUS_RELEASE}, leader ${order}`, async (t) => {
-    const previous = await previousRelease();
+for (const [version, order] of [['0.5.0', 'last'], ['0.5.0', 'first'], ['0.4.0', 'first']] as const)
+  test.serial(`no request fails during an upgrade from ${version}, leader ${order}`, async (t) => {
+    const previous = await RELEASE_BUILDS[version]();
     const [before, after] = [quorumkv([previous.server]), quorumkv()];
     const upgraded = new Set<string>();
     const cluster = await startProduct(
@@ -130,8 +133,8 @@ for (const order of ['last', 'first'])
       await cluster.restart(node);
     }
 
-    const expire = (node: ClusterNode) =>
-      post(node, '/expire', { key: 'start', expiresAt: Date.now() + 3_600_000 });
+    const useNewFeature = (node: ClusterNode) =>
+      post(node, '/queue/enqueue', { key: 'queues/new/', jobs: [{ value: '', keepDeadMs: 1000 }] });
 
     async function checkMixed(): Promise<void> {
       for (const node of cluster.nodes) {
@@ -140,7 +143,7 @@ for (const order of ['last', 'first'])
         if (!upgraded.has(node.id)) continue;
         const stale = await fetch(`http://${node.http}/get?key=forwarded&consistency=stale`);
         t.like(await stale.json(), { value });
-        t.like(await expire(node), { code: 'upgrade-pending' });
+        t.like(await useNewFeature(node), { code: 'upgrade-pending' });
       }
     }
 
@@ -153,7 +156,7 @@ for (const order of ['last', 'first'])
       await writers.progress();
     }
     for (const node of cluster.nodes) await waitForFormat(node);
-    for (const node of cluster.nodes) t.like(await expire(node), { success: true });
+    for (const node of cluster.nodes) t.like(await useNewFeature(node), { jobs: [{ duplicate: false }] });
     await writers.progress();
     await writers.stop();
     await finishJobs();
@@ -174,8 +177,9 @@ for (const order of ['last', 'first'])
       }
   });
 
-test.serial(`the queues in an export of ${PREVIOUS_RELEASE} go on after an import`, async (t) => {
-  const previous = await previousRelease();
+for (const [version, build] of Object.entries(RELEASE_BUILDS))
+test.serial(`the queues in an export of ${version} go on after an import`, async (t) => {
+  const previous = await build();
   const folder = temporaryFolder(t);
   const start = async (product: ReturnType<typeof quorumkv>, cli: string) => {
     const cluster = await startProduct(product, 1, temporaryFolder(t));
@@ -199,6 +203,7 @@ test.serial(`the queues in an export of ${PREVIOUS_RELEASE} go on after an impor
   await target.cli('import');
   await checkBacklog(t, target.kv);
 
+  if (version !== '0.4.0') return;
   // The other way round, the jobs would never run.
   await target.kv.queue('newer').enqueue('job');
   const kv = [process.execPath, `${ROOT}/bin/kv.js`, '-e'];
