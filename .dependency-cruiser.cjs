@@ -208,7 +208,8 @@ module.exports = {
     {
       name: 'one-folder-imports-koa',
       severity: 'error',
-      from: { pathNot: '^server/http/' },
+      comment: 'The tests of embedded nodes play an application that uses Koa itself.',
+      from: { pathNot: '^(server/http|test/embedded)/' },
       to: { path: '(^|/)node_modules/(koa|@koa)/' },
     },
     {

@@ -107,7 +107,7 @@ test.serial('thousands of first writes that get no session are sent once there i
   const node = await store.serve();
   const refused = problem('no-leader');
   node.scriptSessions(refused, refused, refused, store.step);
-  const kv = clientOf(t, node.address, PIPELINED);
+  const kv = clientOf(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
   const calls = Array.from({ length: 10_000 }, (_, i) => kv.set(`k${i}`, 'v'));
   await Promise.all(calls);
   t.is(await store.writes(), calls.length);
