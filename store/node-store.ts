@@ -2,7 +2,7 @@
 
 import { isReadOnly } from '../kv/operations/any-txn.js';
 import type { KeyOrder } from '../kv/key-order.js';
-import { timeOfDayMs, type ClusterTime } from '../kv/keys/deadlines.js';
+import { readCalendar, timeOfDayMs, type ClusterTime } from '../kv/keys/deadlines.js';
 import { etcdRevisionOf, type CommandPosition } from '../kv/keys/etcd-revision.js';
 import { countKeysLeft, type PendingDelete } from '../kv/large-entries/pending-deletes.js';
 import { keyOrderOf, supports } from '../kv/state-format.js';
@@ -83,6 +83,7 @@ export class NodeStore implements Store, StoreInternals {
   readonly watch: Store['watch'] = (query, from) => this.watches.open(query, from);
   readonly listen: Store['listen'] = (listener) => void this.#applier.listeners.push(listener);
   readonly timeOfDayMs: Store['timeOfDayMs'] = () => timeOfDayMs(this.now());
+  readonly calendarMs: Store['calendarMs'] = () => readCalendar(this.now());
   readonly hasFeature: Store['hasFeature'] = (feature) => supports(this.stateFormat, feature);
 
   readonly history: Store['history'] = {

@@ -91,6 +91,8 @@ export interface Store {
   /** The time by which deadlines pass. */
   now(): ClusterTime;
   timeOfDayMs(): number;
+  /** The latest date that has passed, even if the time of day is in doubt. */
+  calendarMs(): number;
   /** Whether the cluster is upgraded far enough, so that every member has the feature. */
   hasFeature(feature: StateFeature): boolean;
   /** For the upgrade and the status. Other code asks `hasFeature`. */

@@ -84,6 +84,7 @@ export class Node implements Inbox {
       state: this.#core.state,
       clock: ports.clock,
       now: () => this.store.now(),
+      calendarMs: () => this.store.calendarMs(),
       drive: (action) => this.#drive(() => action(this.#core)),
       compact: (index, done) => this.#compact(index, done),
     });

@@ -1,6 +1,5 @@
 /** Creates snapshots when they are due, and truncates the log after them. */
 
-import { readCalendar } from '../../kv/keys/deadlines.js';
 import type { Index, Position } from '../../raft/entry.js';
 import { isInactive } from '../../raft/reads.js';
 import type { CreationProgress } from '../../snapshot/create.js';
@@ -198,7 +197,7 @@ export class SnapshotCreator {
     const { freeBytes = 0, intervalMs } = creator;
     const [now, startMs] = [this.#host.now(), this.#host.clock.nowMs()];
     // A restore counts from this time, and refuses one that is ahead.
-    const createdAtMs = now.wallClockOffsetMs === 0 ? wallMs() : readCalendar(now);
+    const createdAtMs = now.wallClockOffsetMs === 0 ? wallMs() : this.#host.calendarMs();
     const { id: nodeId, configuration } = this.#host.state;
     const logBytes = this.#sizes.totalBytes;
     const [stateFormat, estimate] = await Promise.all([

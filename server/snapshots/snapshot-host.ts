@@ -85,6 +85,8 @@ export interface SnapshotHost {
   readonly state: Readonly<RaftState>;
   readonly clock: Pick<Clock, 'nowMs' | 'after'>;
   now(): ClusterTime;
+  /** See `Store.calendarMs`. */
+  calendarMs(): number;
   /** Passes an action to the core, and handles its results. Undefined once the node has stopped. */
   drive<T>(action: (core: SnapshotCore) => T): T | undefined;
   /**

@@ -4,7 +4,6 @@
  * group rests, and only one of its schedules is tried each second.
  */
 
-import { readCalendar } from '../../../kv/keys/deadlines.js';
 import { splitKey } from '../../../kv/queues/layout.js';
 import { NEXT_INTERVAL, UNTIL_CHANGE } from '../../node/scheduler.js';
 import { ServiceError } from '../../../api/service-error.js';
@@ -73,7 +72,7 @@ export class ScheduleRunner {
       const firstAt = await node.store.queues.nextScheduleAt(0);
       if (firstAt === Infinity) break;
       if ((await node.timekeeper?.prepareRead()) === false) return NEXT_INTERVAL;
-      const nowMs = readCalendar(node.store.now());
+      const nowMs = node.store.calendarMs();
       this.#due = firstAt > nowMs ? new Map<string, DueGroup>() : await this.#findDue(firstAt, nowMs);
       const hasStepped = await this.#step([...this.#planRetries(), ...this.#planTurns()], nowMs);
       // Not by the calendar: a jump back may not last.
@@ -82,7 +81,7 @@ export class ScheduleRunner {
       const nextAt = firstAt > nowMs ? firstAt : await node.store.queues.nextScheduleAt(nowMs + 1);
       return Math.min(
         this.#resting.size > 0 ? RETRY_EVERY_MS : SLEEP_MS_MAX,
-        nextAt - readCalendar(node.store.now()),
+        nextAt - node.store.calendarMs(),
       );
     }
     this.#resting.clear();

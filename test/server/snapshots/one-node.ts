@@ -68,6 +68,7 @@ export async function oneNode(
   };
   const host: SnapshotHost = {
     now: () => ({ logTimeMs: 0, wallClockOffsetMs: 0 }),
+    calendarMs: () => 0,
     state: state as unknown as RaftState,
     clock: { nowMs: () => 0, after: (_, task) => (after(task), () => undefined) },
     compact(index, done) {
