@@ -20,6 +20,7 @@ jobs:
         command:
           - npm test
           - npm run fuzz
+          - npm run fuzz:machine -- --minutes 30
           - npm run simulate -- --mutants
           - npm run simulate -- --minutes 30
           - npm run simulate -- --minutes 10 --workload history
@@ -29,6 +30,7 @@ jobs:
           - npm run simulate -- --minutes 10 --workload jobs
           - npm run simulate -- --minutes 10 --workload orders
           - npm run simulate -- --minutes 10 --workload locks
+          - npm run simulate -- --minutes 10 --workload clocks
           - npm run simulate -- --minutes 10 --workload lifecycle
     steps:
       - uses: actions/checkout@v5

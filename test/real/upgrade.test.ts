@@ -99,7 +99,11 @@ async function post({ http }: ClusterNode, path: string, body: object): Promise<
   return answer.json();
 }
 
-for (const [version, order] of [['0.5.0', 'last'], ['0.5.0', 'first'], ['0.4.0', 'first']] as const)
+for (const [version, order] of [
+  ['0.5.0', 'last'],
+  ['0.5.0', 'first'],
+  ['0.4.0', 'first'],
+] as const)
   test.serial(`no request fails during an upgrade from ${version}, leader ${order}`, async (t) => {
     const previous = await RELEASE_BUILDS[version]();
     const [before, after] = [quorumkv([previous.server]), quorumkv()];
@@ -178,41 +182,41 @@ for (const [version, order] of [['0.5.0', 'last'], ['0.5.0', 'first'], ['0.4.0',
   });
 
 for (const [version, build] of Object.entries(RELEASE_BUILDS))
-test.serial(`the queues in an export of ${version} go on after an import`, async (t) => {
-  const previous = await build();
-  const folder = temporaryFolder(t);
-  const start = async (product: ReturnType<typeof quorumkv>, cli: string) => {
-    const cluster = await startProduct(product, 1, temporaryFolder(t));
-    t.teardown(() => cluster.stop());
-    const node = cluster.nodes[0]!;
-    const kv = new KVClient(node.http);
-    t.teardown(() => kv.close());
-    return {
-      node,
-      kv,
-      cli: (verb: string) => run(folder, [process.execPath, cli, '-e', node.http, verb, 'all.jsonl']),
+  test.serial(`the queues in an export of ${version} go on after an import`, async (t) => {
+    const previous = await build();
+    const folder = temporaryFolder(t);
+    const start = async (product: ReturnType<typeof quorumkv>, cli: string) => {
+      const cluster = await startProduct(product, 1, temporaryFolder(t));
+      t.teardown(() => cluster.stop());
+      const node = cluster.nodes[0]!;
+      const kv = new KVClient(node.http);
+      t.teardown(() => kv.close());
+      return {
+        node,
+        kv,
+        cli: (verb: string) => run(folder, [process.execPath, cli, '-e', node.http, verb, 'all.jsonl']),
+      };
     };
-  };
-  const source = await start(quorumkv([previous.server]), previous.cli);
-  await fillBacklog(source.kv);
-  await source.cli('export');
-  const target = await start(quorumkv(), `${ROOT}/bin/kv.js`);
-  await waitForFormat(target.node);
-  // The second import stands for one that is repeated after an interruption.
-  await target.cli('import');
-  await target.cli('import');
-  await checkBacklog(t, target.kv);
+    const source = await start(quorumkv([previous.server]), previous.cli);
+    await fillBacklog(source.kv);
+    await source.cli('export');
+    const target = await start(quorumkv(), `${ROOT}/bin/kv.js`);
+    await waitForFormat(target.node);
+    // The second import stands for one that is repeated after an interruption.
+    await target.cli('import');
+    await target.cli('import');
+    await checkBacklog(t, target.kv);
 
-  if (version !== '0.4.0') return;
-  // The other way round, the jobs would never run.
-  await target.kv.queue('newer').enqueue('job');
-  const kv = [process.execPath, `${ROOT}/bin/kv.js`, '-e'];
-  await run(folder, [...kv, target.node.http, 'export', 'newer.jsonl']);
-  await t.throwsAsync(run(folder, [...kv, source.node.http, 'import', 'newer.jsonl']), {
-    message: /only a cluster of 0\.5\.0 or later/,
+    if (version !== '0.4.0') return;
+    // The other way round, the jobs would never run.
+    await target.kv.queue('newer').enqueue('job');
+    const kv = [process.execPath, `${ROOT}/bin/kv.js`, '-e'];
+    await run(folder, [...kv, target.node.http, 'export', 'newer.jsonl']);
+    await t.throwsAsync(run(folder, [...kv, source.node.http, 'import', 'newer.jsonl']), {
+      message: /only a cluster of 0\.5\.0 or later/,
+    });
+    t.is(await source.kv.count({ prefix: 'queues/newer/' }), 0);
   });
-  t.is(await source.kv.count({ prefix: 'queues/newer/' }), 0);
-});
 
 test.serial(`the guide upgrades three machines from ${PREVIOUS_RELEASE}, and leads back`, async (t) => {
   const { clone } = await previousRelease();
