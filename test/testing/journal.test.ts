@@ -85,6 +85,16 @@ test('a step may fail in an async function that is awaited only later', async (t
   t.deepEqual([errors, (await get())?.state], [['no mail'], 'completed']);
 });
 
+test('a function that catches the error of its step wins a race against a slow step', async (t) => {
+  const { cluster, log, work, failOnce } = await setUpJob();
+  work(async (job) => {
+    const pay = async () => failOnce(job, 'pay').catch(() => 'declined');
+    log.push(await Promise.race([pay(), job.step('slow', () => cluster.sleep(300))]));
+  });
+  await cluster.run(1000);
+  t.deepEqual(log, ['pay', 'declined']);
+});
+
 test('an error with the text of a caught one is another error', async (t) => {
   const { cluster, log, work, note, failOnce, get } = await setUpJob();
   work(async (job) => {

@@ -231,7 +231,7 @@ export class Steps {
         call.outer === undefined &&
         isWanted(call) &&
         !call.promise.isRacing &&
-        (hasWanted(this.#running) || hasWanted(this.#ready));
+        [this.#running, this.#ready].some((steps) => hasWanted(steps, call.promise.endsBranch));
       nextMs = Math.min(nextMs, isBlocked ? this.#claim.limitHold(sinceMs, STRONG_DOUBT_MS) : 0);
       if (nextMs > this.#claim.ageMs) continue;
       this.#deliver({
@@ -405,9 +405,9 @@ function isWanted({ promise }: Call): boolean {
   return promise.isAwaited || promise.hasListener;
 }
 
-/** Whether any of these steps is more than the loser of a race. */
-function hasWanted(calls: Iterable<Call>): boolean {
-  for (const { promise } of calls) if (!promise.hasLost) return true;
+/** Whether any of these steps is more than the loser of a race, or the end of a branch. */
+function hasWanted(calls: Iterable<Call>, countsEnds = true): boolean {
+  for (const { promise } of calls) if (!promise.hasLost && (countsEnds || !promise.endsBranch)) return true;
   return false;
 }
 
