@@ -149,6 +149,8 @@ export interface FoundResponse {
   /** For a cancel, a send or a step, as in `TxnJobResponse`. */
   readonly state?: string;
   readonly until?: number;
+  readonly ttlMs?: number;
+  readonly position?: number;
 }
 
 export type PipelineOutput =

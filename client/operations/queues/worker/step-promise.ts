@@ -91,12 +91,12 @@ export class StepPromise<T> extends Promise<T> {
   }
 
   /** Whether it goes straight into a combinator with unknown promises, and so ends its branch. */
-get endsBranch(): boolean {
-const [waiter, ...others] = this.#waiters;
-return waiter?.kind === 'all' && waiter.size === 1 && others.length + this.#derived.length === 0;
-}
+  get endsBranch(): boolean {
+    const [waiter, ...others] = this.#waiters;
+    return waiter?.kind === 'all' && waiter.size === 1 && others.length + this.#derived.length === 0;
+  }
 
-get isRacing(): boolean {
+  get isRacing(): boolean {
     return this.#some((one) => one.#waiters.some(({ kind, pending }) => kind === 'race' && pending > 0));
   }
 

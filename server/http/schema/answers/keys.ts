@@ -82,6 +82,8 @@ const compareTxnResult = z.strictObject({
   replaced: z.boolean().describe('True if the job has taken the place of another').optional(),
   state: text.describe('For a cancel, a send or a step: its outcome, as in `ops`').optional(),
   until: uint.describe('For a pending step: the date at which its wait ends').optional(),
+  ttlMs: uint.describe('The time until then').optional(),
+  position: uint.describe('For a step: the place of its outcome in the journal').optional(),
 });
 const deletePrefixAnswer = z.strictObject({
   deleted: uint.describe('The number of keys that were deleted'),
