@@ -262,10 +262,9 @@ export class ClusterInvariants {
     const { commit } = state.log;
     const term = state.log.termAt(commit);
     if (commit === 0 || term === undefined) return;
-    const covers = (id: NodeId, incarnation: string | undefined): boolean =>
+    const covers = (id: NodeId, incarnation: string | undefined, index = commit): boolean =>
       nodes.some(
-        (node) =>
-          node.state.id === id && node.incarnation === incarnation && isCovered(node.disk, commit, term),
+        (node) => node.state.id === id && node.incarnation === incarnation && isCovered(node.disk, index, term),
       );
     const isDecided = ({ configuration }: { readonly configuration: Configuration }): boolean =>
       decides(configuration, covers);
@@ -281,13 +280,22 @@ export class ClusterInvariants {
     const seen = this.#seen.get(state.id);
     if (state.current.role !== 'leader' || seen?.ledTo === undefined || seen.term !== state.term) return;
     if (commit === seen.commit) return;
-    // The leader uses the latest configuration in its log (§6). It leaves a joint one only after
-    // the commit, so the configuration that it has appended since does not count then.
-    const own = [seen.configuration, ...(seen.configuration.outgoing === undefined ? [latestOf(state)] : [])];
+    // The leader uses the latest configuration in its log (§6); the entry may also have committed a
+    // joint configuration, which the leader has left since.
+    const own = [latestOf(state), seen.configuration];
     invariant(
       own.some((configuration) => decides(configuration, covers)),
       () => `leader ${state.id} commits entry ${commit} without a majority of each group of its voters`,
     );
+    // The entry of a joint configuration itself always needs both majorities.
+    for (const { index, configuration } of state.configurations) {
+      const isNew = index > seen.commit && index <= commit && state.log.termAt(index) === state.term;
+      if (!isNew || configuration.outgoing === undefined) continue;
+      invariant(
+        decides(configuration, (id, incarnation) => covers(id, incarnation, index)),
+        () => `leader ${state.id} commits the joint configuration ${index} without both majorities`,
+      );
+    }
   }
 
   /** Log Matching (§5.3): logs that contain the same entry are identical up to it. */
