@@ -340,7 +340,7 @@ test.serial(
     const text = readFileSync(identity, 'utf8');
     const refusals: readonly (readonly [string, string, RegExp])[] = [
       [foreign, text, /belongs to the cluster \S+, not other: [^\n]*another raft\.dataDir \(KV_DATA_DIR\)/],
-      [file, text.replace('"formatVersion": 9', '"formatVersion": 10'), /has format 10, newer than the 9/],
+      [file, text.replace('"formatVersion": 10', '"formatVersion": 11'), /has format 11, newer than the 10/],
       [file, text.replace('node1', 'node7'), /identity\.json is damaged: its checksum/],
     ];
     for (const [config, content, message] of refusals) {

@@ -264,7 +264,8 @@ export class ClusterInvariants {
     if (commit === 0 || term === undefined) return;
     const covers = (id: NodeId, incarnation: string | undefined, index = commit): boolean =>
       nodes.some(
-        (node) => node.state.id === id && node.incarnation === incarnation && isCovered(node.disk, index, term),
+        (node) =>
+          node.state.id === id && node.incarnation === incarnation && isCovered(node.disk, index, term),
       );
     const isDecided = ({ configuration }: { readonly configuration: Configuration }): boolean =>
       decides(configuration, covers);
