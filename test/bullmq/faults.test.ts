@@ -41,6 +41,8 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1)
         const job = await take(token).catch(ignoreExpected);
         await cluster.sleep(job === undefined ? 200 : random.pick([0, 0, 0, 0, 5, 2500]));
         if (job === undefined || random.chance(0.1)) continue;
+        // Siblings end at the same moment, so that their instances compete for the parent.
+        await cluster.sleep(Math.ceil(300 - (cluster.nowMs % 300)));
         // It throws for a parent with pending children.
         await job.moveToCompleted(job.id, token, random.chance(0.1)).catch(ignoreExpected);
       }
@@ -65,5 +67,5 @@ for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1)
         );
       }
       await listener.close();
-    }, '3m');
+    }, '1m');
   });
