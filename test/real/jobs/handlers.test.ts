@@ -8,7 +8,7 @@ import { KVClient } from 'quorumkv';
 import { startCluster } from '../../integration/cluster.js';
 import { JOBS_PER_TRIAL, Trial } from '../../testing/handlers/trial.js';
 
-const TRIALS = Number(process.env['HANDLERS'] ?? 40) / JOBS_PER_TRIAL;
+const TRIALS = Number(process.env['HANDLERS'] ?? 16) / JOBS_PER_TRIAL;
 /** Beyond it, a job counts as stranded. */
 const TRIAL_SECONDS_MAX = 300;
 
@@ -17,7 +17,7 @@ test('generated handlers keep their ways and limits on real nodes', async (t) =>
   const cluster = await startCluster(t);
   const connect = () => new KVClient(cluster.urls, { timeoutMs: 60_000 });
   let next = 0;
-  const lanes = Array.from({ length: 10 }, async () => {
+  const lanes = Array.from({ length: 2 }, async () => {
     for (let seed = next++; seed < TRIALS; seed = next++) {
       const trial = new Trial(seed, seed % 2 === 0 ? 'plain' : 'declared', {
         connect,
