@@ -26,6 +26,8 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
     breaks: 'a vote is durable before it is sent, even if its term was durable already (Figure 2)',
     original: 'term !== known.term || vote !== known.vote;',
     replacement: 'term !== known.term;',
+    faults: ['relay-of-leaders'],
+    nodes: 5,
   },
   {
     name: 'half-is-a-majority',
@@ -33,6 +35,8 @@ const ELECTION_MUTANTS: readonly Mutant[] = [
     breaks: 'any two majorities share a member (§5.2)',
     original: 'return Math.floor(voters / 2) + 1;',
     replacement: 'return Math.ceil(voters / 2);',
+    faults: ['partition'],
+    nodes: 4,
   },
   {
     name: 'higher-term-ignored',
@@ -145,6 +149,7 @@ const REPLICATION_MUTANTS: readonly Mutant[] = [
     breaks: 'lost messages are sent again (§5.3)',
     original: 'progress.inflightAppends > 0 && !progress.recentlyAcked',
     replacement: 'progress.inflightAppends < 0',
+    faults: ['flaky-network'],
   },
 ];
 
@@ -155,6 +160,7 @@ const READ_MUTANTS: readonly Mutant[] = [
     breaks: 'a read waits until a majority has confirmed the leader (§8, thesis §6.4)',
     original: 'lease && holdsLease(this.#state, current)',
     replacement: 'log.commit >= current.firstIndex',
+    faults: ['isolate-leader'],
   },
   {
     name: 'late-answer-confirms',

@@ -20,6 +20,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'in a joint configuration an entry needs both majorities (§6)',
     original: 'const index = jointQuorumValue(electorate(state.configuration),',
     replacement: 'const index = jointQuorumValue(electorate(state.configuration).slice(-1),',
+    faults: ['member-remove-leader'],
   },
   {
     name: 'elected-in-one-half',
@@ -36,6 +37,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: "votes of learners don't count (thesis §4.2.1)",
     original: 'const result = jointVoteResult(electorate(state.configuration),',
     replacement: 'const result = jointVoteResult([state.configuration.members.map(({ id }) => id)],',
+    faults: ['member-join', 'crash-leader'],
   },
   {
     name: 'learners-commit',
@@ -43,6 +45,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: "learners don't count for a majority (thesis §4.2.1)",
     original: 'const index = jointQuorumValue(electorate(state.configuration),',
     replacement: 'const index = jointQuorumValue([state.configuration.members.map(({ id }) => id)],',
+    faults: ['member-join'],
   },
   {
     name: 'without-a-joint-configuration',
@@ -51,6 +54,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     original: 'return { ...withMember(from, member), outgoing: voters(from) };',
     replacement:
       'const next = withMember(from, member); return member.leaving ? withoutMembers(next, [member]) : next;',
+    faults: ['member-remove'],
   },
   {
     name: 'two-changes-at-once',
@@ -60,6 +64,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
       "if (isChangePending(state))\n        return { why: 'under-way' };\n    const next = configurationAfter(configuration, change);",
     replacement:
       'const { outgoing, ...simple } = configuration;\n    const next = configurationAfter(simple, change);',
+    faults: ['members-at-once'],
   },
   {
     name: 'joint-left-before-commit',
@@ -75,6 +80,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     breaks: 'a joint configuration is left automatically (§6)',
     original: 'if (isJoint(configuration))\n        append(state, leaveJoint(configuration));\n    else if',
     replacement: 'if (isJoint(configuration))\n        return;\n    else if',
+    faults: ['member-remove'],
   },
   {
     name: 'truncated-configuration-stays',
@@ -92,6 +98,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
       'const { configuration } = latestOf(state.configurations);\n    if (configuration === state.configuration)',
     replacement:
       'const configuration = committedConfiguration(state);\n    if (configuration === state.configuration)',
+    faults: ['member-remove'],
   },
   {
     name: 'configuration-not-in-the-snapshot',

@@ -1,6 +1,6 @@
 /** Copies of the compiled product in which one rule is broken. */
 
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Mutant } from './mutants.js';
 import { COMPILED } from '../search/seed-runner.js';
@@ -36,17 +36,28 @@ export function copyWith(mutant: Mutant): MutatedCopy {
   const root = mkdtempSync(path.join(path.dirname(COMPILED), 'dist-mutant-'));
   const remove = (): void => rmSync(root, { recursive: true, force: true });
   try {
-    for (const folder of FOLDERS)
-      cpSync(path.join(COMPILED, folder), path.join(root, folder), { recursive: true, filter: isExecutable });
+    for (const folder of FOLDERS) linkFolder(folder, root);
     const parts = partsOf(root, mutant);
     const fault = faultOf(mutant, parts);
     if (fault !== undefined) throw new Error(fault);
+    // A write through the link would change the original.
+    rmSync(path.join(root, mutant.file));
     writeFileSync(path.join(root, mutant.file), parts.join(mutant.replacement));
   } catch (error) {
     remove();
     throw error;
   }
   return { root, remove };
+}
+
+/** Copying the files would take longer than most searches. */
+function linkFolder(folder: string, root: string): void {
+  mkdirSync(path.join(root, folder), { recursive: true });
+  for (const entry of readdirSync(path.join(COMPILED, folder), { withFileTypes: true })) {
+    const name = path.join(folder, entry.name);
+    if (entry.isDirectory()) linkFolder(name, root);
+    else if (isExecutable(name)) linkSync(path.join(COMPILED, name), path.join(root, name));
+  }
 }
 
 /** One line for each mutant that no longer matches the product. */

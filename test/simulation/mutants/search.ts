@@ -78,11 +78,18 @@ function pickSeed({ faults: wanted = [], nodes: size }: Mutant, from: number): n
   return best.seed;
 }
 
+/** On the unchanged product. Most mutants are found by the same few seeds. */
+const passedRuns = new Set<string>();
+
 /** A seed that also fails on the unchanged product has found another bug than the mutant. */
 async function confirm(control: SeedRunner, mutant: Mutant, result: SearchResult): Promise<SearchResult> {
-  if (result.seed === undefined) return result;
+  const run = `${mutant.workload}/${result.seed}`;
+  if (result.seed === undefined || passedRuns.has(run)) return result;
   const outcome = await control.run(result.seed, mutant.workload);
-  if (outcome.type === 'passed') return result;
+  if (outcome.type === 'passed') {
+    passedRuns.add(run);
+    return result;
+  }
   return { ...result, seed: undefined, message: `the product itself fails: ${outcome.message}` };
 }
 

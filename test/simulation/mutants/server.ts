@@ -96,6 +96,7 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
       "for (const { settles } of waiting)\n            for (const settle of settles)\n                settle({ status: 'unresolved' });",
     replacement:
       "for (const { settles } of waiting)\n            for (const settle of settles)\n                settle({ status: 'overwritten' });",
+    faults: ['graceful-stop-leader'],
   },
   {
     name: 'unresolved-tried-again',
@@ -103,6 +104,7 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
     breaks: 'a write with an unknown outcome is not proposed again',
     original: 'if (isRepeatable(attempt.command))',
     replacement: 'if (true)',
+    faults: ['crash-leader'],
   },
   {
     name: 'read-ahead-of-applied',
@@ -150,6 +152,7 @@ const SESSION_MUTANTS: readonly Mutant[] = [
     breaks: 'a number below the lowest pending one is never applied again (thesis §6.3)',
     original: 'if (seq < lowestPending)',
     replacement: 'if (seq < tag.lowestPending)',
+    faults: ['stalled-connections'],
   },
   {
     name: 'session-results-not-stored',

@@ -26,6 +26,7 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: 'entries replaced by a snapshot are removed from the disk (§7)',
     original: 'disk.entries.length = 0;',
     replacement: '',
+    faults: ['old-leader-returns'],
   },
   {
     name: 'install-answered-before-durable',
