@@ -12,6 +12,7 @@ import { shared } from '../integration/shared-fixture.js';
 import { messageOf, waitFor } from '../integration/wait-for.js';
 import { Reader } from '../manual/reader.js';
 import { checkBacklog, fillBacklog, startJobs } from './jobs/upgraded-queues.js';
+import { beginOrders } from './jobs/upgraded-steps.js';
 import { run, temporaryFolder } from './programs.js';
 import { PREVIOUS_RELEASE, RELEASES, buildRelease, waitForFormat } from './releases.js';
 
@@ -125,6 +126,7 @@ for (const [version, order] of [
     const watches = clients.map((client) => startWatch(client, revision));
     for (const watch of watches) t.teardown(watch.stop);
     await fillBacklog(clients[1]!);
+    const finishOrders = version === '0.4.0' ? undefined : await beginOrders(t, clients, 'before');
     const finishJobs = await startJobs(t, clients);
     const writers = startWriters(clients);
     t.teardown(() => writers.stop());
@@ -164,6 +166,7 @@ for (const [version, order] of [
     await writers.progress();
     await writers.stop();
     await finishJobs();
+    await finishOrders?.();
     await checkBacklog(t, kv, clients[order === 'last' ? 0 : 1]);
 
     t.deepEqual(writers.failures, []);
