@@ -56,6 +56,7 @@ const CASES: Readonly<Record<KeyOp['op'], readonly (readonly [Fields, Effect])[]
   enqueue: [
     [{ key: QUEUE, value: 'v' }, 'changes'],
     [{ key: QUEUE, value: 'v', keepDeadMs: 5000, dedupe: { key: 'k', keepLast: true } }, 'changes'],
+    [{ key: QUEUE, value: 'v', lifo: true }, 'changes'],
     [{ key: QUEUE, value: 'v', id: 'later', delayMs: 5000 }, 'changes'],
     [{ key: QUEUE, value: 'v', id: 'job' }, 'idle'],
   ],
