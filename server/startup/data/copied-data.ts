@@ -8,10 +8,12 @@ import { openTarget } from '../../../backup/targets/open-target.js';
 import type { Config } from '../../../configs/config.js';
 import { markAsOriginal } from '../../../persistence/directory/copy-detection.js';
 import { writeStartNotes, type StartNotes } from '../../../persistence/directory/start-notes.js';
-import { TIMING } from '../../backups/parts.js';
 import type { DiskRule } from '../decision/decide-start.js';
 import type { DiskSurvey } from '../decision/disk-survey.js';
 import type { StartOptions } from '../options.js';
+
+/** Generous, since a copy that can't read its archive waits for an operator. */
+const ARCHIVE_READ_MS = 30_000;
 
 /**
  * Resolves with the value that accepts this copy. It is random, so it fits no later copy. One that
@@ -36,7 +38,7 @@ export async function findArchiveUse(
 ): Promise<string | undefined> {
   if (backups.to === '') return undefined;
   const target = await openTarget(backups, () => backups.s3);
-  const call = { signal: AbortSignal.timeout(TIMING.probeMs) };
+  const call = { signal: AbortSignal.timeout(ARCHIVE_READ_MS) };
   try {
     const generation = await readNewestGeneration(target, call);
     const record = await readOwnerRecord(target, generation?.firstIndex ?? 0, call);

@@ -216,8 +216,6 @@ test.serial('a single node does not serve a disk that is older than its archive'
   }
   await wipe(nodes);
   cpSync(path.join(folder, 'a'), first.dataDir, { recursive: true });
-  // Like the snapshot of a volume. A known copy would wait if the stop had left the archive open.
-  rmSync(path.join(first.dataDir, 'birthmark.json'));
   first.log.length = 0;
   start();
   t.regex(await first.waitForLog(/this node stops|"ready"|backup-conflict/), /has later writes/);
