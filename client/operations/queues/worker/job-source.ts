@@ -29,6 +29,8 @@ export interface Consumer {
   countSlots(): number;
   /** Whether it runs a suspect. */
   isBusy(): boolean;
+  /** Whether further suspects should go to the end of the queue, rather than wait for that one. */
+  hasSlowSuspect(): boolean;
   listClaims(): Claim[];
 }
 
@@ -74,7 +76,7 @@ export class JobSource implements Subscriber {
     const consumer = this.#consumer;
     let limit: number | undefined;
     const busy = consumer.isBusy();
-    const passes = busy && namespace.cluster.has('stepJournal');
+    const passes = consumer.hasSlowSuspect() && namespace.cluster.has('stepJournal');
     const body = {
       key,
       ttlMs: consumer.ttlMs,

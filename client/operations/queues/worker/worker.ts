@@ -31,8 +31,8 @@ const TURN_FRACTION = 0.01;
 const HOLD_MS = 100;
 /** How long no job is claimed ahead after that. */
 const NOT_AHEAD_MS = 60_000;
-/** Before state format 8: how often it asks again while a second suspect blocks the queue. */
-const BLOCKED_MS = 1000;
+/** How long a suspect may keep the next one waiting, before that one loses its place. */
+const BLOCKED_MS = 400;
 
 export class QueueWorker implements Worker {
   readonly #host: ClaimHost & RunHost;
@@ -103,6 +103,7 @@ export class QueueWorker implements Worker {
       stopped: this.#stop.signal,
       countSlots: () => this.#slots,
       isBusy: () => this.#suspect !== undefined,
+      hasSlowSuspect: () => (this.#suspect?.claim.ageMs ?? 0) >= BLOCKED_MS,
       listClaims: () => [...this.#running].map(({ claim }) => claim),
     });
     this.#ended = this.#work();
