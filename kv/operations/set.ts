@@ -6,10 +6,12 @@ import { findKey, recordOf, valueOf } from '../keys/keys.js';
 import { checkAttach } from '../keys/leases.js';
 import { leaseOf } from '../keys/records.js';
 import { checkPlainWrite, configuresQueue, putPlainKey, queueFedBy } from '../queues/plain-writes.js';
+import type { Reading } from '../reads.js';
 import type { ReadonlyWorkingSet } from '../working-set.js';
 import { optionsField, withKeptLease, type StoredSet } from './codec.js';
-import type { SetOp, Options } from './operation.js';
+import type { OpRefusal, Options, SetOp } from './operation.js';
 import type { OperationDefinition, Step } from './definition.js';
+import type { PlanningView } from './txn-view.js';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -36,27 +38,39 @@ export const SET: OperationDefinition<SetOp> = {
     known?.valueOf(op.key) !== undefined && configuresQueue(op) ? { op: 'set', key: op.key } : op,
   ],
   readsValues,
-  findRefusal: checkPlainWrite,
   holds: (set, op) => meetsConditions(set, op.key, op),
   prepare(view, op) {
-    const row = view.set.order.keyRow(op.key);
-    const rows = view.exists(row) ? [row] : [];
-    if (readsValues(op)) view.willReturn(rows);
-    if (op.value !== undefined || rows.length === 0) view.write(row, op.value ?? EMPTY);
-    return {
-      lack: findLack(view.set, op, rows.length > 0),
-      execute({ set }) {
-        const entries = op.previous === true ? view.readEntries(rows) : [];
-        const value = op.value ?? valueOf(set, row);
-        const lease = op.lease === 'kept' ? leaseOf(recordOf(set, row)) : op.lease;
-        putPlainKey(set, op.key, keepsNothing(op) ? op : { ...op, value, lease });
-        return { count: rows.length, entries };
-      },
-    };
+    const check = checkPlainWrite(view, op);
+    return check === undefined ? prepareSet(view, op) : prepareAfter(check, view, op);
   },
   result: (outcome, { previous }) =>
     previous === true ? { status: 'found', ...outcome } : { status: 'set' },
 };
+
+function prepareSet(view: PlanningView, op: SetOp): Step {
+  const row = view.set.order.keyRow(op.key);
+  const rows = view.exists(row) ? [row] : [];
+  if (readsValues(op)) view.willReturn(rows);
+  if (op.value !== undefined || rows.length === 0) view.write(row, op.value ?? EMPTY);
+  return {
+    lack: findLack(view.set, op, rows.length > 0),
+    execute({ set }) {
+      const entries = op.previous === true ? view.readEntries(rows) : [];
+      const value = op.value ?? valueOf(set, row);
+      const lease = op.lease === 'kept' ? leaseOf(recordOf(set, row)) : op.lease;
+      putPlainKey(set, op.key, keepsNothing(op) ? op : { ...op, value, lease });
+      return { count: rows.length, entries };
+    },
+  };
+}
+
+function* prepareAfter(
+  check: Reading<OpRefusal | undefined>,
+  view: PlanningView,
+  op: SetOp,
+): Reading<Step | OpRefusal> {
+  return (yield* check) ?? prepareSet(view, op);
+}
 
 export function meetsConditions(
   set: ReadonlyWorkingSet,

@@ -53,6 +53,13 @@ test('only a record replaces a job, but any value may lie where there is none', 
   t.deepEqual(queue.claimValues(), ['v']);
 });
 
+test('a write whose condition fails is a conflict, whatever its value', (t) => {
+  const queue = new TestQueue();
+  queue.enqueue(job('v', { id: 'j' }));
+  const ops = [{ op: 'set', key: RECORD, value: Buffer.alloc(0) }] as const;
+  t.is(queue.run({ op: 'txn', checks: [{ key: RECORD, revision: 0 }], ops }).status, 'check-failed');
+});
+
 test('a delay and a claim end even if their records are written without a deadline', (t) => {
   const [queue, imported] = [new TestQueue(), new TestQueue()];
   queue.enqueue(job('v', { id: 'j', delayMs: 50 }));
