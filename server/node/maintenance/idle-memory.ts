@@ -2,6 +2,8 @@
  * Frees memory while a node has little to do: cached entries, V8's young generation, and the free
  * blocks of malloc. It works in small steps that no request would notice. Cached rows stay: reading
  * them again from the engine would double the CPU time of the first requests after a pause.
+ *
+ * The free blocks are also returned under load, since they would otherwise pile up for hours.
  */
 
 import { getHeapStatistics } from 'node:v8';
@@ -29,6 +31,8 @@ const COLLECTIONS = 2;
  * ms of another thread.
  */
 const CHECKS_PER_TRIM = 2;
+/** The same under load, where few blocks are freed for good and the others are soon used again. */
+const BUSY_CHECKS_PER_TRIM = 30;
 
 /** Cached entries that are kept, for followers that lag a little. */
 const ENTRY_BYTES = 1024 * 1024;
@@ -48,6 +52,7 @@ export function freeIdleMemory(parts: IdleMemoryParts): void {
   const free = { collectGarbage, trimMalloc, ...parts };
   let { rowsUsed } = rows;
   let idleChecks = 0;
+  let busyChecks = 0;
   let checkedMs = clock.nowMs();
   node.schedule(CHECK_EVERY_MS, () => {
     const intervals = (clock.nowMs() - checkedMs) / CHECK_EVERY_MS;
@@ -57,8 +62,9 @@ export function freeIdleMemory(parts: IdleMemoryParts): void {
     idleChecks = isBusy ? 0 : idleChecks + 1;
     // One step per check: later ones return what earlier ones have freed.
     const step = idleChecks - IDLE_CHECKS;
-    if (step < 0) return NEXT_INTERVAL;
-    if (step === 0) node.evictEntries(ENTRY_BYTES);
+    if (step < 0) {
+      if (++busyChecks % BUSY_CHECKS_PER_TRIM === 0) void free.trimMalloc();
+    } else if (step === 0) node.evictEntries(ENTRY_BYTES);
     else if (step <= COLLECTIONS) free.collectGarbage();
     else if (idleChecks % CHECKS_PER_TRIM === 0) void free.trimMalloc();
     return idleChecks < SETTLED_CHECKS ? NEXT_INTERVAL : SETTLED_CHECK_MS;
