@@ -26,6 +26,7 @@ export const FEATURES = Object.freeze({
   stepJournal: 8,
   /** Queues announce the ends of their jobs. */
   jobEnds: 8,
+  children: 8,
 });
 
 export type Feature = keyof typeof FEATURES;

@@ -27,6 +27,8 @@ export const JOB_LABEL_LENGTH_MAX = 200;
 /** The steps and messages of one job, and the names of messages that a delayed job keeps. */
 export const JOB_STEPS_MAX = 20_000;
 export const WAKE_ON_MAX = 16;
+/** A job that awaits more sees the end of a child after this time for each of its records. */
+export const CHILD_WAKE_MS = 10;
 /** The steps that one failure resets. */
 export const RESET_STEPS_MAX = 16;
 
@@ -73,6 +75,7 @@ export const JOB_DEFAULTS = Object.freeze({
 export const JOB_STATES = ['waiting', 'delayed', 'active', 'dead'] as const;
 export const JOB_STATUSES = [...JOB_STATES, 'completed', 'cancelled'] as const;
 export const STEP_KINDS = ['step', 'sleep', 'receive'] as const;
+export const CHILD_ENDS = ['completed', 'dead', 'cancelled', 'removed', 'dropped'] as const;
 export const STEP_MARKS = ['nested', 'received', 'retry'] as const;
 
 /** The key of the queue with this name. All of its other keys begin with it. */

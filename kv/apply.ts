@@ -15,6 +15,7 @@ import { appendHistory } from './history/history.js';
 import { REVISION_ROW, encodePosition } from './keys/etcd-revision.js';
 import { findKey, purgeKey, removeKey } from './keys/keys.js';
 import { QUOTAS_ROW } from './keys/quotas.js';
+import { reportChildEnds } from './queues/children/reports.js';
 import { announceEnds } from './queues/ends.js';
 import { updateJobIndexes } from './queues/job-indexes.js';
 import { fetchRows, leaseCountRows, needsWholeRecords, readRows, type Reading } from './reads.js';
@@ -251,6 +252,7 @@ function* applyCommands(set: WorkingSet, commands: readonly LoggedCommand[]): Re
       recordResult(set, tag, fingerprint, definition.condense?.(set, result) ?? result);
     const restoring = answer && definition.restore?.(set, command, result);
     results.push(restoring === undefined ? result : yield* restoring);
+    if (set.queues.childEnds.length > 0) yield* reportChildEnds(set);
     if (set.queues.ends.size > 0) yield* announceEnds(set);
     if (set.queues.isChanged) yield* updateJobIndexes(set);
   }

@@ -20,6 +20,7 @@ import type {
   ClaimCommand,
   ClaimResult,
   ConvertJobsCommand,
+  FollowLinksCommand,
   EnqueueCommand,
   EnqueueResult,
   JobOpResult,
@@ -191,6 +192,7 @@ export type Command =
   | ExpireKeysCommand
   | PurgeCommand
   | ConvertJobsCommand
+  | FollowLinksCommand
   | TrimHistoryCommand
   /** Asks every node for its state hash (`hash-chain.ts`) at this entry. Changes nothing. */
   | { readonly op: 'mark' }

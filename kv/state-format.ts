@@ -129,6 +129,8 @@ export const FIRST_FORMAT = {
   intervals: 8,
   /** A new job may go to the front of its queue. */
   lifo: 8,
+  /** A job may call others, and wait for their ends (`queues/children/`). */
+  children: 8,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

@@ -102,6 +102,7 @@ export class NodeStore implements Store, StoreInternals {
 
   readonly quotas: Store['quotas'] = {
     all: () => readQuotas(this.#reader.state),
+    afterReports: () => this.#applier.quotasAfterReports,
     recount: (commands, revision) => readCount(this.#state, this.stateFormat, commands, revision),
   };
 

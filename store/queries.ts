@@ -279,7 +279,7 @@ export interface StepQuery extends JobQuery {
   readonly limit: number;
 }
 
-export type FoundStep = StepRecord & { readonly ttlMs?: number | undefined };
+export type FoundStep = StepRecord & { readonly ttlMs?: number | undefined; readonly void?: boolean };
 
 export interface StepPage {
   readonly steps: readonly FoundStep[];

@@ -158,6 +158,8 @@ export interface Leases {
 
 export interface Quotas {
   all(): Promise<readonly Quota[]>;
+  /** The usage after the latest entries that have written reports of children. */
+  readonly afterReports: () => readonly Quota[] | undefined;
   /** The usage, and the keys that these commands would meet at about that revision. */
   recount(commands: readonly Command[], revision: Index): Promise<Count>;
 }

@@ -122,8 +122,26 @@ export interface ClaimRequest {
   readonly passSuspects?: boolean;
 }
 
+/** A job in the queue with this key. */
+export interface JobRef {
+  readonly key: string;
+  readonly id: string;
+}
+
+/** `removed`: also by a drain or a delete. `dropped`: there was no room for its result. */
+export type ChildEnd = 'completed' | 'dead' | 'cancelled' | 'removed' | 'dropped';
+
+/** The cluster chooses its id. */
+export interface NewChild extends Omit<NewJob, 'id' | 'keepIdMs' | 'replace' | 'dedupe'> {
+  readonly key: string;
+}
+
 interface JobFacts extends RunOptions {
   readonly id: string;
+  /** The job that has called it, with the name of that call. */
+  readonly parent?: JobRef & { readonly name: string };
+  /** The number of the children that it has called, if any. */
+  readonly children?: number;
   /** The attempts so far, with the one that is under way. */
   readonly attempt: number;
   readonly maxAttempts: number;
@@ -218,6 +236,8 @@ export interface Suspend {
   readonly wakeOn?: readonly string[];
   /** The handler may not have been idle, so the job also returns after ever longer times. */
   readonly recheck?: boolean;
+  /** With an empty `wakeOn`: the children that it awaits. Only the last one wakes it at once. */
+  readonly children?: number;
 }
 
 export interface SettleRequest {
@@ -287,6 +307,7 @@ export type TxnJobOp = { readonly key: string } & (
   | (NewJob & { readonly op: 'enqueue' })
   | (Claim & ResultFields & { readonly op: 'complete' })
   | (Claim & NewStep & { readonly op: 'step' })
+  | (Claim & Pick<NewStep, 'name' | 'afterAwait'> & { readonly op: 'call'; readonly child: NewChild })
   | (SendRequest & { readonly op: 'send' })
   | { readonly op: 'cancel'; readonly id: string }
 );
@@ -451,6 +472,12 @@ export interface StepInfo extends ValueFields {
   readonly mark?: StepMark | 'late';
   readonly afterAwait?: boolean;
   readonly failedAttempts?: number;
+  /** This `receive` is a call of that job. */
+  readonly child?: JobRef;
+  /** This message reports the end of a child, with its result or its error as the value. */
+  readonly end?: ChildEnd;
+  /** That failure came before a retry of this job, so the call is to be repeated. */
+  readonly void?: boolean;
   readonly error?: string;
   /** The time until its wait ends. */
   readonly ttlMs?: number;

@@ -61,6 +61,7 @@ import {
   planBranch,
 } from '../operations/table.js';
 import { chooseQueues } from '../queues/by-format.js';
+import { followLinks } from '../queues/children/tasks.js';
 import { condenseClaim, mayClaimFollow, restoreClaim } from '../queues/claim.js';
 import { CLAIM, ENQUEUE, SETTLE, formatOfClaim, formatOfSettle } from '../queues/codec.js';
 import { applyDrain } from '../queues/drain.js';
@@ -399,6 +400,15 @@ export const COMMANDS: Definitions = {
     isAlone: always,
     *apply(set, { key }) {
       return { status: 'expired', count: yield* convertNextJobs(new QueueKeys(set, key)) };
+    },
+  },
+  'follow-links': {
+    code: 57,
+    format: FIRST_FORMAT.children,
+    codec: struct({}),
+    isAlone: always,
+    *apply(set) {
+      return { status: 'expired', count: yield* followLinks(set) };
     },
   },
   lock: {

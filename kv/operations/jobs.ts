@@ -3,8 +3,11 @@
 import { concat } from '../codec/fields.js';
 import { invariant } from '../invariant.js';
 import { chooseQueues, keysOfCompletion, planCompletion, type JobOps } from '../queues/by-format.js';
-import { COMPLETION, JOB_ID, JOB_INPUT, MESSAGE, NEW_STEP } from '../queues/codec.js';
+import { JOB_REF } from '../queues/checks.js';
+import { callChild, toReceive } from '../queues/children/calls.js';
+import { COMPLETION, JOB_ID, JOB_INPUT, MESSAGE, NEW_CALL, NEW_STEP } from '../queues/codec.js';
 import type {
+  CallOp,
   CancelOp,
   CompleteOp,
   EnqueueOp,
@@ -13,19 +16,21 @@ import type {
   SendOp,
   StepOp,
 } from '../queues/command.js';
+import { planEnqueue } from '../queues/enqueue.js';
 import { INDEX_GROWTH_BYTES } from '../queues/journal.js';
 import { keyIn } from '../queues/layout.js';
-import { Queue } from '../queues/queue.js';
+import { Queue, measureJson } from '../queues/queue.js';
 import { INLINE_STEPS_BYTES_MAX, decodeStoredJob } from '../queues/records.js';
 import { planCancel, planGrowth } from '../queues/settle.js';
 import { bucketKey, chooseBucket } from '../queues/step-records.js';
-import { checkStep, measureStep, sendMessage, storeStep } from '../queues/steps.js';
+import { checkStep, measureStep, sendMessage, storeStep, usesJournal } from '../queues/steps.js';
 import type { Reading } from '../reads.js';
 import { STATE_FORMAT, supports } from '../state-format.js';
 import { accessOfQueue } from './access.js';
 import { NAMED_KEY } from './codec.js';
 import type { OperationDefinition, Step } from './definition.js';
-import type { OpOutcome } from './operation.js';
+import type { KeyOp, OpOutcome } from './operation.js';
+import type { PlanningView } from './txn-view.js';
 
 const COMMON = {
   runsLast: true,
@@ -78,6 +83,15 @@ export const COMPLETE: OperationDefinition<CompleteOp> = {
   prepare: (_view, op) => toStep(({ jobs }) => complete(jobs, op)),
 };
 
+const toRecord = (op: StepOp | SendOp | CallOp): StepOp | SendOp => (op.op === 'call' ? toReceive(op) : op);
+
+function* checkRecord(view: PlanningView, op: StepOp | SendOp | CallOp, ops: readonly KeyOp[]) {
+  const at = ops.indexOf(op);
+  const earlier = ops.slice(0, at).filter((one) => one.op === 'step' || one.op === 'send' || one.op === 'call');
+  const status = yield* checkStep(view.readQueue(op.key), toRecord(op), earlier.map(toRecord), view.set.format);
+  return status === 'finished' ? { status: 'check-failed' as const, failed: [at] } : status && { status, id: op.id };
+}
+
 const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepare'> = {
   ...COMMON,
   keys: ({ key, id, name }, format = STATE_FORMAT) => [
@@ -97,12 +111,7 @@ const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepar
       planGrowth(key, 'steps', `index-${id}`, INDEX_GROWTH_BYTES),
     ];
   },
-  *findRefusal(view, op, ops) {
-    const at = ops.indexOf(op);
-    const earlier = ops.slice(0, at).filter((one) => one.op === 'step' || one.op === 'send');
-    const status = yield* checkStep(view.readQueue(op.key), op, earlier, view.set.format);
-    return status === 'finished' ? { status: 'check-failed', failed: [at] } : status && { status, id: op.id };
-  },
+  findRefusal: checkRecord,
 };
 
 export const STEP: OperationDefinition<StepOp> = {
@@ -116,6 +125,30 @@ export const SEND: OperationDefinition<SendOp> = {
   ...NAMED_RECORD,
   codec: concat(NAMED_KEY, MESSAGE),
   prepare: (_view, op) => toStep(({ set }) => sendMessage(new Queue(set, op.key), op)),
+};
+
+/** Above the size of `parent` in a record without its texts, and above that of `calls`. */
+const LINK_BYTES = 96;
+
+export const CALL: OperationDefinition<CallOp> = {
+  ...COMMON,
+  options: { child: { feature: 'children' } },
+  codec: concat(NAMED_KEY, NEW_CALL),
+  keys: ({ key, id, child }) => [keyIn(key, 'records', id), child.key],
+  // The result of the child is copied to its parent.
+  access: ({ key, child }) => [...accessOfQueue(key).keys, ...accessOfQueue(child.key, ['write', 'read']).keys],
+  plan(op, known) {
+    const linkBytes = LINK_BYTES + measureJson([op.key, op.id, op.name]);
+    return [...STEP.plan(toReceive(op), known), ...planEnqueue({ ...op.child, op: 'enqueue' }, known)].map((one) =>
+      one.extraBytes === undefined ? one : { ...one, extraBytes: one.extraBytes + linkBytes },
+    );
+  },
+  *findRefusal(view, op, ops) {
+    if (![op.key, op.child.key].every(JOB_REF.key)) return { status: 'too-large' };
+    const job = yield* view.readQueue(op.key).findClaimed(op);
+    return usesJournal(view.set.format, job) ? yield* checkRecord(view, op, ops) : { status: 'job-full', id: op.id };
+  },
+  prepare: (_view, op) => toStep(({ set }) => callChild(new Queue(set, op.key), op)),
 };
 
 export const CANCEL: OperationDefinition<CancelOp> = {

@@ -14,7 +14,7 @@ import { DELETE } from './delete.js';
 import { EXPIRE } from './expire.js';
 import { GET } from './get.js';
 import { INCREMENT } from './increment.js';
-import { CANCEL, COMPLETE, ENQUEUE, SEND, STEP } from './jobs.js';
+import { CALL, CANCEL, COMPLETE, ENQUEUE, SEND, STEP } from './jobs.js';
 import type { KeyOrRange, KeyOp } from './operation.js';
 import type { OperationDefinition } from './definition.js';
 import type { KnownKeys, PlannedOp } from './plan.js';
@@ -34,6 +34,7 @@ export const KEY_OPERATIONS: Definitions = {
   step: STEP,
   send: SEND,
   cancel: CANCEL,
+  call: CALL,
 };
 
 export function definitionOfOp({ op }: KeyOp): OperationDefinition<KeyOp> {

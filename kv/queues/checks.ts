@@ -5,7 +5,7 @@
 
 import { DATE_MS_MAX } from '../../api/write-options.js';
 import { TTL_MS_MAX } from '../../api/limits.js';
-import { JOB_ERROR_LENGTH_MAX, jobLabelError } from '../../api/queues.js';
+import { JOB_ERROR_LENGTH_MAX, QUEUE_KEY_BYTES_MAX, jobIdError, jobLabelError, queueKeyError } from '../../api/queues.js';
 import { asBuffer } from '../codec/cursor.js';
 
 type Check = (field: unknown) => boolean;
@@ -44,6 +44,11 @@ export const TIME = between(0, DATE_MS_MAX);
 export const FLAG = among(undefined, true, false);
 export const LABEL = text((label) => jobLabelError(label) === undefined);
 export const ERROR = optional(textUpTo(JOB_ERROR_LENGTH_MAX));
+/** A key of many control characters, which JSON escapes, would not fit into a record. */
+export const JOB_REF = {
+  key: text((key) => queueKeyError(key) === undefined && encodeJson(key).length <= 2 * QUEUE_KEY_BYTES_MAX),
+  id: text((id) => jobIdError(id) === undefined),
+};
 export const RETRY = { maxAttempts: COUNT, backoffMs: DURATION, backoffMaxMs: DURATION };
 
 export function listChecks<T>(checks: Readonly<Record<keyof T & string, Check>>): Checks<T> {
@@ -61,6 +66,12 @@ export function passes<T>(checks: Checks<T>, parsed: unknown): parsed is T {
   for (const name in fields)
     if (fields[name] !== undefined && checks.byName.get(name)?.(fields[name]) === false) return false;
   return checks.required.every((name) => fields[name] !== undefined);
+}
+
+/** An object without unknown fields, which `pickFields` would not drop within another one. */
+export function exactly<T>(fields: Readonly<Record<keyof T & string, Check>>): Check {
+  const checks = listChecks<T>(fields);
+  return (field) => passes(checks, field) && Object.keys(field as object).length === checks.names.length;
 }
 
 /** Only the known fields, in the order of `checks`, so that equal records have equal bytes. */

@@ -29,6 +29,7 @@ import {
 } from '../codec/fields.js';
 import { FIRST_FORMAT } from '../state-format.js';
 import type {
+  CallOp,
   Claim,
   ClaimCommand,
   ClaimResult,
@@ -89,6 +90,13 @@ export const NEW_STEP = struct<Omit<StepOp, 'op' | 'key'>>({
   afterAwait: [128, PRESENT],
 });
 
+export const NEW_CALL = struct<Omit<CallOp, 'op' | 'key'>>({
+  ...CLAIMED,
+  name: KEY,
+  afterAwait: [1, PRESENT],
+  child: concat(struct<{ readonly key: string }>({ key: KEY }), JOB_INPUT),
+});
+
 /** `complete` has no byte for flags, so one with a result is a variant of its own. */
 const STORED_ACTION = variants<JobAction | (Completion & { readonly action: 'return' }), 'action'>('action', {
   complete: struct<Claim>(CLAIMED),
@@ -120,6 +128,7 @@ const STORED_ACTION = variants<JobAction | (Completion & { readonly action: 'ret
     timer: KEY,
     wakeOn: [1, list(KEY, WAKE_ON_MAX)],
     recheck: [2, PRESENT],
+    children: [4, INTEGER],
   }),
   wake: struct({ ...CLAIMED, holdMs: INTEGER }),
 });

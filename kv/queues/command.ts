@@ -116,6 +116,17 @@ export interface StepOp extends Claim, Omit<NewStep, 'value' | 'valueBase64'> {
   readonly value?: Uint8Array;
 }
 
+export interface ChildInput extends Omit<JobInput, 'id' | 'replace' | 'dedupe'> {
+  readonly key: string;
+}
+
+/** Its transaction fails like that of a step. */
+export interface CallOp extends Claim, Pick<NewStep, 'name' | 'afterAwait'> {
+  readonly op: 'call';
+  readonly key: string;
+  readonly child: ChildInput;
+}
+
 export interface SendOp {
   readonly op: 'send';
   readonly key: string;
@@ -130,7 +141,12 @@ export interface CancelOp {
   readonly id: string;
 }
 
-export type JobOp = EnqueueOp | CompleteOp | StepOp | SendOp | CancelOp;
+export type JobOp = EnqueueOp | CompleteOp | StepOp | SendOp | CancelOp | CallOp;
+
+/** See `children/tasks.ts`. */
+export interface FollowLinksCommand {
+  readonly op: 'follow-links';
+}
 
 /** Converts the next jobs that the queue has in the layout of state format 6. */
 export interface ConvertJobsCommand {

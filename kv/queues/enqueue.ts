@@ -12,6 +12,8 @@ import { chooseId, keyIn } from './layout.js';
 import type { Queue } from './queue.js';
 import { JOB_INLINE_BYTES_MAX, encodeStoredJob, hasEnded, shapeJob, type StoredJob } from './records.js';
 
+type NewJob = JobInput & Pick<StoredJob, 'parent'>;
+
 /** The keys that new jobs are likely to read and write. With `first`, queues share a count. */
 export function keysOfNewJobs(ops: readonly KeyOp[], revision: number, first?: number): string[] {
   const keys: string[] = [];
@@ -29,7 +31,7 @@ export function keysOfNewJobs(ops: readonly KeyOp[], revision: number, first?: n
   return keys;
 }
 
-export function* enqueueJob(queue: Queue, input: JobInput): Reading<EnqueuedJob> {
+export function* enqueueJob(queue: Queue, input: NewJob): Reading<EnqueuedJob> {
   if (input.id === undefined && input.dedupe !== undefined)
     return yield* enqueueDeduped(queue, input, input.dedupe);
   const id = input.id ?? (yield* takeId(queue));
@@ -70,7 +72,7 @@ function keepsPlace({ dedupe, delayMs, runAt }: JobInput, job: StoredJob, other:
 /** @param other the job that has this id so far */
 function* addJob(
   queue: Queue,
-  input: JobInput,
+  input: NewJob,
   id: string,
   other: StoredJob | undefined,
 ): Reading<EnqueuedJob> {
@@ -133,7 +135,7 @@ function isUnderWay(job: StoredJob): boolean {
   return job.state === 'active' || (job.startedAt !== undefined && job.steps !== undefined);
 }
 
-function createJob(input: JobInput, id: string, enqueuedAt: number): StoredJob {
+function createJob(input: NewJob, id: string, enqueuedAt: number): StoredJob {
   const isInline = input.value.length <= JOB_INLINE_BYTES_MAX;
   const { maxAttempts, backoffMs, backoffMaxMs, schedule, dueAt } = input;
   const {
@@ -161,6 +163,7 @@ function createJob(input: JobInput, id: string, enqueuedAt: number): StoredJob {
     keepResultMs,
     keepDeadMs,
     dedupeKey: dedupe?.key,
+    parent: input.parent,
     traceparent,
     keepIdMs: input.id === undefined ? 0 : input.keepIdMs,
     hasValueKey: isInline ? undefined : true,

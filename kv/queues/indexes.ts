@@ -31,6 +31,11 @@ export function queueRows(prefix: string): RowBounds {
 /** The queues that may have jobs in the layout of state format 6. */
 export const CONVERSION_ROWS: RowBounds = rowsUnder(CONVERSION_PREFIX);
 
+/** See `children/links.ts`. */
+export const LINK_TASK_ROWS: RowBounds = rowsUnder('qd');
+/** Both kinds of work that the leader proposes, so that one scan finds them. */
+export const BACKLOG_ROWS: RowBounds = { gte: CONVERSION_ROWS.gte, lt: LINK_TASK_ROWS.lt };
+
 export function conversionRow(queue: string): Row {
   return CONVERSION_PREFIX + encodeKey(queue);
 }

@@ -13,6 +13,7 @@ import type { Row } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import { encodeJson } from './checks.js';
+import { updateLinks } from './children/links.js';
 import { isHold } from './holds.js';
 import {
   encodeListed,
@@ -112,8 +113,12 @@ class QueueIndex {
       this.#summary.hasOlderKeys = true;
       this.#set.putUnchained(conversionRow(this.#queue), encodeJson({}));
     } else {
-      if (before !== undefined) this.#move(yield* readStoredJob(this.#set, name, before), before, -1);
-      if (after !== undefined) this.#move(yield* readStoredJob(this.#set, name, after), after, 1);
+      const old = before && (yield* readStoredJob(this.#set, name, before));
+      const job = after && (yield* readStoredJob(this.#set, name, after));
+      if (before !== undefined) this.#move(old, before, -1);
+      if (after !== undefined) this.#move(job, after, 1);
+      if ((old?.calls ?? old?.parent ?? job?.parent) !== undefined)
+        yield* updateLinks(this.#set, this.#queue, old, job);
     }
   }
 

@@ -1,5 +1,5 @@
-import type { JobEnd } from '../../api/types/queues.js';
-import type { StoredJob } from './records.js';
+import type { ChildEnd, JobEnd } from '../../api/types/queues.js';
+import type { Link, StoredJob } from './records.js';
 import type { QueueSummary } from './summary.js';
 
 /** A change of a key that the indexes of its queue have yet to follow. */
@@ -13,6 +13,14 @@ export interface QueueChange {
   readonly after: Buffer | undefined;
 }
 
+export interface ChildReport extends Link {
+  readonly end: ChildEnd;
+  /** The result, or the error. */
+  readonly value: Uint8Array | undefined;
+  /** See `SettleCommand.isFull`. */
+  readonly isFull: boolean;
+}
+
 /** What a working set holds of queues. */
 export class QueueBatch {
   /** `updateJobIndexes` empties these two after each command. */
@@ -20,6 +28,9 @@ export class QueueBatch {
   readonly summaries = new Map<string, QueueSummary>();
   /** By queue, until `announceEnds`. */
   readonly ends = new Map<string, JobEnd[]>();
+  /** Until `reportChildEnds`. */
+  readonly childEnds: ChildReport[] = [];
+  hasReports = false;
   /** By the records of their keys, so that each is decoded once. */
   readonly jobs = new Map<Buffer, StoredJob | undefined>();
 

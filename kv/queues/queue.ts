@@ -21,6 +21,7 @@ import { fetchRows, type Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
 import { supports } from '../state-format.js';
 import { encodeJson } from './checks.js';
+import { noteChildEnd } from './children/links.js';
 import type { Claim, Failure } from './command.js';
 import { noteEnd } from './ends.js';
 import { chooseHoldId } from './holds.js';
@@ -47,7 +48,7 @@ const DOUBLINGS_MAX = 53;
 /** A backoff is shorter by up to this part, so that jobs which fail together return apart. */
 const JITTER = 0.15;
 /** So much of an error, a result or the like is kept even at a full quota. */
-const FIELD_BYTES_MIN = 48;
+export const FIELD_BYTES_MIN = 48;
 
 export const UNCLAIMED = { claim: undefined, grantedMs: undefined, needsRoom: undefined } as const;
 
@@ -174,8 +175,15 @@ export class Queue extends QueueKeys {
 
   #markDead(job: StoredJob): Reading<JobStatus> {
     const { id, error, keepDeadMs } = job;
+    noteChildEnd(this, job, 'dead', error === undefined ? undefined : Buffer.from(error));
     noteEnd(this, { id, state: 'dead', ...(error !== undefined && { error }) });
     return this.save({ ...job, state: 'dead', sequence: undefined }, { ttlMs: keepDeadMs });
+  }
+
+  /** The job starts at its first attempt again, and so do its calls that have failed. */
+  retryDead(job: StoredJob): Reading<JobStatus> {
+    const calls = job.calls && { ...job.calls, voidBefore: job.journal?.records ?? 0 };
+    return this.append({ ...job, attempt: 0, calls });
   }
 
   /** Returns whether there was room for it. */
@@ -193,9 +201,12 @@ export class Queue extends QueueKeys {
     return Math.ceil(fullMs * (1 - JITTER * hashToFraction(`${id} ${this.set.revision}`)));
   }
 
-  *complete(job: StoredJob, result: Uint8Array | undefined): Reading<JobStatus> {
+  /** @param hasRoom whether this queue can keep the result */
+  *complete(job: StoredJob, result: Uint8Array | undefined, hasRoom = true): Reading<JobStatus> {
     invariant(job.state === 'active', 'a job is completed that was not claimed');
     yield* this.#count('completed');
+    noteChildEnd(this, job, 'completed', result);
+    if (!hasRoom) return yield* this.#end({ ...job, resultDropped: true }, 'completed');
     if (result === undefined || !keepsResult(job)) return yield* this.#end(job, 'completed');
     if (result.length <= JOB_INLINE_BYTES_MAX) return yield* this.#end({ ...job, result }, 'completed');
     yield* this.put(this.keyIn('results', job.id), result);
@@ -206,6 +217,7 @@ export class Queue extends QueueKeys {
     const job = yield* this.findJob(id);
     if (job === undefined || hasEnded(job)) return 'missing';
     const { header } = yield* this.find(this.keyIn('records', id));
+    noteChildEnd(this, job, 'cancelled');
     yield* this.#end(job, 'cancelled');
     if (job.state === 'active') yield* this.#hold(job, timeLeftMs(header?.deadlineMs ?? 0, this.set) ?? 0);
     return 'cancelled';

@@ -8,12 +8,12 @@ import {
   JOB_STACK_LENGTH_MAX,
   QUEUE_LIMIT_MAX,
   WAKE_ON_MAX,
-  jobIdError,
   scheduleNameError,
   JOB_STATUSES,
 } from '../../api/queues.js';
 import type {
   FailedAttempt,
+  JobRef,
   JobStatus,
   MissedPolicy,
   OverlapPolicy,
@@ -28,6 +28,7 @@ import {
   DURATION,
   ERROR,
   FLAG,
+  JOB_REF,
   LABEL,
   RETRY,
   TIME,
@@ -36,6 +37,7 @@ import {
   between,
   decodeRecord,
   encodeJson,
+  exactly,
   listChecks,
   optional,
   parseJson,
@@ -56,6 +58,27 @@ export interface Suspension {
   /** How many there were before it. */
   readonly count: number;
   readonly holdMs?: number | undefined;
+  /** The number of its messages once all children have reported that it awaits. */
+  readonly wakeAt?: number | undefined;
+}
+
+/** What a job keeps of its calls (`children/`), besides their records in its journal. */
+export interface Calls {
+  /** The claim that has made the first one. It tells the job from others that get its id. */
+  readonly since: number;
+  readonly count: number;
+  /** The number of its records at its latest retry. The failures of children in these are void. */
+  readonly voidBefore: number;
+  /** The number of its messages after the latest one that came from no child. */
+  readonly sent: number;
+}
+
+export type Parent = JobRef & Pick<Calls, 'since'>;
+
+export interface Link {
+  /** With the name of the call. */
+  readonly parent: Parent & { readonly name: string };
+  readonly child: JobRef;
 }
 
 /** Times are times of day, in ms since 1970. */
@@ -95,6 +118,8 @@ interface JobFields extends RunOptions {
   stepBuckets: number;
   journal: JournalCounts;
   suspension: Suspension;
+  parent: Link['parent'];
+  calls: Calls;
   /** Whether it has a key in `jobs/`, `results/` and `failures/`. */
   hasValueKey: boolean;
   hasResultKey: boolean;
@@ -172,10 +197,10 @@ const JOURNAL = listChecks<JournalCounts>({
   outcomes: RECORDS,
   messages: RECORDS,
 });
-const SUSPENSION = listChecks<Suspension>({ claim: COUNT, count: COUNT, holdMs: optional(DURATION) });
+const SUSPENSION = listChecks<Suspension>({ claim: COUNT, count: COUNT, holdMs: optional(DURATION), wakeAt: optional(COUNT) });
 
 const JOB = listChecks<JobRecord>({
-  id: text((id) => jobIdError(id) === undefined),
+  id: JOB_REF.id,
   state: among(undefined, ...JOB_STATUSES),
   attempt: COUNT,
   ...RETRY,
@@ -206,6 +231,8 @@ const JOB = listChecks<JobRecord>({
   stepBuckets: optional(between(0, 0xffff)),
   journal: optional((counts) => passes(JOURNAL, counts)),
   suspension: optional((last) => passes(SUSPENSION, last)),
+  parent: optional(exactly<Link['parent']>({ ...JOB_REF, since: COUNT, name: LABEL })),
+  calls: optional(exactly<Calls>({ since: COUNT, count: COUNT, voidBefore: COUNT, sent: COUNT })),
   hasValueKey: FLAG,
   hasResultKey: FLAG,
   hasFailures: FLAG,
@@ -267,6 +294,8 @@ export function shapeJob<Job extends JobRecord>(
     stepBuckets: job.stepBuckets,
     journal: job.journal,
     suspension: job.suspension,
+    parent: job.parent,
+    calls: job.calls,
     hasValueKey: job.hasValueKey,
     hasResultKey: job.hasResultKey,
     hasFailures: job.hasFailures,

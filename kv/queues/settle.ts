@@ -5,6 +5,8 @@ import { deadlineAfter, timeLeftMs } from '../keys/deadlines.js';
 import type { KnownKeys, PlannedOp } from '../operations/plan.js';
 import type { Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
+import { noteChildEnd, putTask, toParent } from './children/links.js';
+import { calculateGathering } from './children/reports.js';
 import type { Claim, JobAction, SettleCommand, SettleResult } from './command.js';
 import { noteEnd } from './ends.js';
 import { LONGEST_TIME } from './enqueue.js';
@@ -65,9 +67,7 @@ function* settleClaimed(queue: Queue, action: Extract<JobAction, Claim>): Readin
   }
   switch (action.action) {
     case 'complete':
-      if (yield* hasRoomForResult(queue, job, action.result))
-        return yield* queue.complete(job, action.result);
-      return yield* queue.complete({ ...job, resultDropped: true }, undefined);
+      return yield* queue.complete(job, action.result, yield* hasRoomForResult(queue, job, action.result));
     case 'extend':
       return yield* extend(queue, job, action.ttlMs);
     case 'progress':
@@ -115,11 +115,17 @@ function giveBack(job: StoredJob): StoredJob {
 }
 
 function* suspend(queue: Queue, job: StoredJob, action: Claim & Suspend): Reading<SettledState> {
-  if (action.messages !== job.journal?.messages) return yield* queue.append(giveBack(job));
+  const { messages, children } = action;
   const count = Math.min((job.suspension?.count ?? -1) + 1, RECHECKS_MS.length);
-  const suspension = { claim: action.claim, count, holdMs: job.suspension?.holdMs };
+  const gathers = children !== undefined && action.wakeOn?.length === 0 && messages >= (job.calls?.sent ?? Infinity);
+  const wakeAt = gathers ? Math.min(messages + children, Number.MAX_SAFE_INTEGER) : undefined;
+  const suspension = { claim: action.claim, count, holdMs: job.suspension?.holdMs, wakeAt };
+  const unseenMs = messages === job.journal?.messages ? Infinity : calculateGathering({ ...job, suspension });
+  if (unseenMs === 0) return yield* queue.append(giveBack(job));
+  const parent = toParent(queue.key, job);
+  if (parent !== undefined && count > 0) putTask(queue.set, { task: 'audit', parent, page: 0 });
   const { deadline = 0 } = (yield* findStep(queue, job, action.timer, false)) ?? {};
-  const recheckMs = (action.recheck === true ? RECHECKS_MS[count] : undefined) ?? Infinity;
+  const recheckMs = Math.min(unseenMs, (action.recheck === true ? RECHECKS_MS[count] : undefined) ?? Infinity);
   const isRecheck = recheckMs < (timeLeftMs(deadline, queue.set) ?? Infinity);
   const wakeOn = measureJson(action.wakeOn) <= queue.findFieldRoom(job) ? action.wakeOn : [];
   return yield* queue.appendAt(
@@ -158,10 +164,11 @@ function* settleById(queue: Queue, { action, id }: Exclude<JobAction, Claim>): R
   if (action === 'remove') {
     yield* queue.keepOnlyId(job, 0);
     noteEnd(queue, { id, state: 'removed' });
+    noteChildEnd(queue, job, 'removed');
     return 'removed';
   }
   if (job.state === 'waiting') return 'missing';
-  return yield* queue.append(job.state === 'dead' ? { ...job, attempt: 0 } : job);
+  return yield* job.state === 'dead' ? queue.retryDead(job) : queue.append(job);
 }
 
 const EMPTY = Buffer.alloc(0);

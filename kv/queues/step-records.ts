@@ -1,15 +1,17 @@
 /** The records of steps and messages, and their keys. Each is a line of JSON, then its value. */
 
-import { JOB_RESULT_BYTES_MAX, STEP_KINDS, STEP_MARKS } from '../../api/queues.js';
-import type { StepKind, StepMark } from '../../api/types/queues.js';
+import { CHILD_ENDS, JOB_RESULT_BYTES_MAX, STEP_KINDS, STEP_MARKS } from '../../api/queues.js';
+import type { ChildEnd, JobRef, StepKind, StepMark } from '../../api/types/queues.js';
 import { hashString } from '../hash-chain.js';
 import {
   COUNT,
+  JOB_REF,
   LABEL,
   TIME,
   among,
   between,
   decodeRecord,
+  exactly,
   listChecks,
   optional,
   pickFields,
@@ -34,12 +36,17 @@ export interface StepRecord {
   readonly mark?: StepMark | 'late' | undefined;
   readonly afterAwait?: true | undefined;
   readonly failedAttempts?: number | undefined;
+  /** A `receive` with a child is a call, and a message with an end is its report. */
+  readonly child?: JobRef | undefined;
+  readonly end?: ChildEnd | undefined;
   readonly value?: Uint8Array | undefined;
 }
 
 const BUCKETS = Array.from({ length: 16 }, (_, bucket) => bucket);
 const LINE_BYTES_MAX = 1024;
-export const PAGE_BYTES_MAX = INLINE_STEPS_BYTES_MAX + LINE_BYTES_MAX + JOB_RESULT_BYTES_MAX;
+/** With the longest key of a queue. */
+const CALL_LINE_BYTES_MAX = 8192;
+export const PAGE_BYTES_MAX = INLINE_STEPS_BYTES_MAX + CALL_LINE_BYTES_MAX + JOB_RESULT_BYTES_MAX;
 
 const STEP = listChecks<Omit<StepRecord, 'value'> & { readonly valueBytes?: number }>({
   name: LABEL,
@@ -54,12 +61,19 @@ const STEP = listChecks<Omit<StepRecord, 'value'> & { readonly valueBytes?: numb
   mark: among(undefined, ...STEP_MARKS, 'late'),
   afterAwait: among(undefined, true),
   failedAttempts: optional(COUNT),
+  child: optional(exactly<JobRef>(JOB_REF)),
+  end: among(undefined, ...CHILD_ENDS),
   valueBytes: optional(COUNT),
 });
 
 /** A step and a message may have the same name. */
 export const isNamed = (name: string, isMessage: boolean) => (step: StepRecord) =>
   step.name === name && (step.kind === 'message') === isMessage;
+
+/** Whether it reports a failure of a child from before the latest retry of the parent. */
+export function isVoid({ end = 'completed', number }: StepRecord, job: JobRecord | undefined): boolean {
+  return end !== 'completed' && number < (job?.calls?.voidBefore ?? 0);
+}
 
 export const pageKey = (queue: string, id: string, page: number): string =>
   keyIn(queue, 'steps', `p${page}-${id}`);
@@ -115,8 +129,8 @@ export function decodeSteps(bytes: Uint8Array = new Uint8Array()): StepRecord[] 
   const steps: StepRecord[] = [];
   for (let at = 0; ;) {
     const valueAt = bytes.indexOf(LINE_FEED, at) + 1;
-    const line = decodeRecord(STEP, bytes.subarray(at, valueAt), LINE_BYTES_MAX);
-    if (line === undefined) return steps;
+    const line = decodeRecord(STEP, bytes.subarray(at, valueAt), CALL_LINE_BYTES_MAX);
+    if (line === undefined || (line.child === undefined && valueAt - at > LINE_BYTES_MAX)) return steps;
     const { valueBytes, ...step } = pickFields(STEP, line);
     at = valueAt + (valueBytes ?? 0);
     if (at > bytes.length) return steps;

@@ -9,7 +9,7 @@ import { supports } from '../state-format.js';
 import { appendToJournal, findInJournal, type KeyReader } from './journal.js';
 import type { JobOpResult, SendOp, StepOp } from './command.js';
 import type { JobReader, Queue } from './queue.js';
-import { hasEnded, type JobRecord, type StoredJob } from './records.js';
+import { hasEnded, type Calls, type JobRecord, type StoredJob } from './records.js';
 import type { StepRecord } from './step-records.js';
 
 type NewRecord = Omit<StepRecord, 'number'>;
@@ -17,8 +17,9 @@ type NewRecord = Omit<StepRecord, 'number'>;
 /** Above the size of the record of a step without its name and value, and its job's growth. */
 const STEP_RECORD_BYTES = 256;
 
-export function measureStep({ name, value }: StepOp | SendOp): number {
-  return STEP_RECORD_BYTES + 2 * Buffer.byteLength(name) + (value?.length ?? 0);
+export function measureStep({ name, value, child }: Pick<StepRecord, 'name' | 'value' | 'child'>): number {
+  const childBytes = child === undefined ? 0 : Buffer.byteLength(JSON.stringify(child));
+  return STEP_RECORD_BYTES + 2 * Buffer.byteLength(name) + (value?.length ?? 0) + childBytes;
 }
 
 /** False if its first step or message came before state format 8. */
@@ -79,7 +80,8 @@ function* findPartner(
   return other?.kind === 'message' || other?.kind === 'receive' ? other : undefined;
 }
 
-export function* storeStep(queue: Queue, op: StepOp): Reading<JobOpResult> {
+/** @param calls for the step of a call: what the job keeps of them from now on */
+export function* storeStep(queue: Queue, op: StepOp & Pick<StepRecord, 'child'>, calls?: Calls): Reading<JobOpResult> {
   const { id, name, kind = 'step', durationMs = 0, waitMs, value } = op;
   const job = yield* queue.findClaimed(op);
   // An earlier operation has completed, cancelled or deleted it.
@@ -90,7 +92,7 @@ export function* storeStep(queue: Queue, op: StepOp): Reading<JobOpResult> {
   const finishedAt = op.pending === true ? undefined : nowMs;
   const date = before ? before.until : (op.until ?? (waitMs === undefined ? undefined : nowMs + waitMs));
   const step: NewRecord = {
-    ...{ name, kind, attempt: job.attempt, startedAt, finishedAt, value },
+    ...{ name, kind, attempt: job.attempt, startedAt, finishedAt, value, child: op.child ?? before?.child },
     ...(op.afterAwait === true && { afterAwait: true }),
     ...(usesJournal(set.format, job)
       ? yield* numberStep(queue, job, op, before)
@@ -98,7 +100,7 @@ export function* storeStep(queue: Queue, op: StepOp): Reading<JobOpResult> {
   };
   // After a wait for room, its `runTimeoutMs` begins anew.
   const resumed = job.needsRoom === true ? { ...job, needsRoom: undefined, grantedMs: 0 } : job;
-  yield* queue.save(yield* writeStep(queue, resumed, step, before), { keepTtl: true });
+  yield* queue.save(yield* writeStep(queue, calls ? { ...resumed, calls } : resumed, step, before), { keepTtl: true });
   const { deadline = 0, until = dateOfDeadline(deadline, set), position } = step;
   const ttlMs = timeLeftMs(deadline, set);
   return {
@@ -144,7 +146,8 @@ export function* sendMessage(
   const { nowMs } = queue;
   const { deadline = 0 } = (yield* findPartner(queue, job, name, 'message')) ?? {};
   const mark = hasPassed(deadline, queue.set) ? 'late' : undefined;
-  const updated = yield* writeStep(queue, job, {
+  const calls = job.calls && { ...job.calls, sent: (job.journal?.messages ?? 0) + 1 };
+  const updated = yield* writeStep(queue, { ...job, calls }, {
     name,
     kind: 'message',
     startedAt: nowMs,
@@ -170,7 +173,7 @@ export function* resetSteps(queue: Queue, job: StoredJob, names: readonly string
 }
 
 /** Returns the job as it must be saved then. */
-function* writeStep(queue: Queue, job: StoredJob, step: NewRecord, before?: StepRecord): Reading<StoredJob> {
+export function* writeStep(queue: Queue, job: StoredJob, step: NewRecord, before?: StepRecord): Reading<StoredJob> {
   if (!usesJournal(queue.set.format, job)) return yield* writeToBuckets(queue, job, step);
   const isNew = (before ?? (yield* findPartner(queue, job, step.name, step.kind))) === undefined;
   const number = before?.number ?? job.journal?.records ?? 0;

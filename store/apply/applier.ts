@@ -36,6 +36,7 @@ import {
   decodePendingDeletes,
   type PendingDelete,
 } from '../../kv/large-entries/pending-deletes.js';
+import { QUOTAS_ROW, decodeQuotas, type Quota } from '../../kv/keys/quotas.js';
 import { REMAINDER_ROW, decodeRemainder, type Remainder } from '../../kv/large-entries/remainder.js';
 import type { WorkingSet } from '../../kv/working-set.js';
 import type { Applied, Scan, StateBatch, StateStore } from '../../persistence/state-store.js';
@@ -96,6 +97,7 @@ export class Applier {
     newestChange: { revision: 0, commandIndex: 0 },
   };
   #metadata: Metadata | undefined;
+  quotasAfterReports: readonly Quota[] | undefined;
   #scanCount = 0;
   #continuedIndex = 0;
   #stopped = false;
@@ -255,6 +257,7 @@ export class Applier {
         this.totals.commands += results.length;
       }
       this.#metadata = batch.metadata;
+      if (batch.set.queues.hasReports) this.quotasAfterReports = decodeQuotas(batch.set.get(QUOTAS_ROW));
       this.#write(batch, applied.reduce(nextApplied, this.#applied), () => done(applied));
     });
   }

@@ -1,14 +1,14 @@
 /**
  * On the leader: finds expired keys, leases, sessions and waiters of locks, and proposes to delete
  * them. Nothing is deleted until that entry is applied. It also proposes the purges of pending
- * deletes, and the conversion of jobs from state format 6.
+ * deletes, the conversion of jobs from state format 6, and the tasks of parents and children.
  */
 
 import type { Command } from '../../kv/command.js';
 import { CLOCK_ROWS, TTL_ROWS, dueRows, timeLeftMs, deadlineOfRow } from '../../kv/keys/deadlines.js';
 import { LEASE_DEADLINE_ROWS, dueLeaseRows, idOfDeadlineRow, leaseKeysRow } from '../../kv/keys/leases.js';
 import { WAITERS_ROWS, decodeWaiters, keyOfWaitersRow } from '../../kv/keys/waiters.js';
-import { CONVERSION_ROWS, queueOfRow } from '../../kv/queues/indexes.js';
+import { BACKLOG_ROWS, LINK_TASK_ROWS, queueOfRow } from '../../kv/queues/indexes.js';
 import { decodeCount, type Row, type RowBounds } from '../../kv/rows.js';
 import { SESSION_ROWS, clientIdOfRow, decodeSession } from '../../kv/sessions/session-rows.js';
 import { hasExpired } from '../../kv/sessions/sessions.js';
@@ -63,17 +63,20 @@ export function sweep(store: StoreInternals, state: StateStore, sessionsEveryMs 
   sweepIndex(LEASE_DEADLINE_ROWS, () => sweepLeases(parts));
   host.schedule(sessionsEveryMs, () => (host.isLeader() ? sweepSessions(parts) : UNTIL_CHANGE));
   host.schedule(WAITERS_EVERY_MS, () => (host.isLeader() ? sweepWaiters(parts) : UNTIL_CHANGE));
-  host.schedule(EVERY_MS, () => (host.isLeader() ? convertJobs(parts) : UNTIL_CHANGE));
+  host.schedule(EVERY_MS, () => (host.isLeader() ? sweepQueues(parts) : UNTIL_CHANGE));
 }
 
 /** Proposes one step at a time, so that clients are served in between. */
-async function convertJobs({ state, host }: Parts): Promise<number> {
+async function sweepQueues({ state, host }: Parts): Promise<number> {
   while (host.isLeader()) {
-    const { entries } = await fetchRange(state, { ...CONVERSION_ROWS, ...PAGE, isHead: true });
+    const { entries } = await fetchRange(state, { ...BACKLOG_ROWS, ...PAGE, isHead: true });
     if (entries.length === 0) break;
-    for (const [row] of entries)
-      if (!host.isLeader() || !(await host.propose({ op: 'convert-jobs', key: queueOfRow(row) })))
-        return NEXT_INTERVAL;
+    const commands = entries
+      .filter(([row]) => row < LINK_TASK_ROWS.gte)
+      .map(([row]): Command => ({ op: 'convert-jobs', key: queueOfRow(row) }));
+    if (commands.length < entries.length) commands.push({ op: 'follow-links' });
+    for (const command of commands)
+      if (!host.isLeader() || !(await host.propose(command))) return NEXT_INTERVAL;
   }
   return UNTIL_CHANGE;
 }

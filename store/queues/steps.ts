@@ -2,7 +2,7 @@
 
 import { dateOfDeadline, timeLeftMs } from '../../kv/keys/deadlines.js';
 import { keyIn } from '../../kv/queues/layout.js';
-import { decodeSteps, pageKey, stepKeys, type StepRecord } from '../../kv/queues/step-records.js';
+import { decodeSteps, isVoid, pageKey, stepKeys, type StepRecord } from '../../kv/queues/step-records.js';
 import type { JobQuery, StepPage, StepQuery } from '../queries.js';
 import type { Reader } from '../reads/reader.js';
 import { decodeFound } from './jobs.js';
@@ -39,7 +39,7 @@ async function readPages(reader: Reader, { key, id }: JobQuery, from: number): P
     if (named.join() === keys.join()) {
       const parts = [...pages.map((page) => page?.value), left > length ? undefined : job?.inlineSteps];
       return {
-        steps: parts.flatMap((bytes) => decodeSteps(bytes)),
+        steps: parts.flatMap((bytes) => decodeSteps(bytes)).map((step) => (isVoid(step, job) ? { ...step, void: true } : step)),
         next: from + length,
         more: left > length,
       };

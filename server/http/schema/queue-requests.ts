@@ -12,6 +12,7 @@ import {
   JOB_PROGRESS_LENGTH_MAX,
   JOB_STACK_LENGTH_MAX,
   JOB_STATUSES,
+  JOB_STEPS_MAX,
   POLL_ITEMS_MAX,
   QUEUE_LIMIT_MAX,
   QUEUE_PAGE_LIMIT,
@@ -225,6 +226,9 @@ const settlement = z.discriminatedUnion(
           'For `suspend`: the messages that wake the job. If it is empty, any does',
         ),
       ),
+      children: optional(
+        whole(0, JOB_STEPS_MAX, 'For `suspend` with an empty `wakeOn`: the children that the job awaits. Only the end of the last one wakes it at once'),
+      ),
       recheck: flag(
         'For `suspend`: the job also returns after a minute, and after ever longer times while it gets no further',
       ),
@@ -337,6 +341,18 @@ export const stepOp = object({
 }).refine(({ waitMs, until }) => waitMs === undefined || until === undefined, {
   error: 'and waitMs contradict each other; give one of them',
   path: ['until'],
+});
+
+export const callOp = object({
+  op: op('call'),
+  key,
+  ...claimed,
+  name: label('The name of the call, and of the message that reports the end of its child'),
+  afterAwait: stepOp.shape.afterAwait,
+  child: object({ key, ...newJob })
+    .omit({ id: true, keepIdMs: true, replace: true, dedupe: true })
+    .refine(...ONE_DELAY)
+    .describe('For a call: the job to enqueue, unless the call has one already'),
 });
 
 /** These bounds keep the record of a schedule from becoming a blob. */

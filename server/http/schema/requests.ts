@@ -47,7 +47,7 @@ import {
   ttlParam,
   valueField,
 } from './fields.js';
-import { cancelOp, completeOp, enqueueOp, sendOp, stepOp } from './queue-requests.js';
+import { callOp, cancelOp, completeOp, enqueueOp, sendOp, stepOp } from './queue-requests.js';
 import { integerField, optionFields } from './write-options.js';
 
 const { ifRevision, ifAbsent, ifExists, ...valueOptions } = optionFields('set');
@@ -219,8 +219,9 @@ export const txnOp = z.discriminatedUnion(
     stepOp,
     sendOp,
     cancelOp,
+    callOp,
   ],
-  { error: opError('set, delete, get, increment, expire, enqueue, complete, step, send or cancel') },
+  { error: opError('set, delete, get, increment, expire, enqueue, complete, step, send, cancel or call') },
 );
 export const txnBody = object({
   checks: list(check, TXN_CHECKS_MAX).describe('All of these must hold, or nothing is changed').optional(),

@@ -24,6 +24,7 @@ import { decodeCommand, encodeCommand } from '../../../kv/codec/commands.js';
 import type { Command } from '../../../kv/command.js';
 import { keysOf } from '../../../kv/commands/table.js';
 import { comparesOf, opsOf } from '../../../kv/compare-txn/command.js';
+import type { Quota } from '../../../kv/keys/quotas.js';
 import { isRange } from '../../../kv/operations/table.js';
 import { branchesOf } from '../../../kv/write-sizes.js';
 import { RECOUNT_KEYS_MAX, type Count } from '../../../store/queries.js';
@@ -73,6 +74,7 @@ export class QuotaGuard {
   #ledger = new QuotaLedger([]);
   #basis: Basis | undefined;
   #quotaChanges = 0;
+  #afterReports: readonly Quota[] | undefined;
   /** In the order of arrival. Recounts follow each other until it is empty. */
   readonly #waiting = new Set<WaitingCommand>();
   #waitingBytes = 0;
@@ -98,6 +100,7 @@ export class QuotaGuard {
           .flat()
           .some(({ op }) => op === 'set')
       );
+    this.#countReports();
     return this.#isRecounting ? !this.#ledger.covers(command) : this.#ledger.charge(command);
   }
 
@@ -112,6 +115,13 @@ export class QuotaGuard {
     if (namesRange(waiting.command)) this.#ranges.add(waiting);
     this.#waitingBytes += waiting.bytes.length;
     if (!this.#isRecounting) void this.#recountAll();
+  }
+
+  /** The command that ends a child does not name the queue of its parent, which gets the result. */
+  #countReports(): void {
+    const quotas = this.#options.node.store.quotas.afterReports();
+    if (quotas !== undefined && quotas !== this.#afterReports) this.#ledger.raiseTo(quotas);
+    this.#afterReports = quotas;
   }
 
   #leads(): boolean {

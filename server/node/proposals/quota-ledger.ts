@@ -31,6 +31,14 @@ export class QuotaLedger {
     this.#quotas = quotas.map((quota) => ({ ...quota }));
   }
 
+  /** Takes in growth that no command was charged for. */
+  raiseTo(quotas: readonly Quota[]): void {
+    for (const own of this.#quotas) {
+      const { keys = 0, bytes = 0 } = quotas.find(({ prefix }) => prefix === own.prefix) ?? {};
+      Object.assign(own, { keys: Math.max(own.keys, keys), bytes: Math.max(own.bytes, bytes) });
+    }
+  }
+
   /** Whether the command sets a key under any quota. */
   covers(command: Command): boolean {
     return branchesOf(command).some((ops) =>

@@ -83,7 +83,7 @@ function findRefusal({ op }: Pick<Command, 'op'>, result: CommandResult): Error 
   if (status === 'job-full')
     return new ServiceError(
       'too-large',
-      `the job ${JSON.stringify(result.id)} may have ${JOB_STEPS_MAX} steps and messages, with ${JOB_STEPS_BYTES_MAX} bytes in all, or 1000 with 1 MiB if it began before version 0.6.0; keep large results in keys, or go on in a new job`,
+      `the job ${JSON.stringify(result.id)} may have ${JOB_STEPS_MAX} steps and messages, with ${JOB_STEPS_BYTES_MAX} bytes in all, or 1000 with 1 MiB and no children if it began before version 0.6.0; keep large results in keys, or go on in a new job`,
     );
   if (status === 'too-large')
     return new ServiceError(status, TOO_LARGE[op] ?? 'it reads or changes too much');

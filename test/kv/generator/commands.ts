@@ -64,6 +64,7 @@ const COMMANDS: { readonly [C in Command as C['op']]: (draw: Draw) => Omit<C, 'o
     ...draw.options<Omit<SettleCommand, 'session'>>({ isFull: draw.yes }),
   }),
   drain: (draw) => ({ queue: draw.queue(), delayed: draw.chance(0.5) }),
+  'follow-links': () => ({}),
   'convert-jobs': (draw) => ({ key: draw.queue() }),
 
   register: (draw) => ({ ttlMs: draw.duration(), sessionsMax: 5 }),
@@ -110,6 +111,8 @@ const COMMANDS: { readonly [C in Command as C['op']]: (draw: Draw) => Omit<C, 'o
 const FREQUENT = ['set', 'txn', 'compare-txn', 'enqueue', 'claim', 'settle', 'expire-keys'] as const;
 
 export function drawCommand(draw: Draw, op = chooseOp(draw)): Command {
+  // Among other operations, one of which is refused, too few calls would take effect.
+  if (op === 'txn' && draw.uses('lone call')) return { op, checks: [], ops: [OPERATIONS.call(draw)] };
   return { ...COMMANDS[op](draw), op } as Command;
 }
 

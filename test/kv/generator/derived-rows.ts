@@ -7,8 +7,9 @@ import { JOB_STATES } from '../../../api/queues.js';
 import { expiryRow } from '../../../kv/keys/deadlines.js';
 import { QUOTAS_ROW, decodeQuotas } from '../../../kv/keys/quotas.js';
 import { countKeysLeft, findDelete } from '../../../kv/large-entries/pending-deletes.js';
+import { LINK_ROWS, linkRow } from '../../../kv/queues/children/links.js';
 import { isHold } from '../../../kv/queues/holds.js';
-import { decodeListed, listRows, readyRows, summaryRow } from '../../../kv/queues/index-rows.js';
+import { ageRows, decodeListed, listRows, readyRows, summaryRow } from '../../../kv/queues/index-rows.js';
 import { keyIn, splitKey } from '../../../kv/queues/layout.js';
 import { decodeStoredJob, type StoredJob } from '../../../kv/queues/records.js';
 import { decodeSummary } from '../../../kv/queues/summary.js';
@@ -25,7 +26,8 @@ function measure(keys: readonly StoredKey[]): number[] {
   return [keys.length, keys.reduce((sum, { key, value }) => sum + Buffer.byteLength(key) + value.length, 0)];
 }
 
-export function checkDerivedRows(state: Replica): void {
+/** @param upgradedAt the revision since which the state has the newest format */
+export function checkDerivedRows(state: Replica, upgradedAt = Infinity): void {
   const { rows, pendingDeletes } = state;
   const stored = state.readKeys();
   const live = stored.filter(({ row, record }) => findDelete(pendingDeletes, row, record) === undefined);
@@ -42,23 +44,34 @@ export function checkDerivedRows(state: Replica): void {
     [...rows.keys()].filter((row) => row.startsWith(EXPIRY_ROWS.gte)).sort(),
     stored.flatMap(({ key, deadlineMs }) => (deadlineMs === 0 ? [] : expiryRow(deadlineMs, key))).sort(),
   );
-  for (const queue of QUEUES) if (rows.has(summaryRow(queue))) checkQueue(state, queue);
+  for (const queue of QUEUES) if (rows.has(summaryRow(queue))) checkQueue(state, queue, upgradedAt);
+  checkLinks(state);
 }
 
-function checkQueue(replica: Replica, queue: string): void {
-  const summary = decodeSummary(replica.rows.get(summaryRow(queue)));
-  const jobs = replica.keys().flatMap(({ key, value, revision }): StoredJob | [] => {
+function readJobs(replica: Replica, queue: string, since = 0): StoredJob[] {
+  return replica.keys().flatMap(({ key, value, revision }) => {
     const id = splitKey(key)?.name ?? '';
-    const job = key === keyIn(queue, 'records', id) ? decodeStoredJob(id, value) : undefined;
-    if (job === undefined || revision < summary.since) return [];
-    return isHold(job) ? { ...job, state: 'active' } : job;
+    return key === keyIn(queue, 'records', id) && revision >= since ? (decodeStoredJob(id, value) ?? []) : [];
   });
+}
+
+function checkLinks(replica: Replica): void {
+  const links = QUEUES.flatMap((key) =>
+    readJobs(replica, key).flatMap(({ id, state, parent }) =>
+      parent && ['waiting', 'delayed', 'active'].includes(state) ? linkRow({ parent, child: { key, id } }) : [],
+    ),
+  );
+  expectSame('links', [...replica.rows.keys()].filter((row) => row.startsWith(LINK_ROWS.gte)).sort(), links.sort());
+}
+
+function checkQueue(replica: Replica, queue: string, upgradedAt: number): void {
+  const summary = decodeSummary(replica.rows.get(summaryRow(queue)));
+  const jobs = readJobs(replica, queue, summary.since).map((job): StoredJob => (isHold(job) ? { ...job, state: 'active' } : job));
   const rows = [...replica.rows.keys()].filter((row) => row.startsWith('j'));
-  const expectList = (what: string, { gte, lt }: RowBounds, count: number, expected: StoredJob[]): void => {
-    const ids = rows
-      .filter((row) => row >= gte && row < lt)
-      .map((row) => decodeListed(replica.rows.get(row)!).id);
-    expectSame(`${what} jobs`, [count, ids.sort()], [expected.length, expected.map(({ id }) => id).sort()]);
+  const readIds = ({ gte, lt }: RowBounds): string[] =>
+    rows.filter((row) => row >= gte && row < lt).map((row) => decodeListed(replica.rows.get(row)!).id).sort();
+  const expectList = (what: string, bounds: RowBounds, count: number, expected: StoredJob[]): void => {
+    expectSame(`${what} jobs`, [count, readIds(bounds)], [expected.length, expected.map(({ id }) => id).sort()]);
   };
   for (const state of JOB_STATES)
     expectList(
@@ -68,6 +81,16 @@ function checkQueue(replica: Replica, queue: string): void {
       jobs.filter((job) => job.state === state),
     );
   const [ready, counts] = [findReady(jobs), new Map(summary.ready)];
+  // The jobs of an earlier format enter these lists only when they change.
+  const isNew = new Set(readJobs(replica, queue, upgradedAt).map(({ id }) => id));
+  const expectNew = (what: string, bounds: RowBounds, expected: StoredJob[]): void => {
+    const ids = readIds(bounds);
+    const due = expected.map(({ id }) => id).filter((id) => isNew.has(id) || ids.includes(id));
+    expectSame(`${what} jobs`, ids, due.sort());
+  };
+  expectNew('aged', ageRows(queue), ready.filter(({ priority = 0 }) => priority !== 0));
+  for (const end of ['completed', 'cancelled'] as const)
+    expectNew(end, listRows(queue, end), readJobs(replica, queue).filter((job) => job.state === end && !isHold(job) && (job.keepResultMs ?? 0) > 0));
   for (const level of new Set([...counts.keys(), ...jobs.map(({ priority = 0 }) => priority)]))
     expectList(
       'ready',

@@ -4,7 +4,7 @@ import { STEP_KINDS, STEP_MARKS } from '../../../api/queues.js';
 import type { Snooze, Suspend } from '../../../api/types/queues.js';
 import { BYTE_ORDER } from '../../../kv/key-order.js';
 import type { GetOptions, KeyOp, KeyOrRange, Options } from '../../../kv/operations/operation.js';
-import type { Completion, Failure, JobAction, JobInput, SendOp, StepOp } from '../../../kv/queues/command.js';
+import type { CallOp, Completion, Failure, JobAction, JobInput, SendOp, StepOp } from '../../../kv/queues/command.js';
 import type { Draw } from './draw.js';
 import { PLAIN_WRITES, drawKey, drawPrefix } from './plain-writes.js';
 
@@ -118,6 +118,11 @@ export const OPERATIONS: { readonly [Name in KeyOp['op']]: (draw: Draw) => Extra
     ...draw.options<SendOp>({ value: draw.value }),
   }),
   cancel: (draw, key = draw.queue()) => ({ op: 'cancel', key, id: draw.id(key) }),
+  call(draw, key = draw.queue()) {
+    const { id, replace, dedupe, ...job } = drawJob(draw);
+    const child = { ...job, key: draw.queue() };
+    return { op: 'call', key, ...draw.claim(key), name: draw.label(), child, ...draw.options<CallOp>({ afterAwait: draw.yes }) };
+  },
 };
 
 const ACTIONS: { readonly [A in JobAction as A['action']]: (draw: Draw, key: string) => Omit<A, 'action'> } =
@@ -149,7 +154,7 @@ const ACTIONS: { readonly [A in JobAction as A['action']]: (draw: Draw, key: str
       ...draw.claim(key),
       messages: draw.of(0, 0, 1),
       timer: draw.label(),
-      ...draw.options<Suspend>({ wakeOn: () => draw.many(2, draw.label, 0), recheck: draw.yes }),
+      ...draw.options<Suspend>({ wakeOn: () => draw.many(2, draw.label, 0), recheck: draw.yes, children: () => draw.of(1, 3) }),
     }),
     wake(draw, key) {
       const id = draw.id(key);

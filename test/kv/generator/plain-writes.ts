@@ -46,6 +46,7 @@ function drawRecord(draw: Draw): PlainWrite {
   const changes = draw.many(2, () =>
     draw.of<object>(
       { group: undefined },
+      { parent: { key: draw.queue(), id: draw.newId(), since: draw.revision(), name: draw.label() } },
       { journal: { pages: draw.of(0, 3), records: draw.of(0, 2 ** 21), outcomes: 2 ** 21, messages: 0 } },
       { group: draw.label() },
       { state: draw.of(...JOB_STATES, 'completed', 'cancelled') },

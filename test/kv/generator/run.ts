@@ -34,6 +34,7 @@ export class Run {
   readonly #formatMax: number;
   readonly #tagged: Command[] = [];
   #clientId = 0;
+  #upgradedAt = Infinity;
   #stampMs = 1000;
 
   constructor(seed: number, formatMax = STATE_FORMAT) {
@@ -43,7 +44,7 @@ export class Run {
 
   /** Throws at the first fault. */
   check(): void {
-    this.generate(checkDerivedRows);
+    this.generate((state) => checkDerivedRows(state, this.#upgradedAt));
     this.compareReplicas();
     this.#deleteAll();
   }
@@ -71,6 +72,7 @@ export class Run {
       this.#append([{ op: 'purge', revision: next.revision, rowsMax: 5000 }]);
     if (state.format >= FIRST_FORMAT.jobRecords)
       for (const key of QUEUES) this.#append([{ op: 'convert-jobs', key }]);
+    if (state.format >= FIRST_FORMAT.children) this.#append([{ op: 'follow-links' }]);
     const left = [...state.rows.keys()].filter((row) => /^[akjqx]/.test(row));
     assert(left.length === 0, `rows have outlived their keys: ${JSON.stringify(left)}`);
   }
@@ -170,6 +172,7 @@ export class Run {
     this.state.restart();
     const [results = []] = this.state.applyBatch([entry]);
     this.results.push(results.map((result) => decodeResult(encodeResult(result))));
+    if (this.state.format === STATE_FORMAT) this.#upgradedAt = Math.min(this.#upgradedAt, entry.index);
     if (results[0]?.status === 'registered') this.#clientId = results[0].clientId;
   }
 }

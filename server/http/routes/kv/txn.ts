@@ -130,6 +130,8 @@ function toOperation(fields: OpFields, { valueBytesMax, order }: ParseOptions): 
       return toExpire(fields);
     case 'enqueue':
       return toJobInput(fields, valueBytesMax);
+    case 'call':
+      return { ...fields, child: withinField('child', () => toJobInput({ ...fields.child, keepIdMs: 0 }, valueBytesMax)) };
     case 'complete':
       return withResult(fields, valueBytesMax);
     case 'step':

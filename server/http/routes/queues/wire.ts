@@ -23,6 +23,10 @@ const JOB_FACTS = [
   ...(['startedAt', 'worker', 'progress', 'steps', 'wasLost', 'suspect', 'needsRoom'] as const),
 ] satisfies (keyof JobRecord)[];
 
+function wireLinks({ parent, calls }: JobRecord) {
+  return { ...(parent && { parent: pick(parent, ['key', 'id', 'name']) }), ...(calls && { children: calls.count }) };
+}
+
 export function wireClaim({ revision, jobs, more }: ClaimResult): ClaimResponse {
   return {
     revision: String(revision),
@@ -32,6 +36,9 @@ export function wireClaim({ revision, jobs, more }: ClaimResult): ClaimResponse 
       return {
         claim: String(revision),
         ...pick(job, JOB_FACTS),
+        ...wireLinks(job),
+        // Workers send a result only if this is set, also those that know nothing of parents.
+        ...(job.parent && { keepResultMs: Math.max(1, job.keepResultMs ?? 0) }),
         ...(job.journal && pick(job.journal, ['outcomes'])),
         ...(job.suspension && pick(job.suspension, ['holdMs'])),
         ...wireValue(value),
@@ -52,6 +59,7 @@ export function wireListedJob(job: FoundJob) {
   return {
     ...wireTimes(job),
     ...pick(job, [...JOB_FACTS, 'finishedAt']),
+    ...wireLinks(job),
     ...wireValue(asBuffer(job.value ?? Buffer.alloc(0))),
   };
 }
@@ -60,6 +68,7 @@ export function wireJobDetails(job: JobWithFailures): JobDetails {
   const result = job.result && wireValue(asBuffer(job.result));
   return {
     ...pick(job, ['state', ...JOB_FACTS, 'finishedAt', 'resultDropped', 'failures']),
+    ...wireLinks(job),
     ...wireTimes(job),
     ...(job.value && wireValue(asBuffer(job.value))),
     ...(result &&
@@ -70,7 +79,7 @@ export function wireJobDetails(job: JobWithFailures): JobDetails {
 export function wireStep(step: FoundStep): StepInfo {
   return {
     ...pick(step, ['name', 'kind', 'attempt', 'startedAt', 'finishedAt', 'until']),
-    ...pick(step, ['ttlMs', 'number', 'position', 'mark', 'afterAwait', 'failedAttempts']),
+    ...pick(step, ['ttlMs', 'number', 'position', 'mark', 'afterAwait', 'failedAttempts', 'child', 'end', 'void']),
     ...(step.value &&
       (step.mark === 'retry' ? { error: asBuffer(step.value).toString() } : wireValue(asBuffer(step.value)))),
   };

@@ -1,0 +1,76 @@
+/** The end of a child is reported to its parent as a message with the name of the call. */
+
+import { CHILD_WAKE_MS, JOB_STEPS_BYTES_MAX } from '../../../api/queues.js';
+import { deadlineAfter, timeLeftMs } from '../../keys/deadlines.js';
+import { findRoom } from '../../keys/quotas.js';
+import type { Reading } from '../../reads.js';
+import type { WorkingSet } from '../../working-set.js';
+import { INDEX_GROWTH_BYTES } from '../journal.js';
+import type { ChildReport } from '../queue-batch.js';
+import { FIELD_BYTES_MIN, Queue } from '../queue.js';
+import { INLINE_STEPS_BYTES_MAX, type Parent, type StoredJob } from '../records.js';
+import { isVoid, type StepRecord } from '../step-records.js';
+import { findStep, measureStep, writeStep } from '../steps.js';
+import { isSameJob, toParent } from './links.js';
+
+/** The parent, unless it has ended, or another job has its id. */
+export function* findParent(queue: Queue, { id, since }: Parent): Reading<StoredJob | undefined> {
+  const job = yield* queue.findJob(id);
+  return job?.journal !== undefined && toParent(queue.key, job)?.since === since ? job : undefined;
+}
+
+export function* findReport(queue: Queue, job: StoredJob, name: string): Reading<StepRecord | undefined> {
+  const message = yield* findStep(queue, job, name, true);
+  return message?.end === undefined || isVoid(message, job) ? undefined : message;
+}
+
+export function* reportChildEnds(set: WorkingSet): Reading {
+  set.queues.hasReports = true;
+  for (const report of set.queues.childEnds.splice(0)) yield* reportEnd(new Queue(set, report.parent.key), report);
+}
+
+function* reportEnd(queue: Queue, report: ChildReport): Reading {
+  const { name } = report.parent;
+  const job = yield* findParent(queue, report.parent);
+  if (job === undefined || !isSameJob((yield* findStep(queue, job, name, false))?.child, report.child)) return;
+  const isDropped = report.end === 'completed' && !hasRoom(queue, job, report);
+  const { end, value } = isDropped ? ({ end: 'dropped', value: undefined } as const) : report;
+  // Only the result of a child that was retried may follow a report.
+  const earlier = yield* findReport(queue, job, name);
+  if (earlier !== undefined && (earlier.end === 'completed' || end !== 'completed')) return;
+  const { nowMs } = queue;
+  const message = { name, kind: 'message', startedAt: nowMs, finishedAt: nowMs, end, value } as const;
+  const updated = yield* writeStep(queue, job, message);
+  const wakeMs = calculateWake(updated, name);
+  const { header } = yield* queue.find(queue.keyIn('records', job.id));
+  const isSooner = wakeMs < (timeLeftMs(header?.deadlineMs ?? 0, queue.set) ?? Infinity);
+  if (wakeMs === 0) yield* queue.append(updated);
+  else if (isSooner) yield* queue.appendAt(updated, deadlineAfter(wakeMs, queue.set));
+  else yield* queue.save(updated, { keepTtl: true });
+}
+
+/** A short report is written in any case, or the parent would wait for ever. */
+function hasRoom(queue: Queue, job: StoredJob, { parent: { name }, value, isFull }: ChildReport): boolean {
+  if (value === undefined || value.length <= FIELD_BYTES_MIN) return true;
+  const bytes = measureStep({ name, value });
+  if (isFull || (job.stepBytes ?? 0) + bytes > JOB_STEPS_BYTES_MAX) return false;
+  if ((job.inlineSteps?.length ?? 0) + bytes <= INLINE_STEPS_BYTES_MAX)
+    return bytes <= findRoom(queue.set, queue.keyIn('records', job.id)).bytes;
+  const room = findRoom(queue.set, queue.keyIn('steps', job.id));
+  return room.keys >= 2 && room.bytes >= bytes + INDEX_GROWTH_BYTES;
+}
+
+function calculateWake(job: StoredJob, name: string): number {
+  if (job.state !== 'delayed' || job.wakeOn === undefined) return Infinity;
+  if (job.wakeOn.length > 0) return job.wakeOn.includes(name) ? 0 : Infinity;
+  return calculateGathering(job);
+}
+
+/**
+ * For how long a job that awaits many children gathers their reports. Each run reads the whole
+ * journal, so a run for each of n children would cost n². The last report wakes it at once.
+ */
+export function calculateGathering({ journal, suspension }: StoredJob): number {
+  if (journal === undefined || journal.messages >= (suspension?.wakeAt ?? 0)) return 0;
+  return journal.records * CHILD_WAKE_MS;
+}
