@@ -2,11 +2,14 @@
 
 import { timeOfDayMs, type Expiry } from '../keys/deadlines.js';
 import { findKey, purgeKey, putKey, removeKey, valueOf, type KeyState } from '../keys/keys.js';
+import { leaseOf } from '../keys/records.js';
 import { fetchKeys, fetchValues, type Reading } from '../reads.js';
 import type { WorkingSet } from '../working-set.js';
 import { keyIn, type Folder } from './layout.js';
 
 const EMPTY = Buffer.alloc(0);
+
+const hasLease = (record: Buffer | undefined): boolean => record !== undefined && leaseOf(record) !== 0;
 
 export type Deadline = Expiry & { readonly keepTtl?: boolean };
 
@@ -35,7 +38,8 @@ export class QueueKeys {
   *find(key: string): Reading<KeyState> {
     const row = this.set.order.keyRow(key);
     // It may have been fetched for a later command of the batch, which has not purged it yet.
-    if (this.set.has(row)) purgeKey(this.set, row);
+    // A scan leaves a key in the working set without the row of its lease.
+    if (this.set.has(row) && !hasLease(this.set.get(row))) purgeKey(this.set, row);
     else yield* this.fetch([key]);
     return findKey(this.set, key);
   }

@@ -72,3 +72,12 @@ test('a delay and a claim end even if their records are written without a deadli
   imported.pass(CLAIM_TTL_MS);
   t.deepEqual([queue.claimValues(), imported.claimValues()], [['v'], ['v']]);
 });
+
+test('a transaction may scan a key with a lease, and then delete it with its job', (t) => {
+  const queue = new TestQueue();
+  queue.enqueue(job('v'.repeat(2000), { id: 'a' }));
+  queue.run({ op: 'grant-lease', id: 1, ttlMs: 1000 });
+  queue.run({ op: 'set', key: `${key}jobs/a`, value: Buffer.from('v'), lease: 1 });
+  queue.commit({ op: 'get', start: key, end: `${key}z` }, { op: 'cancel', key, id: 'a' });
+  t.deepEqual(queue.folders(), ['records']);
+});
