@@ -87,9 +87,18 @@ const toRecord = (op: StepOp | SendOp | CallOp): StepOp | SendOp => (op.op === '
 
 function* checkRecord(view: PlanningView, op: StepOp | SendOp | CallOp, ops: readonly KeyOp[]) {
   const at = ops.indexOf(op);
-  const earlier = ops.slice(0, at).filter((one) => one.op === 'step' || one.op === 'send' || one.op === 'call');
-  const status = yield* checkStep(view.readQueue(op.key), toRecord(op), earlier.map(toRecord), view.set.format);
-  return status === 'finished' ? { status: 'check-failed' as const, failed: [at] } : status && { status, id: op.id };
+  const earlier = ops
+    .slice(0, at)
+    .filter((one) => one.op === 'step' || one.op === 'send' || one.op === 'call');
+  const status = yield* checkStep(
+    view.readQueue(op.key),
+    toRecord(op),
+    earlier.map(toRecord),
+    view.set.format,
+  );
+  return status === 'finished'
+    ? { status: 'check-failed' as const, failed: [at] }
+    : status && { status, id: op.id };
 }
 
 const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepare'> = {
@@ -136,17 +145,22 @@ export const CALL: OperationDefinition<CallOp> = {
   codec: concat(NAMED_KEY, NEW_CALL),
   keys: ({ key, id, child }) => [keyIn(key, 'records', id), child.key],
   // The result of the child is copied to its parent.
-  access: ({ key, child }) => [...accessOfQueue(key).keys, ...accessOfQueue(child.key, ['write', 'read']).keys],
+  access: ({ key, child }) => [
+    ...accessOfQueue(key).keys,
+    ...accessOfQueue(child.key, ['write', 'read']).keys,
+  ],
   plan(op, known) {
     const linkBytes = LINK_BYTES + measureJson([op.key, op.id, op.name]);
-    return [...STEP.plan(toReceive(op), known), ...planEnqueue({ ...op.child, op: 'enqueue' }, known)].map((one) =>
-      one.extraBytes === undefined ? one : { ...one, extraBytes: one.extraBytes + linkBytes },
+    return [...STEP.plan(toReceive(op), known), ...planEnqueue({ ...op.child, op: 'enqueue' }, known)].map(
+      (one) => (one.extraBytes === undefined ? one : { ...one, extraBytes: one.extraBytes + linkBytes }),
     );
   },
   *findRefusal(view, op, ops) {
     if (![op.key, op.child.key].every(JOB_REF.key)) return { status: 'too-large' };
     const job = yield* view.readQueue(op.key).findClaimed(op);
-    return usesJournal(view.set.format, job) ? yield* checkRecord(view, op, ops) : { status: 'job-full', id: op.id };
+    return usesJournal(view.set.format, job)
+      ? yield* checkRecord(view, op, ops)
+      : { status: 'job-full', id: op.id };
   },
   prepare: (_view, op) => toStep(({ set }) => callChild(new Queue(set, op.key), op)),
 };

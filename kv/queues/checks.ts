@@ -5,7 +5,13 @@
 
 import { DATE_MS_MAX } from '../../api/write-options.js';
 import { TTL_MS_MAX } from '../../api/limits.js';
-import { JOB_ERROR_LENGTH_MAX, QUEUE_KEY_BYTES_MAX, jobIdError, jobLabelError, queueKeyError } from '../../api/queues.js';
+import {
+  JOB_ERROR_LENGTH_MAX,
+  QUEUE_KEY_BYTES_MAX,
+  jobIdError,
+  jobLabelError,
+  queueKeyError,
+} from '../../api/queues.js';
 import { asBuffer } from '../codec/cursor.js';
 
 type Check = (field: unknown) => boolean;

@@ -197,7 +197,12 @@ const JOURNAL = listChecks<JournalCounts>({
   outcomes: RECORDS,
   messages: RECORDS,
 });
-const SUSPENSION = listChecks<Suspension>({ claim: COUNT, count: COUNT, holdMs: optional(DURATION), wakeAt: optional(COUNT) });
+const SUSPENSION = listChecks<Suspension>({
+  claim: COUNT,
+  count: COUNT,
+  holdMs: optional(DURATION),
+  wakeAt: optional(COUNT),
+});
 
 const JOB = listChecks<JobRecord>({
   id: JOB_REF.id,

@@ -117,7 +117,8 @@ function giveBack(job: StoredJob): StoredJob {
 function* suspend(queue: Queue, job: StoredJob, action: Claim & Suspend): Reading<SettledState> {
   const { messages, children } = action;
   const count = Math.min((job.suspension?.count ?? -1) + 1, RECHECKS_MS.length);
-  const gathers = children !== undefined && action.wakeOn?.length === 0 && messages >= (job.calls?.sent ?? Infinity);
+  const gathers =
+    children !== undefined && action.wakeOn?.length === 0 && messages >= (job.calls?.sent ?? Infinity);
   const wakeAt = gathers ? Math.min(messages + children, Number.MAX_SAFE_INTEGER) : undefined;
   const suspension = { claim: action.claim, count, holdMs: job.suspension?.holdMs, wakeAt };
   const unseenMs = messages === job.journal?.messages ? Infinity : calculateGathering({ ...job, suspension });
@@ -125,7 +126,10 @@ function* suspend(queue: Queue, job: StoredJob, action: Claim & Suspend): Readin
   const parent = toParent(queue.key, job);
   if (parent !== undefined && count > 0) putTask(queue.set, { task: 'audit', parent, page: 0 });
   const { deadline = 0 } = (yield* findStep(queue, job, action.timer, false)) ?? {};
-  const recheckMs = Math.min(unseenMs, (action.recheck === true ? RECHECKS_MS[count] : undefined) ?? Infinity);
+  const recheckMs = Math.min(
+    unseenMs,
+    (action.recheck === true ? RECHECKS_MS[count] : undefined) ?? Infinity,
+  );
   const isRecheck = recheckMs < (timeLeftMs(deadline, queue.set) ?? Infinity);
   const wakeOn = measureJson(action.wakeOn) <= queue.findFieldRoom(job) ? action.wakeOn : [];
   return yield* queue.appendAt(

@@ -81,7 +81,11 @@ function* findPartner(
 }
 
 /** @param calls for the step of a call: what the job keeps of them from now on */
-export function* storeStep(queue: Queue, op: StepOp & Pick<StepRecord, 'child'>, calls?: Calls): Reading<JobOpResult> {
+export function* storeStep(
+  queue: Queue,
+  op: StepOp & Pick<StepRecord, 'child'>,
+  calls?: Calls,
+): Reading<JobOpResult> {
   const { id, name, kind = 'step', durationMs = 0, waitMs, value } = op;
   const job = yield* queue.findClaimed(op);
   // An earlier operation has completed, cancelled or deleted it.
@@ -100,7 +104,9 @@ export function* storeStep(queue: Queue, op: StepOp & Pick<StepRecord, 'child'>,
   };
   // After a wait for room, its `runTimeoutMs` begins anew.
   const resumed = job.needsRoom === true ? { ...job, needsRoom: undefined, grantedMs: 0 } : job;
-  yield* queue.save(yield* writeStep(queue, calls ? { ...resumed, calls } : resumed, step, before), { keepTtl: true });
+  yield* queue.save(yield* writeStep(queue, calls ? { ...resumed, calls } : resumed, step, before), {
+    keepTtl: true,
+  });
   const { deadline = 0, until = dateOfDeadline(deadline, set), position } = step;
   const ttlMs = timeLeftMs(deadline, set);
   return {
@@ -147,14 +153,18 @@ export function* sendMessage(
   const { deadline = 0 } = (yield* findPartner(queue, job, name, 'message')) ?? {};
   const mark = hasPassed(deadline, queue.set) ? 'late' : undefined;
   const calls = job.calls && { ...job.calls, sent: (job.journal?.messages ?? 0) + 1 };
-  const updated = yield* writeStep(queue, { ...job, calls }, {
-    name,
-    kind: 'message',
-    startedAt: nowMs,
-    finishedAt: nowMs,
-    value,
-    mark,
-  });
+  const updated = yield* writeStep(
+    queue,
+    { ...job, calls },
+    {
+      name,
+      kind: 'message',
+      startedAt: nowMs,
+      finishedAt: nowMs,
+      value,
+      mark,
+    },
+  );
   const wakes = job.state === 'delayed' && (job.wakeOn?.length === 0 || job.wakeOn?.includes(name) === true);
   yield* wakes ? queue.append(updated) : queue.save(updated, { keepTtl: true });
   return { status: 'sent', id, state: 'sent' };
@@ -173,7 +183,12 @@ export function* resetSteps(queue: Queue, job: StoredJob, names: readonly string
 }
 
 /** Returns the job as it must be saved then. */
-export function* writeStep(queue: Queue, job: StoredJob, step: NewRecord, before?: StepRecord): Reading<StoredJob> {
+export function* writeStep(
+  queue: Queue,
+  job: StoredJob,
+  step: NewRecord,
+  before?: StepRecord,
+): Reading<StoredJob> {
   if (!usesJournal(queue.set.format, job)) return yield* writeToBuckets(queue, job, step);
   const isNew = (before ?? (yield* findPartner(queue, job, step.name, step.kind))) === undefined;
   const number = before?.number ?? job.journal?.records ?? 0;

@@ -39,7 +39,9 @@ async function readPages(reader: Reader, { key, id }: JobQuery, from: number): P
     if (named.join() === keys.join()) {
       const parts = [...pages.map((page) => page?.value), left > length ? undefined : job?.inlineSteps];
       return {
-        steps: parts.flatMap((bytes) => decodeSteps(bytes)).map((step) => (isVoid(step, job) ? { ...step, void: true } : step)),
+        steps: parts
+          .flatMap((bytes) => decodeSteps(bytes))
+          .map((step) => (isVoid(step, job) ? { ...step, void: true } : step)),
         next: from + length,
         more: left > length,
       };

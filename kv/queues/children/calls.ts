@@ -11,7 +11,8 @@ import { findStep, storeStep, usesJournal } from '../steps.js';
 import { isSameLink, toLink } from './links.js';
 import { findReport } from './reports.js';
 
-const SAME_GROUP = 'it is in the group of its parent, so each would wait for the other; give it another group';
+const SAME_GROUP =
+  'it is in the group of its parent, so each would wait for the other; give it another group';
 
 export function toReceive({ child, ...call }: CallOp, id = ''): StepOp & { readonly child: JobRef } {
   return { ...call, op: 'step', kind: 'receive', pending: true, child: { key: child.key, id } };

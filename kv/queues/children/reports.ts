@@ -26,13 +26,15 @@ export function* findReport(queue: Queue, job: StoredJob, name: string): Reading
 
 export function* reportChildEnds(set: WorkingSet): Reading {
   set.queues.hasReports = true;
-  for (const report of set.queues.childEnds.splice(0)) yield* reportEnd(new Queue(set, report.parent.key), report);
+  for (const report of set.queues.childEnds.splice(0))
+    yield* reportEnd(new Queue(set, report.parent.key), report);
 }
 
 function* reportEnd(queue: Queue, report: ChildReport): Reading {
   const { name } = report.parent;
   const job = yield* findParent(queue, report.parent);
-  if (job === undefined || !isSameJob((yield* findStep(queue, job, name, false))?.child, report.child)) return;
+  if (job === undefined || !isSameJob((yield* findStep(queue, job, name, false))?.child, report.child))
+    return;
   const isDropped = report.end === 'completed' && !hasRoom(queue, job, report);
   const { end, value } = isDropped ? ({ end: 'dropped', value: undefined } as const) : report;
   // Only the result of a child that was retried may follow a report.

@@ -227,7 +227,11 @@ const settlement = z.discriminatedUnion(
         ),
       ),
       children: optional(
-        whole(0, JOB_STEPS_MAX, 'For `suspend` with an empty `wakeOn`: the children that the job awaits. Only the end of the last one wakes it at once'),
+        whole(
+          0,
+          JOB_STEPS_MAX,
+          'For `suspend` with an empty `wakeOn`: the children that the job awaits. Only the end of the last one wakes it at once',
+        ),
       ),
       recheck: flag(
         'For `suspend`: the job also returns after a minute, and after ever longer times while it gets no further',

@@ -58,20 +58,35 @@ function readJobs(replica: Replica, queue: string, since = 0): StoredJob[] {
 function checkLinks(replica: Replica): void {
   const links = QUEUES.flatMap((key) =>
     readJobs(replica, key).flatMap(({ id, state, parent }) =>
-      parent && ['waiting', 'delayed', 'active'].includes(state) ? linkRow({ parent, child: { key, id } }) : [],
+      parent && ['waiting', 'delayed', 'active'].includes(state)
+        ? linkRow({ parent, child: { key, id } })
+        : [],
     ),
   );
-  expectSame('links', [...replica.rows.keys()].filter((row) => row.startsWith(LINK_ROWS.gte)).sort(), links.sort());
+  expectSame(
+    'links',
+    [...replica.rows.keys()].filter((row) => row.startsWith(LINK_ROWS.gte)).sort(),
+    links.sort(),
+  );
 }
 
 function checkQueue(replica: Replica, queue: string, upgradedAt: number): void {
   const summary = decodeSummary(replica.rows.get(summaryRow(queue)));
-  const jobs = readJobs(replica, queue, summary.since).map((job): StoredJob => (isHold(job) ? { ...job, state: 'active' } : job));
+  const jobs = readJobs(replica, queue, summary.since).map((job): StoredJob =>
+    isHold(job) ? { ...job, state: 'active' } : job,
+  );
   const rows = [...replica.rows.keys()].filter((row) => row.startsWith('j'));
   const readIds = ({ gte, lt }: RowBounds): string[] =>
-    rows.filter((row) => row >= gte && row < lt).map((row) => decodeListed(replica.rows.get(row)!).id).sort();
+    rows
+      .filter((row) => row >= gte && row < lt)
+      .map((row) => decodeListed(replica.rows.get(row)!).id)
+      .sort();
   const expectList = (what: string, bounds: RowBounds, count: number, expected: StoredJob[]): void => {
-    expectSame(`${what} jobs`, [count, readIds(bounds)], [expected.length, expected.map(({ id }) => id).sort()]);
+    expectSame(
+      `${what} jobs`,
+      [count, readIds(bounds)],
+      [expected.length, expected.map(({ id }) => id).sort()],
+    );
   };
   for (const state of JOB_STATES)
     expectList(
@@ -88,9 +103,19 @@ function checkQueue(replica: Replica, queue: string, upgradedAt: number): void {
     const due = expected.map(({ id }) => id).filter((id) => isNew.has(id) || ids.includes(id));
     expectSame(`${what} jobs`, ids, due.sort());
   };
-  expectNew('aged', ageRows(queue), ready.filter(({ priority = 0 }) => priority !== 0));
+  expectNew(
+    'aged',
+    ageRows(queue),
+    ready.filter(({ priority = 0 }) => priority !== 0),
+  );
   for (const end of ['completed', 'cancelled'] as const)
-    expectNew(end, listRows(queue, end), readJobs(replica, queue).filter((job) => job.state === end && !isHold(job) && (job.keepResultMs ?? 0) > 0));
+    expectNew(
+      end,
+      listRows(queue, end),
+      readJobs(replica, queue).filter(
+        (job) => job.state === end && !isHold(job) && (job.keepResultMs ?? 0) > 0,
+      ),
+    );
   for (const level of new Set([...counts.keys(), ...jobs.map(({ priority = 0 }) => priority)]))
     expectList(
       'ready',

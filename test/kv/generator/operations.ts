@@ -4,7 +4,15 @@ import { STEP_KINDS, STEP_MARKS } from '../../../api/queues.js';
 import type { Snooze, Suspend } from '../../../api/types/queues.js';
 import { BYTE_ORDER } from '../../../kv/key-order.js';
 import type { GetOptions, KeyOp, KeyOrRange, Options } from '../../../kv/operations/operation.js';
-import type { CallOp, Completion, Failure, JobAction, JobInput, SendOp, StepOp } from '../../../kv/queues/command.js';
+import type {
+  CallOp,
+  Completion,
+  Failure,
+  JobAction,
+  JobInput,
+  SendOp,
+  StepOp,
+} from '../../../kv/queues/command.js';
 import type { Draw } from './draw.js';
 import { PLAIN_WRITES, drawKey, drawPrefix } from './plain-writes.js';
 
@@ -121,7 +129,14 @@ export const OPERATIONS: { readonly [Name in KeyOp['op']]: (draw: Draw) => Extra
   call(draw, key = draw.queue()) {
     const { id, replace, dedupe, ...job } = drawJob(draw);
     const child = { ...job, key: draw.queue() };
-    return { op: 'call', key, ...draw.claim(key), name: draw.label(), child, ...draw.options<CallOp>({ afterAwait: draw.yes }) };
+    return {
+      op: 'call',
+      key,
+      ...draw.claim(key),
+      name: draw.label(),
+      child,
+      ...draw.options<CallOp>({ afterAwait: draw.yes }),
+    };
   },
 };
 
@@ -154,7 +169,11 @@ const ACTIONS: { readonly [A in JobAction as A['action']]: (draw: Draw, key: str
       ...draw.claim(key),
       messages: draw.of(0, 0, 1),
       timer: draw.label(),
-      ...draw.options<Suspend>({ wakeOn: () => draw.many(2, draw.label, 0), recheck: draw.yes, children: () => draw.of(1, 3) }),
+      ...draw.options<Suspend>({
+        wakeOn: () => draw.many(2, draw.label, 0),
+        recheck: draw.yes,
+        children: () => draw.of(1, 3),
+      }),
     }),
     wake(draw, key) {
       const id = draw.id(key);

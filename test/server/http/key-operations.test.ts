@@ -69,6 +69,10 @@ const CASES: Readonly<Record<KeyOp['op'], readonly (readonly [Fields, Effect])[]
     [{ key: QUEUE, id: 'job', claim: CLAIM, name: 's', mark: 'nested', afterAwait: true }, 'changes'],
     [{ key: QUEUE, id: 'job', claim: '1', name: 's' }, 'fails'],
   ],
+  call: [
+    [{ key: QUEUE, id: 'job', claim: CLAIM, name: 'c', child: { key: QUEUE, value: 'v' } }, 'changes'],
+    [{ key: QUEUE, id: 'job', claim: '1', name: 'c', child: { key: QUEUE, value: 'v' } }, 'fails'],
+  ],
   send: [
     [{ key: QUEUE, id: 'job', name: 'm', value: 'v' }, 'changes'],
     [{ key: QUEUE, id: 'none', name: 'm' }, 'idle'],
@@ -90,7 +94,7 @@ interface Call {
 function toLone(op: string, fields: Fields): readonly [name: string, fields: Fields] {
   const { key, ...job } = fields;
   if (op === 'enqueue') return [op, { key, jobs: [job] }];
-  if (op === 'step' || op === 'send') return ['txn', { ops: [{ op, ...fields }] }];
+  if (op === 'step' || op === 'send' || op === 'call') return ['txn', { ops: [{ op, ...fields }] }];
   if (op === 'complete' || op === 'cancel') return ['settle', { key, jobs: [{ action: op, ...job }] }];
   return ['prefix' in fields ? 'deletePrefix' : op, fields];
 }

@@ -131,7 +131,10 @@ function toOperation(fields: OpFields, { valueBytesMax, order }: ParseOptions): 
     case 'enqueue':
       return toJobInput(fields, valueBytesMax);
     case 'call':
-      return { ...fields, child: withinField('child', () => toJobInput({ ...fields.child, keepIdMs: 0 }, valueBytesMax)) };
+      return {
+        ...fields,
+        child: withinField('child', () => toJobInput({ ...fields.child, keepIdMs: 0 }, valueBytesMax)),
+      };
     case 'complete':
       return withResult(fields, valueBytesMax);
     case 'step':

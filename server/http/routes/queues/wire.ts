@@ -24,7 +24,10 @@ const JOB_FACTS = [
 ] satisfies (keyof JobRecord)[];
 
 function wireLinks({ parent, calls }: JobRecord) {
-  return { ...(parent && { parent: pick(parent, ['key', 'id', 'name']) }), ...(calls && { children: calls.count }) };
+  return {
+    ...(parent && { parent: pick(parent, ['key', 'id', 'name']) }),
+    ...(calls && { children: calls.count }),
+  };
 }
 
 export function wireClaim({ revision, jobs, more }: ClaimResult): ClaimResponse {
@@ -79,7 +82,17 @@ export function wireJobDetails(job: JobWithFailures): JobDetails {
 export function wireStep(step: FoundStep): StepInfo {
   return {
     ...pick(step, ['name', 'kind', 'attempt', 'startedAt', 'finishedAt', 'until']),
-    ...pick(step, ['ttlMs', 'number', 'position', 'mark', 'afterAwait', 'failedAttempts', 'child', 'end', 'void']),
+    ...pick(step, [
+      'ttlMs',
+      'number',
+      'position',
+      'mark',
+      'afterAwait',
+      'failedAttempts',
+      'child',
+      'end',
+      'void',
+    ]),
     ...(step.value &&
       (step.mark === 'retry' ? { error: asBuffer(step.value).toString() } : wireValue(asBuffer(step.value)))),
   };

@@ -4,7 +4,8 @@ import { z } from 'zod';
 import {
   ACTIVITY_MINUTES,
   JOB_FAILURES_MAX,
-  CHILD_ENDS, JOB_STATUSES,
+  CHILD_ENDS,
+  JOB_STATUSES,
   STEP_KINDS,
   STEP_MARKS,
 } from '../../../../api/queues.js';
@@ -79,7 +80,10 @@ const job = z.strictObject({
   worker: text.describe('The worker that last claimed it').optional(),
   progress: text.describe('What its handler has last reported').optional(),
   steps: uint.describe('The number of its steps and messages, if it has any').optional(),
-  parent: jobRef.extend({ name: text.describe('The name of the call') }).describe('The job that has called it').optional(),
+  parent: jobRef
+    .extend({ name: text.describe('The name of the call') })
+    .describe('The job that has called it')
+    .optional(),
   children: uint.describe('The number of the children that it has called, if any').optional(),
   wasLost: flag('True if its last claim ran out'),
   suspect: flag('True if two of its claims ran out. It may crash its workers, so it is claimed alone'),
@@ -118,7 +122,10 @@ const step = z.strictObject({
     .optional(),
   afterAwait: flag('As it was written'),
   child: jobRef.describe('For the `receive` of a call: the job that it has enqueued').optional(),
-  end: z.enum(CHILD_ENDS).describe('For a message that reports the end of a child. Its value is the result, or the error').optional(),
+  end: z
+    .enum(CHILD_ENDS)
+    .describe('For a message that reports the end of a child. Its value is the result, or the error')
+    .optional(),
   void: flag('True if that child failed before a retry of this job, so the call is to be repeated'),
   failedAttempts: uint.describe('With `retry`: the attempts of the step that have failed').optional(),
   error: text.describe('With `retry`: why the last one did').optional(),

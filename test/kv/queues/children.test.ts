@@ -1,0 +1,178 @@
+import test from 'ava';
+import { formatOf } from '../../../kv/commands/table.js';
+import { accessOfOps } from '../../../kv/operations/table.js';
+import { LINK_WORK_MAX } from '../../../kv/queues/children/tasks.js';
+import type { CallOp, Claim, JobInput } from '../../../kv/queues/command.js';
+import { keyIn } from '../../../kv/queues/layout.js';
+import { decodeJob, decodeStoredJob, encodeStoredJob } from '../../../kv/queues/records.js';
+import { decodeSteps } from '../../../kv/queues/step-records.js';
+import { FIRST_FORMAT } from '../../../kv/state-format.js';
+import { TestQueue, job, key, set } from './test-queue.js';
+
+const OTHER = 'other/queues/parts/';
+
+/** The job `p` is claimed, and calls its children in another queue. */
+class Family extends TestQueue {
+  parent: Claim = { id: 'p', claim: 0 };
+
+  start(): this {
+    this.enqueue(job('', { id: 'p' }));
+    this.parent = this.take();
+    return this;
+  }
+
+  toCall(name: string, options?: Partial<JobInput>): CallOp {
+    return { op: 'call', key, ...this.parent, name, child: { key: OTHER, ...job(name, options) } };
+  }
+
+  call(count: number): void {
+    for (let from = 0; from < count; from += 100)
+      this.commit(
+        ...Array.from({ length: Math.min(100, count - from) }, (_, at) => this.toCall(`c${from + at}`)),
+      );
+  }
+
+  completeChildren(limit: number, result = 'r'): void {
+    const { jobs, revision: claim } = this.run({ op: 'claim', key: OTHER, limit, ttlMs: 1000 }, 'claimed');
+    const done = { action: 'complete', claim, result: Buffer.from(result) } as const;
+    this.run({
+      op: 'settle',
+      key: OTHER,
+      jobs: jobs.map(({ record }) => ({ ...done, id: decodeJob(record)!.id })),
+    });
+  }
+
+  suspend(children: number, messages = 0): string[] {
+    return this.settle({
+      action: 'suspend',
+      ...this.parent,
+      messages,
+      timer: 'c0',
+      wakeOn: [],
+      recheck: true,
+      children,
+    });
+  }
+
+  /** Returns the work of each entry. */
+  followLinks(): number[] {
+    const { count } = this.run({ op: 'follow-links' }, 'expired');
+    return count === 0 ? [] : [count, ...this.followLinks()];
+  }
+
+  get children(): string[] {
+    return this.machine.entries().flatMap((entry) => entry.key.split(`${OTHER}records/`)[1] ?? []);
+  }
+
+  get reports(): string[] {
+    return decodeSteps(this.get('p')?.inlineSteps).flatMap(({ end }) => end ?? []);
+  }
+}
+
+test('a call needs the newest format, and the rights to both queues', (t) => {
+  const ops = [new Family().toCall('c')];
+  t.is(formatOf({ op: 'txn', checks: [], ops }), FIRST_FORMAT.children);
+  t.deepEqual(accessOfOps(ops).keys, [
+    { right: 'write', prefix: key },
+    { right: 'write', prefix: OTHER },
+    { right: 'read', prefix: OTHER },
+  ]);
+});
+
+test('children are cancelled in bounded entries, but not those of a new job with the same id', (t) => {
+  const family = new Family().start();
+  family.call(600);
+  family.settle({ action: 'cancel', id: 'p' });
+  family.start().call(1);
+  t.deepEqual(family.followLinks(), [LINK_WORK_MAX + 1, LINK_WORK_MAX + 1, 101]);
+  t.is(family.children.length, 1);
+  family.completeChildren(1);
+  t.deepEqual(family.reports, ['completed']);
+});
+
+test('a parent learns of each child in a queue whose delete takes several entries', (t) => {
+  const family = new Family().start();
+  family.call(1100);
+  family.suspend(1100);
+  const { revision } = family.run({ op: 'delete-prefix', prefix: OTHER }) as { revision: number };
+  family.followLinks();
+  t.is(family.get('p')?.state, 'delayed');
+  family.run({ op: 'purge', revision, rowsMax: 500 });
+  family.followLinks();
+  t.like(family.get('p'), { state: 'waiting', journal: { messages: 1100 } });
+});
+
+test('a parent of many children is woken by the last one, by a message, or after a while', (t) => {
+  const wakers: ((family: Family) => unknown)[] = [
+    (family) => family.completeChildren(18),
+    (family) => family.commit({ op: 'send', key, id: 'p', name: 'stop' }),
+    (family) => family.pass(250),
+  ];
+  for (const wake of wakers) {
+    const family = new Family().start();
+    family.call(20);
+    family.completeChildren(1);
+    family.suspend(20);
+    family.completeChildren(1);
+    t.is(family.get('p')?.state, 'delayed');
+    wake(family);
+    t.is(family.get('p')?.state, 'waiting');
+  }
+  const family = new Family().start();
+  family.call(20);
+  family.commit({ op: 'send', key, id: 'p', name: 'stop' });
+  t.deepEqual(family.suspend(20), ['waiting']);
+});
+
+test('a forged child writes nothing to a parent', (t) => {
+  const family = new Family().start();
+  family.call(1);
+  const [id = ''] = family.children;
+  const [before, forger] = [family.get('p'), 'forger/queues/q/'];
+  family.run(set(keyIn(forger, 'records', id), family.read(keyIn(OTHER, 'records', id))!));
+  const { jobs } = family.run({ op: 'settle', key: forger, jobs: [{ action: 'cancel', id }] }, 'settled');
+  family.followLinks();
+  t.deepEqual([jobs, family.get('p')], [[{ id, state: 'cancelled' }], before]);
+});
+
+test('a forged parent neither cancels a child, nor gets its result', (t) => {
+  const family = new Family().start();
+  family.call(1);
+  const forge = (id: string) => set(keyIn(key, 'records', id), encodeStoredJob({ ...family.get('p')!, id }));
+  for (const id of ['a', 'b']) family.run(forge(id));
+  t.deepEqual(family.settle({ action: 'cancel', id: 'a' }), ['cancelled']);
+  family.followLinks();
+  family.completeChildren(1);
+  t.deepEqual([family.reports, family.get('b')?.journal?.messages], [['completed'], 0]);
+});
+
+test('an import keeps the links in any order, and a parent notices that its child was left out', (t) => {
+  const source = new Family().start();
+  source.call(2);
+  source.suspend(2);
+  const entries = source.machine.entries().filter((entry) => !entry.key.endsWith(source.children[1]!));
+  for (const ordered of [entries, entries.toReversed()]) {
+    const family = new Family();
+    for (const entry of ordered) {
+      family.run(set(entry.key, Buffer.from(entry.value, 'hex')));
+      family.followLinks();
+    }
+    family.completeChildren(1);
+    family.pass(100);
+    family.parent = family.take();
+    family.suspend(1, 1);
+    family.followLinks();
+    t.deepEqual([family.reports, family.get('p')?.state], [['completed', 'removed'], 'waiting']);
+  }
+});
+
+test('at a full quota, a parent gets a report without the result', (t) => {
+  const family = new Family().start();
+  family.commit(family.toCall('kept', { keepResultMs: 1000 }), family.toCall('short'));
+  family.run({ op: 'quota', prefix: key, keysMax: 0, bytesMax: 1 });
+  family.completeChildren(1, 'r'.repeat(100));
+  family.completeChildren(1);
+  t.deepEqual(family.reports, ['dropped', 'completed']);
+  const [id = ''] = family.children;
+  t.is(decodeStoredJob(id, family.read(keyIn(OTHER, 'records', id))!)?.result?.length, 100);
+});
