@@ -214,7 +214,7 @@ export interface Atomic<V = string> {
   /** Publishes a message, like `KVClient.publish`, if the transaction commits. */
   publish(channel: string, value: V): this;
   /**
-   * Sends the transaction, which is one entry of the log. A failed check is a result, not an error.
+   * Sends the transaction, whose writes get one revision. A failed check is a result, not an error.
    * Like every write, it is applied only once, even if it is retried.
    */
   commit(options?: CallOptions): Promise<CommitResult>;

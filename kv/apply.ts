@@ -17,7 +17,7 @@ import { findKey, purgeKey, removeKey } from './keys/keys.js';
 import { QUOTAS_ROW } from './keys/quotas.js';
 import { reportChildEnds } from './queues/children/reports.js';
 import { announceEnds } from './queues/ends.js';
-import { updateJobIndexes } from './queues/job-indexes.js';
+import { storeSummaries, updateJobIndexes } from './queues/job-indexes.js';
 import { fetchRows, leaseCountRows, needsWholeRecords, readRows, type Reading } from './reads.js';
 import {
   CLOCK_ROW,
@@ -32,7 +32,7 @@ import {
   type Row,
 } from './rows.js';
 import { fingerprintOf } from './sessions/fingerprint.js';
-import { resultBucketOf, resultsRow, sessionRow } from './sessions/session-rows.js';
+import { resultBucketOf, resultsRow, sessionRow, type SessionTag } from './sessions/session-rows.js';
 import { findAnswer, recordResult } from './sessions/sessions.js';
 import { FORMAT_ROW, STATE_FORMAT, keyOrderOf } from './state-format.js';
 import { PENDING_DELETES_ROW } from './large-entries/pending-deletes.js';
@@ -109,13 +109,14 @@ export function rowsToFetch(entries: readonly Omit<CommandEntry, 'stampMs'>[], f
   // Not among the metadata, since each node also changes it as it prunes its history.
   const rows = new Set<Row>([HISTORY_TRIMMED_ROW]);
   const clients = new Set<number>();
-  for (const { commands, index: revision } of entries)
+  for (const { commands, index: revision } of entries) {
+    const at = { revision, order, format, idCount: 0 };
     for (const command of commands) {
       for (const key of keysOf(command, format)) rows.add(order.keyRow(key));
-      for (const row of definitionOf(command).rows?.(command, { revision, order, format }) ?? [])
-        rows.add(row);
+      for (const row of definitionOf(command).rows?.(command, at) ?? []) rows.add(row);
       if ('session' in command) clients.add(command.session.clientId);
     }
+  }
   for (const clientId of clients) rows.add(sessionRow(clientId));
   return [...rows];
 }
@@ -128,29 +129,26 @@ function* fetchWorkingSet(entries: readonly CommandEntry[], facts: StateFacts): 
   const isWhole = needsWholeRecords(facts.stateFormat, facts.previousSince);
   yield* readRows(set, rows, isWhole ? undefined : RECORD_HEADER_BYTES_MAX);
   if (!isWhole && set.get(QUOTAS_ROW) !== undefined) yield* readRows(set, [QUOTAS_ROW]);
-  yield* fetchRows(set, [
-    ...resultRowsToFetch(
-      set,
-      entries.flatMap(({ commands }) => commands),
-    ),
-    ...leaseCountRows(set, rows),
-  ]);
+  yield* fetchRows(set, [...resultRowsToFetch(set, entries), ...leaseCountRows(set, rows)]);
   return set;
 }
 
 /** The rows in which sessions may have results of the commands. */
-function resultRowsToFetch(set: WorkingSet, commands: readonly Command[]): Row[] {
+function resultRowsToFetch(set: WorkingSet, entries: readonly CommandEntry[]): Row[] {
   const rows: Row[] = [];
-  for (const command of commands) {
-    if (!('session' in command)) continue;
-    const { clientId, seq } = command.session;
-    const row = resultsRow(clientId, resultBucketOf(seq));
-    // Most writes are the first of their bucket; looking up its row would cost a call to the
-    // engine.
-    if (resultBucketOf(set.session(clientId)?.highest ?? -1) < resultBucketOf(seq))
-      set.addFetched(row, undefined);
-    else rows.push(row);
-  }
+  let last: SessionTag | undefined;
+  for (const { commands } of entries)
+    for (const command of commands) {
+      if (!('session' in command)) continue;
+      const { clientId, seq } = command.session;
+      if (clientId === last?.clientId && resultBucketOf(seq) === resultBucketOf(last.seq)) continue;
+      last = command.session;
+      const row = resultsRow(clientId, resultBucketOf(seq));
+      // A new bucket has no row; looking that up would cost a call to the engine.
+      if (resultBucketOf(set.session(clientId)?.highest ?? -1) < resultBucketOf(seq))
+        set.addFetched(row, undefined);
+      else rows.push(row);
+    }
   return rows;
 }
 
@@ -186,6 +184,8 @@ export function* applyBatch(entries: readonly CommandEntry[], facts: StateFacts)
     set.endEntry();
     if (set.recordBytes > bytesMax) break;
   }
+  storeSummaries(set);
+  set.endBatch();
   if (chain.a !== a || chain.b !== b) set.putUnchained(CHAIN_ROW, encodeChain(chain));
   const { revision, commandIndex } = set.newestChange;
   if (revision > 0) set.putUnchained(REVISION_ROW, encodePosition(revision, commandIndex));
@@ -212,6 +212,7 @@ export function* applyContinuation(
   set.trackChain(chain);
   const left = yield* runTasks(set, tasks, rowsMax);
   yield* updateJobIndexes(set);
+  storeSummaries(set);
   appendHistory(set);
   set.endContinuation();
   set.putUnchained(CHAIN_ROW, encodeChain(chain));
@@ -253,8 +254,8 @@ function* applyCommands(set: WorkingSet, commands: readonly LoggedCommand[]): Re
     const restoring = answer && definition.restore?.(set, command, result);
     results.push(restoring === undefined ? result : yield* restoring);
     if (set.queues.childEnds.length > 0) yield* reportChildEnds(set);
-    if (set.queues.ends.size > 0) yield* announceEnds(set);
     if (set.queues.isChanged) yield* updateJobIndexes(set);
   }
+  if (set.queues.ends.size > 0) yield* announceEnds(set);
   return results;
 }

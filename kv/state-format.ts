@@ -109,6 +109,10 @@ export const FIRST_FORMAT = {
   lockOnData: 8,
   /** Durations are measured without the corrections of the time of day, which may be in doubt. */
   corrections: 8,
+  /** Transactions and increments may share an entry (`codec/batch-keys.ts`). */
+  batchedTxns: 8,
+  /** The hash chain takes each result of a session once, and not its whole bucket again. */
+  chainedResults: 8,
   /** Delayed jobs that are due together join their queue in the order of their enqueues. */
   delayOrder: 8,
   /** A transaction converts the jobs of state format 6 only once it is executed. */

@@ -4,11 +4,12 @@
  *
  * Counters, sessions and session results are decoded once per batch. At its end, each entry writes
  * back those that it changed, in the order of their first change: neither the writes of an entry
- * nor their order may depend on how entries are batched (`hash-chain.ts`).
+ * nor their order may depend on how entries are batched (`hash-chain.ts`). Buckets of results are
+ * not in the chain from state format 8 on, and so are written only once, at the end of the batch.
  */
 
 import type { Stretch, UsageChange } from './counts/stretches.js';
-import { CRC_THRESHOLD_BYTES, extendChain, type ChainState } from './hash-chain.js';
+import { CRC_THRESHOLD_BYTES, extendChain, hashBytes, type ChainState } from './hash-chain.js';
 import { invariant } from './invariant.js';
 import type { KeyOrder } from './key-order.js';
 import { decodeCorrections, type Corrections } from './keys/corrections.js';
@@ -96,7 +97,10 @@ export class WorkingSet {
   readonly #changed: Cell[] = [];
   readonly #counters = new Map<Row, DecodedRow<number>>();
   readonly #sessions = new Map<number, DecodedRow<Session | undefined>>();
-  readonly #results = new Map<Row, DecodedRow<ResultBucket>>();
+  /** By session and bucket. */
+  readonly #results = new Map<number, Map<number, DecodedRow<ResultBucket>>>();
+  /** The buckets that `endBatch` writes, each with the `lowestPending` of its last result. */
+  readonly #changedBuckets = new Map<Row, readonly [ResultBucket, number]>();
   #pendingDeletes: DecodedRow<readonly PendingDelete[]> | undefined;
   /** Callbacks that write back what the current entry has changed in these decoded rows. */
   #writeBacks: (() => void)[] = [];
@@ -178,7 +182,7 @@ export class WorkingSet {
 
   get(row: Row): Buffer | undefined {
     const cell = this.#cells.get(row);
-    invariant(cell !== undefined, `row ${row} was not fetched before it was read`);
+    if (cell === undefined) invariant(false, `row ${row} was not fetched before it was read`);
     return cell.record;
   }
 
@@ -281,10 +285,25 @@ export class WorkingSet {
     return this.#bucket(clientId, resultBucketOf(seq)).value.get(seq);
   }
 
-  putResult(clientId: number, seq: number, result: StoredResult): void {
+  putResult(clientId: number, seq: number, result: StoredResult, lowestPending: number): void {
     const bucket = this.#bucket(clientId, resultBucketOf(seq));
-    bucket.value.add(seq, result);
-    this.#update(bucket, bucket.value);
+    const added = bucket.value.add(seq, result);
+    if (supports(this.format, 'chainedResults')) {
+      hashBytes(this.chain, added);
+      this.#recordBytes += added.length;
+      this.#changedBuckets.set(bucket.row, [bucket.value, lowestPending]);
+    } else this.#update(bucket, bucket.value);
+  }
+
+  deleteResults(clientId: number, bucket: number): void {
+    const row = resultsRow(clientId, bucket);
+    this.#changedBuckets.delete(row);
+    this.delete(row);
+  }
+
+  /** Call after the last entry. */
+  endBatch(): void {
+    for (const [row, [bucket, lowest]] of this.#changedBuckets) this.#write(row, bucket.encodeFrom(lowest));
   }
 
   /** Call after each entry: writes back the counters, sessions and results that it changed. */
@@ -380,14 +399,15 @@ export class WorkingSet {
 
   /** Results below `lowestPending` are dropped when the bucket is written: the client has them. */
   #bucket(clientId: number, bucket: number): DecodedRow<ResultBucket> {
-    const row = resultsRow(clientId, bucket);
-    let results = this.#results.get(row);
+    const buckets = this.#results.get(clientId) ?? new Map<number, DecodedRow<ResultBucket>>();
+    let results = buckets.get(bucket);
     if (results === undefined) {
+      const row = resultsRow(clientId, bucket);
       const value = new ResultBucket(bucket, this.get(row));
       const encode = (stored: ResultBucket): Buffer | undefined =>
         stored.encodeFrom(this.session(clientId)?.lowestPending ?? Infinity);
       results = { row, value, isDirty: false, encode };
-      this.#results.set(row, results);
+      this.#results.set(clientId, buckets.set(bucket, results));
     }
     return results;
   }

@@ -1,14 +1,12 @@
 /**
  * A batch: several writes in one log entry, so that writes that wait for the disk together take one
  * record, one message and one revision. Layout: the header of a command, then for each write its
- * length (4) and the write without its stamp. A key occurs at most once, so that each write of a
- * key has its own revision.
- *
- * A write is a set or a delete, or since state format 6 a command on a lock.
+ * length (4) and the write without its stamp. `batch-keys.ts` says which commands it may hold.
  */
 
 import type { LoggedCommand } from '../command.js';
-import { FIRST_FORMAT } from '../state-format.js';
+import { FIRST_FORMAT, STATE_FORMAT } from '../state-format.js';
+import { BatchKeys, findFootprint } from './batch-keys.js';
 import {
   HEADER_BYTES,
   BATCH_OP,
@@ -16,7 +14,6 @@ import {
   decodeCommand,
   decodeWith,
   allocateCommand,
-  keyInBatch,
   readCommand,
 } from './commands.js';
 import { CommandFormatError, Cursor } from './cursor.js';
@@ -54,18 +51,17 @@ function decodeBatch(cursor: Cursor): readonly LoggedCommand[] {
   if (format !== FIRST_FORMAT.base)
     throw new CommandFormatError(`unknown command ${code} of format ${format}`);
   const writes: LoggedCommand[] = [];
-  const keys = new Set<string>();
+  const keys = new BatchKeys();
   while (cursor.remaining > 0) {
     const bytes = cursor.uint32();
     if (bytes > cursor.remaining) throw new CommandFormatError('a batch ends within a write');
     const encoded = cursor.bytes(bytes);
     if (encoded[1] === BATCH_OP) throw new CommandFormatError('a batch may only contain writes, not a batch');
     const write = readCommand(new Cursor(encoded, 0));
-    const key = keyInBatch(write);
-    if (key === undefined)
+    const footprint = findFootprint(write, STATE_FORMAT);
+    if (footprint === undefined)
       throw new CommandFormatError('a batch may only contain writes, and may not contain a semaphore');
-    if (keys.has(key)) throw new CommandFormatError('a key occurs twice in a batch');
-    keys.add(key);
+    if (!keys.add(footprint)) throw new CommandFormatError('a key occurs twice in a batch');
     writes.push(write);
   }
   if (writes.length < 2) throw new CommandFormatError(`a batch needs 2 writes, not ${writes.length}`);

@@ -12,12 +12,9 @@
 import type { Command, LoggedCommand } from '../command.js';
 import { COMMANDS, definitionOf, chooseLayout } from '../commands/table.js';
 import { OLDER_LAYOUTS } from '../older-formats/layouts.js';
-import { keyOffset } from '../older-formats/writes.js';
-import { toLatin1 } from '../rows.js';
 import { FIRST_FORMAT } from '../state-format.js';
 import { CommandFormatError, Cursor, asBuffer } from './cursor.js';
-import { INTEGER, LENGTH_BYTES } from './fields.js';
-import { INTEGER_BYTES } from './integers.js';
+import { INTEGER } from './fields.js';
 import { writeBytes } from './writer.js';
 
 /** The size of the stamp, which precedes the format byte. */
@@ -53,33 +50,6 @@ export function allocateCommand(size: number, op: number): Buffer {
   out[STAMP_BYTES] = FIRST_FORMAT.base;
   out[STAMP_BYTES + 1] = op;
   return out;
-}
-
-const BATCHED_OPS = new Set<Command['op'] | undefined>(['set', 'delete', 'lock', 'unlock']);
-
-/** The key of a command that may be part of a batch. A semaphore may not, as it has several. */
-export function keyInBatch(command: Command): string | undefined {
-  return BATCHED_OPS.has(command.op) && 'key' in command && !('permits' in command) ? command.key : undefined;
-}
-
-/**
- * The key of an encoded command that may be part of a batch, as a latin1 string; undefined for
- * other commands. The input must come from `encodeCommand`.
- */
-export function keyOfEncodedWrite(command: Uint8Array): string | undefined {
-  if (!BATCHED_OPS.has(OPS_BY_CODE.get(command[STAMP_BYTES + 1] ?? 0))) return undefined;
-  const bytes = asBuffer(command);
-  if ((bytes.readUInt8(STAMP_BYTES) & ~FLAG_AUTH_REVISION) !== FIRST_FORMAT.base) {
-    const key = keyInBatch(decodeCommand(bytes));
-    return key && toLatin1(key);
-  }
-  const body = HEADER_BYTES + (hasAuthRevision(bytes) ? INTEGER_BYTES : 0);
-  const at = body + keyOffset(bytes.readUInt8(body));
-  return bytes.toString('latin1', at + LENGTH_BYTES, at + LENGTH_BYTES + bytes.readUInt16BE(at));
-}
-
-function hasAuthRevision(command: Buffer): boolean {
-  return (command.readUInt8(STAMP_BYTES) & FLAG_AUTH_REVISION) !== 0;
 }
 
 /** Writes the leader's log time, in ms, into an encoded command. */
@@ -123,7 +93,9 @@ export function readCommand(cursor: Cursor): LoggedCommand {
   if (name === undefined || layout?.format !== format)
     throw new CommandFormatError(`unknown command ${code} of format ${formatByte}`);
   const authRevision = formatByte === format ? undefined : cursor.integer();
-  const command = Object.assign(layout.codec.read(cursor), { op: name }) as Command;
+  const command: { op?: string; authRevision?: number } = layout.codec.read(cursor);
   cursor.end(`a ${name} command`);
-  return authRevision === undefined ? command : Object.assign(command, { authRevision });
+  command.op = name;
+  if (authRevision !== undefined) command.authRevision = authRevision;
+  return command as LoggedCommand;
 }

@@ -31,7 +31,7 @@ export function* applyCompareTxn(set: WorkingSet, txn: CompareTxnCommand): Readi
     return { ...outcome, failed: opsOf(txn).flatMap((op, at) => (failed.has(op) ? at : [])) };
   }
   if (outcome.status !== 'executed') return outcome;
-  // A transaction is always alone in its entry.
+  // Such a transaction is always alone in its entry.
   const { revision, keyChangeCount } = set;
   const newest = keyChangeCount > 0 ? { revision, commandIndex: 0 } : newestBefore(set);
   let next = 0;

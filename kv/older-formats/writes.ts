@@ -8,7 +8,6 @@ import { FLAG_SESSION, SESSION } from '../codec/bodies.js';
 import type { DeleteCommand, SetCommand, Write } from '../command.js';
 import type { Cursor } from '../codec/cursor.js';
 import { INT64, KEY, type Field } from '../codec/fields.js';
-import { INTEGER_BYTES } from '../codec/integers.js';
 import type { Writer } from '../codec/writer.js';
 
 const FLAG_IF_REVISION = 1;
@@ -48,16 +47,6 @@ function encodeWrite(write: WriteHead, out: Writer): void {
   for (const number of [ifRevision, ttlMs, lease]) if (number !== undefined) INT64.write(number, out);
   if (session !== undefined) SESSION.write(session, out);
   KEY.write(key, out);
-}
-
-/** The offset of a write's key, with its length; it follows the optional integers. */
-export function keyOffset(flags: number): number {
-  const integers =
-    ((flags & FLAG_IF_REVISION) === 0 ? 0 : 1) +
-    ((flags & FLAG_TTL) === 0 ? 0 : 1) +
-    ((flags & FLAG_LEASE) === 0 ? 0 : 1) +
-    ((flags & FLAG_SESSION) === 0 ? 0 : 3);
-  return 1 + integers * INTEGER_BYTES;
 }
 
 function decodeWrite(cursor: Cursor, isSet: boolean): Write {

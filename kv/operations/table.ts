@@ -7,7 +7,7 @@ import type { KeyOrder } from '../key-order.js';
 import { leaseKeysRow, leaseRow } from '../keys/leases.js';
 import { chooseQueues } from '../queues/by-format.js';
 import type { Row } from '../rows.js';
-import { FIRST_FORMAT } from '../state-format.js';
+import { FIRST_FORMAT, supports } from '../state-format.js';
 import type { Access, KeyAccess } from './access.js';
 import { isGiven } from './codec.js';
 import { DELETE } from './delete.js';
@@ -78,6 +78,8 @@ export interface ApplyPoint {
   readonly revision: number;
   readonly order: KeyOrder;
   readonly format: number;
+  /** The ids that earlier commands of the entry are likely to choose. `rowsOfOps` adds to it. */
+  idCount: number;
 }
 
 /** The rows that the operations read, besides those of their keys. */
@@ -87,7 +89,12 @@ export function rowsOfOps(ops: readonly KeyOp[], at: ApplyPoint): readonly Row[]
   // The delete of a range takes each fetched key for a live one, and these are not purged yet.
   if (!ops.some(runsLast) || ops.some(isRange)) return rows;
   const queues = chooseQueues(at.format);
-  const keys = queues.keysOfNewJobs(ops, at.revision);
+  const keys = queues.keysOfNewJobs(
+    ops,
+    at.revision,
+    supports(at.format, 'uniqueJobIds') ? at.idCount : undefined,
+  );
+  for (const op of ops) if (op.op === 'enqueue' && op.id === undefined) at.idCount += 1;
   for (const op of ops) if (runsLast(op) && 'key' in op) rows.push(...queues.rowsOfQueue(op.key));
   return [...rows, ...keys.map(at.order.keyRow)];
 }

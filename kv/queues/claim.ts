@@ -65,7 +65,8 @@ export function* applyClaim(set: WorkingSet, command: ClaimCommand): Reading<Cla
  * for jobs of state format 6 would miss the changes of that batch.
  */
 export function mayClaimFollow(set: WorkingSet, { key }: ClaimCommand): boolean {
-  return supports(set.format, 'jobRecords') && !decodeSummary(set.get(summaryRow(key))).hasOlderKeys;
+  if (!supports(set.format, 'jobRecords')) return false;
+  return !(set.queues.summaries.get(key) ?? decodeSummary(set.get(summaryRow(key)))).hasOlderKeys;
 }
 
 function* countClaimable(queue: Queue): Reading<number> {

@@ -1,5 +1,5 @@
 /**
- * The record of a job may be deleted or reused as soon as the job ends. So each command writes the
+ * The record of a job may be deleted or reused as soon as the job ends. So each entry writes the
  * ends that it has caused to a key of their queue, and deletes that key again. Watches and the
  * history then have them in order, and nothing is left that counts against a quota.
  */

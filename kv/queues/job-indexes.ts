@@ -34,15 +34,24 @@ import type { QueueChange } from './queue-batch.js';
 import { JOB_RECORD_BYTES_MAX, decodeSettings, decodeStoredJob, type StoredJob } from './records.js';
 import { addReady, decodeSummary, hasJobs, checkSummary, type QueueSummary } from './summary.js';
 
-/** The summary may be changed, until `updateJobIndexes` stores it. */
+/** The summary may be changed, until the next `updateJobIndexes`. */
 export function* loadSummary(set: WorkingSet, queue: string): Reading<QueueSummary> {
-  const loaded = set.queues.summaries.get(queue);
-  if (loaded !== undefined) return loaded;
-  const row = summaryRow(queue);
-  if (!set.has(row)) yield* readRows(set, [row]);
-  const summary = decodeSummary(set.get(row), set.revision);
-  set.queues.summaries.set(queue, summary);
+  const { summaries, used } = set.queues;
+  let summary = summaries.get(queue);
+  if (summary === undefined) {
+    const row = summaryRow(queue);
+    if (!set.has(row)) yield* readRows(set, [row]);
+    summary = decodeSummary(set.get(row), set.revision);
+    summaries.set(queue, summary);
+  }
+  used.set(queue, summary);
   return summary;
+}
+
+/** Call at the end of a batch. */
+export function storeSummaries(set: WorkingSet): void {
+  for (const [queue, summary] of set.queues.summaries)
+    set.putUnchained(summaryRow(queue), encodeJson(summary));
 }
 
 /** The job in a record that its key has, or has had in this batch. */
@@ -61,7 +70,7 @@ export function* readStoredJob(set: WorkingSet, id: string, record: Buffer): Rea
 }
 
 export function* updateJobIndexes(set: WorkingSet): Reading {
-  const { changes, summaries } = set.queues;
+  const { changes, summaries, used } = set.queues;
   const indexes = new Map<string, QueueIndex>();
   for (const change of changes.splice(0)) {
     const { queue } = change;
@@ -70,16 +79,16 @@ export function* updateJobIndexes(set: WorkingSet): Reading {
     yield* index.follow(change);
   }
   for (const index of indexes.values()) yield* index.writeRows();
-  for (const [queue, summary] of summaries) {
-    const row = summaryRow(queue);
+  for (const [queue, summary] of used) {
     checkSummary(summary);
     if (summary.deleted !== null && !hasJobs(summary.deleted.counts)) summary.deleted = null;
-    if (summary.hasKey || summary.hasOlderKeys || hasJobs(summary.counts))
-      set.putUnchained(row, encodeJson(summary));
-    else if (set.get(row) !== undefined)
-      for (const own of [row, minutesRow(queue)]) set.putUnchained(own, undefined);
+    if (summary.hasKey || summary.hasOlderKeys || hasJobs(summary.counts)) continue;
+    summaries.delete(queue);
+    // A claim on a queue that does not exist writes nothing.
+    if (set.get(summaryRow(queue)) !== undefined || set.has(minutesRow(queue)))
+      for (const row of [summaryRow(queue), minutesRow(queue)]) set.putUnchained(row, undefined);
   }
-  summaries.clear();
+  used.clear();
 }
 
 interface Group {
@@ -159,10 +168,11 @@ class QueueIndex {
    */
   *writeRows(): Reading {
     const names = [...this.#movesByGroup.keys()];
-    yield* fetchRows(
-      this.#set,
-      names.map((name) => groupRow(this.#queue, name)),
-    );
+    if (names.length > 0)
+      yield* fetchRows(
+        this.#set,
+        names.map((name) => groupRow(this.#queue, name)),
+      );
     const groups = new Map(names.map((name) => [name, this.#readGroup(name)]));
     for (const group of groups.values()) if (group !== undefined) this.#unblockHead(group, -1);
     for (const [job, sign] of this.#moves)

@@ -25,6 +25,8 @@ export interface ChildReport extends Link {
 export class QueueBatch {
   /** `updateJobIndexes` empties these two after each command. */
   readonly changes: QueueChange[] = [];
+  readonly used = new Map<string, QueueSummary>();
+  /** Each is decoded once for the batch, and encoded by `storeSummaries`. */
   readonly summaries = new Map<string, QueueSummary>();
   /** By queue, until `announceEnds`. */
   readonly ends = new Map<string, JobEnd[]>();
@@ -43,6 +45,6 @@ export class QueueBatch {
   }
 
   get isChanged(): boolean {
-    return this.changes.length > 0 || this.summaries.size > 0;
+    return this.changes.length > 0 || this.used.size > 0;
   }
 }

@@ -114,7 +114,7 @@ export interface StoredResult {
 }
 
 /**
- * The results in one bucket. They stay encoded, since each entry that adds one writes the whole row
+ * The results in one bucket. They stay encoded, since each batch that adds one writes the whole row
  * again, and only a retry reads one.
  */
 export class ResultBucket {
@@ -137,12 +137,13 @@ export class ResultBucket {
     return undefined;
   }
 
-  /** The bucket must not have a result for `seq` yet. */
-  add(seq: number, { fingerprint, result }: StoredResult): void {
+  /** The bucket must not have a result for `seq` yet. Returns the added bytes. */
+  add(seq: number, { fingerprint, result }: StoredResult): Buffer {
     const part = Buffer.allocUnsafe(RESULT_HEADER_BYTES + result.length);
     const at = part.writeDoubleBE(fingerprint, part.writeUInt8(seq - this.#firstSeq, 0));
     part.set(result, part.writeUInt32BE(result.length, at));
     this.#parts.push(part);
+    return part;
   }
 
   /** Drops the results below `lowest`, and returns the record; undefined if none is left. */

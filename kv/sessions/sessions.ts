@@ -16,7 +16,6 @@ import {
   SESSION_COUNT_ROW,
   largeResultRow,
   resultBucketOf,
-  resultsRow,
   type Session,
   type SessionTag,
 } from './session-rows.js';
@@ -86,7 +85,7 @@ export function recordResult(
     largeResults.push(seq);
   }
   const result = isLarge ? Buffer.alloc(0) : encoded;
-  set.putResult(clientId, seq, { fingerprint, result });
+  set.putResult(clientId, seq, { fingerprint, result }, lowestPending);
   const highest = Math.max(session.highest, seq);
   const lastActiveMs = Math.max(session.lastActiveMs, set.logTimeMs);
   set.putSession(clientId, { ttlMs: session.ttlMs, lastActiveMs, lowestPending, highest, largeResults });
@@ -139,5 +138,5 @@ function deleteBuckets(
 ): void {
   const end = Math.min(last, resultBucketOf(highest));
   for (let bucket = resultBucketOf(lowestPending); bucket <= end; bucket += 1)
-    set.delete(resultsRow(clientId, bucket));
+    set.deleteResults(clientId, bucket);
 }

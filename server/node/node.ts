@@ -5,6 +5,8 @@
  * iteration.
  */
 
+import { findFootprint } from '../../kv/codec/batch-keys.js';
+import type { Command } from '../../kv/command.js';
 import type { MembershipChange } from '../../membership/change.js';
 import type { Configuration, NodeId } from '../../membership/configuration.js';
 import { entryBytes, type Entry, type Index, type Snapshot } from '../../raft/entry.js';
@@ -235,10 +237,10 @@ export class Node implements Inbox {
     return new Promise((settle) => this.submit(command, settle));
   }
 
-  /** Like `propose`, with a callback. */
-  submit(command: Uint8Array, settle: (outcome: ProposalOutcome) => void): void {
+  /** Like `propose`, with a callback. Given the `command` of the bytes, it may share its entry. */
+  submit(bytes: Uint8Array, settle: (outcome: ProposalOutcome) => void, command?: Command): void {
     this.#wake();
-    this.#proposals.add(command, settle);
+    this.#proposals.add(bytes, settle, command && findFootprint(command, this.stateFormat));
   }
 
   /** See `Proposals.addFirst`. */

@@ -1,16 +1,10 @@
 import test from 'ava';
 import fc from 'fast-check';
-import {
-  HEADER_BYTES,
-  encodeCommand,
-  keyOfEncodedWrite,
-  readStamp,
-  writeStamp,
-} from '../../kv/codec/commands.js';
+import { HEADER_BYTES, encodeCommand, readStamp, writeStamp } from '../../kv/codec/commands.js';
 import type { Command, Write } from '../../kv/command.js';
 import { CommandFormatError } from '../../kv/codec/cursor.js';
 import { commandsOf, encodeBatch, bytesInBatch } from '../../kv/codec/batch.js';
-import { allCommands, commands, fewKeys, keys } from './arbitraries.js';
+import { commands, fewKeys, keys } from './arbitraries.js';
 import { Machine } from './machine.js';
 
 const session = fc.record({
@@ -45,16 +39,6 @@ test('any batch of writes survives encoding and decoding', (t) => {
 test('an entry with a single command decodes to that command', (t) => {
   const command = { op: 'set', key: 'k', value: Buffer.from('v') } as const;
   t.deepEqual(commandsOf(encodeCommand(command)).map(plain), [plain(command)]);
-});
-
-test('the key of an encoded write is found without decoding it; other commands have none', (t) => {
-  fc.assert(
-    fc.property(allCommands(keys), (command) => {
-      const isWrite = command.op === 'set' || command.op === 'delete';
-      const expected = isWrite ? Buffer.from(command.key).toString('latin1') : undefined;
-      t.is(keyOfEncodedWrite(encodeCommand(command)), expected);
-    }),
-  );
 });
 
 /** Makes the first key extend into the next write. */

@@ -2,13 +2,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { KEY_BYTES_MAX, TTL_MS_MAX, TXN_OPS_MAX } from '../../api/limits.js';
 import { commandsOf, encodeBatch } from '../../kv/codec/batch.js';
-import {
-  decodeCommand,
-  encodeCommand,
-  keyOfEncodedWrite,
-  readStamp,
-  writeStamp,
-} from '../../kv/codec/commands.js';
+import { decodeCommand, encodeCommand, readStamp, writeStamp } from '../../kv/codec/commands.js';
 import type { Command } from '../../kv/command.js';
 import { CommandFormatError } from '../../kv/codec/cursor.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
@@ -46,7 +40,6 @@ test('an auth revision survives encoding, alone and in a batch of writes with an
       if (plain.op !== 'set' && plain.op !== 'delete') return;
       const second = { op: 'delete', key: plain.key === 'a' ? 'b' : 'a' } as const;
       const writes = [encodeCommand(plain, one), encodeCommand(second, other)];
-      t.is(keyOfEncodedWrite(writes[0]!), keyOfEncodedWrite(encodeCommand(plain)));
       t.deepEqual(commandsOf(encodeBatch(writes)), [logged(plain, one), logged(second, other)]);
     }),
     { seed: 1, numRuns: 300 },

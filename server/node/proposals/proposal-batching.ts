@@ -3,7 +3,8 @@
  * with 64 connections.
  */
 
-import { keyOfEncodedWrite, writeStamp } from '../../../kv/codec/commands.js';
+import { BatchKeys, type Footprint } from '../../../kv/codec/batch-keys.js';
+import { writeStamp } from '../../../kv/codec/commands.js';
 import { encodeBatch, bytesInBatch } from '../../../kv/codec/batch.js';
 import type { ProposalOutcome } from './waiters.js';
 
@@ -13,6 +14,8 @@ export const BATCH_WRITES_MAX = 512;
 
 export interface Proposal {
   readonly command: Uint8Array;
+  /** Without one, the command gets an entry of its own. */
+  readonly footprint: Footprint | undefined;
   readonly settle: (outcome: ProposalOutcome) => void;
 }
 
@@ -34,27 +37,23 @@ export function entriesOf(proposals: readonly Proposal[], logTimeMs: number): Pr
   });
 }
 
-/**
- * Splits the commands in order. A key occurs once per group, and a command that does not write a
- * single key has a group of its own.
- */
+/** Splits the commands in order. */
 function groupsOf(proposals: readonly Proposal[]): Proposal[][] {
   const groups: Proposal[][] = [];
-  let group: Proposal[] = [];
-  let keys = new Set<string>();
+  /** Those of the last group, if others may join it. */
+  let keys: BatchKeys | undefined;
   let bytes = 0;
   for (const one of proposals) {
-    const key = keyOfEncodedWrite(one.command);
-    const isFull = group.length >= BATCH_WRITES_MAX || bytes + bytesInBatch(one.command) > BATCH_BYTES_MAX;
-    if (group.length === 0 || key === undefined || isFull || keys.size === 0 || keys.has(key)) {
-      group = [];
-      groups.push(group);
-      keys = new Set();
-      bytes = 0;
+    const { command, footprint } = one;
+    const group = groups.at(-1) ?? [];
+    bytes += bytesInBatch(command);
+    const hasRoom = Math.max(group.length, keys?.size ?? 0) < BATCH_WRITES_MAX && bytes <= BATCH_BYTES_MAX;
+    if (hasRoom && footprint !== undefined && keys?.add(footprint) === true) group.push(one);
+    else {
+      groups.push([one]);
+      bytes = bytesInBatch(command);
+      keys = footprint && new BatchKeys(footprint);
     }
-    group.push(one);
-    bytes += bytesInBatch(one.command);
-    if (key !== undefined) keys.add(key);
   }
   return groups;
 }

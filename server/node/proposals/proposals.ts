@@ -72,19 +72,20 @@ export class Proposals {
    * certainly never will be: immediately if it is refused. After a refusal, later commands are
    * refused as well until something is appended or decided, which keeps their order.
    */
-  add(command: Uint8Array, settle: Proposal['settle']): void {
+  add(command: Uint8Array, settle: Proposal['settle'], footprint?: Proposal['footprint']): void {
     const why = this.#refusal();
     if (why !== undefined) {
       settle({ status: 'refused', why });
       return;
     }
-    this.#queue.push({ command, settle, sinceMs: this.#options.clock.nowMs() });
+    this.#queue.push({ command, footprint, settle, sinceMs: this.#options.clock.nowMs() });
     this.#queuedBytes += command.length;
   }
 
   /** Queues a command before all that came by `add`, however many they are. */
   addFirst(command: Uint8Array, settle: Proposal['settle']): void {
-    this.#queue.splice(this.#firstCount, 0, { command, settle, sinceMs: this.#options.clock.nowMs() });
+    const sinceMs = this.#options.clock.nowMs();
+    this.#queue.splice(this.#firstCount, 0, { command, footprint: undefined, settle, sinceMs });
     this.#firstCount += 1;
     this.#queuedBytes += command.length;
   }

@@ -253,7 +253,7 @@ export class QuotaGuard {
 
   #submit(waiting: WaitingCommand): void {
     if (waiting.command.op === 'quota') this.#quotaChanges += 1;
-    this.#options.node.submit(this.#remove(waiting).bytes, waiting.settle);
+    this.#options.node.submit(this.#remove(waiting).bytes, waiting.settle, waiting.command);
   }
 
   #remove(waiting: WaitingCommand): WaitingCommand {

@@ -214,9 +214,9 @@ export function proposeHere(
     /** Keys of commands that wait or have failed; later commands must not overtake them. */
     const [waiting, failed] = [new Set<string>(), new Set<string>()];
     commands.forEach((one, at) => {
-      const keys = keysOf(one.command);
+      const keys = (): readonly string[] => keysOf(one.command);
       const hasKeyIn = (set: ReadonlySet<string>): boolean =>
-        set.size > 0 && keys.some((key) => set.has(key));
+        set.size > 0 && keys().some((key) => set.has(key));
       const decided = (outcome: ProposalOutcome): void => {
         outcomes[at] = outcome;
         left -= 1;
@@ -225,7 +225,7 @@ export function proposeHere(
         resolve(outcomes);
       };
       const settled = (outcome: ProposalOutcome): void => {
-        if (outcome.status !== 'applied') for (const key of keys) failed.add(key);
+        if (outcome.status !== 'applied') for (const key of keys()) failed.add(key);
         if (space === undefined || outcome.status !== 'refused' || outcome.why !== 'disk-full')
           decided(outcome);
         else void decideWithoutSpace(node, space, one).then(decided);
@@ -233,9 +233,9 @@ export function proposeHere(
       // The proposer repeats this command or skips it, depending on the one that has failed.
       if (hasKeyIn(failed)) settled({ status: 'refused', why: 'not-leader' });
       else if (quotas === undefined || (!hasKeyIn(waiting) && quotas.admits(one.command, disk)))
-        node.submit(one.bytes, settled);
+        node.submit(one.bytes, settled, one.command);
       else {
-        for (const key of keys) waiting.add(key);
+        for (const key of keys()) waiting.add(key);
         const isCancelled = (): boolean => hasKeyIn(failed) || deadline.remainingMs() === 0;
         quotas.submitAfterRecount({ ...one, disk, isCancelled, settle: settled });
       }

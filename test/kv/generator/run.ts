@@ -6,7 +6,8 @@
 import assert from 'node:assert/strict';
 import type { CommandEntry } from '../../../kv/apply.js';
 import { commandsOf, encodeBatch } from '../../../kv/codec/batch.js';
-import { encodeCommand, keyInBatch } from '../../../kv/codec/commands.js';
+import { BatchKeys, findFootprint } from '../../../kv/codec/batch-keys.js';
+import { encodeCommand } from '../../../kv/codec/commands.js';
 import { decodeResult, encodeResult } from '../../../kv/codec/results.js';
 import type { Command, CommandResult } from '../../../kv/command.js';
 import { definitionOf, formatOf } from '../../../kv/commands/table.js';
@@ -113,10 +114,18 @@ export class Run {
   #drawEntry(): Command[] {
     const draw = this.#draw;
     if (this.#tagged.length > 0 && draw.chance(0.05)) return [draw.pick(this.#tagged.slice(-6))];
-    if (draw.chance(0.95)) return [this.#drawAllowed()];
-    const writes = draw.many(4, () => this.#drawAllowed(draw.of('set', 'set', 'delete', 'lock', 'unlock')));
-    const byKey = new Map(writes.map((write) => [keyInBatch(write), write]));
-    return byKey.has(undefined) ? writes.slice(0, 1) : [...byKey.values()];
+    if (draw.chance(0.9)) return [this.#drawAllowed()];
+    const writes = draw.many(12, () =>
+      this.#drawAllowed(draw.chance(0.7) ? 'txn' : draw.of('set', 'increment', 'delete', 'lock', 'unlock')),
+    );
+    // A retry may share the entry of other writes, even that of its first attempt.
+    writes.push(...this.#tagged.slice(-2));
+    const keys = new BatchKeys();
+    const batch = writes.filter((write) => {
+      const footprint = findFootprint(write, this.state.format);
+      return footprint !== undefined && keys.add(footprint);
+    });
+    return batch.length > 0 ? batch : writes.slice(0, 1);
   }
 
   /** A command that a leader may propose in the present format. */
@@ -129,10 +138,11 @@ export class Run {
       )
         continue;
       if (!('access' in definitionOf(command)) || !this.#draw.uses('session')) return command;
-      const seq = this.#tagged.length;
+      // With gaps, so that a run fills several buckets of results.
+      const seq = 5 * this.#tagged.length;
       const tagged = {
         ...command,
-        session: { clientId: this.#clientId, seq, lowestPending: Math.max(0, seq - 4) },
+        session: { clientId: this.#clientId, seq, lowestPending: Math.max(0, seq - 20) },
       };
       this.#tagged.push(tagged);
       return tagged;

@@ -77,8 +77,8 @@ const ANSWER_MUTANTS: readonly Mutant[] = [
     name: 'key-twice-in-an-entry',
     file: 'server/node/proposals/proposal-batching.js',
     breaks: 'every write of a key has its own revision',
-    original: ' || keys.has(key)',
-    replacement: '',
+    original: 'keys?.add(footprint) === true',
+    replacement: 'keys !== undefined',
   },
   {
     name: 'lost-forwarding-is-no-refusal',
@@ -143,7 +143,7 @@ const SESSION_MUTANTS: readonly Mutant[] = [
     file: 'kv/sessions/sessions.js',
     breaks:
       'a write that comes again under its session gets its first result, and changes nothing (thesis §6.3)',
-    original: 'set.putResult(clientId, seq, { fingerprint, result });',
+    original: 'set.putResult(clientId, seq, { fingerprint, result }, lowestPending);',
     replacement: '',
   },
   {

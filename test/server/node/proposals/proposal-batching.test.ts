@@ -1,6 +1,9 @@
 import test from 'ava';
 import { encodeCommand, readStamp } from '../../../../kv/codec/commands.js';
 import type { Command } from '../../../../kv/command.js';
+import { findFootprint } from '../../../../kv/codec/batch-keys.js';
+import type { KeyOp } from '../../../../kv/operations/operation.js';
+import { FIRST_FORMAT, STATE_FORMAT } from '../../../../kv/state-format.js';
 import { commandsOf } from '../../../../kv/codec/batch.js';
 import {
   BATCH_BYTES_MAX,
@@ -10,9 +13,10 @@ import {
 } from '../../../../server/node/proposals/proposal-batching.js';
 import type { ProposalOutcome } from '../../../../server/node/proposals/waiters.js';
 
-const set = (key: string, bytes = 1): Command => ({ op: 'set', key, value: Buffer.alloc(bytes) });
+const set = (key: string, bytes = 1) => ({ op: 'set', key, value: Buffer.alloc(bytes) }) as const;
 const proposalOf = (command: Command): Proposal => ({
   command: encodeCommand(command),
+  footprint: findFootprint(command, STATE_FORMAT),
   settle: () => undefined,
 });
 
@@ -50,6 +54,34 @@ test('commands on different locks share an entry, but not those on a semaphore',
   const unlock = (key: string): Command => ({ op: 'unlock', key, id: 'id' });
   const commands = [lock('ä'), unlock('b'), set('ä'), lock('b'), unlock('b'), { ...lock('s'), permits: 1 }];
   t.deepEqual(keysOf(...commands, lock('c')), [['ä', 'b'], ['ä', 'b'], ['b'], ['s'], ['c']]);
+});
+
+const txn = (...ops: KeyOp[]) => ({ op: 'txn', checks: [], ops }) as const;
+const increment = (key: string) => ({ op: 'increment', key, by: 1 }) as const;
+const complete = (id: string): KeyOp => ({ op: 'complete', key: 'queues/q/', id, claim: 1 });
+
+test('transactions and increments share an entry, once every node can read that', (t) => {
+  const commands = [txn(set('a'), complete('1')), txn(increment('b'), complete('2')), increment('c')];
+  t.deepEqual(keysOf(...commands, set('d')), [['txn', 'txn', 'c', 'd']]);
+  for (const command of commands) t.is(findFootprint(command, FIRST_FORMAT.batchedTxns - 1), undefined);
+});
+
+test('commands share no entry where a revision would be ambiguous, or the work unbounded', (t) => {
+  const pairs: Record<string, [Command, Command]> = {
+    'one counter': [increment('a'), increment('a')],
+    'one key': [txn(set('a'), set('b')), txn(set('b'))],
+    'one key in UTF-8': [set('\ud800'), set('\ud801')],
+    'a checked key': [{ ...txn(set('a')), checks: [{ key: 'b', revision: 0 }] }, set('b')],
+    'one job': [txn(complete('1')), txn(complete('1'))],
+    'a job and its queue': [txn(complete('1')), set('queues/q/')],
+    'a job and a key of its queue': [txn(complete('1')), txn(set('queues/q/results/1'))],
+    'a message': [txn(set('a'), { op: 'delete', key: 'a' }), set('b')],
+    'a range': [txn({ op: 'delete', start: 'x' }), set('b')],
+    'a read': [txn({ op: 'get', key: 'a' }), set('b')],
+    'a copy': [txn({ op: 'expire', key: 'a' }), set('b')],
+  };
+  for (const [what, pair] of Object.entries(pairs))
+    for (const commands of [pair, pair.toReversed()]) t.is(keysOf(...commands).length, 2, what);
 });
 
 test('an entry is limited in writes and bytes, except for a single large write', (t) => {

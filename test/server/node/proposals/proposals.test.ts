@@ -54,7 +54,11 @@ function harness(max = 100): {
     waitedMs,
     add(...keys) {
       const outcomes: ProposalOutcome[] = [];
-      for (const key of keys) proposals.add(set(key), (outcome) => void outcomes.push(outcome));
+      for (const key of keys)
+        proposals.add(set(key), (outcome) => void outcomes.push(outcome), {
+          keys: [key],
+          queueUse: undefined,
+        });
       return outcomes;
     },
     settled: () => new Promise((resolve) => setImmediate(resolve)),
