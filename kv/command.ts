@@ -160,6 +160,8 @@ export interface WallClockCommand {
   readonly offsetMs: number;
   /** Present while that time is in doubt: how far it may be ahead. With 0, it may be behind. */
   readonly doubtMs?: number | undefined;
+  /** Only in doubt: how far that time may be behind, if the wall clocks tell. */
+  readonly behindMs?: number | undefined;
 }
 
 /** Restarts the time to live of a lease. */

@@ -3,7 +3,14 @@
  * deadline, without the heartbeats and polls that would lie between.
  */
 
-import { CLOCK_ROWS, TTL_ROWS, timeLeftMs, timeOfDayMs, deadlineOfRow } from '../../kv/keys/deadlines.js';
+import {
+  TTL_ROWS,
+  clockRows,
+  listClocks,
+  timeLeftMs,
+  timeOfDayMs,
+  deadlineOfRow,
+} from '../../kv/keys/deadlines.js';
 import { LEASE_DEADLINE_ROWS } from '../../kv/keys/leases.js';
 import { SCHEDULE_ROWS, decodeScheduleRow } from '../../kv/queues/indexes.js';
 import { findCapacity } from '../../kv/queues/summary.js';
@@ -72,7 +79,7 @@ function findTimeToDeadline(leader: Node, { rows }: MemoryStateDisk): number {
   const schedule = findFirst(SCHEDULE_ROWS);
   return Math.min(
     schedule === undefined ? Infinity : decodeScheduleRow(schedule).nextAt - timeOfDayMs(now),
-    ...CLOCK_ROWS.map(findTimeLeft),
+    ...listClocks(now).map(clockRows).map(findTimeLeft),
     // Only half the way, since these may be locks, leases or claims, which their holders renew.
     findTimeLeft(TTL_ROWS) / 2,
     findTimeLeft(LEASE_DEADLINE_ROWS) / 2,

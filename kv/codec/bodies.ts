@@ -47,13 +47,19 @@ const FORMAT: Field<number> = {
 
 /** The doubt has no flag, since the command is older than it. */
 export const WALL_CLOCK: Field<Omit<WallClockCommand, 'op'>> = {
-  write({ offsetMs, doubtMs }, out) {
+  write({ offsetMs, doubtMs, behindMs }, out) {
     INTEGER.write(offsetMs, out);
-    if (doubtMs !== undefined) INTEGER.write(doubtMs, out);
+    if (doubtMs === undefined) return;
+    INTEGER.write(doubtMs, out);
+    if (behindMs !== undefined) INTEGER.write(behindMs, out);
   },
   read(cursor) {
     const offsetMs = cursor.integer();
-    return cursor.remaining === 0 ? { offsetMs } : { offsetMs, doubtMs: cursor.integer() };
+    return {
+      offsetMs,
+      ...(cursor.remaining > 0 && { doubtMs: cursor.integer() }),
+      ...(cursor.remaining > 0 && { behindMs: cursor.integer() }),
+    };
   },
 };
 

@@ -9,7 +9,14 @@ import { INTEGER_BYTES } from '../codec/integers.js';
 import { BYTE_ORDER } from '../key-order.js';
 import { EXPIRY_ROWS, rowsUnder, decodeTime, encodeTime, type RowBounds, type Row } from '../rows.js';
 import { supports } from '../state-format.js';
-import { NO_CORRECTIONS, type Corrections } from './corrections.js';
+import {
+  NO_CORRECTIONS,
+  STOPWATCHES_MAX,
+  chooseStopwatch,
+  reserveStopwatch,
+  type ClockState,
+  type Corrections,
+} from './corrections.js';
 
 /** One moment, by all clocks of the cluster. */
 export interface ClusterTime {
@@ -35,12 +42,8 @@ export interface DeadlineClock {
   skippedMs(corrections: Corrections): number;
 }
 
-/** About 3,000 years. All readings are safe integers. */
-const SPAN_MS = 1e14;
-
-function createClockAfter({ last }: DeadlineClock, skippedMs: DeadlineClock['skippedMs']): DeadlineClock {
-  return { first: last + 1, last: last + SPAN_MS, skippedMs };
-}
+/** Up to the year 2286. All readings are safe integers. */
+const SPAN_MS = 1e13;
 
 /** For dates. While the time of day is in doubt, it shows the earliest time that it may be. */
 const CALENDAR: DeadlineClock = {
@@ -48,21 +51,27 @@ const CALENDAR: DeadlineClock = {
   last: DATE_MS_MAX,
   skippedMs: ({ doubtMs = 0 }) => doubtMs,
 };
-/** For durations. */
-const STOPWATCH = createClockAfter(CALENDAR, ({ correctedMs }) => correctedMs);
-/** For durations that begin in doubt: a sleep that is then confirmed lies before their start. */
-const DOUBT_STOPWATCH = createClockAfter(STOPWATCH, ({ correctedMs, belatedMs }) => correctedMs + belatedMs);
+/** For durations (`corrections.ts`). */
+const STOPWATCHES = Array.from({ length: STOPWATCHES_MAX }, (_, at): DeadlineClock => ({
+  first: CALENDAR.last + at * SPAN_MS + 1,
+  last: CALENDAR.last + (at + 1) * SPAN_MS,
+  skippedMs: ({ stopwatches }) => stopwatches[at]?.skippedMs ?? 0,
+}));
 
-export const CLOCKS: readonly DeadlineClock[] = [CALENDAR, STOPWATCH, DOUBT_STOPWATCH];
+const CLOCKS: readonly DeadlineClock[] = [CALENDAR, ...STOPWATCHES];
+
+/** Those that have been in use. Later ones join at the end. */
+export function listClocks({ corrections = NO_CORRECTIONS }: ClusterTime): readonly DeadlineClock[] {
+  return CLOCKS.slice(0, 1 + corrections.stopwatches.length);
+}
 
 export const TTL_ROWS: RowBounds = { gte: EXPIRY_ROWS.gte, lt: expiryRow(-0, '') };
 /** Those of all `CLOCKS`. */
 export const DATE_ROWS: RowBounds = { gte: TTL_ROWS.lt, lt: EXPIRY_ROWS.lt };
-/** Those of each. */
-export const CLOCK_ROWS: readonly RowBounds[] = CLOCKS.map(({ first, last }) => ({
-  gte: expiryRow(-first, ''),
-  lt: expiryRow(-(last + 1), ''),
-}));
+
+export function clockRows({ first, last }: DeadlineClock): RowBounds {
+  return { gte: expiryRow(-first, ''), lt: expiryRow(-(last + 1), '') };
+}
 
 /** In ms since 1970. */
 export function timeOfDayMs(now: ClusterTime): number {
@@ -71,7 +80,7 @@ export function timeOfDayMs(now: ClusterTime): number {
 
 export function readClock(clock: DeadlineClock, now: ClusterTime): number {
   const timeMs = Math.floor(timeOfDayMs(now)) - clock.skippedMs(now.corrections ?? NO_CORRECTIONS);
-  return clock.first + Math.max(0, timeMs);
+  return Math.min(clock.first + Math.max(0, timeMs), clock.last);
 }
 
 /** The latest date that has passed, even if the time of day is in doubt. */
@@ -102,11 +111,19 @@ export function deadlineAt(date: number): number {
 }
 
 /** The end of a wait that begins now. Unlike a time to live, it counts outages. */
-export function deadlineAfter(durationMs: number, now: ClusterTime & { readonly format: number }): number {
+export function deadlineAfter(durationMs: number, set: ClockState): number {
   if (durationMs === Infinity) return 0;
-  const stopwatch = now.corrections?.doubtMs === undefined ? STOPWATCH : DOUBT_STOPWATCH;
-  const clock = supports(now.format, 'corrections') ? stopwatch : CALENDAR;
-  return -Math.max(1, Math.min(readClock(clock, now) + durationMs, clock.last));
+  const stopwatch = supports(set.format, 'corrections') ? STOPWATCHES[chooseStopwatch(set)] : undefined;
+  const clock = stopwatch ?? CALENDAR;
+  const deadlineMs = -Math.max(1, Math.min(readClock(clock, set) + durationMs, clock.last));
+  reserveClock(deadlineMs, set);
+  return deadlineMs;
+}
+
+/** Keeps the clock of a deadline in use until then. */
+export function reserveClock(deadlineMs: number, set: ClockState): void {
+  const clock = findClock(deadlineMs);
+  if (clock !== CALENDAR) reserveStopwatch(set, STOPWATCHES.indexOf(clock), -deadlineMs - clock.first);
 }
 
 /** Undefined for a time to live. A correction moves the date of a duration, so that needs `now`. */

@@ -4,7 +4,7 @@
  */
 
 import { INTEGER_BYTES, integerToLatin1 } from '../codec/integers.js';
-import { CLOCKS, offsetOfClock, readClock, type ClusterTime } from '../keys/deadlines.js';
+import { listClocks, offsetOfClock, readClock, type ClusterTime } from '../keys/deadlines.js';
 import type { Row, RowBounds } from '../rows.js';
 import { decodeListed, listRows } from './index-rows.js';
 
@@ -26,7 +26,7 @@ function readTime(position: string): number {
 
 export function listDelayedParts(queue: string, now: ClusterTime): DelayedPart[] {
   const list = listRows(queue, 'delayed').gte;
-  return CLOCKS.map((clock) => {
+  return listClocks(now).map((clock) => {
     const offsetMs = offsetOfClock(clock, now);
     const [gte, lt] = [list + integerToLatin1(clock.first), list + integerToLatin1(clock.last + 1)];
     return {

@@ -12,7 +12,7 @@
 import { JOB_ID_LENGTH_MAX } from '../../api/queues.js';
 import type { JobStatus } from '../../api/types/queues.js';
 import { invariant } from '../invariant.js';
-import { deadlineAfter, deadlineAt, hasPassed, timeLeftMs } from '../keys/deadlines.js';
+import { deadlineAfter, deadlineAt, hasPassed, reserveClock, timeLeftMs } from '../keys/deadlines.js';
 import { putKey, recordOf } from '../keys/keys.js';
 import { findRoom } from '../keys/quotas.js';
 import { INLINE_BYTES_MAX } from '../keys/records.js';
@@ -120,6 +120,8 @@ export class Queue extends QueueKeys {
     invariant(!hasEnded(job), 'a job that has ended joins its queue');
     let sequence = job.group === undefined ? undefined : job.sequence;
     if (deadlineMs !== undefined && !hasPassed(deadlineMs, this.set)) {
+      // The deadline of an imported step may be on a stopwatch that this cluster has never used.
+      reserveClock(deadlineMs, this.set);
       const delaySequence = supports(this.set.format, 'delayOrder') ? yield* this.#takeSequence() : undefined;
       return yield* this.save({ ...job, state: 'delayed', sequence, delaySequence }, { deadlineMs });
     }

@@ -5,7 +5,14 @@
  */
 
 import type { Command } from '../../kv/command.js';
-import { CLOCK_ROWS, TTL_ROWS, dueRows, timeLeftMs, deadlineOfRow } from '../../kv/keys/deadlines.js';
+import {
+  TTL_ROWS,
+  clockRows,
+  dueRows,
+  listClocks,
+  timeLeftMs,
+  deadlineOfRow,
+} from '../../kv/keys/deadlines.js';
 import { LEASE_DEADLINE_ROWS, dueLeaseRows, idOfDeadlineRow, leaseKeysRow } from '../../kv/keys/leases.js';
 import { WAITERS_ROWS, decodeWaiters, keyOfWaitersRow } from '../../kv/keys/waiters.js';
 import { BACKLOG_ROWS, LINK_TASK_ROWS, queueOfRow } from '../../kv/queues/indexes.js';
@@ -59,7 +66,17 @@ export function sweep(store: StoreInternals, state: StateStore, sessionsEveryMs 
       return UNTIL_CHANGE;
     });
   };
-  for (const rows of [TTL_ROWS, ...CLOCK_ROWS]) sweepIndex(rows, () => sweepKeys(parts, rows));
+  sweepIndex(TTL_ROWS, () => sweepKeys(parts, TTL_ROWS));
+  let clocks = 0;
+  const sweepNewClocks = (): number => {
+    for (const rows of listClocks(store.now()).slice(clocks).map(clockRows)) {
+      sweepIndex(rows, () => sweepKeys(parts, rows));
+      clocks += 1;
+    }
+    return UNTIL_CHANGE;
+  };
+  sweepNewClocks();
+  host.schedule(EVERY_MS, sweepNewClocks);
   sweepIndex(LEASE_DEADLINE_ROWS, () => sweepLeases(parts));
   host.schedule(sessionsEveryMs, () => (host.isLeader() ? sweepSessions(parts) : UNTIL_CHANGE));
   host.schedule(WAITERS_EVERY_MS, () => (host.isLeader() ? sweepWaiters(parts) : UNTIL_CHANGE));
@@ -102,8 +119,9 @@ export function purgeDeletes(store: StoreInternals, rowsMax = PURGE_ROWS): void 
 async function findTimeToDeadline({ store, state, host }: Parts, rows: RowBounds): Promise<number> {
   const [first] = (await fetchRange(state, { ...rows, limit: 1, bytesMax: 1, isHead: true })).entries;
   if (first === undefined) return UNTIL_CHANGE;
-  if (CLOCK_ROWS.includes(rows)) await host.updateTimeOfDay();
-  return timeLeftMs(deadlineOfRow(first[0]), store.now()) ?? 0;
+  const deadlineMs = deadlineOfRow(first[0]);
+  if (deadlineMs < 0) await host.updateTimeOfDay();
+  return timeLeftMs(deadlineMs, store.now()) ?? 0;
 }
 
 /** One entry each: all keys of a lease are deleted at one revision. */

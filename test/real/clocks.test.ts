@@ -121,6 +121,17 @@ test('a clock that was a year ahead deletes no key, and its correction lengthens
   t.deepEqual({ session: await kv.get('session'), isSoon }, { session: 'x', isSoon: true });
 });
 
+test('a clock that goes ahead and comes back leaves a running delay its length', async (t) => {
+  const { queue, boot } = await start(t, 0);
+  const readDaysLeft = async () => Math.round((await queue.get('a'))!.ttlMs! / DAY_MS);
+  await queue.enqueue('x', { id: 'a', delayMs: '60d' });
+  await boot(24 * DAY_MS);
+  t.is(await readDaysLeft(), 36);
+  await boot(0);
+  await outlastDoubt();
+  await waitFor('the step is taken back', async () => (await readDaysLeft()) === 60);
+});
+
 test('a backup through a leader whose clock is a day ahead can be restored', async (t) => {
   const [source, target] = await Promise.all([start(t, DAY_MS, 3), start(t, 0)]);
   await waitFor('it leads', () =>

@@ -8,6 +8,7 @@
  *     12:00, last month, down      is 12:00 at most, and otherwise runs on
  */
 
+import type { Doubt } from '../../../kv/keys/corrections.js';
 import { electors, type NodeId } from '../../../membership/configuration.js';
 import { isMajority } from '../../../raft/reads.js';
 import type { RaftState } from '../../../raft/state.js';
@@ -88,11 +89,9 @@ function findRange(
   return minMs === undefined || maxMs === undefined ? undefined : { minMs, maxMs };
 }
 
-export interface Verdict {
+export interface Verdict extends Doubt {
   /** That of the time of day. */
   readonly originMs: number;
-  /** See `WallClockCommand`. */
-  readonly doubtMs: number | undefined;
 }
 
 /** A clock that falls back to before this date was never set, as after a boot without a battery. */
@@ -109,5 +108,7 @@ export function judgeClocks(clocks: PolledClocks | undefined, currentMs: number,
   const isWithdrawn = isJump(currentMs, demandedMs) && !isJump(currentMs, wall.maxMs);
   const originMs = isUnset(steady) || isWithdrawn ? currentMs : demandedMs;
   if (!isJump(originMs, wall.maxMs)) return { originMs, doubtMs: undefined };
-  return { originMs, doubtMs: isUnset(wall) ? 0 : Math.max(0, Math.ceil(originMs - wall.maxMs)) };
+  if (isUnset(wall)) return { originMs, doubtMs: 0 };
+  const gapMs = Math.ceil(Math.abs(wall.maxMs - originMs));
+  return wall.maxMs < originMs ? { originMs, doubtMs: gapMs } : { originMs, doubtMs: 0, behindMs: gapMs };
 }

@@ -11,6 +11,7 @@
 
 import { encodeCommand } from '../../../kv/codec/commands.js';
 import type { WallClockCommand } from '../../../kv/command.js';
+import { isSameDoubt, type Doubt } from '../../../kv/keys/corrections.js';
 import { sleep } from '../../common/clock.js';
 import type { Clock } from '../../common/ports.js';
 import type { Node } from '../node.js';
@@ -205,23 +206,18 @@ export class TimeOfDay implements Timekeeper {
   #correct(time: LeaderTime, poll: Poll): void {
     const { node } = this.#parts;
     const offsetMs = Math.max(0, Math.round(poll.originMs + node.logClockLagMs));
-    const doubtMs = node.store.hasFeature('corrections') ? poll.doubtMs : undefined;
+    const { doubtMs, behindMs }: Doubt = node.store.hasFeature('corrections') ? poll : {};
+    const command = { op: 'wall-clock', offsetMs, doubtMs, behindMs } as const;
     const { wallClockOffsetMs, corrections } = node.store.now();
-    const last = time.proposed ?? { offsetMs: wallClockOffsetMs, doubtMs: corrections?.doubtMs };
-    if (Math.abs(offsetMs - last.offsetMs) <= DRIFT_MS_MAX && isSameDoubt(doubtMs, last.doubtMs)) return;
-    const command = { op: 'wall-clock', offsetMs, doubtMs } as const;
+    const driftMs = Math.abs(offsetMs - (time.proposed?.offsetMs ?? wallClockOffsetMs));
+    if (driftMs <= DRIFT_MS_MAX && isSameDoubt(command, time.proposed ?? corrections ?? {}, SAME_TIME_MS))
+      return;
     const isApplied = node.proposeFirst(encodeCommand(command)).then(({ status }) => {
       if (time.proposed?.isApplied === isApplied) time.proposed = undefined;
       return status === 'applied';
     });
     time.proposed = { ...command, isApplied };
   }
-}
-
-function isSameDoubt(oneMs: number | undefined, otherMs: number | undefined): boolean {
-  return oneMs === undefined || otherMs === undefined
-    ? oneMs === otherMs
-    : Math.abs(oneMs - otherMs) <= SAME_TIME_MS;
 }
 
 /** The time is in doubt, or this node is outvoted. */

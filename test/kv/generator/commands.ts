@@ -98,7 +98,10 @@ const COMMANDS: { readonly [C in Command as C['op']]: (draw: Draw) => Omit<C, 'o
   upgrade: (draw) => ({ format: draw.integer(draw.state.format, STATE_FORMAT), wallClockOffsetMs: 0 }),
   'wall-clock': (draw) => ({
     offsetMs: 1.7e12 + draw.of(0, 100, 100_000),
-    ...(draw.uses('doubtMs') && { doubtMs: draw.of(0, 100_000) }),
+    ...(draw.uses('doubtMs') && {
+      doubtMs: draw.of(0, 100_000),
+      ...(draw.uses('behindMs') && { behindMs: 100_000 }),
+    }),
   }),
   compact: (draw) => ({ etcdRevision: etcdRevisionOf({ revision: draw.revision(), commandIndex: 0 }) }),
   'trim-history': (draw) => ({ revisions: [draw.revision()], bytes: 0, values: [] }),

@@ -69,6 +69,29 @@ test('a sleep counts only for the delays that began before it, and a later outag
   t.deepEqual(Object.fromEntries(await minutesLeft()), { after: 60, before: 120 });
 });
 
+test('a delay that begins just after a sleep counts the later ones', async (t) => {
+  const { enqueue, skew, settle, minutesLeft } = await start();
+  skew(8 * HOUR_MS);
+  await enqueue({ id: 'a', delayMs: 3 * HOUR_MS });
+  for (const hours of [9, 10]) {
+    skew(hours * HOUR_MS);
+    await settle();
+  }
+  t.deepEqual(await minutesLeft(), [['a', 59]]);
+});
+
+for (const way of ['skew', 'boot'] as const)
+  test(`a clock that is ahead after a ${way} and comes back changes no delay`, async (t) => {
+    const node = await start();
+    await node.enqueue({ id: 'before', delayMs: 3 * HOUR_MS });
+    await node[way](2 * HOUR_MS);
+    await node.settle();
+    await node.enqueue({ id: 'meanwhile', delayMs: HOUR_MS });
+    node.skew(0);
+    await node.settle();
+    t.deepEqual(Object.fromEntries(await node.minutesLeft()), { before: 179, meanwhile: 60 });
+  });
+
 test('a wait for a message that begins after a sleep lasts its whole time', async (t) => {
   const { update, enqueue, skew, settle, minutesLeft } = await start();
   await enqueue({ id: 'a' });

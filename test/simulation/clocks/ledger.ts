@@ -16,16 +16,14 @@ const LATE_MS_MAX = 30_000;
 interface Delay {
   /** The job that was enqueued just before it, with the same deadline. */
   readonly follows: string | undefined;
-  readonly mayBeginInDoubt: boolean;
-  earliestMs: number;
-  latestMs: number;
+  readonly endMs: number;
+  /** It began before most clocks went ahead, so it may end by their time until they are back. */
+  isDeceived?: boolean;
 }
 
 export class Ledger {
   /** Most clocks are ahead, and have been for so long that nothing tells it from a sleep. */
   isDeceived = false;
-  /** A clock has jumped lately, or a node has started. */
-  mayDoubt = true;
   /** The dates of the keys that exist. */
   readonly #dates = new Map<string, number>();
   readonly #requested = new Map<string, Delay>();
@@ -39,24 +37,16 @@ export class Ledger {
   }
 
   request(ids: readonly string[], delayMs: number): void {
-    const dueMs = this.#trueMs() + delayMs;
+    const endMs = this.#trueMs() + delayMs;
     for (const [at, id] of ids.entries())
       this.#requested.set(id, {
         follows: ids[at - 1],
-        mayBeginInDoubt: this.mayDoubt,
-        earliestMs: dueMs,
-        latestMs: dueMs,
+        endMs,
       });
   }
 
-  /** A duration that began in doubt does not count the time that passes unseen by the clocks. */
-  noteSleep(durationMs: number): void {
-    for (const delay of this.#requested.values()) if (delay.mayBeginInDoubt) delay.latestMs += durationMs;
-  }
-
-  /** The durations that run now take the wrong time for time that has passed. */
   noteDeception(): void {
-    for (const delay of this.#requested.values()) delay.earliestMs = 0;
+    for (const delay of this.#requested.values()) delay.isDeceived = true;
   }
 
   /** Takes each entry as soon as it is committed. */
@@ -82,16 +72,18 @@ export class Ledger {
   /** Once the clocks have been right for a while. Takes the time that each delayed job has left. */
   checkSettled(leftMs: ReadonlyMap<string, number>): void {
     const nowMs = this.#trueMs();
-    for (const [id, { earliestMs, latestMs }] of this.#delayed) {
+    for (const [id, { endMs }] of this.#delayed) {
       const dueMs = nowMs + (leftMs.get(id) ?? NaN);
-      invariant(dueMs <= latestMs + LATE_MS_MAX, `the delay of ${id} has grown by ${dueMs - latestMs} ms`);
-      invariant(dueMs >= earliestMs - EARLY_MS_MAX, `the delay of ${id} has lost ${earliestMs - dueMs} ms`);
+      invariant(dueMs <= endMs + LATE_MS_MAX, `the delay of ${id} has grown by ${dueMs - endMs} ms`);
+      invariant(dueMs >= endMs - EARLY_MS_MAX, `the delay of ${id} has lost ${endMs - dueMs} ms`);
     }
+    for (const delay of this.#requested.values()) delay.isDeceived = false;
     for (const [key, date] of this.#dates) invariant(date > nowMs - 1000, `${key} has outlived its date`);
-    invariant(
-      [...this.#scheduled.values()].some((dueAt) => Math.abs(dueAt - nowMs) < 3000),
-      'the schedule rests',
-    );
+  }
+
+  isScheduleOnTime(): boolean {
+    const nowMs = this.#trueMs();
+    return [...this.#scheduled.values()].some((dueAt) => Math.abs(dueAt - nowMs) < 3000);
   }
 
   #schedule(id: string, dueAt: number): void {
@@ -99,9 +91,9 @@ export class Ledger {
     this.#scheduled.set(id, dueAt);
   }
 
-  #endDelay(id: string, { earliestMs, follows = '' }: Delay): void {
-    const earlyMs = earliestMs - this.#trueMs();
-    invariant(earlyMs <= EARLY_MS_MAX, `${id} is due ${earlyMs} ms early`);
+  #endDelay(id: string, { endMs, isDeceived = false, follows = '' }: Delay): void {
+    const earlyMs = endMs - this.#trueMs();
+    invariant(isDeceived || earlyMs <= EARLY_MS_MAX, `${id} is due ${earlyMs} ms early`);
     invariant(!this.#delayed.has(follows), `${id} has overtaken ${follows}`);
     this.#delayed.delete(id);
   }

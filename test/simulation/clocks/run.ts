@@ -20,6 +20,11 @@ export const LAYOUTS = [
 /** Each ends with the right time on all clocks. */
 const EPISODES: Record<string, (scene: Scene, wrong: readonly Host[]) => Promise<void> | void> = {
   sleep: (scene) => scene.sleep(scene.random.between(1, 12) * HOUR_MS),
+  async 'two-sleeps'(scene) {
+    scene.sleep(scene.random.between(1, 12) * HOUR_MS);
+    await scene.work(scene.random.pick([SETTLE_MS / 2, FOLLOW_MS]));
+    scene.sleep(scene.random.between(1, 12) * HOUR_MS);
+  },
   outage: (scene) => scene.boot(() => (scene.cluster.world.epochMs += scene.random.between(1, 12) * HOUR_MS)),
   async 'short-jump'(scene, wrong) {
     scene.setClocks(wrong, scene.random.pick([-40, 40]) * DAY_MS);

@@ -16,6 +16,9 @@ export const SETTLE_MS = 3000;
 /** With the time that idle nodes take to notice a jump, and the leader to poll. */
 export const FOLLOW_MS = SETTLE_MS + 5000;
 
+/** After a step, the schedule adds the 30 jobs of the last minute, five in a second. */
+const CATCH_UP_MS = 6000;
+
 const QUEUE = 'queues/q/';
 
 export class Scene {
@@ -40,21 +43,17 @@ export class Scene {
   }
 
   setClocks(hosts: readonly Host[], skewMs: number): void {
-    this.ledger.mayDoubt = true;
     for (const host of hosts) host.wallSkewMs = skewMs;
   }
 
   /** The monotonic clocks stand still. */
   sleep(durationMs: number): void {
-    this.ledger.mayDoubt = true;
-    this.ledger.noteSleep(durationMs);
     this.cluster.world.epochMs += durationMs;
   }
 
   /** Restarts all nodes. */
   async boot(meanwhile: () => void): Promise<void> {
     const { cluster } = this;
-    this.ledger.mayDoubt = true;
     for (const host of cluster.hostList) cluster.crash(host);
     await pass(cluster, this.random.between(100, 1000));
     meanwhile();
@@ -75,10 +74,9 @@ export class Scene {
 
   /** To be called when all clocks are right again. */
   async settle(): Promise<void> {
-    await this.work(FOLLOW_MS);
-    this.ledger.mayDoubt = false;
-    await this.work(1500);
+    await this.work(FOLLOW_MS + 1500);
     await pass(this.cluster, 1000);
+    await until(this.cluster, 'the schedule on time', CATCH_UP_MS, () => this.ledger.isScheduleOnTime());
     const query = { key: QUEUE, state: 'delayed', limit: 1000 } as const;
     const page = await this.#ask((service) => service.jobPage(query, 'linearizable'));
     this.ledger.checkSettled(new Map(page?.jobs.map(({ id, ttlMs = Infinity }) => [id, ttlMs])));
@@ -86,7 +84,7 @@ export class Scene {
 
   async #write(): Promise<void> {
     const { random } = this;
-    const delayMs = random.pick([random.integer(1, 5000), 2 * HOUR_MS, 30 * DAY_MS]);
+    const delayMs = random.pick([random.integer(1, 5000), 2 * HOUR_MS, 30 * DAY_MS, 500 * DAY_MS]);
     const name = `w${this.operations}`;
     if (random.chance(0.4)) {
       const expiresAt = Math.ceil(this.cluster.world.wallMs + delayMs);
