@@ -118,7 +118,7 @@ export interface ClaimRequest {
   readonly worker?: string;
   /** The worker runs other jobs, so it gets no suspect. */
   readonly busy?: boolean;
-  /** With `busy`: a suspect is put off for a second, and the claim goes on behind it. */
+  /** With `busy`: suspects keep their places, and the claim goes on behind them. */
   readonly passSuspects?: boolean;
 }
 
@@ -275,8 +275,8 @@ export interface NewStep extends ValueFields {
   /** Default: `step`. */
   readonly kind?: StepKind;
   readonly mark?: StepMark;
-  /** An `await` outside of a step came before it, so a later run may take time to get there. */
-  readonly afterAwait?: boolean;
+  /** For how long a later run waits for its call, before it takes the step for dropped. */
+  readonly holdMs?: number;
   /** For how long it has run. */
   readonly durationMs?: number;
   /** It has only begun to wait: for `waitMs`, up to the date `until`, or else without an end. */
@@ -307,7 +307,7 @@ export type TxnJobOp = { readonly key: string } & (
   | (NewJob & { readonly op: 'enqueue' })
   | (Claim & ResultFields & { readonly op: 'complete' })
   | (Claim & NewStep & { readonly op: 'step' })
-  | (Claim & Pick<NewStep, 'name' | 'afterAwait'> & { readonly op: 'call'; readonly child: NewChild })
+  | (Claim & Pick<NewStep, 'name' | 'holdMs'> & { readonly op: 'call'; readonly child: NewChild })
   | (SendRequest & { readonly op: 'send' })
   | { readonly op: 'cancel'; readonly id: string }
 );
@@ -468,9 +468,9 @@ export interface StepInfo extends ValueFields {
   readonly number?: number;
   /** Counts the outcomes in the order in which the handler gets them. */
   readonly position?: number;
-  /** `late`: the message came after the end of its wait. */
-  readonly mark?: StepMark | 'late';
-  readonly afterAwait?: boolean;
+  /** `late`: the message came after the end of its wait. `reset`: see `resetSteps`. */
+  readonly mark?: StepMark | 'late' | 'reset';
+  readonly holdMs?: number;
   readonly failedAttempts?: number;
   /** This `receive` is a call of that job. */
   readonly child?: JobRef;

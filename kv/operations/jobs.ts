@@ -125,7 +125,7 @@ const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepar
 
 export const STEP: OperationDefinition<StepOp> = {
   ...NAMED_RECORD,
-  options: { mark: { feature: 'stepJournal' }, afterAwait: { feature: 'stepJournal' } },
+  options: { mark: { feature: 'stepJournal' }, holdMs: { feature: 'stepJournal' } },
   codec: concat(NAMED_KEY, NEW_STEP),
   prepare: (_view, op) => toStep(({ set }) => storeStep(new Queue(set, op.key), op)),
 };

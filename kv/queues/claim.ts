@@ -25,8 +25,6 @@ import {
   type QueueSummary,
 } from './summary.js';
 
-/** How long a suspect is put off that a worker has passed over. */
-const PASS_MS = 1000;
 const NO_RECORD = Buffer.alloc(0);
 const INCOMPLETE = 'the value or a step of this job was missing when its turn came';
 
@@ -40,12 +38,8 @@ export function* applyClaim(set: WorkingSet, command: ClaimCommand): Reading<Cla
   const isolates = command.worker !== undefined || command.busy === true;
   const jobs: ClaimedJob[] = [];
   let bytes = 0;
-  for (const job of yield* findReadyJobs(queue, command.limit)) {
+  for (const job of yield* findClaimable(queue, command)) {
     const runsAlone = isolates && job.suspect === true;
-    if (runsAlone && command.busy === true && command.passSuspects === true) {
-      yield* queue.append(job, PASS_MS);
-      continue;
-    }
     if (runsAlone && (jobs.length > 0 || command.busy === true)) break;
     const valueBytes = yield* measureValue(queue, job);
     bytes += valueBytes ?? 0;
@@ -77,11 +71,27 @@ function* countClaimable(queue: Queue): Reading<number> {
     .count;
 }
 
-/** The first jobs that the limits of the queue allow, with their keys fetched. */
-function* findReadyJobs(queue: Queue, limit: number): Reading<StoredJob[]> {
-  const { pendingDeletes } = queue.set;
+/**
+ * The first jobs that the limits of the queue allow, with their keys fetched. A claim looks behind
+ * up to `JOBS_MAX` suspects, which keep their places.
+ */
+function* findClaimable(queue: Queue, { limit, busy, passSuspects }: ClaimCommand): Reading<StoredJob[]> {
   const count = Math.min(limit, yield* countClaimable(queue));
   if (count === 0) return [];
+  const passes = busy === true && passSuspects === true;
+  let jobs: StoredJob[];
+  for (let ahead = 0; ; ahead = Math.min(4 * ahead + count, JOBS_MAX)) {
+    const ready = yield* findReadyJobs(queue, count + ahead);
+    jobs = passes ? ready.filter(({ suspect }) => suspect !== true).slice(0, count) : ready;
+    if (jobs.length === count || ready.length < count + ahead || ahead === JOBS_MAX) break;
+  }
+  const values = jobs.flatMap(({ id, value }) => (value === undefined ? queue.keyIn('jobs', id) : []));
+  yield* queue.fetch([...values, ...jobs.flatMap((job) => stepKeys(queue.key, job))]);
+  return jobs;
+}
+
+function* findReadyJobs(queue: Queue, count: number): Reading<StoredJob[]> {
+  const { pendingDeletes } = queue.set;
   const summary = yield* queue.summary();
   // The jobs of a queue that was deleted and filled again come after those that await their purge.
   const after = findUnpurged(summary, queue.key, pendingDeletes)?.lastSequence;
@@ -115,8 +125,6 @@ function* readJobs(queue: Queue, ids: readonly string[]): Reading<StoredJob[]> {
     const job = yield* queue.findJob(id);
     if (job?.state === 'waiting') jobs.push(job);
   }
-  const values = jobs.flatMap(({ id, value }) => (value === undefined ? queue.keyIn('jobs', id) : []));
-  yield* queue.fetch([...values, ...jobs.flatMap((job) => stepKeys(queue.key, job))]);
   return jobs;
 }
 
@@ -134,7 +142,7 @@ function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): 
     attempt: Math.min(job.attempt + 1, Number.MAX_SAFE_INTEGER),
     claim: queue.set.revision,
     // Only a job that is still suspended may be woken.
-    suspension: job.suspension && { ...job.suspension, claim: 0 },
+    suspension: job.suspension && { ...job.suspension, claim: 0, deadline: undefined },
     grantedMs: job.runTimeoutMs === undefined ? undefined : ttlMs,
     startedAt: queue.nowMs,
     worker: measureJson(worker) <= queue.findFieldRoom(job, job.worker) ? worker : undefined,

@@ -87,13 +87,13 @@ export const NEW_STEP = struct<Omit<StepOp, 'op' | 'key'>>({
   until: [16, INTEGER],
   value: [32, VALUE],
   mark: [64, oneOf(STEP_MARKS)],
-  afterAwait: [128, PRESENT],
+  holdMs: [128, INTEGER],
 });
 
 export const NEW_CALL = struct<Omit<CallOp, 'op' | 'key'>>({
   ...CLAIMED,
   name: KEY,
-  afterAwait: [1, PRESENT],
+  holdMs: [1, INTEGER],
   child: concat(struct<{ readonly key: string }>({ key: KEY }), JOB_INPUT),
 });
 

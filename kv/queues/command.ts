@@ -47,7 +47,7 @@ export interface ClaimCommand {
   readonly worker?: string;
   /** The worker runs other jobs, so the claim stops at a suspect. */
   readonly busy?: boolean;
-  /** It puts that suspect off instead, and goes on. */
+  /** It goes on behind that suspect instead. */
   readonly passSuspects?: boolean;
   readonly session?: SessionTag;
 }
@@ -121,7 +121,7 @@ export interface ChildInput extends Omit<JobInput, 'id' | 'replace' | 'dedupe'> 
 }
 
 /** Its transaction fails like that of a step. */
-export interface CallOp extends Claim, Pick<NewStep, 'name' | 'afterAwait'> {
+export interface CallOp extends Claim, Pick<NewStep, 'name' | 'holdMs'> {
   readonly op: 'call';
   readonly key: string;
   readonly child: ChildInput;

@@ -23,7 +23,8 @@ export function* removeExpiredKeys(set: WorkingSet, keys: readonly string[]): Re
   for (const [queue, delayed] of groupDelayedJobs(set, keys)) {
     const moved = yield* moveDueJobs(new Queue(set, queue), delayed.length);
     count += moved;
-    if (moved > 0) for (const key of delayed) others.delete(key);
+    // If the list had fewer, the rest are rechecks, which it has at the ends of their waits.
+    if (moved === delayed.length) for (const key of delayed) others.delete(key);
   }
   for (const key of keys.filter((one) => others.has(one))) {
     // The move of an earlier job may have written or deleted it.

@@ -257,7 +257,8 @@ function toIndexed(job: StoredJob, deadlineMs: number): IndexedJob | undefined {
   const state = isHold(job) ? 'active' : job.state;
   if (state === 'completed' || state === 'cancelled') return undefined;
   const hasPlace = state === 'delayed' ? job.sequence !== undefined : state !== 'dead';
-  const reading = deadlineMs < 0 ? -deadlineMs : DATE_MS_MAX;
+  const endMs = job.suspension?.deadline ?? deadlineMs;
+  const reading = endMs < 0 ? -endMs : DATE_MS_MAX;
   const runAt = state === 'delayed' ? reading : 0;
   return {
     id,

@@ -60,6 +60,8 @@ export interface Suspension {
   readonly holdMs?: number | undefined;
   /** The number of its messages once all children have reported that it awaits. */
   readonly wakeAt?: number | undefined;
+  /** The end of its wait, which users are shown. Its key has an earlier one for a recheck. */
+  readonly deadline?: number | undefined;
 }
 
 /** What a job keeps of its calls (`children/`), besides their records in its journal. */
@@ -202,6 +204,7 @@ const SUSPENSION = listChecks<Suspension>({
   count: COUNT,
   holdMs: optional(DURATION),
   wakeAt: optional(COUNT),
+  deadline: optional(between(Number.MIN_SAFE_INTEGER, 0)),
 });
 
 const JOB = listChecks<JobRecord>({

@@ -133,7 +133,7 @@ function* suspend(queue: Queue, job: StoredJob, action: Claim & Suspend): Readin
   const isRecheck = recheckMs < (timeLeftMs(deadline, queue.set) ?? Infinity);
   const wakeOn = measureJson(action.wakeOn) <= queue.findFieldRoom(job) ? action.wakeOn : [];
   return yield* queue.appendAt(
-    { ...giveBack(job), suspension, wakeOn },
+    { ...giveBack(job), suspension: { ...suspension, deadline }, wakeOn },
     isRecheck ? deadlineAfter(recheckMs, queue.set) : deadline,
   );
 }

@@ -33,8 +33,8 @@ export interface StepRecord {
   readonly deadline?: number | undefined;
   /** Counts the outcomes of its job from 0. */
   readonly position?: number | undefined;
-  readonly mark?: StepMark | 'late' | undefined;
-  readonly afterAwait?: true | undefined;
+  readonly mark?: StepMark | 'late' | 'reset' | undefined;
+  readonly holdMs?: number | undefined;
   readonly failedAttempts?: number | undefined;
   /** A `receive` with a child is a call, and a message with an end is its report. */
   readonly child?: JobRef | undefined;
@@ -58,8 +58,8 @@ const STEP = listChecks<Omit<StepRecord, 'value'> & { readonly valueBytes?: numb
   until: optional(TIME),
   deadline: optional(between(Number.MIN_SAFE_INTEGER, 0)),
   position: optional(COUNT),
-  mark: among(undefined, ...STEP_MARKS, 'late'),
-  afterAwait: among(undefined, true),
+  mark: among(undefined, ...STEP_MARKS, 'late', 'reset'),
+  holdMs: optional(COUNT),
   failedAttempts: optional(COUNT),
   child: optional(exactly<JobRef>(JOB_REF)),
   end: among(undefined, ...CHILD_ENDS),

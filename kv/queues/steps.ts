@@ -97,7 +97,7 @@ export function* storeStep(
   const date = before ? before.until : (op.until ?? (waitMs === undefined ? undefined : nowMs + waitMs));
   const step: NewRecord = {
     ...{ name, kind, attempt: job.attempt, startedAt, finishedAt, value, child: op.child ?? before?.child },
-    ...(op.afterAwait === true && { afterAwait: true }),
+    ...(op.holdMs !== undefined && { holdMs: op.holdMs }),
     ...(usesJournal(set.format, job)
       ? yield* numberStep(queue, job, op, before)
       : { until: date && Math.min(date, DATE_MS_MAX) }),
@@ -177,7 +177,7 @@ export function* resetSteps(queue: Queue, job: StoredJob, names: readonly string
     const step = yield* findStep(queue, updated, name, false);
     if (step?.value === undefined || step.finishedAt !== undefined) continue;
     const { value, position, mark, failedAttempts, ...reset } = step;
-    updated = yield* writeStep(queue, updated, reset, step);
+    updated = yield* writeStep(queue, updated, job.journal ? { ...reset, mark: 'reset' } : reset, step);
   }
   return updated;
 }

@@ -1,6 +1,7 @@
 /** Reads jobs: one by its id, and those in one state. */
 
 import { keyRow } from '../../kv/key-order.js';
+import { dateOfDeadline, timeLeftMs } from '../../kv/keys/deadlines.js';
 import { listDelayedParts, takeFirst } from '../../kv/queues/delayed-rows.js';
 import { decodeListed, listRows } from '../../kv/queues/index-rows.js';
 import { keyIn } from '../../kv/queues/layout.js';
@@ -24,15 +25,22 @@ const PAGE_BYTES = 1024 * 1024;
 /** Keys are read a few at a time, since their sizes are not known before. */
 const KEYS_AT_ONCE = 32;
 
-export function decodeFound(id: string, entry: StoredEntry | undefined): FoundJob | undefined {
+export function decodeFound(
+  reader: Reader,
+  id: string,
+  entry: StoredEntry | undefined,
+): FoundJob | undefined {
   const job = entry && decodeStoredJob(id, entry.value);
   if (job === undefined || (hasEnded(job) && entry?.ttlMs === 0)) return undefined;
-  return { ...job, ttlMs: entry?.ttlMs, expiresAt: entry?.expiresAt };
+  const deadline = job.state === 'delayed' ? job.suspension?.deadline : undefined;
+  if (deadline === undefined) return { ...job, ttlMs: entry?.ttlMs, expiresAt: entry?.expiresAt };
+  const now = reader.store.now();
+  return { ...job, ttlMs: timeLeftMs(deadline, now), expiresAt: dateOfDeadline(deadline, now) };
 }
 
 async function readRecords(reader: Reader, queue: string, ids: readonly string[]) {
   const { entries } = await reader.get(ids.map((id) => keyIn(queue, 'records', id)));
-  return ids.map((id, at) => decodeFound(id, entries[at]));
+  return ids.map((id, at) => decodeFound(reader, id, entries[at]));
 }
 
 export async function readJob(reader: Reader, { key, id }: JobQuery): Promise<JobWithFailures | undefined> {
@@ -44,7 +52,7 @@ export async function readJob(reader: Reader, { key, id }: JobQuery): Promise<Jo
       'upgrade-pending',
       'this job of an earlier release is not converted yet; try again',
     );
-  const job = decodeFound(id, record);
+  const job = decodeFound(reader, id, record);
   return (
     job && {
       ...job,

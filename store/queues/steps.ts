@@ -29,7 +29,7 @@ export async function readSteps(reader: Reader, query: StepQuery): Promise<StepP
 async function readPages(reader: Reader, { key, id }: JobQuery, from: number): Promise<StepPage> {
   for (let keys: string[] = []; ;) {
     const [record, ...pages] = (await reader.get([keyIn(key, 'records', id), ...keys])).entries;
-    const job = decodeFound(id, record);
+    const job = decodeFound(reader, id, record);
     const left = Math.max(0, (job?.journal?.pages ?? 0) - from);
     const length = Math.min(left, PAGES_AT_ONCE);
     const named =

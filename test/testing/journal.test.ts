@@ -58,7 +58,7 @@ test('a job returns if its worker dies during work that it could not see', async
 
 test('a race keeps its winner when a look-up before it is slow in a later run', async (t) => {
   const { cluster, log, work, note, get } = await setUpJob();
-  const lookUpsMs = [10, 7000];
+  const lookUpsMs = [10, 90_000];
   work(async (job) => {
     const step = async (name: string, ms: number) => [
       await job.step(name, () => cluster.sleep(ms).then(() => name)),
@@ -68,7 +68,7 @@ test('a race keeps its winner when a look-up before it is slow in a later run', 
     await job.sleep('rest', 500);
     if (job.attempt === 1) throw new Error('once');
   });
-  await cluster.run(10_000);
+  await cluster.run(95_000);
   t.deepEqual([log, (await get())?.state], [['after fast'], 'completed']);
 });
 
@@ -89,7 +89,8 @@ test('a function that catches the error of its step wins a race against a slow s
   const { cluster, log, work, failOnce } = await setUpJob();
   work(async (job) => {
     const pay = async () => failOnce(job, 'pay').catch(() => 'declined');
-    log.push(await Promise.race([pay(), job.step('slow', () => cluster.sleep(300))]));
+    const slow = async () => job.step('slow', () => cluster.sleep(300));
+    log.push(await Promise.race([pay(), slow()]));
   });
   await cluster.run(1000);
   t.deepEqual(log, ['pay', 'declined']);
@@ -105,15 +106,105 @@ test('an error with the text of a caught one is another error', async (t) => {
   t.deepEqual([log, (await get())?.state], [['charge', 'bill'], 'completed']);
 });
 
-test('the next step of another branch does not make a failure final', async (t) => {
-  const { cluster, log, work, note, failOnce, get } = await setUpJob();
-  work(async (job) => {
-    const other = job.step('slow', () => cluster.sleep(100)).then(() => note(job, 'next'));
-    const [first] = await Promise.allSettled([failOnce(job, 'flaky'), other, job.sleep('rest', 300)]);
-    if (first.status === 'rejected') throw first.reason;
+for (const between of ['step', 'sleep', 'plain await'] as const)
+  test(`a step that follows a ${between} in another branch does not make a failure final`, async (t) => {
+    const { cluster, log, work, note, failOnce, get } = await setUpJob();
+    let open = 0;
+    work(async (job) => {
+      open += 1;
+      job.defer(() => t.is((open -= 1), 0));
+      const other = async () => {
+        await job.step('slow', () => cluster.sleep(100));
+        if (between !== 'step') await (between === 'sleep' ? job.sleep('rest', 300) : cluster.sleep(50));
+        await note(job, 'next');
+      };
+      const [first] = await Promise.allSettled([failOnce(job, 'flaky'), other()]);
+      if (first.status === 'rejected') throw first.reason;
+    });
+    await cluster.run(3000);
+    t.deepEqual([log, (await get())?.state], [['flaky', 'next', 'flaky'], 'completed']);
   });
+
+for (const end of ['an error of its own', 'a snooze'])
+  test(`all failed steps of an allSettled run again after ${end}`, async (t) => {
+    const { cluster, log, work, note, failOnce, get } = await setUpJob();
+    work(async (job) => {
+      const slow = job.step('slow', () => cluster.sleep(100));
+      const other = end === 'a snooze' ? slow : slow.then(() => note(job, 'next'));
+      const results = await Promise.allSettled([...times(30).map((name) => failOnce(job, name)), other]);
+      if (results.every(({ status }) => status === 'fulfilled')) return undefined;
+      if (end === 'a snooze') return job.snooze(100);
+      throw new Error('some have failed');
+    });
+    await cluster.run(8000);
+    t.deepEqual([log.slice(-30), (await get())?.state], [times(30), 'completed']);
+  });
+
+test('a reaction makes a failure final, even after another branch and a plain await', async (t) => {
+  const { cluster, log, work, note, failOnce, get } = await setUpJob();
+  let open = 0;
+  work(async (job) => {
+    open += 1;
+    try {
+      const [ship] = await Promise.allSettled([
+        failOnce(job, 'ship'),
+        job.step('slow', () => cluster.sleep(100)),
+      ]);
+      await cluster.sleep(50);
+      if (ship.status === 'fulfilled') return;
+      await note(job, 'refund');
+      throw ship.reason;
+    } finally {
+      open -= 1;
+    }
+  });
+  await cluster.run(8000);
+  t.deepEqual([log, open, (await get())?.state], [['ship', 'refund'], 0, 'dead']);
+});
+
+test('no charge follows a bill that was cut off, even if the next run fails before it', async (t) => {
+  const { cluster, log, work, failOnce, get } = await setUpJob();
+  const client = cluster.client();
+  const handler = (job: Job) =>
+    failOnce(job, 'charge').catch(() => {
+      if (job.attempt === 2) throw new Error('a bug');
+      return job.step('bill', () => (log.push('bill'), cluster.sleep(500)));
+    });
+  work(handler, { ttlMs: 1000 }, client);
+  await cluster.run(300);
+  await cluster.until(() => client.close());
+  work(handler);
+  await cluster.run(12_000);
+  t.deepEqual([log, (await get())?.state], [['charge', 'bill', 'bill'], 'completed']);
+});
+
+test('a message that came before a timer wins, even if its receive is called after both', async (t) => {
+  const { cluster, log, work, send } = await setUpJob();
+  work(async (job) => {
+    const limit = job.sleep('limit', 500).then(() => 'limit');
+    for (const name of times(3)) {
+      log.push(await Promise.race([limit, job.receive(name)]));
+      await job.step(`after ${name}`, () => cluster.sleep(1000));
+    }
+  });
+  for (const name of times(3)) {
+    await send(name, name);
+    await cluster.run(350);
+  }
   await cluster.run(3000);
-  t.deepEqual([log, (await get())?.state], [['flaky', 'next', 'flaky'], 'completed']);
+  t.deepEqual(log, ['0', '1', 'limit']);
+});
+
+test('a job that awaits a message is listed at the end of its wait', async (t) => {
+  const { cluster, queue, work } = await setUpJob();
+  work((job) => job.receive('m', { waitMs: '3h' }));
+  await cluster.until(() => queue.enqueue('', { id: 'b', delayMs: '2h' }));
+  await cluster.run(500);
+  const listed: unknown[] = [];
+  await cluster.until(async () => {
+    for await (const { id, runAt } of queue.jobs('delayed')) listed.push(id, runAt?.getUTCHours());
+  });
+  t.deepEqual(listed, ['b', 2, 'a', 3]);
 });
 
 test('a cancel leaves no rejection unhandled, and reaches the finally', async (t) => {
@@ -144,6 +235,11 @@ test('jobs that were lost once share a worker, and no new job waits for those lo
     await cluster.run(2000);
   }
   t.deepEqual(counts, [20, 20, 3]);
+  // Those that were passed have kept their places.
+  const order: string[] = [];
+  work(({ id }) => order.push(id));
+  await cluster.run(1000);
+  t.deepEqual(order, [...times(20).slice(1), 'x', 'y']);
 });
 
 test('a closing worker begins no further step', async (t) => {

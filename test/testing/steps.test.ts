@@ -48,7 +48,7 @@ test('a wait holds no worker, uses no attempt, and is seen by no catch or finall
     }
   });
   await cluster.skip('1d');
-  t.like(await get(), { state: 'delayed', wakeOn: ['later'] });
+  t.like(await get(), { state: 'delayed', wakeOn: ['later'], runAt: undefined });
   await cluster.until(() => kv.transact((tx) => void tx.send(queue, 'a', 'later')));
   await cluster.skip('3d');
   await send('too late', 3);
@@ -135,6 +135,7 @@ test('every run gets the same copy of an error, with its causes and data', async
 for (const [way, wrap] of Object.entries({
   'as it is': (error: Error) => error,
   'as a cause': (cause: Error) => new Error('not shipped', { cause }),
+  'as a text': ({ message }: Error) => new Error(`not shipped: ${message}`),
 }))
   test(`a final error that is thrown ${way} ends the job, and a retry runs only its steps`, async (t) => {
     const { cluster, queue, log, work, note, failOnce, get } = await setUpJob();

@@ -145,7 +145,7 @@ export const claimBody = object({
     .default(CLAIM_TTL_MS),
   worker,
   busy: flag('The worker runs other jobs, so it gets no suspect'),
-  passSuspects: flag('With `busy`: a suspect is put off for a second, and the claim goes on behind it'),
+  passSuspects: flag('With `busy`: suspects keep their places, and the claim goes on behind them'),
 });
 
 const action = <Name extends string>(which: Name) =>
@@ -335,8 +335,8 @@ export const stepOp = object({
         'For a step: `nested` gets no position, `received` has the value of its message, and `retry` counts a failed attempt',
       ),
   ),
-  afterAwait: flag(
-    'For a step: an `await` outside of a step came before it, so a later run may take time to get there',
+  holdMs: optional(
+    duration('For a step: for how long a later run waits for its call, before it takes it for dropped'),
   ),
   durationMs: optional(duration('For a step: for how long it has run')),
   pending: flag('For a step: it has only begun to wait, and a later operation finishes it'),
@@ -352,7 +352,7 @@ export const callOp = object({
   key,
   ...claimed,
   name: label('The name of the call, and of the message that reports the end of its child'),
-  afterAwait: stepOp.shape.afterAwait,
+  holdMs: stepOp.shape.holdMs,
   child: object({ key, ...newJob })
     .omit({ id: true, keepIdMs: true, replace: true, dedupe: true })
     .refine(...ONE_DELAY)

@@ -110,7 +110,7 @@ export const OPERATIONS: { readonly [Name in KeyOp['op']]: (draw: Draw) => Extra
     ...draw.options<StepOp>({
       kind: () => draw.pick(STEP_KINDS),
       mark: () => draw.pick(STEP_MARKS),
-      afterAwait: draw.yes,
+      holdMs: () => draw.duration(),
       durationMs: draw.duration,
       pending: draw.yes,
       waitMs: draw.duration,
@@ -135,7 +135,7 @@ export const OPERATIONS: { readonly [Name in KeyOp['op']]: (draw: Draw) => Extra
       ...draw.claim(key),
       name: draw.label(),
       child,
-      ...draw.options<CallOp>({ afterAwait: draw.yes }),
+      ...draw.options<CallOp>({ holdMs: () => draw.duration() }),
     };
   },
 };

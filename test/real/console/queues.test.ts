@@ -85,8 +85,7 @@ needs(BROWSER)(
       await page.getByLabel('Id of a job').fill(text);
       await click('Find');
     };
-    // By their next run: a job that awaits a message is looked at again after a minute.
-    t.deepEqual(await readRows(page, 'tbody a'), [id, 'z', 'a']);
+    t.deepEqual(await readRows(page, 'tbody a'), ['z', id, 'a']);
     await page.locator('.workers li', { hasText: /shop-1\s*1 of 4 busy/ }).waitFor();
 
     await find(id);

@@ -8,7 +8,7 @@ import { KVClient } from 'quorumkv';
 import { startCluster } from '../../integration/cluster.js';
 import { JOBS_PER_TRIAL, Trial } from '../../testing/handlers/trial.js';
 
-const TRIALS = Number(process.env['HANDLERS'] ?? 16) / JOBS_PER_TRIAL;
+const TRIALS = Number(process.env['HANDLERS'] ?? 40) / JOBS_PER_TRIAL;
 /** Beyond it, a job counts as stranded. */
 const TRIAL_SECONDS_MAX = 300;
 

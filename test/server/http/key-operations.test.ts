@@ -66,7 +66,7 @@ const CASES: Readonly<Record<KeyOp['op'], readonly (readonly [Fields, Effect])[]
   ],
   step: [
     [{ key: QUEUE, id: 'job', claim: CLAIM, name: 's', value: 'v' }, 'changes'],
-    [{ key: QUEUE, id: 'job', claim: CLAIM, name: 's', mark: 'nested', afterAwait: true }, 'changes'],
+    [{ key: QUEUE, id: 'job', claim: CLAIM, name: 's', mark: 'nested', holdMs: 5 }, 'changes'],
     [{ key: QUEUE, id: 'job', claim: '1', name: 's' }, 'fails'],
   ],
   call: [

@@ -35,8 +35,6 @@ export class ModelChecker {
   /** What the increments of the transactions that the model has accepted add up to. */
   readonly #counters = new Map<string, number>();
   readonly #sessionTags = new Set<string>();
-  /** The waiting jobs that the present entry has delayed. */
-  #putOff: string[] = [];
 
   constructor(queue: string, reached: (what: string) => void) {
     this.#queue = queue;
@@ -58,7 +56,6 @@ export class ModelChecker {
     this.model.now = { revision: entry.index, logTimeMs, date };
     const records = `${this.#queue}records/`;
     const ends: JobEnd[] = [];
-    this.#putOff = [];
     const changedIds = new Set<string>();
     for (const { key, value } of changes) {
       const text = value && Buffer.from(value).toString();
@@ -69,8 +66,6 @@ export class ModelChecker {
       if (!key.startsWith(records)) continue;
       const id = key.slice(records.length);
       const job = value && decodeStoredJob(id, value);
-      if (job?.state === 'delayed' && this.#records.get(id)?.startsWith('waiting') === true)
-        this.#putOff.push(id);
       if (job === undefined || isHold(job)) this.#records.delete(id);
       else this.#records.set(id, `${job.state} ${job.attempt}`);
       changedIds.add(id);
@@ -138,10 +133,8 @@ export class ModelChecker {
       for (const { id } of result.jobs) model.settle({ action: 'remove', id });
     } else if (command.op === 'claim' && result.status === 'claimed') {
       const jobs = result.jobs.map(({ record, value }) => ({ id: decodeJob(record)?.id ?? '', value }));
-      const passed = this.#putOff.splice(0, command.passSuspects === true ? command.limit - jobs.length : 0);
-      for (const id of passed) model.passOver(id);
       model.claim(
-        { ...command, limit: command.limit - passed.length },
+        command,
         jobs.map(({ id }) => id),
       );
       for (const { id, value } of jobs)

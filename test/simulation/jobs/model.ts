@@ -176,16 +176,10 @@ export class QueueModel {
     return isReplaced ? 'replaced' : 'added';
   }
 
-  /** A claim has put the job off. */
-  passOver(id: string): void {
-    const job = this.jobs.get(id);
-    invariant(job?.state === 'waiting' && job.losses > 1, `${id} was passed over, but is no suspect`);
-    this.#delay(job, this.now.date + 1000);
-  }
-
   /** Checks that the cluster may hand out these jobs, and that it has held back no other. */
-  claim({ limit, ttlMs, worker, busy }: ClaimCommand, ids: readonly string[]): void {
+  claim({ limit, ttlMs, worker, busy, passSuspects }: ClaimCommand, ids: readonly string[]): void {
     const isAlone = (job: Job): boolean => job.losses > 1 && (worker ?? busy) !== undefined;
+    const isPassed = (job: Job): boolean => busy === true && passSuspects === true && isAlone(job);
     let hasSuspect = false;
     for (const id of ids) {
       const job = this.jobs.get(id);
@@ -193,7 +187,7 @@ export class QueueModel {
       invariant(this.#isFirstOfGroup(job), `${id} was claimed before its turn in its group`);
       const obstacle = this.#findObstacle(0);
       invariant(obstacle === undefined, `${id} was claimed in spite of ${obstacle}`);
-      const next = this.#listNext();
+      const next = this.#listNext(isPassed);
       invariant(next.includes(job), `${id} was claimed before ${next[0]?.id}`);
       if (
         this.#listReady().some(
@@ -210,8 +204,8 @@ export class QueueModel {
       return;
     }
     invariant(ids.length <= limit, `a claim of ${limit} jobs got ${ids.length}`);
-    if (ids.length === limit || this.list('waiting').length === 0) return;
-    const next = this.#listNext();
+    if (ids.length === limit || this.list('waiting').every(isPassed)) return;
+    const next = this.#listNext(isPassed);
     if ((ids.length > 0 || busy === true) && next.some(isAlone)) return;
     const obstacle = next.length === 0 ? 'a group' : this.#findObstacle(RATE_SLACK);
     invariant(obstacle !== undefined, `a claim has left ${next[0]?.id} behind`);
@@ -365,8 +359,8 @@ export class QueueModel {
   }
 
   /** The jobs of which any may be claimed next. */
-  #listNext(): Job[] {
-    const ready = this.#listReady();
+  #listNext(isPassed: (job: Job) => boolean): Job[] {
+    const ready = this.#listReady().filter((job) => !isPassed(job));
     return ready.filter((job) => !ready.some((other) => mustPrecede(other, job)));
   }
 

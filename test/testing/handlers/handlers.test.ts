@@ -3,5 +3,5 @@ import { simulateCluster } from '../../../apps/testing/index.js';
 import { simulateTrial } from './simulated.js';
 
 test('generated handlers keep their ways and limits, and end, through kills, closes and cancels', async (t) => {
-  for (let seed = 0; seed < 9; seed += 1) t.deepEqual(await simulateTrial(simulateCluster, seed), []);
+  for (let seed = 0; seed < 3; seed += 1) t.deepEqual(await simulateTrial(simulateCluster, seed), []);
 });

@@ -29,6 +29,6 @@ function report(fault: string): void {
 process.on('unhandledRejection', (error) => report(`seed ${seed}: unhandled ${String(error)}`));
 for (; seed < Number(from) + Number(handlers) / JOBS_PER_TRIAL; seed += 1) {
   (await simulateTrial(simulateCluster, seed, modes)).forEach(report);
-  if (seed % 100 === 99) console.log(`seed ${seed} is done`);
+  if (seed % 25 === 24) console.log(`seed ${seed} is done`);
 }
 console.log(`${handlers} handlers, ${count} faults`);

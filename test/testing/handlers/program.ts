@@ -11,6 +11,8 @@ export interface Scene {
   /** The function of a step. Resolves with the number of its earlier calls. */
   work(name: string, ms: number): Promise<number>;
   choose(choice: string, way: string): void;
+  /** The job reacts to the failure of this step, which only a retry may run again. */
+  undo(name: string): void;
   send(name: string): Promise<unknown>;
   /** A fault may strike here. */
   tick(): void;
@@ -31,6 +33,13 @@ interface Part {
 /** Few and short, so that many outcomes share their millisecond. */
 const TIMES_MS = [0, 0, 1, 2, 5, 5, 30];
 
+const LOOK_UP: Part = { text: 'lookUp', run: (scene) => scene.lookUp() };
+const WRAPPERS = {
+  same: (error: Error) => error,
+  cause: (cause: Error) => new Error('declined for good', { cause }),
+  text: ({ message }: Error) => new Error(`undone: ${message}`),
+};
+
 export class Program {
   /** When each is sent; 0 is together with the job. */
   readonly messages = new Map<string, number>();
@@ -46,11 +55,13 @@ export class Program {
       random.pick([
         () => this.#draw(2),
         () => this.#race(1),
-        () => this.#lookUp(),
         () => this.#flaky(),
         () => this.#lateRace(),
+        () => this.#saga(),
       ])();
-    this.main = inTurn([...this.#several(draw), this.#lookUp(), this.#sleep(50), this.#step()]);
+    const parts = random.chance(0.3) ? [draw(), draw()] : [draw()];
+    // The sleep brings about another run, which has to take the same way.
+    this.main = inTurn([...parts, LOOK_UP, this.#sleep(50)]);
   }
 
   #name(kind: string): string {
@@ -81,8 +92,8 @@ export class Program {
     return this.#random.pick([() => this.#step(), () => this.#sleep(), () => this.#receive()])();
   }
 
-  #step(failures = 0): Part {
-    const [name, ms] = [this.#name('step'), this.#random.pick(TIMES_MS)];
+  #step(failures = 0, name = this.#name('step')): Part {
+    const ms = this.#random.pick(TIMES_MS);
     const retries = failures === 0 && this.#mode === 'declared' && this.#random.chance(0.15) ? 2 : 0;
     const options = retries === 0 ? {} : { backoffMs: this.#random.pick([0, 300]) };
     return {
@@ -118,12 +129,35 @@ export class Program {
   }
 
   #lookUp(): Part {
-    return inTurn([{ text: 'lookUp', run: (scene) => scene.lookUp() }, this.#step()]);
+    return inTurn([LOOK_UP, this.#step()]);
   }
 
-  /** Its error ends the attempt. */
+  /** Its error ends the attempt, whatever the other branch has begun meanwhile. */
   #flaky(): Part {
-    return together('all', [this.#step(1), inTurn([this.#step(), this.#step()])]);
+    const between = this.#random.pick([() => this.#leaf(), () => this.#lookUp()])();
+    const parts = [this.#wrap(this.#step(1)), inTurn([this.#step(), between, this.#step()])];
+    return this.#random.pick([together('all', parts), rethrow(parts)]);
+  }
+
+  /** It undoes a step and throws its error, so the job is dead until the trial retries it. */
+  #saga(): Part {
+    const name = this.#name('step');
+    const step = this.#wrap(this.#step(1, name));
+    const { text, run } = this.#random.pick([step, rethrow([step, this.#step()])]);
+    const [looksUp, [way, wrap]] = [this.#random.chance(0.3), this.#random.pick(Object.entries(WRAPPERS))];
+    return {
+      text: `saga(${text}, ${looksUp ? 'lookUp, ' : ''}${way})`,
+      run: (scene) =>
+        run(scene).catch(async (error: unknown) => {
+          if (looksUp) await scene.lookUp();
+          await scene.job.step(`undo ${name}`, () => scene.undo(name));
+          throw wrap(error as Error);
+        }),
+    };
+  }
+
+  #wrap(part: Part): Part {
+    return this.#random.pick([part, inTurn([part])]);
   }
 
   #choose({ text, run }: Part): Part {
@@ -145,6 +179,7 @@ export class Program {
         () => this.#draw(this.#mode !== 'plain' ? depth : 0),
         () => this.#leaf(),
         () => inTurn([this.#leaf()]),
+        () => this.#catch(),
         () => together('all', [unsent(), unsent()]),
       ])();
     const parts = this.#several(rival).slice(1);
@@ -206,6 +241,16 @@ function inTurn(parts: readonly Part[]): Part {
       let last: unknown;
       for (const { run } of parts) last = await run(scene);
       return last;
+    },
+  };
+}
+
+function rethrow(parts: readonly Part[]): Part {
+  return {
+    text: `rethrow(${parts.map(({ text }) => text).join(', ')})`,
+    async run(scene) {
+      for (const result of await Promise.allSettled(parts.map(({ run }) => run(scene))))
+        if (result.status === 'rejected') throw result.reason;
     },
   };
 }

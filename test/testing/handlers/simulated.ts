@@ -14,13 +14,13 @@ export async function simulateTrial(
   const around = {
     connect: () => cluster.client(),
     sleep: (ms: number) => cluster.sleep(ms),
-    ttlMs: 2000,
+    ttlMs: 120_000,
     idleMs: 200,
   };
   const trial = new Trial(seed, modes[seed % modes.length] ?? 'plain', around);
   await cluster.until(() => trial.start());
   // A job whose workers vanish twice during the same hidden work returns only after an hour.
-  for (let round = 0; round < 300 && !(await cluster.until(() => trial.isOver())); round += 1)
-    await (round < 290 ? cluster.run(1000) : cluster.skip('3h'));
+  for (let round = 0; round < 60 && !(await cluster.until(() => trial.isOver())); round += 1)
+    await cluster.skip(round < 2 ? 500 : round < 50 ? '31s' : '3h');
   return cluster.until(() => trial.finish());
 }

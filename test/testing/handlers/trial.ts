@@ -7,8 +7,8 @@ import type { Job, KVClient, Worker } from 'quorumkv';
 import { Random } from '../../../apps/testing/random.js';
 import { Program, type Mode, type Scene } from './program.js';
 
-export const JOBS_PER_TRIAL = 4;
-const CONCURRENCY = 2;
+export const JOBS_PER_TRIAL = 20;
+const CONCURRENCY = 10;
 
 export interface Surroundings {
   connect(): KVClient;
@@ -35,6 +35,8 @@ export class Trial {
   readonly #programs: Program[];
   readonly #ways = new Map<string, string>();
   readonly #calls = new Map<string, number>();
+  /** By job: the step that it has undone, until the job is retried. */
+  readonly #undone = new Map<string, string>();
   readonly #strikes: number[];
   readonly #tasks: Promise<unknown>[] = [];
   #ticks = 0;
@@ -45,7 +47,7 @@ export class Trial {
     [this.#mode, this.#around, this.#client] = [mode, around, around.connect()];
     this.#queue = this.#client.queue(`seed ${seed}`, { maxAttempts: 50, backoffMs: 5, backoffMaxMs: 5 });
     this.#programs = Array.from({ length: JOBS_PER_TRIAL }, () => new Program(random, mode));
-    this.#strikes = Array.from({ length: random.integer(0, 5) }, () => random.integer(1, 100));
+    this.#strikes = Array.from({ length: random.integer(0, 8) }, () => random.integer(1, 250));
   }
 
   async start(): Promise<void> {
@@ -61,9 +63,17 @@ export class Trial {
       if (ms > 0) this.#tasks.push(this.#around.sleep(ms).then(() => this.#queue.send(id, name, name)));
   }
 
+  /** It also retries the jobs that are rightly dead. */
   async isOver(): Promise<boolean> {
-    const { waiting, delayed, active } = await this.#queue.stats();
-    return waiting + delayed + active === 0;
+    const { waiting, delayed, active, dead } = await this.#queue.stats();
+    let open = waiting + delayed + active;
+    for (const id of dead > 0 ? this.#undone.keys() : []) {
+      if ((await this.#queue.get(id))?.state !== 'dead') continue;
+      this.#undone.delete(id);
+      await this.#queue.retry(id);
+      open += 1;
+    }
+    return open === 0;
   }
 
   /** Resolves with what has gone wrong. */
@@ -127,6 +137,10 @@ export class Trial {
       job,
       tick,
       send: (name) => this.#queue.send(id, name),
+      undo: (name) => {
+        this.#undone.set(id, name);
+        tick();
+      },
       lookUp: async () => {
         if (!run.hasEnded) own.busy.set(job, (own.busy.get(job) ?? 0) + 1);
         await pause(this.#random.pick([1, 5, 40, 80]));
@@ -137,6 +151,7 @@ export class Trial {
         own.busy.set(job, (own.busy.get(job) ?? 0) - 1);
       },
       work: async (name, ms) => {
+        if (this.#undone.get(id) === name) this.#report(id, `has run ${name} after undoing it`);
         const earlier = this.#calls.get(id + name) ?? 0;
         this.#calls.set(id + name, earlier + 1);
         await pause(ms);

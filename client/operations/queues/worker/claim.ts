@@ -1,5 +1,6 @@
 /** A worker's claim on one job: whether it still holds, and what is sent under it. */
 
+import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import type { ClaimedJob, Settlement, Snooze } from '../../../../api/types/queues.js';
 import { createError, KVError } from '../../../errors.js';
 import type { CallOptions } from '../../../options.js';
@@ -78,6 +79,14 @@ export class Claim {
     return this.#state === 'suspending' || this.#state === 'suspended';
   }
 
+  get hasThrown(): boolean {
+    return this.#state === 'failing' || this.#state === 'failed';
+  }
+
+  get isSnoozed(): boolean {
+    return this.#state === 'decided' && this.#settlement?.action === 'snooze';
+  }
+
   get isCommitting(): boolean {
     return this.#commits > 0;
   }
@@ -96,6 +105,16 @@ export class Claim {
     return (
       sinceMs + Math.min(holdMs, 0.8 * (this.timedFromMs + (this.job.runTimeoutMs ?? Infinity) - sinceMs))
     );
+  }
+
+  /** Runs the task at that age, or earlier if no timer lasts that long. The result cancels it. */
+  atAge(ageMs: number, task: () => void): () => void {
+    const leftMs = Math.min(Math.max(0, Math.ceil(ageMs - this.ageMs)), TIMER_MS_MAX);
+    return this.queue.namespace.clock.after(leftMs, task, true);
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => void this.queue.namespace.clock.after(ms, resolve));
   }
 
   get limits(): CallOptions {

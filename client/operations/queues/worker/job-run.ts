@@ -1,8 +1,7 @@
 /** One run of a handler: the `job` that it gets, and the result that its end stands for. */
 
-import { TIMER_MS_MAX } from '../../../../api/limits.js';
 import { JOB_PROGRESS_LENGTH_MAX } from '../../../../api/queues.js';
-import type { Snooze } from '../../../../api/types/queues.js';
+import type { Snooze, StepKind } from '../../../../api/types/queues.js';
 import { createError, invalidArgument, type KVError } from '../../../errors.js';
 import type { CallOptions } from '../../../options.js';
 import { captureContext, toBase64 } from '../../../platform.js';
@@ -15,22 +14,21 @@ import { createAtomic, type SendCommit } from '../../transaction.js';
 import { checkDelay, checkResultSize, encodeRunOptions, stringifyJson } from '../encoding.js';
 import { fetchJob } from '../lookup.js';
 import type { Claim } from './claim.js';
-import { Journal } from './journal.js';
 import { type StepBody, withAtomic } from './step-body.js';
-import { StepFailures } from './step-failures.js';
 import { never } from './step-promise.js';
-import { Steps, type StepsHost, type Suspension } from './steps.js';
-import type { ErrorClass, Job, Snoozed } from './types.js';
+import { Steps, type StepsHost } from './steps.js';
+import type { Job, Snoozed } from './types.js';
+import type { WaitTime } from './waits.js';
 
 const SNOOZED: Snoozed = Object.freeze({ snoozed: true });
 const HOLDS_MAX = 1000;
 const HOLD_MS_MIN = 20;
 
 type TxBody = (tx: Tx<unknown>) => unknown;
+type CallStep = (name: string, kind: StepKind, work: StepBody | WaitTime) => Promise<never>;
 
 export interface RunHost extends StepsHost {
   readonly handler: (job: Job<unknown, unknown>) => unknown;
-  readonly errors: readonly ErrorClass[];
   /** Called when a transaction that completes the job is sent, and again if it fails. */
   readonly onCommit: (run: JobRun, isCompleting: boolean) => void;
   /** Called once, when the run no longer takes a slot. */
@@ -44,10 +42,7 @@ export class JobRun {
   readonly #host: RunHost;
   #resolve: ((sent: Promise<void>) => void) | undefined;
   /** Created on demand, since most jobs have no steps. */
-  #journal: Journal | undefined;
-  #failures: StepFailures | undefined;
   #steps: Steps | undefined;
-  #suspension: Suspension | undefined;
   #isStarting = true;
   /** The handler's commits. It never rejects. */
   #commits: Promise<unknown> | undefined;
@@ -69,13 +64,11 @@ export class JobRun {
     claim.timedFromMs = claim.ageMs;
     this.#startTimer();
     try {
-      if ((claim.job.steps ?? 0) > 0) await (this.#journal = new Journal(claim)).load();
-      const running = this.#host.handler(this.#createJob());
+      if ((claim.job.steps ?? 0) > 0) await this.#openSteps().journal.load();
+      const running = this.#host.handler(this.#createJob((...args) => this.#call(...args)));
       this.#isStarting = false;
       const returned = await running;
       if (this.#steps !== undefined) await this.#steps.drain();
-      // Nobody has awaited these steps.
-      for (const { error } of this.#failures?.held.values() ?? []) throw error;
       if (this.#commits !== undefined) await this.#commits;
       if (claim.may('commit')) {
         claim.checkMayFinish();
@@ -84,14 +77,23 @@ export class JobRun {
       }
     } catch (error) {
       claim.move('throw');
-      this.#failures?.onThrow(error);
       if (this.#steps !== undefined) await this.#steps.drain();
-      if (claim.may('commit') || claim.state === 'completed')
-        claim.decide(this.#openFailures().createSettlement(error, this.#steps?.isCaughtUp === true));
+      if (claim.move('drain') || claim.may('commit') || claim.state === 'completed')
+        claim.decide(await this.#openSteps().failures.createSettlement(error, (call) => this.#runDry(call)));
     }
+    if (claim.isSnoozed) await this.#steps?.failures.onSnooze();
     if (this.#steps?.isAtWork === true)
       claim.abort(createError({ code: 'aborted', message: 'the handler has ended' }));
     void this.#finish();
+  }
+
+  async #runDry(call: CallStep): Promise<unknown> {
+    await this.#cleanUp();
+    return this.#host.handler({
+      ...this.#createJob(call),
+      snooze: () => SNOOZED,
+      progress: () => Promise.resolve(),
+    });
   }
 
   /** The next run finds free what this one has held. Never rejects. */
@@ -129,21 +131,16 @@ export class JobRun {
     const { claim } = this;
     const { runTimeoutMs } = claim.job;
     if (runTimeoutMs === undefined || this.#resolve === undefined) return;
-    const findLeftMs = () => claim.timedFromMs + runTimeoutMs - claim.ageMs;
     const expire = (): void => {
       const message = `the handler has not ended within its runTimeoutMs of ${runTimeoutMs} ms`;
       const error = createError({ code: 'timeout', message, retryable: true });
       claim.decide(claim.may('renew') ? claim.createFailure(error) : claim.createRelease(), error);
       this.#end();
     };
+    const check = () => (claim.ageMs < claim.timedFromMs + runTimeoutMs ? this.#startTimer() : expire());
     // A commit that was sent in time decides by itself.
-    const onTime = () =>
-      void Promise.resolve(this.#commits).then(() => (findLeftMs() > 0 ? this.#startTimer() : expire()));
-    this.#cancelTimeout = claim.queue.namespace.clock.after(
-      Math.min(Math.max(0, Math.ceil(findLeftMs())), TIMER_MS_MAX),
-      onTime,
-      true,
-    );
+    const onTime = () => void Promise.resolve(this.#commits).then(check);
+    this.#cancelTimeout = claim.atAge(claim.timedFromMs + runTimeoutMs, onTime);
   }
 
   #encodeResult(result: unknown) {
@@ -158,7 +155,7 @@ export class JobRun {
     return typeof encoded === 'string' ? { result: encoded } : { resultBase64: toBase64(encoded) };
   }
 
-  #createJob(): Job<unknown, unknown> {
+  #createJob(call: CallStep): Job<unknown, unknown> {
     const { claim } = this;
     const { id, attempt, maxAttempts, enqueuedAt, error, schedule, dueAt, group, traceparent } = claim.job;
     return {
@@ -180,7 +177,7 @@ export class JobRun {
         checkOptions('jobAtomic', options);
         return this.#createAtomic(options.result);
       },
-      transact: (...args: unknown[]) => this.#transact(args) as Promise<never>,
+      transact: (...args: unknown[]) => this.#transact(call, args) as Promise<never>,
       progress: async (progress) => {
         try {
           await claim.setProgress(encodeProgress(progress));
@@ -194,7 +191,6 @@ export class JobRun {
       },
       snooze: (time) => {
         this.#checkUpgraded();
-        this.#failures?.onSnooze();
         const reason = createError({
           code: 'job-lost',
           message: 'the job is snoozed; return from its handler',
@@ -207,16 +203,16 @@ export class JobRun {
         checkOptions('step', options);
         const retry = encodeRunOptions(options, {});
         const body = { run: withAtomic(claim, name, run), enter: captureContext() };
-        return this.#call(name, 'step', { body: Object.keys(retry).length > 0 ? { ...body, retry } : body });
+        return call(name, 'step', Object.keys(retry).length > 0 ? { ...body, retry } : body);
       },
       sleep: (name, time) => {
         const { runAt: until, delayMs: waitMs = 0 } = encodeTime(time);
-        return this.#call(name, 'sleep', until === undefined ? { waitMs } : { until });
+        return call(name, 'sleep', until === undefined ? { waitMs } : { until });
       },
       receive: (name: string, options: { waitMs?: unknown } = {}) => {
         checkOptions('receive', options);
         const waitMs = options.waitMs === Infinity ? undefined : checkWait('waitMs', options.waitMs);
-        return this.#call(name, 'receive', waitMs === undefined ? {} : { waitMs });
+        return call(name, 'receive', waitMs === undefined ? {} : { waitMs });
       },
     };
   }
@@ -230,7 +226,7 @@ export class JobRun {
   }
 
   /** With a name, it is a step. Without one, it completes the job. */
-  #transact(args: unknown[]): Promise<unknown> {
+  #transact(call: CallStep, args: unknown[]): Promise<unknown> {
     const name = typeof args[0] === 'string' ? String(args.shift()) : undefined;
     const [body, options = {}] = args as [TxBody, CallOptions?];
     checkFunction('body', body);
@@ -239,14 +235,14 @@ export class JobRun {
       return result === tx ? undefined : result;
     };
     const run: StepBody['run'] = (commit) => transact(this.claim.queue.namespace, withoutTx, options, commit);
-    if (name !== undefined) return this.#call(name, 'step', { body: { run, enter: captureContext() } });
+    if (name !== undefined) return call(name, 'step', { run, enter: captureContext() });
     this.#createCommitError ??= createUncommittedError;
     return run((send, result) => this.#complete(send, this.#encodeResult(result)), 1);
   }
 
   #complete(send: SendCommit, result: object | undefined, options: CallOptions = {}): Promise<CommitResult> {
     const { claim } = this;
-    this.#onActivity();
+    this.#steps?.onActivity();
     if (claim.isSuspended) return never();
     if (!claim.may('commit')) throw createDecidedError(claim.reason);
     const { signal = claim.limits.signal, timeoutMs = claim.limits.timeoutMs } = options;
@@ -276,41 +272,27 @@ export class JobRun {
     throw createError({ code: 'upgrade-pending', message, retryable: true });
   }
 
-  #openFailures(): StepFailures {
-    return (this.#failures ??= new StepFailures(this.claim, this.#host.errors));
+  #openSteps(): Steps {
+    return (this.#steps ??= new Steps(this.claim, this.#host, (settlement, wait, idleSinceMs) => {
+      if (this.claim.move('suspend', settlement)) void this.#finish();
+      return () => void this.#wake(wait, idleSinceMs).catch((error: unknown) => this.claim.report(error));
+    }));
   }
 
-  #call(...args: Parameters<Steps['call']>): Promise<never> {
-    const { claim } = this;
+  #call(...args: Parameters<CallStep>): Promise<never> {
     this.#checkUpgraded();
-    if (claim.state === 'completed' && this.#resolve !== undefined)
-      throw invalidArgument(
-        'name',
-        'job.atomic() has completed the job, so no step can follow; use the atomic of a step',
-      );
-    if (this.#host.holdsMs.size > HOLDS_MAX) this.#host.holdsMs.clear();
-    this.#steps ??= new Steps(claim, this.#host, this.#journal ?? new Journal(claim), this.#openFailures(), {
-      onActivity: () => this.#onActivity(),
-      isStarting: () => this.#isStarting,
-      suspend: (suspension) => {
-        this.#suspension = suspension;
-        if (claim.move('suspend', suspension.settlement)) void this.#finish();
-      },
-    });
-    return this.#steps.call(...args) as Promise<never>;
-  }
-
-  #onActivity(): void {
-    if (this.#suspension !== undefined)
-      this.#wake(this.#suspension).catch((error: unknown) => this.claim.report(error));
-    this.#suspension = undefined;
+    if (this.claim.state !== 'completed' || this.#resolve === undefined)
+      return this.#openSteps().call(...args, this.#isStarting) as Promise<never>;
+    const message = 'job.atomic() has completed the job, so no step can follow; use the atomic of a step';
+    throw invalidArgument('name', message);
   }
 
   /** The handler was in an `await` of its own. Its next run gets the time for that. */
-  async #wake({ place, idleSinceMs }: Suspension): Promise<void> {
+  async #wake(wait: string, idleSinceMs: number): Promise<void> {
     const { queue, job, ageMs } = this.claim;
     const holdMs = Math.ceil(2 * (ageMs - idleSinceMs)) + HOLD_MS_MIN;
-    this.#host.holdsMs.set(place, holdMs);
+    if (this.#host.holdsMs.size > HOLDS_MAX) this.#host.holdsMs.clear();
+    this.#host.holdsMs.set(wait, holdMs);
     await this.ended;
     await this.#cleanUp();
     if (this.claim.limitHold(idleSinceMs, holdMs) < ageMs)

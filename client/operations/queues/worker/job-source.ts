@@ -29,8 +29,6 @@ export interface Consumer {
   countSlots(): number;
   /** Whether it runs a suspect. */
   isBusy(): boolean;
-  /** Whether further suspects should go to the end of the queue, rather than wait for that one. */
-  hasSlowSuspect(): boolean;
   listClaims(): Claim[];
 }
 
@@ -39,7 +37,7 @@ export interface Claimed {
   readonly queue: QueueContext<unknown, unknown>;
   readonly jobs: readonly ClaimedJob[];
   readonly more: boolean;
-  /** The next job is a suspect, which a busy worker does not get. */
+  /** Only suspects are next, which a busy worker does not get. */
   readonly isBlocked: boolean;
 }
 
@@ -76,7 +74,7 @@ export class JobSource implements Subscriber {
     const consumer = this.#consumer;
     let limit: number | undefined;
     const busy = consumer.isBusy();
-    const passes = consumer.hasSlowSuspect() && namespace.cluster.has('stepJournal');
+    const passes = busy && namespace.cluster.has('stepJournal');
     const body = {
       key,
       ttlMs: consumer.ttlMs,
@@ -89,7 +87,7 @@ export class JobSource implements Subscriber {
     };
     const read = (response: ResponseBody): Claimed => {
       const [jobs, more] = [readRecords<ClaimedJob>(response, 'jobs'), response['more'] === true];
-      return { queue, jobs, more, isBlocked: more && jobs.length === 0 && busy && !passes };
+      return { queue, jobs, more, isBlocked: more && jobs.length === 0 && busy };
     };
     return namespace.call(claimOperation(body, read), {});
   }

@@ -27,31 +27,35 @@ export interface Outcome {
   readonly value: string | undefined;
   readonly isFailure: boolean;
   /** Absent for a step within a step, which later runs don't call. */
-  readonly position: number | undefined;
+  readonly position?: number | undefined;
 }
 
 type Entry = Pick<StepInfo, 'name' | 'mark' | 'value'> & Pick<NewStep, 'pending'>;
 
+export const byPosition = (a: Outcome, b: Outcome): number => (a.position ?? -1) - (b.position ?? -1);
+
 export class Journal {
-  /** The latest record of each step and wait of earlier runs. */
+  /** The latest record of each step and wait of earlier runs, in the order of their writes. */
   readonly records = new Map<string, StepInfo>();
-  /** In the order of their arrival. */
   readonly messages = new Map<string, StepInfo>();
   readonly outcomes = new Map<string, Outcome>();
   /** By position. Null where a failure was reset, and undefined while an answer is under way. */
   readonly order: (Outcome | null | undefined)[];
-  /** For each wait: the number of outcomes when it began. */
-  readonly beginnings = new Map<string, number>();
-  /** The steps whose failures were dropped, after which the handler takes another way. */
-  readonly resets = new Set<string>();
-  /** The calls of this run that are stored with that flag. */
-  readonly afterAwait = new Set<string>();
+  /** The failures that nothing has followed yet. They are stored before the next record. */
+  readonly unstored = new Map<string, NewStep>();
+  /** For how long a run waits for the call of an outcome, before it takes its step for dropped. */
+  readonly holdsMs = new Map<string, number>();
   readonly isNumbered: boolean;
   /** The age of the claim when `records` were read. */
   loadedMs = 0;
+  /** The tasks that have not ended. */
+  taskCount = 0;
+  /** The end of the last exclusive task, and of all tasks. They never reject. */
+  barrier: Promise<unknown> = Promise.resolve();
+  #tail = this.barrier;
+  #flushed = this.barrier;
   readonly #claim: Claim;
   #cursor: string | undefined;
-  #lastWrite: Promise<unknown> = Promise.resolve();
 
   constructor(claim: Claim) {
     this.#claim = claim;
@@ -66,61 +70,105 @@ export class Journal {
     if (steps.length < (this.#claim.job.steps ?? 0)) this.#claim.onEnded();
     this.#claim.checkHeld();
     if (!this.isNumbered) steps.sort((a, b) => (a.finishedAt ?? a.startedAt) - (b.finishedAt ?? b.startedAt));
-    let count = 0;
     for (const step of steps.filter(({ kind }) => kind !== 'message')) {
-      if (step.position !== undefined) count = step.position + 1;
-      else if (this.isNumbered && step.kind !== 'step') this.beginnings.set(step.name, count);
-      else if (step.kind === 'step' && (step.finishedAt ?? step.value ?? step.mark) === undefined)
-        this.resets.add(step.name);
+      // After a retry, the handler will not ask for what has followed the failure.
+      if (step.mark === 'reset') for (const name of this.listAfter([step.name])) this.holdsMs.delete(name);
+      if (step.holdMs !== undefined) this.holdsMs.set(step.name, step.holdMs);
+      this.records.delete(step.name);
       this.records.set(step.name, step);
     }
     for (const step of this.records.values())
-      this.#add({ ...step, pending: step.finishedAt === undefined }, step);
+      this.#add({ ...step, pending: step.finishedAt === undefined }, step.position);
+  }
+
+  /** The names of the records from the first of these on. */
+  listAfter(names: readonly string[]): string[] {
+    const all = [...this.records.keys()];
+    const first = all.findIndex((name) => names.includes(name));
+    return first < 0 ? [] : all.slice(first);
   }
 
   /** Reads the messages that have come since the last call. */
   async refresh(): Promise<StepInfo[]> {
     const { queue, job, limits } = this.#claim;
     const from = { id: job.id, isNumbered: this.isNumbered, cursor: this.#cursor };
-    const { steps, cursor } = await this.#guard(fetchJournal(queue, from, limits));
+    const { steps, cursor } = await fetchJournal(queue, from, limits).catch(this.#rethrow);
     this.#cursor = cursor;
     for (const step of steps) if (step.kind === 'message') this.messages.set(step.name, step);
     return steps;
   }
 
-  /** Stores the records in this order. */
+  /** Runs the task after all earlier ones, and before later ones. Its error ends the attempt. */
+  async runExclusive(task: () => Promise<unknown>): Promise<void> {
+    const onError = (error: unknown) => this.#claim.onStoreError(error as Error);
+    await this.#enqueue(() => task().catch(onError), true);
+  }
+
+  /** For an exclusive task: no write is under way, so the failure will get the next position. */
+  addUnstored(failure: NewStep): void {
+    this.unstored.set(failure.name, failure);
+    this.#add(failure, this.order.length);
+  }
+
+  /** For an exclusive task: stores the records in this order. */
   async write(steps: readonly NewStep[]): Promise<StoredStep[]> {
+    await this.#flush();
+    const stored = await this.#post(steps);
+    for (const [at, step] of steps.entries()) this.#add(step, stored[at]?.position);
+    return stored;
+  }
+
+  /** Stores the result of a step together with its writes. Results may overtake each other. */
+  commit(send: SendCommit, step: NewStep): Promise<CommitResult> {
+    return this.#enqueue(async () => {
+      await this.#flush();
+      let stored: Partial<StoredStep> | undefined;
+      const request = () => send(this.#createOp(step), this.#claim.limits, (own) => (stored = own));
+      const result = await this.#send(request);
+      if (result.ok) this.#add(step, stored?.position);
+      return result;
+    }, !this.isNumbered);
+  }
+
+  /** Drops stored failures, so that their steps run again. It also works after a snooze. */
+  async reset(names: readonly string[]): Promise<void> {
+    const steps = names.map((name) => ({ name, pending: true }));
+    await this.runExclusive(() => this.#post(steps, (request) => request()));
+  }
+
+  #enqueue<T>(task: () => Promise<T>, isExclusive: boolean): Promise<T> {
+    this.taskCount += 1;
+    const result = (isExclusive ? this.#tail : this.barrier).then(task).finally(() => {
+      this.taskCount -= 1;
+      this.#claim.onChange?.();
+    });
+    this.#tail = Promise.allSettled([this.#tail, result]).then(() => undefined);
+    if (isExclusive) this.barrier = this.#tail;
+    return result;
+  }
+
+  #flush(): Promise<unknown> {
+    if (this.unstored.size === 0 || this.#claim.hasThrown) return this.#flushed;
+    const failures = [...this.unstored.values()];
+    this.unstored.clear();
+    return (this.#flushed = this.#post(failures));
+  }
+
+  async #post(steps: readonly NewStep[], send = this.#send): Promise<StoredStep[]> {
     const claim = this.#claim;
+    const size = this.isNumbered && steps.length > BATCH_MIN ? BATCH_MAX : 1;
     const stored: StoredStep[] = [];
-    while (stored.length < steps.length) {
-      const batch = steps.slice(
-        stored.length,
-        stored.length + (this.isNumbered && steps.length > BATCH_MIN ? BATCH_MAX : 1),
-      );
-      const body = { checks: [], ops: batch.map((step) => this.#createOp(step)) };
-      const read = (response: ResponseBody) => readRecords<StoredStep>(response, 'results', batch.length);
-      const results = await this.#send(() =>
-        claim.queue.namespace.request('txn', { body }, read, claim.limits),
-      );
-      for (const [at, step] of batch.entries()) this.#add(step, results[at]);
-      stored.push(...results);
+    for (let at = 0; at < steps.length; at += size) {
+      const body = { checks: [], ops: steps.slice(at, at + size).map((step) => this.#createOp(step)) };
+      const read = (response: ResponseBody) => readRecords<StoredStep>(response, 'results', body.ops.length);
+      stored.push(...(await send(() => claim.queue.namespace.request('txn', { body }, read, claim.limits))));
     }
     return stored;
   }
 
-  /** Stores the result of a step together with its writes. */
-  async commit(send: SendCommit, step: NewStep): Promise<CommitResult> {
-    let stored: Partial<StoredStep> | undefined;
-    const result = await this.#send(() =>
-      send(this.#createOp(step), this.#claim.limits, (own) => (stored = own)),
-    );
-    if (result.ok) this.#add(step, stored);
-    return result;
-  }
-
   #createOp(step: NewStep) {
     const fields = this.isNumbered
-      ? { afterAwait: this.afterAwait.has(step.name) || undefined }
+      ? { holdMs: this.holdsMs.get(step.name) }
       : { mark: undefined, value: this.#findValue(step) };
     return this.#claim.createOp('step', { ...step, ...fields });
   }
@@ -130,34 +178,28 @@ export class Journal {
     return message === undefined ? value : (message.value ?? JSON.stringify(message.valueBase64 ?? null));
   }
 
-  #add(step: Entry, stored: Pick<StoredStep, 'position'> | undefined): void {
+  #add(step: Entry, given: number | undefined): void {
     const { name, mark, pending: isFailure = false } = step;
     if (mark === 'retry' || (isFailure && step.value === undefined)) return;
-    const position = this.isNumbered || mark === 'nested' ? stored?.position : this.order.length;
+    const position = this.isNumbered || mark === 'nested' ? given : this.order.length;
     invariant(!this.outcomes.has(name), `the step ${name} has two outcomes`);
-    invariant(position === undefined || !this.order[position], `two outcomes have the position ${position}`);
     const outcome = { name, value: this.#findValue(step), isFailure, position };
     this.outcomes.set(name, outcome);
-    if (position !== undefined) this.order[position] = outcome;
+    if (position === undefined) return;
+    // The failures that have ended the handler stay unstored, so others get their positions.
+    if (this.unstored.size > 0 && this.#claim.hasThrown) return void this.order.push(outcome);
+    invariant(!this.order[position], `two outcomes have the position ${position}`);
+    this.order[position] = outcome;
   }
 
-  #send<T>(request: () => Promise<T>): Promise<T> {
-    const send = () => this.#guard(this.#claim.commitWithRoom(request));
-    if (this.isNumbered) return send();
-    const sent = this.#lastWrite.then(send);
-    const pause = () =>
-      new Promise<void>((resolve) => void this.#claim.queue.namespace.clock.after(DATE_GAP_MS, resolve));
-    this.#lastWrite = sent.then(pause, pause);
-    return sent;
-  }
+  readonly #send = async <T>(request: () => Promise<T>): Promise<T> => {
+    if (!this.isNumbered) await this.#claim.sleep(DATE_GAP_MS);
+    return this.#claim.commitWithRoom(request).catch(this.#rethrow);
+  };
 
   /** A step that could not be stored has not failed, so no `catch` may go on as if it had. */
-  async #guard<T>(call: Promise<T>): Promise<T> {
-    try {
-      return await call;
-    } catch (error) {
-      if (error instanceof KVError && !STEP_ERROR_CODES.includes(error.code)) this.#claim.onStoreError(error);
-      throw error;
-    }
-  }
+  readonly #rethrow = (error: unknown): never => {
+    if (error instanceof KVError && !STEP_ERROR_CODES.includes(error.code)) this.#claim.onStoreError(error);
+    throw error;
+  };
 }

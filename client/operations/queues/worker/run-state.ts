@@ -3,11 +3,12 @@
  * be committed, whether the claim is renewed, and where the events lead. Others change nothing.
  */
 
-export type RunEvent = 'throw' | 'lose' | 'decide' | 'suspend' | 'complete' | 'settle';
+export type RunEvent = 'throw' | 'drain' | 'lose' | 'decide' | 'suspend' | 'complete' | 'settle';
 export type RunRight = 'begin' | 'commit' | 'renew';
 export type RunState =
   | 'running'
   | 'failing'
+  | 'failed'
   | 'lost'
   | 'decided'
   | 'completed'
@@ -28,7 +29,9 @@ export const RUN_STATES: Readonly<Record<RunState, Row>> = {
     ...ENDS,
   },
   /** The handler has thrown. Steps that have begun are still stored, so that none runs twice. */
-  failing: { may: ['commit', 'renew'], lose: 'lost', ...ENDS },
+  failing: { may: ['commit', 'renew'], drain: 'failed', lose: 'lost', ...ENDS },
+  /** Those steps have ended. The worker finds out which failed steps may run again. */
+  failed: { may: ['renew'], ...ENDS },
   /** The claim has ended, or may have. Only the cluster can tell whether a result still counts. */
   lost: { may: ['commit', 'renew'], ...ENDS },
   /** The settlement is fixed, whatever the handler goes on to do. */

@@ -1,154 +1,183 @@
 /**
- * The failures of steps in one run. One is held, then delivered to the handler, and stored before
- * anything that follows it. If nothing does, the next attempt runs its step again.
+ * Decides which failed steps run again after a run. After "charge the card, or else send a bill",
+ * no run may try the card: a failure is final once a step or a wait has begun in reaction to it.
  */
 
 import { JOB_STEPS_MAX, RESET_STEPS_MAX } from '../../../../api/queues.js';
-import type { NewStep, Settlement } from '../../../../api/types/queues.js';
+import type { Settlement } from '../../../../api/types/queues.js';
 import { invalidArgument } from '../../../errors.js';
 import { parseJson } from '../encoding.js';
 import { isUnrecoverable } from '../unrecoverable-error.js';
 import type { Claim } from './claim.js';
-import { listCauses } from './failure.js';
-import { invariant } from './run-state.js';
+import { DryRun, type StartHandler } from './dry-run.js';
+import { listCauses, readMessage } from './failure.js';
+import type { Journal } from './journal.js';
+import type { StepBody } from './step-body.js';
 import { decodeError, encodeError } from './step-error.js';
+import type { StepPromise } from './step-promise.js';
 import type { ErrorClass } from './types.js';
 
-interface FailedStep {
+export interface Call {
   readonly name: string;
-  /** The step within which it was called. */
+  readonly promise: StepPromise<unknown>;
+  readonly body: StepBody | undefined;
+  /** The step within which it was made, and the call whose outcome has led to it at once. */
   readonly outer: string | undefined;
-  readonly body: { readonly retry?: unknown } | undefined;
+  readonly cause: Call | 'start' | undefined;
+  readonly failuresBefore: number;
+  failedAttempts: number;
+  /** What its step has thrown in this run, and the copy that the handler has got. */
+  thrown?: unknown;
+  error?: Error;
+  /** `ignored`: nothing awaited the failure any more. */
+  failure?: 'open' | 'ignored' | 'final';
 }
 
-interface Failure extends FailedStep {
-  /** What the handler gets, and the JSON from which that is made. */
-  readonly error: unknown;
-  readonly value: string;
-  /** What the step has thrown, if it ran in this run. */
-  readonly original: unknown;
-  /** `ignored`: nothing awaited it any more. `final`: a step or a wait has followed it. */
-  state: 'delivered' | 'ignored' | 'final';
-  isStored: boolean;
-}
+const listNames = (calls: readonly Call[]): string[] => calls.map(({ name }) => name);
 
 export class StepFailures {
-  /** By name, each with the age of the claim at which it was thrown. */
-  readonly held = new Map<string, { readonly error: unknown; readonly sinceMs: number }>();
+  readonly delivered: Call[] = [];
   readonly #claim: Claim;
+  readonly #journal: Journal;
   readonly #classes: readonly ErrorClass[];
-  #all: Failure[] = [];
-  #unstored: Failure[] = [];
+  /** The calls of this run that have begun, in it or before, and how many failures they follow. */
+  readonly #begun = new Set<string>();
+  #followedCount = 0;
 
-  constructor(claim: Claim, classes: readonly ErrorClass[]) {
+  constructor(claim: Claim, journal: Journal, classes: readonly ErrorClass[]) {
     this.#claim = claim;
+    this.#journal = journal;
     this.#classes = classes;
   }
 
-  /** Returns the error for the handler. Without `stored`, the failure is one of those held. */
-  deliver({ name, outer, body }: FailedStep, stored: string | undefined, isAwaited: boolean): unknown {
-    const original = this.held.get(name)?.error;
-    invariant(this.held.delete(name) === (stored === undefined), `the failure of ${name} is unknown`);
-    const value = stored ?? encodeError(original);
-    const error = decodeError(parseJson(value), this.#classes);
-    if (original instanceof Error) Object.assign(error as Error, { stack: original.stack });
-    const state = isAwaited ? (body?.retry === undefined ? 'delivered' : 'final') : 'ignored';
-    const failure: Failure = {
-      name,
-      outer,
-      body,
-      error,
-      value,
-      original,
-      state,
-      isStored: stored !== undefined,
-    };
-    this.#all.push(failure);
-    // One within a step has no place in the order, so only a reaction makes it worth storing.
-    if (stored === undefined && this.#claim.may('begin') && (outer === undefined || state === 'final'))
-      this.#unstored.push(failure);
-    return error;
+  /** Returns the error for the handler. */
+  deliver(call: Call, value: string | undefined): Error {
+    const { body, outer, promise, thrown } = call;
+    const isFinal =
+      body === undefined || body.retry !== undefined || (outer !== undefined && this.#isStored(call));
+    call.failure = promise.isWanted ? (isFinal ? 'final' : 'open') : 'ignored';
+    call.error = decodeError(parseJson(value), this.#classes) as Error;
+    this.delivered.push(call);
+    return Object.assign(call.error, thrown instanceof Error && { stack: thrown.stack });
   }
 
-  /** The handler goes on. After "charge the card, or else send a bill", no run may try the card. */
-  onCall(outer: string | undefined): void {
-    if (outer === undefined && !this.#claim.may('begin')) return;
-    for (const failure of this.#all) {
-      if (failure.state !== 'delivered' || failure.outer !== outer) continue;
-      failure.state = 'final';
-      if (outer !== undefined && !failure.isStored) this.#unstored.push(failure);
+  /** Returns whether it is the first call to follow a failure. */
+  onBegin({ name, outer, cause, failuresBefore }: Call): boolean {
+    if (outer !== undefined) {
+      for (const call of this.delivered.slice(0, failuresBefore)) {
+        if (call.outer !== outer || call.failure !== 'open') continue;
+        call.failure = 'final';
+        const step = {
+          name: call.name,
+          value: encodeError(call.thrown),
+          pending: true,
+          mark: 'nested',
+        } as const;
+        void this.#journal.runExclusive(() => this.#journal.write([step]));
+      }
+      return false;
     }
+    // A pool begins its next step while an error is on its way out, which is no reaction to it.
+    if (this.#claim.hasThrown) return false;
+    this.#begun.add(name);
+    if (typeof cause === 'object' && cause.failure === 'open') cause.failure = 'final';
+    const isFirst = failuresBefore > this.#followedCount;
+    if (isFirst) this.#followedCount = failuresBefore;
+    return isFirst;
   }
 
   /** The failures within a step that has failed itself have had no reaction. */
-  forgetWithin(outer: string): void {
-    this.#all = this.#all.filter((one) => one.outer !== outer || one.state === 'final');
-  }
-
-  /** A pool begins its next step while an error is on its way out, which is no reaction to it. */
-  onThrow(thrown: unknown): void {
-    const causes = this.#findCauses(thrown);
-    this.#unstored = this.#unstored.filter((one) => one.state === 'final' && !causes.includes(one));
-  }
-
-  #findCauses(thrown: unknown): Failure[] {
-    const errors = new Set(listCauses(thrown, JOB_STEPS_MAX));
-    // The failure of a step may be that of one within it, which was delivered earlier.
-    for (const { error, original } of [...this.#all].reverse()) if (errors.has(error)) errors.add(original);
-    // A `Promise.all` passes on only the first of its failures.
-    let isCause = false;
-    return this.#all.filter(
-      ({ error, state }) => (isCause = errors.has(error) || (isCause && state === 'ignored')),
-    );
-  }
-
-  get unstoredCount(): number {
-    return this.#unstored.length;
-  }
-
-  takeUnstored(): NewStep[] {
-    return this.#unstored.splice(0).map((failure) => {
-      failure.isStored = true;
-      const { name, value, outer } = failure;
-      return { name, value, pending: true, ...(outer !== undefined && { mark: 'nested' }) };
-    });
+  forgetWithin(steps: ReadonlySet<string | undefined>): void {
+    for (const call of this.delivered)
+      if (steps.has(call.outer) && call.failure === 'open') call.failure = 'ignored';
   }
 
   /**
    * A final failure would end every further attempt in the same way, so the job is dead. Its step
    * is reset in the same command, and thus runs again only if somebody retries the job.
    */
-  createSettlement(thrown: unknown, isCaughtUp: boolean): Settlement {
-    const causes = this.#findCauses(thrown);
-    const original = causes.find(({ error }) => error === thrown)?.original ?? thrown;
-    const failure = this.#claim.createFailure(original, isUnrecoverable(thrown));
-    if (causes.length === 0 || !this.#claim.isHeld) return failure;
-    const isKept = ({ isStored, body }: Failure): boolean => isStored || body?.retry !== undefined;
-    const final = causes.find(
-      (one) => isKept(one) && (one.state === 'final' || causes[0]?.state === 'ignored' || !isCaughtUp),
-    );
-    const others = this.#all.filter(({ state }) => state === 'delivered' && isCaughtUp);
-    const resetSteps = [...new Set([...causes, ...others])]
-      .filter(isKept)
-      .map(({ name }) => name)
-      .slice(0, RESET_STEPS_MAX);
-    if (final === undefined) return resetSteps.length === 0 ? failure : { ...failure, resetSteps };
-    const error = `${failure.error} (${describeFinal(final)}; only a retry of the dead job runs it again)`;
-    return { ...failure, error, final: true, resetSteps };
+  async createSettlement(thrown: unknown, start: StartHandler): Promise<Settlement> {
+    const original = this.delivered.find(({ error }) => error === thrown)?.thrown ?? thrown;
+    const settlement = this.#claim.createFailure(original, isUnrecoverable(thrown));
+    if (!this.#claim.isHeld || this.#claim.state !== 'failed') return settlement;
+    const dryRun = (calls: readonly Call[]) => {
+      const names = [...this.#begun, ...this.#journal.listAfter(listNames(calls))];
+      return new DryRun(this.#claim, this.#journal, this.#classes, names, start);
+    };
+    const followed = this.#findFollowed();
+    const found = await this.#findCauses(thrown, followed, dryRun);
+    const causes = found.filter((call) => this.#isStored(call));
+    // Of the failures in one `Promise.allSettled`, a handler throws only one, or none.
+    const beside = this.delivered
+      .slice((found[0] ?? this.delivered.at(-1))?.failuresBefore)
+      .filter((call) => call.failure === 'open' && followed.has(call) && !causes.includes(call));
+    const [doubtful, all] = [causes.filter((call) => followed.has(call)), [...causes, ...beside]];
+    let final = causes.find(({ failure }) => failure === 'final');
+    if (!final && beside.length > 0 && (await dryRun(all).withhold(listNames(all), true)))
+      causes.push(...beside);
+    else if (!final && doubtful.length > 0 && !(await dryRun(causes).withhold(listNames(causes))))
+      [final] = doubtful;
+    await this.#reset(followed, final ? [] : causes);
+    if (final === undefined) return settlement;
+    const error = `${settlement.error} (${describeFinal(final)}; only a retry of the dead job runs it again)`;
+    return { ...settlement, error, final: true, resetSteps: listNames(causes).slice(0, RESET_STEPS_MAX) };
   }
 
-  /** A handler that snoozes to try a failed step again would do so for ever, and in silence. */
-  onSnooze(): void {
-    const last = this.#all.at(-1);
+  /** A handler that snoozes to try a final failure again would do so for ever, and in silence. */
+  async onSnooze(): Promise<void> {
+    const [last, followed] = [this.delivered.at(-1), this.#findFollowed()];
+    await this.#reset(followed, []);
+    if (last === undefined || !followed.has(last)) return;
     const remedy = 'to try it again, snooze before any further step; to wait, use job.sleep';
-    if (last?.isStored === true)
-      this.#claim.report(
-        invalidArgument('handler', `${describeFinal(last)}, also after a snooze; ${remedy}`),
-      );
+    this.#claim.report(invalidArgument('handler', `${describeFinal(last)}, also after a snooze; ${remedy}`));
+  }
+
+  #isStored({ name }: Call): boolean {
+    return this.#journal.outcomes.has(name) && !this.#journal.unstored.has(name);
+  }
+
+  /** The stored failures that may have had a reaction, in this run or in one that got further. */
+  #findFollowed(): Set<Call> {
+    const records = [...this.#journal.records.values()];
+    const end = records
+      .map(({ name, mark }) => mark === 'nested' || this.#begun.has(name))
+      .lastIndexOf(false);
+    const passed = new Set(records.slice(0, end + 1).flatMap(({ name, value }) => (value ? name : [])));
+    const isFollowed = ({ name, failure }: Call, at: number) =>
+      failure === 'final' || at < this.#followedCount || passed.has(name);
+    return new Set(this.delivered.filter((call, at) => this.#isStored(call) && isFollowed(call, at)));
+  }
+
+  async #findCauses(
+    thrown: unknown,
+    followed: Set<Call>,
+    dryRun: (calls: Call[]) => DryRun,
+  ): Promise<Call[]> {
+    const errors = new Set(listCauses(thrown, JOB_STEPS_MAX));
+    if (!this.delivered.some(({ error }) => errors.has(error))) {
+      // The same text proves nothing. It only makes a dry run worth its time.
+      const alike = [...followed].filter(({ error }) => readMessage(thrown).endsWith(readMessage(error)));
+      const quoted = alike.length > 0 ? await dryRun(alike).trace(listNames(alike)) : [];
+      for (const { name, error } of alike) if (quoted.includes(name)) errors.add(error);
+    }
+    // The failure of a step may be that of one within it, which was delivered earlier.
+    for (const call of [...this.delivered].reverse()) if (errors.has(call.error)) errors.add(call.thrown);
+    // A `Promise.all` passes on only the first of its failures.
+    let isCause = false;
+    return this.delivered.filter(
+      ({ error, failure }) => (isCause = errors.has(error) || (isCause && failure === 'ignored')),
+    );
+  }
+
+  #reset(followed: ReadonlySet<Call>, causes: readonly Call[]): Promise<void> {
+    const last = this.delivered.filter(
+      (call) => call.failure === 'open' && this.#isStored(call) && !followed.has(call),
+    );
+    return this.#journal.reset(listNames([...new Set([...causes, ...last])].filter(({ body }) => body)));
   }
 }
 
-function describeFinal({ name, body }: Failure): string {
+function describeFinal({ name, body }: Call): string {
   const why = body?.retry === undefined ? 'the job has gone on after the error of' : 'no attempt is left for';
   return `${why} the step ${JSON.stringify(name)}, so that stays failed`;
 }

@@ -4,6 +4,12 @@
  * the same `resolve` for all its promises, and `Promise.all` with the same `reject`.
  */
 
+import { rejectQuietly } from '../../../platform.js';
+
+/** How long a job is kept whose handler may be at work, and one whose handler probably is. */
+export const DOUBT_MS = 5000;
+export const STRONG_DOUBT_MS = 60_000;
+
 /** An `await`, or one call of `Promise.race` or its like. */
 interface Waiter {
   /** The promises of the job in it. With only one, a combinator has others that can't be seen. */
@@ -17,14 +23,30 @@ interface Waiter {
 }
 
 /** What the promises of one run share. */
-export interface Observer {
-  /** Where the handler has last stopped. Undefined once any branch of it has gone on. */
+export class Observer {
+  /** Where the handler stands, and where it has last stopped, unless a branch has gone on since. */
+  readonly waiters = new Set<Waiter>();
   latest: Waiter | undefined;
   /** That of the outcome which the handler has got last. */
-  position: number;
-  onAwait(): void;
-  /** Resolves once the handler has reacted to all that has happened. */
-  nextTurn(): Promise<void>;
+  position = 0;
+  /** Outcomes that were there before their race, and let an earlier one go first. */
+  readonly losers: (() => void)[] = [];
+  readonly onAwait: () => void;
+
+  constructor(onAwait: () => void) {
+    this.onAwait = onAwait;
+  }
+
+  /** Nothing proves that a handler is idle. The weaker the signs, the longer the hold. */
+  get doubtMs(): number {
+    if (this.latest === undefined) return STRONG_DOUBT_MS;
+    return this.latest.kind === 'await' || this.latest.size > 1 ? 0 : DOUBT_MS;
+  }
+
+  /** Returns whether there were any. */
+  resumeLosers(): boolean {
+    return this.losers.splice(0).map((resume) => resume()).length > 0;
+  }
 }
 
 type Callback<T, R> = ((value: T) => R | PromiseLike<R>) | null | undefined;
@@ -75,14 +97,17 @@ export class StepPromise<T> extends Promise<T> {
     this.#settle(result);
   }
 
-  /** Whether the handler is stopped at it, or at a promise that `then` has made of it. */
-  get isAwaited(): boolean {
-    return this.#some((one) => one.#waiters.some(({ pending }) => pending > 0));
+  static rejectAll(calls: readonly { readonly promise: StepPromise<unknown> }[], reason: unknown): void {
+    rejectQuietly(() => calls.forEach(({ promise }) => promise.settle({ status: 'rejected', reason })));
   }
 
-  /** Whether a callback gets its outcome, and nothing awaits that callback. */
-  get hasListener(): boolean {
-    return this.#some((one) => one !== this && one.#waiters.length + one.#derived.length === 0);
+  /** Whether the handler is stopped at it, or a callback gets its outcome that nothing awaits. */
+  get isWanted(): boolean {
+    return this.#some(
+      (one) =>
+        one.#waiters.some(({ pending }) => pending > 0) ||
+        (one !== this && one.#waiters.length + one.#derived.length === 0),
+    );
   }
 
   /** Whether its error would reach the handler. */
@@ -90,22 +115,13 @@ export class StepPromise<T> extends Promise<T> {
     return this.#some((one) => one.#isCaught || one.#waiters.length > 0);
   }
 
-  /** Whether it goes straight into a combinator with unknown promises, and so ends its branch. */
-  get endsBranch(): boolean {
-    const [waiter, ...others] = this.#waiters;
-    return waiter?.kind === 'all' && waiter.size === 1 && others.length + this.#derived.length === 0;
-  }
-
-  get isRacing(): boolean {
-    return this.#some((one) => one.#waiters.some(({ kind, pending }) => kind === 'race' && pending > 0));
-  }
-
   /** Whether its outcome goes only to races that are over. */
   get hasLost(): boolean {
-    const isWanted = this.#some((one) =>
-      one.#waiters.some(({ kind, pending }) => kind !== 'race' || pending > 0),
+    return (
+      this.isHandled &&
+      !this.isWanted &&
+      !this.#some((one) => one.#waiters.some(({ kind }) => kind !== 'race'))
     );
-    return this.isHandled && !isWanted && !this.hasListener;
   }
 
   // oxlint-disable-next-line unicorn/no-thenable
@@ -140,15 +156,20 @@ export class StepPromise<T> extends Promise<T> {
 
   #addAwait(): void {
     const waiter: Waiter = { kind: 'await', size: 1, pending: 1, first: Infinity };
-    this.#waiters.push((this.#observer.latest = waiter));
+    this.#addWaiter(waiter);
     if (this.#position !== undefined) this.#resume(waiter, true);
     this.#observer.onAwait();
+  }
+
+  #addWaiter(waiter: Waiter): void {
+    this.#waiters.push(waiter);
+    this.#observer.waiters.add((this.#observer.latest = waiter));
   }
 
   #resume(waiter: Waiter, isOver: boolean): void {
     if (waiter.pending === 0) return;
     waiter.pending = isOver ? 0 : waiter.pending - 1;
-    if (waiter.pending === 0) this.#observer.latest = undefined;
+    if (waiter.pending === 0 && this.#observer.waiters.delete(waiter)) this.#observer.latest = undefined;
   }
 
   #combine<A, B>(
@@ -164,12 +185,14 @@ export class StepPromise<T> extends Promise<T> {
     waiter.size += 1;
     waiter.pending += 1;
     waiter.first = Math.min(waiter.first, position);
-    this.#waiters.splice(-1, 1, (this.#observer.latest = waiter));
+    // The read of `constructor` was no `await` after all.
+    for (const read of this.#waiters.splice(-1)) this.#resume(read, true);
+    this.#addWaiter(waiter);
     const pass = <R>(isOver: boolean, callback: () => R | PromiseLike<R>) => {
       const go = () => (this.#resume(waiter, isOver), callback());
       // Of the outcomes that were there before their race, the earliest wins.
       const yields = isOver && position > waiter.first && position < Infinity;
-      return yields ? this.#observer.nextTurn().then(go) : go();
+      return yields ? new Promise<void>((resume) => void this.#observer.losers.push(resume)).then(go) : go();
     };
     return this.#subscribe(
       (value) => pass(waiter.kind === 'race', () => onValue(value)),

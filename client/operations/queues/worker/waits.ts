@@ -5,6 +5,7 @@ import { WAKE_ON_MAX } from '../../../../api/queues.js';
 import type { NewStep, Settlement, StepKind, StoredStep } from '../../../../api/types/queues.js';
 import type { Claim } from './claim.js';
 import type { Journal } from './journal.js';
+import type { Call } from './step-failures.js';
 
 /** How often a run that keeps its job looks for messages. */
 const REFRESH_MS = 1000;
@@ -26,15 +27,22 @@ export class Waits {
   readonly #claim: Claim;
   readonly #journal: Journal;
   readonly #unstored: (NewStep & { readonly kind: StepKind })[] = [];
-  /** The age of the claim up to which the journal has all messages. */
-  #refreshedMs: number;
+  readonly #calls: ReadonlyMap<string, Call>;
+  readonly #onBackoffEnd: (call: Call) => void;
   /** The next look counts from the end of the last, or slow reads would leave no turn between. */
   #updatedMs = 0;
+  #isUpdating = false;
 
-  constructor(claim: Claim, journal: Journal) {
+  constructor(
+    claim: Claim,
+    journal: Journal,
+    calls: ReadonlyMap<string, Call>,
+    onBackoffEnd: (call: Call) => void,
+  ) {
     this.#claim = claim;
     this.#journal = journal;
-    this.#refreshedMs = journal.loadedMs;
+    this.#calls = calls;
+    this.#onBackoffEnd = onBackoffEnd;
   }
 
   begin(name: string, kind: StepKind, time: WaitTime): void {
@@ -48,59 +56,74 @@ export class Waits {
   add(
     name: string,
     kind: StepKind,
-    { until = Infinity, ttlMs }: Pick<StoredStep, 'until' | 'ttlMs'>,
+    end: Pick<StoredStep, 'until' | 'ttlMs'>,
     atMs = this.#claim.ageMs,
   ): void {
+    const { until = Infinity, ttlMs } = end;
     const dueMs = ttlMs === undefined ? until - (this.#claim.job.startedAt ?? 0) : atMs + ttlMs;
     this.pending.set(name, { name, kind, until, dueMs });
   }
 
-  get hasUnstored(): boolean {
-    return this.#unstored.length > 0;
-  }
-
   /** The age of the claim at which `update` has something to do. */
   get nextMs(): number {
-    let nextMs = this.hasUnstored ? 0 : Infinity;
+    if (this.#isUpdating) return Infinity;
+    let nextMs = this.#unstored.length > 0 ? 0 : Infinity;
     for (const wait of this.pending.values()) {
-      if (this.#findMessage(wait) !== undefined) return 0;
-      nextMs = Math.min(
-        nextMs,
-        wait.dueMs,
-        wait.kind === 'receive' ? this.#updatedMs + REFRESH_MS : Infinity,
-      );
+      const lookMs = wait.kind === 'receive' ? this.#updatedMs + REFRESH_MS : Infinity;
+      nextMs = Math.min(nextMs, this.#findDueMs(wait), lookMs);
     }
     return nextMs;
   }
 
-  /** Stores the waits that have begun, and returns those that are over, the earliest first. */
-  async update(): Promise<NewStep[]> {
+  /** Stores the waits that have begun, and the ends of those that are over, the earliest first. */
+  update(): void {
+    if (this.#isUpdating || this.pending.size + this.#unstored.length === 0) return;
+    this.#isUpdating = true;
+    void this.#journal.runExclusive(() => this.#update().finally(() => (this.#isUpdating = false)));
+  }
+
+  async #update(): Promise<void> {
+    const journal = this.#journal;
     const begun = this.#unstored.splice(0);
-    const stored = await this.#journal.write(begun);
+    const stored = begun.length > 0 ? await journal.write(begun) : [];
     for (const [at, { name, kind }] of begun.entries()) this.add(name, kind, stored[at] ?? {});
-    const { ageMs } = this.#claim;
-    const waits = [...this.pending.values()];
-    const lacksMessage = waits.some(
-      (wait) => wait.kind === 'receive' && !this.#journal.messages.has(wait.name),
-    );
-    if (!lacksMessage || begun.length === 0) {
-      if (lacksMessage) await this.#journal.refresh();
-      this.#refreshedMs = ageMs;
-    }
+    const [waits, { ageMs }] = [[...this.pending.values()], this.#claim];
+    const due = waits.filter(({ dueMs }) => dueMs <= ageMs);
+    // A job that has just begun to wait needs no look, since the cluster checks its suspension.
+    const looks =
+      (begun.length === 0 || due.length > 0) &&
+      waits.some(({ name, kind }) => kind === 'receive' && !journal.messages.has(name));
+    if (looks || due.some((wait) => this.#isUnwanted(wait))) await journal.refresh();
     this.#updatedMs = this.#claim.ageMs;
-    const over = waits.filter(
-      (wait) => wait.dueMs <= this.#refreshedMs || this.#findMessage(wait) !== undefined,
-    );
-    const findEnd = (wait: Wait): number => this.#findMessage(wait)?.startedAt ?? wait.until;
-    over.sort(
-      (a, b) =>
-        (this.#findMessage(a)?.number ?? NaN) - (this.#findMessage(b)?.number ?? NaN) ||
-        findEnd(a) - findEnd(b),
-    );
-    return over.map((wait) => {
-      this.pending.delete(wait.name);
-      return { name: wait.name, kind: wait.kind, ...(this.#findMessage(wait) && { mark: 'received' }) };
-    });
+    const over = waits
+      .filter((wait) => this.#findDueMs(wait) <= ageMs)
+      .map((wait) => ({ ...wait, message: this.#findMessage(wait) }))
+      .sort(
+        (a, b) =>
+          (a.message?.number ?? NaN) - (b.message?.number ?? NaN) ||
+          (a.message?.startedAt ?? a.until) - (b.message?.startedAt ?? b.until),
+      );
+    const ends: NewStep[] = [];
+    for (const { name, kind, message } of over) {
+      const call = this.#calls.get(name);
+      this.pending.delete(name);
+      if (call?.body !== undefined) this.#onBackoffEnd(call);
+      else ends.push({ name, kind, ...(message && { mark: 'received' }) });
+    }
+    if (ends.length > 0) await journal.write(ends);
+  }
+
+  /** A timer that nothing awaits stays behind an earlier message, whose `receive` may yet come. */
+  #findDueMs(wait: Wait): number {
+    if (this.#findMessage(wait) !== undefined) return 0;
+    if (wait.dueMs <= this.#claim.ageMs && this.#isUnwanted(wait))
+      for (const { name, startedAt } of this.#journal.messages.values())
+        if (startedAt <= wait.until && !this.#calls.has(name)) return Infinity;
+    return wait.dueMs;
+  }
+
+  #isUnwanted({ name, kind }: Wait): boolean {
+    return kind === 'sleep' && this.#calls.get(name)?.promise.isWanted === false;
   }
 
   /** A message that came after the end of the wait does not count, however late the job runs. */
@@ -121,15 +144,8 @@ export class Waits {
     const recheck = isInDoubt || names.length > 0;
     if (this.#journal.isNumbered) {
       const wakeOn = names.length > 0 && { wakeOn: names.length > WAKE_ON_MAX ? [] : names };
-      return {
-        action: 'suspend',
-        id,
-        claim,
-        messages: this.#journal.messages.size,
-        timer: first.name,
-        recheck,
-        ...wakeOn,
-      };
+      const messages = this.#journal.messages.size;
+      return { action: 'suspend', id, claim, messages, timer: first.name, recheck, ...wakeOn };
     }
     const waitedMs = this.#claim.now - (this.#journal.records.get(first.name)?.startedAt ?? Infinity);
     const recheckMs = names.length > WAKE_ON_MAX ? RECHECK_MS : Math.max(RECHECK_MS, 60 * waitedMs);

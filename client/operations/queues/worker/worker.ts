@@ -31,8 +31,8 @@ const TURN_FRACTION = 0.01;
 const HOLD_MS = 100;
 /** How long no job is claimed ahead after that. */
 const NOT_AHEAD_MS = 60_000;
-/** How long a suspect may keep the next one waiting, before that one loses its place. */
-const BLOCKED_MS = 400;
+/** How often it asks for new jobs while suspects are ready, for which a poll would end at once. */
+const RECLAIM_MS = 250;
 
 export class QueueWorker implements Worker {
   readonly #host: ClaimHost & RunHost;
@@ -103,7 +103,6 @@ export class QueueWorker implements Worker {
       stopped: this.#stop.signal,
       countSlots: () => this.#slots,
       isBusy: () => this.#suspect !== undefined,
-      hasSlowSuspect: () => (this.#suspect?.claim.ageMs ?? 0) >= BLOCKED_MS,
       listClaims: () => [...this.#running].map(({ claim }) => claim),
     });
     this.#ended = this.#work();
@@ -201,7 +200,7 @@ export class QueueWorker implements Worker {
     const slots = this.#slots;
     const claimed = await this.#source.claim(share);
     const { jobs, more, isBlocked } = claimed;
-    if (isBlocked) await this.#waitUntil(() => this.#suspect === undefined, BLOCKED_MS);
+    if (isBlocked) await this.#waitUntil(() => this.#suspect === undefined, RECLAIM_MS);
     if (jobs.length > 0) await this.#startBatch(claimed, sentMs);
     // What is left after a share that did not fill its slots is meant for other workers.
     if (share < slots) return 0;

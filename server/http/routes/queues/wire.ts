@@ -87,7 +87,7 @@ export function wireStep(step: FoundStep): StepInfo {
       'number',
       'position',
       'mark',
-      'afterAwait',
+      'holdMs',
       'failedAttempts',
       'child',
       'end',

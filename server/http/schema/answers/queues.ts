@@ -117,10 +117,10 @@ const step = z.strictObject({
   ...stored,
   number: uint.describe('Counts the steps and messages in the order of their first writes').optional(),
   mark: z
-    .enum([...STEP_MARKS, 'late'])
-    .describe('As it was written, or `late` for a message that missed its wait')
+    .enum([...STEP_MARKS, 'late', 'reset'])
+    .describe('As it was written, `late` for a message that missed its wait, or `reset` after `resetSteps`')
     .optional(),
-  afterAwait: flag('As it was written'),
+  holdMs: uint.describe('As it was written').optional(),
   child: jobRef.describe('For the `receive` of a call: the job that it has enqueued').optional(),
   end: z
     .enum(CHILD_ENDS)
