@@ -62,8 +62,9 @@ export function* readRows(set: WorkingSet, rows: readonly Row[], headBytes?: num
 
 /** Fetches those of the rows that the working set lacks. */
 export function fetchRows(set: WorkingSet, rows: Iterable<Row>, headBytes?: number): Reading {
-  const missing = [...new Set(rows)].filter((row) => !set.has(row));
-  return readRows(set, missing, headBytes);
+  const missing: Row[] = [];
+  for (const row of rows) if (!set.has(row)) missing.push(row);
+  return readRows(set, missing.length > 1 ? [...new Set(missing)] : missing, headBytes);
 }
 
 /** The headers of those of the keys that the store has. They don't enter the working set. */

@@ -102,6 +102,7 @@ export const QUEUE_OPERATIONS = {
     query: ['waitMs'],
     body: json<PollRequest>(),
     output: json<PollResponse>(),
+    fastPath: 'sdk',
     isLongPoll: true,
   },
   waitForJobs: {

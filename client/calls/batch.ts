@@ -22,6 +22,7 @@ import {
   isFailedCondition,
   type CallResponse,
 } from '../transport/response.js';
+import { RequestSignal } from '../transport/signals.js';
 import type { Exchange, Request } from '../transport/transport.js';
 import type { BatchedCall } from './call.js';
 import type { CallRegistry } from './call-registry.js';
@@ -72,7 +73,7 @@ export class Batch {
    */
   #clientId: number | undefined;
   /** Aborted when no call waits for the response any more. */
-  #stop: AbortController | undefined;
+  #stop: RequestSignal | undefined;
   /**
    * The first call has just failed on this node, but there is no better one. Other calls that
    * failed here may then join it.
@@ -203,7 +204,7 @@ export class Batch {
     body: Request['body'],
   ): Promise<Exchange | undefined> {
     const { transport, retry } = this.#context;
-    const { signal } = (this.#stop = new AbortController());
+    const signal = (this.#stop = new RequestSignal());
     // A request has only one parent.
     const traceparent = this.#calls.find((call) => call.traceparent !== undefined)?.traceparent;
     const exchange = await transport.exchange({

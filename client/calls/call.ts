@@ -11,7 +11,7 @@ import { type ClusterPin, type KnownCluster, replacedFailure } from '../transpor
 import type { MemberDiscovery } from '../transport/member-discovery.js';
 import type { NodeRequest, Route } from '../transport/nodes.js';
 import type { CallResponse } from '../transport/response.js';
-import { onAbort } from '../transport/signals.js';
+import { onAbort, RequestSignal } from '../transport/signals.js';
 import type { Batch, BatchContext } from './batch.js';
 import type { Batcher } from './batcher.js';
 import type { RegisteredCall } from './call-registry.js';
@@ -112,7 +112,7 @@ export class Call<T> implements Waiter, RegisteredCall, Claimant {
   #isSettled = false;
   #endBackoff: (() => void) | undefined = undefined;
   /** Aborts the request of this call only. */
-  #stop: AbortController | undefined = undefined;
+  #stop: RequestSignal | undefined = undefined;
 
   constructor(context: ClientContext, operation: Operation<T>, limits: CallLimits) {
     const startMs = context.clock.nowMs();
@@ -316,10 +316,10 @@ export class Call<T> implements Waiter, RegisteredCall, Claimant {
   }
 
   #attemptLimits(): AttemptLimits {
-    this.#stop ??= new AbortController();
+    this.#stop ??= new RequestSignal();
     return {
       remainingMs: Math.max(0, this.deadlineMs - this.#context.clock.nowMs()),
-      signal: this.#stop.signal,
+      signal: this.#stop,
       traceparent: this.traceparent,
     };
   }

@@ -257,6 +257,6 @@ class KeyOperation<T> implements Operation<T>, PipelineOperation {
   }
 
   json(session: string | undefined): string {
-    return JSON.stringify({ ...(this.body ?? this.#fields), key: undefined, op: this.name, session });
+    return JSON.stringify({ op: this.name, session, ...(this.name === 'set' && wireValue(this.value)), ...this.#fields });
   }
 }

@@ -190,22 +190,18 @@ function readStates(name: string, ops: readonly Part[], { results }: ResponseBod
 
 function readEnqueuedJobs({ results }: ResponseBody): EnqueuedJob[] {
   if (!Array.isArray(results)) return [];
-  return results.flatMap((result: unknown) =>
-    isRecord(result) && typeof result['duplicate'] === 'boolean'
-      ? {
-          id: stringField(result, 'id'),
-          duplicate: result['duplicate'],
-          ...(result['replaced'] === true && { replaced: true }),
-        }
-      : [],
-  );
+  return results
+    .filter((result): result is ResponseBody => isRecord(result) && typeof result['duplicate'] === 'boolean')
+    .map((result) => ({
+      id: stringField(result, 'id'),
+      duplicate: result['duplicate'] === true,
+      ...(result['replaced'] === true && { replaced: true }),
+    }));
 }
 
 function countersOf({ results }: ResponseBody): number[] {
   if (!Array.isArray(results)) return [];
-  return results.flatMap((result: unknown) =>
-    isRecord(result) && typeof result['counter'] === 'number' ? result['counter'] : [],
-  );
+  return results.map((result: unknown) => isRecord(result) && result['counter']).filter((counter) => typeof counter === 'number');
 }
 
 export async function runTransaction<V>(

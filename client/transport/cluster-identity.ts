@@ -224,7 +224,7 @@ export function withIdentity(transport: Transport, identity: ClusterIdentity): T
   return {
     exchange: (request) =>
       identity.guard(request, ({ headers, remainingMs }) =>
-        transport.exchange({ ...request, remainingMs, headers: { ...request.headers, ...headers } }),
+        transport.exchange({ ...request, remainingMs, headers: Object.assign({}, request.headers, headers) }),
       ),
     stream: (request) =>
       identity.guard({ ...request, remainingMs: 2 * request.phaseMs }, ({ headers }) =>

@@ -66,7 +66,7 @@ function connectionFactory(connect: () => object) {
   };
 }
 
-const USER_AGENT = { 'user-agent': 'quorumkv-client' };
+const USER_AGENT = 'quorumkv-client';
 
 async function exchange(
   request: Request,
@@ -78,7 +78,7 @@ async function exchange(
   try {
     const { method, origin, url } = request;
     const body = request.body?.();
-    const headers = { ...USER_AGENT, ...request.headers, ...contentType(body) };
+    const headers = { 'user-agent': USER_AGENT, ...request.headers, ...contentType(body) };
     const outgoing = { method, origin, url, headers, body };
     const response = await send(chooseAgents(outgoing), outgoing, timeouts, fastPath);
     const { statusCode: status = 0, headers: responseHeaders } = response;
@@ -96,7 +96,7 @@ async function openStream(request: StreamRequest, clock: Clock, agents: Agents):
     const outgoing = {
       method: 'GET',
       url: request.url,
-      headers: { ...USER_AGENT, ...request.headers },
+      headers: { 'user-agent': USER_AGENT, ...request.headers },
     };
     const stream = await send(agents, outgoing, timeouts, false);
     const { statusCode: status = 0, headers } = stream;

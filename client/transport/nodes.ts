@@ -198,7 +198,7 @@ export class NodePool {
    * Records the hints of any node, even one that is shutting down: it may be the last one known.
    */
   #applyHints({ leader: address, membersIndex = -1 }: ClusterHints): void {
-    const origin = typeof address === 'string' ? originOf(address, this.#scheme) : undefined;
+    const origin = typeof address === 'string' ? this.#parseAddress(address) : undefined;
     if (!this.#discovers && (origin === undefined || this.#find(origin) === undefined)) return;
     const hasChanged = this.#discovers && membersIndex > this.membersIndex;
     if (hasChanged) this.membersIndex = membersIndex;
@@ -207,6 +207,11 @@ export class NodePool {
     const needsProbe = leader !== undefined && !this.#isPaused(leader) && !this.#isTrusted(leader);
     if (leader !== undefined && !this.#isPaused(leader) && !needsProbe) this.#leader = leader.origin;
     if (hasChanged || needsProbe) this.onRefreshNeeded();
+  }
+
+  /** Nearly every response names a known node, whose address need not be parsed again. */
+  #parseAddress(address: string): string | undefined {
+    return this.#find(`${this.#scheme}://${address}`)?.origin ?? originOf(address, this.#scheme);
   }
 
   #find(origin: string): Node | undefined {

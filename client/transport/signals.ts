@@ -56,6 +56,26 @@ export function linkedController(signals: readonly (AbortSignalLike | undefined)
   return controller;
 }
 
+/** Ends one request. An `AbortController` would take up to 8 µs, as much as a pipelined call. */
+export class RequestSignal implements AbortSignalLike {
+  aborted = false;
+  readonly #listeners = new Set<() => void>();
+
+  addEventListener(_type: 'abort', listener: () => void): void {
+    this.#listeners.add(listener);
+  }
+
+  removeEventListener(_type: 'abort', listener: () => void): void {
+    this.#listeners.delete(listener);
+  }
+
+  abort(): void {
+    if (this.aborted) return;
+    this.aborted = true;
+    for (const listener of this.#listeners) listener();
+  }
+}
+
 /** The value of a promise, unless the wait ended first. */
 type TimedResult<T> = { readonly settled: true; readonly value: T } | { readonly settled: false };
 

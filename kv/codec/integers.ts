@@ -6,7 +6,7 @@ const HIGH = 2 ** 32;
 
 /** Writes `value`, 0 to 2^53 - 1, and returns the offset after it. */
 export function writeInteger(out: Buffer, value: number, at: number): number {
-  return out.writeUInt32BE(value % HIGH, out.writeUInt32BE(Math.floor(value / HIGH), at));
+  return out.writeUInt32BE(value >>> 0, out.writeUInt32BE(Math.floor(value / HIGH), at));
 }
 
 /** The inverse of `writeInteger`. Above 2^53 the result is inexact, and not a safe integer. */
@@ -17,7 +17,7 @@ export function readInteger(bytes: Buffer, at: number): number {
 /** The same bytes as a latin1 string, for use in row keys. */
 export function integerToLatin1(value: number): string {
   const high = Math.floor(value / HIGH);
-  const low = value % HIGH;
+  const low = value >>> 0;
   return String.fromCharCode(
     high >>> 24,
     (high >>> 16) & 0xff,

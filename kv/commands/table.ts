@@ -182,7 +182,11 @@ export const COMMANDS: Definitions = {
       checks: list(CHECK, TXN_CHECKS_MAX),
       ops: rest(OPERATION, TXN_OPS_MAX),
     }),
-    keys: ({ checks, ops }, format) => [...checks, ...ops].flatMap((part) => keysOfPart(part, format)),
+    keys: ({ checks, ops }, format) => {
+ const keys = checks.map(keyOf);
+ for (const op of ops) keys.push(...keysOfPart(op, format));
+ return keys;
+ },
     isAlone: ({ ops }) => ops.some(isRange),
     access: ({ checks, ops }) => accessOfOps(ops, checks),
     apply: applyTxn,

@@ -35,8 +35,7 @@ export interface KeyState {
   readonly record: Buffer | undefined;
 }
 
-export function findKey(set: ReadonlyWorkingSet, key: string): KeyState {
-  const row = set.order.keyRow(key);
+export function findKey(set: ReadonlyWorkingSet, key: string, row = set.order.keyRow(key)): KeyState {
   const record = set.get(row);
   const deletedAt = findDelete(set.pendingDeletes, row, record)?.revision ?? Infinity;
   invariant(deletedAt >= set.revision, 'a deleted key is used before it was purged');
@@ -104,6 +103,7 @@ function putExpiryRow(set: WorkingSet, row: Row): void {
  * revision of that delete, which has taken it off the quotas already.
  */
 export function purgeKey(set: WorkingSet, row: Row): void {
+  if (set.pendingDeletes.length === 0) return;
   const record = set.get(row);
   const pending = findDelete(set.pendingDeletes, row, record);
   if (pending === undefined || record === undefined) return;

@@ -120,14 +120,14 @@ const STORED_TXN = struct<Omit<TxnCommand, 'op'> & { readonly jobOps?: readonly 
 const TXN: Field<Omit<TxnCommand, 'op'>> = {
   write(txn, out) {
     const jobOps = txn.ops.filter(isJobOp);
-    STORED_TXN.write(
-      jobOps.length === 0 ? txn : { ...txn, jobOps, ops: txn.ops.slice(0, -jobOps.length) },
-      out,
-    );
+    STORED_TXN.write(jobOps.length === 0 ? txn : { jobOps, ...txn, ops: txn.ops.slice(0, -jobOps.length) }, out);
   },
   read(cursor) {
-    const { jobOps, ...txn } = STORED_TXN.read(cursor);
-    return jobOps === undefined ? txn : { ...txn, ops: [...txn.ops, ...jobOps] };
+    const stored = STORED_TXN.read(cursor);
+    if (stored.jobOps === undefined) return stored;
+    const { session, checks } = stored;
+    const ops = stored.ops.concat(stored.jobOps);
+    return session === undefined ? { checks, ops } : { session, checks, ops };
   },
 };
 

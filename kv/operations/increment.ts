@@ -6,7 +6,7 @@ import { KEY, concat, struct } from '../codec/fields.js';
 import type { IncrementResult } from '../command.js';
 import { invariant } from '../invariant.js';
 import { dateOfDeadline, timeLeftMs } from '../keys/deadlines.js';
-import { findKey, putKey } from '../keys/keys.js';
+import { findKey, putKey, type KeyState } from '../keys/keys.js';
 import { decodeHeader, inlineValue, leaseOf } from '../keys/records.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet, ReadonlyWorkingSet } from '../working-set.js';
@@ -37,14 +37,16 @@ export const INCREMENT: OperationDefinition<Increment> = {
     return [{ op: 'set', key, value: LONGEST_COUNTER.subarray(0, length), isOptional: true }];
   },
   prepare(view, op) {
-    const row = view.set.order.keyRow(op.key);
-    const stored = view.exists(row) ? (view.writtenValue(row) ?? readCounter(view.set, op.key)) : undefined;
+    const found = findKey(view.set, op.key);
+    const { row } = found;
+    const stored = view.exists(row) ? (view.writtenValue(row) ?? readCounter(view.set, found)) : undefined;
     const counter = addToCounter(stored, op);
     if (typeof counter !== 'number') return counter;
-    view.write(row, encodeCounter(counter));
+    const value = encodeCounter(counter);
+    view.write(row, value);
     return {
       execute({ set }) {
-        putCounter(set, op, counter);
+        putCounter(set, findKey(set, op.key, row), op, value);
         return { count: 1, entries: view.readEntries([row]) };
       },
     };
@@ -72,14 +74,13 @@ export function readIncremented(
  * The record of a key, unless its deadline has passed: a counter starts over on time, however late
  * the leader deletes it.
  */
-function liveRecord(set: ReadonlyWorkingSet, key: string): Buffer | undefined {
-  const { record } = findKey(set, key);
-  return record && timeLeftMs(decodeHeader(record).deadlineMs, set) !== 0 ? record : undefined;
+function liveRecord(set: ReadonlyWorkingSet, { record, header }: KeyState): Buffer | undefined {
+  return header && timeLeftMs(header.deadlineMs, set) !== 0 ? record : undefined;
 }
 
 /** Undefined for a missing key. A blob is too long for an integer, and is returned as empty. */
-function readCounter(set: ReadonlyWorkingSet, key: string): Uint8Array | undefined {
-  const record = liveRecord(set, key);
+function readCounter(set: ReadonlyWorkingSet, found: KeyState): Uint8Array | undefined {
+  const record = liveRecord(set, found);
   return record && inlineValue(record);
 }
 
@@ -94,11 +95,11 @@ function addToCounter(
   return value >= min && value <= max ? value : { status: 'out-of-bounds', key, current };
 }
 
-function putCounter(set: WorkingSet, { key, ttlMs, expiresAt }: Increment, value: number): void {
-  const record = liveRecord(set, key);
+function putCounter(set: WorkingSet, found: KeyState, { ttlMs, expiresAt }: Increment, value: Buffer): void {
+  const record = liveRecord(set, found);
   const deadlineMs = record === undefined ? 0 : decodeHeader(record).deadlineMs;
-  putKey(set, findKey(set, key), {
-    value: encodeCounter(value),
+  putKey(set, found, {
+    value,
     // Not `keepTtl`: this may round the last bit of the deadline, which is part of the hash chain.
     ttlMs: deadlineMs === 0 ? ttlMs : deadlineMs - set.logTimeMs,
     expiresAt: deadlineMs === 0 ? expiresAt : dateOfDeadline(deadlineMs, set),
@@ -113,7 +114,8 @@ export function encodeCounter(value: number): Buffer {
 /** Undefined unless the bytes are exactly what `encodeCounter` writes for a safe integer. */
 export function decodeCounter(bytes: Uint8Array): number | undefined {
   if (bytes.length > COUNTER_BYTES_MAX) return undefined;
-  const text = String.fromCharCode(...bytes);
+  let text = '';
+  for (const byte of bytes) text += String.fromCharCode(byte);
   const value = Number(text);
   return Number.isSafeInteger(value) && String(value) === text ? value : undefined;
 }

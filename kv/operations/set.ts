@@ -58,7 +58,7 @@ function prepareSet(view: PlanningView, op: SetOp): Step {
       const entries = op.previous === true ? view.readEntries(rows) : [];
       const value = op.value ?? valueOf(set, row);
       const lease = op.lease === 'kept' ? leaseOf(recordOf(set, row)) : op.lease;
-      putPlainKey(set, op.key, keepsNothing(op) ? op : { ...op, value, lease });
+      putPlainKey(set, op.key, keepsNothing(op) ? op : { ...op, value, lease }, row);
       return { count: rows.length, entries };
     },
   };

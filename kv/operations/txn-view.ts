@@ -48,7 +48,8 @@ export interface PlanningView extends Omit<TxnView, 'set' | 'jobs' | 'commit'> {
 
 export class TxnView {
   readonly set: WorkingSet;
-  readonly #deferred: DeferredDeletes;
+  /** Only a command with a range has some. */
+  #deferred: DeferredDeletes | undefined;
   readonly #limit: ReadLimit;
   readonly #budget = new RangeBudget();
   /** Undefined for a deleted key. */
@@ -64,7 +65,6 @@ export class TxnView {
 
   constructor(set: WorkingSet, limit = NO_READS) {
     this.set = set;
-    this.#deferred = new DeferredDeletes(set);
     this.#limit = limit;
   }
 
@@ -144,7 +144,7 @@ export class TxnView {
   /** Call once it is certain that the operations are executed, and before the first one is. */
   *commit(): Reading {
     if (this.#stored.length > 0) yield* fetchValues(this.set, this.#stored);
-    yield* this.#deferred.schedule();
+    if (this.#deferred !== undefined) yield* this.#deferred.schedule();
   }
 
   /** For an operation that is being executed: the keys as they are now. */
@@ -197,14 +197,15 @@ export class TxnView {
   /** @param use `take` deletes the keys and returns them, so they are bounded like one batch */
   *#findInRange(range: KeyRange, limit: number, use: RangeUse): Reading<FoundKeys> {
     const { gte, lt } = this.set.order.rangeRows(range);
+    const deferred = (this.#deferred ??= new DeferredDeletes(this.set));
     const added = this.#added.slice(countBelow(this.#added, gte), countBelow(this.#added, lt));
     const stored: Row[] = [];
     let count = added.length;
     let keptBytes = 0;
     let firstDeferred: Row | undefined;
     const visit = (row: Row, record: Buffer): boolean => {
-      if (this.#written.has(row) ? !this.exists(row) : this.#deferred.has(row)) return true;
-      if (use === 'delete' && this.#deferred.defers(row, record)) {
+      if (this.#written.has(row) ? !this.exists(row) : deferred.has(row)) return true;
+      if (use === 'delete' && deferred.defers(row, record)) {
         firstDeferred = row;
         return false;
       }
@@ -224,7 +225,7 @@ export class TxnView {
       const rest = { gte: firstDeferred, lt };
       const fetched = this.set.recordsIn(rest).flatMap(([row]) => (this.exists(row) ? row : []));
       for (const row of fetched.sort()) stored.push(row);
-      count += fetched.length + (yield* this.#deferred.add(rest));
+      count += fetched.length + (yield* deferred.add(rest));
     }
     return { count, rows: added.length === 0 ? stored : [...stored, ...added].sort().slice(0, limit) };
   }
@@ -234,11 +235,12 @@ function readEntry(set: WorkingSet, row: Row): TxnEntry {
   const record = recordOf(set, row);
   const { revision, deadlineMs } = decodeHeader(record);
   const ttlMs = timeLeftMs(deadlineMs, set);
+  const { commandIndex, created, version, lease } = decodeMetadata(record);
   const entry = {
     key: set.order.keyOfRow(row),
     value: valueOf(set, row),
     revision,
-    ...decodeMetadata(record),
+    commandIndex, created, version, lease,
   };
   return ttlMs === undefined ? entry : { ttlMs, ...entry };
 }

@@ -13,7 +13,7 @@ import { decodeListed, readyRows, summaryRow } from './index-rows.js';
 import { updateJobIndexes } from './job-indexes.js';
 import { EMPTY_JOURNAL } from './journal.js';
 import { Queue, measureJson } from './queue.js';
-import { decodeJob, encodeJob, type StoredJob } from './records.js';
+import { encodeJob, type StoredJob } from './records.js';
 import { stepKeys } from './step-records.js';
 import { usesJournal } from './steps.js';
 import {
@@ -154,7 +154,9 @@ function* start(queue: Queue, job: StoredJob, { ttlMs, worker }: ClaimCommand): 
 function* readClaimed(queue: Queue, job: StoredJob): Reading<ClaimedJob> {
   const value = job.value ?? (yield* queue.valueOf(yield* queue.find(queue.keyIn('jobs', job.id))));
   const journal = usesJournal(queue.set.format, job) ? (job.journal ?? EMPTY_JOURNAL) : undefined;
-  return { record: encodeJob({ ...job, journal }), value: asBuffer(value) };
+  const record = encodeJob({ ...job, journal });
+  queue.set.queues.claimedIds.set(record, job.id);
+  return { record, value: asBuffer(value) };
 }
 
 /**
@@ -165,7 +167,7 @@ export function condenseClaim(set: WorkingSet, result: CommandResult): CommandRe
   if (result.status !== 'claimed' || !supports(set.format, 'condensedClaims')) return result;
   const jobs = result.jobs.map(({ record }) => ({
     record: NO_RECORD,
-    value: Buffer.from(decodeJob(record)?.id ?? ''),
+    value: Buffer.from(set.queues.claimedIds.get(record) ?? ''),
   }));
   return { ...result, jobs };
 }

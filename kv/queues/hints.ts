@@ -8,8 +8,10 @@ import type { Branches } from '../compare-txn/command.js';
 
 const HINTS = ['worker', 'busy', 'traceparent', 'stack', 'isFull'];
 
+const hasHints = (part: object): boolean => HINTS.some((name) => name in part);
+
 function strip<Part extends object>(part: Part): Part {
-  if (!HINTS.some((name) => name in part)) return part;
+  if (!hasHints(part)) return part;
   return Object.fromEntries(Object.entries(part).filter(([name]) => !HINTS.includes(name))) as Part;
 }
 
@@ -24,6 +26,6 @@ export function withoutHints<C extends Command>(update: C): C {
   if (update.op === 'claim') return strip(update);
   if (update.op === 'enqueue' || update.op === 'settle')
     return { ...strip(update), jobs: update.jobs.map(strip) };
-  if (update.op === 'txn') return { ...update, ops: update.ops.map(strip) };
+  if (update.op === 'txn') return update.ops.some(hasHints) ? { ...update, ops: update.ops.map(strip) } : update;
   return update.op === 'compare-txn' ? { ...update, ...stripBranches(update) } : update;
 }

@@ -10,6 +10,7 @@ import { decodeJob as decodeOlderJob } from '../older-formats/queues/records.js'
 import type { SetOp } from '../operations/operation.js';
 import type { PlanningView } from '../operations/txn-view.js';
 import type { Reading } from '../reads.js';
+import type { Row } from '../rows.js';
 import { supports } from '../state-format.js';
 import type { WorkingSet } from '../working-set.js';
 import type { NotAJob } from './command.js';
@@ -70,11 +71,11 @@ function* protectJob(queue: JobReader, id: string): Reading<NotAJob | undefined>
  * Only the deadline of its key ends a claim or a delay. So a write that has none keeps the present
  * one, and a claim gets one in any case.
  */
-export function putPlainKey(set: WorkingSet, key: string, write: NewValue): void {
+export function putPlainKey(set: WorkingSet, key: string, write: NewValue, row?: Row): void {
   const parts = (write.ttlMs ?? write.expiresAt) === undefined ? splitCheckedKey(set.format, key) : undefined;
   const job = parts && decodeWrittenJob(parts, write.value);
   const isClaimed = job !== undefined && (job.state === 'active' || isHold(job));
   const isTimed = isClaimed || (job?.state === 'delayed' && job.wakeOn === undefined);
   const ttlMs = isClaimed ? CLAIM_TTL_MS : undefined;
-  putKey(set, findKey(set, key), isTimed ? { ...write, keepTtl: true, ttlMs } : write);
+  putKey(set, findKey(set, key, row), isTimed ? { ...write, keepTtl: true, ttlMs } : write);
 }

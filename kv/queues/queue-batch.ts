@@ -35,6 +35,8 @@ export class QueueBatch {
   hasReports = false;
   /** By the records of their keys, so that each is decoded once. */
   readonly jobs = new Map<Buffer, StoredJob | undefined>();
+  /** By the records in the results of claims, for `condenseClaim`. */
+  readonly claimedIds = new Map<Buffer, string>();
 
   #chosenIds = { revision: 0, idCount: 0 };
 

@@ -41,7 +41,7 @@ export class QueueKeys {
     // A scan leaves a key in the working set without the row of its lease.
     if (this.set.has(row) && !hasLease(this.set.get(row))) purgeKey(this.set, row);
     else yield* this.fetch([key]);
-    return findKey(this.set, key);
+    return findKey(this.set, key, row);
   }
 
   *has(key: string): Reading<boolean> {

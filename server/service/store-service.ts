@@ -233,7 +233,8 @@ export class StoreService implements Service, ClientService {
       if (op.op === 'claim') this.#queues.workers.recordClaim(op);
       if ('key' in op && op.op !== 'enqueue') sized.push(op);
       else {
-        const writes = branchesOf(op).flat();
+        const [taken = [], other = []] = branchesOf(op);
+        const writes = taken.concat(other);
         const error = op.op === 'enqueue' ? undefined : findSizeError(writes);
         if (error === undefined) sized.push(...writes);
         else refusals.set(op, error);

@@ -34,11 +34,12 @@ export function sendFast(
   { url, path, method, headers, body }: OutgoingRequest,
   timeouts: Timeouts,
 ): Promise<IncomingMessage> {
-  const options = { method, headers, ...(path !== undefined && { path }) };
+  const isTls = url.startsWith('https:');
+  const options = { agent: isTls ? agents.https : agents.http, method, headers, ...(path !== undefined && { path }) };
   return new Promise((resolve, reject) => {
-    const request = url.startsWith('https:')
-      ? httpsRequest(url, { ...options, agent: agents.https })
-      : nodeHttp.request(url, { ...options, agent: agents.http });
+    const request = isTls
+      ? httpsRequest(url, options)
+      : nodeHttp.request(url, options);
     request.once('socket', (socket) => timeouts.onSocket(socket));
     request.on('error', reject);
     // If the server switches protocols (101), there is neither a response nor an error.

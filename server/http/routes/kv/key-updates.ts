@@ -131,7 +131,7 @@ function keyUpdate<Name extends KeyUpdateName, BodySchema extends z.ZodObject, c
     const session = sessionOf(ctx.req.headers);
     const bytesMax = definition.isBatch && batchBodyBytesMax(valueBytesMax);
     const command = update.toCommand(await bodyOf(ctx, update.body, bytesMax), valueBytesMax);
-    const result = await ctx.state.service.update({ ...command, ...session });
+    const result = await ctx.state.service.update(Object.assign(command, session));
     if ('revision' in result) ctx.state.revision = result.revision;
     return answerValues(ctx, returnedBytes({ op: command.op, result }), () => {
       const output = update.toOutput(result, command.key);

@@ -52,7 +52,7 @@ function checkJsonOp(raw: unknown, options: ParseOptions): CheckedOp {
   if (!isUpdateName(name)) return { op: validate(readOp, raw) };
   const update = parseUpdate(name, fields, options);
   if (session === undefined) return { op: update.command, update };
-  return { op: { ...update.command, session: parseTag(session, 'session') }, update };
+  return { op: { session: parseTag(session, 'session'), ...update.command }, update };
 }
 
 /** The keys of an invalid operation, and those in its lists. */
@@ -82,7 +82,7 @@ export function binaryOps(body: Buffer, options: ParseOptions): UncheckedOp[] {
       if (kind !== OP_KINDS.json) return checkBinaryOp(request, op, validateKey(key), options);
       fields = parseJsonObject(value);
       if ('key' in fields) throw badField('key', 'is given more than once');
-      return checkJsonOp(key === '' ? fields : { ...fields, key }, options);
+      return checkJsonOp(key === '' ? fields : { key, ...fields }, options);
     };
     return { check, keys: () => findKeys(key === '' ? fields : { key }) };
   });
