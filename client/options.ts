@@ -331,7 +331,7 @@ export interface KVClientOptions<V = string, I = never> {
    */
   autoPipeline?: boolean | undefined;
   /**
-   * Sends calls on keys with node:http instead of got, which takes about half of the CPU time per
+   * Sends calls on keys with node:http instead of got, which takes less CPU time per
    * request. Default: true.
    */
   fastPath?: boolean | undefined;

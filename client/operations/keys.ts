@@ -257,6 +257,11 @@ class KeyOperation<T> implements Operation<T>, PipelineOperation {
   }
 
   json(session: string | undefined): string {
-    return JSON.stringify({ op: this.name, session, ...(this.name === 'set' && wireValue(this.value)), ...this.#fields });
+    return JSON.stringify({
+      op: this.name,
+      session,
+      ...(this.name === 'set' && wireValue(this.value)),
+      ...this.#fields,
+    });
   }
 }

@@ -201,7 +201,9 @@ function readEnqueuedJobs({ results }: ResponseBody): EnqueuedJob[] {
 
 function countersOf({ results }: ResponseBody): number[] {
   if (!Array.isArray(results)) return [];
-  return results.map((result: unknown) => isRecord(result) && result['counter']).filter((counter) => typeof counter === 'number');
+  return results
+    .map((result: unknown) => isRecord(result) && result['counter'])
+    .filter((counter) => typeof counter === 'number');
 }
 
 export async function runTransaction<V>(

@@ -183,10 +183,10 @@ export const COMMANDS: Definitions = {
       ops: rest(OPERATION, TXN_OPS_MAX),
     }),
     keys: ({ checks, ops }, format) => {
- const keys = checks.map(keyOf);
- for (const op of ops) keys.push(...keysOfPart(op, format));
- return keys;
- },
+      const keys = checks.map(keyOf);
+      for (const op of ops) keys.push(...keysOfPart(op, format));
+      return keys;
+    },
     isAlone: ({ ops }) => ops.some(isRange),
     access: ({ checks, ops }) => accessOfOps(ops, checks),
     apply: applyTxn,

@@ -120,7 +120,10 @@ const STORED_TXN = struct<Omit<TxnCommand, 'op'> & { readonly jobOps?: readonly 
 const TXN: Field<Omit<TxnCommand, 'op'>> = {
   write(txn, out) {
     const jobOps = txn.ops.filter(isJobOp);
-    STORED_TXN.write(jobOps.length === 0 ? txn : { jobOps, ...txn, ops: txn.ops.slice(0, -jobOps.length) }, out);
+    STORED_TXN.write(
+      jobOps.length === 0 ? txn : { jobOps, ...txn, ops: txn.ops.slice(0, -jobOps.length) },
+      out,
+    );
   },
   read(cursor) {
     const stored = STORED_TXN.read(cursor);

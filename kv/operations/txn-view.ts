@@ -240,7 +240,10 @@ function readEntry(set: WorkingSet, row: Row): TxnEntry {
     key: set.order.keyOfRow(row),
     value: valueOf(set, row),
     revision,
-    commandIndex, created, version, lease,
+    commandIndex,
+    created,
+    version,
+    lease,
   };
   return ttlMs === undefined ? entry : { ttlMs, ...entry };
 }

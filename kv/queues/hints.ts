@@ -26,6 +26,7 @@ export function withoutHints<C extends Command>(update: C): C {
   if (update.op === 'claim') return strip(update);
   if (update.op === 'enqueue' || update.op === 'settle')
     return { ...strip(update), jobs: update.jobs.map(strip) };
-  if (update.op === 'txn') return update.ops.some(hasHints) ? { ...update, ops: update.ops.map(strip) } : update;
+  if (update.op === 'txn')
+    return update.ops.some(hasHints) ? { ...update, ops: update.ops.map(strip) } : update;
   return update.op === 'compare-txn' ? { ...update, ...stripBranches(update) } : update;
 }

@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 const PROGRAMS: Readonly<Record<string, string>> = {
   throughput: 'throughput.js',
   backups: 'probes/backups.js',
-  counter: 'probes/counter.js',
+  cost: 'cost/main.js',
   etcd: 'etcd/main.js',
   large: 'sizes/large.js',
   node: 'probes/node-clients.js',

@@ -5,7 +5,7 @@ import path from 'node:path';
 import test from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { drawChart } from '../../scripts/bench/etcd/chart.js';
-import { MARKERS, renderFiles, withBlock } from '../../scripts/bench/etcd/documents.js';
+import { renderFiles } from '../../scripts/bench/etcd/documents.js';
 import {
   readMeasurements,
   toRows,
@@ -14,6 +14,7 @@ import {
 } from '../../scripts/bench/etcd/measurements.js';
 import { fullTables } from '../../scripts/bench/etcd/tables.js';
 import { HEADLINES, quoteHeadlines } from '../../scripts/bench/report/headlines.js';
+import { MARKERS, SECTIONS, renderPages, withBlock } from '../../scripts/bench/report/pages.js';
 
 test('the README, docs/performance.md and the chart show the saved comparison with etcd', (t) => {
   for (const [file, content] of Object.entries(renderFiles(readMeasurements())))
@@ -58,6 +59,13 @@ test('a new measurement replaces that of its work, and those of other machines',
   const elsewhere = measurement('put-64', [4], [4], 'eight cores');
   t.deepEqual(withMeasurement([put, get], again), [get, again]);
   t.deepEqual(withMeasurement([put, get], elsewhere), [elsewhere]);
+});
+
+test('each benchmark has a place for its figures in its own section', (t) => {
+  for (const name of Object.keys(SECTIONS) as (keyof typeof SECTIONS)[]) {
+    const [before] = renderPages(name, 'FIGURES')['docs/performance.md']!.split('FIGURES');
+    t.is(before!.match(/^## .*/gm)!.at(-1), `## ${SECTIONS[name]}`);
+  }
 });
 
 test('a document without markers is not changed', (t) => {

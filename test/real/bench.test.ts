@@ -24,6 +24,13 @@ test.serial('the rates of HTTP and the SDK', async (t) => {
   t.deepEqual(readdirSync(dir), [], 'nothing is left behind');
 });
 
+test.serial('the CPU time of a job in two builds', async (t) => {
+  const dir = temporaryFolder(t);
+  const sizes = ['--works', 'job-with-data', '--warm-up', '1', '--seconds', '1'];
+  t.regex(await run(ROOT, [...BENCH, 'cost', ...sizes, '--dir', dir]), /job-with-data .* \d+\.\d\d \|/);
+  t.deepEqual(readdirSync(dir), [], 'nothing is left behind');
+});
+
 const value = 'v'.repeat(1000);
 
 /** A load on a server that applies nothing, and answers with this body, or with 503 without one. */

@@ -35,11 +35,14 @@ export function sendFast(
   timeouts: Timeouts,
 ): Promise<IncomingMessage> {
   const isTls = url.startsWith('https:');
-  const options = { agent: isTls ? agents.https : agents.http, method, headers, ...(path !== undefined && { path }) };
+  const options = {
+    agent: isTls ? agents.https : agents.http,
+    method,
+    headers,
+    ...(path !== undefined && { path }),
+  };
   return new Promise((resolve, reject) => {
-    const request = isTls
-      ? httpsRequest(url, options)
-      : nodeHttp.request(url, options);
+    const request = isTls ? httpsRequest(url, options) : nodeHttp.request(url, options);
     request.once('socket', (socket) => timeouts.onSocket(socket));
     request.on('error', reject);
     // If the server switches protocols (101), there is neither a response nor an error.

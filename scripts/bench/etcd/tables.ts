@@ -2,6 +2,7 @@
 
 import { medianOf, ratioText } from '../report/spread.js';
 import { integer, mebibytes, tableHead, tableRow } from '../report/format.js';
+import { describeOrigins } from '../report/pages.js';
 import type { Sample } from './go-load.js';
 import { perSecond, toRows, type Measurement, type Row } from './measurements.js';
 import { START_SECONDS } from './works.js';
@@ -40,24 +41,6 @@ function startTable(row: Row): string[] {
   ];
 }
 
-function kubernetesTable(row: Row): string[] {
-  return [
-    ...tableHead(['Kubernetes', 'quorumkv', 'etcd']),
-    tableRow(['seconds until all pods are placed', ...both(row, ({ seconds }) => seconds, decimal)]),
-    tableRow(['seconds of CPU time of the store', ...both(row, ({ cpuSeconds }) => cpuSeconds, decimal)]),
-    '',
-  ];
-}
-
-/** One sentence for each run that has contributed. */
-function origins(measurements: readonly Measurement[]): string[] {
-  const runs = measurements.map(
-    ({ origin }) => `Measured on ${origin.date.slice(0, 10)} by \`${origin.command}\`.`,
-  );
-  const machines = measurements.map(({ origin }) => `The machine: ${origin.machine}.`);
-  return [...new Set([...runs, ...machines])];
-}
-
 export function fullTables(measurements: readonly Measurement[]): string {
   const rows = toRows(measurements);
   return [
@@ -75,8 +58,7 @@ export function fullTables(measurements: readonly Measurement[]): string {
     ...rows.map(fullRow),
     '',
     ...rows.filter(({ work }) => work.kind === 'start').flatMap(startTable),
-    ...rows.filter(({ work }) => work.kind === 'kubernetes').flatMap(kubernetesTable),
-    ...origins(measurements),
+    ...describeOrigins(measurements.map(({ origin }) => origin)),
     '',
     '',
   ].join('\n');

@@ -1,19 +1,22 @@
 /**
  * `npm run bench -- node`: what a Node.js program gets from quorumkv through its SDK, and from etcd
- * through npm's `etcd3`. Three nodes of each take turns.
+ * through npm's `etcd3`. Three nodes of each take turns. Before that, both are measured idle.
  */
 
 import { createRequire } from 'node:module';
+import { setTimeout as delay } from 'node:timers/promises';
 import { Etcd3, EtcdLockFailedError } from 'etcd3';
 import { KVClient } from 'quorumkv-client';
 import { quorumkv, startProduct, type Cluster } from '../../launcher/cluster.js';
-import { originOf, runBenchmark, saveResults } from '../command.js';
+import { originOf, runBenchmark } from '../command.js';
 import { benchCommand, positive, type ReportOptions } from '../load/options.js';
 import { waitUntilIdle } from '../load/runs.js';
-import { heading, integer, tableHead, tableRow } from '../report/format.js';
+import { integer, mebibytes, tableHead, tableRow } from '../report/format.js';
+import { publishSection } from '../report/pages.js';
 import { medianOf, ratioOf, ratioText } from '../report/spread.js';
 import { etcd } from '../systems/etcd.js';
 import { machine } from './machine.js';
+import { clusterUse } from './processes.js';
 
 const NODES = 3;
 const KEYS = 10_000;
@@ -92,11 +95,25 @@ async function measure(client: Client, work: Work, seconds: number, signal: Abor
   return rate;
 }
 
+/** A node has returned its free memory by then. */
+const SETTLE_MS = 20_000;
+const IDLE_SECONDS = 15;
+
+async function measureIdle({ cluster, set: write }: Client, signal: AbortSignal): Promise<string[]> {
+  await write(anyKey());
+  await delay(SETTLE_MS, undefined, { signal });
+  const before = clusterUse(cluster);
+  await delay(IDLE_SECONDS * 1000, undefined, { signal });
+  const { cpuSeconds, residentBytes } = clusterUse(cluster);
+  const share = (cpuSeconds - before.cpuSeconds) / IDLE_SECONDS / NODES;
+  return [`${(100 * share).toFixed(1)} %`, `${mebibytes(residentBytes)} MiB`];
+}
+
 const options = benchCommand('bench -- node', "The SDK on quorumkv, beside npm's etcd3 on etcd.")
   .option('--rounds <n>', 'rounds of each work', positive, 5)
   .option('--seconds <n>', 'how long a round takes on each system', positive, 2)
   .option('--warm-up <n>', 'seconds of each work before its first round', positive, 5)
-  .option('--no-save', 'does not change scripts/bench/results/')
+  .option('--no-save', 'does not change the documents')
   .option('--limit <minutes>', 'time limit', positive, 20)
   .parse()
   .opts<ReportOptions & Readonly<Record<'rounds' | 'seconds' | 'warmUp', number>>>();
@@ -104,11 +121,13 @@ const options = benchCommand('bench -- node', "The SDK on quorumkv, beside npm's
 async function compare(clients: readonly Client[], signal: AbortSignal): Promise<void> {
   const { version } = createRequire(import.meta.url)('etcd3/package.json') as { version: string };
   const origin = originOf('bench -- node', machine(`the SDK and etcd3 ${version}`, true));
-  const lines = [
-    ...heading('# What a Node.js program gets', origin),
-    ...tableHead(['work', 'quorumkv/s', 'etcd/s', 'ratio']),
+  const [own = [], peer = []] = await Promise.all(clients.map((client) => measureIdle(client, signal)));
+  const idle = [
+    ...tableHead(['an idle node', 'CPU time, of one core', 'memory']),
+    tableRow(['quorumkv', ...own]),
+    tableRow(['etcd', ...peer]),
   ];
-  const results: Record<string, number[][]> = {};
+  const lines = tableHead(['work', 'quorumkv/s', 'etcd/s', 'ratio']);
   for (const work of WORKS) {
     const rates = clients.map((): number[] => []);
     for (const client of clients) await measure(client, work, options.warmUp, signal);
@@ -118,11 +137,11 @@ async function compare(clients: readonly Client[], signal: AbortSignal): Promise
     const [ours = [], theirs = []] = rates;
     const medians = rates.map((one) => integer(medianOf(one)));
     lines.push(tableRow([work.title, ...medians, ratioText(ratioOf(ours, theirs))]));
-    results[work.title] = rates;
   }
-  const markdown = `${lines.join('\n')}\n`;
-  console.log(markdown);
-  if (options.save) saveResults('node', markdown, { origin, results });
+  console.log([origin.machine, '', ...idle, '', ...lines].join('\n'));
+  if (!options.save) return;
+  publishSection('idle', idle, origin);
+  publishSection('node', lines, origin);
 }
 
 await runBenchmark(options.limit, async (signal) => {

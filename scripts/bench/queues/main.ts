@@ -5,11 +5,13 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { runBenchmark } from '../command.js';
+import { originOf, runBenchmark } from '../command.js';
 import { benchCommand, positive } from '../load/options.js';
+import { machine } from '../probes/machine.js';
 import { clusterUse } from '../probes/processes.js';
 import { integer, tableHead, tableRow } from '../report/format.js';
-import { medianOf } from '../report/spread.js';
+import { publishSection } from '../report/pages.js';
+import { medianOf, ratioOf, ratioText } from '../report/spread.js';
 import { measureBlockedGroup, measureManyGroups } from './costs/groups.js';
 import { FILL_JOBS, runOnNewCluster, type Setup, type Sizes, TEXT } from './costs/setup.js';
 import { measureSteady } from './costs/steady.js';
@@ -28,6 +30,7 @@ const IDLE_MS = 20;
 
 interface Options extends Sizes {
   readonly dir: string;
+  readonly save: boolean;
   readonly bullmq?: string;
   readonly backlog?: number;
   readonly blocked?: number;
@@ -53,8 +56,16 @@ const options = benchCommand(
   .option('--sleeping <n>', 'instead: the idle CPU time with this many sleeping jobs', positive)
   .option('--steady <minutes>', 'instead: rate, memory and disk in each minute of a steady load', positive)
   .option('--rate <n>', 'the jobs a second of --steady', positive, 1000)
+  .option('--no-save', 'with --bullmq: does not change the documents')
   .parse()
   .opts<Options>();
+
+const printed: string[] = [];
+
+function print(...lines: readonly string[]): void {
+  printed.push(...lines);
+  console.log(lines.join('\n'));
+}
 
 /** A system, and how many jobs it was given and has run. */
 interface Contender {
@@ -144,7 +155,7 @@ interface Row {
 async function compare(
   contenders: readonly Contender[],
   works: Works,
-  when: string,
+  suffix: string,
   signal: AbortSignal,
 ): Promise<Row[]> {
   const rows = Object.entries(works).map(([name, work]) => ({
@@ -161,12 +172,12 @@ async function compare(
   return rows.map(({ name, rates }) => {
     const medians = (field: keyof Rate) => rates.map((all) => medianOf(all.map((rate) => rate[field])));
     const [own = 0, other] = medians('perSecond');
-    const cells = (['perSecond', 'serversUs', 'clientUs'] as const).map((field) =>
+    const costs = (['serversUs', 'clientUs'] as const).map((field) =>
       medians(field).map(integer).join(' / '),
     );
-    console.log(
-      tableRow([`${name}, ${when}`, ...cells, other === undefined ? '' : (own / other).toFixed(2)]),
-    );
+    const [ours = [], theirs] = rates.map((all) => all.map(({ perSecond }) => perSecond));
+    const ratio = ratioText(theirs && ratioOf(ours, theirs));
+    print(tableRow([name + suffix, ...medians('perSecond').map(integer), ratio, ...costs]));
     const [[serversUs = 0], [clientUs = 0]] = [medians('serversUs'), medians('clientUs')];
     return { isFast: own >= RATIO_MIN * (other ?? 0), cpuUs: serversUs + clientUs };
   });
@@ -180,13 +191,13 @@ async function compareWithBacklog(contenders: readonly Contender[], jobs: number
         Array.from({ length: Math.min(left, FILL_JOBS) }, () => nextPayload(contender)),
       );
     }
-  const waiting = await compare(contenders, JOBS, `${integer(jobs)} waiting`, signal);
+  const waiting = await compare(contenders, JOBS, `, ${integer(jobs)} waiting`, signal);
   for (const contender of contenders)
     while (contender.ran < contender.enqueued) {
       signal.throwIfAborted();
       await complete(contender, options.jobs);
     }
-  return [...waiting, ...(await compare(contenders, JOBS, `${integer(jobs)} done`, signal))];
+  return [...waiting, ...(await compare(contenders, JOBS, `, ${integer(jobs)} done`, signal))];
 }
 
 /** The times from the call of `enqueue` to the start of the handler, in ascending order. */
@@ -216,24 +227,29 @@ async function compareSystems(signal: AbortSignal): Promise<boolean> {
     for (const contender of contenders)
       for (const work of Object.values({ ...JOBS, ...JOBS_WITH_DATA, ...TWO_SETS }))
         await measure(contender, work);
-    const names = systems.map(({ name }) => name).join(' / ');
-    console.log(tableHead([names, 'a second', 'servers, µs each', 'client, µs each', 'ratio']).join('\n'));
-    const when = `${options.inFlight} in flight`;
-    const [atomic, separate] = await compare(contenders, TWO_SETS, when, signal);
-    const rows = await compare(contenders, { ...JOBS, ...JOBS_WITH_DATA }, when, signal);
+    const rates = systems.map(({ name }) => `${name}/s`);
+    print(...tableHead(['work', ...rates, 'ratio', 'CPU of the servers, µs', 'CPU of the client, µs']));
+    const [atomic, separate] = await compare(contenders, TWO_SETS, '', signal);
+    const rows = await compare(contenders, { ...JOBS, ...JOBS_WITH_DATA }, '', signal);
     if (options.backlog !== undefined)
       rows.push(...(await compareWithBacklog(contenders, options.backlog, signal)));
     const cost = Number(atomic?.cpuUs) / Number(separate?.cpuUs);
-    console.log(`\nquorumkv: a transaction takes ${cost.toFixed(2)} times the CPU time of its parts`);
+    print('', `- A transaction of quorumkv takes ${cost.toFixed(2)} times the CPU time of its parts.`);
     const verdicts = [cost <= TXN_COST_MAX, ...rows.map(({ isFast }) => isFast)];
     for (const [at, contender] of contenders.entries()) {
       const times = await measureStarts(contender);
       const [median, slowest] = [medianOf(times), times.at(-1) ?? 0].map((ms) => ms.toFixed(1));
-      console.log(
-        `${contender.system.name}: an idle worker starts a job after ${median} ms; at most ${slowest} ms`,
+      print(
+        `- An idle worker of ${contender.system.name} starts a job after ${median} ms, and ${slowest} ms at most.`,
       );
       if (at === 0) verdicts.push(medianOf(times) <= START_MS_MAX);
     }
+    if (bullmq !== undefined && options.save)
+      publishSection(
+        'queues',
+        printed,
+        originOf('bench -- queues', machine(`the SDK and ${bullmq.versions}`, false)),
+      );
     return verdicts.every(Boolean);
   } finally {
     await Promise.all(systems.map((system) => system.stop()));

@@ -88,6 +88,8 @@ interface Multi {
 
 /** What the benchmark uses of the packages `bullmq` and `ioredis`, which are no dependencies. */
 interface BullMQ {
+  /** Its own, and that of Valkey. */
+  readonly versions: string;
   readonly Redis: new (options: object) => {
     get(key: string): Promise<string | null>;
     set(key: string, value: string): Promise<unknown>;
@@ -112,11 +114,13 @@ interface BullMQ {
 
 /** Throws with the remedy if BullMQ or Valkey is missing. */
 export function loadBullMQ(folder: string): BullMQ {
-  if (spawnSync('valkey-server', ['--version']).status !== 0)
-    throw new Error('valkey-server is not on the PATH; conda-forge has it');
+  const { status, stdout } = spawnSync('valkey-server', ['--version'], { encoding: 'utf8' });
+  if (status !== 0) throw new Error('valkey-server is not on the PATH; conda-forge has it');
   try {
     const require = createRequire(path.resolve(folder, 'index.js'));
-    return { ...(require('bullmq') as BullMQ), Redis: require('ioredis') as BullMQ['Redis'] };
+    const { version } = require('bullmq/package.json') as { version: string };
+    const versions = `BullMQ ${version} on Valkey ${/v=(\S+)/.exec(stdout)?.[1] ?? ''}`;
+    return { ...(require('bullmq') as BullMQ), versions, Redis: require('ioredis') as BullMQ['Redis'] };
   } catch (cause) {
     throw new Error(`BullMQ is missing: run npm install --prefix ${folder} bullmq ioredis`, { cause });
   }

@@ -59,7 +59,9 @@ function parseWithChecks(body: JsonObject, options: ParseOptions): Parsed<TxnCom
   const given = toOperations('ops', fields.ops ?? [], options);
   if (checks.length + given.length === 0) throw badField('ops', 'and checks are both empty');
   // In the order in which they run, which is the only one that state format 6 can express.
-  const ops = given.some(runsLast) ? given.filter((op) => !runsLast(op)).concat(given.filter(runsLast)) : given;
+  const ops = given.some(runsLast)
+    ? given.filter((op) => !runsLast(op)).concat(given.filter(runsLast))
+    : given;
   return {
     command: { op: 'txn', checks, ops },
     render(result) {

@@ -1,0 +1,52 @@
+/** Puts measured figures into their section of docs/performance.md, which the README quotes. */
+
+import { readFileSync, writeFileSync } from 'node:fs';
+import path from 'node:path';
+import { ROOT } from '../../launcher/cluster.js';
+import type { Origin } from './format.js';
+import { quoteHeadlines } from './headlines.js';
+
+/** Formatters ignore the text between them. */
+export const MARKERS = ['<!-- prettier-ignore-start -->\n', '<!-- prettier-ignore-end -->'] as const;
+
+/** The headings of the sections that have figures. */
+export const SECTIONS = {
+  node: 'What a Node.js program gets',
+  queues: 'Queues',
+  etcd: 'Compared with etcd',
+  idle: 'An idle node, and a new one',
+} as const;
+
+type Section = keyof typeof SECTIONS;
+
+/** The document with `block` between its markers; throws unless there is exactly one pair. */
+export function withBlock(document: string, block: string): string {
+  const [begin, end] = MARKERS;
+  const [before = '', rest = '', ...more] = document.split(begin);
+  const [, ...after] = rest.split(end);
+  if (more.length > 0 || after.length !== 1) throw new Error('the document does not have the markers once');
+  return [before, begin, block, end, ...after].join('');
+}
+
+/** The contents of both pages, by their paths in the project. */
+export function renderPages(section: Section, block: string): Record<string, string> {
+  const read = (file: string): string => readFileSync(path.join(ROOT, file), 'utf8');
+  const parts = read('docs/performance.md').split(/^(?=## )/m);
+  const at = parts.findIndex((part) => part.startsWith(`## ${SECTIONS[section]}\n`));
+  const page = parts.with(at, withBlock(parts[at] ?? '', block)).join('');
+  return { 'README.md': withBlock(read('README.md'), quoteHeadlines(page)), 'docs/performance.md': page };
+}
+
+export function writeFiles(files: Readonly<Record<string, string>>): void {
+  for (const [file, content] of Object.entries(files)) writeFileSync(path.join(ROOT, file), content);
+}
+
+/** One sentence for each run that has contributed, and one for each machine. */
+export function describeOrigins(origins: readonly Origin[]): string[] {
+  const runs = origins.map(({ date, command }) => `Measured on ${date.slice(0, 10)} by \`${command}\`.`);
+  return [...new Set([...runs, ...origins.map(({ machine }) => `The machine: ${machine}.`)])];
+}
+
+export function publishSection(section: Section, lines: readonly string[], origin: Origin): void {
+  writeFiles(renderPages(section, ['', ...lines, '', ...describeOrigins([origin]), '', ''].join('\n')));
+}
