@@ -42,7 +42,8 @@ import { choosePosition, moveToDelayed, moveToWaiting } from './jobs/states.js';
 import { keys, qualify, splitQueue } from './layout.js';
 import { Presence } from './presence.js';
 import { addJobs, type Entry } from './producer.js';
-import type { Draft, QueueEvent } from './store/draft.js';
+import type { Draft } from './store/draft.js';
+import { type QueueEvent, toEventOps } from './store/engine.js';
 import type { Store } from './store/store.js';
 import { Consumer, type Fetched } from './worker/consumer.js';
 import {
@@ -54,7 +55,7 @@ import {
   pickFailure,
   toRetention,
 } from './worker/finish.js';
-import { closeWindow, measureWait, type Meta } from './worker/rate-limit.js';
+import { closeWindow, measureWait, type Meta, reserveWindow, resetWindow } from './worker/rate-limit.js';
 import type { Options } from './worker/start.js';
 
 type Role = 'producer' | 'worker' | 'listener';
@@ -189,8 +190,9 @@ export class Backend extends Getters implements IQueueBackend {
     options: JobsOptions,
     producerId?: string,
   ) {
-    return this.store.run((draft) =>
-      advanceScheduler(draft, { queue: this.queue, id, next }, options, producerId),
+    return this.store.run(
+      (draft) => advanceScheduler(draft, { queue: this.queue, id, next }, options, producerId),
+      { isUrgent: true },
     );
   }
 
@@ -248,7 +250,7 @@ export class Backend extends Getters implements IQueueBackend {
     options: MoveToDelayedOpts = {},
   ) {
     await this.#changeLocked(id, token, 'moveToDelayed', (draft, job) => {
-      Object.assign(job, pickFailure(options.fieldsToUpdate));
+      if (!draft.lacksRoom) Object.assign(job, pickFailure(options.fieldsToUpdate));
       if (!options.skipAttempt) countAttempt(job);
       moveToDelayed(draft, job, from, delay);
     });
@@ -259,7 +261,7 @@ export class Backend extends Getters implements IQueueBackend {
   async retryJob(id: string, lifo: boolean, token = ANY_TOKEN, options: RetryJobOpts = {}): Promise<void> {
     await this.#consumer.promoteDueJobs();
     await this.#changeLocked(id, token, 'retryJob', (draft, job) => {
-      Object.assign(job, pickFailure(options.fieldsToUpdate));
+      if (!draft.lacksRoom) Object.assign(job, pickFailure(options.fieldsToUpdate));
       countAttempt(job);
       moveToWaiting(draft, job, choosePosition(job, lifo));
     });
@@ -296,7 +298,10 @@ export class Backend extends Getters implements IQueueBackend {
   #change<T>(id: string, command: string, script: (draft: Draft, job: Job) => T | Promise<T>): Promise<T> {
     const ref = this.ref(id);
     const reads = [keys.job(ref), keys.record(ref)];
-    return this.store.run(async (draft) => script(draft, await requireJob(draft, ref, command)), { reads });
+    return this.store.run(async (draft) => script(draft, await requireJob(draft, ref, command)), {
+      reads,
+      isUrgent: true,
+    });
   }
 
   #changeLocked<T>(
@@ -443,10 +448,11 @@ export class Backend extends Getters implements IQueueBackend {
     const key = keys.meta(this.queue);
     const script = async (draft: Draft) => {
       const meta = await draft.get<Meta>(key);
+      if (meta === undefined) await reserveWindow(draft, this.queue);
       if (changes.some(([name, value]) => meta?.[name] !== value))
         draft.set(key, { ...meta, ...Object.fromEntries(changes) });
     };
-    return this.store.run(script, { reads: [key] });
+    return this.store.run(script, { reads: [key, keys.limiter(this.queue)] });
   }
 
   setRateLimit(forMs: number): Promise<void> {
@@ -454,13 +460,13 @@ export class Backend extends Getters implements IQueueBackend {
   }
 
   async removeRateLimitKey(): Promise<number> {
-    return Number(await this.store.kv.delete(keys.limiter(this.queue)));
+    return Number(await this.store.run((draft) => resetWindow(draft, this.queue)));
   }
 
   // Events
 
   async publishEvent(event: QueueEvent): Promise<string> {
-    const { revision } = await this.store.kv.set(keys.events(this.queue), JSON.stringify([event]));
+    const { revision } = await this.store.engine.transact([], toEventOps(this.queue, [event]));
     return `${revision}-0`;
   }
 

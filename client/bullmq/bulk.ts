@@ -10,7 +10,7 @@ import { findJob, isLocked, type Job } from './jobs/job.js';
 import { type Child, listParentKeys } from './jobs/parents.js';
 import { detach, purgeJob, removeJob } from './jobs/remove.js';
 import { isNextIteration } from './jobs/schedulers.js';
-import { deleteJob, moveToWaiting } from './jobs/states.js';
+import { deleteJob, type IndexEntry, moveToWaiting } from './jobs/states.js';
 import { type ChildState, encodeNumber, type JobRef, keys, qualify } from './layout.js';
 import type { Draft } from './store/draft.js';
 import type { Store } from './store/store.js';
@@ -47,7 +47,8 @@ export async function changeEach(
       { reads: [keys.job(ref), keys.record(ref)] },
     );
   const changed: string[] = [];
-  for await (const ids of store.pages<string>({ prefix, end: end && prefix + end, limit })) {
+  for await (const page of store.pages<IndexEntry>({ prefix, end: end && prefix + end, limit })) {
+    const ids = page.map(([id]) => id);
     const results = await Promise.all(ids.map((id) => change({ queue, id })));
     changed.push(...ids.filter((_, at) => results[at]));
   }
@@ -88,7 +89,7 @@ export async function trim(store: Store, queue: string, { state, keep, finishedO
   if (count < 0) return;
   // The count and the oldest jobs come from one revision, or two workers would remove too many.
   const { total, first } = await store.head(keys.index(queue, state), TRIM_BATCH);
-  const excess = new Set(first.slice(0, Math.max(0, total - count)));
+  const excess = new Set((first as IndexEntry[]).slice(0, Math.max(0, total - count)).map(([id]) => id));
   if (excess.size === 0) return;
   await changeEach(
     store,

@@ -52,6 +52,9 @@ export function isOutage(error: unknown): boolean {
   return retryable === true || outcome === 'unknown';
 }
 
+export const hasCode = (error: unknown, code: KVError['code']): boolean =>
+  (error as Partial<KVError>).code === code;
+
 /**
  * A worker repeats a call only after an error of its connection. After any other, it would fail a
  * job whose handler has succeeded, or end a job scheduler.

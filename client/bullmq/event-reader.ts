@@ -8,7 +8,7 @@ import type { CompactedError } from '../errors.js';
 import type { WatchEvent } from '../types.js';
 import { errors, translateError } from './errors.js';
 import { keys } from './layout.js';
-import type { QueueEvent } from './store/draft.js';
+import type { QueueEvent } from './store/engine.js';
 import type { Store } from './store/store.js';
 
 export class EventReader {
@@ -45,13 +45,16 @@ export class EventReader {
       const next = await this.#changes.next();
       if (next.done === true) throw new Error('the client of these QueueEvents is closed; close them first');
       const change = next.value;
+      if (change.type === 'delete') return [];
       this.#next = { revision: BigInt(change.revision) + 1n, position: 0 };
       return decodeEvents(change).slice(BigInt(change.revision) === revision ? position : 0);
     } catch (error) {
       this.#changes = undefined;
       if (signal.aborted) return [];
       const { oldestRevision, code } = error as Partial<CompactedError>;
-      if (code === 'wrong-cluster') this.#next = { revision: 1n, position: 0 };
+      // Without an oldest revision, the cluster was replaced, and all its events are new.
+      if (code === 'revision-compacted' && oldestRevision === undefined)
+        this.#next = { revision: 1n, position: 0 };
       if (oldestRevision === undefined) throw translateError(error);
       const wantsAll = this.#next?.revision === 1n;
       this.#next = { revision: BigInt(oldestRevision), position: 0 };
@@ -75,8 +78,7 @@ export class EventReader {
   }
 }
 
-function decodeEvents(change: WatchEvent): EntryRaw[] {
-  if (change.type === 'delete') return [];
+function decodeEvents(change: { value: string; revision: string }): EntryRaw[] {
   const events = JSON.parse(change.value) as QueueEvent[];
   return events.map((event, at) => [`${change.revision}-${at}`, Object.entries(event).flat().map(String)]);
 }

@@ -14,6 +14,7 @@ import { findHolder } from './jobs/deduplication.js';
 import { type Job, toJson } from './jobs/job.js';
 import type { Child } from './jobs/parents.js';
 import { type Scheduler, toHash } from './jobs/schedulers.js';
+import type { IndexEntry } from './jobs/states.js';
 import { CHILD_STATES, type ChildState, encodeNumber, type JobRef, keys, qualify } from './layout.js';
 import { sliceRange, type Store } from './store/store.js';
 import { type Metrics, toPointsKey } from './worker/metrics.js';
@@ -126,7 +127,8 @@ export class Getters extends EventEmitter {
 
   getRanges(types: JobType[], start = 0, end = -1, asc = false): Promise<[string][]> {
     const read = async (state: JobState) => {
-      const ids = await this.store.slice<string>(keys.index(this.queue, state), start, end, !asc);
+      const entries = await this.store.slice<IndexEntry>(keys.index(this.queue, state), start, end, !asc);
+      const ids = entries.map(([id]) => id);
       // BullMQ reverses what is a list in Redis.
       return (asc && (state === 'waiting' || state === 'active') ? ids.reverse() : ids) as [string];
     };

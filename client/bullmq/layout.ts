@@ -23,7 +23,8 @@ const DIGITS = 16;
 export const encodeNumber = (value: number): string => String(Math.floor(value)).padStart(DIGITS, '0');
 export const decodeNumber = (text: string): number => Number(text.slice(0, DIGITS));
 
-const escapeName = (name: string): string => name.replaceAll('%', '%25').replaceAll('/', '%2F');
+const escapeName = (name: string): string =>
+  /[%/]/.test(name) ? name.replaceAll('%', '%25').replaceAll('/', '%2F') : name;
 
 /** A prefix may contain colons, but the name of a queue may not. */
 export function splitQueue(queue: string): { prefix: string; queueName: string } {
@@ -43,8 +44,9 @@ const own = (queue: string, rest: string): string => `${root(queue)}adapter/${re
 
 export const keys = {
   root,
-  /** The engine's record of the job, which is only read here. */
+  /** The engine's record of the job, and its failed attempts. */
   record: ({ queue, id }: JobRef) => `${root(queue)}records/${escapeName(id)}`,
+  failures: ({ queue, id }: JobRef) => `${root(queue)}failures/${escapeName(id)}`,
   jobs: (queue: string) => own(queue, 'job/'),
   job: ({ queue, id }: JobRef) => own(queue, `job/${escapeName(id)}`),
   data: ({ queue, id }: JobRef) => own(queue, `data/${escapeName(id)}`),

@@ -6,6 +6,7 @@ import { addJob } from './jobs/add.js';
 import { checkJob, findJob, type Job, type NewJob, saveJob } from './jobs/job.js';
 import { findParent, isReady, listParentKeys, release } from './jobs/parents.js';
 import { keys, qualify } from './layout.js';
+import { ABSENT } from './store/batch.js';
 import type { Draft } from './store/draft.js';
 import type { Store } from './store/store.js';
 
@@ -44,8 +45,10 @@ export async function addJobs(
   const ids: string[] = [];
   for (const chunk of split(additions)) {
     const reads = chunk.flatMap(listKeys);
-    const absent = chunk.flatMap(({ job, hasOwnId }) => (hasOwnId ? [] : keys.job(job)));
-    const hints = { reads, absent, isLarge: chunk.length > SMALL_CHUNK_JOBS };
+    const guesses = chunk.flatMap(({ job, hasOwnId }) =>
+      hasOwnId ? [] : [[keys.job(job), ABSENT] as const],
+    );
+    const hints = { reads, guesses, isLarge: chunk.length > SMALL_CHUNK_JOBS };
     await store.run((draft) => addChunk(store, draft, chunk), hints);
     for (const { job, result = job.id } of chunk) {
       onAdded?.(ids.length, result);
@@ -60,7 +63,7 @@ async function prepare(store: Store, { queue, job: json, jobId, parentKeyOpts }:
   // A job with an id of its own waits for a number too, or it would overtake those before it.
   const number = await store.ids.take(queue).catch((error: unknown) => Promise.reject(translateError(error)));
   const id = jobId || number;
-  const job = { queue, id, name, data, opts, timestamp, parent, parentKey, repeatJobKey, deduplicationId };
+  const job = { name, data, queue, id, opts, timestamp, parent, parentKey, repeatJobKey, deduplicationId };
   checkJob(job);
   return { job, hasOwnId: Boolean(jobId), isParent: parentKeyOpts?.addToWaitingChildren === true };
 }

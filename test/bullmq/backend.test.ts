@@ -3,7 +3,6 @@
 import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
 import { ConnectionClosedError, Job, type JobJson } from 'bullmq';
-import { startNode } from 'quorumkv/node';
 import { simulateCluster, type SimulatedCluster } from '../../apps/testing/index.js';
 import { Store } from '../../client/bullmq/store/store.js';
 import { createFlow, createInstance, LOCK_MS, TOKEN } from './instance.js';
@@ -44,11 +43,9 @@ simulate(
   async (t, { queue, engine, take }) => {
     const { id } = await queue.add('greet', { to: 'Ada' });
     await (await take())!.moveToFailed(new Error('no route'), TOKEN);
-    t.like(await engine.get(id!), {
-      state: 'dead',
-      error: 'no route',
-      value: '{"name":"greet","data":{"to":"Ada"}}',
-    });
+    const dead = (await engine.get(id!))!;
+    t.like(dead, { state: 'dead', error: 'no route' });
+    t.like(JSON.parse(dead.value!), { name: 'greet', data: { to: 'Ada' } });
     await engine.retry(id!);
     await (await take())!.moveToCompleted(1, TOKEN, false);
     t.like(await queue.getJobCounts(), { completed: 1, failed: 0 });
@@ -168,15 +165,49 @@ simulate('an upsert does not repeat a time whose job was promoted', async (t, { 
   t.like(await queue.getJobCounts(), { active: 1, delayed: 1 });
 });
 
-test.serial('a full quota loses no job, and removing some lets the others run', async (t) => {
-  const node = await startNode({ raft: { nodeID: 'test' } }, { temporary: true });
-  t.teardown(() => node.stop());
-  const { kv, queue, take } = createInstance(node.kv, { lockDuration: 600_000 });
-  const jobs: Job[] = [];
-  while (jobs.length < 10) jobs.push(await queue.add('job', {}));
-  await kv.auth.setQuota('bullmq/', { bytesMax: 4000 });
-  await t.throwsAsync(queue.add('job', {}), { code: 'disk-full' });
-  await t.throwsAsync(take(), { code: 'disk-full' });
-  for (const job of jobs.slice(1)) await job.remove();
-  t.like(await take(), { id: '1', attemptsStarted: 1 });
+simulate(
+  'a job of an idle queue takes four commits, with the event drained',
+  async (t, { kv, queue, take, listen }) => {
+    const run = async () => {
+      await queue.add('job', {});
+      await (await take())!.moveToCompleted(1, TOKEN, true);
+      return Number((await kv.set('mark', '')).revision);
+    };
+    const revision = await run();
+    t.is(await run(), revision + 4 + 1);
+    const listener = listen(`${revision}-0`);
+    await once(listener, 'drained');
+    await listener.close();
+  },
+);
+
+simulate(
+  'a worker sees what others have changed before and during a run',
+  async (t, { queue, take }, cluster) => {
+    const other = await createInstance(cluster.client()).queue.add('job', 'old');
+    await other.updateData('new');
+    const job = (await take())!;
+    t.is(job.data, 'new');
+    await other.updateProgress(7);
+    await job.moveToCompleted(1, TOKEN, false);
+    t.like(await queue.getJob(other.id!), { data: 'new', progress: 7, returnvalue: 1 });
+  },
+);
+
+simulate(
+  'the end of a job passes a backlog of calls, behind which its lock might run out',
+  async (t, { kv }) => {
+    const store = new Store(kv as never);
+    const order: string[] = [];
+    const run = (name: string, isUrgent: boolean) => store.run(() => order.push(name), { isUrgent });
+    for (let count = 0; count < 1000; count += 1) void run('add', false);
+    await Promise.all([run('log', true), run('finish', true), store.idle()]);
+    t.deepEqual([order.indexOf('log'), order.indexOf('finish'), order.length], [128, 130, 1002]);
+  },
+);
+
+simulate('a job that is added and removed in one commit leaves nothing', async (t, { queue, engine }) => {
+  const options = { delay: 60_000, deduplication: { id: 'one', replace: true } };
+  await Promise.all([queue.add('first', {}, options), queue.add('last', {}, options)]);
+  t.like(await engine.stats(), { delayed: 1 });
 });

@@ -27,12 +27,12 @@ export async function addJob(draft: Draft, given: NewJob, isParent = false): Pro
 /** Its id must be free. */
 export function storeJob(draft: Draft, given: NewJob, isParent = false): void {
   checkJob(given);
-  const { lifo } = given.opts;
-  const job = { ...given, delay: given.opts.delay ?? 0, priority: given.opts.priority ?? 0 };
+  const { lifo, delay, priority } = given.opts;
+  const job: Job = { ...given, delay, priority };
   saveData(draft, job, given.data);
   emit(draft, job, 'added', { name: job.name });
   if (isParent) moveToWaitingChildren(draft, job);
-  else if (job.delay > 0) moveToDelayed(draft, job, job.timestamp, job.delay);
+  else if (delay !== undefined && delay > 0) moveToDelayed(draft, job, job.timestamp, delay);
   else moveToWaiting(draft, job, choosePosition(job, lifo));
 }
 

@@ -34,7 +34,7 @@ export async function reopen(draft: Draft, job: Job, options: RetryOptions = {})
 }
 
 export function updateProgress(draft: Draft, job: Job, progress: JobProgress): void {
-  job.progress = progress;
+  if (!draft.lacksRoom) job.progress = progress;
   saveJob(draft, job);
   emit(draft, job, 'progress', { data: toJsonText(progress) });
 }
@@ -47,6 +47,7 @@ export function toJsonText(value: unknown): string {
 /** Returns the number of lines. */
 export function addLog(draft: Draft, job: Job, line: string, keep: number): number {
   const { start = 0, end = 0 } = job.logs ?? {};
+  if (draft.lacksRoom) return end - start;
   draft.set(keys.logs(job) + encodeNumber(end), line);
   job.logs = { start, end: end + 1 };
   saveJob(draft, job);

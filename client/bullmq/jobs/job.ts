@@ -13,6 +13,8 @@ const INLINE_DATA_LENGTH_MAX = 700;
 type Optional<T> = { [Name in keyof T]?: T[Name] | undefined };
 
 interface OwnFields {
+  /** Absent if it has a key of its own. */
+  data: unknown;
   /** Absent only while the job is being added. */
   state: JobState;
   /** Its position in the index of that state. */
@@ -27,12 +29,13 @@ interface OwnFields {
   isIncomplete: boolean;
 }
 
-export interface Job extends JobRef, Optional<OwnFields & Omit<JobJson, 'id'>> {
+export interface Job extends JobRef, Optional<OwnFields & Omit<JobJson, 'id' | 'data'>> {
   name: string;
   opts: JobsOptions;
   timestamp: number;
 }
 
+/** Its data is still the text of JSON. */
 export type NewJob = Job & { readonly data: string };
 
 /** Throws for what the engine would refuse, perhaps only when the job's turn comes. */
@@ -60,13 +63,14 @@ export function saveData(draft: Draft, job: Job, data: string): void {
   const isInline = data.length <= INLINE_DATA_LENGTH_MAX;
   if (!isInline) draft.set(keys.data(job), JSON.parse(data));
   else if (job.data === undefined) draft.delete(keys.data(job));
-  job.data = isInline ? data : undefined;
+  job.data = isInline ? JSON.parse(data) : undefined;
   saveJob(draft, job);
 }
 
 export async function toJson(reader: Pick<Draft, 'get'>, job: Job): Promise<JobJson> {
   const { queue, state, place, lock, logs, children, isIncomplete, ...json } = job;
-  return { ...json, data: job.data ?? JSON.stringify(await reader.get(keys.data(job))) } as JobJson;
+  const data = job.data === undefined ? await reader.get(keys.data(job)) : job.data;
+  return { delay: 0, priority: 0, ...json, data: JSON.stringify(data) } as JobJson;
 }
 
 /** What the engine has of the job. The commit fails if that changes. */

@@ -21,7 +21,7 @@ export async function detach(draft: Draft, job: Job): Promise<boolean> {
 
 export async function removeDependency(draft: Draft, ref: JobRef, parentKey: string): Promise<boolean> {
   const job = await requireJob(draft, ref, 'removeChildDependency');
-  if (job.parent !== undefined && (await findParent(draft, job)) === undefined)
+  if ((await findParent(draft, job)) === undefined)
     throw errors.missingParent(parentKey, 'removeChildDependency');
   if (!(await detach(draft, job))) return false;
   job.parent = job.parentKey = undefined;

@@ -3,7 +3,8 @@
 import type { JobState } from 'bullmq';
 import { TTL_MS_MAX } from '../../../api/limits.js';
 import { encodeNumber, keys } from '../layout.js';
-import type { Draft, QueueEvent } from '../store/draft.js';
+import type { Draft } from '../store/draft.js';
+import type { QueueEvent } from '../store/engine.js';
 import { type Job, saveJob } from './job.js';
 
 /** BullMQ decides when a job has failed for good. */
@@ -12,6 +13,13 @@ const ENGINE_ATTEMPTS = 1_000_000;
 const PROMOTION_GRACE_MS = 5000;
 /** The end of an index grows upwards from here, and its front downwards. */
 const MIDDLE = 2 ** 52;
+
+/** Up to this size, the engine keeps a value in the record of its job. */
+const ENGINE_VALUE_BYTES_MAX = 1024;
+/** What the fields in `measureReserve` take, with a token as long as those of BullMQ's workers. */
+const RESERVE_BYTES = 224;
+
+export type IndexEntry = readonly [id: string, reserve: string];
 
 let lastStamp = 0;
 
@@ -23,14 +31,31 @@ function unindex(draft: Draft, job: Job): void {
   if (job.state !== undefined) draft.delete(keys.indexEntry(job, job.state, job.place ?? ''));
 }
 
-/** Leaves the engine alone. An index is ordered by `score`, and then by arrival. */
+/**
+ * The entry of an unfinished job is padded by what its runs will add to its document. So both
+ * together keep their size, and a full quota does not stop the job.
+ */
+function measureReserve(job: Job): number {
+  const { state = '', lock, delay, processedOn, attemptsStarted, attemptsMade, stalledCounter } = job;
+  if (state === 'completed' || state === 'failed') return 0;
+  const fields = { state, lock, delay, processedOn, attemptsStarted, attemptsMade, stalledCounter };
+  return Math.max(0, RESERVE_BYTES - JSON.stringify(fields).length - state.length);
+}
+
+/**
+ * Leaves the engine alone, and follows the other changes of the job. An index is ordered by
+ * `score`, and then by arrival.
+ */
 export function setState(draft: Draft, job: Job, state: JobState, score: number, isFirst = false): void {
   unindex(draft, job);
   lastStamp = Math.max(lastStamp + 1, draft.now * 1000);
   job.state = state;
   job.place = encodeNumber(score) + encodeNumber(isFirst ? MIDDLE - lastStamp : MIDDLE + lastStamp);
-  job.lock = undefined;
-  draft.set(keys.indexEntry(job, state, job.place), job.id);
+  if (state !== 'active') job.lock = undefined;
+  draft.set(keys.indexEntry(job, state, job.place), [
+    job.id,
+    ' '.repeat(measureReserve(job)),
+  ] satisfies IndexEntry);
   saveJob(draft, job);
 }
 
@@ -38,21 +63,31 @@ export function setWaiting(draft: Draft, job: Job, isFirst: boolean, priority = 
   setState(draft, job, priority > 0 ? 'prioritized' : 'waiting', priority, isFirst);
 }
 
-/** Takes the job out of the engine. */
+/** Takes the job out of the engine. After a `cancel`, its claim would hold up other jobs. */
 export function dequeue(draft: Draft, job: Job): void {
-  const { queue, id, state, lock } = job;
+  const { state } = job;
   if (state === undefined || state === 'completed' || state === 'waiting-children') return;
-  draft.jobOps.push([job, { op: 'cancel' }]);
-  // A cancelled claim counts against the queue's concurrency until it is given up.
-  if (lock !== undefined) draft.settlements.push([queue, { action: 'release', id, claim: lock.claim }]);
+  draft.delete(keys.record(job));
+  draft.delete(keys.failures(job));
 }
 
-/** The value is for those who look at the queue with the console or with `kv`. */
+/** A copy of the document, if it fits. The console shows it, and it saves the worker a read. */
+function toEngineValue(job: Job): string {
+  const texts = [JSON.stringify(job), JSON.stringify({ name: job.name })];
+  return texts.find((text) => Buffer.byteLength(text) <= ENGINE_VALUE_BYTES_MAX) ?? '';
+}
+
 function enqueue(draft: Draft, job: Job, priority: number, when: { lifo?: true; delayMs?: number }): void {
-  dequeue(draft, job);
-  const value = `{"name":${JSON.stringify(job.name || '')}${job.data === undefined ? '' : `,"data":${job.data}`}}`;
-  const options = { maxAttempts: ENGINE_ATTEMPTS, keepIdMs: 0, ...(priority > 0 && { priority: -priority }) };
-  draft.jobOps.push([job, { op: 'enqueue', value, ...options, ...when }]);
+  draft.enqueues.set(keys.record(job), {
+    op: 'enqueue',
+    key: keys.root(job.queue),
+    id: job.id,
+    value: draft.lacksRoom ? '' : toEngineValue(job),
+    maxAttempts: ENGINE_ATTEMPTS,
+    keepIdMs: 0,
+    priority: priority > 0 ? -priority : undefined,
+    ...when,
+  });
 }
 
 export interface Position {
@@ -63,8 +98,9 @@ export interface Position {
 
 export function reposition(draft: Draft, job: Job, position: Position): void {
   const { isFirst = false, priority = job.priority ?? 0 } = position;
-  enqueue(draft, job, priority, isFirst ? { lifo: true } : {});
+  dequeue(draft, job);
   setWaiting(draft, job, isFirst, priority);
+  enqueue(draft, job, priority, isFirst ? { lifo: true } : {});
 }
 
 export function moveToWaiting(draft: Draft, job: Job, position: Position = {}): void {
@@ -80,10 +116,11 @@ export function choosePosition({ priority = 0 }: Job, lifo: boolean | undefined)
 export function moveToDelayed(draft: Draft, job: Job, from: number, delay: number): void {
   const dueAt = Math.min(from + Math.max(0, delay), draft.now + TTL_MS_MAX);
   job.delay = delay;
+  dequeue(draft, job);
+  setState(draft, job, 'delayed', dueAt);
   enqueue(draft, job, job.priority ?? 0, {
     delayMs: Math.max(0, Math.ceil(dueAt - draft.now)) + PROMOTION_GRACE_MS,
   });
-  setState(draft, job, 'delayed', dueAt);
   emit(draft, job, 'delayed', { delay: dueAt });
 }
 

@@ -1,48 +1,50 @@
 import { TXN_CHECKS_MAX } from '../../../api/limits.js';
-import { keys } from '../layout.js';
-import { type Draft, isInRange, type QueueEvent } from './draft.js';
-import type { Engine, KeyRange, Part } from './engine.js';
+import { hasCode } from '../errors.js';
+import { type Draft, isInRange } from './draft.js';
+import { type Engine, type KeyRange, type Part, type QueueEvent, toEventOps } from './engine.js';
 
 /** A batch takes no further script beyond these, which leaves that script room of its own. */
 const PARTS_MAX = 700;
 const CHARACTERS_MAX = 500_000;
 
-interface Found {
+/** What a key is taken to hold. The commit checks its revision, or without one its value. */
+export interface Found {
   readonly value?: string | undefined;
-  readonly revision: string | null;
+  readonly revision?: string | null;
 }
 
-const ABSENT: Found = { revision: null };
+export const ABSENT: Found = { revision: null };
 const NEW_RECORD = '{"state":"waiting"}\n';
 
 /** The drafts of several scripts as one transaction, which checks every key that they have read. */
 export class Batch {
-  /** The revision at which each key was read. */
-  readonly checks = new Map<string, string | null>();
+  readonly checks = new Map<string, Found>();
   readonly #engine: Engine;
-  readonly #fetched = new Map<string, Found>();
+  readonly #fetched: Map<string, Found>;
   readonly #writes = new Map<string, Part & { readonly value?: string }>();
   readonly #deletedRanges: KeyRange[] = [];
-  readonly #jobOps: Part[] = [];
-  /** What these operations will make of the engine's records. */
-  readonly #records = new Map<string, string | undefined>();
+  /** By the keys of their records. A node runs them after all other operations. */
+  readonly #completions = new Map<string, Part>();
+  readonly #enqueues = new Map<string, Part>();
   readonly #events = new Map<string, QueueEvent[]>();
   readonly #settlements: Draft['settlements'] = [];
   #characters = 0;
+  #revision = '';
 
-  /** @param likelyAbsent are not read, since the commit checks them anyway */
-  constructor(engine: Engine, likelyAbsent: readonly string[]) {
-    this.#engine = engine.pinned();
-    for (const key of likelyAbsent) this.#fetched.set(key, ABSENT);
+  /** @param guesses are not read, since the commit checks them anyway */
+  constructor(engine: Engine, guesses: Map<string, Found>) {
+    this.#engine = engine;
+    this.#fetched = guesses;
   }
 
   get isFull(): boolean {
-    const ops = this.#writes.size + this.#deletedRanges.length + this.#jobOps.length + this.#events.size;
+    const jobOps = this.#completions.size + this.#enqueues.size;
+    const ops = this.#writes.size + this.#deletedRanges.length + jobOps + 2 * this.#events.size;
     return Math.max(ops, this.checks.size) > PARTS_MAX || this.#characters > CHARACTERS_MAX;
   }
 
   async prefetch(likely: readonly string[]): Promise<void> {
-    const missing = [...new Set(likely)].filter((key) => !this.#fetched.has(key)).slice(0, TXN_CHECKS_MAX);
+    const missing = [...new Set(likely.filter((key) => !this.#fetched.has(key)))].slice(0, TXN_CHECKS_MAX);
     if (missing.length === 0) return;
     const { results } = await this.#engine.transact(
       [],
@@ -52,13 +54,14 @@ export class Batch {
   }
 
   async read(key: string): Promise<string | undefined> {
-    if (this.#records.has(key)) return this.#records.get(key);
+    if (this.#enqueues.has(key)) return NEW_RECORD;
+    if (this.#completions.has(key)) return undefined;
     if (this.#writes.has(key)) return this.#writes.get(key)?.value;
     if (this.#deletedRanges.some((range) => isInRange(key, range))) return undefined;
     if (!this.#fetched.has(key)) await this.prefetch([key]);
-    const { value, revision } = this.#fetched.get(key) ?? ABSENT;
-    this.checks.set(key, revision);
-    return value;
+    const found = this.#fetched.get(key) ?? ABSENT;
+    this.checks.set(key, found);
+    return found.value;
   }
 
   add(draft: Draft): void {
@@ -72,6 +75,7 @@ export class Batch {
     }
     for (const write of writes) {
       this.#writes.set(write.key, write);
+      this.#enqueues.delete(write.key);
       this.#characters += write.value?.length ?? 0;
     }
     for (const [queue, event] of draft.events) {
@@ -79,29 +83,52 @@ export class Batch {
       events.push(event);
       this.#events.set(queue, events);
     }
-    for (const [job, op] of draft.jobOps) {
-      this.#jobOps.push({ ...op, key: keys.root(job.queue), id: job.id });
-      this.#records.set(keys.record(job), op.op === 'enqueue' ? NEW_RECORD : undefined);
-    }
+    for (const [record, op] of draft.completions) this.#completions.set(record, op);
+    for (const [record, op] of draft.enqueues) this.#enqueues.set(record, op);
     this.#settlements.push(...draft.settlements);
   }
 
   /** Resolves with false if a key has changed since it was read. */
   async commit(): Promise<boolean> {
-    const compares = [...this.checks].map(([key, revision]) => ({ key, revision }));
+    const { compares, ops } = this.#toTransaction();
+    if (compares.length + ops.length === 0) return true;
+    try {
+      const { succeeded, revision } = await this.#engine.transact(compares, ops);
+      if (!succeeded) return false;
+      this.#revision = revision;
+    } catch (error) {
+      if (hasCode(error, 'check-failed') || hasCode(error, 'job-lost')) return false;
+      throw error;
+    }
+    await Promise.allSettled(this.#settlements.map(([queue, job]) => this.#engine.settle(queue, job)));
+    return true;
+  }
+
+  /** Each part costs every node time, so a check is a condition of a write wherever it can be. */
+  #toTransaction(): { compares: Part[]; ops: Part[] } {
+    const compares: Part[] = [];
+    for (const [key, { value, revision }] of this.checks) {
+      const write = this.#writes.get(key);
+      if (revision === undefined) compares.push({ key, value });
+      else if (revision !== null && write !== undefined) Object.assign(write, { ifRevision: revision });
+      else if (write?.value !== undefined) Object.assign(write, { ifAbsent: true });
+      // A completion checks its claim, and scripts read nothing else of a record.
+      else if (!this.#completions.has(key)) compares.push({ key, revision });
+    }
     const ops = [
       ...this.#deletedRanges.map((range) => ({ op: 'delete', ...range })),
       ...this.#writes.values(),
-      ...[...this.#events].map(([queue, events]) => ({
-        op: 'set',
-        key: keys.events(queue),
-        value: JSON.stringify(events),
-      })),
-      ...this.#jobOps,
+      ...[...this.#events].flatMap(([queue, events]) => toEventOps(queue, events)),
+      ...this.#completions.values(),
+      ...this.#enqueues.values(),
     ];
-    if (compares.length + ops.length > 0 && !(await this.#engine.transact(compares, ops)).succeeded)
-      return false;
-    await Promise.allSettled(this.#settlements.map(([queue, job]) => this.#engine.settle(queue, job)));
-    return true;
+    return { compares, ops };
+  }
+
+  /** What a key holds after the commit, if a script has used it. */
+  findCommitted(key: string): Found | undefined {
+    const write = this.#writes.get(key);
+    if (write === undefined) return this.checks.get(key);
+    return write.value === undefined ? undefined : { value: write.value, revision: this.#revision };
   }
 }

@@ -1,10 +1,5 @@
-import type { NewJob, Settlement } from '../../../api/types/queues.js';
-import type { JobRef } from '../layout.js';
-import type { KeyRange } from './engine.js';
-
-export type QueueEvent = Readonly<Record<string, string | number | undefined>>;
-
-type JobOp = (NewJob & { op: 'enqueue' }) | { op: 'complete'; claim: string } | { op: 'cancel' };
+import type { Settlement } from '../../../api/types/queues.js';
+import type { KeyRange, Part, QueueEvent } from './engine.js';
 
 export const isInRange = (key: string, { start, end }: KeyRange): boolean => start <= key && key < end;
 
@@ -17,14 +12,19 @@ export class Draft {
   /** Without a value, the key is deleted. */
   readonly writes = new Map<string, { readonly value?: unknown; readonly ttlMs?: number | undefined }>();
   readonly deletedRanges: KeyRange[] = [];
-  readonly jobOps: (readonly [job: JobRef, op: JobOp])[] = [];
+  /** Operations of the engine, by the keys of their records. */
+  readonly completions = new Map<string, Part>();
+  readonly enqueues = new Map<string, Part>();
   readonly events: (readonly [queue: string, event: QueueEvent])[] = [];
   /** They follow the commit. If one is lost, its claim runs out instead. */
   readonly settlements: (readonly [queue: string, settlement: Settlement])[] = [];
   readonly readText: (key: string) => Promise<string | undefined>;
+  /** A quota has refused the script before, so it should leave out what it can. */
+  readonly lacksRoom: boolean;
   readonly #values = new Map<string, unknown>();
 
-  constructor(readText: Draft['readText']) {
+  constructor(readText: Draft['readText'], lacksRoom: boolean) {
+    this.lacksRoom = lacksRoom;
     this.readText = readText;
   }
 
@@ -43,6 +43,7 @@ export class Draft {
 
   delete(key: string): void {
     this.set(key, undefined);
+    this.enqueues.delete(key);
   }
 
   deleteRange(range: KeyRange): void {

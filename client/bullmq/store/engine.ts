@@ -14,6 +14,17 @@ export interface KeyRange {
   readonly end: string;
 }
 
+export type QueueEvent = Readonly<Record<string, string | number | undefined>>;
+
+/** Only the history keeps them, so they take no room under a quota. */
+export function toEventOps(queue: string, events: readonly QueueEvent[]): Part[] {
+  const key = keys.events(queue);
+  return [
+    { op: 'set', key, value: JSON.stringify(events) },
+    { op: 'delete', key },
+  ];
+}
+
 export class Engine {
   readonly #namespace: Namespace<unknown>;
 
@@ -24,6 +35,10 @@ export class Engine {
   /** See `Namespace.pinned`. */
   pinned(): Engine {
     return new Engine(this.#namespace.pinned());
+  }
+
+  get cluster(): object {
+    return this.#namespace.cluster;
   }
 
   queueKey(queue: string): string {

@@ -6,24 +6,31 @@
 
 import { createError } from '../../errors.js';
 import type { Namespace } from '../../namespace.js';
-import { isOutage, translateError } from '../errors.js';
-import { Batch } from './batch.js';
+import { hasCode, isOutage, translateError } from '../errors.js';
+import { Batch, type Found } from './batch.js';
 import { Draft } from './draft.js';
 import type { Engine } from './engine.js';
 
 const BATCH_SCRIPTS_MAX = 128;
 /** As many as the calls of a client. */
 const PENDING_SCRIPTS_MAX = 250_000;
+/** Enough for 5,000 running jobs. Beyond it, all are forgotten. */
+const KEPT_KEYS_MAX = 10_000;
 
 /** It may run several times, so it must change nothing but its draft. */
 export type Script<T> = (draft: Draft) => T | Promise<T>;
 
-/** They save round trips, and change no result. */
+/** They save time. A wrong one costs a further attempt, and changes no result. */
 export interface Hints {
   readonly reads?: readonly string[];
-  readonly absent?: readonly string[];
+  /** What some of those keys probably hold. */
+  readonly guesses?: readonly (readonly [key: string, found: Found])[];
+  /** What these keys hold afterwards is the guess of the next script that reads them. */
+  readonly keeps?: readonly string[];
   /** It needs a transaction of its own. */
   readonly isLarge?: boolean;
+  /** A lock may run out meanwhile, so it passes a backlog of scripts that are not urgent. */
+  readonly isUrgent?: boolean;
 }
 
 interface Task extends Hints {
@@ -38,10 +45,16 @@ export class ScriptRunner {
   readonly #namespace: Namespace<unknown>;
   readonly #engine: Engine;
   readonly #tasks: Task[] = [];
+  /** The position after the last urgent task. */
+  #urgentEnd = 0;
+  /** Their revisions mean something only to the cluster that `#pinned` goes to. */
+  readonly #kept = new Map<string, Found>();
+  #pinned: Engine;
 
   constructor(namespace: Namespace<unknown>, engine: Engine) {
     this.#namespace = namespace;
     this.#engine = engine;
+    this.#pinned = engine.pinned();
   }
 
   async run<T>(script: Script<T>, hints: Hints): Promise<T> {
@@ -49,12 +62,22 @@ export class ScriptRunner {
       const message = `${PENDING_SCRIPTS_MAX} calls of BullMQ are pending; await some of them`;
       throw translateError(createError({ code: 'rate-limited', message, retryable: true }));
     }
+    const { length } = this.#tasks;
+    // The first tasks may be under way. After them, both kinds take turns.
+    const at = hints.isUrgent ? Math.min(length, Math.max(BATCH_SCRIPTS_MAX, this.#urgentEnd + 1)) : length;
+    if (hints.isUrgent) this.#urgentEnd = at + 1;
     const result = new Promise<T>((resolve, reject) => {
       const run = async (draft: Draft) => resolve.bind(undefined, await script(draft));
-      if (this.#tasks.push({ ...hints, run, reject }) === 1) this.#schedule();
+      this.#tasks.splice(at, 0, { run, reject, ...hints });
     });
-    this.idle = result.catch(() => undefined);
+    if (length === 0) this.#schedule();
+    if (at === length) this.idle = result.catch(() => undefined);
     return result;
+  }
+
+  /** The key has changed without a script. */
+  forget(key: string): void {
+    this.#kept.delete(key);
   }
 
   #schedule(): void {
@@ -66,35 +89,71 @@ export class ScriptRunner {
     const largeAt = tasks.findIndex(({ isLarge }) => isLarge === true);
     const count = await this.#runSome(largeAt < 0 ? tasks : tasks.slice(0, Math.max(1, largeAt)));
     this.#tasks.splice(0, count);
+    this.#urgentEnd = Math.max(0, this.#urgentEnd - count);
     if (this.#tasks.length > 0) this.#schedule();
   }
 
   /** Resolves with the number of tasks that have ended, which are the first ones. */
-  async #runSome(tasks: readonly Task[]): Promise<number> {
+  async #runSome(tasks: readonly Task[], lacksRoom = false): Promise<number> {
     try {
-      return await this.#commit(tasks);
+      return await this.#commit(tasks, lacksRoom);
     } catch (error) {
-      // A refusal, as for a size or a right, must fail only the call that has caused it.
-      if (tasks.length > 1 && !isOutage(error)) return this.#runSome(tasks.slice(0, tasks.length >> 1));
+      const isReplaced = hasCode(error, 'wrong-cluster') && this.#pinned.cluster !== this.#engine.cluster;
+      if (isReplaced) {
+        this.#kept.clear();
+        this.#pinned = this.#engine.pinned();
+      }
+      if (!isOutage(error)) {
+        if (isReplaced) return this.#runSome(tasks);
+        if (tasks.length > 1) return this.#runHalves(tasks);
+        if (hasCode(error, 'disk-full') && !lacksRoom) return this.#runSome(tasks, true);
+      }
       for (const { reject } of tasks) reject(translateError(error));
       return tasks.length;
     }
   }
 
-  async #commit(tasks: readonly Task[]): Promise<number> {
+  /** A refusal, as for a size or a right, must fail only the call that has caused it. */
+  async #runHalves(tasks: readonly Task[]): Promise<number> {
+    const count = await this.#runSome(tasks.slice(0, tasks.length >> 1));
+    return count + (await this.#runSome(tasks.slice(count)));
+  }
+
+  #guess(tasks: readonly Task[], reads: readonly string[]): Map<string, Found> {
+    const guesses = new Map(tasks.flatMap((task) => task.guesses ?? []));
+    for (const key of reads) {
+      const kept = this.#kept.get(key);
+      if (kept !== undefined && !guesses.has(key)) guesses.set(key, kept);
+    }
+    return guesses;
+  }
+
+  #keep(batch: Batch, tasks: readonly Task[]): void {
+    if (this.#kept.size > KEPT_KEYS_MAX) this.#kept.clear();
+    for (const key of tasks.flatMap((task) => task.keeps ?? [])) {
+      const found = batch.findCommitted(key);
+      if (found !== undefined) this.#kept.set(key, found);
+    }
+  }
+
+  async #commit(tasks: readonly Task[], lacksRoom: boolean): Promise<number> {
     const { clock, context, settings } = this.#namespace;
     const deadlineMs = clock.nowMs() + settings.timeoutMs;
     let reads = tasks.flatMap((task) => task.reads ?? []);
-    for (let absent = tasks.flatMap((task) => task.absent ?? []); clock.nowMs() < deadlineMs; absent = []) {
+    // A refusal for room comes before the checks, so a wrong guess may have caused it.
+    for (let mayGuess = !lacksRoom; clock.nowMs() < deadlineMs; mayGuess = false) {
       const startMs = clock.nowMs();
-      const batch = new Batch(this.#engine, absent);
+      const batch = new Batch(this.#pinned, mayGuess ? this.#guess(tasks, reads) : new Map<string, Found>());
       await batch.prefetch(reads);
-      const replies = await fill(batch, tasks);
+      const replies = await fill(batch, tasks, lacksRoom);
+      reads = [...batch.checks.keys()];
+      for (const key of reads) this.forget(key);
       if (await batch.commit()) {
+        this.#keep(batch, tasks);
         for (const reply of replies) reply();
         return replies.length;
       }
-      reads = [...batch.checks.keys()];
+      if (mayGuess) continue;
       const pauseMs = context.platform.random() * (clock.nowMs() - startMs);
       await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
     }
@@ -104,17 +163,17 @@ export class ScriptRunner {
 }
 
 /** The error of a script waits for the commit too, since it may stem from outdated reads. */
-async function fill(batch: Batch, tasks: readonly Task[]): Promise<(() => void)[]> {
+async function fill(batch: Batch, tasks: readonly Task[], lacksRoom: boolean): Promise<(() => void)[]> {
   const replies: (() => void)[] = [];
   for (const { run, reject } of tasks) {
     if (batch.isFull) break;
-    const draft = new Draft((key) => batch.read(key));
+    const draft = new Draft((key) => batch.read(key), lacksRoom);
     try {
       const reply = await run(draft);
       batch.add(draft);
       replies.push(reply);
     } catch (error) {
-      if (isOutage(error)) throw error;
+      if (isOutage(error) || hasCode(error, 'wrong-cluster')) throw error;
       replies.push(() => reject(error as Error));
     }
   }

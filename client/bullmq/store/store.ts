@@ -38,6 +38,11 @@ export class Store {
     return this.#runner.run(script, hints);
   }
 
+  /** See `ScriptRunner.forget`. */
+  forget(key: string): void {
+    this.#runner.forget(key);
+  }
+
   /** Resolves when the calls so far have ended, so that a read sees even those not awaited. */
   async idle(): Promise<void> {
     if (this.ids.reserving !== undefined) {
@@ -71,10 +76,10 @@ export class Store {
   }
 
   /** The number of keys with the prefix, and their first values, at one revision. */
-  async head(prefix: string, limit: number): Promise<{ total: number; first: string[] }> {
+  async head(prefix: string, limit: number): Promise<{ total: number; first: unknown[] }> {
     const { results } = await this.kv.transaction({ then: [{ op: 'get', prefix, limit }] });
     const { count = 0, entries = [] } = results[0] ?? {};
-    return { total: count, first: entries.map(({ value }) => JSON.parse(value) as string) };
+    return { total: count, first: entries.map(({ value }) => JSON.parse(value) as unknown) };
   }
 
   async *pages<T>(range: ListOptions): AsyncGenerator<T[], void> {

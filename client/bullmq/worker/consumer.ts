@@ -1,7 +1,7 @@
 import type { JobJson, MinimalJob } from 'bullmq';
 import { CLAIM_TTL_MS, JOBS_MAX } from '../../../api/queues.js';
 import { changeEach, trim } from '../bulk.js';
-import { isOutage, translateError } from '../errors.js';
+import { hasCode, isOutage, translateError } from '../errors.js';
 import { promote } from '../jobs/changes.js';
 import { isLocked, type Job, requireJob } from '../jobs/job.js';
 import { listParentKeys } from '../jobs/parents.js';
@@ -13,7 +13,7 @@ import { checkChildren, checkLock, finish, type Outcome } from './finish.js';
 import { JobWaiter } from './job-waiter.js';
 import { countFinished } from './metrics.js';
 import { findLimit, measureWait } from './rate-limit.js';
-import { type Claimed, failIfCancelled, listStartKeys, type Options, stall, start } from './start.js';
+import { type Claimed, failIfCancelled, listStartHints, type Options, stall, start } from './start.js';
 
 /** BullMQ fetches again at once after a refusal. */
 const REFUSAL_PAUSE_MS = 1000;
@@ -35,6 +35,7 @@ export class Consumer {
   readonly #onError: (error: unknown) => void;
   readonly #claimTogether;
   readonly #lookTogether;
+  readonly #countTogether;
   readonly #trimTogether;
   readonly #reportTogether;
   /** The jobs that were found stalled when they were claimed, until the next check reports them. */
@@ -54,6 +55,7 @@ export class Consumer {
       engine.claim(queue, Math.min(length, JOBS_MAX), ttlMs),
     );
     this.#lookTogether = coalesce(clock, () => this.#look());
+    this.#countTogether = coalesce(clock, () => engine.stats(queue));
     this.#trimTogether = coalesce(clock, async (outcomes: readonly Outcome[]) => {
       const distinct = new Map(outcomes.map((one) => [JSON.stringify([one.state, one.keep]), one]));
       for (const outcome of distinct.values()) await trim(store, queue, outcome);
@@ -109,15 +111,18 @@ export class Consumer {
   async promoteDueJobs(): Promise<void> {
     const until = Date.now();
     if (until < this.waiter.nextDueAt) return;
-    await changeEach(
-      this.#store,
-      { queue: this.#queue, state: 'delayed', until, limit: JOBS_MAX },
-      async (draft, job) => {
+    const due = { queue: this.#queue, state: 'delayed', until, limit: JOBS_MAX } as const;
+    try {
+      await changeEach(this.#store, due, async (draft, job) => {
         if (!(await failIfCancelled(draft, job))) promote(draft, job);
         return true;
-      },
-    );
-    await this.waiter.refresh();
+      });
+      await this.waiter.refresh();
+    } catch (error) {
+      if (!hasCode(error, 'disk-full')) throw error;
+      // The engine promotes them a little later, and needs no room for that.
+      this.waiter.nextDueAt = Date.now() + REFUSAL_PAUSE_MS;
+    }
   }
 
   async #claim(): Promise<Claimed | undefined> {
@@ -130,7 +135,7 @@ export class Consumer {
   /** Starts the claimed job, if there is one, in one script with what comes `before`. */
   async #start(claimed: Claimed | undefined, token: string, before?: Step): Promise<Fetched | undefined> {
     if (claimed === undefined) {
-      if (before !== undefined) await this.#store.run(before.script, before);
+      if (before !== undefined) await this.#store.run(before.script, { reads: before.reads, isUrgent: true });
       return undefined;
     }
     const { queue, id, claim } = claimed;
@@ -139,9 +144,9 @@ export class Consumer {
       return start(draft, claimed, token, this.#options);
     };
     try {
-      const started = await this.#store.run(script, {
-        reads: [...(before?.reads ?? []), ...listStartKeys(claimed)],
-      });
+      const hints = listStartHints(claimed, this.#options);
+      const reads = [...(before?.reads ?? []), ...hints.reads];
+      const started = await this.#store.run(script, { ...hints, reads, isUrgent: true });
       if (started === undefined) this.waiter.hasReadyJobs = false;
       if (started?.hasStalled && !this.#options.skipStalledCheck) this.#stalled.push(id);
       return started && [started.job, id, 0, 0];
@@ -161,14 +166,26 @@ export class Consumer {
     // A job that can't put another one first ends in the same commit in which the next one starts.
     const isPlain = job.parent === undefined && job.opts.deduplication === undefined;
     const claimed = fetchNext && isPlain && this.#hasBacklog ? await this.#aside(this.#claim()) : undefined;
-    let next = await this.#start(claimed, token, this.#prepareFinish(job, token, outcome));
-    this.#hasFinished = true;
+    const isLast = isPlain && claimed === undefined && (await this.#aside(this.#hasOneJob())) === true;
+    let next = await this.#start(claimed, token, this.#prepareFinish(job, token, outcome, isLast));
+    this.#hasFinished = !isLast;
     const { count = -1, age } = outcome.keep;
-    if (count > 0 || age !== undefined) await this.#aside(this.#trimTogether(outcome));
-    if (fetchNext) next ??= await this.fetchNext(token);
+    const trimmed = count > 0 || age !== undefined ? this.#aside(this.#trimTogether(outcome)) : undefined;
+    // Nobody renews the lock of the next job until BullMQ has it.
+    if (next !== undefined) return next;
+    await trimmed;
+    if (isLast) return [];
+    if (fetchNext) next = await this.fetchNext(token);
     if (next?.some(Boolean)) return next;
     await this.#aside(this.#reportTogether(undefined));
     return [];
+  }
+
+  /** Whether the end of a job will drain the queue, so that one commit can report both. */
+  async #hasOneJob(): Promise<boolean> {
+    if (this.waiter.hasReadyJobs || this.#options.limiter !== undefined) return false;
+    const [{ waiting, delayed, active }] = await this.#countTogether(undefined);
+    return waiting + delayed + active === 1;
   }
 
   async #reportDrained(): Promise<void> {
@@ -183,6 +200,7 @@ export class Consumer {
     { id = '', parent }: Pick<MinimalJob, 'id' | 'parent'>,
     token: string,
     outcome: Outcome,
+    isLast: boolean,
   ): Step {
     const ref = { queue: this.#queue, id, parent };
     const pointsMax = this.#options.metrics?.maxDataPoints;
@@ -191,7 +209,8 @@ export class Consumer {
       if (outcome.state === 'completed') checkChildren(job);
       await checkLock(draft, job, token, 'moveToFinished');
       await finish(draft, job, outcome);
-      if (pointsMax)
+      if (isLast) draft.emit(ref.queue, 'drained');
+      if (pointsMax && !draft.lacksRoom)
         await countFinished(draft, keys.metrics(ref.queue, outcome.state), outcome.finishedOn, pointsMax);
     };
     return { script, reads: [keys.job(ref), keys.record(ref), ...listParentKeys(ref)] };
@@ -209,8 +228,10 @@ export class Consumer {
 
   /** Resolves with whether the lock still held. */
   async extendLock(id: string, token: string, ttlMs: number): Promise<boolean> {
-    const { lock } = (await this.#store.getAtOnce<Job>(keys.job({ queue: this.#queue, id }))) ?? {};
+    const ref = { queue: this.#queue, id };
+    const { lock } = (await this.#store.getAtOnce<Job>(keys.job(ref))) ?? {};
     if (lock?.token !== token) return false;
+    this.#store.forget(keys.record(ref));
     return this.#store.engine.settle(this.#queue, {
       action: 'extend',
       id,

@@ -15,6 +15,9 @@ import type { Draft } from '../store/draft.js';
 /** With this token, BullMQ asks for no lock. */
 export const ANY_TOKEN = '0';
 
+/** So many characters of an error fit into the room that a failed job gives up. */
+const SHORT_REASON_LENGTH = 48;
+
 export type Retention = Partial<Record<'count' | 'age' | 'limit', number>>;
 
 export interface Outcome {
@@ -54,7 +57,9 @@ export function countAttempt(job: Job): number {
 
 export async function finish(draft: Draft, job: Job, outcome: Outcome): Promise<void> {
   const { state, fields, finishedOn, keep } = outcome;
-  Object.assign(job, fields, { finishedOn, deferredFailure: undefined });
+  const isCut = draft.lacksRoom && state === 'failed';
+  const stored = isCut ? { failedReason: fields.failedReason?.slice(0, SHORT_REASON_LENGTH) } : fields;
+  Object.assign(job, stored, { finishedOn, deferredFailure: undefined });
   const attemptsMade = countAttempt(job);
   await endClaim(draft, job, outcome);
   if (keep.count === 0) deleteKeys(draft, job);
@@ -71,8 +76,10 @@ export async function finish(draft: Draft, job: Job, outcome: Outcome): Promise<
 
 async function endClaim(draft: Draft, job: Job, { state, keep }: Outcome): Promise<void> {
   const claim = (await isLocked(draft, job)) ? job.lock?.claim : undefined;
-  if (claim !== undefined && state === 'completed') draft.jobOps.push([job, { op: 'complete', claim }]);
-  else if (claim !== undefined && keep.count !== 0) markDead(draft, job, claim, job.failedReason);
+  if (claim !== undefined && state === 'completed')
+    draft.completions.set(keys.record(job), { op: 'complete', key: keys.root(job.queue), id: job.id, claim });
+  else if (claim !== undefined && keep.count !== 0 && !draft.lacksRoom)
+    markDead(draft, job, claim, job.failedReason);
   else dequeue(draft, job);
 }
 

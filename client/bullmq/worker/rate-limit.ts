@@ -11,6 +11,8 @@ interface Window {
   readonly until: number;
 }
 
+const WINDOW_LENGTH = 64;
+
 type Reader = Pick<Draft, 'get'>;
 
 /** That of the queue comes before that of the worker. */
@@ -39,9 +41,28 @@ export async function countStart(
   const now = Date.now();
   const window =
     until > now ? { starts: starts + 1, until } : { starts: 1, until: now + Math.floor(Math.abs(duration)) };
-  draft.set(keys.limiter(queue), window);
+  saveWindow(draft, queue, window);
 }
 
 export function closeWindow(draft: Draft, queue: string, forMs: number): void {
-  draft.set(keys.limiter(queue), { starts: Number.MAX_SAFE_INTEGER, until: draft.now + forMs });
+  saveWindow(draft, queue, { starts: Number.MAX_SAFE_INTEGER, until: draft.now + forMs });
+}
+
+/** Returns whether one was under way. */
+export async function resetWindow(draft: Draft, queue: string): Promise<boolean> {
+  const waitMs = await measureWait(draft, queue, 0);
+  saveWindow(draft, queue, { starts: 0, until: 0 });
+  return waitMs > 0;
+}
+
+/** A queue has the key from its beginning and at one size, since a full quota lets nothing grow. */
+export async function reserveWindow(draft: Draft, queue: string): Promise<void> {
+  if ((await draft.get(keys.limiter(queue))) === undefined) await resetWindow(draft, queue);
+}
+
+function saveWindow(draft: Draft, queue: string, window: Window): void {
+  draft.set(keys.limiter(queue), {
+    ...window,
+    reserve: ''.padEnd(WINDOW_LENGTH - JSON.stringify(window).length),
+  });
 }

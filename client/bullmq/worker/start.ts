@@ -7,7 +7,9 @@ import { findJob, holdsClaim, type Job, readRecord, toJson } from '../jobs/job.j
 import { findScheduler } from '../jobs/schedulers.js';
 import { emit, setState, setWaiting } from '../jobs/states.js';
 import { keys } from '../layout.js';
+import type { Found } from '../store/batch.js';
 import type { Draft } from '../store/draft.js';
+import type { Hints } from '../store/script-runner.js';
 import { finish, markDead } from './finish.js';
 import { countStart, findLimit, measureWait } from './rate-limit.js';
 
@@ -22,10 +24,23 @@ export interface Start {
   readonly hasStalled: boolean;
 }
 
-/** What `start` is likely to read. */
-export function listStartKeys(job: Claimed): string[] {
-  const data = job.value?.includes(',"data":') === true ? [] : [keys.data(job)];
-  return [keys.job(job), keys.record(job), keys.meta(job.queue), keys.limiter(job.queue), ...data];
+/** With them, neither the start nor the end of a job usually needs a read. */
+export function listStartHints(
+  job: Claimed,
+  { limiter }: Options,
+): Required<Pick<Hints, 'reads' | 'guesses' | 'keeps'>> {
+  const { queue, claim, attempt, value = '' } = job;
+  const [document, record] = [keys.job(job), keys.record(job)];
+  const keeps = [document, record, keys.meta(queue)];
+  const reads = [...keeps];
+  if (limiter !== undefined) reads.push(keys.limiter(queue));
+  if (!value.includes('"data":')) reads.push(keys.data(job));
+  // A claim is the revision at which it wrote the record.
+  const guesses: [string, Found][] = [
+    [record, { value: `{"state":"active","claim":${claim}}\n`, revision: claim }],
+  ];
+  if (attempt === 1 && value.includes('"place":')) guesses.push([document, { value }]);
+  return { reads, guesses, keeps };
 }
 
 /** Returns undefined, and gives the claim up, if the job must not run now. */
@@ -53,11 +68,11 @@ export async function start(
   if (job.state === 'delayed') job.delay = 0;
   if (job.state === 'failed' || job.state === 'delayed') emit(draft, job, 'waiting', { prev: job.state });
   if (limit !== undefined && job.deferredFailure === undefined) await countStart(draft, queue, limit);
-  setState(draft, job, 'active', 0);
   job.lock = { token, claim };
   job.processedOn = draft.now;
-  job.processedBy = options.name ?? job.processedBy;
+  if (!draft.lacksRoom) job.processedBy = options.name ?? job.processedBy;
   job.attemptsStarted = (job.attemptsStarted ?? 0) + 1;
+  setState(draft, job, 'active', 0);
   emit(draft, job, 'active', { prev: 'waiting' });
   return { job: await toJson(draft, job), hasStalled };
 }
@@ -65,7 +80,8 @@ export async function start(
 /** The claim has run out, and the engine has put the job back. */
 export async function stall(draft: Draft, job: Job, { maxStalledCount = 1 }: Options): Promise<void> {
   job.stalledCounter = (job.stalledCounter ?? 0) + 1;
-  if (job.stalledCounter > maxStalledCount && !(await findScheduler(draft, job.queue, job.repeatJobKey)))
+  const isSpent = job.stalledCounter > maxStalledCount && !draft.lacksRoom;
+  if (isSpent && !(await findScheduler(draft, job.queue, job.repeatJobKey)))
     job.deferredFailure = 'job stalled more than allowable limit';
   setWaiting(draft, job, true);
   emit(draft, job, 'waiting', { prev: 'active' });

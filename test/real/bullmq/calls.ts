@@ -1,6 +1,6 @@
 /** Random calls of BullMQ. Equal seeds give equal calls, for as long as the systems agree. */
 
-import type { FlowJob, Job, JobsOptions, JobType } from 'bullmq';
+import { type FlowJob, Job, type JobsOptions, type JobType } from 'bullmq';
 import type { Random } from '../../../apps/testing/random.js';
 import { DEDUPLICATION_IDS, HOUR_MS, QUEUES, type System } from './system.js';
 
@@ -58,7 +58,7 @@ export async function makeCall(system: System, random: Random, step: number): Pr
       -1,
     );
     if (ids.length === 0) return undefined;
-    const job = (await queue.getJob(random.pick(ids.sort())))!;
+    const job = (await Job.fromId(worker, random.pick(ids.sort())))!;
     return [job.id, (await call(job)) || undefined];
   };
   const add = async (options: JobsOptions) => (await queue.add('job', data, options)).id;
@@ -85,6 +85,10 @@ export async function makeCall(system: System, random: Random, step: number): Pr
       12,
       onJob('active', (job) => job.moveToCompleted({ step }, random.chance(0.9) ? TOKEN : 'other', false)),
     ],
+    completeAndTake: [
+      5,
+      onJob('active', async (job) => (await job.moveToCompleted({ step }, TOKEN, true))?.[1] as unknown),
+    ],
     fail: [10, onJob('active', (job) => job.moveToFailed(new Error(id), TOKEN))],
     postpone: [1, onJob('active', (job) => job.moveToDelayed(Date.now() + HOUR_MS, TOKEN))],
     awaitChildren: [2, onJob('active', (job) => job.moveToWaitingChildren(TOKEN))],
@@ -105,7 +109,7 @@ export async function makeCall(system: System, random: Random, step: number): Pr
     ],
     remove: [3, onJob(undefined, (job) => job.remove({ removeChildren: false }))],
     detach: [1, onJob('waiting', (job) => job.removeChildDependency())],
-    retryJobs: [1, () => queue.retryJobs()],
+    retryJobs: [1, () => queue.retryJobs({ timestamp: Date.now() })],
     promoteJobs: [1, () => queue.promoteJobs()],
     clean: [
       2,

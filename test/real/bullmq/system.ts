@@ -63,14 +63,14 @@ export class System {
   }
 
   /** The state of each queue, and its events since the last call. */
-  observe(withJobs: boolean): Promise<unknown[]> {
+  observe(): Promise<unknown[]> {
     return Promise.all(
       this.queues.map(async (queue, at) => {
         await Promise.all([
           once(this.#listeners[at]!, 'mark'),
           this.#publishers[at]!.publishEvent({ eventName: 'mark' }),
         ]);
-        const jobs = withJobs ? (await queue.getJobs()).sort((a, b) => a.id!.localeCompare(b.id!)) : [];
+        const jobs = (await queue.getJobs()).sort((a, b) => a.id!.localeCompare(b.id!));
         return {
           events: this.#events[at]!.splice(0),
           counts: await queue.getJobCounts(),

@@ -1,0 +1,47 @@
+import test from 'ava';
+import { KVClient } from 'quorumkv';
+import { startNode } from 'quorumkv/node';
+import { freePort } from '../../../scripts/launcher/loopback.js';
+import { createFlow, createInstance, TOKEN } from '../../bullmq/instance.js';
+import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
+import { temporaryFolder } from '../programs.js';
+
+test('a running application goes on with its jobs and events after a restore', async (t) => {
+  t.timeout(2 * WAIT_MS);
+  const [to, httpAddr] = [temporaryFolder(t), `127.0.0.1:${await freePort()}`];
+  const startEmpty = async (restore: 'never' | 'always') => {
+    const node = await startNode({
+      raft: { nodeID: 'a', dataDir: temporaryFolder(t) },
+      httpAddr,
+      backups: { to, restore },
+    });
+    t.teardown(() => node.stop());
+    await node.ready();
+    return node;
+  };
+  const lost = await startEmpty('never');
+  const kv = new KVClient(`http://${httpAddr}`, { timeoutMs: WAIT_MS });
+  const { queue, flows, take, listen } = createInstance(kv, { lockDuration: 2 * WAIT_MS });
+  const errors: string[] = [];
+  const heard: string[] = [];
+  const listener = listen('0-0')
+    .on('completed', ({ jobId }) => heard.push(jobId))
+    .on('error', (error) => errors.push(error.message));
+  t.teardown(() => Promise.all([listener.close(), kv.close()]));
+  await flows.add(createFlow('parent', 3));
+  await (await take())!.moveToCompleted('before', TOKEN, false);
+  const running = (await take())!;
+  await waitFor('the listener has caught up', () => heard.length === 1);
+
+  await lost.stop();
+  await startEmpty('always');
+  t.like(await queue.getJobCounts(), { completed: 1, active: 1, waiting: 1, 'waiting-children': 1 });
+  await running.moveToCompleted('during', TOKEN, false);
+  await (await take())!.moveToCompleted('after', TOKEN, false);
+  const parent = (await take())!;
+  t.deepEqual(Object.values(await parent.getChildrenValues()), ['before', 'during', 'after']);
+  await parent.moveToCompleted(1, TOKEN, false);
+  await waitFor('the listener hears the new cluster', () => heard.includes('parent'));
+  t.deepEqual(heard, ['parent-0', 'parent-1', 'parent-2', 'parent']);
+  t.regex(errors.join('\n'), /^the cluster \w+ was replaced.*$/);
+});
