@@ -211,3 +211,19 @@ simulate('a job that is added and removed in one commit leaves nothing', async (
   await Promise.all([queue.add('first', {}, options), queue.add('last', {}, options)]);
   t.like(await engine.stats(), { delayed: 1 });
 });
+
+simulate(
+  'no lock runs out while a worker fills its slots, but all do afterwards',
+  async (t, { kv, queue, engine }, cluster) => {
+    const concurrency = 16;
+    const { take } = createInstance(kv, { concurrency });
+    await queue.addBulk(Array.from({ length: concurrency }, () => ({ name: 'job', data: {} })));
+    for (let slot = 0; slot < concurrency; slot += 1) {
+      cluster.pause('n1', LOCK_MS / 8);
+      t.is((await take())!.stalledCounter, 0);
+    }
+    t.like(await engine.stats(), { active: concurrency, failed: 0 });
+    await cluster.sleep(2 * LOCK_MS);
+    t.like(await engine.stats(), { active: 0 });
+  },
+);

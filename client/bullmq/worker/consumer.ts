@@ -9,6 +9,7 @@ import { keys } from '../layout.js';
 import { coalesce } from '../store/coalesce.js';
 import type { Draft } from '../store/draft.js';
 import type { Store } from '../store/store.js';
+import { FetchSeries } from './fetch-series.js';
 import { checkChildren, checkLock, finish, type Outcome } from './finish.js';
 import { JobWaiter } from './job-waiter.js';
 import { countFinished } from './metrics.js';
@@ -33,6 +34,7 @@ export class Consumer {
   readonly #queue: string;
   readonly #options: Options;
   readonly #onError: (error: unknown) => void;
+  readonly #series: FetchSeries;
   readonly #claimTogether;
   readonly #lookTogether;
   readonly #countTogether;
@@ -51,6 +53,11 @@ export class Consumer {
     this.#queue = queue;
     this.#options = options;
     this.#onError = onError;
+    this.#series = new FetchSeries(
+      clock,
+      options,
+      ({ id, claim }) => void this.#aside(this.#extend(id, claim, ttlMs)),
+    );
     this.#claimTogether = coalesce(clock, ({ length }) =>
       engine.claim(queue, Math.min(length, JOBS_MAX), ttlMs),
     );
@@ -69,11 +76,14 @@ export class Consumer {
   }
 
   async fetch(token: string): Promise<Fetched> {
+    this.#series.beforeFetch();
     try {
       return await this.#fetch(token);
     } catch (error) {
       await new Promise<void>((resolve) => this.#store.clock.after(REFUSAL_PAUSE_MS, resolve));
       throw translateError(error);
+    } finally {
+      this.#series.afterFetch();
     }
   }
 
@@ -148,6 +158,7 @@ export class Consumer {
       const reads = [...(before?.reads ?? []), ...hints.reads];
       const started = await this.#store.run(script, { ...hints, reads, isUrgent: true });
       if (started === undefined) this.waiter.hasReadyJobs = false;
+      else this.#series.add(claimed);
       if (started?.hasStalled && !this.#options.skipStalledCheck) this.#stalled.push(id);
       return started && [started.job, id, 0, 0];
     } catch (error) {
@@ -230,14 +241,12 @@ export class Consumer {
   async extendLock(id: string, token: string, ttlMs: number): Promise<boolean> {
     const ref = { queue: this.#queue, id };
     const { lock } = (await this.#store.getAtOnce<Job>(keys.job(ref))) ?? {};
-    if (lock?.token !== token) return false;
-    this.#store.forget(keys.record(ref));
-    return this.#store.engine.settle(this.#queue, {
-      action: 'extend',
-      id,
-      claim: lock.claim,
-      ttlMs: Math.ceil(ttlMs),
-    });
+    return lock?.token === token && this.#extend(id, lock.claim, Math.ceil(ttlMs));
+  }
+
+  #extend(id: string, claim: string, ttlMs: number): Promise<boolean> {
+    this.#store.forget(keys.record({ queue: this.#queue, id }));
+    return this.#store.engine.settle(this.#queue, { action: 'extend', id, claim, ttlMs });
   }
 
   async findStalled(): Promise<string[]> {

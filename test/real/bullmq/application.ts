@@ -24,12 +24,12 @@ export const APPLICATION = `
   import { createAdapter } from 'quorumkv/socket.io';
   import { Server } from 'socket.io';
 
-  const { id, port, nodes } = JSON.parse(process.argv[2]);
-  const node = await startNode({ raft: { nodeID: id, dataDir: 'data' }, nodes });
+  const { id, port, nodes, lockDuration } = JSON.parse(process.argv[2]);
+  const node = await startNode({ raft: { nodeID: id, dataDir: 'data' }, nodes }, { client: { timeoutMs: 60_000 } });
   await node.ready();
   setDefaultBackendFactory(bullmqBackend(node.kv));
   const io = new Server({ adapter: createAdapter(node.kv) });
-  const options = { concurrency: 32, lockDuration: 10_000, maxStalledCount: 100, runRetryDelay: 500 };
+  const options = { concurrency: 32, lockDuration, maxStalledCount: 100, runRetryDelay: 500 };
 
   @Processor('items', options)
   class Items extends WorkerHost {

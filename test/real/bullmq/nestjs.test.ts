@@ -15,6 +15,8 @@ import { installPackages } from '../programs.js';
 import { APPLICATION, PACKAGES } from './application.js';
 
 const JOBS = Number(process.env['JOBS'] ?? 10_000 * Number(process.env['REAL_SCALE'] ?? 1));
+/** The jobs of a killed instance wait for so long. At full size, it is BullMQ's default. */
+const LOCK_MS = Math.max(10_000, 3 * JOBS);
 const ITEMS = 49;
 /** Each round adds an order with its items, and as many jobs without a parent. */
 const ROUND_JOBS = 2 * (ITEMS + 1);
@@ -63,7 +65,7 @@ async function createInstances(t: Scope, file: string) {
         return response.json();
       };
       const start = () => {
-        daemon.start([process.execPath, file, JSON.stringify({ id, port, nodes })]);
+        daemon.start([process.execPath, file, JSON.stringify({ id, port, nodes, lockDuration: LOCK_MS })]);
         return daemon.waitFor(`${id} answers`, () =>
           call('completed').then(
             () => true,
