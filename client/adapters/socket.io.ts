@@ -147,25 +147,33 @@ class ChannelAdapter extends ClusterAdapterWithHeartbeat {
   }
 }
 
-/** Bytes become a string that begins with `BYTES`. Text that could be taken for one gets `TEXT`. */
+/** Bytes become `BYTES` and their length. Text that could be taken for that gets `TEXT`. */
 const [MARK, BYTES, TEXT] = ['\0', '\0b', '\0t'];
 
-/** JSON, as Socket.IO sends it to browsers, so that `toJSON` hides the same fields everywhere. */
+/**
+ * A line of JSON, as Socket.IO sends it to browsers, so that `toJSON` hides the same fields
+ * everywhere. Its bytes follow as they are, so that the 1 MB that a browser may send fit a value.
+ */
 const codec: Codec<Message> = {
-  encode: (message) =>
-    JSON.stringify(message, function (this: Record<string, unknown>, name, value: unknown) {
+  encode(message) {
+    const attachments: Uint8Array[] = [];
+    const json = JSON.stringify(message, function (this: Record<string, unknown>, name, value: unknown) {
       // `value` is what `toJSON` has made of a `Buffer`.
       const given = this[name];
       const view = given instanceof ArrayBuffer ? new Uint8Array(given) : given;
-      if (ArrayBuffer.isView(view))
-        return BYTES + Buffer.from(view.buffer, view.byteOffset, view.byteLength).toString('base64');
-      return typeof value === 'string' && value.startsWith(MARK) ? TEXT + value : value;
-    }),
-  decode: (bytes) =>
-    JSON.parse(codecs.string.decode(bytes), (_, value: unknown) => {
+      if (!ArrayBuffer.isView(view))
+        return typeof value === 'string' && value.startsWith(MARK) ? TEXT + value : value;
+      attachments.push(new Uint8Array(view.buffer, view.byteOffset, view.byteLength));
+      return BYTES + String(view.byteLength);
+    });
+    return attachments.length === 0 ? `${json}\n` : Buffer.concat([Buffer.from(`${json}\n`), ...attachments]);
+  },
+  decode(bytes) {
+    let at = bytes.indexOf(0x0a) + 1;
+    return JSON.parse(codecs.string.decode(bytes.subarray(0, at)), (_, value: unknown) => {
       if (typeof value !== 'string' || !value.startsWith(MARK)) return value;
-      return value.startsWith(BYTES)
-        ? Buffer.from(value.slice(BYTES.length), 'base64')
-        : value.slice(TEXT.length);
-    }) as Message,
+      if (value.startsWith(TEXT)) return value.slice(TEXT.length);
+      return Buffer.from(bytes.subarray(at, (at += Number(value.slice(BYTES.length)))));
+    }) as Message;
+  },
 };

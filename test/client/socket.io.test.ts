@@ -83,6 +83,9 @@ test('broadcasts keep their order through broken connections, and a refused one 
   }
   a.io.emit('end');
   t.deepEqual(await Promise.all(got), [numbers, numbers]);
+  const file = Buffer.alloc(Math.floor(VALUE_BYTES_MAX * 0.8), 200);
+  a.io.emit('file', file);
+  t.deepEqual(await receive(b.browser, 'file'), file);
   a.io.emit('large', 'x'.repeat(VALUE_BYTES_MAX));
   await receive(a.browser, 'large');
   t.like(a.errors, [{ code: 'too-large' }]);
