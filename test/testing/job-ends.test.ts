@@ -108,7 +108,7 @@ test('the oldest job is found among many priorities', async (t) => {
   });
 });
 
-test('callers in long polls get their results soon, though their leader hangs', async (t) => {
+test('many callers get their results soon, though their leader hangs', async (t) => {
   const { cluster, queue, work } = setUp();
   const jobs = await cluster.until(() =>
     Promise.all(

@@ -10,9 +10,11 @@ import { bodyWith } from '../../transport/response.js';
 import { linkedController, onAbort } from '../../transport/signals.js';
 import { bytesOf, decodeValue } from '../encoding.js';
 import { checkJobId, decodeFacts, withDates } from './encoding.js';
-import { subscribe, type Subscriber } from './poller.js';
+import { addResultWaiter, type ResultWaiter } from './result-waiters.js';
 import type { QueueContext } from './context.js';
 import type { JobDetails, QueueReadOptions } from './types.js';
+
+const OUTAGE_PAUSE_MS = 1000;
 
 type Context = QueueContext<unknown, unknown>;
 
@@ -69,20 +71,8 @@ export async function awaitResult(queue: Context, id: string, options: CallOptio
   const stop = linkedController(signals);
   const cancelTimer = timeoutMs < Infinity ? clock.after(timeoutMs, () => stop.abort()) : undefined;
   try {
-    while (!stop.signal.aborted) {
-      try {
-        const job = checkMayComplete(
-          id,
-          await fetchJob(queue, id, { signal: stop.signal, consistency: 'linearizable' }),
-        );
-        if (job.state === 'completed') return decodeResult(queue, job);
-      } catch (error) {
-        // The job outlasts an outage, and so does the wait for it.
-        const isOutage = error instanceof KVError && error.retryable && error.code !== 'upgrade-pending';
-        if (!isOutage && !(error instanceof KVError && error.code === 'aborted')) throw error;
-      }
-      await waitForEnd(queue, id, stop.signal);
-    }
+    const job = await awaitCompletion(queue, id, stop.signal);
+    if (job !== undefined) return decodeResult(queue, job);
   } finally {
     cancelTimer?.();
     stop.abort();
@@ -118,22 +108,32 @@ function checkMayComplete(id: string, job: WireJob | undefined): WireJob {
   return job;
 }
 
-/** Resolves when the job is worth reading again, or the signal is aborted. */
-async function waitForEnd({ namespace, key }: Context, id: string, signal: AbortSignal): Promise<void> {
-  let cleanUp: (() => void) | undefined;
-  await new Promise<void>((resolve, reject) => {
-    const subscriber: Subscriber = {
-      isWaiting: true,
-      isPassive: true,
-      describe: () => ({ key, results: [id] }),
-      onUpdate: () => resolve(),
-      onFailure: (error) => (error.retryable ? undefined : reject(error)),
-    };
-    const poller = subscribe(namespace.context, subscriber);
-    const removeListener = onAbort(signal, resolve);
-    cleanUp = () => {
-      poller.unsubscribe(subscriber);
-      removeListener();
-    };
-  }).finally(() => cleanUp?.());
+/** Resolves with undefined if the signal is aborted. */
+async function awaitCompletion(queue: Context, id: string, signal: AbortSignal): Promise<WireJob | undefined> {
+  const waiter: ResultWaiter = { queue, id, wake: () => undefined };
+  const waiters = addResultWaiter(waiter);
+  const removeListener = onAbort(signal, () => waiter.wake());
+  try {
+    while (!signal.aborted) {
+      const woken = new Promise<KVError | undefined>((resolve) => (waiter.wake = resolve));
+      let cancelPause: (() => void) | undefined;
+      try {
+        const job = checkMayComplete(id, await fetchJob(queue, id, { signal, consistency: 'linearizable' }));
+        if (job.state === 'completed') return job;
+        waiters.follow(id);
+      } catch (error) {
+        // The job outlasts an outage, and so does the wait for it.
+        const isOutage = error instanceof KVError && error.retryable && error.code !== 'upgrade-pending';
+        if (!isOutage && !(error instanceof KVError && error.code === 'aborted')) throw error;
+        cancelPause = queue.namespace.clock.after(OUTAGE_PAUSE_MS, () => waiter.wake());
+      }
+      const refusal = await woken;
+      cancelPause?.();
+      if (refusal !== undefined) throw refusal;
+    }
+    return undefined;
+  } finally {
+    removeListener();
+    waiters.delete(waiter);
+  }
 }

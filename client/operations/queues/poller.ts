@@ -12,12 +12,6 @@ import { readRecords } from './encoding.js';
 
 /** How long a node holds a poll. It is short, since only silence shows that a leader hangs. */
 const WAIT_MS = 1000;
-/**
- * One short poll is enough to notice that. Once it has so many subscribers, further passive ones
- * get long polls, which are sent anew when the short one has recovered from a failure.
- */
-const SHORT_POLL_SIZE = 25;
-const LONG_WAIT_MS = 30_000;
 /** Each change sends the whole poll again, so further subscribers get another one. */
 const SUBSCRIBERS_MAX = 250;
 /** The pause between two polls while nobody waits, which then only ask about claims. */
@@ -28,10 +22,8 @@ const REFUSAL_PAUSE_MS = 5000;
 export interface Subscriber {
   /** It waits for a job or a result, so the next poll must follow at once. */
   readonly isWaiting: boolean;
-  /** It always asks the same, as a caller does that awaits a result. */
-  readonly isPassive?: boolean;
-  /** What the next poll asks for it. */
-  describe(): PolledQueue;
+  /** What the next poll asks for it. It may name one result, and `room` more. */
+  describe(room: number): PolledQueue;
   onUpdate(update: QueueUpdate): void;
   onFailure(error: KVError): void;
 }
@@ -41,33 +33,26 @@ const pollers = new WeakMap<ClientContext, Set<Poller>>();
 /** Adds the subscriber to a poller of the client, until `unsubscribe`. */
 export function subscribe(context: ClientContext, subscriber: Subscriber): Poller {
   const all = pollers.get(context) ?? new Set();
-  const [first] = all;
-  const isPassive = subscriber.isPassive === true && (first?.size ?? 0) >= SHORT_POLL_SIZE;
-  const poller =
-    [...all].find((one) => one.isPassive === isPassive && one.size < SUBSCRIBERS_MAX) ??
-    new Poller(context, isPassive);
+  const poller = [...all].find((one) => one.size < SUBSCRIBERS_MAX) ?? new Poller(context);
   pollers.set(context, all.add(poller));
   poller.add(subscriber);
   return poller;
 }
 
 export class Poller {
-  readonly isPassive: boolean;
   readonly #context: ClientContext;
   readonly #name: string;
   readonly #subscribers = new Set<Subscriber>();
   /** They would end each poll at once, so they are left out until they ask again. */
   readonly #forbidden = new WeakSet<Subscriber>();
-  #stop = new AbortController();
-  #hasFailed = false;
+  readonly #stop = new AbortController();
   /** At most two: a poll, and the one that ends it. */
   #pending = 0;
   #sent = 0;
   #isOutdated = false;
   #cancelPause: (() => void) | undefined;
 
-  constructor(context: ClientContext, isPassive: boolean) {
-    this.isPassive = isPassive;
+  constructor(context: ClientContext) {
     this.#context = context;
     this.#name = context.platform.uniqueId();
   }
@@ -86,9 +71,7 @@ export class Poller {
   unsubscribe(subscriber: Subscriber): void {
     this.#subscribers.delete(subscriber);
     if (this.size > 0) return;
-    const [first, second] = this.#listAll();
     pollers.get(this.#context)?.delete(this);
-    if (first === this && second !== undefined) second.#restart(this.#hasFailed);
     this.#cancelPause?.();
     this.#stop.abort();
   }
@@ -102,27 +85,6 @@ export class Poller {
     });
   }
 
-  /** The polls of the first one are short in any case. */
-  #listAll(): Poller[] {
-    return [...(pollers.get(this.#context) ?? [])];
-  }
-
-  /** Gives up a long poll, whose node may hang. */
-  #restart(hasFailed = false): void {
-    this.#hasFailed ||= hasFailed;
-    if (!this.isPassive) return;
-    this.#stop.abort();
-    this.#stop = new AbortController();
-    this.refresh();
-  }
-
-  #noteSuccess(): void {
-    if (!this.#hasFailed) return;
-    this.#hasFailed = false;
-    const [first, ...others] = this.#listAll();
-    if (first === this) for (const other of others) other.#restart();
-  }
-
   async #poll(): Promise<void> {
     this.#isOutdated = false;
     this.#cancelPause?.();
@@ -134,7 +96,6 @@ export class Poller {
     const { signal } = this.#stop;
     try {
       const updates = await this.#send(subscribers);
-      this.#noteSuccess();
       for (const update of updates) {
         const subscriber = subscribers[update.index];
         if (subscriber !== undefined && update.forbidden === true) this.#forbidden.add(subscriber);
@@ -144,7 +105,6 @@ export class Poller {
     } catch (thrown) {
       const error = thrown as KVError;
       if (!error.retryable) pauseMs = REFUSAL_PAUSE_MS;
-      this.#hasFailed ||= !signal.aborted;
       if (!signal.aborted) for (const subscriber of subscribers) subscriber.onFailure(error);
     }
     this.#pending -= 1;
@@ -163,17 +123,16 @@ export class Poller {
     // Of the claims that don't fit, their renewals tell whether they have ended.
     let room = POLL_ITEMS_MAX - 2 * SUBSCRIBERS_MAX;
     const queues = subscribers.map((subscriber) => {
-      const { claims: all = [], ...queue } = subscriber.describe();
+      const { claims: all = [], ...queue } = subscriber.describe(room);
       const claims = all.slice(0, room);
-      room -= claims.length;
+      room -= claims.length + Math.max(0, (queue.results?.length ?? 0) - 1);
       return claims.length === 0 ? queue : { ...queue, claims };
     });
-    const waitMs = this.isPassive && this.#listAll()[0] !== this ? LONG_WAIT_MS : WAIT_MS;
-    const input = { query: { waitMs: String(waitMs) }, body: { poller: this.#name, queues }, isSlow: true };
+    const input = { query: { waitMs: String(WAIT_MS) }, body: { poller: this.#name, queues }, isSlow: true };
     const operation = createOperation('pollQueues', input, (body) =>
       readRecords<QueueUpdate>(body, 'updates'),
     );
-    const timeoutMs = waitMs + this.#context.retry.attemptTimeoutMs / 3;
+    const timeoutMs = WAIT_MS + this.#context.retry.attemptTimeoutMs / 3;
     const limits = { timeoutMs, isDefault: false, signal: this.#stop.signal, closed: [] };
     return new Call(this.#context, operation, limits).run();
   }
