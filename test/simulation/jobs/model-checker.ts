@@ -7,12 +7,14 @@ import type { Command, CommandResult, TxnCommand } from '../../../kv/command.js'
 import type { JobInput } from '../../../kv/queues/command.js';
 import { chooseHoldId, isHold } from '../../../kv/queues/holds.js';
 import { listRows, summaryRow } from '../../../kv/queues/index-rows.js';
-import { decodeJob, decodeStoredJob } from '../../../kv/queues/records.js';
+import { decodeJob, decodeStoredJob, type StoredJob } from '../../../kv/queues/records.js';
+import { decodeSteps, pageKey } from '../../../kv/queues/step-records.js';
 import { decodeSummary } from '../../../kv/queues/summary.js';
 import { CLOCK_ROW, WALL_CLOCK_ROW, decodeTime } from '../../../kv/rows.js';
 import type { Entry } from '../../../raft/entry.js';
 import { invariant } from '../../../raft/invariant.js';
 import { applyEntry, type Rows } from '../../../apps/testing/invariants/replay.js';
+import { ChildrenModel } from './children-model.js';
 import { QueueModel } from './model.js';
 
 function compare(what: string, actual: unknown, expected: unknown): void {
@@ -35,11 +37,17 @@ export class ModelChecker {
   /** What the increments of the transactions that the model has accepted add up to. */
   readonly #counters = new Map<string, number>();
   readonly #sessionTags = new Set<string>();
+  children: ChildrenModel;
+  /** The children that the present entry has added. */
+  #called: string[] = [];
+  /** The number of records in the journal of each job. */
+  readonly #journals = new Map<string, number>();
 
   constructor(queue: string, reached: (what: string) => void) {
     this.#queue = queue;
     this.#reached = reached;
     this.model = new QueueModel(reached);
+    this.children = new ChildrenModel(this.model, reached);
   }
 
   /** The jobs that have not ended, each with its state. */
@@ -56,6 +64,8 @@ export class ModelChecker {
     this.model.now = { revision: entry.index, logTimeMs, date };
     const records = `${this.#queue}records/`;
     const ends: JobEnd[] = [];
+    this.#called = [];
+    const reports: string[] = [];
     const changedIds = new Set<string>();
     for (const { key, value } of changes) {
       const text = value && Buffer.from(value).toString();
@@ -66,14 +76,19 @@ export class ModelChecker {
       if (!key.startsWith(records)) continue;
       const id = key.slice(records.length);
       const job = value && decodeStoredJob(id, value);
+      if (job?.parent !== undefined && !this.#records.has(id)) this.#called.push(id);
       if (job === undefined || isHold(job)) this.#records.delete(id);
       else this.#records.set(id, `${job.state} ${job.attempt}`);
-      changedIds.add(id);
+      const report = this.#takeReport(id, job);
+      if (report === undefined) changedIds.add(id);
+      else reports.push(report);
     }
     for (const { command, result } of applied) {
       if (command.op === 'expire-keys') for (const id of changedIds) this.#expire(id);
+      else if (command.op === 'follow-links') this.children.cancelOrphans(ends.map(({ id }) => id));
       else if (this.#isExecuted(command, result)) this.#execute(command, result);
     }
+    compare(`the reports at ${entry.index}`, reports, this.children.report());
     compare(
       `the ends at ${entry.index}`,
       ends.map(({ state, id }) => `${state} ${id}`),
@@ -103,6 +118,16 @@ export class ModelChecker {
     }
   }
 
+  /** The end of a child, if this change of a job has added one to its journal. */
+  #takeReport(id: string, job: StoredJob | undefined): string | undefined {
+    const [before = 0, { records = 0, pages = 0 } = {}] = [this.#journals.get(id), job?.journal];
+    this.#journals.set(id, records);
+    if (records <= before) return undefined;
+    const tail = job?.inlineSteps ?? Buffer.from(this.values.get(pageKey(this.#queue, id, pages - 1)) ?? '');
+    const { name, end, value = [] } = decodeSteps(tail).at(-1) ?? {};
+    return end && `${id} ${name} ${end} ${end === 'completed' ? String(Buffer.from(value)) : ''}`;
+  }
+
   #expire(id: string): void {
     const stopping = [...this.model.stopping].find((job) => chooseHoldId(job) === id);
     if (stopping === undefined) this.model.expire(id);
@@ -121,7 +146,10 @@ export class ModelChecker {
   #execute(command: Command, result: CommandResult): void {
     const { model } = this;
     if (command.op === 'txn') this.#transact(command, result);
-    else if (command.op === 'delete-prefix') this.model = new QueueModel(this.#reached);
+    else if (command.op === 'delete-prefix') {
+this.model = new QueueModel(this.#reached);
+this.children = new ChildrenModel(this.model, this.#reached);
+}
     else if (command.op === 'enqueue' && result.status === 'enqueued')
       for (const [at, input] of command.jobs.entries()) this.#enqueue(input, result.jobs[at]);
     else if (command.op === 'settle' && result.status === 'settled')
@@ -168,6 +196,7 @@ export class ModelChecker {
       if (op.op === 'complete') compare(what, state, model.settle({ ...op, action: 'complete' }));
       if (op.op === 'cancel') compare(what, state, model.settle({ id: op.id, action: 'cancel' }));
       if (op.op === 'send') compare(what, state, model.send(op.id, op.name));
+      if (op.op === 'call') this.children.call(op, () => this.#called.shift());
       if (op.op === 'step') compare(what, state, model.step(op));
     }
   }

@@ -4,7 +4,7 @@
  * when a deadline is noticed, and which of two equal jobs is claimed. It checks those choices.
  */
 
-import type { JobStatus, QueueSettings, SettledState } from '../../../api/types/queues.js';
+import type { ChildEnd, JobStatus, QueueSettings, SettledState } from '../../../api/types/queues.js';
 import type {
   Claim,
   ClaimCommand,
@@ -40,13 +40,19 @@ export const MODEL_CASES = [
   'reused the id of a result',
   'woken by a message',
   'had its message already',
+  'put a job first',
+  'reported the end of a child',
+  'called a child again',
+  'cancelled an orphan',
 ] as const;
 
-interface Job {
+export interface Job {
   readonly id: string;
   readonly input: JobInput;
   state: JobStatus;
   attempt: number;
+  /** How often it was dead and retried. */
+  retries: number;
   /** The revision of its latest claim; 0 before the first. */
   claim: number;
   /** When that claim was last given time, and the whole milliseconds that it had used by then. */
@@ -67,6 +73,8 @@ interface Job {
   hasSteps: boolean;
   /** When the wait of each step ends. */
   readonly timers: Map<string, number>;
+  /** Called with each of its ends. */
+  onEnd?: (end: ChildEnd, value?: string) => void;
 }
 
 const hasEnded = ({ state }: Job): boolean => state === 'completed' || state === 'cancelled';
@@ -132,7 +140,7 @@ export class QueueModel {
     this.#reached('kept the last value');
     if (old.state !== 'waiting' || input.delayMs > 0 || old.input.group !== grouped.group)
       return [old.id, this.#add(old.id, { ...grouped, replace: true })];
-    Object.assign(old, { input: grouped, attempt: 0, claim: 0, isSuspect: false, wasLost: false });
+    Object.assign(old, { input: grouped, attempt: 0, claim: 0, losses: 0 });
     return [old.id, 'replaced'];
   }
 
@@ -155,6 +163,7 @@ export class QueueModel {
       input,
       state: 'delayed',
       attempt: 0,
+      retries: 0,
       claim: 0,
       renewedMs: 0,
       ranMs: 0,
@@ -173,7 +182,16 @@ export class QueueModel {
     // The next turn of a group has no fixed place among the jobs of the same entry.
     if (this.#turns.get(input.group) !== this.now.revision)
       job.place = { revision: this.now.revision, number: (this.#enqueued += 1) };
+    if (input.lifo === true) {
+      this.#reached('put a job first');
+      job.place = { revision: -(this.#enqueued += 1) };
+    }
     return isReplaced ? 'replaced' : 'added';
+  }
+
+  /** A new job dies without a run. */
+  kill(job: Job): void {
+    this.#fail(job, { isFinal: true });
   }
 
   /** Checks that the cluster may hand out these jobs, and that it has held back no other. */
@@ -239,10 +257,11 @@ export class QueueModel {
       this.#leaveGroup(job);
       this.jobs.delete(job.id);
       this.ends.push(`removed ${job.id}`);
+      if (job.state !== 'dead') job.onEnd?.('removed');
       return 'removed';
     }
     if (job.state === 'waiting') return 'missing';
-    if (job.state === 'dead') job.attempt = 0;
+    if (job.state === 'dead') Object.assign(job, { attempt: 0, retries: job.retries + 1 });
     return this.#append(job);
   }
 
@@ -264,12 +283,16 @@ export class QueueModel {
     const job = this.jobs.get(id);
     if (job === undefined || hasEnded(job)) return 'missing';
     if (job.messages.has(name)) return 'duplicate';
+    this.deliver(job, name);
+    return 'sent';
+  }
+
+  deliver(job: Job, name: string): void {
     job.messages.add(name);
     if (job.wakeOn.includes(name)) {
       this.#reached('woken by a message');
       this.#append(job);
     }
-    return 'sent';
   }
 
   /** The cluster has noticed the deadline of the job. */
@@ -300,6 +323,7 @@ export class QueueModel {
   }
 
   #cancel(job: Job): JobStatus {
+    if (job.state !== 'dead') job.onEnd?.('cancelled');
     if (job.state === 'active' && (job.input.group ?? this.#settings.concurrency) !== undefined) {
       const running = { ...job };
       this.stopping.add(running);
@@ -311,6 +335,7 @@ export class QueueModel {
   #settleClaimed(job: Job, action: Extract<JobAction, Claim>): SettledState {
     switch (action.action) {
       case 'complete':
+        job.onEnd?.('completed', action.result && Buffer.from(action.result).toString());
         return this.#end(job, 'completed');
       case 'fail':
         return this.#fail(job, action);
@@ -408,6 +433,7 @@ export class QueueModel {
     if (isFinal === true || job.attempt >= maxAttempts) {
       this.#leaveGroup(job);
       this.ends.push(`dead ${job.id}`);
+      job.onEnd?.('dead');
       job.deadline = this.now.logTimeMs + (job.input.keepDeadMs ?? Infinity);
       return (job.state = 'dead');
     }

@@ -3,6 +3,7 @@
  * collide in every state. Workers go on using claims that have ended. The model judges each result.
  */
 
+import { JOB_STATES } from '../../../api/queues.js';
 import type { QueueSettings } from '../../../api/types/queues.js';
 import type { TxnCommand, Update } from '../../../kv/command.js';
 import type { Claim, JobAction, JobInput, JobOp } from '../../../kv/queues/command.js';
@@ -20,6 +21,7 @@ const DRAIN_MS = 30_000;
 const PACE = { requestTimeoutMs: 1500 };
 const GROUPS = ['g', 'g1', 'h'];
 const NAMES = ['a', 'b'];
+const CALLS = ['c', 'd'];
 /** Clients choose among the latest claims. */
 const CLAIMS_MAX = 5;
 
@@ -35,6 +37,7 @@ export class JobsWorkload {
   readonly #ids: number;
   readonly #groupShare: number;
   readonly #perMs: number;
+  readonly #parentShare: number;
   #claims: Claim[] = [];
   #phase: 'faults' | 'recovery' | 'drain' = 'faults';
   #values = 0;
@@ -45,6 +48,7 @@ export class JobsWorkload {
     this.#ids = random.pick([6, 15, 40]);
     this.#groupShare = random.pick([0.3, 0.6, 0.9]);
     this.#perMs = random.pick([100, 300]);
+    this.#parentShare = random.pick([0, 0.4]);
     cluster.oracle.onCommitted = (entry) => this.#checker.apply(entry);
   }
 
@@ -87,6 +91,8 @@ export class JobsWorkload {
 
   #drawCommand(): Update {
     const random = this.#random;
+    const own = random.chance(this.#parentShare) ? this.#drawParentCommand() : undefined;
+    if (own !== undefined) return own;
     const roll = random.next();
     if (roll < 0.002) return { op: 'delete-prefix', prefix: key };
     if (roll < 0.008) return { op: 'drain', queue: key, delayed: random.chance(0.5) };
@@ -96,6 +102,29 @@ export class JobsWorkload {
     if (roll < 0.7) return this.#drawTransaction();
     const worker = random.chance(0.8) && { worker: 'w', busy: random.chance(0.3) };
     return { op: 'claim', key, limit: random.integer(1, 4), ttlMs: random.pick([20, 100, 400]), ...worker };
+  }
+
+  /** Leads a parent through calls, waits, its death and a retry, which chance would rarely do. */
+  #drawParentCommand(): Update | undefined {
+    const random = this.#random;
+    const { children, model } = this.#checker;
+    const jobs = [...children.parents, ...model.list('active').slice(0, 1).map((job) => ({ job, hasFailed: false }))];
+    if (jobs.length === 0) return undefined;
+    const { job, hasFailed } = random.pick(jobs);
+    const { id, claim, state } = job;
+    const settle = (action: JobAction): Update => ({ op: 'settle', key, jobs: [action] });
+    if (state === 'waiting') return { op: 'claim', key, limit: 8, ttlMs: 400 };
+    if (state === 'dead') return settle({ action: 'retry', id });
+    if (state !== 'active') return undefined;
+    if (hasFailed) return settle({ action: 'fail', id, claim, isFinal: true });
+    if (job.hasSteps && random.chance(0.4)) return settle({ action: 'snooze', id, claim, wakeOn: CALLS });
+    return { op: 'txn', checks: [], ops: this.#drawCalls({ id, claim }) };
+  }
+
+  #drawCalls(claim: Claim): JobOp[] {
+    const { id, replace, dedupe, ...child } = this.#drawJob();
+    const names = CALLS.slice(this.#random.integer(0, 1));
+    return names.map((name) => ({ op: 'call', key, ...claim, name, child: { key, ...child } }));
   }
 
   #drawSettings(): QueueSettings {
@@ -108,6 +137,12 @@ export class JobsWorkload {
   }
 
   #drawJob(): JobInput {
+    const job = this.#drawOptions();
+    const mayGoFirst = job.delayMs === 0 && (job.group ?? job.dedupe) === undefined;
+    return mayGoFirst && this.#random.chance(0.3) ? { ...job, lifo: true } : job;
+  }
+
+  #drawOptions(): JobInput {
     const random = this.#random;
     return {
       value: this.#drawValue(),
@@ -129,8 +164,11 @@ export class JobsWorkload {
 
   #drawAction(): JobAction {
     const random = this.#random;
-    if (random.chance(0.3))
-      return { action: random.pick(['retry', 'retry', 'remove', 'cancel']), id: this.#drawId() };
+    const children = this.#checker.model.list(...JOB_STATES).filter(({ onEnd }) => onEnd !== undefined);
+    if (random.chance(0.3)) {
+      const id = children.length > 0 && random.chance(0.3) ? random.pick(children).id : this.#drawId();
+      return { action: random.pick(['retry', 'retry', 'remove', 'cancel']), id };
+    }
     const claim = this.#drawClaim();
     return random.pick<JobAction>([
       { ...claim, action: 'complete', result: this.#drawValue() },
@@ -142,7 +180,7 @@ export class JobsWorkload {
       {
         ...claim,
         action: 'snooze',
-        wakeOn: NAMES.slice(random.integer(0, 1)),
+        wakeOn: [...NAMES.slice(random.integer(0, 1)), ...CALLS],
         ...(random.chance(0.7) && { delayMs: 200 }),
       },
     ]);
@@ -154,6 +192,7 @@ export class JobsWorkload {
     const claim = this.#drawClaim();
     const own = random.pick<JobOp[]>([
       [],
+      this.#drawCalls(claim),
       [{ op: 'complete', key, ...claim }],
       [{ op: 'step', key, ...claim, name: random.pick(NAMES), ...(random.chance(0.2) && { pending: true }) }],
     ]);
