@@ -474,7 +474,7 @@ export interface StepInfo extends ValueFields {
   readonly failedAttempts?: number;
   /** This `receive` is a call of that job. */
   readonly child?: JobRef;
-  /** This message reports the end of a child, with its result or its error as the value. */
+  /** How the child has ended. The value is its result or error. In a journal, it is a message. */
   readonly end?: ChildEnd;
   /** That failure came before a retry of this job, so the call is to be repeated. */
   readonly void?: boolean;

@@ -1,7 +1,9 @@
 /** Reads the steps and messages of a job (`kv/queues/journal.ts`). */
 
 import { dateOfDeadline, timeLeftMs } from '../../kv/keys/deadlines.js';
+import { findInJournal, type KeyReader } from '../../kv/queues/journal.js';
 import { keyIn } from '../../kv/queues/layout.js';
+import { JOURNAL_MAX } from '../../kv/queues/records.js';
 import { decodeSteps, isVoid, pageKey, stepKeys, type StepRecord } from '../../kv/queues/step-records.js';
 import type { JobQuery, StepPage, StepQuery } from '../queries.js';
 import type { Reader } from '../reads/reader.js';
@@ -11,6 +13,8 @@ import { decodeFound } from './jobs.js';
 const ANSWER_BYTES = 2 * 1024 * 1024;
 const RECORD_BYTES = 200;
 const PAGES_AT_ONCE = 16;
+const PAGE_UNIT = 2 * JOURNAL_MAX.records;
+const NULL = Buffer.from('null');
 
 const measure = ({ value }: StepRecord): number => RECORD_BYTES + (value?.length ?? 0);
 
@@ -61,39 +65,60 @@ async function readJournal(reader: Reader, query: StepQuery): Promise<StepPage> 
   }
 }
 
-async function* scanJournal(reader: Reader, query: JobQuery): AsyncGenerator<readonly StepRecord[]> {
-  for (let part: StepPage | undefined; part?.more !== false;) {
-    part = await readPages(reader, query, part?.next ?? 0);
-    yield part.steps;
+/**
+ * Lists each step once, in the order of its first record. A cursor names the page at which to go
+ * on, besides the number, so an answer costs the same wherever it begins.
+ */
+async function readLatest(reader: Reader, query: StepQuery): Promise<StepPage> {
+  const steps: StepRecord[] = [];
+  let [page, number, bytes] = [Math.floor(query.from / PAGE_UNIT), query.from % PAGE_UNIT, 0];
+  for (;;) {
+    const part = await readPages(reader, query, page);
+    const from = number;
+    // The report of a child is listed as a part of its call.
+    const listed = part.steps.filter((step) => step.number >= from && step.end === undefined);
+    const firsts = [...new Map(listed.map((step) => [step.number, step])).values()].sort((a, b) => a.number - b.number);
+    for (let at = 0; at < firsts.length; at += PAGES_AT_ONCE)
+      for (const step of await readOutcomes(reader, query, firsts.slice(at, at + PAGES_AT_ONCE))) {
+        if (steps.length === query.limit || bytes >= ANSWER_BYTES)
+          return { steps, next: page * PAGE_UNIT + number, more: true };
+        steps.push(step);
+        [number, bytes] = [step.number + 1, bytes + measure(step)];
+      }
+    if (!part.more) return { steps, next: page * PAGE_UNIT + number, more: false };
+    page = part.next;
   }
 }
 
-/** A first pass finds the steps that fit into the answer, so that only their values are kept. */
-async function readLatest(reader: Reader, query: StepQuery): Promise<StepPage> {
-  const { from, limit } = query;
-  const sizes = new Map<number, { readonly name: string; readonly bytes: number }>();
-  const messageBytes = new Map<string, number>();
-  for await (const steps of scanJournal(reader, query))
-    for (const step of steps) {
-      const { name, number } = step;
-      if (step.kind === 'message') messageBytes.set(name, measure(step));
-      const bytes = (step.mark === 'received' ? messageBytes.get(name) : undefined) ?? measure(step);
-      if (number >= from) sizes.set(number, { name, bytes });
-    }
-  const names = new Set<string>();
-  let [next, total, count] = [from, 0, 0];
-  for (const [number, { name, bytes }] of [...sizes].sort(([a], [b]) => a - b)) {
-    if (count === limit || total >= ANSWER_BYTES) break;
-    names.add(name);
-    [next, total, count] = [number + 1, total + bytes, count + 1];
+/**
+ * Finds the latest records of these steps by the index of the journal. Each round shows which keys
+ * the search needs next. All are then read again, so that they are from one moment.
+ */
+async function readOutcomes(reader: Reader, { key, id }: JobQuery, steps: StepRecord[]): Promise<StepRecord[]> {
+  for (const wanted = new Set<string>(); ; ) {
+    const keys = [...wanted];
+    const [record, ...entries] = (await reader.get([keyIn(key, 'records', id), ...keys])).entries;
+    const job = decodeFound(id, record);
+    if (job?.journal === undefined) return steps;
+    const source: KeyReader = {
+      key,
+      // oxlint-disable-next-line require-yield
+      *read(name) {
+        wanted.add(name);
+        return entries[keys.indexOf(name)]?.value;
+      },
+    };
+    const find = (name: string, isMessage: boolean): StepRecord | undefined => {
+      const search = findInJournal(source, job, name, isMessage).next();
+      return search.done === true ? search.value : undefined;
+    };
+    const found = steps.map((first) => {
+      const step = (first.finishedAt === undefined ? find(first.name, false) : undefined) ?? first;
+      const message = step.mark === 'received' || step.child ? find(step.name, true) : undefined;
+      if (step.child === undefined) return message ? { ...step, value: message.value ?? NULL } : step;
+      if (message?.end === undefined || (isVoid(message, job) && step.position === undefined)) return step;
+      return { ...step, end: message.end, finishedAt: message.finishedAt, value: message.value };
+    });
+    if (wanted.size === keys.length) return found;
   }
-  const latest = new Map<number, StepRecord>();
-  const messages = new Map<string, Uint8Array>();
-  for await (const steps of scanJournal(reader, query))
-    for (const step of steps.filter(({ name }) => names.has(name))) {
-      if (step.kind === 'message') messages.set(step.name, step.value ?? Buffer.from('null'));
-      const value = step.mark === 'received' ? messages.get(step.name) : step.value;
-      if (step.number >= from && step.number < next) latest.set(step.number, { ...step, value });
-    }
-  return { steps: [...latest.values()].sort((a, b) => a.number - b.number), next, more: sizes.size > count };
 }

@@ -1,6 +1,6 @@
 /** `kv queue get` and `kv queue result`: one job by its id. */
 
-import { type JobDetails, type JobFailure, type JobStep, KVError } from 'quorumkv-client';
+import { type JobDetails, type JobFailure, type JobRef, type JobStep, KVError } from 'quorumkv-client';
 import { findStepOutcome } from '../../../api/step-outcome.js';
 import { EXIT, type Context } from '../context.js';
 import { cellOf, jsonLine, print, printable, printFields, write, type Cell } from '../output.js';
@@ -34,7 +34,9 @@ export async function get(context: Context, name: string, id: string, flags: Fla
   if (format === 'json') return EXIT.done;
   if (steps.length > 0) {
     await write(process.stdout, '\n');
-    await print(format, [], ['step', 'outcome', 'started', 'took', 'value'], steps.map(toStepRow));
+    const hasChildren = job.children !== undefined;
+    const columns = ['step', 'outcome', 'started', 'took', ...(hasChildren ? ['child'] : []), 'value'];
+    await print(format, [], columns, steps.map((step) => toStepRow(step, hasChildren)));
   }
   await write(process.stdout, job.failures.map(describeFailure).join(''));
   return EXIT.done;
@@ -48,6 +50,8 @@ function listFields(job: JobDetails<Value, Value>): Record<string, Cell> {
     group: job.group,
     priority: job.priority,
     schedule: job.schedule,
+    parent: describeJob(job.parent),
+    children: job.children,
     enqueued: job.enqueuedAt.toISOString(),
     started: job.startedAt?.toISOString(),
     ended: job.finishedAt?.toISOString(),
@@ -62,10 +66,13 @@ function listFields(job: JobDetails<Value, Value>): Record<string, Cell> {
   };
 }
 
-function toStepRow({ name, kind, error, value = error, startedAt, finishedAt }: JobStep): Cell[] {
-  const outcome = findStepOutcome(kind, finishedAt !== undefined, value !== undefined);
+const describeJob = (job: JobRef | undefined): Cell => job && `${job.id} in ${job.key}`;
+
+function toStepRow(step: JobStep, hasChildren: boolean): Cell[] {
+  const { name, child, error, value = error, startedAt, finishedAt } = step;
+  const outcome = findStepOutcome(step, finishedAt !== undefined, value !== undefined);
   const ms = finishedAt && finishedAt.getTime() - startedAt.getTime();
-  return [name, outcome, startedAt.toISOString(), { ms }, stringify(value)];
+  return [name, outcome, startedAt.toISOString(), { ms }, ...(hasChildren ? [describeJob(child)] : []), stringify(value)];
 }
 
 function describeFailure({ attempt, worker, failedAt, error = '', stack = error }: JobFailure): string {

@@ -118,6 +118,10 @@ export interface StoredJob<J = string> {
   readonly progress?: unknown;
   /** The number of its steps and messages, if it has any. */
   readonly steps?: number;
+  /** The job that has called it, with the name of that call. */
+  readonly parent?: JobRef & { readonly name: string };
+  /** The number of its children, if it has any. `steps` lists them. */
+  readonly children?: number;
   /** Its last claim ran out. */
   readonly wasLost?: boolean;
   /** Two of its claims ran out, so it may crash its workers. It runs beside no other suspect. */
@@ -126,6 +130,13 @@ export interface StoredJob<J = string> {
   readonly needsRoom?: boolean;
   /** The trace of the call that has enqueued it. */
   readonly traceparent?: string;
+}
+
+/** A job in any queue. */
+export interface JobRef {
+  /** The key of its queue, with the whole namespace, such as `shop/queues/mail/`. */
+  readonly key: string;
+  readonly id: string;
 }
 
 /** A job in a listing of those that have ended. `get` also has its result. */
@@ -197,6 +208,10 @@ export interface JobStep {
   /** While it pauses between attempts of its own: how many have failed, and why the last did. */
   readonly failedAttempts?: number;
   readonly error?: string;
+  /** This `receive` is the `job.call` of that child. */
+  readonly child?: JobRef;
+  /** How the child has ended. `dropped`: there was no room for its result. */
+  readonly end?: 'completed' | 'dead' | 'cancelled' | 'removed' | 'dropped';
   /** When its wait ends. */
   readonly until?: Date;
 }

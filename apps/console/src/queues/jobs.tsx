@@ -114,7 +114,7 @@ function Due({ job }: { readonly job: JobInfo }) {
       )}
       {awaited !== undefined && (
         <small class="line">
-          {ttlMs !== undefined && 'or '}on the message {awaited}
+          {ttlMs !== undefined && 'or '}on the {job.children === undefined ? 'message' : 'child or message'} {awaited}
         </small>
       )}
     </>

@@ -2,7 +2,7 @@
 
 import { findTroubles } from '../../../../api/queue-trouble.js';
 import { queueKey } from '../../../../api/queues.js';
-import type { JobDetails, JobStatus, QueueStats } from '../../../../api/types/queues.js';
+import type { JobDetails, JobRef, JobStatus, QueueStats } from '../../../../api/types/queues.js';
 import { age, dateTime } from '../format.js';
 import { linkTo } from '../hooks.js';
 import { escapeKey } from '../keys/escapes.js';
@@ -30,6 +30,17 @@ export function QueueLink({ queue, state = '' }: { readonly queue: string; reado
           in <Escaped text={namespace} />
         </small>
       )}
+    </>
+  );
+}
+
+export function JobLink({ job: { key, id } }: { readonly job: JobRef }) {
+  return (
+    <>
+      <a href={linkTo('queues', { queue: key, job: id })}>
+        <Escaped text={id} />
+      </a>{' '}
+      of <QueueLink queue={key} />
     </>
   );
 }

@@ -18,7 +18,7 @@ export function Queues({ route }: { readonly route: Route }) {
   const key = route.params.get('queue');
   const cursor = route.params.get('cursor') ?? '';
   const id = route.params.get('job');
-  if (key !== null && id !== null) return <JobPage key={key + id} queue={key} id={id} />;
+  if (key !== null && id !== null) return <JobPage key={key + id} queue={key} id={id} cursor={cursor} />;
   if (key !== null) return <QueuePage key={key} queue={key} route={route} />;
   return (
     <>

@@ -11,9 +11,8 @@ import { toWireValue } from '../../keys/value.js';
 import { ValueBlock } from '../../keys/value-block.js';
 import { useRights } from '../../rights.js';
 import { JobButtons } from '../job-buttons.js';
-import { Age, ATTEMPT_LABELS, formatDate, listAwaited, POLL_MS, Preview, QueueLink } from '../parts.js';
+import { Age, ATTEMPT_LABELS, formatDate, JobLink, listAwaited, POLL_MS, Preview, QueueLink } from '../parts.js';
 import { Attempts } from './attempts.js';
-import { MessageForm } from './message-form.js';
 import { Steps } from './steps.js';
 
 const LEVELS: Partial<Record<JobStatus, string>> = { active: 'running', completed: 'good', dead: 'critical' };
@@ -28,7 +27,14 @@ async function readJob(key: string, id: string, signal: AbortSignal): Promise<Jo
   }
 }
 
-export function JobPage({ queue, id }: { readonly queue: string; readonly id: string }) {
+interface JobPageProps {
+  readonly queue: string;
+  readonly id: string;
+  /** Of the page of its steps. */
+  readonly cursor: string;
+}
+
+export function JobPage({ queue, id, cursor }: JobPageProps) {
   const { value: job, error, refresh } = usePolled((signal) => readJob(queue, id, signal), POLL_MS);
   const action = useAction(refresh);
   const mayChange = useRights().mayWriteAll(queue);
@@ -56,11 +62,7 @@ export function JobPage({ queue, id }: { readonly queue: string; readonly id: st
             <p class="notice">It waits for room to store a step. Raise the quota, or remove jobs.</p>
           )}
           <Facts queue={queue} job={job} />
-          {mayChange &&
-            job.wakeOn?.map((name) => (
-              <MessageForm key={name} queue={queue} id={id} name={name} action={action} />
-            ))}
-          {(job.steps ?? 0) > 0 && <Steps queue={queue} job={job} />}
+          <Steps key={cursor} queue={queue} job={job} cursor={cursor} action={mayChange ? action : undefined} />
           <Attempts job={job} />
           <ValueSection title="Value" text={job.value} base64={job.valueBase64} />
           <ValueSection title="Result" text={job.result} base64={job.resultBase64} />
@@ -75,7 +77,8 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
   const { state, ttlMs, runAt, runTimeoutMs, progress, priority = 0 } = job;
   const times = { Enqueued: job.enqueuedAt, Ended: job.finishedAt };
   const texts = {
-    'Waits for the message': listAwaited(job),
+    [job.children === undefined ? 'Waits for the message' : 'Waits for']: listAwaited(job),
+    Children: job.children?.toLocaleString('en'),
     Group: job.group,
     Priority: priority === 0 ? undefined : String(priority),
     Schedule: job.schedule,
@@ -87,6 +90,7 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
       <Fact name="Queue">
         <QueueLink queue={queue} />
       </Fact>
+      {job.parent && (<Fact name="Parent"><JobLink job={job.parent} /></Fact>)}
       <Fact
         name={ATTEMPT_LABELS[state]}
         note={

@@ -1,16 +1,17 @@
 /** The steps and messages of a job, each with a bar on a common axis of time. */
 
-import { JOBS_MAX } from '../../../../../api/queues.js';
 import { findStepOutcome, type StepOutcome } from '../../../../../api/step-outcome.js';
 import type { JobDetails, StepInfo, StepsResponse } from '../../../../../api/types/queues.js';
 import { call } from '../../api.js';
 import { PolledAlert } from '../../components.js';
 import { duration } from '../../format.js';
-import { usePolled } from '../../hooks.js';
+import { type useAction, usePolled } from '../../hooks.js';
 import { Escaped } from '../../keys/parts.js';
 import { toWireValue } from '../../keys/value.js';
 import { ValueBlock } from '../../keys/value-block.js';
-import { formatDate, POLL_MS, Preview, PREVIEW_LENGTH } from '../parts.js';
+import { Pager } from '../../store/tables.js';
+import { formatDate, JobLink, POLL_MS, Preview, PREVIEW_LENGTH } from '../parts.js';
+import { MessageForm } from './message-form.js';
 
 const LEVELS: Readonly<Record<StepOutcome, string>> = {
   done: 'good',
@@ -21,24 +22,43 @@ const LEVELS: Readonly<Record<StepOutcome, string>> = {
   'timed out': 'warning',
   failed: 'critical',
   sent: 'neutral',
+  completed: 'good',
+  dead: 'critical',
+  cancelled: 'warning',
+  removed: 'warning',
+  dropped: 'warning',
 };
 
-async function readSteps(key: string, id: string, signal: AbortSignal): Promise<readonly StepInfo[]> {
-  const steps: StepInfo[] = [];
-  let cursor: string | undefined;
-  do {
-    const page = await call<StepsResponse>('queue/steps', {
-      query: { key, id, cursor, limit: JOBS_MAX },
-      signal,
-    });
-    steps.push(...page.steps);
-    cursor = page.cursor ?? undefined;
-  } while (cursor !== undefined);
-  return steps;
+const STEPS_SHOWN = 50;
+
+interface StepsProps {
+  readonly queue: string;
+  readonly job: JobDetails;
+  readonly cursor: string;
+  /** Undefined if the user may not send messages. */
+  readonly action: ReturnType<typeof useAction> | undefined;
 }
 
-export function Steps({ queue, job }: { readonly queue: string; readonly job: JobDetails }) {
-  const { value: steps = [], error } = usePolled((signal) => readSteps(queue, job.id, signal), POLL_MS);
+export function Steps({ queue, job, cursor, action }: StepsProps) {
+  const { id, wakeOn = [] } = job;
+  const query = { key: queue, id, limit: STEPS_SHOWN, cursor: cursor === '' ? undefined : cursor };
+  const { value, error } = usePolled((signal) => call<StepsResponse>('queue/steps', { query, signal }), POLL_MS);
+  const { steps = [], cursor: next = null } = value ?? {};
+  // Only its child can answer a call.
+  const messages = wakeOn.filter(
+    (name) => job.children === undefined || steps.some((step) => step.name === name && step.child === undefined),
+  );
+  return (
+    <>
+      {action && messages.map((name) => <MessageForm key={name} queue={queue} id={id} name={name} action={action} />)}
+      <PolledAlert error={error} />
+      {steps.length > 0 && <Timeline job={job} steps={steps} />}
+      <Pager page="queues" params={{ queue, job: id }} cursor={cursor} next={next} />
+    </>
+  );
+}
+
+function Timeline({ job, steps }: { readonly job: JobDetails; readonly steps: readonly StepInfo[] }) {
   const stoppedAt = job.state === 'dead' ? job.failedAt : job.finishedAt;
   const findEnd = ({ kind, startedAt, finishedAt }: StepInfo): number =>
     Math.max(
@@ -50,7 +70,6 @@ export function Steps({ queue, job }: { readonly queue: string; readonly job: Jo
   return (
     <section aria-label="Steps">
       <h2>Steps {steps.length > 1 && <small>over {duration(spanMs)}</small>}</h2>
-      <PolledAlert error={error} />
       <ol class="job-history steps">
         {steps.map((step) => (
           <Step
@@ -78,7 +97,7 @@ interface StepProps {
 function Step({ step, isStopped, from, to }: StepProps) {
   const { name, kind, startedAt, finishedAt, until, attempt = 1 } = step;
   const value = toWireValue(step.value, step.valueBase64);
-  const outcome = findStepOutcome(kind, finishedAt !== undefined, value !== undefined);
+  const outcome = findStepOutcome(step, finishedAt !== undefined, value !== undefined);
   const isAbandoned = isStopped && LEVELS[outcome] === 'running';
   const level = isAbandoned ? 'neutral' : LEVELS[outcome];
   return (
@@ -96,6 +115,7 @@ function Step({ step, isStopped, from, to }: StepProps) {
         {step.error !== undefined && ` in its attempt ${step.failedAttempts} (${step.error}), and pauses`}
         {finishedAt === undefined && until !== undefined && ` until ${formatDate(until)}`}
         {attempt > 1 && `, in attempt ${attempt}`}
+        {step.child && (<small class="line">child <JobLink job={step.child} /></small>)}
       </div>
       <span class="span" style={{ '--from': from, '--to': to }} />
       <time>{formatDate(startedAt)}</time>
