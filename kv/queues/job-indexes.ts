@@ -70,7 +70,7 @@ export function* readStoredJob(set: WorkingSet, id: string, record: Buffer): Rea
 }
 
 export function* updateJobIndexes(set: WorkingSet): Reading {
-  const { changes, summaries, used } = set.queues;
+  const { changes, summaries, used, reportedLinks } = set.queues;
   const indexes = new Map<string, QueueIndex>();
   for (const change of changes.splice(0)) {
     const { queue } = change;
@@ -89,6 +89,7 @@ export function* updateJobIndexes(set: WorkingSet): Reading {
       for (const row of [summaryRow(queue), minutesRow(queue)]) set.putUnchained(row, undefined);
   }
   used.clear();
+  if (reportedLinks.size > 0) reportedLinks.clear();
 }
 
 interface Group {
@@ -127,7 +128,7 @@ class QueueIndex {
       if (before !== undefined) this.#move(old, before, -1);
       if (after !== undefined) this.#move(job, after, 1);
       if ((old?.calls ?? old?.parent ?? job?.parent) !== undefined)
-        yield* updateLinks(this.#set, this.#queue, old, job);
+        updateLinks(this.#set, this.#queue, old, job);
     }
   }
 

@@ -32,6 +32,8 @@ export class QueueBatch {
   readonly ends = new Map<string, JobEnd[]>();
   /** Until `reportChildEnds`. */
   readonly childEnds: ChildReport[] = [];
+  /** The rows of their links, until `updateJobIndexes`. */
+  readonly reportedLinks = new Set<string>();
   hasReports = false;
   /** By the records of their keys, so that each is decoded once. */
   readonly jobs = new Map<Buffer, StoredJob | undefined>();

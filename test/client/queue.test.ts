@@ -272,14 +272,15 @@ test('queue: a wrong argument is named', async (t) => {
 });
 
 test('queue: many callers that await results share one watch, and one short poll', async (t) => {
-  const { kv, server, countRequests } = await setUp(t);
+  const { kv, node, server, countRequests } = await setUp(t);
   const queue = kv.queue('slow', { keepResultMs: '1h' });
   const jobs = await Promise.all(NUMBERS.slice(0, 300).map(() => queue.enqueue('')));
   for (const { id } of jobs) queue.result(id).catch(() => undefined);
   // Each job is read before the watch, and once more when that has begun.
   await waitFor('the reads', () => countRequests(/queue\/job/) === 2 * jobs.length);
-  const from = server.seen.length + 2;
-  await waitFor('further polls', () => server.seen.length > from);
-  t.is(JSON.stringify(server.seen[from]?.body).match(/@\d+/g)?.length, 25);
+  const from = countRequests(/poll/) + 2;
+  await waitFor('further polls', () => node.pass(1000).then(() => countRequests(/poll/) > from));
+  const poll = server.seen.findLast(({ path }) => path.includes('poll'));
+  t.is(JSON.stringify(poll?.body).match(/@\d+/g)?.length, 25);
   t.deepEqual([countRequests(/queue\/job/), countRequests(/watch/)], [2 * jobs.length, 1]);
 });

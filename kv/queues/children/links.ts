@@ -8,7 +8,6 @@
  */
 
 import type { ChildEnd, JobRef } from '../../../api/types/queues.js';
-import { fetchRows, type Reading } from '../../reads.js';
 import { rowsUnder, toLatin1, type Row, type RowBounds } from '../../rows.js';
 import type { WorkingSet } from '../../working-set.js';
 import { encodeJson } from '../checks.js';
@@ -63,17 +62,17 @@ export function noteChildEnd(
 ): void {
   const link = toOpenLink(key, job);
   if (link === undefined) return;
-  set.putUnchained(linkRow(link), undefined);
+  set.queues.reportedLinks.add(linkRow(link));
   set.queues.childEnds.push({ ...link, end, value, isFull });
 }
 
 /** Follows one change of a record in the queue `key`. */
-export function* updateLinks(
+export function updateLinks(
   set: WorkingSet,
   key: string,
   before: StoredJob | undefined,
   after: StoredJob | undefined,
-): Reading {
+): void {
   const parent = toParent(key, before);
   if (parent !== undefined && parent.since !== toParent(key, after)?.since)
     putTask(set, { task: 'cancel', parent });
@@ -81,8 +80,7 @@ export function* updateLinks(
   if (old !== undefined) {
     if (isSameLink(link, old)) return;
     const row = linkRow(old);
-    yield* fetchRows(set, [row]);
-    if (set.get(row) !== undefined) putTask(set, { task: 'report', ...old });
+    if (!set.queues.reportedLinks.has(row)) putTask(set, { task: 'report', ...old });
     set.putUnchained(row, undefined);
   }
   if (link !== undefined) set.putUnchained(linkRow(link), encodeJson(link));

@@ -83,12 +83,14 @@ export class ModelChecker {
       if (report === undefined) changedIds.add(id);
       else reports.push(report);
     }
+    const expected: string[] = [];
     for (const { command, result } of applied) {
       if (command.op === 'expire-keys') for (const id of changedIds) this.#expire(id);
       else if (command.op === 'follow-links') this.children.cancelOrphans(ends.map(({ id }) => id));
       else if (this.#isExecuted(command, result)) this.#execute(command, result);
+      expected.push(...this.children.report());
     }
-    compare(`the reports at ${entry.index}`, reports, this.children.report());
+    compare(`the reports at ${entry.index}`, reports, expected);
     compare(
       `the ends at ${entry.index}`,
       ends.map(({ state, id }) => `${state} ${id}`),
