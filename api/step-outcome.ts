@@ -14,7 +14,11 @@ export type StepOutcome =
   | 'sent';
 
 /** A step that runs code has no record until it ends, so a pending one has failed. */
-export function findStepOutcome({ kind, end }: Pick<StepInfo, 'kind' | 'end'>, isFinished: boolean, hasValue: boolean): StepOutcome {
+export function findStepOutcome(
+  { kind, end }: Pick<StepInfo, 'kind' | 'end'>,
+  isFinished: boolean,
+  hasValue: boolean,
+): StepOutcome {
   if (end !== undefined) return end;
   if (kind === 'message') return 'sent';
   if (kind === 'step') return isFinished ? 'done' : 'failed';

@@ -77,7 +77,9 @@ async function readLatest(reader: Reader, query: StepQuery): Promise<StepPage> {
     const from = number;
     // The report of a child is listed as a part of its call.
     const listed = part.steps.filter((step) => step.number >= from && step.end === undefined);
-    const firsts = [...new Map(listed.map((step) => [step.number, step])).values()].sort((a, b) => a.number - b.number);
+    const firsts = [...new Map(listed.map((step) => [step.number, step])).values()].sort(
+      (a, b) => a.number - b.number,
+    );
     for (let at = 0; at < firsts.length; at += PAGES_AT_ONCE)
       for (const step of await readOutcomes(reader, query, firsts.slice(at, at + PAGES_AT_ONCE))) {
         if (steps.length === query.limit || bytes >= ANSWER_BYTES)
@@ -94,8 +96,12 @@ async function readLatest(reader: Reader, query: StepQuery): Promise<StepPage> {
  * Finds the latest records of these steps by the index of the journal. Each round shows which keys
  * the search needs next. All are then read again, so that they are from one moment.
  */
-async function readOutcomes(reader: Reader, { key, id }: JobQuery, steps: StepRecord[]): Promise<StepRecord[]> {
-  for (const wanted = new Set<string>(); ; ) {
+async function readOutcomes(
+  reader: Reader,
+  { key, id }: JobQuery,
+  steps: StepRecord[],
+): Promise<StepRecord[]> {
+  for (const wanted = new Set<string>(); ;) {
     const keys = [...wanted];
     const [record, ...entries] = (await reader.get([keyIn(key, 'records', id), ...keys])).entries;
     const job = decodeFound(id, record);

@@ -22,9 +22,15 @@ async function setUpWaiters(count: number) {
   const parts = setUp(1);
   const { cluster, queue } = parts;
   const ids = Array.from({ length: count }, (_, at) => `j${at}`);
-  await cluster.until(() => Promise.all(ids.map((id) => queue.enqueue('', { id, delayMs: '1d', keepResultMs: '1h' }))));
+  await cluster.until(() =>
+    Promise.all(ids.map((id) => queue.enqueue('', { id, delayMs: '1d', keepResultMs: '1h' }))),
+  );
   const log: unknown[] = [];
-  for (const id of ids) void queue.result(id).catch((error: KVError) => error.code).then((one) => log.push(one));
+  for (const id of ids)
+    void queue
+      .result(id)
+      .catch((error: unknown) => (error as KVError).code)
+      .then((one) => log.push(one));
   await cluster.run('3s');
   return { ...parts, log };
 }

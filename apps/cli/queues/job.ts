@@ -36,7 +36,12 @@ export async function get(context: Context, name: string, id: string, flags: Fla
     await write(process.stdout, '\n');
     const hasChildren = job.children !== undefined;
     const columns = ['step', 'outcome', 'started', 'took', ...(hasChildren ? ['child'] : []), 'value'];
-    await print(format, [], columns, steps.map((step) => toStepRow(step, hasChildren)));
+    await print(
+      format,
+      [],
+      columns,
+      steps.map((step) => toStepRow(step, hasChildren)),
+    );
   }
   await write(process.stdout, job.failures.map(describeFailure).join(''));
   return EXIT.done;
@@ -72,7 +77,14 @@ function toStepRow(step: JobStep, hasChildren: boolean): Cell[] {
   const { name, child, error, value = error, startedAt, finishedAt } = step;
   const outcome = findStepOutcome(step, finishedAt !== undefined, value !== undefined);
   const ms = finishedAt && finishedAt.getTime() - startedAt.getTime();
-  return [name, outcome, startedAt.toISOString(), { ms }, ...(hasChildren ? [describeJob(child)] : []), stringify(value)];
+  return [
+    name,
+    outcome,
+    startedAt.toISOString(),
+    { ms },
+    ...(hasChildren ? [describeJob(child)] : []),
+    stringify(value),
+  ];
 }
 
 function describeFailure({ attempt, worker, failedAt, error = '', stack = error }: JobFailure): string {

@@ -109,7 +109,11 @@ function checkMayComplete(id: string, job: WireJob | undefined): WireJob {
 }
 
 /** Resolves with undefined if the signal is aborted. */
-async function awaitCompletion(queue: Context, id: string, signal: AbortSignal): Promise<WireJob | undefined> {
+async function awaitCompletion(
+  queue: Context,
+  id: string,
+  signal: AbortSignal,
+): Promise<WireJob | undefined> {
   const waiter: ResultWaiter = { queue, id, wake: () => undefined };
   const waiters = addResultWaiter(waiter);
   const removeListener = onAbort(signal, () => waiter.wake());

@@ -120,7 +120,7 @@ class ResultWaiters implements Subscriber {
     const limits = { signal: this.#stop.signal, timeoutMs: undefined };
     if (!(await namespace.supports('jobEnds', limits))) return;
     const [source, target] = [createWatchSource(namespace), { key: endsKey(queueKey(name)) }];
-    const fromRevision = BigInt(await source.nextRevision(target, limits));
+    const fromRevision = await source.nextRevision(target, limits);
     for await (const item of source.stream(target, { fromRevision, previous: false, ...limits })) {
       if (item.type === 'put') this.#wake(ENDS.decode(item.value).map(({ id }) => id));
       if (this.#watch === 'open') continue;

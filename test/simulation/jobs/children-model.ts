@@ -71,7 +71,8 @@ export class ChildrenModel {
   report(): string[] {
     return this.#ends.splice(0).flatMap(({ call, child, end, result }) => {
       const { parent, name } = call;
-      if (!this.#exists(parent) || call.child !== child || (isAnswered(call) && end !== 'completed')) return [];
+      if (!this.#exists(parent) || call.child !== child || (isAnswered(call) && end !== 'completed'))
+        return [];
       call.report = { end, retries: parent.retries };
       this.#queue.deliver(parent, name);
       this.#reached('reported the end of a child');

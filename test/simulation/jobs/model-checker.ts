@@ -149,10 +149,9 @@ export class ModelChecker {
     const { model } = this;
     if (command.op === 'txn') this.#transact(command, result);
     else if (command.op === 'delete-prefix') {
-this.model = new QueueModel(this.#reached);
-this.children = new ChildrenModel(this.model, this.#reached);
-}
-    else if (command.op === 'enqueue' && result.status === 'enqueued')
+      this.model = new QueueModel(this.#reached);
+      this.children = new ChildrenModel(this.model, this.#reached);
+    } else if (command.op === 'enqueue' && result.status === 'enqueued')
       for (const [at, input] of command.jobs.entries()) this.#enqueue(input, result.jobs[at]);
     else if (command.op === 'settle' && result.status === 'settled')
       for (const [at, action] of command.jobs.entries())

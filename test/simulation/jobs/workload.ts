@@ -108,7 +108,13 @@ export class JobsWorkload {
   #drawParentCommand(): Update | undefined {
     const random = this.#random;
     const { children, model } = this.#checker;
-    const jobs = [...children.parents, ...model.list('active').slice(0, 1).map((job) => ({ job, hasFailed: false }))];
+    const jobs = [
+      ...children.parents,
+      ...model
+        .list('active')
+        .slice(0, 1)
+        .map((job) => ({ job, hasFailed: false })),
+    ];
     if (jobs.length === 0) return undefined;
     const { job, hasFailed } = random.pick(jobs);
     const { id, claim, state } = job;

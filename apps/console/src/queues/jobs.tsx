@@ -114,7 +114,8 @@ function Due({ job }: { readonly job: JobInfo }) {
       )}
       {awaited !== undefined && (
         <small class="line">
-          {ttlMs !== undefined && 'or '}on the {job.children === undefined ? 'message' : 'child or message'} {awaited}
+          {ttlMs !== undefined && 'or '}on the {job.children === undefined ? 'message' : 'child or message'}{' '}
+          {awaited}
         </small>
       )}
     </>

@@ -124,7 +124,9 @@ const step = z.strictObject({
   child: jobRef.describe('For the `receive` of a call: the job that it has enqueued').optional(),
   end: z
     .enum(CHILD_ENDS)
-    .describe('How the child of a call has ended. The value is its result, or its error. With `journal`, this comes as a message')
+    .describe(
+      'How the child of a call has ended. The value is its result, or its error. With `journal`, this comes as a message',
+    )
     .optional(),
   void: flag('True if that child failed before a retry of this job, so the call is to be repeated'),
   failedAttempts: uint.describe('With `retry`: the attempts of the step that have failed').optional(),

@@ -11,7 +11,16 @@ import { toWireValue } from '../../keys/value.js';
 import { ValueBlock } from '../../keys/value-block.js';
 import { useRights } from '../../rights.js';
 import { JobButtons } from '../job-buttons.js';
-import { Age, ATTEMPT_LABELS, formatDate, JobLink, listAwaited, POLL_MS, Preview, QueueLink } from '../parts.js';
+import {
+  Age,
+  ATTEMPT_LABELS,
+  formatDate,
+  JobLink,
+  listAwaited,
+  POLL_MS,
+  Preview,
+  QueueLink,
+} from '../parts.js';
 import { Attempts } from './attempts.js';
 import { Steps } from './steps.js';
 
@@ -62,7 +71,13 @@ export function JobPage({ queue, id, cursor }: JobPageProps) {
             <p class="notice">It waits for room to store a step. Raise the quota, or remove jobs.</p>
           )}
           <Facts queue={queue} job={job} />
-          <Steps key={cursor} queue={queue} job={job} cursor={cursor} action={mayChange ? action : undefined} />
+          <Steps
+            key={cursor}
+            queue={queue}
+            job={job}
+            cursor={cursor}
+            action={mayChange ? action : undefined}
+          />
           <Attempts job={job} />
           <ValueSection title="Value" text={job.value} base64={job.valueBase64} />
           <ValueSection title="Result" text={job.result} base64={job.resultBase64} />
@@ -90,7 +105,11 @@ function Facts({ queue, job }: { readonly queue: string; readonly job: JobDetail
       <Fact name="Queue">
         <QueueLink queue={queue} />
       </Fact>
-      {job.parent && (<Fact name="Parent"><JobLink job={job.parent} /></Fact>)}
+      {job.parent && (
+        <Fact name="Parent">
+          <JobLink job={job.parent} />
+        </Fact>
+      )}
       <Fact
         name={ATTEMPT_LABELS[state]}
         note={

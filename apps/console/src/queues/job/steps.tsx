@@ -42,15 +42,20 @@ interface StepsProps {
 export function Steps({ queue, job, cursor, action }: StepsProps) {
   const { id, wakeOn = [] } = job;
   const query = { key: queue, id, limit: STEPS_SHOWN, cursor: cursor === '' ? undefined : cursor };
-  const { value, error } = usePolled((signal) => call<StepsResponse>('queue/steps', { query, signal }), POLL_MS);
+  const { value, error } = usePolled(
+    (signal) => call<StepsResponse>('queue/steps', { query, signal }),
+    POLL_MS,
+  );
   const { steps = [], cursor: next = null } = value ?? {};
   // Only its child can answer a call.
   const messages = wakeOn.filter(
-    (name) => job.children === undefined || steps.some((step) => step.name === name && step.child === undefined),
+    (name) =>
+      job.children === undefined || steps.some((step) => step.name === name && step.child === undefined),
   );
   return (
     <>
-      {action && messages.map((name) => <MessageForm key={name} queue={queue} id={id} name={name} action={action} />)}
+      {action &&
+        messages.map((name) => <MessageForm key={name} queue={queue} id={id} name={name} action={action} />)}
       <PolledAlert error={error} />
       {steps.length > 0 && <Timeline job={job} steps={steps} />}
       <Pager page="queues" params={{ queue, job: id }} cursor={cursor} next={next} />
@@ -115,7 +120,11 @@ function Step({ step, isStopped, from, to }: StepProps) {
         {step.error !== undefined && ` in its attempt ${step.failedAttempts} (${step.error}), and pauses`}
         {finishedAt === undefined && until !== undefined && ` until ${formatDate(until)}`}
         {attempt > 1 && `, in attempt ${attempt}`}
-        {step.child && (<small class="line">child <JobLink job={step.child} /></small>)}
+        {step.child && (
+          <small class="line">
+            child <JobLink job={step.child} />
+          </small>
+        )}
       </div>
       <span class="span" style={{ '--from': from, '--to': to }} />
       <time>{formatDate(startedAt)}</time>
