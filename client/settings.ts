@@ -137,6 +137,7 @@ const CALL_OPTIONS = Object.freeze({
   step: ['maxAttempts', 'backoffMs', 'backoffMaxMs'],
   jobAtomic: ['result'],
   receive: ['waitMs'],
+  child: [...RUN_NAMES, 'delayMs', 'runAt'],
   txSet: Object.keys(WRITE_OPTIONS.set).filter((name) => !CONDITIONS.some((one) => one === name)),
   closeWorker: ['timeoutMs'],
 });

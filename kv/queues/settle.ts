@@ -20,6 +20,7 @@ import {
   hasEnded,
   type StoredJob,
 } from './records.js';
+import { isVoid } from './step-records.js';
 import { findStep, resetSteps } from './steps.js';
 
 /** The actions by which a worker gives its job up. */
@@ -155,8 +156,10 @@ function* snooze(
 ): Reading<SettledState> {
   const snoozed = giveBack(job);
   if (wakeOn.length === 0) return yield* queue.append(snoozed, delayMs, runAt);
-  for (const name of wakeOn)
-    if ((yield* findStep(queue, job, name, true)) !== undefined) return yield* queue.append(snoozed);
+  for (const name of wakeOn) {
+    const message = yield* findStep(queue, job, name, true);
+    if (message !== undefined && !isVoid(message, job)) return yield* queue.append(snoozed);
+  }
   const fits = measureJson(wakeOn) <= queue.findFieldRoom(job);
   return yield* queue.append({ ...snoozed, wakeOn: fits ? wakeOn : [] }, delayMs ?? Infinity, runAt);
 }

@@ -104,7 +104,7 @@ async function readOutcomes(
   for (const wanted = new Set<string>(); ;) {
     const keys = [...wanted];
     const [record, ...entries] = (await reader.get([keyIn(key, 'records', id), ...keys])).entries;
-    const job = decodeFound(id, record);
+    const job = decodeFound(reader, id, record);
     if (job?.journal === undefined) return steps;
     const source: KeyReader = {
       key,

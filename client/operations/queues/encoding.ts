@@ -23,6 +23,7 @@ export interface QueueTarget<J> {
   /** The prefix of its keys, with the namespace. */
   readonly key: string;
   readonly codec: Codec<J>;
+  readonly resultCodec: Codec<unknown>;
   readonly defaults: JobOptions;
 }
 
@@ -33,7 +34,7 @@ export function registerQueue<J>(queue: QueueFor<J>, target: QueueTarget<J>): vo
 }
 
 /** Throws an `InvalidArgumentError` for anything but a queue. */
-function findQueueTarget<J>(queue: QueueFor<J>): QueueTarget<J> {
+export function findQueueTarget<J>(queue: QueueFor<J>): QueueTarget<J> {
   const target = targets.get(queue);
   if (target === undefined) throw invalidArgument('queue', 'queue must be the result of kv.queue(name)');
   return target as QueueTarget<J>;

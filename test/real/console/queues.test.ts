@@ -144,3 +144,36 @@ needs(BROWSER)('a queue opens on the jobs that need attention, and stays there',
   await page.getByRole('link', { name: 'Waiting 12' }).waitFor();
   t.deepEqual(await readRows(page, '.choice [aria-current]'), ['Dead 0']);
 });
+
+needs(BROWSER)('a parent lists its children in pages, and each links back', async (t) => {
+  const { connect, open } = await startStore(t, 1);
+  const app = connect(t, 'alice').namespace('app/');
+  const [albums, photos] = [app.queue('albums'), app.queue('photos', { maxAttempts: 1 })];
+  await albums.enqueue('', { id: 'summer' });
+  photos.work(({ value }) => (value === '1' ? Promise.reject(new Error('not a PNG file')) : { width: 640 }), {
+    onError: () => undefined,
+  });
+  albums.work((job) =>
+    Promise.allSettled(
+      Array.from({ length: 53 }, (_, at) =>
+        job.call(`photo ${at}`, photos, String(at), { delayMs: at < 2 ? 0 : '1h' }),
+      ),
+    ),
+  );
+  await waitFor(
+    'two have ended',
+    async () => (await albums.steps('summer')).filter(({ end }) => end).length === 2,
+  );
+
+  const page = await open(t, 'alice', 'queues?queue=app/queues/albums/&job=summer');
+  const rows = await readRows(page, '.steps li');
+  t.is(rows.length, 50);
+  t.regex(
+    rows.join('\n'),
+    /^photo 0 completed .*640.*\nphoto 1 dead .*not a PNG file\nphoto 2 waiting child @/,
+  );
+  await page.getByRole('link', { name: 'Next page' }).click();
+  await page.locator('.steps li', { hasText: 'photo 52' }).getByRole('link').first().click();
+  await page.getByRole('link', { name: 'summer' }).click();
+  await page.getByRole('heading', { name: 'Job summer' }).waitFor();
+});

@@ -75,6 +75,8 @@ export class ChildrenModel {
         return [];
       call.report = { end, retries: parent.retries };
       this.#queue.deliver(parent, name);
+      if (end === 'completed') parent.failedCalls.delete(name);
+      else parent.failedCalls.add(name);
       this.#reached('reported the end of a child');
       return `${parent.id} ${name} ${end} ${result}`;
     });

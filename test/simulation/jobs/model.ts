@@ -69,6 +69,8 @@ export interface Job {
   isReturned: boolean;
   wakeOn: readonly string[];
   readonly messages: Set<string>;
+  /** The messages that a retry voids. */
+  readonly failedCalls: Set<string>;
   readonly finishedSteps: Set<string>;
   hasSteps: boolean;
   /** When the wait of each step ends. */
@@ -173,6 +175,7 @@ export class QueueModel {
       isReturned: false,
       wakeOn: [],
       messages: new Set(isReplaced && old.state !== 'dead' ? old.messages : []),
+      failedCalls: new Set(),
       finishedSteps: new Set(),
       hasSteps: false,
       timers: new Map(),
@@ -261,7 +264,10 @@ export class QueueModel {
       return 'removed';
     }
     if (job.state === 'waiting') return 'missing';
-    if (job.state === 'dead') Object.assign(job, { attempt: 0, retries: job.retries + 1 });
+    if (job.state === 'dead') {
+      Object.assign(job, { attempt: 0, retries: job.retries + 1 });
+      for (const name of job.failedCalls) job.messages.delete(name);
+    }
     return this.#append(job);
   }
 

@@ -14,6 +14,8 @@ export interface Scene {
   /** The job reacts to the failure of this step, which only a retry may run again. */
   undo(name: string): void;
   send(name: string): Promise<unknown>;
+  /** Calls a child that takes this time, and returns its name or dies. */
+  call(name: string, ms: number, dies: boolean): Promise<unknown>;
   /** A fault may strike here. */
   tick(): void;
 }
@@ -89,6 +91,7 @@ export class Program {
   }
 
   #leaf(): Part {
+    if (this.#drawsChild()) return this.#child();
     return this.#random.pick([() => this.#step(), () => this.#sleep(), () => this.#receive()])();
   }
 
@@ -107,6 +110,19 @@ export class Program {
           },
           options,
         ),
+    };
+  }
+
+  #drawsChild(): boolean {
+    return this.#mode === 'declared' && this.#random.chance(0.25);
+  }
+
+  /** One that dies does so until it is retried. */
+  #child(dies = false, name = this.#name('child')): Part {
+    const ms = this.#random.pick(TIMES_MS);
+    return {
+      text: `call ${name}(${ms} ms${dies ? ', dies' : ''})`,
+      run: (scene) => scene.call(name, ms, dies),
     };
   }
 
@@ -142,7 +158,7 @@ export class Program {
   /** It undoes a step and throws its error, so the job is dead until the trial retries it. */
   #saga(): Part {
     const name = this.#name('step');
-    const step = this.#wrap(this.#step(1, name));
+    const step = this.#wrap(this.#drawsChild() ? this.#child(true, name) : this.#step(1, name));
     const { text, run } = this.#random.pick([step, rethrow([step, this.#step()])]);
     const [looksUp, [way, wrap]] = [this.#random.chance(0.3), this.#random.pick(Object.entries(WRAPPERS))];
     return {
@@ -201,7 +217,7 @@ export class Program {
   }
 
   #catch(): Part {
-    const step = this.#step(1);
+    const step = this.#drawsChild() ? this.#child(true) : this.#step(1);
     const { text, run } = this.#random.pick([step, inTurn([step]), together('all', [step, this.#step()])]);
     return this.#choose({ text: `catch(${text})`, run: (scene) => run(scene).catch(() => 'caught') });
   }

@@ -32,6 +32,9 @@ export class Trial {
   readonly #around: Surroundings;
   readonly #client: KVClient;
   readonly #queue;
+  readonly #children;
+  /** The id of the child of each call. */
+  readonly #childIds = new Map<string, string>();
   readonly #programs: Program[];
   readonly #ways = new Map<string, string>();
   readonly #calls = new Map<string, number>();
@@ -46,6 +49,7 @@ export class Trial {
     const random = (this.#random = new Random(seed));
     [this.#mode, this.#around, this.#client] = [mode, around, around.connect()];
     this.#queue = this.#client.queue(`seed ${seed}`, { maxAttempts: 50, backoffMs: 5, backoffMaxMs: 5 });
+    this.#children = this.#client.queue(`children ${seed}`, { maxAttempts: 1 });
     this.#programs = Array.from({ length: JOBS_PER_TRIAL }, () => new Program(random, mode));
     this.#strikes = Array.from({ length: random.integer(0, 8) }, () => random.integer(1, 250));
   }
@@ -58,6 +62,8 @@ export class Trial {
     for (const id of this.#programs.keys()) atomic.enqueue(this.#queue, '', { id: String(id) });
     for (const { id, name, ms } of messages) if (ms === 0) atomic.send(this.#queue, id, name, name);
     await atomic.commit();
+    if (this.#mode === 'declared')
+      this.#children.work((job) => this.#runChild(job), { concurrency: 4, onError: () => undefined });
     this.#startProcess();
     for (const { id, name, ms } of messages)
       if (ms > 0) this.#tasks.push(this.#around.sleep(ms).then(() => this.#queue.send(id, name, name)));
@@ -108,6 +114,18 @@ export class Trial {
     const own: Process = (this.#process = { client, worker, busy: new Map(), isKilled: false });
   }
 
+  async #runChild(child: Job): Promise<string> {
+    const [id, name, ms, dies] = JSON.parse(child.value) as [string, string, number, boolean];
+    const earlier = this.#childIds.get(id + name);
+    this.#childIds.set(id + name, child.id);
+    if (earlier !== undefined && (earlier !== child.id || !dies))
+      this.#report(id, `has called ${name} twice`);
+    if (this.#undone.get(id) === name) this.#report(id, `has run ${name} after undoing it`);
+    await this.#around.sleep(ms);
+    if (dies && earlier === undefined) throw new Error('declined');
+    return name;
+  }
+
   #strike(id: string, own: Process): void {
     const kind = this.#random.pick(['kill', 'kill', 'close', 'close', 'cancel']);
     if (kind === 'cancel') this.#tasks.push(this.#queue.cancel(id));
@@ -136,6 +154,7 @@ export class Trial {
     const scene: Scene = {
       job,
       tick,
+      call: (name, ...plan) => (tick(), job.call(name, this.#children, JSON.stringify([id, name, ...plan]))),
       send: (name) => this.#queue.send(id, name),
       undo: (name) => {
         this.#undone.set(id, name);

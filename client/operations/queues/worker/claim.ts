@@ -165,7 +165,7 @@ export class Claim {
     }
   }
 
-  createOp(op: 'complete' | 'step', fields: object | undefined) {
+  createOp(op: 'complete' | 'step' | 'call', fields: object | undefined) {
     return { op, key: this.queue.key, id: this.job.id, claim: this.job.claim, ...fields };
   }
 

@@ -12,6 +12,7 @@ import { transact } from '../../transact/transact.js';
 import type { Tx } from '../../transact/types.js';
 import { createAtomic, type SendCommit } from '../../transaction.js';
 import { checkDelay, checkResultSize, encodeRunOptions, stringifyJson } from '../encoding.js';
+import { createOlderJobError, prepareCall } from '../children.js';
 import { fetchJob } from '../lookup.js';
 import type { Claim } from './claim.js';
 import { type StepBody, withAtomic } from './step-body.js';
@@ -208,6 +209,11 @@ export class JobRun {
       sleep: (name, time) => {
         const { runAt: until, delayMs: waitMs = 0 } = encodeTime(time);
         return call(name, 'sleep', until === undefined ? { waitMs } : { until });
+      },
+      call: (name, queue, value, options = {}) => {
+        if (claim.job.outcomes === undefined) throw createOlderJobError();
+        const { child, decode } = prepareCall(name, queue, value, options, traceparent);
+        return call(name, 'receive', { child }).then(decode) as Promise<never>;
       },
       receive: (name: string, options: { waitMs?: unknown } = {}) => {
         checkOptions('receive', options);

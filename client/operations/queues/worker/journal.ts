@@ -4,7 +4,7 @@
  * a millisecond of its own.
  */
 
-import type { NewStep, StepInfo, StoredStep } from '../../../../api/types/queues.js';
+import type { NewChild, NewStep, StepInfo, StoredStep } from '../../../../api/types/queues.js';
 import { KVError } from '../../../errors.js';
 import type { ResponseBody } from '../../../transport/response.js';
 import type { CommitResult } from '../../../types.js';
@@ -19,6 +19,8 @@ const STEP_ERROR_CODES = ['not-an-integer', 'out-of-bounds', 'lease-not-found'];
 /** The records of one transaction. A few go one by one, which no quota of keys can refuse. */
 const BATCH_MIN = 20;
 const BATCH_MAX = 100;
+/** The characters of the values of children in a transaction that has several. */
+const BATCH_LENGTH_MAX = 256 * 1024;
 const DATE_GAP_MS = 2;
 
 export interface Outcome {
@@ -30,6 +32,9 @@ export interface Outcome {
   readonly position?: number | undefined;
 }
 
+/** With a child, it is the first record of a call. */
+export type NewRecord = NewStep & { readonly child?: NewChild };
+
 type Entry = Pick<StepInfo, 'name' | 'mark' | 'value'> & Pick<NewStep, 'pending'>;
 
 export const byPosition = (a: Outcome, b: Outcome): number => (a.position ?? -1) - (b.position ?? -1);
@@ -38,6 +43,8 @@ export class Journal {
   /** The latest record of each step and wait of earlier runs, in the order of their writes. */
   readonly records = new Map<string, StepInfo>();
   readonly messages = new Map<string, StepInfo>();
+  /** The numbers of all messages, since a child that is retried reports again. */
+  readonly messageNumbers = new Set<number | undefined>();
   readonly outcomes = new Map<string, Outcome>();
   /** By position. Null where a failure was reset, and undefined while an answer is under way. */
   readonly order: (Outcome | null | undefined)[];
@@ -94,7 +101,10 @@ export class Journal {
     const from = { id: job.id, isNumbered: this.isNumbered, cursor: this.#cursor };
     const { steps, cursor } = await fetchJournal(queue, from, limits).catch(this.#rethrow);
     this.#cursor = cursor;
-    for (const step of steps) if (step.kind === 'message') this.messages.set(step.name, step);
+    for (const message of steps.filter(({ kind }) => kind === 'message')) {
+      this.messages.set(message.name, message);
+      this.messageNumbers.add(message.number);
+    }
     return steps;
   }
 
@@ -111,7 +121,7 @@ export class Journal {
   }
 
   /** For an exclusive task: stores the records in this order. */
-  async write(steps: readonly NewStep[]): Promise<StoredStep[]> {
+  async write(steps: readonly NewRecord[]): Promise<StoredStep[]> {
     await this.#flush();
     const stored = await this.#post(steps);
     for (const [at, step] of steps.entries()) this.#add(step, stored[at]?.position);
@@ -131,8 +141,8 @@ export class Journal {
   }
 
   /** Drops stored failures, so that their steps run again. It also works after a snooze. */
-  async reset(names: readonly string[]): Promise<void> {
-    const steps = names.map((name) => ({ name, pending: true }));
+  async reset(calls: readonly Pick<NewStep, 'name' | 'kind'>[]): Promise<void> {
+    const steps = calls.map((call) => ({ ...call, pending: true }));
     await this.runExclusive(() => this.#post(steps, (request) => request()));
   }
 
@@ -154,27 +164,35 @@ export class Journal {
     return (this.#flushed = this.#post(failures));
   }
 
-  async #post(steps: readonly NewStep[], send = this.#send): Promise<StoredStep[]> {
+  async #post(steps: readonly NewRecord[], send = this.#send): Promise<StoredStep[]> {
     const claim = this.#claim;
-    const size = this.isNumbered && steps.length > BATCH_MIN ? BATCH_MAX : 1;
+    let size = this.isNumbered && steps.length > BATCH_MIN ? BATCH_MAX : 1;
     const stored: StoredStep[] = [];
-    for (let at = 0; at < steps.length; at += size) {
-      const body = { checks: [], ops: steps.slice(at, at + size).map((step) => this.#createOp(step)) };
-      const read = (response: ResponseBody) => readRecords<StoredStep>(response, 'results', body.ops.length);
-      stored.push(...(await send(() => claim.queue.namespace.request('txn', { body }, read, claim.limits))));
-    }
+    const request = () => {
+      const ops = takeBatch(steps.slice(stored.length, stored.length + size)).map((step) =>
+        this.#createOp(step),
+      );
+      const read = (response: ResponseBody) => readRecords<StoredStep>(response, 'results', ops.length);
+      const sent = claim.queue.namespace.request('txn', { body: { checks: [], ops } }, read, claim.limits);
+      // A small quota may never have room for a whole batch.
+      sent.catch(() => (size = 1));
+      return sent;
+    };
+    while (stored.length < steps.length) stored.push(...(await send(request)));
     return stored;
   }
 
-  #createOp(step: NewStep) {
+  #createOp({ child, ...step }: NewRecord) {
     const fields = this.isNumbered
       ? { holdMs: this.holdsMs.get(step.name) }
       : { mark: undefined, value: this.#findValue(step) };
+    if (child !== undefined) return this.#claim.createOp('call', { name: step.name, child, ...fields });
     return this.#claim.createOp('step', { ...step, ...fields });
   }
 
   #findValue({ name, mark, value }: Entry): string | undefined {
     const message = mark === 'received' ? this.messages.get(name) : undefined;
+    if (message?.end !== undefined) return JSON.stringify(message, ['value', 'valueBase64']);
     return message === undefined ? value : (message.value ?? JSON.stringify(message.valueBase64 ?? null));
   }
 
@@ -202,4 +220,12 @@ export class Journal {
     if (error instanceof KVError && !STEP_ERROR_CODES.includes(error.code)) this.#claim.onStoreError(error);
     throw error;
   };
+}
+
+function takeBatch(steps: readonly NewRecord[]): NewRecord[] {
+  let length = 0;
+  return steps.filter(
+    ({ child }, at) =>
+      (length += (child?.value ?? child?.valueBase64 ?? '').length) <= BATCH_LENGTH_MAX || at === 0,
+  );
 }

@@ -33,6 +33,8 @@ export interface Call {
   failure?: 'open' | 'ignored' | 'final';
 }
 
+/** No other wait can fail. */
+const isChild = ({ body }: Call): boolean => body === undefined;
 const listNames = (calls: readonly Call[]): string[] => calls.map(({ name }) => name);
 
 export class StepFailures {
@@ -53,8 +55,7 @@ export class StepFailures {
   /** Returns the error for the handler. */
   deliver(call: Call, value: string | undefined): Error {
     const { body, outer, promise, thrown } = call;
-    const isFinal =
-      body === undefined || body.retry !== undefined || (outer !== undefined && this.#isStored(call));
+    const isFinal = body?.retry !== undefined || (outer !== undefined && this.#isStored(call));
     call.failure = promise.isWanted ? (isFinal ? 'final' : 'open') : 'ignored';
     call.error = decodeError(parseJson(value), this.#classes) as Error;
     this.delivered.push(call);
@@ -117,7 +118,10 @@ export class StepFailures {
       causes.push(...beside);
     else if (!final && doubtful.length > 0 && !(await dryRun(causes).withhold(listNames(causes))))
       [final] = doubtful;
-    await this.#reset(followed, final ? [] : causes);
+    // One settlement can't name the failures of all children.
+    await this.#reset(followed, final ? causes.slice(RESET_STEPS_MAX).filter(isChild) : causes);
+    // A child has had attempts of its own.
+    if (final === undefined && found.slice(0, 1).some(isChild)) return { ...settlement, final: true };
     if (final === undefined) return settlement;
     const error = `${settlement.error} (${describeFinal(final)}; only a retry of the dead job runs it again)`;
     return { ...settlement, error, final: true, resetSteps: listNames(causes).slice(0, RESET_STEPS_MAX) };
@@ -173,7 +177,10 @@ export class StepFailures {
     const last = this.delivered.filter(
       (call) => call.failure === 'open' && this.#isStored(call) && !followed.has(call),
     );
-    return this.#journal.reset(listNames([...new Set([...causes, ...last])].filter(({ body }) => body)));
+    const calls = [...new Set([...causes, ...last])];
+    return this.#journal.reset(
+      calls.map((call) => ({ name: call.name, kind: isChild(call) ? 'receive' : 'step' })),
+    );
   }
 }
 

@@ -4,6 +4,7 @@
 
 import type { CallOptions, Duration } from '../../../options.js';
 import type { Atomic, CommitResult } from '../../../types.js';
+import type { JobOptions, QueueFor } from '../types.js';
 import type { Tx } from '../../transact/types.js';
 
 /**
@@ -96,7 +97,21 @@ export interface Job<J = string, V = string, R = unknown> {
     name: string,
     options: { waitMs?: Duration | undefined },
   ): Promise<Stored<T> | undefined>;
+  /**
+   * Enqueues a child once, and waits like `sleep` for its result. Rejects with the `code`
+   * `job-dead`, `job-cancelled`, `job-not-found` or `disk-full` if there is none. A child that
+   * has not ended is cancelled when this job ends.
+   */
+  call<C, T>(
+    name: string,
+    queue: QueueFor<C> & { result(id: string): Promise<T> },
+    value: C,
+    options?: ChildOptions,
+  ): Promise<T>;
 }
+
+/** The cluster chooses the id of a child. */
+export type ChildOptions = Omit<JobOptions, 'id' | 'keepIdMs' | 'replace' | 'dedupe'>;
 
 /** With any of these, a step has attempts of its own, and only its last error reaches the job. */
 export interface StepOptions {

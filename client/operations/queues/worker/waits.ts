@@ -3,8 +3,10 @@
 import { TTL_MS_MAX } from '../../../../api/limits.js';
 import { WAKE_ON_MAX } from '../../../../api/queues.js';
 import type { NewStep, Settlement, StepKind, StoredStep } from '../../../../api/types/queues.js';
+import { findChildError } from '../children.js';
 import type { Claim } from './claim.js';
-import type { Journal } from './journal.js';
+import type { Journal, NewRecord } from './journal.js';
+import { encodeError } from './step-error.js';
 import type { Call } from './step-failures.js';
 
 /** How often a run that keeps its job looks for messages. */
@@ -12,7 +14,7 @@ const REFRESH_MS = 1000;
 /** Before state format 8: when a job returns whose suspension may be wrong. */
 const RECHECK_MS = 60_000;
 
-export type WaitTime = Pick<NewStep, 'waitMs' | 'until'>;
+export type WaitTime = Pick<NewRecord, 'waitMs' | 'until' | 'child'>;
 
 interface Wait {
   readonly name: string;
@@ -24,9 +26,11 @@ interface Wait {
 
 export class Waits {
   readonly pending = new Map<string, Wait>();
+  /** The names of the receives that only a child can end. */
+  readonly #children = new Set<string>();
   readonly #claim: Claim;
   readonly #journal: Journal;
-  readonly #unstored: (NewStep & { readonly kind: StepKind })[] = [];
+  readonly #unstored: (NewRecord & { readonly kind: StepKind })[] = [];
   readonly #calls: ReadonlyMap<string, Call>;
   readonly #onBackoffEnd: (call: Call) => void;
   /** The next look counts from the end of the last, or slow reads would leave no turn between. */
@@ -47,8 +51,10 @@ export class Waits {
 
   begin(name: string, kind: StepKind, time: WaitTime): void {
     const record = this.#journal.records.get(name);
-    if (record !== undefined) this.add(name, kind, record, this.#journal.loadedMs);
-    else if (kind === 'receive' && this.#journal.messages.has(name)) this.add(name, kind, {});
+    if (time.child !== undefined) this.#children.add(name);
+    const mustCall = time.child && (record === undefined || this.#journal.messages.get(name)?.void === true);
+    if (record !== undefined && !mustCall) this.add(name, kind, record, this.#journal.loadedMs);
+    else if (kind === 'receive' && !mustCall && this.#journal.messages.has(name)) this.add(name, kind, {});
     else this.#unstored.push({ name, kind, pending: true, ...time });
   }
 
@@ -92,7 +98,7 @@ export class Waits {
     // A job that has just begun to wait needs no look, since the cluster checks its suspension.
     const looks =
       (begun.length === 0 || due.length > 0) &&
-      waits.some(({ name, kind }) => kind === 'receive' && !journal.messages.has(name));
+      waits.some((wait) => wait.kind === 'receive' && this.#findMessage(wait) === undefined);
     if (looks || due.some((wait) => this.#isUnwanted(wait))) await journal.refresh();
     this.#updatedMs = this.#claim.ageMs;
     const over = waits
@@ -107,10 +113,13 @@ export class Waits {
     for (const { name, kind, message } of over) {
       const call = this.#calls.get(name);
       this.pending.delete(name);
+      const error = message && findChildError(message);
       if (call?.body !== undefined) this.#onBackoffEnd(call);
+      else if (error) ends.push({ name, kind, pending: true, value: encodeError(error) });
       else ends.push({ name, kind, ...(message && { mark: 'received' }) });
     }
-    if (ends.length > 0) await journal.write(ends);
+    if (ends.every(({ pending }) => pending)) for (const end of ends) journal.addUnstored(end);
+    else await journal.write(ends);
   }
 
   /** A timer that nothing awaits stays behind an earlier message, whose `receive` may yet come. */
@@ -129,6 +138,7 @@ export class Waits {
   /** A message that came after the end of the wait does not count, however late the job runs. */
   #findMessage({ name, kind, until }: Wait) {
     const message = kind === 'receive' ? this.#journal.messages.get(name) : undefined;
+    if (this.#children.has(name)) return message?.end && message.void !== true ? message : undefined;
     const isLate = this.#journal.isNumbered ? message?.mark === 'late' : (message?.startedAt ?? 0) > until;
     return isLate ? undefined : message;
   }
@@ -144,8 +154,18 @@ export class Waits {
     const recheck = isInDoubt || names.length > 0;
     if (this.#journal.isNumbered) {
       const wakeOn = names.length > 0 && { wakeOn: names.length > WAKE_ON_MAX ? [] : names };
-      const messages = this.#journal.messages.size;
-      return { action: 'suspend', id, claim, messages, timer: first.name, recheck, ...wakeOn };
+      const messages = this.#journal.messageNumbers.size;
+      const children = names.filter((name) => this.#children.has(name)).length;
+      return {
+        action: 'suspend',
+        id,
+        claim,
+        messages,
+        timer: first.name,
+        recheck,
+        ...(children > 0 && { children }),
+        ...wakeOn,
+      };
     }
     const waitedMs = this.#claim.now - (this.#journal.records.get(first.name)?.startedAt ?? Infinity);
     const recheckMs = names.length > WAKE_ON_MAX ? RECHECK_MS : Math.max(RECHECK_MS, 60 * waitedMs);

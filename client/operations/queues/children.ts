@@ -1,0 +1,52 @@
+/** `job.call` is a `receive` whose message comes from a child. This converts its two ends. */
+
+import type { ChildEnd, NewChild, StepInfo } from '../../../api/types/queues.js';
+import { createError, type KVError, type KVErrorCode } from '../../errors.js';
+import { checkOptions } from '../../settings.js';
+import { bytesOf, decodeValue } from '../encoding.js';
+import { encodeJob, findQueueTarget } from './encoding.js';
+import type { JobOptions, QueueFor } from './types.js';
+
+type Report = Pick<StepInfo, 'value' | 'valueBase64'>;
+
+/** Throws an `InvalidArgumentError`. */
+export function prepareCall<J>(
+  name: string,
+  queue: QueueFor<J>,
+  value: J,
+  options: JobOptions,
+  traceparent?: string,
+) {
+  checkOptions('child', options);
+  const target = findQueueTarget(queue);
+  const { keepIdMs, ...job } = encodeJob(target, value, options);
+  const child: NewChild = { key: target.key, ...job, ...(traceparent !== undefined && { traceparent }) };
+  const decode = (report: Report): unknown =>
+    (report.value ?? report.valueBase64) === undefined
+      ? undefined
+      : decodeValue(target.resultCodec, name, bytesOf(report));
+  return { child, decode };
+}
+
+const FAILURES: Readonly<Record<Exclude<ChildEnd, 'completed'>, readonly [KVErrorCode, string]>> = {
+  dead: ['job-dead', 'is dead'],
+  cancelled: ['job-cancelled', 'was cancelled'],
+  removed: ['job-not-found', 'was removed from its queue'],
+  dropped: ['disk-full', 'is completed, but its parent had no room for its result'],
+};
+
+/** Undefined unless the message reports a child without a result. */
+export function findChildError({ name, end = 'completed', value }: StepInfo): KVError | undefined {
+  if (end === 'completed') return undefined;
+  const [code, what] = FAILURES[end];
+  return createError({
+    code,
+    message: `the child ${JSON.stringify(name)} ${what}${value ? `: ${value}` : ''}`,
+  });
+}
+
+export function createOlderJobError(): KVError {
+  const message =
+    'job.call needs version 0.6.0 on every node, and a job whose steps began after that upgrade';
+  return createError({ code: 'upgrade-pending', message, retryable: true });
+}
