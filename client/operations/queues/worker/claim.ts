@@ -113,10 +113,6 @@ export class Claim {
     return this.queue.namespace.clock.after(leftMs, task, true);
   }
 
-  sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => void this.queue.namespace.clock.after(ms, resolve));
-  }
-
   get limits(): CallOptions {
     return this.#host.limits;
   }

@@ -92,15 +92,15 @@ export class DryRun {
     return [];
   }
 
-  /** Gives up when the handler ends, or after the hold. */
+  /** Gives up when the handler or the run ends, or after the hold. */
   async #until(holds: () => boolean): Promise<boolean> {
     const claim = this.#claim;
     const { clock } = claim.queue.namespace;
     for (const endMs = claim.limitHold(claim.ageMs, this.#holdMs); ;) {
       do await new Promise<void>((resolve) => clock.afterMicrotasks(resolve));
       while (this.#observer.resumeLosers());
-      if (holds() || this.#end !== undefined || claim.ageMs >= endMs || !claim.isHeld) return holds();
-      await claim.sleep(POLL_MS);
+      if (holds() || this.#end !== undefined || claim.ageMs >= endMs || !claim.hasThrown) return holds();
+      await new Promise<void>((resolve) => void claim.atAge(claim.ageMs + POLL_MS, resolve));
     }
   }
 }

@@ -211,7 +211,8 @@ export class Journal {
   }
 
   readonly #send = async <T>(request: () => Promise<T>): Promise<T> => {
-    if (!this.isNumbered) await this.#claim.sleep(DATE_GAP_MS);
+    const { clock } = this.#claim.queue.namespace;
+    if (!this.isNumbered) await new Promise<void>((resolve) => void clock.after(DATE_GAP_MS, resolve));
     return this.#claim.commitWithRoom(request).catch(this.#rethrow);
   };
 

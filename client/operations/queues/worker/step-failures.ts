@@ -118,6 +118,8 @@ export class StepFailures {
       causes.push(...beside);
     else if (!final && doubtful.length > 0 && !(await dryRun(causes).withhold(listNames(causes))))
       [final] = doubtful;
+    // A dry run that was cut short has shown nothing.
+    if (this.#claim.reason !== undefined) return settlement;
     // One settlement can't name the failures of all children.
     await this.#reset(followed, final ? causes.slice(RESET_STEPS_MAX).filter(isChild) : causes);
     // A child has had attempts of its own.
