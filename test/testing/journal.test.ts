@@ -162,6 +162,36 @@ test('a reaction makes a failure final, even after another branch and a plain aw
   t.deepEqual([log, open, (await get())?.state], [['ship', 'refund'], 0, 'dead']);
 });
 
+test('a failing step and a saga call their handler once', async (t) => {
+  const { cluster, queue, log, work, note, failOnce, stats } = await setUpJob();
+  await cluster.until(() => queue.remove('a'));
+  for (const id of ['plain', 'saga']) await cluster.until(() => queue.enqueue('', { id, maxAttempts: 1 }));
+  work(async (job) => {
+    log.push('call');
+    await failOnce(job, job.id).catch(async (error: unknown) => {
+      if (job.id === 'saga') await note(job, 'undo');
+      throw error;
+    });
+  });
+  await cluster.run(500);
+  t.deepEqual([log, (await stats()).dead], [['call', 'plain', 'call', 'saga', 'undo'], 2]);
+});
+
+test('a dry run commits nothing', async (t) => {
+  const { cluster, kv, log, work, note, failOnce, get } = await setUpJob();
+  let calls = 0;
+  work(async (job) => {
+    await failOnce(job, 'charge').catch(() => note(job, 'bill'));
+    if ((calls += 1) === 1) throw new Error('no charge');
+    const commits = [async () => job.atomic().set('k', 'v').commit(), () => job.transact((tx) => tx.set('k', 'v'))];
+    for (const commit of commits) await commit().catch(() => log.push('refused'));
+    await note(job, 'further');
+  });
+  await cluster.run(500);
+  t.deepEqual([log, (await get())?.state], [['charge', 'bill', 'refused', 'refused'], 'delayed']);
+  t.false(await cluster.until(() => kv.has('k')));
+});
+
 test('no charge follows a bill that was cut off, even if the next run fails before it', async (t) => {
   const { cluster, log, work, failOnce, get } = await setUpJob();
   const client = cluster.client();
