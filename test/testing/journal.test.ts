@@ -183,7 +183,10 @@ test('a dry run commits nothing', async (t) => {
   work(async (job) => {
     await failOnce(job, 'charge').catch(() => note(job, 'bill'));
     if ((calls += 1) === 1) throw new Error('no charge');
-    const commits = [async () => job.atomic().set('k', 'v').commit(), () => job.transact((tx) => tx.set('k', 'v'))];
+    const commits = [
+      async () => job.atomic().set('k', 'v').commit(),
+      () => job.transact((tx) => tx.set('k', 'v')),
+    ];
     for (const commit of commits) await commit().catch(() => log.push('refused'));
     await note(job, 'further');
   });
