@@ -1,6 +1,7 @@
 /** Sessions: how they are opened, numbered and shared. */
 
 import { once } from 'node:events';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
 import {
   AbortedError,
@@ -107,7 +108,7 @@ test.serial('thousands of first writes that get no session are sent once there i
   const node = await store.serve();
   const refused = problem('no-leader');
   node.scriptSessions(refused, refused, refused, store.step);
-  const kv = clientOf(t, node.address, { ...PIPELINED, ...LONG_TIMEOUTS });
+  const { kv } = clientWithStoppedClock(t, node.address, PIPELINED);
   const calls = Array.from({ length: 10_000 }, (_, i) => kv.set(`k${i}`, 'v'));
   await Promise.all(calls);
   t.is(await store.writes(), calls.length);
@@ -175,7 +176,7 @@ test.serial(
     const oldest = held(written());
     const node = await scripted(t, byValue({ oldest: oldest.step }));
     node.scriptSessions(granted('41'));
-    const kv = clientOf(t, node.address, LONG_TIMEOUTS);
+    const { kv, advance } = clientWithStoppedClock(t, node.address);
     const first = kv.set('k', 'oldest');
     await node.arrived(1);
     for (let sent = 1; sent < SESSION_WINDOW; sent += 64) {
@@ -187,7 +188,10 @@ test.serial(
 
     const stop = new AbortController();
     const waiting = [kv.set('k', 'a'), kv.set('k', 'aborted', { signal: stop.signal }), kv.set('k', 'b')];
-    const late = await errorOf(t, kv.set('k', 'late', { timeoutMs: 100 }));
+    const timedOut = errorOf(t, kv.set('k', 'late', { timeoutMs: 100 }));
+    await nextTurn();
+    advance(100);
+    const late = await timedOut;
     t.true(late instanceof TimeoutError);
     t.is(late.outcome, 'not-applied');
     stop.abort();

@@ -7,6 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { pino } from 'pino';
 import { startGateway } from '../../apps/gateway/gateway.js';
+import { WAIT_MS } from '../integration/wait-for.js';
 import { gatewaySettings } from '../../apps/gateway/settings.js';
 
 interface RecordedRequest {
@@ -67,7 +68,7 @@ export async function gatewayFor(
     readonly attemptTimeoutMs?: number;
   } = {},
 ): Promise<string> {
-  const { timeout = 5000, bodyBytes } = options;
+  const { timeout = WAIT_MS, attemptTimeoutMs = WAIT_MS, bodyBytes } = options;
   const settings = gatewaySettings(
     { listen: '127.0.0.1:0', endpoints: nodes.join(), timeout },
     {},
@@ -75,7 +76,6 @@ export async function gatewayFor(
   );
   const limited = bodyBytes === undefined ? settings : { ...settings, bodyBytes };
   const { client } = settings;
-  const { attemptTimeoutMs = client.retry.attemptTimeoutMs } = options;
   const retry = { ...client.retry, attemptTimeoutMs };
   const gateway = await startGateway({ ...limited, client: { ...client, retry } }, pino({ level: 'silent' }));
   t.teardown(() => gateway.stop(0));

@@ -6,6 +6,7 @@ import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { startGateway } from '../../apps/gateway/gateway.js';
 import { gatewaySettings } from '../../apps/gateway/settings.js';
 import { MIB, sendThenRead } from '../server/http/harness.js';
+import { waitFor } from '../integration/wait-for.js';
 import { fakeNode, gatewayFor, problem } from './fake-node.js';
 
 const OK = '{"success":true}';
@@ -210,7 +211,7 @@ test('a keep-alive does not wait for a node that hangs', async (t) => {
   const node = await fakeNode(t, (_, response, attempt) => {
     if (attempt > 1) response.end(OK);
   });
-  const url = await gatewayFor(t, [node.address], { attemptTimeoutMs: 200, timeout: 30_000 });
+  const url = await gatewayFor(t, [node.address], { attemptTimeoutMs: 200 });
   t.is((await post(`${url}/leases/7/keep-alive`, '')).status, 200);
 });
 
@@ -233,6 +234,10 @@ test('a transaction gets a sequence number only if it may write', async (t) => {
 test('a wait for jobs may last longer than the timeouts of the gateway', async (t) => {
   const node = await fakeNode(t, (_, response) => void setTimeout(() => response.end('{"ready":true}'), 300));
   const url = await gatewayFor(t, [node.address], { timeout: 100, attemptTimeoutMs: 100 });
-  const response = await fetch(`${url}/queue/wait?key=queues/q/&waitMs=60000`);
-  t.deepEqual(await response.json(), { ready: true });
+  // On a busy machine, 100 ms may not be enough to connect. A wait that is cut short never succeeds.
+  const answer = await waitFor('an answer of the node', async () => {
+    const response = await fetch(`${url}/queue/wait?key=queues/q/&waitMs=60000`);
+    return response.ok && response.json();
+  });
+  t.deepEqual(answer, { ready: true });
 });

@@ -33,11 +33,11 @@ export const WRITERS: readonly (readonly [
     ([name, connect]) =>
       [name, async (t: ExecutionContext, url: string) => incrementBy(await connect(t, url))] as const,
   ),
-  ['the SDK behind a gateway', async (t, url) => incrementBy(clientOf(t, await startGateway(t, url)))],
+  ['the SDK behind a gateway', async (t, url) => incrementBy(clientOf(t, await gatewayFor(t, [url])))],
   [
     'a gateway',
     async (t, url) => {
-      const gateway = await startGateway(t, url);
+      const gateway = await gatewayFor(t, [url]);
       return async () => {
         const response = await fetch(`${gateway}/increment`, { method: 'POST', body: '{"key":"n"}' });
         const body = (await response.json()) as { counter: number; detail: string };
@@ -49,7 +49,3 @@ export const WRITERS: readonly (readonly [
 ];
 
 const incrementBy = (kv: Sdk.KVClient) => () => kv.increment('n');
-
-function startGateway(t: ExecutionContext, url: string): Promise<string> {
-  return gatewayFor(t, [url], { timeout: 20_000, attemptTimeoutMs: 20_000 });
-}

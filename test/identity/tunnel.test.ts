@@ -8,10 +8,12 @@ import { gatewaySettings } from '../../apps/gateway/settings.js';
 import { EventCollector } from '../../apps/manager/event-collector.js';
 import { EventStore } from '../../apps/manager/event-store.js';
 import { directory, kv as runKv } from '../cli/kv.js';
-import { clientOf } from '../client/helpers.js';
-import { waitFor } from '../integration/wait-for.js';
+import { QUICK, clientOf } from '../client/helpers.js';
+import { WAIT_MS, waitFor } from '../integration/wait-for.js';
 import { WRITERS } from './clients.js';
 import { describeAs, readValues, startNamed, startProxy } from './proxy.js';
+
+const TIMEOUT = ['--timeout', `${WAIT_MS}ms`];
 
 async function setUp(t: ExecutionContext, isLegacy = false) {
   const local = await startNamed(t, 'development');
@@ -36,9 +38,12 @@ test('kv imports only through its tunnel, and takes no other cluster for a healt
   const { local, remote, tunnel } = await setUp(t);
   const file = join(await directory(t), 'keys.jsonl');
   writeFileSync(file, Array.from({ length: 3000 }, (_, at) => `{"key":"k${at}","value":""}\n`).join(''));
-  t.like(await runKv(t, tunnel.url, ['import', file]), { code: 0 });
+  t.like(await runKv(t, tunnel.url, [...TIMEOUT, 'import', file]), { code: 0 });
   t.deepEqual([(await local.service.entries()).size, (await remote.service.entries()).size], [0, 3000]);
-  t.regex(String((await runKv(t, tunnel.url, ['health', 'check'])).stdout), /leads to another cluster/);
+  t.regex(
+    String((await runKv(t, tunnel.url, [...TIMEOUT, 'health', 'check'])).stdout),
+    /leads to another cluster/,
+  );
 });
 
 test('a manager asks no other cluster for events, or about a token', async (t) => {
@@ -57,9 +62,9 @@ test('a manager asks no other cluster for events, or about a token', async (t) =
 
 test('without discovery, a client connects to nothing but its endpoints', async (t) => {
   const { advertised, tunnel } = await setUp(t);
-  const kv = clientOf(t, tunnel.url, { discovery: false, retry: { attemptsMax: 3 } });
+  const kv = clientOf(t, tunnel.url, { discovery: false, retry: { ...QUICK, attemptsMax: 3 } });
   await kv.set('k', 'v');
-  t.like(await runKv(t, tunnel.url, ['--no-discovery', 'set', 'k', 'w']), { code: 0 });
+  t.like(await runKv(t, tunnel.url, [...TIMEOUT, '--no-discovery', 'set', 'k', 'w']), { code: 0 });
   tunnel.pointTo(undefined);
   await t.throwsAsync(kv.get('k'), { code: 'unavailable' });
   t.deepEqual(advertised.paths, []);

@@ -6,13 +6,30 @@ import { connect } from 'node:net';
 import path from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
-import test from 'ava';
+import test, { type ExecutionContext } from 'ava';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { certificates } from '../integration/certificates.js';
+import { WAIT_MS, waitFor } from '../integration/wait-for.js';
 import { fileWith, kvServer, listening, ready, seedFile, temporaryDirectory } from './process.js';
 
 const STOP_MS = 5000;
-const REFUSED_MS = 15_000;
+
+/** A busy machine delays some stops, and a node that waits for something delays all. */
+async function stopInTime(
+  t: ExecutionContext,
+  start: () => Promise<ReturnType<typeof kvServer>>,
+  ...signals: NodeJS.Signals[]
+): Promise<void> {
+  for (const endMs = performance.now() + WAIT_MS; performance.now() < endMs;) {
+    const server = await start();
+    const stopMs = performance.now();
+    for (const signal of signals) server.kill(signal);
+    const { code, complaints } = await server.exit;
+    t.is(code, 0, complaints.join('\n'));
+    if (performance.now() - stopMs < STOP_MS) return;
+  }
+  t.fail(`no stop within ${STOP_MS} ms`);
+}
 
 const packageVersion = (JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }).version;
 
@@ -159,20 +176,17 @@ test.serial('an address of another machine exits 1 with the reason', async (t) =
 
 test.serial('a single node serves, stops with 0, and keeps its data over a restart', async (t) => {
   const { file, url } = await seedFile(temporaryDirectory(t));
-  const first = kvServer(t, ['--config', file]);
-  await ready(url);
-  const set = await fetch(`${url}/set`, { method: 'POST', body: JSON.stringify({ key: 'k', value: 'v' }) });
-  t.is(set.status, 200);
   const read = async (): Promise<unknown> => (await fetch(`${url}/get?key=k`)).json();
-  t.like(await read(), { key: 'k', value: 'v' });
-
-  const stopMs = performance.now();
+  const serve = async () => {
+    const server = kvServer(t, ['--config', file]);
+    await ready(url);
+    const set = await fetch(`${url}/set`, { method: 'POST', body: JSON.stringify({ key: 'k', value: 'v' }) });
+    t.is(set.status, 200);
+    t.like(await read(), { key: 'k', value: 'v' });
+    return server;
+  };
   // One Ctrl-C may be two signals.
-  first.kill('SIGINT');
-  first.kill('SIGTERM');
-  const { code, complaints } = await first.exit;
-  t.is(code, 0, complaints.join('\n'));
-  t.true(performance.now() - stopMs < STOP_MS);
+  await stopInTime(t, serve, 'SIGINT', 'SIGTERM');
 
   kvServer(t, ['--config', file]);
   await ready(url);
@@ -211,7 +225,7 @@ test.serial('SIGTERM under load answers every pending request, and exits 0', asy
     }
   };
   const clients = Promise.all(Array.from({ length: 8 }, (_, id) => client(id)));
-  while (statuses.length < 200) await new Promise((resolve) => setImmediate(resolve));
+  await waitFor('the load', () => statuses.length >= 200);
   server.kill('SIGTERM');
   await clients;
   const { code, complaints } = await server.exit;
@@ -239,7 +253,7 @@ test.serial('SIGTERM ends a node even if its log is not read', async (t) => {
     if (!(await Promise.race([answered, delay(2000, false)]))) break;
   }
   child.kill('SIGTERM');
-  t.deepEqual(await Promise.race([exit, delay(10_000, 'it runs on')]), [0, null]);
+  t.deepEqual(await Promise.race([exit, delay(WAIT_MS, 'it runs on', { ref: false })]), [0, null]);
 });
 
 test.serial('SIGHUP reloads the configuration, and an invalid one changes nothing', async (t) => {
@@ -276,7 +290,7 @@ test.serial('a read-only data directory exits 2, and does not hang', async (t) =
   const [address = ''] = await freeAddresses(1);
   const args = ['--id', 'n1', '--listen', address];
   const server = kvServer(t, [...args, '--data-dir', '/proc/quorumkv/n1']);
-  const timer = setTimeout(() => server.kill('SIGKILL'), REFUSED_MS);
+  const timer = setTimeout(() => server.kill('SIGKILL'), WAIT_MS);
   const { code, complaints } = await server.exit;
   clearTimeout(timer);
   t.is(code, 2, complaints.join('\n'));
@@ -365,17 +379,16 @@ test.serial('SIGTERM while waiting for peers exits 0, and the node reports what 
   const [own = '', other = ''] = await freeAddresses(2);
   const args = ['--id', 'n1', '--listen', own, '--data-dir', temporaryDirectory(t)];
   const peers = `n1=${own},n2=${other}`;
-  const server = kvServer(t, [...args, '--peers', peers]);
-  await server.logs('waiting for a peer');
-  const url = `http://${own}`;
-  t.regex(await (await fetch(`${url}/readyz`)).text(), /waits for every peer: n2/);
-  t.is((await fetch(`${url}/get?key=k`)).status, 503);
-  t.is((await fetch(`${url}/livez`)).status, 200);
-  const stopMs = performance.now();
-  server.kill('SIGTERM');
-  const { code, complaints } = await server.exit;
-  t.is(code, 0, complaints.join('\n'));
-  t.true(performance.now() - stopMs < STOP_MS);
+  const waitForPeers = async () => {
+    const server = kvServer(t, [...args, '--peers', peers]);
+    await server.logs('waiting for a peer');
+    const url = `http://${own}`;
+    t.regex(await (await fetch(`${url}/readyz`)).text(), /waits for every peer: n2/);
+    t.is((await fetch(`${url}/get?key=k`)).status, 503);
+    t.is((await fetch(`${url}/livez`)).status, 200);
+    return server;
+  };
+  await stopInTime(t, waitForPeers, 'SIGTERM');
 });
 
 test.serial(

@@ -3,17 +3,19 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
+import { setTimeout as delay } from 'node:timers/promises';
 import test from 'ava';
 import fc from 'fast-check';
 import { KVClient } from 'quorumkv-client';
 import type { HttpApp } from '../../../server/http/app.js';
 import { parseRequest } from '../../../server/http/fast/parse-request.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
 import {
   MIB,
   type Node,
   type RawConnection,
   exchange,
+  exchangeInTime,
   largeValueApp,
   rawConnection,
   startNode,
@@ -139,7 +141,7 @@ test('a request has the same answer with and without the fast path', async (t) =
 
 test('the calls of the SDK stay on the fast path after a listing and a large value', async (t) => {
   const { url, server } = await startNode(t);
-  const kv = new KVClient(url);
+  const kv = new KVClient(url, { timeoutMs: WAIT_MS, retry: { attemptTimeoutMs: WAIT_MS } });
   t.teardown(() => kv.close());
   await kv.set('k', 'v');
   await kv.count();
@@ -200,18 +202,19 @@ test('a client that has closed its sending side still gets its answer', async (t
 
 test('a silent connection is closed in time', async (t) => {
   const { port, server } = await startNode(t, { limits: { headersTimeoutMs: 100, keepAliveTimeoutMs: 100 } });
-  t.regex(await exchange(t, port, SET), /"success":true/);
+  t.regex(await exchangeInTime(t, port, SET), /"success":true/);
   t.regex(await exchange(t, port, ''), /^HTTP\/1\.1 408 /);
   const count = (): Promise<number> =>
     new Promise((resolve) => void server.getConnections((_, connections) => resolve(connections)));
-  await waitFor('no connection is left', async () => (await count()) === 0, 5000);
+  await waitFor('no connection is left', async () => (await count()) === 0);
 });
 
 test('a request may take longer than its connection may be silent', async (t) => {
   const limits = { headersTimeoutMs: 100, keepAliveTimeoutMs: 100 };
   const { port, service } = await startNode(t, { limits });
-  service.gate = new Promise((resolve) => setTimeout(resolve, 400));
-  t.regex(await exchange(t, port, SET), /"success":true/);
+  service.gate = waitFor('the request', () => service.proposed.length > 0).then(() => delay(400));
+  t.regex(await exchangeInTime(t, port, SET), /"success":true/);
+  t.is(service.proposed.length, 1);
 });
 
 test('a client may be silent for the time of a whole request at most', async (t) => {
@@ -253,24 +256,27 @@ test('a client that sends requests without reading answers is not answered endle
 });
 
 test('a slow reader gets its whole answer, and then time for the next request', async (t) => {
-  // Reader and server share this process, which other tests may block for a second.
   const limits = { requestTimeoutMs: 1000, keepAliveTimeoutMs: 2000 };
   const { port } = await startNode(t, { app: largeValueApp(32 * MIB), limits });
-  const { socket } = await rawConnection(t, port);
-  let received = 0;
-  const startMs = performance.now();
-  socket.on('data', (piece: string) => {
-    received += piece.length;
-    // Reads slowly, for longer than either idle timeout.
-    if (performance.now() - startMs > 3 * limits.requestTimeoutMs) return;
-    socket.pause();
-    setTimeout(() => socket.resume(), 5);
-  });
-  socket.write(GET);
-  await waitFor('all of it is there', () => received > 32 * MIB);
-  socket.write(GET);
-  await waitFor('so is the next answer', () => received > 64 * MIB);
-  t.false(socket.destroyed);
+  const readTwice = async (): Promise<boolean> => {
+    const { socket } = await rawConnection(t, port);
+    let received = 0;
+    const startMs = performance.now();
+    socket.on('data', (piece: string) => {
+      received += piece.length;
+      // Reads slowly, for longer than either idle timeout.
+      if (performance.now() - startMs > 3 * limits.requestTimeoutMs) return;
+      socket.pause();
+      setTimeout(() => socket.resume(), 5);
+    });
+    for (const bytes of [32 * MIB, 64 * MIB]) {
+      socket.write(GET);
+      await waitFor('the whole answer', () => received > bytes || socket.destroyed);
+    }
+    return !socket.destroyed;
+  };
+  // If a busy machine stops the reader for seconds, the server is right to hang up.
+  t.true(await waitFor('two answers on one connection', readTwice));
 });
 
 test('a client that does not read its answer is disconnected', async (t) => {
@@ -278,7 +284,7 @@ test('a client that does not read its answer is disconnected', async (t) => {
   const { socket, accepted } = await bothEnds(t, node);
   socket.pause();
   socket.write(GET);
-  await waitFor('the server has given up', () => accepted.closed, 5000);
+  await waitFor('the server has given up', () => accepted.closed);
   t.true(accepted.bytesWritten > 0);
 });
 

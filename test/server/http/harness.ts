@@ -12,6 +12,7 @@ import type { RpcRouteOptions } from '../../../server/http/app.js';
 import { createMetrics } from '../../../server/metrics/metrics.js';
 import type { QueueSource } from '../../../server/metrics/queue-metrics.js';
 import { type MemoryNode, startMemoryNode } from '../memory-node.js';
+import { waitFor } from '../../integration/wait-for.js';
 import { testObserver } from './observer.js';
 
 export const VALUE_BYTES_MAX = 1000;
@@ -185,6 +186,14 @@ export async function exchange(t: ExecutionContext, port: number, text: string |
   const connection = await rawConnection(t, port);
   connection.socket.write(text);
   return connection.all;
+}
+
+/** For a node with short time limits: on a busy machine, they may end before it reads the request. */
+export function exchangeInTime(t: ExecutionContext, port: number, text: string): Promise<string> {
+  return waitFor('an answer other than 408', async () => {
+    const answer = await exchange(t, port, text);
+    return !answer.startsWith('HTTP/1.1 408 ') && answer;
+  });
 }
 
 export const MIB = 1024 * 1024;

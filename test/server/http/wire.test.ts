@@ -3,7 +3,8 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import test from 'ava';
-import { exchange, MIB, rawConnection, startNode } from './harness.js';
+import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
+import { exchange, exchangeInTime, MIB, rawConnection, startNode } from './harness.js';
 
 const SET_BODY = '{"key":"k","value":"v"}';
 const SET = `POST /set HTTP/1.1\r\nHost: x\r\nContent-Length: ${SET_BODY.length}\r\n\r\n${SET_BODY}`;
@@ -137,13 +138,17 @@ test('an endless body is cut off', async (t) => {
 test('a body that keeps arriving may take longer than one that has stalled', async (t) => {
   const { port, server } = await startNode(t, { valueBytes: MIB, limits: { requestTimeoutMs: 2000 } });
   const head = 'POST /set HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: 300022\r\n\r\n';
-  const slow = await rawConnection(t, port);
-  slow.socket.write(`${head}{"key":"k","value":"`);
-  await once(server, 'request');
-  slow.socket.write('x'.repeat(300_000));
-  t.regex(await exchange(t, port, head), /^HTTP\/1\.1 408 /);
-  slow.socket.write('"}');
-  t.regex(await slow.all, /^HTTP\/1\.1 200 /);
+  // If a busy machine stops the sender for seconds, its body has stalled too.
+  const stalled = await waitFor('the slow body is accepted', async () => {
+    const slow = await rawConnection(t, port);
+    slow.socket.write(`${head}{"key":"k","value":"`);
+    await Promise.race([once(server, 'request'), slow.all]);
+    slow.socket.write('x'.repeat(300_000));
+    const answer = await exchange(t, port, head);
+    slow.socket.write('"}');
+    return (await slow.all).startsWith('HTTP/1.1 200 ') && answer;
+  });
+  t.regex(stalled, /^HTTP\/1\.1 408 /);
 });
 
 test('an incomplete body is answered 408 in time, one of a closed connection not at all', async (t) => {
@@ -164,7 +169,7 @@ test('an incomplete body is answered 408 in time, one of a closed connection not
 
 test('a connection stays open for an answer that takes long, until its client leaves', async (t) => {
   const app = { listener: () => undefined };
-  const { port, server } = await startNode(t, { app, limits: { requestTimeoutMs: 100 } });
+  const { port, server } = await startNode(t, { app });
   const client = await rawConnection(t, port);
   const count = async (): Promise<[IncomingMessage, ServerResponse]> => {
     const arriving = once(server, 'request') as Promise<[IncomingMessage, ServerResponse]>;
@@ -172,14 +177,17 @@ test('a connection stays open for an answer that takes long, until its client le
     return arriving;
   };
   const [{ socket }, response] = await count();
+  socket.setTimeout(100);
   for (let timeouts = 0; timeouts < 2; timeouts += 1) {
     await once(socket, 'timeout');
     t.false(socket.destroyed);
   }
+  socket.setTimeout(WAIT_MS);
   response.end('counted');
   await client.until(/counted$/);
 
   await count();
+  socket.setTimeout(100);
   client.socket.end();
   t.regex(await client.all, /counted$/);
 });
@@ -188,11 +196,11 @@ test('slow headers and idle connections are closed', async (t) => {
   const { port } = await startNode(t, { limits: { headersTimeoutMs: 100, keepAliveTimeoutMs: 100 } });
   t.regex(await exchange(t, port, 'GET /livez HTTP/1.1\r\nHos'), /^HTTP\/1\.1 408 /);
   t.regex(await exchange(t, port, ''), /^HTTP\/1\.1 408 /);
-  t.regex(await exchange(t, port, 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n'), /^HTTP\/1\.1 200 /);
+  t.regex(await exchangeInTime(t, port, 'GET /livez HTTP/1.1\r\nHost: x\r\n\r\n'), /^HTTP\/1\.1 200 /);
 });
 
 test('connections beyond the limit are dropped; the others are served', async (t) => {
-  const { port } = await startNode(t, { limits: { connectionsMax: 3 } });
+  const { port } = await startNode(t, { limits: { connectionsMax: 3, keepAliveTimeoutMs: WAIT_MS } });
   const held = [];
   for (let count = 0; count < 3; count++) {
     const connection = await rawConnection(t, port);

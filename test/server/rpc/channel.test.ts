@@ -13,6 +13,7 @@ import { RPC_PROTOCOL } from '../../../server/rpc/connection/upgrade.js';
 import { type Credentials, NO_CREDENTIALS } from '../../../server/common/credentials.js';
 import { connectChannel } from '../../../server/rpc/connection/upgrade.js';
 import type { ConnectOptions } from '../../../server/rpc/connection/upgrade.js';
+import { WAIT_MS } from '../../integration/wait-for.js';
 import { type Served, frameOf, recorder, rejection, serve, silent, until } from './fixtures.js';
 
 function open(
@@ -22,7 +23,7 @@ function open(
 ): Promise<Channel> {
   return connectChannel(address, {
     server: createRpcServer(methods, silent),
-    ...{ logger: silent, credentials: NO_CREDENTIALS, connectTimeoutMs: 2000 },
+    ...{ logger: silent, credentials: NO_CREDENTIALS, connectTimeoutMs: WAIT_MS },
     ...options,
   });
 }
@@ -57,11 +58,11 @@ async function muteServer(t: ExecutionContext): Promise<string> {
 
 test('both sides call each other on one connection', async (t) => {
   const served = await serve({
-    back: async (params, { channel }) => channel?.request('own', { asked: params }, 1000),
+    back: async (params, { channel }) => channel?.request('own', { asked: params }, WAIT_MS),
   });
   t.teardown(served.close);
   const channel = await open(served.address, {}, { own: (params) => ({ got: params }) });
-  t.deepEqual(await channel.request('back', { a: 'é€😀' }, 1000), { got: { asked: { a: 'é€😀' } } });
+  t.deepEqual(await channel.request('back', { a: 'é€😀' }, WAIT_MS), { got: { asked: { a: 'é€😀' } } });
   channel.close('done');
 });
 
@@ -79,7 +80,7 @@ test('64 pending calls are each answered, in one write and in order', async (t) 
   const answered: number[] = [];
   const results = await Promise.all(
     numbers.map(async (n) => {
-      const result = await channel.request('echo', { n }, 1000);
+      const result = await channel.request('echo', { n }, WAIT_MS);
       answered.push(n);
       return result;
     }),
@@ -99,8 +100,8 @@ test('a slow call does not delay later ones', async (t) => {
   const served = await serve({ slow: () => slow, fast: () => 'fast' });
   t.teardown(served.close);
   const channel = await open(served.address);
-  const waiting = channel.request('slow', {}, 2000);
-  t.is(await channel.request('fast', {}, 1000), 'fast');
+  const waiting = channel.request('slow', {}, WAIT_MS);
+  t.is(await channel.request('fast', {}, WAIT_MS), 'fast');
   finish('slow');
   t.is(await waiting, 'slow');
   channel.close('done');
@@ -114,11 +115,11 @@ test('errors of the other side have their code and data', async (t) => {
   });
   t.teardown(served.close);
   const channel = await open(served.address);
-  const refused = (await rejection(t, channel.request('refuse', {}, 1000))) as RpcError;
+  const refused = (await rejection(t, channel.request('refuse', {}, WAIT_MS))) as RpcError;
   t.true(refused instanceof RpcError);
   t.deepEqual([refused.code, refused.message, refused.data], [-32003, 'no', { field: 'from' }]);
   t.is(outcomeOf(refused), 'not-applied');
-  const unknown = (await rejection(t, channel.request('unknown', {}, 1000))) as RpcError;
+  const unknown = (await rejection(t, channel.request('unknown', {}, WAIT_MS))) as RpcError;
   t.is(unknown.code, -32601);
   channel.close('done');
 });
@@ -127,7 +128,7 @@ test('pending calls of a broken connection are lost, later ones are never sent',
   const served = await serve({ never: () => new Promise(() => undefined) });
   t.teardown(served.close);
   const channel = await open(served.address);
-  const calls = [1, 2, 3].map((n) => rejection(t, channel.request('never', { n }, 10_000)));
+  const calls = [1, 2, 3].map((n) => rejection(t, channel.request('never', { n }, WAIT_MS)));
   await until(() => served.sockets.some((socket) => socket.bytesRead > 150), 'the calls arrive');
   for (const socket of served.sockets) socket.destroy();
   for (const error of await Promise.all(calls)) {
@@ -136,7 +137,7 @@ test('pending calls of a broken connection are lost, later ones are never sent',
   }
   t.is(typeof (await channel.closed), 'string');
   t.false(channel.isOpen());
-  const later = await rejection(t, channel.request('never', {}, 1000));
+  const later = await rejection(t, channel.request('never', {}, WAIT_MS));
   t.true(later instanceof ChannelError && later.fault === 'never-sent');
   t.is(outcomeOf(later), 'not-applied');
 });
@@ -151,7 +152,7 @@ test('a call without an answer times out, and its late answer is ignored', async
   t.true(error instanceof ChannelError && error.fault === 'timed-out');
   t.is(outcomeOf(error), 'unknown');
   finish();
-  t.is(await channel.request('fast', {}, 1000), 1);
+  t.is(await channel.request('fast', {}, WAIT_MS), 1);
   channel.close('done');
 });
 
@@ -160,26 +161,29 @@ test('a frame above the limit is not sent; a received one closes the connection'
   const served = await serve({ echo: (params) => params }, { frameBytesMax: 1000, logger });
   t.teardown(served.close);
   const careful = await open(served.address, { frameBytesMax: 1000 });
-  const error = await rejection(t, careful.request('echo', { x: 'x'.repeat(1000) }, 1000));
+  const error = await rejection(t, careful.request('echo', { x: 'x'.repeat(1000) }, WAIT_MS));
   t.true(error instanceof ChannelError && error.fault === 'never-sent');
-  t.deepEqual(await careful.request('echo', { x: 1 }, 1000), { x: 1 });
+  t.deepEqual(await careful.request('echo', { x: 1 }, WAIT_MS), { x: 1 });
   careful.close('done');
 
   const careless = await open(served.address);
-  const lost = await rejection(t, careless.request('echo', { x: 'x'.repeat(1000) }, 5000));
+  const lost = await rejection(t, careless.request('echo', { x: 'x'.repeat(1000) }, WAIT_MS));
   t.true(lost instanceof ChannelError && lost.fault === 'lost');
   t.is(lines.filter(({ level }) => level === 'warn').length, 1);
 });
 
 test('the queue for a peer that does not read is limited', async (t) => {
-  const channel = await open(await muteServer(t), { queueBytesMax: 1024 * 1024, keepaliveTimeoutMs: 60_000 });
+  const channel = await open(await muteServer(t), {
+    queueBytesMax: 1024 * 1024,
+    keepaliveTimeoutMs: WAIT_MS,
+  });
   const faults: string[] = [];
   const text = 'x'.repeat(64 * 1024);
   const calls: Promise<void>[] = [];
   // The kernel takes some megabytes; far less than these 64.
   for (let n = 0; n < 1024; n += 1) {
     calls.push(
-      channel.request('echo', { text }, 60_000).then(
+      channel.request('echo', { text }, WAIT_MS).then(
         () => undefined,
         (error: unknown) => void faults.push(error instanceof ChannelError ? error.fault : 'other'),
       ),
@@ -197,10 +201,10 @@ test('pending calls are limited on both sides', async (t) => {
   const served = await serve({ never: () => new Promise(() => undefined) }, { inboundCallsMax: 2 });
   t.teardown(served.close);
   const channel = await open(served.address, { pendingCallsMax: 3 });
-  const first = [1, 2].map((n) => rejection(t, channel.request('never', { n }, 10_000)));
-  const third = (await rejection(t, channel.request('never', {}, 10_000))) as RpcError;
+  const first = [1, 2].map((n) => rejection(t, channel.request('never', { n }, WAIT_MS)));
+  const third = (await rejection(t, channel.request('never', {}, WAIT_MS))) as RpcError;
   t.deepEqual([third.code, third.data], [-32010, { code: 'overloaded', outcome: 'not-applied' }]);
-  const more = [3, 4].map((n) => rejection(t, channel.request('never', { n }, 10_000)));
+  const more = [3, 4].map((n) => rejection(t, channel.request('never', { n }, WAIT_MS)));
   const fourth = await more[1];
   t.true(fourth instanceof ChannelError && fourth.fault === 'never-sent');
   channel.close('done');
@@ -209,7 +213,7 @@ test('pending calls are limited on both sides', async (t) => {
 
 test('the connection to a silent peer is closed', async (t) => {
   const channel = await open(await muteServer(t), { keepaliveTimeoutMs: 60 });
-  const error = await rejection(t, channel.request('x', {}, 60_000));
+  const error = await rejection(t, channel.request('x', {}, WAIT_MS));
   t.true(error instanceof ChannelError && error.fault === 'lost');
   t.regex(await channel.closed, /silent for 60 ms/);
 });
@@ -222,7 +226,7 @@ test('an idle connection to a working peer is kept by its pings', async (t) => {
   served.sockets[0]?.on('data', () => (pings += 1));
   await until(() => pings > 5, 'more than the keepalive timeout passes');
   t.true(channel.isOpen());
-  t.deepEqual(await channel.request('echo', { a: 1 }, 1000), { a: 1 });
+  t.deepEqual(await channel.request('echo', { a: 1 }, WAIT_MS), { a: 1 });
   channel.close('done');
 });
 
@@ -269,7 +273,7 @@ test('30,000 attached parts, most of them empty, arrive in order', async (t) => 
   t.teardown(() => channel.close('done'));
   const texts = Array.from({ length: 30_000 }, (_, at) => (at % 1000 === 0 ? `${at},` : ''));
   const parts = texts.map((text) => Buffer.from(text));
-  t.is(await channel.request('taking', {}, 30_000, parts), texts.join(''));
+  t.is(await channel.request('taking', {}, WAIT_MS, parts), texts.join(''));
 });
 
 test('attached bytes for a method without any are refused, and nothing is executed', async (t) => {

@@ -13,6 +13,7 @@ import { createRpcHost } from '../../../server/rpc/connection/host.js';
 import type { RpcHost, RpcHostOptions } from '../../../server/rpc/connection/host.js';
 import type { Roster } from '../../../server/rpc/methods/identity.js';
 import { createPeerTransport } from '../../../server/rpc/peer-transport.js';
+import { WAIT_MS } from '../../integration/wait-for.js';
 import type { PeerTransport, PeerTransportOptions } from '../../../server/rpc/peer-transport.js';
 
 export interface Line {
@@ -204,7 +205,7 @@ export async function startNode(id: string, options: NodeOptions = {}): Promise<
 
 /** Waits until `condition` holds, trying again every millisecond; fails with `what` after 5 s. */
 export async function until(condition: () => boolean, what: string): Promise<void> {
-  const deadlineMs = performance.now() + 5000;
+  const deadlineMs = performance.now() + WAIT_MS;
   while (!condition()) {
     if (performance.now() > deadlineMs) throw new Error(`waited in vain: ${what}`);
     await new Promise((resolve) => setTimeout(resolve, 1));

@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import test from 'ava';
 import { KVClient, type KVVersion } from 'quorumkv-client';
 import type { StatusResponse } from '../../../../api/types.js';
-import { waitFor } from '../../../integration/wait-for.js';
+import { WAIT_MS, waitFor } from '../../../integration/wait-for.js';
 import { testNodes } from '../../../server/startup/nodes.js';
 
 const run = promisify(execFile);
@@ -15,8 +15,19 @@ test('the history of a key, its compaction, and a snapshot without it, on a real
   await node.waitUntilReady();
   const url = `http://${node.address}`;
   const kv = async (...args: string[]): Promise<string> =>
-    (await run(process.execPath, ['bin/kv.js', '--endpoints', url, '--output', 'json', ...args])).stdout;
-  const client = new KVClient({ endpoints: url, timeoutMs: 30_000 });
+    (
+      await run(process.execPath, [
+        'bin/kv.js',
+        '--endpoints',
+        url,
+        '--timeout',
+        `${WAIT_MS}ms`,
+        '--output',
+        'json',
+        ...args,
+      ])
+    ).stdout;
+  const client = new KVClient({ endpoints: url, timeoutMs: WAIT_MS });
   t.teardown(() => client.close());
   const versionsOf = async (key: string): Promise<KVVersion[]> => {
     const versions = [];
@@ -52,8 +63,11 @@ test('the history of a key, its compaction, and a snapshot without it, on a real
   for (let round = 0; round < 16; round += 1)
     await Promise.all(Array.from({ length: 16 }, (_, at) => client.set(`big/${at}`, value())));
   t.is((await versionsOf('big/0')).length, 16);
-  const snapshot = (await (await fetch(`${url}/snapshot`, { method: 'POST' })).json()) as { bytes: number };
-  t.true(snapshot.bytes < 3.1 * 1024 * 1024);
+  const snapshotBytes = await waitFor('a snapshot within the time of a request', async () => {
+    const response = await fetch(`${url}/snapshot`, { method: 'POST' });
+    return ((await response.json()) as { bytes?: number }).bytes;
+  });
+  t.true(snapshotBytes < 3.1 * 1024 * 1024, `${snapshotBytes}`);
   const status = async (): Promise<StatusResponse> =>
     (await fetch(`${url}/status`)).json() as Promise<StatusResponse>;
   await waitFor(

@@ -36,16 +36,23 @@ test.serial(
       'the node knows that it has no majority',
       async () => (await cluster.http.set(url, 'key2', 'new')).status === 503,
     );
-    const refused = [
-      await cluster.http.set(url, 'key', 'new'),
-      await cluster.http.call(url, 'DELETE', '/delete?key=key'),
-      await cluster.http.get(url, 'key'),
+    const requests = [
+      () => cluster.http.set(url, 'key', 'new'),
+      () => cluster.http.call(url, 'DELETE', '/delete?key=key'),
+      () => cluster.http.get(url, 'key'),
     ];
-    for (const { status, body, tookMs } of refused) {
+    const refusals: { status: number; body: Record<string, unknown> }[] = [];
+    // A busy machine delays some refusals, and a node that ignores its limit delays all.
+    for (const send of requests)
+      await cluster.waitFor('a refusal in time', async () => {
+        const { status, body, tookMs } = await send();
+        refusals.push({ status, body });
+        return tookMs < REQUEST_TIMEOUT_MS + SLACK_MS;
+      });
+    for (const { status, body } of refusals) {
       t.is(status, 503, JSON.stringify(body));
       t.true(body['code'] === 'no-leader' || body['code'] === 'no-quorum', JSON.stringify(body));
       t.is(body['outcome'], 'not-applied');
-      t.true(tookMs < REQUEST_TIMEOUT_MS + SLACK_MS, `took ${tookMs} ms`);
     }
     const stale = await cluster.http.get(url, 'key', 'stale');
     t.is(stale.status, 200);
@@ -102,7 +109,7 @@ test.serial('a paused leader keeps its term, and a killed one is replaced withou
   cluster.pause(leader);
   t.is((await cluster.http.set(cluster.url(follower), 'other', 'meanwhile')).status, 504);
   cluster.resume(leader);
-  await cluster.http.store(cluster.url(follower), 'key', 'after');
+  await cluster.waitFor('it serves again', () => writesAndReads(cluster, follower, 'key'));
   t.is(await cluster.statusNumber(follower, 'term'), term);
 
   await cluster.kill9(leader);

@@ -22,7 +22,7 @@ async function history(url: string, fromRevision: string): Promise<string[]> {
 test.serial('three nodes whose leader is killed: every write succeeds, and is applied once', async (t) => {
   const cluster = await startCluster(t);
   const nodes = cluster.ids.map((id) => cluster.addresses(id).http);
-  const url = await gatewayFor(t, nodes, { timeout: 20_000 });
+  const url = await gatewayFor(t, nodes, { timeout: 20_000, attemptTimeoutMs: 3000 });
   const leader = await cluster.leader();
   const put = (value: number): Promise<Response> =>
     fetch(`${url}/kv/counted`, { method: 'PUT', body: JSON.stringify({ value: String(value) }) });
