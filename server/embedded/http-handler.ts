@@ -39,6 +39,10 @@ interface FastifyScope {
 
 type Connect = (mayWrite: boolean) => Duplex;
 
+const WRONG_FRAMEWORK =
+  'handler: it takes the request and response of node:http or Express; ' +
+  'with Koa, write app.use(handler.koa), and with Fastify, app.register(handler.fastify)';
+
 export function createHttpHandler(path: string, connect: Connect) {
   if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
     throw new NodeError('config', "handler: give the path under which it is mounted, such as '/admin/store'");
@@ -59,8 +63,10 @@ export function createHttpHandler(path: string, connect: Connect) {
         response.writeHead(302, { Location: `.${base.slice(base.lastIndexOf('/'))}${PATHS.console}/` }).end();
       else forward(request, response, target, connect);
     });
-  const handler = (request: Request, response: ServerResponse): void =>
+  const handler = (request: Request, response: ServerResponse): void => {
+    if (typeof response.writeHead !== 'function') throw new NodeError('config', WRONG_FRAMEWORK);
     serve(request, response, request.originalUrl ?? request.url ?? '');
+  };
   return Object.assign(handler, {
     async koa(context: KoaContext, next: () => Promise<unknown>): Promise<void> {
       if (isBelow(context.originalUrl)) {

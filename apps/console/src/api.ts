@@ -92,6 +92,7 @@ function describeForeignAnswer({ type, status, headers }: Response): string {
   const remedy = 'if your login has expired, sign in there again in another tab';
   if (type === 'opaqueredirect') return `${BASE.host} has redirected the request: ${remedy}`;
   const answer = `${BASE.host} answered with status ${status}`;
+  if (status === 415) return `${answer}: with Fastify, register handler.fastify in the place of a route`;
   return status === 401 || status === 403 ? `${answer}: ${remedy}` : answer;
 }
 

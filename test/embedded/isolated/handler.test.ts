@@ -142,3 +142,12 @@ for (const [name, create] of Object.entries(FRAMEWORKS))
       t.is(await node.kv.get(name), type);
     }
   });
+
+test('the plain handler tells Koa and Fastify which form to use', async (t) => {
+  const koa = new Koa().use(mount('/admin/store', store));
+  const failed = once(koa, 'error');
+  await fetch(`http://127.0.0.1:${await listen(t, serveKoa(koa))}/admin/store/ui/`);
+  t.regex(String(await failed), /app\.use\(handler\.koa\)/);
+  const { body } = await fastify().all('/admin/store/*', store).inject('/admin/store/ui/');
+  t.regex(body, /app\.register\(handler\.fastify\)/);
+});

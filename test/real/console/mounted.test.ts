@@ -6,6 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream';
 import type { ExecutionContext } from 'ava';
 import express from 'express';
+import { fastify } from 'fastify';
 import { freeAddresses } from '../../../scripts/launcher/loopback.js';
 import type * as Embedded from '../../../server/embedded/index.js';
 import { needs } from '../../needs.js';
@@ -51,7 +52,7 @@ async function start(t: ExecutionContext, ...middleware: express.RequestHandler[
     await page.locator('pre', { hasText: value }).waitFor();
     t.is(await node.kv.get('colour'), value);
   };
-  return { app, httpAddr, page, edit, save, checkSaved };
+  return { node, app, httpAddr, page, edit, save, checkSaved };
 }
 
 test('the console writes below the path of a proxy, and behind body parsers', async (t) => {
@@ -67,6 +68,17 @@ test('the console writes below the path of a proxy, and behind body parsers', as
     await save();
     await checkSaved(path);
   }
+});
+
+test('the console says why it cannot write through a route of Fastify', async (t) => {
+  const { node, page, edit, save } = await start(t);
+  const store = node.handler('/store');
+  const app = fastify().all('/store/*', ({ raw }, reply) => store(raw, reply.hijack().raw));
+  await app.ready();
+  await edit(`${await listen(t, (...args) => app.routing(...args))}/store/ui/`, 'red');
+  await save();
+  await page.getByText('register handler.fastify').waitFor();
+  t.is(await node.kv.get('colour'), 'blue');
 });
 
 test('the console says when the login in front of it has expired, and keeps the input', async (t) => {
