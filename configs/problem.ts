@@ -83,3 +83,7 @@ export function show(value: unknown): string {
   if (text === undefined) return String(value);
   return text.length <= SHOWN_LENGTH_MAX ? text : `${text.slice(0, SHOWN_LENGTH_MAX)}…`;
 }
+
+/** Yarn replaces `FileHandle` with a class that has no `sync`. */
+export const PNP_REMEDY =
+  "a node can't sync its files under Yarn's Plug'n'Play: run yarn config set nodeLinker node-modules, and install again";

@@ -4,6 +4,7 @@ import type { Cluster } from 'node:cluster';
 import { existsSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { PNP_REMEDY } from '../../configs/problem.js';
 import { NodeError } from './node-error.js';
 
 const GUIDE = 'docs/applications/runtimes.md in the package quorumkv';
@@ -12,7 +13,8 @@ const GUIDE = 'docs/applications/runtimes.md in the package quorumkv';
 const BUN_MIN = '1.5';
 
 export function checkRuntime(): void {
-  const { bun } = process.versions;
+  const { bun, pnp } = process.versions;
+  if (pnp !== undefined) throw new NodeError('config', PNP_REMEDY);
   if (bun === undefined || bun.localeCompare(BUN_MIN, 'en', { numeric: true }) >= 0) return;
   throw new NodeError('config', `a node needs Bun ${BUN_MIN} or later, and this is ${bun}: run bun upgrade`);
 }

@@ -234,7 +234,7 @@ test('a transaction gets a sequence number only if it may write', async (t) => {
 test('a wait for jobs may last longer than the timeouts of the gateway', async (t) => {
   const node = await fakeNode(t, (_, response) => void setTimeout(() => response.end('{"ready":true}'), 300));
   const url = await gatewayFor(t, [node.address], { timeout: 100, attemptTimeoutMs: 100 });
-  // On a busy machine, 100 ms may not be enough to connect. A wait that is cut short never succeeds.
+  // A busy machine may not connect in 100 ms. A wait that is cut short never succeeds.
   const answer = await waitFor('an answer of the node', async () => {
     const response = await fetch(`${url}/queue/wait?key=queues/q/&waitMs=60000`);
     return response.ok && response.json();

@@ -3,7 +3,7 @@
  * npm, pnpm and yarn. The git URL names the last commit, so it lacks uncommitted changes.
  */
 
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
@@ -29,9 +29,15 @@ const STOP_MS_MAX = 10_000;
 /** An installation that tries to compile something fails. */
 const NO_COMPILER = { CC: 'false', CXX: 'false' };
 
-const DENY_BUILDS = /--allow-build='.*'/
-  .exec(readFileSync(path.join(ROOT, 'docs/install.md'), 'utf8'))![0]
-  .replaceAll("'", '');
+/** Packs a copy with the scripts, which would edit and rebuild this clone under other tests. */
+async function packWithScripts(folder: string, file: string): Promise<string> {
+  await run(folder, ['tar', '--extract', '--strip-components=1', '--file', file]);
+  for (const name of ['package-lock.json', 'client/package.json'])
+    copyFileSync(path.join(ROOT, name), path.join(folder, name));
+  await run(folder, ['npm', 'pkg', 'delete', 'scripts.prepare']);
+  await run(folder, ['npm', 'ci', '--ignore-scripts', '--omit=dev', '--omit=peer', '--prefer-offline']);
+  return path.join(folder, await run(folder, ['npm', 'pack', '--silent']));
+}
 
 const fixture = shared(async (scope) => {
   const tools = await installPackages(scope, ['pnpm@12', 'yarn@1', 'jest@30']);
@@ -41,10 +47,10 @@ const fixture = shared(async (scope) => {
   };
   const repository = await run(ROOT, ['git', 'rev-parse', '--path-format=absolute', '--git-common-dir']);
   return {
-    server: await pack(ROOT),
+    server: await packWithScripts(temporaryFolder(scope), await pack(ROOT)),
     client: await pack(path.join(ROOT, 'client')),
     gitUrl: `git+${pathToFileURL(repository).href}#${await run(ROOT, ['git', 'rev-parse', 'HEAD'])}`,
-    pnpm: [programIn(tools, 'pnpm'), 'add', DENY_BUILDS, '--store-dir', path.join(tools, 'pnpm-store')],
+    pnpm: [programIn(tools, 'pnpm'), 'add', '--store-dir', path.join(tools, 'pnpm-store')],
     // Yarn's cache is its own, since it fails if a cached repository has changed its branches.
     yarn: [programIn(tools, 'yarn'), 'add', '--cache-folder', path.join(tools, 'yarn-cache')],
     jest: [programIn(tools, 'jest'), '--silent', '--rootDir', '.'],
@@ -140,13 +146,6 @@ for (const [title, { command, packages, node }] of Object.entries(INSTALLATIONS)
     for (const name of packages) await useSdk(t, folder, name, clientEnv);
   });
 
-test.serial('pnpm installs the client without a flag', async (t) => {
-  const { pnpm, client } = await fixture();
-  const folder = temporaryFolder(t);
-  await run(folder, [...pnpm.filter((word) => word !== DENY_BUILDS), client]);
-  t.is(await run(folder, ['node', '-p', 'typeof require("quorumkv-client").KVClient']), 'function');
-});
-
 test.serial('the programs work after a global installation', async (t) => {
   const prefix = temporaryFolder(t);
   await run(prefix, [...NPM_INSTALL, '--global', '--prefix', prefix, (await fixture()).server], NO_COMPILER);
@@ -162,7 +161,7 @@ test.serial('the package of the server contains the manual and the deployment fi
     [],
   );
   const binaries = readdirSync(folder, { recursive: true }).filter((file) =>
-    /\.(node|wasm)$/.test(String(file)),
+    /^(?!node_modules\/).*\.(node|wasm)$/.test(String(file)),
   );
   t.deepEqual(binaries, []);
 });

@@ -66,6 +66,21 @@ test('every package that the programs import is declared as a dependency', (t) =
   );
 });
 
+test('every dependency with an install script is bundled, since pnpm would refuse it', (t) => {
+  const read = (file: string): unknown => JSON.parse(readFileSync(path.join(ROOT, file), 'utf8'));
+  const manifest = read('package.json') as Record<string, Record<string, string>>;
+  const { packages } = read('package-lock.json') as {
+    packages: Record<string, { hasInstallScript?: true; dev?: true }>;
+  };
+  t.deepEqual(
+    Object.keys(packages).filter((name) => packages[name]!.hasInstallScript && !packages[name]!.dev),
+    manifest['scripts']!['prepack']!.match(/(?<==)\S+/g)!.map((name) => `node_modules/${name}`),
+  );
+  t.false('bundleDependencies' in manifest, 'a pack was interrupted: run npm run postpack');
+  const optional = manifest['optionalDependencies']!;
+  for (const cpu of ['arm64', 'x64']) t.is(optional[`@koromix/koffi-linux-${cpu}`], optional['koffi']);
+});
+
 test('every export has types under module: commonjs, which ignores the field exports', async (t) => {
   const cwd = await consumer(t, 'quorumkv');
   const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {

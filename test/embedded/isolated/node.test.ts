@@ -199,6 +199,12 @@ test.serial('a temporary node leaves nothing behind, when it is stopped or its p
   t.deepEqual([stdout, stderr, readdirSync(home)], ['1 2\n1 2\n1\n', '', []]);
 });
 
+test.serial("under Yarn's Plug'n'Play, startNode names the remedy", async (t) => {
+  process.versions['pnp'] = '3';
+  t.teardown(() => void delete process.versions['pnp']);
+  await t.throwsAsync(start(t, { raft: raftOf('pnp') }), { code: 'config', message: /nodeLinker node-modules/ });
+});
+
 test('in a bundle, startNode names the remedy', async (t) => {
   const contents = `import { startNode } from 'quorumkv/node';
     startNode({ raft: { nodeID: 'a' } }).catch(({ code, message }) => console.log(code, message));`;

@@ -188,7 +188,7 @@ export async function exchange(t: ExecutionContext, port: number, text: string |
   return connection.all;
 }
 
-/** For a node with short time limits: on a busy machine, they may end before it reads the request. */
+/** On a busy machine, a short time limit may end before the node reads the request. */
 export function exchangeInTime(t: ExecutionContext, port: number, text: string): Promise<string> {
   return waitFor('an answer other than 408', async () => {
     const answer = await exchange(t, port, text);
