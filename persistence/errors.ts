@@ -89,7 +89,10 @@ export function openError(directory: string, error: unknown): StorageError {
   if (code === 'ENOSPC' || code === 'EIO' || /no space left|input\/output error|quota/i.test(reason)) {
     return new StorageError('write', `${directory} cannot be written: ${reason}`, error);
   }
-  const remedy = 'pnp' in process.versions ? PNP_REMEDY : 'raft.dataDir must name a directory that this process may read and write';
+  const remedy =
+    'pnp' in process.versions
+      ? PNP_REMEDY
+      : 'raft.dataDir must name a directory that this process may read and write';
   return new StorageError('unusable', `${directory} cannot be opened: ${reason}; ${remedy}`, error);
 }
 

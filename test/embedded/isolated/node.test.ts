@@ -201,8 +201,11 @@ test.serial('a temporary node leaves nothing behind, when it is stopped or its p
 
 test.serial("under Yarn's Plug'n'Play, startNode names the remedy", async (t) => {
   process.versions['pnp'] = '3';
-  t.teardown(() => void delete process.versions['pnp']);
-  await t.throwsAsync(start(t, { raft: raftOf('pnp') }), { code: 'config', message: /nodeLinker node-modules/ });
+  t.teardown(() => void Reflect.deleteProperty(process.versions, 'pnp'));
+  await t.throwsAsync(start(t, { raft: raftOf('pnp') }), {
+    code: 'config',
+    message: /nodeLinker node-modules/,
+  });
 });
 
 test('in a bundle, startNode names the remedy', async (t) => {
