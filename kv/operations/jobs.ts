@@ -17,7 +17,7 @@ import type {
   StepOp,
 } from '../queues/command.js';
 import { planEnqueue } from '../queues/enqueue.js';
-import { INDEX_GROWTH_BYTES } from '../queues/journal.js';
+import { INDEX_GROWTH_BYTES, fetchNames } from '../queues/journal.js';
 import { keyIn } from '../queues/layout.js';
 import { Queue, measureJson } from '../queues/queue.js';
 import { INLINE_STEPS_BYTES_MAX, decodeStoredJob } from '../queues/records.js';
@@ -83,19 +83,22 @@ export const COMPLETE: OperationDefinition<CompleteOp> = {
   prepare: (_view, op) => toStep(({ jobs }) => complete(jobs, op)),
 };
 
-const toRecord = (op: StepOp | SendOp | CallOp): StepOp | SendOp => (op.op === 'call' ? toReceive(op) : op);
+type RecordOp = StepOp | SendOp | CallOp;
 
-function* checkRecord(view: PlanningView, op: StepOp | SendOp | CallOp, ops: readonly KeyOp[]) {
-  const at = ops.indexOf(op);
-  const earlier = ops
-    .slice(0, at)
-    .filter((one) => one.op === 'step' || one.op === 'send' || one.op === 'call');
-  const status = yield* checkStep(
-    view.readQueue(op.key),
-    toRecord(op),
-    earlier.map(toRecord),
-    view.set.format,
-  );
+const isRecordOp = (op: KeyOp): op is RecordOp => op.op === 'step' || op.op === 'send' || op.op === 'call';
+
+function* checkRecord(view: PlanningView, op: RecordOp, ops: readonly KeyOp[]) {
+  const [at, queue] = [ops.indexOf(op), view.readQueue(op.key)];
+  const own = ops.filter(isRecordOp).filter(({ key, id }) => key === op.key && id === op.id);
+  const job = own[0] === op && own.length > 1 ? yield* queue.findJob(op.id) : undefined;
+  if (job !== undefined)
+    yield* fetchNames(
+      queue,
+      job,
+      own.map(({ name }) => name),
+    );
+  const record = op.op === 'call' ? toReceive(op) : op;
+  const status = yield* checkStep(queue, record, own.slice(0, own.indexOf(op)), view.set.format);
   return status === 'finished'
     ? { status: 'check-failed' as const, failed: [at] }
     : status && { status, id: op.id };

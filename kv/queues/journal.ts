@@ -12,6 +12,7 @@ import { INLINE_STEPS_BYTES_MAX, JOURNAL_MAX, type JournalCounts, type StoredJob
 import {
   PAGE_BYTES_MAX,
   countIndexKeys,
+  decodeNamedSteps,
   decodeSteps,
   encodeSteps,
   indexKey,
@@ -25,6 +26,7 @@ export const EMPTY_JOURNAL: JournalCounts = { pages: 0, records: 0, outcomes: 0,
 /** An entry of the index is the hash of a name, and then the number of a page. */
 const HASH_BYTES = 6;
 const ENTRY_BYTES = 8;
+const INDEX_BYTES_MAX = 2 * PAGE_BYTES_MAX;
 /** Above what one page adds to the index, since a record has over 50 bytes. */
 export const INDEX_GROWTH_BYTES = 1024;
 
@@ -49,15 +51,43 @@ function chooseIndex(entry: Buffer, count: number): number {
   return index < count ? index : index - half;
 }
 
-function* readIndex(queue: KeyReader, id: string, index: number): Reading<Buffer[]> {
-  const bytes = (yield* queue.read(indexKey(queue.key, id, index), 2 * PAGE_BYTES_MAX)) ?? Buffer.alloc(0);
+function* readIndex(queue: KeyReader, id: string, index: number): Reading<Buffer> {
+  return (yield* queue.read(indexKey(queue.key, id, index), INDEX_BYTES_MAX)) ?? Buffer.alloc(0);
+}
+
+function splitEntries(bytes: Buffer): Buffer[] {
   const length = Math.floor(bytes.length / ENTRY_BYTES);
   return Array.from({ length }, (_, at) => bytes.subarray(at * ENTRY_BYTES, (at + 1) * ENTRY_BYTES));
 }
 
 function findIn(bytes: Uint8Array | undefined, name: string, isMessage: boolean): StepRecord | undefined {
-  if (bytes === undefined || !asBuffer(bytes).includes(JSON.stringify(name))) return undefined;
-  return decodeSteps(bytes).findLast(isNamed(name, isMessage));
+  return bytes && decodeNamedSteps(asBuffer(bytes), name).findLast(isNamed(name, isMessage));
+}
+
+function locateEntry(queue: KeyReader, { id, journal = EMPTY_JOURNAL }: StoredJob, entry: Buffer): string {
+  return indexKey(queue.key, id, chooseIndex(entry, countIndexKeys(journal.pages)));
+}
+
+/** The keys of the pages that may have the name of this entry, the latest first. */
+function* findPages(queue: KeyReader, job: StoredJob, wanted: Buffer): Reading<string[]> {
+  const bytes = (yield* queue.read(locateEntry(queue, job, wanted), INDEX_BYTES_MAX)) ?? Buffer.alloc(0);
+  const hash = wanted.subarray(0, HASH_BYTES);
+  const keys: string[] = [];
+  for (let at = bytes.indexOf(hash); at >= 0; at = bytes.indexOf(hash, at + 1))
+    if (at % ENTRY_BYTES === 0 && at + ENTRY_BYTES <= bytes.length)
+      keys.push(pageKey(queue.key, job.id, bytes.readUInt16BE(at + HASH_BYTES)));
+  return keys.reverse();
+}
+
+/** Fetches the parts of the index for these steps and their messages together. */
+export function* fetchNames(
+  queue: KeyReader & Pick<QueueKeys, 'fetch'>,
+  job: StoredJob,
+  names: readonly string[],
+): Reading {
+  if (names.length < 2 || (job.journal?.pages ?? 0) === 0) return;
+  const entries = names.flatMap((name) => [encodeEntry(name, false), encodeEntry(name, true)]);
+  yield* queue.fetch(entries.map((entry) => locateEntry(queue, job, entry)));
 }
 
 export function* findInJournal(
@@ -69,13 +99,8 @@ export function* findInJournal(
   const { pages } = job.journal ?? EMPTY_JOURNAL;
   let found = findIn(job.inlineSteps, name, isMessage);
   if (found !== undefined || pages === 0) return found;
-  const wanted = encodeEntry(name, isMessage);
-  const entries = yield* readIndex(queue, job.id, chooseIndex(wanted, countIndexKeys(pages)));
-  for (const entry of entries.reverse()) {
-    if (entry.readUIntBE(0, HASH_BYTES) !== wanted.readUIntBE(0, HASH_BYTES)) continue;
-    const key = pageKey(queue.key, job.id, entry.readUInt16BE(HASH_BYTES));
+  for (const key of yield* findPages(queue, job, encodeEntry(name, isMessage)))
     found ??= findIn(yield* queue.read(key, PAGE_BYTES_MAX), name, isMessage);
-  }
   return found;
 }
 
@@ -106,15 +131,20 @@ function* writePage(queue: QueueKeys, id: string, page: number, bytes: Buffer): 
   const added = decodeSteps(bytes).map(({ name, kind }) => encodeEntry(name, kind === 'message', page));
   const changed = new Set(added.map((entry) => chooseIndex(entry, count)));
   // A new key takes its share from one older key.
-  if (count > before && before > 0) changed.add(before).add(before - floorToPower(before));
+  const split = count > before && before > 0 ? before - floorToPower(before) : undefined;
+  if (split !== undefined) changed.add(before).add(split);
   yield* queue.fetch([
     pageKey(queue.key, id, page),
     ...[...changed].map((index) => indexKey(queue.key, id, index)),
   ]);
   yield* queue.put(pageKey(queue.key, id, page), bytes);
-  const entries: Buffer[][] = [];
-  for (const index of changed) if (index < before) entries.push(yield* readIndex(queue, id, index));
-  const byIndex = new Map([...changed].map((index): [number, Buffer[]] => [index, []]));
-  for (const entry of [...entries.flat(), ...added]) byIndex.get(chooseIndex(entry, count))?.push(entry);
+  const byIndex = new Map<number, Buffer[]>();
+  let moved: Buffer[] = [];
+  for (const index of changed) {
+    const stored = index < before ? [yield* readIndex(queue, id, index)] : [];
+    if (index === split) moved = stored.flatMap(splitEntries);
+    byIndex.set(index, index === split ? [] : stored);
+  }
+  for (const entry of [...moved, ...added]) byIndex.get(chooseIndex(entry, count))?.push(entry);
   for (const [index, own] of byIndex) yield* queue.put(indexKey(queue.key, id, index), Buffer.concat(own));
 }

@@ -56,7 +56,7 @@ export const measureJson = (value: unknown): number =>
   Buffer.byteLength(JSON.stringify(value ?? '')) - '""'.length;
 
 /** What the planning of a transaction may know of a queue. */
-export type JobReader = Pick<Queue, 'key' | 'keyIn' | 'read' | 'findJob' | 'findClaimed'>;
+export type JobReader = Pick<Queue, 'key' | 'keyIn' | 'read' | 'fetch' | 'findJob' | 'findClaimed'>;
 
 export class Queue extends QueueKeys {
   /** Before state format 8: the new jobs of this command, and the ids that it has passed over. */

@@ -137,3 +137,23 @@ export function decodeSteps(bytes: Uint8Array = new Uint8Array()): StepRecord[] 
     steps.push(valueBytes === undefined ? step : { ...step, value: bytes.subarray(valueAt, at) });
   }
 }
+
+/** How `encodeSteps` ends the line of a record that has a value. */
+const VALUE_BYTES = /,"valueBytes":(\d+)\}\n$/;
+const VALUE_BYTES_LENGTH_MAX = 32;
+
+/** The records with this name. It steps over the others without decoding them. */
+export function decodeNamedSteps(bytes: Buffer, name: string): StepRecord[] {
+  const start = Buffer.from(`{"name":${JSON.stringify(name)},`);
+  const steps: StepRecord[] = [];
+  for (let [at, match] = [0, bytes.indexOf(start)]; match >= 0;) {
+    const valueAt = bytes.indexOf(LINE_FEED, at) + 1;
+    if (valueAt === 0) break;
+    const lineEnd = bytes.toString('latin1', Math.max(at, valueAt - VALUE_BYTES_LENGTH_MAX), valueAt);
+    const end = valueAt + Number(VALUE_BYTES.exec(lineEnd)?.[1] ?? 0);
+    if (match === at) steps.push(...decodeSteps(bytes.subarray(at, end)));
+    at = Math.min(end, bytes.length);
+    if (match < at) match = bytes.indexOf(start, at);
+  }
+  return steps;
+}

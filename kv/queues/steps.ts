@@ -7,7 +7,7 @@ import { BUCKET_LIMITS, findInBuckets, writeToBuckets } from '../older-formats/q
 import type { Reading } from '../reads.js';
 import { supports } from '../state-format.js';
 import { appendToJournal, findInJournal, type KeyReader } from './journal.js';
-import type { JobOpResult, SendOp, StepOp } from './command.js';
+import type { CallOp, JobOpResult, SendOp, StepOp } from './command.js';
 import type { JobReader, Queue } from './queue.js';
 import { hasEnded, type Calls, type JobRecord, type StoredJob } from './records.js';
 import type { StepRecord } from './step-records.js';
@@ -17,8 +17,12 @@ type NewRecord = Omit<StepRecord, 'number'>;
 /** Above the size of the record of a step without its name and value, and its job's growth. */
 const STEP_RECORD_BYTES = 256;
 
-export function measureStep({ name, value, child }: Pick<StepRecord, 'name' | 'value' | 'child'>): number {
-  const childBytes = child === undefined ? 0 : Buffer.byteLength(JSON.stringify(child));
+export function measureStep({
+  name,
+  value,
+  child,
+}: Pick<StepRecord, 'name' | 'value'> & { readonly child?: { readonly key: string } }): number {
+  const childBytes = child === undefined ? 0 : 2 * Buffer.byteLength(child.key);
   return STEP_RECORD_BYTES + 2 * Buffer.byteLength(name) + (value?.length ?? 0) + childBytes;
 }
 
@@ -36,11 +40,11 @@ export function findStep(
   return (job.journal === undefined ? findInBuckets : findInJournal)(queue, job, name, isMessage);
 }
 
-/** @param earlier the steps and messages that come before it in its transaction */
+/** @param own the steps and messages of its job that come before it in its transaction */
 export function* checkStep(
   queue: JobReader,
   op: StepOp | SendOp,
-  earlier: readonly (StepOp | SendOp)[],
+  own: readonly (StepOp | SendOp | CallOp)[],
   format: number,
 ): Reading<'job-lost' | 'job-full' | 'finished' | undefined> {
   const found = yield* op.op === 'step' ? queue.findClaimed(op) : queue.findJob(op.id);
@@ -48,8 +52,7 @@ export function* checkStep(
   // The same transaction may enqueue the job to which it sends.
   const job = found === undefined || hasEnded(found) ? undefined : found;
   const before = job && (yield* findStep(queue, job, op.name, op.op === 'send'));
-  const own = earlier.filter(({ key, id }) => key === op.key && id === op.id);
-  const finishes = (other: StepOp | SendOp): boolean =>
+  const finishes = (other: StepOp | SendOp | CallOp): boolean =>
     other.op === 'step' && other.name === op.name && other.pending !== true;
   if (op.op === 'step' && (before?.finishedAt !== undefined || own.some(finishes))) return 'finished';
   const isDuplicate = op.op === 'send' && before !== undefined;

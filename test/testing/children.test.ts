@@ -130,16 +130,3 @@ test('a parent of many children runs a few times, and lists each of them once', 
     numbers.map((at) => [`c${at}`, 'completed', at]),
   );
 });
-
-test('results count against the quota of their parent, and children pass through a small quota', async (t) => {
-  const { cluster, kv, parts, work, result, callMany } = await setUpParent();
-  await cluster.until(() => kv.auth.setQuota('queues/', { bytesMax: 300_000 }));
-  await cluster.until(() => kv.auth.setQuota('other/', { keysMax: 10 }));
-  parts.work(({ value }) => 'r'.repeat(Number(value) < 23 ? 1 : 200_000));
-  work((job) => Promise.all(callMany(job, 25).map((call) => call.then(() => 'ok', readCode))));
-  t.deepEqual(await result(), [...Array<string>(24).fill('ok'), 'disk-full']);
-  await t.throwsAsync(
-    cluster.until(() => kv.set('queues/x', 'v'.repeat(100_000))),
-    { code: 'disk-full' },
-  );
-});

@@ -22,7 +22,8 @@ export type LinkTask =
   /** The calls in the journal, from this page on, are checked for children that don't exist. */
   | { readonly task: 'audit'; readonly parent: Parent; readonly page: number };
 
-const encodeParent = ({ key, id, since }: Parent): string => toLatin1(JSON.stringify([key, id, since]));
+export const encodeParent = ({ key, id, since }: Parent): string =>
+  toLatin1(JSON.stringify([key, id, since]));
 const encodeLink = ({ parent, child }: Link): string =>
   encodeParent(parent) + toLatin1(JSON.stringify([child.key, child.id, parent.name]));
 

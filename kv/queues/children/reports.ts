@@ -5,13 +5,13 @@ import { deadlineAfter, timeLeftMs } from '../../keys/deadlines.js';
 import { findRoom } from '../../keys/quotas.js';
 import type { Reading } from '../../reads.js';
 import type { WorkingSet } from '../../working-set.js';
-import { INDEX_GROWTH_BYTES } from '../journal.js';
+import { INDEX_GROWTH_BYTES, fetchNames } from '../journal.js';
 import type { ChildReport } from '../queue-batch.js';
 import { FIELD_BYTES_MIN, Queue } from '../queue.js';
 import { INLINE_STEPS_BYTES_MAX, type Parent, type StoredJob } from '../records.js';
 import { isVoid, type StepRecord } from '../step-records.js';
 import { findStep, measureStep, writeStep } from '../steps.js';
-import { isSameJob, toParent } from './links.js';
+import { encodeParent, isSameJob, toParent } from './links.js';
 
 /** The parent, unless it has ended, or another job has its id. */
 export function* findParent(queue: Queue, { id, since }: Parent): Reading<StoredJob | undefined> {
@@ -26,24 +26,50 @@ export function* findReport(queue: Queue, job: StoredJob, name: string): Reading
 
 export function* reportChildEnds(set: WorkingSet): Reading {
   set.queues.hasReports = true;
-  for (const report of set.queues.childEnds.splice(0))
-    yield* reportEnd(new Queue(set, report.parent.key), report);
+  const byParent = new Map<string, [ChildReport, ...ChildReport[]]>();
+  for (const report of set.queues.childEnds.splice(0)) {
+    const name = encodeParent(report.parent);
+    if (byParent.get(name)?.push(report) === undefined) byParent.set(name, [report]);
+  }
+  for (const reports of byParent.values()) yield* tellParent(set, reports[0].parent, reports);
 }
 
-function* reportEnd(queue: Queue, report: ChildReport): Reading {
+/** Returns the job as it must be saved then, or undefined if the report does not count. */
+function* addReport(queue: Queue, job: StoredJob, report: ChildReport): Reading<StoredJob | undefined> {
   const { name } = report.parent;
-  const job = yield* findParent(queue, report.parent);
-  if (job === undefined || !isSameJob((yield* findStep(queue, job, name, false))?.child, report.child))
-    return;
+  if (!isSameJob((yield* findStep(queue, job, name, false))?.child, report.child)) return undefined;
   const isDropped = report.end === 'completed' && !hasRoom(queue, job, report);
   const { end, value } = isDropped ? ({ end: 'dropped', value: undefined } as const) : report;
   // Only the result of a child that was retried may follow a report.
   const earlier = yield* findReport(queue, job, name);
-  if (earlier !== undefined && (earlier.end === 'completed' || end !== 'completed')) return;
+  if (earlier !== undefined && (earlier.end === 'completed' || end !== 'completed')) return undefined;
   const { nowMs } = queue;
-  const message = { name, kind: 'message', startedAt: nowMs, finishedAt: nowMs, end, value } as const;
-  const updated = yield* writeStep(queue, job, message);
-  const wakeMs = calculateWake(updated, name);
+  return yield* writeStep(queue, job, {
+    name,
+    kind: 'message',
+    startedAt: nowMs,
+    finishedAt: nowMs,
+    end,
+    value,
+  });
+}
+
+function* tellParent(set: WorkingSet, parent: Parent, reports: readonly ChildReport[]): Reading {
+  const queue = new Queue(set, parent.key);
+  const job = yield* findParent(queue, parent);
+  if (job === undefined) return;
+  yield* fetchNames(
+    queue,
+    job,
+    reports.map((report) => report.parent.name),
+  );
+  let [updated, wakeMs] = [job, Infinity];
+  for (const report of reports) {
+    const next = yield* addReport(queue, updated, report);
+    if (next !== undefined)
+      [updated, wakeMs] = [next, Math.min(wakeMs, calculateWake(next, report.parent.name))];
+  }
+  if (updated === job) return;
   const { header } = yield* queue.find(queue.keyIn('records', job.id));
   const isSooner = wakeMs < (timeLeftMs(header?.deadlineMs ?? 0, queue.set) ?? Infinity);
   if (wakeMs === 0) yield* queue.append(updated);
@@ -54,9 +80,10 @@ function* reportEnd(queue: Queue, report: ChildReport): Reading {
 /** A short report is written in any case, or the parent would wait for ever. */
 function hasRoom(queue: Queue, job: StoredJob, { parent: { name }, value, isFull }: ChildReport): boolean {
   if (value === undefined || value.length <= FIELD_BYTES_MIN) return true;
-  const bytes = measureStep({ name, value });
+  // With the tail, which the quotas have not seen if earlier reports have added to it.
+  const bytes = measureStep({ name, value }) + (job.inlineSteps?.length ?? 0);
   if (isFull || (job.stepBytes ?? 0) + bytes > JOB_STEPS_BYTES_MAX) return false;
-  if ((job.inlineSteps?.length ?? 0) + bytes <= INLINE_STEPS_BYTES_MAX)
+  if (bytes <= INLINE_STEPS_BYTES_MAX)
     return bytes <= findRoom(queue.set, queue.keyIn('records', job.id)).bytes;
   const room = findRoom(queue.set, queue.keyIn('steps', job.id));
   return room.keys >= 2 && room.bytes >= bytes + INDEX_GROWTH_BYTES;

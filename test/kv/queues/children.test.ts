@@ -1,11 +1,12 @@
 import test from 'ava';
+import { Random } from '../../../apps/testing/random.js';
 import { formatOf } from '../../../kv/commands/table.js';
 import { accessOfOps } from '../../../kv/operations/table.js';
 import { LINK_WORK_MAX } from '../../../kv/queues/children/tasks.js';
 import type { CallOp, Claim, JobInput } from '../../../kv/queues/command.js';
 import { keyIn } from '../../../kv/queues/layout.js';
 import { decodeJob, decodeStoredJob, encodeStoredJob } from '../../../kv/queues/records.js';
-import { decodeSteps } from '../../../kv/queues/step-records.js';
+import { decodeNamedSteps, decodeSteps, encodeSteps } from '../../../kv/queues/step-records.js';
 import { FIRST_FORMAT } from '../../../kv/state-format.js';
 import { TestQueue, job, key, set } from './test-queue.js';
 
@@ -175,4 +176,23 @@ test('at a full quota, a parent gets a report without the result', (t) => {
   t.deepEqual(family.reports, ['dropped', 'completed']);
   const [id = ''] = family.children;
   t.is(decodeStoredJob(id, family.read(keyIn(OTHER, 'records', id))!)?.result?.length, 100);
+});
+
+test('a search by name finds what decoding finds, though values look like records', (t) => {
+  const random = new Random(1);
+  const names = ['a', 'ab', 'é"', ',"valueBytes":3}'];
+  const draw = (depth: number): Buffer =>
+    encodeSteps(
+      Array.from({ length: random.integer(0, 4) }, (_, number) => ({
+        ...({ name: random.pick(names), kind: 'step', number, startedAt: 0 } as const),
+        ...(depth > 0 && random.chance(0.6) && { value: draw(depth - 1) }),
+      })),
+    );
+  for (let round = 0; round < 200; round += 1) {
+    const [bytes, name] = [draw(2).subarray(0, random.integer(0, 1500)), random.pick(names)];
+    t.deepEqual(
+      decodeNamedSteps(bytes, name),
+      decodeSteps(bytes).filter((step) => step.name === name),
+    );
+  }
 });

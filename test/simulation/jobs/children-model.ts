@@ -67,9 +67,12 @@ export class ChildrenModel {
     if (earlier !== undefined) this.#calls.push({ parent, name: '', child: earlier });
   }
 
-  /** At the end of a command. Returns what parents must have got. */
+  /** At the end of a command. Returns what each parent in turn must have got. */
   report(): string[] {
-    return this.#ends.splice(0).flatMap(({ call, child, end, result }) => {
+    const ends = this.#ends.splice(0);
+    const parents = ends.map(({ call }) => call.parent);
+    ends.sort((a, b) => parents.indexOf(a.call.parent) - parents.indexOf(b.call.parent));
+    return ends.flatMap(({ call, child, end, result }) => {
       const { parent, name } = call;
       if (!this.#exists(parent) || call.child !== child || (isAnswered(call) && end !== 'completed'))
         return [];

@@ -79,9 +79,9 @@ export class ModelChecker {
       if (job?.parent !== undefined && !this.#records.has(id)) this.#called.push(id);
       if (job === undefined || isHold(job)) this.#records.delete(id);
       else this.#records.set(id, `${job.state} ${job.attempt}`);
-      const report = this.#takeReport(id, job);
-      if (report === undefined) changedIds.add(id);
-      else reports.push(report);
+      const added = this.#takeReports(id, job);
+      if (added.length === 0) changedIds.add(id);
+      reports.push(...added);
     }
     const expected: string[] = [];
     for (const { command, result } of applied) {
@@ -120,14 +120,21 @@ export class ModelChecker {
     }
   }
 
-  /** The end of a child, if this change of a job has added one to its journal. */
-  #takeReport(id: string, job: StoredJob | undefined): string | undefined {
-    const [before = 0, { records = 0, pages = 0 } = {}] = [this.#journals.get(id), job?.journal];
+  /** The ends of children that this change of a job has added to its journal. */
+  #takeReports(id: string, job: StoredJob | undefined): string[] {
+    const [before = 0, { records = 0, pages: length = 0 } = {}] = [this.#journals.get(id), job?.journal];
     this.#journals.set(id, records);
-    if (records <= before) return undefined;
-    const tail = job?.inlineSteps ?? Buffer.from(this.values.get(pageKey(this.#queue, id, pages - 1)) ?? '');
-    const { name, end, value = [] } = decodeSteps(tail).at(-1) ?? {};
-    return end && `${id} ${name} ${end} ${end === 'completed' ? String(Buffer.from(value)) : ''}`;
+    if (records <= before) return [];
+    const pages = Array.from({ length }, (_, at) =>
+      Buffer.from(this.values.get(pageKey(this.#queue, id, at)) ?? ''),
+    );
+    return [...pages, job?.inlineSteps]
+      .flatMap((bytes) => decodeSteps(bytes))
+      .filter(({ number, end }) => number >= before && end !== undefined)
+      .map(
+        ({ name, end, value = [] }) =>
+          `${id} ${name} ${end} ${end === 'completed' ? String(Buffer.from(value)) : ''}`,
+      );
   }
 
   #expire(id: string): void {
