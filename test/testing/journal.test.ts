@@ -40,6 +40,20 @@ test('a look-up after a race keeps its slot and what it has deferred, also throu
   t.deepEqual([log, (await get())?.state], [['begun', 'ended', 'released'], 'completed']);
 });
 
+test('a look-up keeps what it has deferred when a close stops another branch', async (t) => {
+  const { cluster, log, work, note } = await setUpJob();
+  const worker = work(async (job) => {
+    job.defer(() => log.push('released'));
+    const loser = job.step('slow', () => cluster.sleep(500)).then(() => note(job, 'next'));
+    await Promise.race([(async () => loser)(), note(job, 'fast')]);
+    await cluster.sleep(1000);
+    log.push('ended');
+  });
+  await cluster.run(300);
+  await cluster.until(() => worker.close());
+  t.deepEqual(log, ['fast', 'ended', 'released']);
+});
+
 test('a job returns if its worker dies during work that it could not see', async (t) => {
   const { cluster, queue, work, get } = await setUpJob();
   const client = cluster.client();

@@ -17,7 +17,7 @@ test('generated handlers keep their ways and limits on real nodes', async (t) =>
   const cluster = await startCluster(t);
   const connect = () => new KVClient(cluster.urls, { timeoutMs: 60_000 });
   let next = 0;
-  const lanes = Array.from({ length: 5 }, async () => {
+  const lanes = Array.from({ length: 3 }, async () => {
     for (let seed = next++; seed < TRIALS; seed = next++) {
       const trial = new Trial(seed, seed % 2 === 0 ? 'plain' : 'declared', {
         connect,

@@ -54,6 +54,8 @@ export class Steps {
   /** What has made the handler go on in this turn. Undefined after an `await` of its own. */
   #cause: Call | 'start' | undefined;
   #idleSinceMs = 0;
+  /** A branch has gone out of sight beside another one: it has ended, or is still at work. */
+  #hasHiddenBranch = false;
   #isScheduled = false;
   #cancelTimer: (() => void) | undefined;
   #wake: (() => void) | undefined;
@@ -149,6 +151,7 @@ export class Steps {
     const claim = this.#claim;
     if (this.#observer.resumeLosers()) return 0;
     this.#cause = undefined;
+    this.#hasHiddenBranch ||= this.#observer.latest === undefined && this.#observer.waiters.size > 0;
     if (!claim.isHeld || !claim.may('commit')) return this.#stop();
     for (const call of this.#fresh.splice(0)) this.#noteCall(call);
     for (const call of this.#failed) if (call.promise.isHandled) this.#addFailure(call);
@@ -230,7 +233,9 @@ export class Steps {
     const isClosing = hasWanted(this.#ready);
     const isUnstored = !journal.isNumbered && waits.some(({ kind }) => kind === 'step');
     if (first === undefined || (isUnstored && !isClosing)) return Infinity;
-    const doubtMs = Math.min(this.#observer.doubtMs, isClosing ? DOUBT_MS : Infinity);
+    let { doubtMs } = this.#observer;
+    // A close can afford any doubt, since it happens once, but no long one.
+    if (isClosing && (doubtMs > 0 || this.#hasHiddenBranch)) doubtMs = DOUBT_MS;
     const { holdsMs, idleMs = doubtMs } = this.#host;
     const holdMs = Math.max(idleMs, holdsMs.get(first.name) ?? 0, claim.job.holdMs ?? 0);
     const endMs = claim.limitHold(this.#idleSinceMs, holdMs);
