@@ -121,9 +121,11 @@ function Step({ step, isStopped, from, to }: StepProps) {
         {finishedAt === undefined && until !== undefined && ` until ${formatDate(until)}`}
         {attempt > 1 && `, in attempt ${attempt}`}
         {step.child && (
-          <small class="line">
-            child <JobLink job={step.child} />
-          </small>
+          <div>
+            <small>
+              child <JobLink job={step.child} />
+            </small>
+          </div>
         )}
       </div>
       <span class="span" style={{ '--from': from, '--to': to }} />
