@@ -6,7 +6,8 @@
  * `npm run test:real [-- NAME]` runs `test/real/`.
  */
 import { spawnSync } from 'node:child_process';
-import { rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { ensureBuilt, ensureInstalled, npmCommand, PrepareError, ROOT, run } from './prepare.mjs';
 
@@ -150,7 +151,9 @@ async function testReal(names) {
     `dist/suites/test/real/${name}{,/*}.js`,
     name.includes('/') ? `dist/test/real/${name}.test.js` : `dist/test/real/${name}{,/*}.test.js`,
   ]);
-  await buildAndTest(['--timeout=6m', ...files], { SUITES: 'real', WITH_ROCKSDB: 'true' });
+  const builds = mkdtempSync(path.join(tmpdir(), 'quorumkv-releases-'));
+  process.once('exit', () => rmSync(builds, { recursive: true, force: true }));
+  await buildAndTest(['--timeout=6m', ...files], { SUITES: 'real', WITH_ROCKSDB: 'true', RELEASE_BUILDS: builds });
 }
 
 const given = process.argv.slice(2);

@@ -1,5 +1,7 @@
 /** Earlier releases of quorumkv, built from the git history. */
 
+import { existsSync, mkdtempSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -32,13 +34,20 @@ export interface Release {
   readonly KVClient: typeof KVClient;
 }
 
+/** `npm run test:real` names a folder in RELEASE_BUILDS, by which its files share their builds. */
 export async function buildRelease(scope: Scope, commit: string): Promise<Release> {
-  const folder = temporaryFolder(scope);
+  const built = path.join(process.env['RELEASE_BUILDS'] ?? temporaryFolder(scope), commit);
+  if (existsSync(built)) return releaseIn(built);
+  const folder = mkdtempSync(`${built}-`);
   await run(folder, ['git', 'clone', '--quiet', '--no-checkout', ROOT, '.']);
   await run(folder, ['git', 'checkout', '--quiet', commit]);
-  await run(folder, ['npm', 'ci', '--prefer-offline', '--ignore-scripts']);
+  await run(folder, ['npm', 'ci', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund']);
   await run(folder, ['npm', 'run', 'build']);
-  return releaseIn(folder);
+  await rename(folder, built).catch((error: unknown) => {
+    // Another file may have finished first.
+    if (!existsSync(built)) throw error;
+  });
+  return releaseIn(built);
 }
 
 async function releaseIn(folder: string): Promise<Release> {
