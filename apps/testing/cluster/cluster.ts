@@ -56,7 +56,7 @@ export class SimulatedCluster {
   readonly #replaced: ObservedNode[] = [];
   #hasBegun = false;
   #whenElected: ((host: Host) => void) | undefined;
-  #whenJoint: ((host: Host) => void) | undefined;
+  #whenJoint: { readonly task: (host: Host) => void; readonly except: Host | undefined } | undefined;
   /** The number of pending membership requests. */
   pendingChanges = 0;
   #failure: { readonly error: unknown } | undefined;
@@ -112,8 +112,8 @@ export class SimulatedCluster {
    * Calls `task` when a node next has a joint configuration that it did not have before, unless the
    * cluster is healed first.
    */
-  whenJoint(task: (host: Host) => void): void {
-    this.#whenJoint = task;
+  whenJoint(task: (host: Host) => void, except?: Host): void {
+    this.#whenJoint = { task, except };
   }
 
   /**
@@ -272,8 +272,9 @@ export class SimulatedCluster {
   }
 
   #notifyIfJoint(host: Host): void {
-    const task = this.#whenJoint;
-    if (task === undefined || host.node === undefined || !isJoint(host.node.configuration)) return;
+    const { task, except } = this.#whenJoint ?? {};
+    if (task === undefined || host === except) return;
+    if (host.node === undefined || !isJoint(host.node.configuration)) return;
     this.#whenJoint = undefined;
     task(host);
   }

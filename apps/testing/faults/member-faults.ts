@@ -43,7 +43,7 @@ export function injectMemberFault(
   kind: MemberFaultKind,
   { victim, random, later }: MemberFaultParts,
 ): void {
-  const { hostList, network } = cluster;
+  const { hostList } = cluster;
   const outside = hostList.filter(({ membership }) => membership === 'outside');
   const inside = hostList.filter(({ membership }) => membership !== 'outside');
 
@@ -88,15 +88,22 @@ export function injectMemberFault(
       });
       return;
     case 'joint-isolate':
-      cluster.whenJoint((first) => {
-        const group = new Set(hostList.filter((host) => host === first || random.chance(0.3)));
-        for (const a of hostList)
-          for (const b of hostList) if (group.has(a) !== group.has(b)) network.cut(a.id, b.id);
-        later(() => network.heal());
-      });
-      if (random.chance(0.5)) remove(cluster, victim, random);
+      isolateWhenJoint(cluster, { victim, random, later });
       return;
   }
+}
+
+/** If the leader is cut off once a follower has the entry, the next election is a joint one. */
+function isolateWhenJoint(cluster: SimulatedCluster, { victim, random, later }: MemberFaultParts): void {
+  const { hostList, network } = cluster;
+  const leader = random.chance(0.5) ? cluster.leader() : undefined;
+  cluster.whenJoint((first) => {
+    const group = new Set(hostList.filter((host) => host === (leader ?? first) || random.chance(0.3)));
+    for (const a of hostList)
+      for (const b of hostList) if (group.has(a) !== group.has(b)) network.cut(a.id, b.id);
+    later(() => network.heal());
+  }, leader);
+  if (random.chance(0.75)) remove(cluster, victim, random);
 }
 
 /** Some newcomers join through a follower, and don't hear the leader at first. */

@@ -11,7 +11,7 @@ import { historyRow } from '../../../kv/history/change-rows.js';
 import { listOwnedRows } from '../../../kv/history/history.js';
 import { HISTORY_TRIMMED_ROW, decodeCount } from '../../../kv/rows.js';
 import { FIRST_FORMAT, FORMAT_ROW, decodeFormat, supports } from '../../../kv/state-format.js';
-import { LOCAL_ROWS, withoutHistoryThrough } from './history-rows.js';
+import { LOCAL_ROWS, listUsedBlobs, withoutHistoryThrough } from './history-rows.js';
 import { finishEntry } from './apply-to-rows.js';
 import { invariant } from '../../../raft/invariant.js';
 import type { MemoryStateDisk } from '../memory/state-store.js';
@@ -306,6 +306,9 @@ function checkReplay(id: string, { rows, applied }: MemoryStateDisk, replayed: R
       if (row > historyRow(trimmed) && row < historyRow(trimmed + 1))
         for (const left of [row, ...listOwnedRows(row, record)]) found.delete(left);
   }
+  // The replay would delete the same blob.
+  const hasValues = [...listUsedBlobs(found)].every((row) => found.has(row));
+  invariant(hasValues, () => `the disk of ${id} refers to a value that is gone at ${applied.index}`);
   const same =
     found.size === expected.size &&
     [...found].every(([row, value]) => expected.get(row)?.equals(value) === true);

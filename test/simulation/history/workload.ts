@@ -40,15 +40,19 @@ export interface Profile {
 export function drawProfile(random: Random): Profile {
   const hasBulk = random.chance(0.25);
   const snapshots = drawSnapshots(random);
+  const compactShare = random.pick([0, 0.01, 0.04]);
+  const olderFormat = random.chance(0.4) ? (hasBulk ? CONTINUATIONS_FORMAT : OLDER_FORMAT) : undefined;
+  // In that format, these two settings decide when a blob goes (`kv/older-formats/blobs.ts`).
+  const sharesBlobs = olderFormat === OLDER_FORMAT;
   return {
     hasBulk,
-    compactShare: random.pick([0, 0.01, 0.04]),
-    olderFormat: random.chance(0.4) ? (hasBulk ? CONTINUATIONS_FORMAT : OLDER_FORMAT) : undefined,
+    compactShare,
+    olderFormat,
     values: {
       blobShare: random.pick([0, 0.1, 0.4]),
-      historyBytes: random.chance(0.15) ? 20_000 : SMALL_VALUES.historyBytes,
+      historyBytes: random.chance(sharesBlobs ? 0.5 : 0.15) ? (sharesBlobs ? 1000 : 20_000) : SMALL_VALUES.historyBytes,
       historyRevisions: random.pick([2, 10, 30, Infinity]),
-      previousValues: random.chance(0.8),
+      previousValues: random.chance(sharesBlobs ? 0.5 : 0.8),
     },
     snapshots: {
       creator: {

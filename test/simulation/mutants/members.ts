@@ -46,6 +46,7 @@ export const MEMBER_MUTANTS: readonly Mutant[] = [
     original: 'const index = jointQuorumValue(electorate(state.configuration),',
     replacement: 'const index = jointQuorumValue([state.configuration.members.map(({ id }) => id)],',
     faults: ['member-join'],
+    nodes: 2,
   },
   {
     name: 'without-a-joint-configuration',

@@ -62,6 +62,7 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot contains the history for watches',
     original: 'const rows = [...disk.rows];',
     replacement: "const rows = disk.rows.filter(([row]) => row[0] !== 'h');",
+    faults: ['lost-state'],
   },
   {
     name: 'deadlines-not-in-the-snapshot',
@@ -69,6 +70,7 @@ const SNAPSHOT_MUTANTS: readonly Mutant[] = [
     breaks: 'a snapshot contains the deadlines of keys',
     original: 'const rows = [...disk.rows];',
     replacement: "const rows = disk.rows.filter(([row]) => row[0] !== 'x');",
+    faults: ['lost-state'],
   },
   {
     name: 'configuration-not-kept-with-the-base',
@@ -203,6 +205,7 @@ const KEY_MUTANTS: readonly Mutant[] = [
     breaks: 'a blob is kept as long as the history refers to it',
     original: 'if (!isInHistory)',
     replacement: 'if (row !== undefined)',
+    workload: 'history',
   },
   {
     name: 'blob-deleted-with-its-history',
@@ -210,6 +213,7 @@ const KEY_MUTANTS: readonly Mutant[] = [
     breaks: 'a blob is kept as long as its key refers to it',
     original: 'if (current?.revision !== revision ||',
     replacement: 'if (revision > 0 ||',
+    workload: 'history',
   },
   {
     name: 'checks-ignored',
