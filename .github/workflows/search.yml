@@ -21,6 +21,7 @@ jobs:
           - npm test
           - npm run fuzz
           - npm run fuzz:machine -- --minutes 30
+          - npm run fuzz:handlers -- --from "${SEED}000"
           - npm run simulate -- --mutants
           - npm run simulate -- --minutes 30
           - npm run simulate -- --minutes 10 --workload history
@@ -40,5 +41,5 @@ jobs:
           cache: npm
       - run: ${{ matrix.command }}
         env:
-          # For the property tests. The other searches derive their seeds from the time.
+          # For the property tests and the handlers. The others derive their seeds from the time.
           SEED: ${{ github.run_number }}
