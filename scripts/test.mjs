@@ -153,7 +153,11 @@ async function testReal(names) {
   ]);
   const builds = mkdtempSync(path.join(tmpdir(), 'quorumkv-releases-'));
   process.once('exit', () => rmSync(builds, { recursive: true, force: true }));
-  await buildAndTest(['--timeout=6m', ...files], { SUITES: 'real', WITH_ROCKSDB: 'true', RELEASE_BUILDS: builds });
+  await buildAndTest(['--timeout=6m', ...files], {
+    SUITES: 'real',
+    WITH_ROCKSDB: 'true',
+    RELEASE_BUILDS: builds,
+  });
 }
 
 const given = process.argv.slice(2);

@@ -50,7 +50,11 @@ export function drawProfile(random: Random): Profile {
     olderFormat,
     values: {
       blobShare: random.pick([0, 0.1, 0.4]),
-      historyBytes: random.chance(sharesBlobs ? 0.5 : 0.15) ? (sharesBlobs ? 1000 : 20_000) : SMALL_VALUES.historyBytes,
+      historyBytes: random.chance(sharesBlobs ? 0.5 : 0.15)
+        ? sharesBlobs
+          ? 1000
+          : 20_000
+        : SMALL_VALUES.historyBytes,
       historyRevisions: random.pick([2, 10, 30, Infinity]),
       previousValues: random.chance(sharesBlobs ? 0.5 : 0.8),
     },

@@ -42,8 +42,8 @@ const MUTANTS: readonly Mutant[] = [
     name: 'schedule-stays-due',
     file: 'server/service/queues/schedules.js',
     breaks: 'the transaction that adds a job moves its schedule on',
-    original: '...step, lastAt: dueAt',
-    replacement: 'lastAt: dueAt',
+    original: '...step, lastAt: dueAt, served: addServed(served, times, dueAt)',
+    replacement: 'served',
   },
   {
     name: 'empty-head-hides-rows',
