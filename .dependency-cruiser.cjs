@@ -90,6 +90,7 @@ const levelRules = SERVER_LEVELS.flat().map((name, at, all) => ({
 
 /** What says nothing about rows: commands, their results and encodings, keys, and the values of jobs. */
 const KV_VOCABULARY = [
+  '^kv/doubt\\.ts$',
   '^kv/(command|key-order|write-sizes|invariant)\\.ts$',
   '^kv/(codec|operations)/',
   '^kv/(commands/(table|auth)|compare-txn/command|keys/etcd-revision)\\.ts$',

@@ -11,6 +11,7 @@
 
 import { JUMP_MS_MIN } from '../../api/limits.js';
 import { INTEGER_BYTES } from '../codec/integers.js';
+import { isSameDoubt, type Doubt } from '../doubt.js';
 import { WALL_CLOCK_ROW, encodeTime, type Row } from '../rows.js';
 import { supports } from '../state-format.js';
 
@@ -30,12 +31,6 @@ interface SetBack {
   readonly lengthMs: number;
   /** The stopwatches that went back with it. */
   readonly followers: readonly number[];
-}
-
-/** See `WallClockCommand`. */
-export interface Doubt {
-  readonly doubtMs?: number | undefined;
-  readonly behindMs?: number | undefined;
 }
 
 export interface Corrections extends Doubt {
@@ -93,12 +88,6 @@ export function setWallClock(set: ClockState, command: Doubt & { readonly offset
   const stopwatches = after.stopwatches.map((one) => (doubtMs === undefined ? { ...one, behindMs: 0 } : one));
   const current = isSameDoubt(before, command, JUMP_MS_MIN) ? after.current : undefined;
   save(set, { stopwatches, current, setBacks: after.setBacks, doubtMs, behindMs }, offsetMs);
-}
-
-export function isSameDoubt(one: Doubt, other: Doubt, toleranceMs: number): boolean {
-  const isSame = (a?: number, b?: number): boolean =>
-    a === undefined || b === undefined ? a === b : Math.abs(a - b) <= toleranceMs;
-  return isSame(one.doubtMs, other.doubtMs) && isSame(one.behindMs, other.behindMs);
 }
 
 /** The stopwatch counts that part of the step, and skips the rest. */

@@ -2,13 +2,13 @@
 
 import test from 'ava';
 import { Random } from '../../apps/testing/random.js';
+import type { Doubt } from '../../kv/doubt.js';
 import {
   NO_CORRECTIONS,
   STOPWATCHES_MAX,
   decodeCorrections,
   setWallClock,
   type ClockState,
-  type Doubt,
 } from '../../kv/keys/corrections.js';
 import { deadlineAfter, listClocks, reserveClock, timeLeftMs } from '../../kv/keys/deadlines.js';
 import { decodeTime, type Row } from '../../kv/rows.js';

@@ -11,7 +11,7 @@
 
 import { encodeCommand } from '../../../kv/codec/commands.js';
 import type { WallClockCommand } from '../../../kv/command.js';
-import { isSameDoubt, type Doubt } from '../../../kv/keys/corrections.js';
+import { isSameDoubt, type Doubt } from '../../../kv/doubt.js';
 import { sleep } from '../../common/clock.js';
 import type { Clock } from '../../common/ports.js';
 import type { Node } from '../node.js';
