@@ -278,7 +278,7 @@ function stop(
     if (response?.headersSent === false) response.setHeader('Connection', 'close');
   }
   return new Promise((resolve) => {
-    const poll = setInterval(() => {
+    const closeIdle = (): void => {
       const elapsedMs = performance.now() - startMs;
       const isOver = elapsedMs >= graceMs;
       if (elapsedMs < SETTLE_MS && !isOver) return;
@@ -293,7 +293,9 @@ function stop(
       // Also stops its periodic check of connections, which would keep the whole node in memory.
       server.close();
       resolve();
-    }, 20);
+    };
+    // After a stall, timers run before the requests that have arrived meanwhile are read.
+    const poll = setInterval(() => setImmediate(closeIdle), 20);
   });
 }
 

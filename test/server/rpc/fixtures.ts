@@ -203,7 +203,7 @@ export async function startNode(id: string, options: NodeOptions = {}): Promise<
   };
 }
 
-/** Waits until `condition` holds, trying again every millisecond; fails with `what` after 5 s. */
+/** Waits until `condition` holds, trying again every millisecond; fails with `what`. */
 export async function until(condition: () => boolean, what: string): Promise<void> {
   const deadlineMs = performance.now() + WAIT_MS;
   while (!condition()) {
