@@ -191,6 +191,24 @@ test('a failing step and a saga call their handler once', async (t) => {
   t.deepEqual([log, (await stats()).dead], [['call', 'plain', 'call', 'saga', 'undo'], 2]);
 });
 
+for (const [title, options, waitMs] of [
+  ['waits only once', {}, 65_000],
+  ['with idleMs does not wait', { idleMs: 0 }, 5000],
+] as const)
+  test(`a retried saga ${title} for the step that has undone it`, async (t) => {
+    const { cluster, queue, work, note, failOnce, get, runUntil } = await setUpJob();
+    work(async (job) => {
+      const [, charge] = await Promise.allSettled([note(job, 'reserve'), failOnce(job, 'charge')]);
+      if (charge.status === 'fulfilled') return job.sleep('rest', 1000);
+      await note(job, 'undo');
+      throw charge.reason;
+    }, options);
+    await runUntil(async () => (await queue.stats()).dead === 1);
+    await cluster.until(() => queue.retry('a'));
+    await cluster.run(waitMs);
+    t.is((await get())?.state, 'completed');
+  });
+
 test('a dry run commits nothing', async (t) => {
   const { cluster, kv, log, work, note, failOnce, get } = await setUpJob();
   let calls = 0;

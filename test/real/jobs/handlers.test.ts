@@ -17,7 +17,8 @@ test('generated handlers keep their ways and limits on real nodes', async (t) =>
   const cluster = await startCluster(t);
   const connect = () => new KVClient(cluster.urls, { timeoutMs: 60_000 });
   let next = 0;
-  const lanes = Array.from({ length: 3 }, async () => {
+  // Most of the time of a trial is a hold of a minute.
+  const lanes = Array.from({ length: 5 }, async () => {
     for (let seed = next++; seed < TRIALS; seed = next++) {
       const trial = new Trial(seed, seed % 2 === 0 ? 'plain' : 'declared', {
         connect,

@@ -212,13 +212,15 @@ export class Steps {
 
   /** Either the handler is in an `await` on its way to this call, or its code was changed. */
   #skip({ name }: Outcome): number {
-    const holdMs = Math.max(
-      this.journal.holdsMs.get(name) ?? 0,
-      this.#host.idleMs ?? 0,
-      this.#observer.doubtMs,
-    );
-    const endMs = this.#claim.limitHold(this.#idleSinceMs, holdMs);
-    if (this.#onDrained === undefined && endMs > this.#claim.ageMs) return endMs;
+    const [claim, { journal }] = [this.#claim, this];
+    const holdMs = Math.max(journal.holdsMs.get(name) ?? 0, this.#host.idleMs ?? this.#observer.doubtMs);
+    // It has no position, and tells later runs that this one has waited in vain.
+    const record = { name: `(skipped outcome ${this.#cursor})`, mark: 'nested' } as const;
+    if (holdMs > 0 && this.#onDrained === undefined && !journal.records.has(record.name)) {
+      const endMs = claim.limitHold(this.#idleSinceMs, holdMs);
+      if (endMs > claim.ageMs) return endMs;
+      if (journal.isNumbered) void journal.runExclusive(() => journal.write([record]));
+    }
     this.#cursor += 1;
     return 0;
   }
