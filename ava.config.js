@@ -23,13 +23,15 @@ function suiteOptions() {
   };
 }
 
-/** `npm run test:real` runs the folders of `test/real/slow/` as suites, and starts with them. */
+/** `npm run test:real` runs the folders of `test/real/slow/` as suites. */
 function realOptions() {
   const suites = writeSuites(import.meta.dirname, (file) => file.startsWith('test/real/slow/'));
+  // The longest files start first, and then the suites.
+  const isLong = (file) => /real.(upgrade|upgrade-data|packages)\.test\.js$/.test(file);
   const isSuite = (file) => !file.endsWith('.test.js');
   return {
     files: [...suites, 'dist/test/real/**/*.test.js'],
-    sortTestFiles: (a, b) => isSuite(b) - isSuite(a) || byName(a, b),
+    sortTestFiles: (a, b) => isLong(b) - isLong(a) || isSuite(b) - isSuite(a) || byName(a, b),
   };
 }
 
