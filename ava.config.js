@@ -26,8 +26,8 @@ function suiteOptions() {
 /** `npm run test:real` runs the folders of `test/real/slow/` as suites. */
 function realOptions() {
   const suites = writeSuites(import.meta.dirname, (file) => file.startsWith('test/real/slow/'));
-  // The longest files start first, and then the suites.
-  const isLong = (file) => /real.(upgrade|upgrade-data|packages)\.test\.js$/.test(file);
+  // It takes longest, and builds the earlier releases that other files need.
+  const isLong = (file) => file.endsWith('upgrade-data.test.js');
   const isSuite = (file) => !file.endsWith('.test.js');
   return {
     files: [...suites, 'dist/test/real/**/*.test.js'],

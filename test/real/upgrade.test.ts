@@ -15,10 +15,11 @@ import { checkBacklog, fillBacklog, startJobs } from './jobs/upgraded-queues.js'
 import { beginOrders } from './jobs/upgraded-steps.js';
 import { run, temporaryFolder } from './programs.js';
 import { PREVIOUS_RELEASE, RELEASES, buildRelease, waitForFormat } from './releases.js';
+import { scaled } from './store.js';
 
 const WRITERS_PER_CLIENT = 16;
 /** Between two steps of the upgrade, so that every mix of releases serves requests. */
-const WRITES_PER_STEP = 3000;
+const WRITES_PER_STEP = scaled(3000);
 const STEP_MS_MAX = 120_000;
 /** Every tenth value is a blob. */
 const valueFor = (count: number): string => String(count).padEnd(count % 10 === 0 ? 5000 : 100);

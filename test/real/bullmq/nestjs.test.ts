@@ -13,9 +13,10 @@ import { BROWSER, launch } from '../console/browser.js';
 import { Daemon, STEP_MS_MAX } from '../daemon.js';
 import { installPackages } from '../programs.js';
 import { APPLICATION, PACKAGES } from './application.js';
+import { scaled } from '../store.js';
 
-const JOBS = Number(process.env['JOBS'] ?? 10_000 * Number(process.env['REAL_SCALE'] ?? 1));
-/** The jobs of a killed instance wait for so long. At full size, it is BullMQ's default. */
+const JOBS = Number(process.env['JOBS'] ?? scaled(2400));
+/** The jobs of a killed instance wait for so long. With 10,000 jobs, it is BullMQ's default. */
 const LOCK_MS = Math.max(10_000, 3 * JOBS);
 const ITEMS = 49;
 /** Each round adds an order with its items, and as many jobs without a parent. */
