@@ -64,6 +64,15 @@ test('a child in the group of its parent is dead at once', async (t) => {
   await t.throwsAsync(waiting, { message: /give it another group/ });
 });
 
+test('a child in the group of its grandparent is dead at once', async (t) => {
+  const { cluster, kv } = setUp(1);
+  const [queue, between] = [kv.queue('q', { group: 'g', keepResultMs: '1h' }), kv.queue('b', { group: 'g' })];
+  queue.work((job) => job.call('child', between, ''), QUIET);
+  between.work((job) => job.call('grandchild', queue, ''), QUIET);
+  const waiting = cluster.until(async () => queue.result((await queue.enqueue('')).id));
+  await t.throwsAsync(waiting, { message: /"grandchild" is dead.*give it another group/ });
+});
+
 test('a tree of jobs ends with its root, and the loser of a race with its parent', async (t) => {
   const { cluster, queue, parts, work, stats, enqueue } = await setUpParent();
   work(async (job) => {

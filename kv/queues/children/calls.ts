@@ -9,10 +9,12 @@ import { Queue } from '../queue.js';
 import type { Link, StoredJob } from '../records.js';
 import { findStep, storeStep, usesJournal } from '../steps.js';
 import { isSameLink, toLink } from './links.js';
-import { findReport } from './reports.js';
+import { findParent, findReport } from './reports.js';
 
 const SAME_GROUP =
-  'it is in the group of its parent, so each would wait for the other; give it another group';
+  'it is in the group of its parent or an ancestor, so each would wait for the other; give it another group';
+/** Bounds the reads of one call. */
+const ANCESTORS_MAX = 16;
 
 export function toReceive({ child, ...call }: CallOp, id = ''): StepOp & { readonly child: JobRef } {
   return { ...call, op: 'step', kind: 'receive', pending: true, child: { key: child.key, id } };
@@ -44,18 +46,28 @@ export function* callChild(queue: Queue, op: CallOp): Reading<JobOpResult> {
         ? (yield* findStep(queue, job, name, true))?.end !== undefined
         : earlier.state === 'dead';
     if (!hasFailed) return unchanged;
-    if (earlier !== undefined && child.key === children.key && !isInGroupOf(op, job, earlier)) {
+    if (earlier !== undefined && child.key === children.key && !(yield* isHeldUp(queue, job, child.key, earlier.group))) {
       yield* children.retryDead(earlier);
       return unchanged;
     }
   }
   const added = yield* enqueueJob(children, { ...op.child, parent });
-  const blocked = isInGroupOf(op, job, op.child) ? yield* children.findJob(added.id) : undefined;
+  const blocked = (yield* isHeldUp(queue, job, children.key, op.child.group)) ? yield* children.findJob(added.id) : undefined;
   if (blocked !== undefined) yield* children.fail(blocked, { error: SAME_GROUP, isFinal: true });
   const count = Math.min(calls.count + Number(child === undefined), Number.MAX_SAFE_INTEGER);
   return yield* storeStep(queue, toReceive(op, added.id), { ...calls, count });
 }
 
-function isInGroupOf(op: CallOp, parent: StoredJob, { group }: Pick<StoredJob, 'group'>): boolean {
-  return op.child.key === op.key && group !== undefined && group === parent.group;
+/** Whether the caller, or a job that waits for it, holds up this group of the queue `key`. */
+function* isHeldUp(own: Queue, caller: StoredJob, key: string, group: string | undefined): Reading<boolean> {
+  if (group === undefined) return false;
+  let queue = own;
+  let job: StoredJob | undefined = caller;
+  for (let depth = 0; job !== undefined && job.state !== 'dead' && depth < ANCESTORS_MAX; depth += 1) {
+    if (queue.key === key && job.group === group) return true;
+    if (job.parent === undefined) break;
+    queue = new Queue(own.set, job.parent.key);
+    job = yield* findParent(queue, job.parent);
+  }
+  return false;
 }

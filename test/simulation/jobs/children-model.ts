@@ -42,12 +42,18 @@ export class ChildrenModel {
     );
   }
 
+  #holdsUp(job: Job | undefined, group: string): boolean {
+    if (job === undefined || !this.#exists(job) || job.state === 'dead') return false;
+    const call = this.#calls.find(({ child }) => child === job);
+    return job.input.group === group || this.#holdsUp(call?.parent, group);
+  }
+
   /** @param takeId gives the id of the child that the cluster has added, if any */
   call({ id, name, child: input }: CallOp, takeId: () => string | undefined): void {
     const queue = this.#queue;
     const parent = queue.jobs.get(id)!;
     const call = this.#calls.find((one) => one.parent === parent && one.name === name) ?? { parent, name };
-    const isBlocked = ({ group }: Job['input']) => group !== undefined && group === parent.input.group;
+    const isBlocked = ({ group }: Job['input']) => group !== undefined && this.#holdsUp(parent, group);
     const earlier = call.child && this.#exists(call.child) ? call.child : undefined;
     if (isAnswered(call) || (earlier !== undefined && earlier.state !== 'dead')) return;
     if (call.child === undefined) this.#calls.push(call);
