@@ -135,6 +135,7 @@ const CALL_OPTIONS = Object.freeze({
   schedule: [...CALL_NAMES, ...RUN_NAMES, 'timeZone', 'missed', 'overlap'],
   work: ['concurrency', 'ttlMs', 'onError', 'name', 'errors', 'idleMs'],
   step: ['maxAttempts', 'backoffMs', 'backoffMaxMs'],
+  retryJob: [...CALL_NAMES, 'resetSteps'],
   jobAtomic: ['result'],
   receive: ['waitMs'],
   child: [...RUN_NAMES, 'delayMs', 'runAt'],

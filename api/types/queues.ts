@@ -215,7 +215,7 @@ export type Settlement =
   | (Claim & Suspend & { readonly action: 'suspend' })
   | (Claim & { readonly action: 'wake'; readonly holdMs: number })
   | { readonly action: 'cancel'; readonly id: string }
-  | { readonly action: 'retry'; readonly id: string }
+  | { readonly action: 'retry'; readonly id: string; readonly resetSteps?: readonly string[] }
   | { readonly action: 'remove'; readonly id: string };
 
 /** Gives a job back for later, without using an attempt. With only `wakeOn`, no time wakes it. */
@@ -470,6 +470,8 @@ export interface StepInfo extends ValueFields {
   readonly position?: number;
   /** `late`: the message came after the end of its wait. `reset`: see `resetSteps`. */
   readonly mark?: StepMark | 'late' | 'reset';
+  /** For a message: the numbers of the waits whose time was up when it came. */
+  readonly after?: readonly number[];
   readonly holdMs?: number;
   readonly failedAttempts?: number;
   /** This `receive` is a call of that job. */

@@ -97,8 +97,13 @@ export const NEW_CALL = struct<Omit<CallOp, 'op' | 'key'>>({
   child: concat(struct<{ readonly key: string }>({ key: KEY }), JOB_INPUT),
 });
 
-/** `complete` has no byte for flags, so one with a result is a variant of its own. */
-const STORED_ACTION = variants<JobAction | (Completion & { readonly action: 'return' }), 'action'>('action', {
+/** `complete` and `retry` have no byte for flags, so each has a second variant for its option. */
+type StoredAction =
+  | JobAction
+  | (Completion & { readonly action: 'return' })
+  | { readonly action: 'reset'; readonly id: string; readonly resetSteps?: readonly string[] };
+
+const STORED_ACTION = variants<StoredAction, 'action'>('action', {
   complete: struct<Claim>(CLAIMED),
   extend: struct({ ...CLAIMED, ttlMs: TTL_MS }),
   fail: struct({
@@ -131,16 +136,19 @@ const STORED_ACTION = variants<JobAction | (Completion & { readonly action: 'ret
     children: [4, INTEGER],
   }),
   wake: struct({ ...CLAIMED, holdMs: INTEGER }),
+  reset: struct({ id: KEY, resetSteps: [1, list(KEY, RESET_STEPS_MAX)] }),
 });
 
+function toStoredAction(job: JobAction): StoredAction {
+  if (job.action === 'complete' && job.result !== undefined) return { ...job, action: 'return' };
+  return job.action === 'retry' && job.resetSteps !== undefined ? { ...job, action: 'reset' } : job;
+}
+
 const JOB_ACTION: Field<JobAction> = {
-  write: (job, out) =>
-    STORED_ACTION.write(
-      job.action === 'complete' && job.result !== undefined ? { ...job, action: 'return' } : job,
-      out,
-    ),
+  write: (job, out) => STORED_ACTION.write(toStoredAction(job), out),
   read(cursor) {
     const job = STORED_ACTION.read(cursor);
+    if (job.action === 'reset') return { ...job, action: 'retry' };
     return job.action === 'return' ? { ...job, action: 'complete' } : job;
   },
 };
@@ -151,8 +159,13 @@ function isNewerAction(job: JobAction): boolean {
   return ['progress', 'snooze', 'cancel', 'await-room'].includes(job.action);
 }
 
+function isJournalAction(job: JobAction): boolean {
+  if (job.action === 'retry') return job.resetSteps !== undefined;
+  return job.action === 'suspend' || job.action === 'wake';
+}
+
 export function formatOfSettle({ jobs, isFull }: SettleCommand): number {
-  if (jobs.some(({ action }) => action === 'suspend' || action === 'wake')) return FIRST_FORMAT.stepJournal;
+  if (jobs.some(isJournalAction)) return FIRST_FORMAT.stepJournal;
   return isFull === true || jobs.some(isNewerAction) ? FIRST_FORMAT.jobRecords : FIRST_FORMAT.queues;
 }
 

@@ -84,7 +84,7 @@ export type JobAction =
   | (Claim & Suspend & { readonly action: 'suspend' })
   | (Claim & { readonly action: 'wake'; readonly holdMs: number })
   | { readonly action: 'cancel'; readonly id: string }
-  | { readonly action: 'retry'; readonly id: string }
+  | { readonly action: 'retry'; readonly id: string; readonly resetSteps?: readonly string[] }
   | { readonly action: 'remove'; readonly id: string };
 
 /** The actions are independent: one whose claim has ended fails alone. */

@@ -106,7 +106,7 @@ export function* findInJournal(
 
 /** Returns the job as it must be saved then. */
 export function* appendToJournal(queue: QueueKeys, job: StoredJob, step: StepRecord): Reading<StoredJob> {
-  const { pages, records, outcomes, messages } = job.journal ?? EMPTY_JOURNAL;
+  const { pages, records, outcomes, messages, timers } = job.journal ?? EMPTY_JOURNAL;
   const added = encodeSteps([step]);
   const tail = job.inlineSteps === undefined ? added : Buffer.concat([job.inlineSteps, added]);
   const isFull = tail.length > INLINE_STEPS_BYTES_MAX;
@@ -117,6 +117,7 @@ export function* appendToJournal(queue: QueueKeys, job: StoredJob, step: StepRec
     records: Math.min(Math.max(records, step.number + 1), JOURNAL_MAX.records),
     outcomes: Math.min(outcomes + Number(step.position !== undefined), JOURNAL_MAX.records),
     messages: Math.min(messages + Number(step.kind === 'message'), JOURNAL_MAX.records),
+    timers,
   };
   return {
     ...job,

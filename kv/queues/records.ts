@@ -49,7 +49,14 @@ import {
 
 type Optional<T> = { readonly [Name in keyof T]?: T[Name] | undefined };
 
-export type JournalCounts = Readonly<Record<'pages' | 'records' | 'outcomes' | 'messages', number>>;
+/** The number of a pending wait, and its end (`timers.ts`). */
+export type Timer = readonly [number: number, deadline: number];
+
+export interface JournalCounts extends Readonly<
+  Record<'pages' | 'records' | 'outcomes' | 'messages', number>
+> {
+  readonly timers?: readonly Timer[] | undefined;
+}
 
 /** The latest `suspend` of a job, until its next outcome. */
 export interface Suspension {
@@ -190,21 +197,25 @@ const RUN = {
   keepDeadMs: optional(DURATION),
 };
 
-/** Above what the bytes of a journal allow. */
-export const JOURNAL_MAX = { pages: 2 ** 14, records: 2 ** 21 };
+/** The pages and records are above what the bytes of a journal allow. */
+export const JOURNAL_MAX = { pages: 2 ** 14, records: 2 ** 21, timers: 32 };
 const RECORDS = between(0, JOURNAL_MAX.records);
+const DEADLINE = between(Number.MIN_SAFE_INTEGER, 0);
+const isTimer = (timer: unknown): boolean =>
+  Array.isArray(timer) && timer.length === 2 && COUNT(timer[0]) && DEADLINE(timer[1]);
 const JOURNAL = listChecks<JournalCounts>({
   pages: between(0, JOURNAL_MAX.pages),
   records: RECORDS,
   outcomes: RECORDS,
   messages: RECORDS,
+  timers: optional(arrayOf(isTimer, JOURNAL_MAX.timers)),
 });
 const SUSPENSION = listChecks<Suspension>({
   claim: COUNT,
   count: COUNT,
   holdMs: optional(DURATION),
   wakeAt: optional(COUNT),
-  deadline: optional(between(Number.MIN_SAFE_INTEGER, 0)),
+  deadline: optional(DEADLINE),
 });
 
 const JOB = listChecks<JobRecord>({

@@ -22,6 +22,7 @@ import {
 } from './records.js';
 import { isVoid } from './step-records.js';
 import { findStep, resetSteps } from './steps.js';
+import { updateTimers } from './timers.js';
 
 /** The actions by which a worker gives its job up. */
 const ENDS_CLAIM = new Set<JobAction['action']>(['complete', 'fail', 'release', 'snooze', 'suspend']);
@@ -126,7 +127,10 @@ function* suspend(queue: Queue, job: StoredJob, action: Claim & Suspend): Readin
   if (unseenMs === 0) return yield* queue.append(giveBack(job));
   const parent = toParent(queue.key, job);
   if (parent !== undefined && count > 0) putTask(queue.set, { task: 'audit', parent, page: 0 });
-  const { deadline = 0 } = (yield* findStep(queue, job, action.timer, false)) ?? {};
+  const timer = yield* findStep(queue, job, action.timer, false);
+  const deadline = timer?.deadline ?? 0;
+  // It may have had to make room for other timers.
+  const timed = timer === undefined ? job : updateTimers(job, timer, queue.set);
   const recheckMs = Math.min(
     unseenMs,
     (action.recheck === true ? RECHECKS_MS[count] : undefined) ?? Infinity,
@@ -134,7 +138,7 @@ function* suspend(queue: Queue, job: StoredJob, action: Claim & Suspend): Readin
   const isRecheck = recheckMs < (timeLeftMs(deadline, queue.set) ?? Infinity);
   const wakeOn = measureJson(action.wakeOn) <= queue.findFieldRoom(job) ? action.wakeOn : [];
   return yield* queue.appendAt(
-    { ...giveBack(job), suspension: { ...suspension, deadline }, wakeOn },
+    { ...giveBack(timed), suspension: { ...suspension, deadline }, wakeOn },
     isRecheck ? deadlineAfter(recheckMs, queue.set) : deadline,
   );
 }
@@ -164,7 +168,8 @@ function* snooze(
   return yield* queue.append({ ...snoozed, wakeOn: fits ? wakeOn : [] }, delayMs ?? Infinity, runAt);
 }
 
-function* settleById(queue: Queue, { action, id }: Exclude<JobAction, Claim>): Reading<SettledState> {
+function* settleById(queue: Queue, request: Exclude<JobAction, Claim>): Reading<SettledState> {
+  const { action, id } = request;
   if (action === 'cancel') return yield* queue.cancel(id);
   const job = yield* queue.findJob(id);
   if (job === undefined || job.state === 'active' || hasEnded(job)) return 'missing';
@@ -175,7 +180,8 @@ function* settleById(queue: Queue, { action, id }: Exclude<JobAction, Claim>): R
     return 'removed';
   }
   if (job.state === 'waiting') return 'missing';
-  return yield* job.state === 'dead' ? queue.retryDead(job) : queue.append(job);
+  const reset = yield* resetSteps(queue, job, request.resetSteps);
+  return yield* job.state === 'dead' ? queue.retryDead(reset) : queue.append(reset);
 }
 
 const EMPTY = Buffer.alloc(0);

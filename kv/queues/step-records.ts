@@ -9,6 +9,7 @@ import {
   LABEL,
   TIME,
   among,
+  arrayOf,
   between,
   decodeRecord,
   exactly,
@@ -17,7 +18,7 @@ import {
   pickFields,
 } from './checks.js';
 import { keyIn } from './layout.js';
-import { INLINE_STEPS_BYTES_MAX, LINE_FEED, type JobRecord } from './records.js';
+import { INLINE_STEPS_BYTES_MAX, JOURNAL_MAX, LINE_FEED, type JobRecord } from './records.js';
 
 export interface StepRecord {
   readonly name: string;
@@ -34,6 +35,8 @@ export interface StepRecord {
   /** Counts the outcomes of its job from 0. */
   readonly position?: number | undefined;
   readonly mark?: StepMark | 'late' | 'reset' | undefined;
+  /** For a message: the numbers of the waits that it has found due (`timers.ts`). */
+  readonly after?: readonly number[] | undefined;
   readonly holdMs?: number | undefined;
   readonly failedAttempts?: number | undefined;
   /** A `receive` with a child is a call, and a message with an end is its report. */
@@ -44,7 +47,7 @@ export interface StepRecord {
 
 const BUCKETS = Array.from({ length: 16 }, (_, bucket) => bucket);
 const LINE_BYTES_MAX = 1024;
-/** With the longest key of a queue. */
+/** With the longest key of a queue, or with all timers. */
 const CALL_LINE_BYTES_MAX = 8192;
 export const PAGE_BYTES_MAX = INLINE_STEPS_BYTES_MAX + CALL_LINE_BYTES_MAX + JOB_RESULT_BYTES_MAX;
 
@@ -59,6 +62,7 @@ const STEP = listChecks<Omit<StepRecord, 'value'> & { readonly valueBytes?: numb
   deadline: optional(between(Number.MIN_SAFE_INTEGER, 0)),
   position: optional(COUNT),
   mark: among(undefined, ...STEP_MARKS, 'late', 'reset'),
+  after: optional(arrayOf(COUNT, JOURNAL_MAX.timers)),
   holdMs: optional(COUNT),
   failedAttempts: optional(COUNT),
   child: optional(exactly<JobRef>(JOB_REF)),
@@ -130,7 +134,8 @@ export function decodeSteps(bytes: Uint8Array = new Uint8Array()): StepRecord[] 
   for (let at = 0; ;) {
     const valueAt = bytes.indexOf(LINE_FEED, at) + 1;
     const line = decodeRecord(STEP, bytes.subarray(at, valueAt), CALL_LINE_BYTES_MAX);
-    if (line === undefined || (line.child === undefined && valueAt - at > LINE_BYTES_MAX)) return steps;
+    if (line === undefined || ((line.child ?? line.after) === undefined && valueAt - at > LINE_BYTES_MAX))
+      return steps;
     const { valueBytes, ...step } = pickFields(STEP, line);
     at = valueAt + (valueBytes ?? 0);
     if (at > bytes.length) return steps;

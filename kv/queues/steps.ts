@@ -11,19 +11,23 @@ import type { CallOp, JobOpResult, SendOp, StepOp } from './command.js';
 import type { JobReader, Queue } from './queue.js';
 import { hasEnded, type Calls, type JobRecord, type StoredJob } from './records.js';
 import type { StepRecord } from './step-records.js';
+import { listDueTimers, updateTimers } from './timers.js';
 
 type NewRecord = Omit<StepRecord, 'number'>;
 
 /** Above the size of the record of a step without its name and value, and its job's growth. */
 const STEP_RECORD_BYTES = 256;
+const HOLD_FIELD_BYTES = 24;
 
 export function measureStep({
   name,
   value,
   child,
-}: Pick<StepRecord, 'name' | 'value'> & { readonly child?: { readonly key: string } }): number {
+  holdMs,
+}: Pick<StepRecord, 'name' | 'value' | 'holdMs'> & { readonly child?: { readonly key: string } }): number {
   const childBytes = child === undefined ? 0 : 2 * Buffer.byteLength(child.key);
-  return STEP_RECORD_BYTES + 2 * Buffer.byteLength(name) + (value?.length ?? 0) + childBytes;
+  const holdBytes = holdMs === undefined ? 0 : HOLD_FIELD_BYTES;
+  return STEP_RECORD_BYTES + holdBytes + 2 * Buffer.byteLength(name) + (value?.length ?? 0) + childBytes;
 }
 
 /** False if its first step or message came before state format 8. */
@@ -197,9 +201,12 @@ export function* writeStep(
   const number = before?.number ?? job.journal?.records ?? 0;
   // The handler has got further, so its next suspension is at another place.
   const suspension = step.position === undefined ? job.suspension : undefined;
-  return yield* appendToJournal(
+  const after = step.kind === 'message' ? listDueTimers(job, queue.set) : undefined;
+  const record = { ...step, number, after };
+  const appended = yield* appendToJournal(
     queue,
     { ...job, steps: (job.steps ?? 0) + Number(isNew), suspension },
-    { ...step, number },
+    record,
   );
+  return updateTimers(appended, record, queue.set);
 }

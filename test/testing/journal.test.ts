@@ -209,21 +209,21 @@ for (const [title, options, waitMs] of [
     t.is((await get())?.state, 'completed');
   });
 
-test('a dry run commits nothing', async (t) => {
+test('a dry run commits nothing, and leaves no rejection unhandled', async (t) => {
   const { cluster, kv, log, work, note, failOnce, get } = await setUpJob();
   let calls = 0;
   work(async (job) => {
-    await failOnce(job, 'charge').catch(() => note(job, 'bill'));
-    if ((calls += 1) === 1) throw new Error('no charge');
-    const commits = [
-      async () => job.atomic().set('k', 'v').commit(),
-      () => job.transact((tx) => tx.set('k', 'v')),
-    ];
-    for (const commit of commits) await commit().catch(() => log.push('refused'));
-    await note(job, 'further');
+    const commits = [() => job.atomic().set('k', 'v').commit(), () => job.transact((tx) => tx.set('k', 'v'))];
+    for (const commit of (calls += 1) === 2 ? commits : []) {
+      void commit();
+      await commit().catch(() => log.push('refused'));
+    }
+    const other = job.step('slow', () => cluster.sleep(50)).then(() => note(job, 'next'));
+    const [charge] = await Promise.allSettled([failOnce(job, 'charge'), other]);
+    if (charge.status === 'rejected') throw charge.reason;
   });
   await cluster.run(500);
-  t.deepEqual([log, (await get())?.state], [['charge', 'bill', 'refused', 'refused'], 'delayed']);
+  t.deepEqual([log, (await get())?.state], [['charge', 'next', 'refused', 'refused'], 'delayed']);
   t.false(await cluster.until(() => kv.has('k')));
 });
 
@@ -259,6 +259,32 @@ test('a message that came before a timer wins, even if its receive is called aft
   await cluster.run(3000);
   t.deepEqual(log, ['0', '1', 'limit']);
 });
+
+for (const others of [0, 40])
+  test(`messages and timers keep their order while no worker runs, beside ${others} timers`, async (t) => {
+    const { cluster, log, work, send } = await setUpJob();
+    const handler = (job: Job) => {
+      const waits = {
+        last: job.receive('last'),
+        '4s': job.receive('4s', { waitMs: '4s' }),
+        second: job.receive('second'),
+        '2s': job.sleep('2s', '2s'),
+        first: job.receive('first'),
+      };
+      const logged = Object.entries(waits).map(([name, wait]) => wait.then(() => log.push(name)));
+      return Promise.all([...logged, ...times(others).map((name) => job.sleep(name, '1h'))]);
+    };
+    const worker = work(handler);
+    await cluster.run(1000);
+    await cluster.until(() => worker.close());
+    for (const name of ['first', 'second', 'last']) {
+      await send(name);
+      await cluster.run(2000);
+    }
+    work(handler);
+    await cluster.run(500);
+    t.deepEqual(log, ['first', '2s', 'second', '4s', 'last']);
+  });
 
 test('a job that awaits a message is listed at the end of its wait', async (t) => {
   const { cluster, queue, work } = await setUpJob();

@@ -135,7 +135,7 @@ test('every run gets the same copy of an error, with its causes and data', async
 for (const [way, wrap] of Object.entries({
   'as it is': (error: Error) => error,
   'as a cause': (cause: Error) => new Error('not shipped', { cause }),
-  'as a text': ({ message }: Error) => new Error(`not shipped: ${message}`),
+  'in an AggregateError': (error: Error) => new AggregateError([error], 'not shipped'),
 }))
   test(`a final error that is thrown ${way} ends the job, and a retry runs only its steps`, async (t) => {
     const { cluster, queue, log, work, note, failOnce, get } = await setUpJob();
@@ -156,6 +156,26 @@ for (const [way, wrap] of Object.entries({
     await cluster.run(500);
     t.deepEqual([log.slice(5), (await get())?.state], [['ship', 'label'], 'completed']);
   });
+
+test('a final error that is only quoted stays until a retry names its steps', async (t) => {
+  const { cluster, queue, log, work, note, failOnce, get } = await setUpJob();
+  work(async (job) => {
+    await failOnce(job, 'charge').catch(() => note(job, 'bill'));
+    await Promise.all([failOnce(job, 'ship'), failOnce(job, 'label')]).catch(async (error: unknown) => {
+      await note(job, 'refund');
+      throw new Error(`not shipped: ${messageOf(error)}`);
+    });
+  });
+  for (const resetSteps of [undefined, ['ship', 'label', 'bill', 'unknown']]) {
+    await cluster.run(5000);
+    t.deepEqual([log, (await get())?.state], [['charge', 'bill', 'ship', 'label', 'refund'], 'dead']);
+    t.regex((await get())!.error!, /no ship.*\["ship","label"\].*resetSteps/);
+    await cluster.until(() => queue.retry('a', { resetSteps }));
+  }
+  await cluster.run(500);
+  t.deepEqual([log.slice(5), (await get())?.state], [['ship', 'label'], 'completed']);
+  await t.throwsAsync(queue.retry('a', { resetSteps: 'ship' as never }), { code: 'invalid-argument' });
+});
 
 test('no charge follows a bill after a snooze, another error or a retry', async (t) => {
   const { cluster, queue, log, errors, work, note, failOnce, get } = await setUpJob();

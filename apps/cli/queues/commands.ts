@@ -129,6 +129,7 @@ function addChangeCommands(group: KVCommand): void {
     .examples(`
   kv queue retry mail receipt-7        exits with 2 if there is no such job
   kv queue retry mail --dead`)
+    .option('--reset-steps <names...>', 'run these failed steps again, even if their errors are final')
     .option('--dead', 'retry all dead jobs, and print their number');
   group
     .add('remove <queue> [id]', 'Delete a waiting, delayed or dead job.', jobs.remove)

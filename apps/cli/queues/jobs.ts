@@ -115,16 +115,18 @@ function createSettleCommand(action: 'retry' | 'remove', done: string, states: s
     context: Context,
     name: string,
     id: string | undefined,
-    flags: Flags & { readonly dead?: boolean },
+    flags: Flags & { readonly dead?: boolean; readonly resetSteps?: string[] },
   ): Promise<number> => {
     const { format, signal } = context;
     if ((id === undefined) === (flags.dead === undefined))
       throw new Error('give either the id of a job, or --dead for all dead jobs');
+    const { resetSteps } = flags;
+    if (id === undefined && resetSteps !== undefined) throw new Error('--reset-steps needs the id of a job');
     const queue = openQueue(context, name, flags);
     if (id === undefined) {
       const count = await queue[`${action}Dead`]({ signal });
       await printLine(format, { [done]: count }, count, `${done} ${count} dead jobs`);
-    } else if (await queue[action](id, { signal }))
+    } else if (await queue[action](id, { signal, ...(resetSteps && { resetSteps }) }))
       await printLine(format, { id, [done]: 1 }, done, `${done} job ${printable(id)}`);
     else return notFound(`the queue ${name} has no ${states} job ${id}`);
     return EXIT.done;

@@ -165,7 +165,7 @@ export async function fetchJournal(
 
 export function decodeSteps(steps: StepInfo[]): JobStep[] {
   return steps.map(
-    ({ value, valueBase64, number, ttlMs, mark, holdMs, ...step }) =>
+    ({ value, valueBase64, number, ttlMs, mark, after, holdMs, ...step }) =>
       ({ ...withDates(step), value: parseJson(value) }) as unknown as JobStep,
   );
 }

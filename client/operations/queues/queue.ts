@@ -1,6 +1,6 @@
 /** `kv.queue(name)`. */
 
-import { queueKey, queueKeyError } from '../../../api/queues.js';
+import { queueKey, queueKeyError, RESET_STEPS_MAX } from '../../../api/queues.js';
 import type { ConfigureRequest, Settlement, DrainResponse, JobStatus } from '../../../api/types/queues.js';
 import { jobOperation } from '../../calls/pipelined.js';
 import type { Codec } from '../../codec.js';
@@ -15,6 +15,7 @@ import type { QueueContext } from './context.js';
 import {
   checkDelay,
   checkJobId,
+  checkLabel,
   encodeRunOptions,
   encodeJob,
   encodeLimits,
@@ -39,6 +40,7 @@ import type {
   Queue,
   QueueOptions,
   QueueSettings,
+  RetryJobOptions,
   ScheduleOptions,
   DrainOptions,
 } from './types.js';
@@ -133,10 +135,14 @@ async function settleOne<J, V>(
   { namespace, key }: QueueContext<J, V>,
   action: 'retry' | 'remove' | 'cancel',
   id: string,
-  options: CallOptions,
+  options: RetryJobOptions,
 ): Promise<boolean> {
-  checkOptions('plain', options);
-  const job = { action, id: checkJobId(id) };
+  checkOptions(action === 'retry' ? 'retryJob' : 'plain', options);
+  const { resetSteps: names = [] } = options;
+  if (!Array.isArray(names) || names.length > RESET_STEPS_MAX)
+    throw invalidArgument('resetSteps', `resetSteps must be an array of up to ${RESET_STEPS_MAX} names`);
+  const resetSteps = names.map((name: string) => checkLabel('resetSteps', name));
+  const job = { action, id: checkJobId(id), ...(resetSteps.length > 0 && { resetSteps }) };
   const { state } = await namespace.call(jobOperation({ name: 'settle', key, lane: key, job }), options);
   return state !== 'missing';
 }

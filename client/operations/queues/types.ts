@@ -161,6 +161,11 @@ export interface JobEventOptions extends CallOptions {
   after?: string | undefined;
 }
 
+export interface RetryJobOptions extends CallOptions {
+  /** Up to 16 failed steps that run again, even if the job has reacted to their errors. */
+  resetSteps?: readonly string[] | undefined;
+}
+
 export interface DrainOptions extends CallOptions {
   /** Also delete the delayed jobs, among them those that sleep between steps. Default: false. */
   delayed?: boolean | undefined;
@@ -382,7 +387,7 @@ export interface Queue<J = string, V = string, I = never, R = unknown> {
    * Moves a dead or delayed job to the end of the queue. A dead one starts at its first attempt
    * again. Resolves with false if there is no such job.
    */
-  retry(id: string, options?: CallOptions): Promise<boolean>;
+  retry(id: string, options?: RetryJobOptions): Promise<boolean>;
   /** Deletes a job that is not active, and frees its id. Resolves with false if there is none. */
   remove(id: string, options?: CallOptions): Promise<boolean>;
   /** Retries all dead jobs, page by page, and resolves with their number. */

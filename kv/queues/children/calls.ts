@@ -46,13 +46,19 @@ export function* callChild(queue: Queue, op: CallOp): Reading<JobOpResult> {
         ? (yield* findStep(queue, job, name, true))?.end !== undefined
         : earlier.state === 'dead';
     if (!hasFailed) return unchanged;
-    if (earlier !== undefined && child.key === children.key && !(yield* isHeldUp(queue, job, child.key, earlier.group))) {
+    if (
+      earlier !== undefined &&
+      child.key === children.key &&
+      !(yield* isHeldUp(queue, job, child.key, earlier.group))
+    ) {
       yield* children.retryDead(earlier);
       return unchanged;
     }
   }
   const added = yield* enqueueJob(children, { ...op.child, parent });
-  const blocked = (yield* isHeldUp(queue, job, children.key, op.child.group)) ? yield* children.findJob(added.id) : undefined;
+  const blocked = (yield* isHeldUp(queue, job, children.key, op.child.group))
+    ? yield* children.findJob(added.id)
+    : undefined;
   if (blocked !== undefined) yield* children.fail(blocked, { error: SAME_GROUP, isFinal: true });
   const count = Math.min(calls.count + Number(child === undefined), Number.MAX_SAFE_INTEGER);
   return yield* storeStep(queue, toReceive(op, added.id), { ...calls, count });

@@ -246,7 +246,15 @@ const settlement = z.discriminatedUnion(
     }),
     object({ action: action('await-room'), ...claimed }),
     object({ action: action('cancel'), id }),
-    object({ action: action('retry'), id }),
+    object({
+      action: action('retry'),
+      id,
+      resetSteps: optional(
+        strings(text(jobLabelError), RESET_STEPS_MAX).describe(
+          'For `retry`: the failed steps with these names run again',
+        ),
+      ),
+    }),
     object({ action: action('remove'), id }),
   ],
   {

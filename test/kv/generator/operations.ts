@@ -181,7 +181,10 @@ const ACTIONS: { readonly [A in JobAction as A['action']]: (draw: Draw, key: str
       return { id, claim, holdMs: draw.duration() };
     },
     cancel: (draw, key) => ({ id: draw.id(key) }),
-    retry: (draw, key) => ({ id: draw.id(key) }),
+    retry: (draw, key) => ({
+      id: draw.id(key),
+      ...draw.options<Pick<Failure, 'resetSteps'>>({ resetSteps: () => draw.many(2, draw.label) }),
+    }),
     remove: (draw, key) => ({ id: draw.id(key) }),
   };
 

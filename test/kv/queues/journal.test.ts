@@ -1,5 +1,6 @@
 import test from 'ava';
 import { Random } from '../../../apps/testing/random.js';
+import { decodeSteps } from '../../../kv/queues/step-records.js';
 import { FIRST_FORMAT } from '../../../kv/state-format.js';
 import { job, key, TestQueue } from './test-queue.js';
 
@@ -58,6 +59,37 @@ test('outcomes are numbered without a gap, and each is found again on whichever 
   }
   queue.complete(claim);
   t.deepEqual(queue.folders(), ['records']);
+});
+
+test('the log orders messages and a timer of the same millisecond', (t) => {
+  const { queue, claim } = claimJob();
+  const send = (name: string) => ({ op: 'send', key, id: 'a', name }) as const;
+  const sleep = { op: 'step', key, ...claim, name: 's', kind: 'sleep', pending: true, waitMs: 0 } as const;
+  queue.commit(send('before'), sleep, send('behind'), send('last'));
+  const records = decodeSteps(queue.get('a')?.inlineSteps);
+  t.deepEqual(
+    records.map(({ after }) => after),
+    [undefined, undefined, [1], undefined],
+  );
+});
+
+test('a job keeps its earliest timers, and the one at which it is suspended', (t) => {
+  const { queue, claim } = claimJob();
+  for (let at = 0; at < 40; at += 1)
+    queue.commit({
+      op: 'step',
+      key,
+      ...claim,
+      name: `${at}`,
+      kind: 'sleep',
+      pending: true,
+      waitMs: 1000 + at,
+    });
+  queue.settle({ action: 'suspend', ...claim, messages: 0, timer: '35' });
+  t.deepEqual(
+    queue.get('a')?.journal?.timers?.map(([number]) => number),
+    [...Array(31).keys(), 35],
+  );
 });
 
 test('a suspension in doubt ends after ever longer times, or by the wake of its own claim', (t) => {

@@ -18,7 +18,7 @@ test('generated handlers keep their ways and limits on real nodes', async (t) =>
   const connect = () => new KVClient(cluster.urls, { timeoutMs: 60_000 });
   let next = 0;
   // Most of the time of a trial is a hold of a minute.
-  const lanes = Array.from({ length: 5 }, async () => {
+  const lanes = Array.from({ length: 20 }, async () => {
     for (let seed = next++; seed < TRIALS; seed = next++) {
       const trial = new Trial(seed, seed % 2 === 0 ? 'plain' : 'declared', {
         connect,

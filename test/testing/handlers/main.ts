@@ -3,7 +3,7 @@
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import * as current from '../../../apps/testing/index.js';
-import { MODES, simulateTrial } from './simulated.js';
+import { simulateTrial } from './simulated.js';
 import { JOBS_PER_TRIAL } from './trial.js';
 
 const { handlers, from, release } = parseArgs({
@@ -17,8 +17,6 @@ const { simulateCluster } =
   release === undefined
     ? current
     : ((await import(pathToFileURL(`${release}/dist/apps/testing/index.js`).href)) as typeof current);
-// Version 0.5.0 has no `idleMs`.
-const modes = MODES.filter((mode) => release === undefined || mode !== 'declared');
 
 let [seed, count] = [Number(from), 0];
 function report(fault: string): void {
@@ -28,7 +26,7 @@ function report(fault: string): void {
 }
 process.on('unhandledRejection', (error) => report(`seed ${seed}: unhandled ${String(error)}`));
 for (; seed < Number(from) + Number(handlers) / JOBS_PER_TRIAL; seed += 1) {
-  (await simulateTrial(simulateCluster, seed, modes)).forEach(report);
+  (await simulateTrial(simulateCluster, seed, release !== undefined)).forEach(report);
   if (seed % 25 === 24) console.log(`seed ${seed} is done`);
 }
 console.log(`${handlers} handlers, ${count} faults`);

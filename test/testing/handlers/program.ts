@@ -11,8 +11,11 @@ export interface Scene {
   /** The function of a step. Resolves with the number of its earlier calls. */
   work(name: string, ms: number): Promise<number>;
   choose(choice: string, way: string): void;
-  /** The job reacts to the failure of this step, which only a retry may run again. */
-  undo(name: string): void;
+  /**
+   * The job reacts to the failure of this step, which only a retry may run again.
+   * @param isQuoted it then throws only the text of the error, so the retry has to name the step
+   */
+  undo(name: string, isQuoted: boolean): void;
   send(name: string): Promise<unknown>;
   /** Calls a child that takes this time, and returns its name or dies. */
   call(name: string, ms: number, dies: boolean): Promise<unknown>;
@@ -166,7 +169,7 @@ export class Program {
       run: (scene) =>
         run(scene).catch(async (error: unknown) => {
           if (looksUp) await scene.lookUp();
-          await scene.job.step(`undo ${name}`, () => scene.undo(name));
+          await scene.job.step(`undo ${name}`, () => scene.undo(name, way === 'text'));
           throw wrap(error as Error);
         }),
     };

@@ -2,20 +2,23 @@ import type { simulateCluster } from '../../../apps/testing/index.js';
 import type { Mode } from './program.js';
 import { Trial } from './trial.js';
 
-export const MODES: readonly Mode[] = ['plain', 'hidden', 'declared'];
+const MODES: readonly Mode[] = ['plain', 'hidden', 'declared'];
 
 /** Resolves with the faults of one trial on a simulated node. */
 export async function simulateTrial(
   simulate: typeof simulateCluster,
   seed: number,
-  modes = MODES,
+  isOlderRelease = false,
 ): Promise<string[]> {
+  // Version 0.5.0 has no `idleMs`.
+  const modes = MODES.filter((mode) => !isOlderRelease || mode !== 'declared');
   const cluster = simulate({ seed, nodes: 1 });
   const around = {
     connect: () => cluster.client(),
     sleep: (ms: number) => cluster.sleep(ms),
     ttlMs: 120_000,
     idleMs: 200,
+    lacksResetSteps: isOlderRelease,
   };
   const trial = new Trial(seed, modes[seed % modes.length] ?? 'plain', around);
   await cluster.until(() => trial.start());

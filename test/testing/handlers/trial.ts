@@ -15,6 +15,8 @@ export interface Surroundings {
   sleep(ms: number): Promise<unknown>;
   readonly ttlMs: number;
   readonly idleMs: number;
+  /** As version 0.5.0 does. */
+  readonly lacksResetSteps?: boolean;
 }
 
 interface Process {
@@ -39,7 +41,7 @@ export class Trial {
   readonly #ways = new Map<string, string>();
   readonly #calls = new Map<string, number>();
   /** By job: the step that it has undone, until the job is retried. */
-  readonly #undone = new Map<string, string>();
+  readonly #undone = new Map<string, { readonly name: string; readonly isQuoted: boolean }>();
   readonly #strikes: number[];
   readonly #tasks: Promise<unknown>[] = [];
   #ticks = 0;
@@ -48,7 +50,7 @@ export class Trial {
   constructor(seed: number, mode: Mode, around: Surroundings) {
     const random = (this.#random = new Random(seed));
     [this.#mode, this.#around, this.#client] = [mode, around, around.connect()];
-    this.#queue = this.#client.queue(`seed ${seed}`, { maxAttempts: 50, backoffMs: 5, backoffMaxMs: 5 });
+    this.#queue = this.#client.queue(`seed ${seed}`, { maxAttempts: 12, backoffMs: 5, backoffMaxMs: 5 });
     this.#children = this.#client.queue(`children ${seed}`, { maxAttempts: 1 });
     this.#programs = Array.from({ length: JOBS_PER_TRIAL }, () => new Program(random, mode));
     this.#strikes = Array.from({ length: random.integer(0, 8) }, () => random.integer(1, 250));
@@ -73,10 +75,13 @@ export class Trial {
   async isOver(): Promise<boolean> {
     const { waiting, delayed, active, dead } = await this.#queue.stats();
     let open = waiting + delayed + active;
-    for (const id of dead > 0 ? this.#undone.keys() : []) {
+    for (const [id, { name, isQuoted }] of dead > 0 ? this.#undone : []) {
       if ((await this.#queue.get(id))?.state !== 'dead') continue;
       this.#undone.delete(id);
-      await this.#queue.retry(id);
+      await this.#queue.retry(
+        id,
+        isQuoted && this.#around.lacksResetSteps !== true ? { resetSteps: [name] } : {},
+      );
       open += 1;
     }
     return open === 0;
@@ -120,7 +125,7 @@ export class Trial {
     this.#childIds.set(id + name, child.id);
     if (earlier !== undefined && (earlier !== child.id || !dies))
       this.#report(id, `has called ${name} twice`);
-    if (this.#undone.get(id) === name) this.#report(id, `has run ${name} after undoing it`);
+    if (this.#undone.get(id)?.name === name) this.#report(id, `has run ${name} after undoing it`);
     await this.#around.sleep(ms);
     if (dies && earlier === undefined) throw new Error('declined');
     return name;
@@ -156,8 +161,8 @@ export class Trial {
       tick,
       call: (name, ...plan) => (tick(), job.call(name, this.#children, JSON.stringify([id, name, ...plan]))),
       send: (name) => this.#queue.send(id, name),
-      undo: (name) => {
-        this.#undone.set(id, name);
+      undo: (name, isQuoted) => {
+        this.#undone.set(id, { name, isQuoted });
         tick();
       },
       lookUp: async () => {
@@ -170,7 +175,7 @@ export class Trial {
         own.busy.set(job, (own.busy.get(job) ?? 0) - 1);
       },
       work: async (name, ms) => {
-        if (this.#undone.get(id) === name) this.#report(id, `has run ${name} after undoing it`);
+        if (this.#undone.get(id)?.name === name) this.#report(id, `has run ${name} after undoing it`);
         const earlier = this.#calls.get(id + name) ?? 0;
         this.#calls.set(id + name, earlier + 1);
         await pause(ms);

@@ -4,7 +4,7 @@ import { JOB_PROGRESS_LENGTH_MAX } from '../../../../api/queues.js';
 import type { Snooze, StepKind } from '../../../../api/types/queues.js';
 import { createError, invalidArgument, type KVError } from '../../../errors.js';
 import type { CallOptions } from '../../../options.js';
-import { captureContext, toBase64 } from '../../../platform.js';
+import { captureContext, rejectQuietly, toBase64 } from '../../../platform.js';
 import { checkFunction, checkOptions } from '../../../settings.js';
 import type { Atomic, CommitResult } from '../../../types.js';
 import { bytesOf, checkDate, decodeValue, encodeValue } from '../../encoding.js';
@@ -250,7 +250,8 @@ export class JobRun {
     const { claim } = this;
     this.#steps?.onActivity();
     if (claim.isSuspended) return never();
-    if (!claim.may('commit')) throw createDecidedError(claim.reason);
+    if (!claim.may('commit'))
+      return new Promise((_, reject) => rejectQuietly(() => reject(createDecidedError(claim.reason))));
     const { signal = claim.limits.signal, timeoutMs = claim.limits.timeoutMs } = options;
     const sent = send(claim.createOp('complete', result), { ...options, signal, timeoutMs });
     const commit = claim.track(sent, ({ ok }) => ok);

@@ -9,10 +9,12 @@ import { KVError } from '../../../errors.js';
 import type { ResponseBody } from '../../../transport/response.js';
 import type { CommitResult } from '../../../types.js';
 import type { SendCommit } from '../../transaction.js';
-import { readRecords } from '../encoding.js';
+import { parseJson, readRecords } from '../encoding.js';
 import { fetchJournal } from '../listings.js';
 import type { Claim } from './claim.js';
 import { invariant } from './run-state.js';
+import { decodeError } from './step-error.js';
+import type { ErrorClass } from './types.js';
 
 /** A transaction's own refusals, which the handler may catch as the failure of its step. */
 const STEP_ERROR_CODES = ['not-an-integer', 'out-of-bounds', 'lease-not-found'];
@@ -42,9 +44,9 @@ export const byPosition = (a: Outcome, b: Outcome): number => (a.position ?? -1)
 export class Journal {
   /** The latest record of each step and wait of earlier runs, in the order of their writes. */
   readonly records = new Map<string, StepInfo>();
-  readonly messages = new Map<string, StepInfo>();
+  readonly messages = new Map<string, StepInfo & { readonly number: number }>();
   /** The numbers of all messages, since a child that is retried reports again. */
-  readonly messageNumbers = new Set<number | undefined>();
+  readonly messageNumbers = new Set<number>();
   readonly outcomes = new Map<string, Outcome>();
   /** By position. Null where a failure was reset, and undefined while an answer is under way. */
   readonly order: (Outcome | null | undefined)[];
@@ -62,9 +64,14 @@ export class Journal {
   #tail = this.barrier;
   #flushed = this.barrier;
   readonly #claim: Claim;
+  readonly #classes: readonly ErrorClass[];
+  /** The number of each step, and by that the first message that came after its timer. */
+  readonly #numbers = new Map<string, number>();
+  readonly #nextMessages = new Map<number | undefined, number>();
   #cursor: string | undefined;
 
-  constructor(claim: Claim) {
+  constructor(claim: Claim, classes: readonly ErrorClass[]) {
+    this.#classes = classes;
     this.#claim = claim;
     this.isNumbered = claim.job.outcomes !== undefined;
     this.order = Array.from({ length: claim.job.outcomes ?? 0 }, () => null);
@@ -101,11 +108,32 @@ export class Journal {
     const from = { id: job.id, isNumbered: this.isNumbered, cursor: this.#cursor };
     const { steps, cursor } = await fetchJournal(queue, from, limits).catch(this.#rethrow);
     this.#cursor = cursor;
-    for (const message of steps.filter(({ kind }) => kind === 'message')) {
-      this.messages.set(message.name, message);
-      this.messageNumbers.add(message.number);
+    for (const [at, step] of steps.entries()) {
+      const { name, kind, number = at, after = [] } = step;
+      if (kind !== 'message') this.#numbers.set(name, number);
+      else {
+        this.messages.set(name, { ...step, number });
+        this.messageNumbers.add(number);
+      }
+      for (const timer of after) if (!this.#nextMessages.has(timer)) this.#nextMessages.set(timer, number);
     }
     return steps;
+  }
+
+  /** The number of the first message that came after the end of this timer, or infinity. */
+  findNextMessage({ name, until }: { readonly name: string; readonly until: number }): number {
+    if (until === Infinity) return Infinity;
+    if (this.isNumbered) return this.#nextMessages.get(this.#numbers.get(name)) ?? Infinity;
+    return [...this.messages.values()].find(({ startedAt }) => startedAt > until)?.number ?? Infinity;
+  }
+
+  listOutcomes(names: readonly string[]): Outcome[] {
+    return names.flatMap((name) => this.outcomes.get(name) ?? []).sort(byPosition);
+  }
+
+  decode({ value, isFailure }: Outcome): PromiseSettledResult<unknown> {
+    if (!isFailure) return { status: 'fulfilled', value: parseJson(value) };
+    return { status: 'rejected', reason: decodeError(parseJson(value), this.#classes) };
   }
 
   /** Runs the task after all earlier ones, and before later ones. Its error ends the attempt. */

@@ -6,16 +6,14 @@
 import { JOB_STEPS_MAX, RESET_STEPS_MAX } from '../../../../api/queues.js';
 import type { Settlement } from '../../../../api/types/queues.js';
 import { invalidArgument } from '../../../errors.js';
-import { parseJson } from '../encoding.js';
 import { isUnrecoverable } from '../unrecoverable-error.js';
 import type { Claim } from './claim.js';
-import { DryRun, type StartHandler } from './dry-run.js';
-import { listCauses, readMessage } from './failure.js';
+import { runDry, type StartHandler } from './dry-run.js';
+import { listCauses } from './failure.js';
 import type { Journal } from './journal.js';
 import type { StepBody } from './step-body.js';
-import { decodeError, encodeError } from './step-error.js';
+import { encodeError } from './step-error.js';
 import type { StepPromise } from './step-promise.js';
-import type { ErrorClass } from './types.js';
 
 export interface Call {
   readonly name: string;
@@ -41,25 +39,21 @@ export class StepFailures {
   readonly delivered: Call[] = [];
   readonly #claim: Claim;
   readonly #journal: Journal;
-  readonly #classes: readonly ErrorClass[];
   /** The calls of this run that have begun, in it or before, and how many failures they follow. */
   readonly #begun = new Set<string>();
   #followedCount = 0;
 
-  constructor(claim: Claim, journal: Journal, classes: readonly ErrorClass[]) {
+  constructor(claim: Claim, journal: Journal) {
     this.#claim = claim;
     this.#journal = journal;
-    this.#classes = classes;
   }
 
-  /** Returns the error for the handler. */
-  deliver(call: Call, value: string | undefined): Error {
+  onDeliver(call: Call, error: Error): void {
     const { body, outer, promise, thrown } = call;
     const isFinal = body?.retry !== undefined || (outer !== undefined && this.#isStored(call));
     call.failure = promise.isWanted ? (isFinal ? 'final' : 'open') : 'ignored';
-    call.error = decodeError(parseJson(value), this.#classes) as Error;
+    call.error = Object.assign(error, thrown instanceof Error && { stack: thrown.stack });
     this.delivered.push(call);
-    return Object.assign(call.error, thrown instanceof Error && { stack: thrown.stack });
   }
 
   /** Returns whether it is the first call to follow a failure. */
@@ -101,29 +95,40 @@ export class StepFailures {
     const original = this.delivered.find(({ error }) => error === thrown)?.thrown ?? thrown;
     const settlement = this.#claim.createFailure(original, isUnrecoverable(thrown));
     if (!this.#claim.isHeld || this.#claim.state !== 'failed') return settlement;
-    const dryRun = (calls: readonly Call[]) => {
-      const names = [...this.#begun, ...this.#journal.listAfter(listNames(calls))];
-      return new DryRun(this.#claim, this.#journal, this.#classes, names, start);
+    const hadNoReaction = (failures: readonly Call[], mustWait: boolean) => {
+      const withheld = listNames(failures);
+      const begun = new Set([...this.#begun, ...this.#journal.listAfter(withheld)]);
+      const calls = [...begun].filter((name) => this.#journal.records.get(name)?.mark !== 'nested');
+      return runDry(this.#claim, this.#journal, start, { calls, withheld, mustWait });
     };
     const followed = this.#findFollowed();
-    const found = await this.#findCauses(thrown, followed, dryRun);
+    const found = this.#findCauses(thrown);
     const causes = found.filter((call) => this.#isStored(call));
     // Of the failures in one `Promise.allSettled`, a handler throws only one, or none.
-    const beside = this.delivered
+    const latest = this.delivered
       .slice((found[0] ?? this.delivered.at(-1))?.failuresBefore)
-      .filter((call) => call.failure === 'open' && followed.has(call) && !causes.includes(call));
-    const [doubtful, all] = [causes.filter((call) => followed.has(call)), [...causes, ...beside]];
+      .filter(
+        (call) =>
+          (call.failure === 'ignored' ? this.#isStored(call) : followed.has(call)) && !causes.includes(call),
+      );
+    const beside = latest.filter(({ failure }) => failure === 'open');
+    const doubtful = causes.find((call) => followed.has(call));
     let final = causes.find(({ failure }) => failure === 'final');
-    if (!final && beside.length > 0 && (await dryRun(all).withhold(listNames(all), true)))
+    if (!final && beside.length > 0 && (await hadNoReaction([...causes, ...beside], true)))
       causes.push(...beside);
-    else if (!final && doubtful.length > 0 && !(await dryRun(causes).withhold(listNames(causes))))
-      [final] = doubtful;
+    else if (!final && doubtful && !(await hadNoReaction(causes, false))) final = doubtful;
     // A dry run that was cut short has shown nothing.
     if (this.#claim.reason !== undefined) return settlement;
     // One settlement can't name the failures of all children.
     await this.#reset(followed, final ? causes.slice(RESET_STEPS_MAX).filter(isChild) : causes);
     // A child has had attempts of its own.
     if (final === undefined && found.slice(0, 1).some(isChild)) return { ...settlement, final: true };
+    const { attempt, maxAttempts } = this.#claim.job;
+    if (found.length + causes.length === 0 && latest.length > 0 && attempt >= maxAttempts) {
+      const names = JSON.stringify(listNames(latest).slice(0, RESET_STEPS_MAX));
+      const note = `the steps ${names} stay failed, unless a retry names them in resetSteps`;
+      return { ...settlement, error: `${settlement.error} (${note})` };
+    }
     if (final === undefined) return settlement;
     const error = `${settlement.error} (${describeFinal(final)}; only a retry of the dead job runs it again)`;
     return { ...settlement, error, final: true, resetSteps: listNames(causes).slice(0, RESET_STEPS_MAX) };
@@ -154,18 +159,8 @@ export class StepFailures {
     return new Set(this.delivered.filter((call, at) => this.#isStored(call) && isFollowed(call, at)));
   }
 
-  async #findCauses(
-    thrown: unknown,
-    followed: Set<Call>,
-    dryRun: (calls: Call[]) => DryRun,
-  ): Promise<Call[]> {
+  #findCauses(thrown: unknown): Call[] {
     const errors = new Set(listCauses(thrown, JOB_STEPS_MAX));
-    if (!this.delivered.some(({ error }) => errors.has(error))) {
-      // The same text proves nothing. It only makes a dry run worth its time.
-      const alike = [...followed].filter(({ error }) => readMessage(thrown).endsWith(readMessage(error)));
-      const quoted = alike.length > 0 ? await dryRun(alike).trace(listNames(alike)) : [];
-      for (const { name, error } of alike) if (quoted.includes(name)) errors.add(error);
-    }
     // The failure of a step may be that of one within it, which was delivered earlier.
     for (const call of [...this.delivered].reverse()) if (errors.has(call.error)) errors.add(call.thrown);
     // A `Promise.all` passes on only the first of its failures.

@@ -97,8 +97,10 @@ export class StepPromise<T> extends Promise<T> {
     this.#settle(result);
   }
 
-  static rejectAll(calls: readonly { readonly promise: StepPromise<unknown> }[], reason: unknown): void {
-    rejectQuietly(() => calls.forEach(({ promise }) => promise.settle({ status: 'rejected', reason })));
+  /** Settles it so that no async function in between is left with an unhandled rejection. */
+  deliver(result: PromiseSettledResult<T>): void {
+    if (result.status === 'fulfilled') this.settle(result);
+    else rejectQuietly(() => this.settle(result));
   }
 
   /** Whether the handler is stopped at it, or a callback gets its outcome that nothing awaits. */

@@ -6,7 +6,8 @@
 
 import type { NewStep, Settlement, StepKind } from '../../../../api/types/queues.js';
 import { invalidArgument } from '../../../errors.js';
-import { checkLabel, parseJson } from '../encoding.js';
+import { rejectQuietly } from '../../../platform.js';
+import { checkLabel } from '../encoding.js';
 import type { Claim } from './claim.js';
 import { describeThrown } from './failure.js';
 import { byPosition, Journal, type Outcome } from './journal.js';
@@ -66,8 +67,8 @@ export class Steps {
     this.#claim = claim;
     this.#host = host;
     this.#suspend = suspend;
-    this.journal = new Journal(claim);
-    this.failures = new StepFailures(claim, this.journal, host.errors);
+    this.journal = new Journal(claim, host.errors);
+    this.failures = new StepFailures(claim, this.journal);
     this.#waits = new Waits(claim, this.journal, this.#calls, (call) => this.#ready.add(call));
     claim.onChange = () => this.#schedule();
   }
@@ -181,14 +182,15 @@ export class Steps {
       outcome = this.journal.order[this.#cursor];
       if (outcome === undefined || (outcome !== null && !this.#calls.has(outcome.name))) return false;
     }
-    const { name, value, isFailure, position = this.#cursor } = outcome;
+    const { name, position = this.#cursor } = outcome;
     const call = this.#calls.get(name);
     if (call === undefined || !this.#open.delete(call)) return true;
     this.#idleSinceMs = this.#claim.ageMs;
     this.#cause = call;
     if (this.journal.isNumbered) this.#observer.position = position;
-    if (isFailure) StepPromise.rejectAll([call], this.failures.deliver(call, value));
-    else call.promise.settle({ status: 'fulfilled', value: parseJson(value) });
+    const result = this.journal.decode(outcome);
+    if (result.status === 'rejected') this.failures.onDeliver(call, result.reason as Error);
+    call.promise.deliver(result);
     return true;
   }
 
@@ -256,7 +258,8 @@ export class Steps {
       // The handler can't complete the job without them.
       if (claim.may('commit')) claim.decide(claim.createRelease());
       for (const call of calls) this.#open.delete(call);
-      StepPromise.rejectAll(calls, claim.reason);
+      const result = { status: 'rejected', reason: claim.reason } as const;
+      rejectQuietly(() => calls.forEach(({ promise }) => promise.settle(result)));
     }
     if (!hasWanted(this.#running)) this.#onDrained?.();
     return Infinity;

@@ -101,14 +101,7 @@ export class Waits {
       waits.some((wait) => wait.kind === 'receive' && this.#findMessage(wait) === undefined);
     if (looks || due.some((wait) => this.#isUnwanted(wait))) await journal.refresh();
     this.#updatedMs = this.#claim.ageMs;
-    const over = waits
-      .filter((wait) => this.#findDueMs(wait) <= ageMs)
-      .map((wait) => ({ ...wait, message: this.#findMessage(wait) }))
-      .sort(
-        (a, b) =>
-          (a.message?.number ?? NaN) - (b.message?.number ?? NaN) ||
-          (a.message?.startedAt ?? a.until) - (b.message?.startedAt ?? b.until),
-      );
+    const over = this.#sort(waits.filter((wait) => this.#findDueMs(wait) <= ageMs));
     const ends: NewStep[] = [];
     for (const { name, kind, message } of over) {
       const call = this.#calls.get(name);
@@ -122,13 +115,27 @@ export class Waits {
     else await journal.write(ends);
   }
 
+  /** Timers end in turn, and each before the messages that the cluster has put after it. */
+  #sort(waits: Wait[]) {
+    let next = Infinity;
+    const latestFirst = waits.sort((a, b) => a.until - b.until).reverse();
+    const ranked = latestFirst.map((wait) => {
+      const message = this.#findMessage(wait);
+      next = Math.min(next, this.#journal.findNextMessage(wait));
+      return { ...wait, message, rank: message?.number ?? next - 0.5 };
+    });
+    return ranked.reverse().sort((a, b) => a.rank - b.rank);
+  }
+
   /** A timer that nothing awaits stays behind an earlier message, whose `receive` may yet come. */
   #findDueMs(wait: Wait): number {
     if (this.#findMessage(wait) !== undefined) return 0;
-    if (wait.dueMs <= this.#claim.ageMs && this.#isUnwanted(wait))
-      for (const { name, startedAt } of this.#journal.messages.values())
-        if (startedAt <= wait.until && !this.#calls.has(name)) return Infinity;
-    return wait.dueMs;
+    const next = this.#journal.findNextMessage(wait);
+    const dueMs = next < Infinity ? 0 : wait.dueMs;
+    if (dueMs <= this.#claim.ageMs && this.#isUnwanted(wait))
+      for (const { name, number } of this.#journal.messages.values())
+        if (number < next && !this.#calls.has(name)) return Infinity;
+    return dueMs;
   }
 
   #isUnwanted({ name, kind }: Wait): boolean {
@@ -136,11 +143,12 @@ export class Waits {
   }
 
   /** A message that came after the end of the wait does not count, however late the job runs. */
-  #findMessage({ name, kind, until }: Wait) {
+  #findMessage(wait: Wait) {
+    const { name, kind } = wait;
     const message = kind === 'receive' ? this.#journal.messages.get(name) : undefined;
     if (this.#children.has(name)) return message?.end && message.void !== true ? message : undefined;
-    const isLate = this.#journal.isNumbered ? message?.mark === 'late' : (message?.startedAt ?? 0) > until;
-    return isLate ? undefined : message;
+    if (message === undefined || message.mark === 'late') return undefined;
+    return message.number < this.#journal.findNextMessage(wait) ? message : undefined;
   }
 
   /**

@@ -87,6 +87,7 @@ export function wireStep(step: FoundStep): StepInfo {
       'number',
       'position',
       'mark',
+      'after',
       'holdMs',
       'failedAttempts',
       'child',

@@ -120,6 +120,10 @@ const step = z.strictObject({
     .enum([...STEP_MARKS, 'late', 'reset'])
     .describe('As it was written, `late` for a message that missed its wait, or `reset` after `resetSteps`')
     .optional(),
+  after: z
+    .array(uint)
+    .describe('For a message: the numbers of the waits whose time was up when it came')
+    .optional(),
   holdMs: uint.describe('As it was written').optional(),
   child: jobRef.describe('For the `receive` of a call: the job that it has enqueued').optional(),
   end: z
