@@ -3,7 +3,8 @@
  * blocks of malloc. It works in small steps that no request would notice. Cached rows stay: reading
  * them again from the engine would double the CPU time of the first requests after a pause.
  *
- * The free blocks are also returned under load, since they would otherwise pile up for hours.
+ * Garbage and free blocks are also returned under load. Under a moderate one, V8 would let dead
+ * objects and their buffers pile up for most of an hour before it collects them.
  */
 
 import { getHeapStatistics } from 'node:v8';
@@ -33,6 +34,8 @@ const COLLECTIONS = 2;
 const CHECKS_PER_TRIM = 2;
 /** The same under load, where few blocks are freed for good and the others are soon used again. */
 const BUSY_CHECKS_PER_TRIM = 30;
+/** A collection takes about 100 ms of CPU time. It comes one check before a trim. */
+const BUSY_CHECKS_PER_COLLECTION = 2 * BUSY_CHECKS_PER_TRIM;
 
 /** Cached entries that are kept, for followers that lag a little. */
 const ENTRY_BYTES = 1024 * 1024;
@@ -63,7 +66,9 @@ export function freeIdleMemory(parts: IdleMemoryParts): void {
     // One step per check: later ones return what earlier ones have freed.
     const step = idleChecks - IDLE_CHECKS;
     if (step < 0) {
-      if (++busyChecks % BUSY_CHECKS_PER_TRIM === 0) void free.trimMalloc();
+      busyChecks += 1;
+      if ((busyChecks + 1) % BUSY_CHECKS_PER_COLLECTION === 0) free.collectGarbage();
+      if (busyChecks % BUSY_CHECKS_PER_TRIM === 0) void free.trimMalloc();
     } else if (step === 0) node.evictEntries(ENTRY_BYTES);
     else if (step <= COLLECTIONS) free.collectGarbage();
     else if (idleChecks % CHECKS_PER_TRIM === 0) void free.trimMalloc();

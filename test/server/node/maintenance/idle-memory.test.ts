@@ -53,11 +53,11 @@ test('a node that has long been idle checks rarely, and still notices reads', as
   t.is(given.at(-1), '105 entries');
 });
 
-test('a busy node returns only the free blocks of malloc', async (t) => {
+test('a busy node keeps its entries, but returns garbage and the free blocks of malloc', async (t) => {
   const { clock, given, work } = spared();
   clock.every(4000, () => work(1000));
   await clock.run(100_000);
-  t.deepEqual(given, ['30 blocks', '60 blocks', '90 blocks']);
+  t.deepEqual(given, ['30 blocks', '59 garbage', '60 blocks', '90 blocks']);
 });
 
 test('a node frees memory after each period of load', async (t) => {
