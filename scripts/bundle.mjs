@@ -70,6 +70,8 @@ function optionsFor(input, output = {}) {
     resolve: { extensionAlias: { '.js': ['.ts', '.js'] } },
     output: {
       dir,
+      // The global is a getter, which V8 would call at each use.
+      intro: 'const { Buffer } = globalThis;',
       comments: false,
       paths: { [AWS_CHAIN.name]: `./${AWS_CHAIN.file}` },
       chunkFileNames: `${Object.keys(input)[0]}-[name].js`,
