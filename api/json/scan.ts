@@ -5,6 +5,7 @@ const COMMA = 0x2c;
 const MINUS = 0x2d;
 const ZERO = 0x30;
 const NINE = 0x39;
+const COLON = 0x3a;
 const BACKSLASH = 0x5c;
 const OPEN_ARRAY = 0x5b;
 const CLOSE_ARRAY = 0x5d;
@@ -29,16 +30,24 @@ function scan(text: string, visit: (char: number, at: number, end: number) => bo
 }
 
 /**
- * Whether brackets nest deeper than `levels`. Stops at the first one too deep: `JSON.parse` needs
- * most of a second for a few million levels.
+ * The number of names in all objects. Undefined if brackets nest deeper than `levels`. It stops at
+ * the first one too deep: `JSON.parse` needs most of a second for a few million levels.
  */
-export function nestsDeeper(text: string, levels: number): boolean {
+export function countNames(text: string, levels: number): number | undefined {
   let depth = 0;
-  return scan(text, (char) => {
-    if (opens(char)) depth += 1;
+  let names = 0;
+  for (let at = 0; at < text.length && depth <= levels; at += 1) {
+    const char = text.charCodeAt(at);
+    if (char === QUOTE) at = endOfString(text, at);
+    else if (char === COLON) names += 1;
+    else if (opens(char)) depth += 1;
     else if (closes(char)) depth -= 1;
-    return depth > levels;
-  });
+  }
+  return depth > levels ? undefined : names;
+}
+
+export function nestsDeeper(text: string, levels: number): boolean {
+  return countNames(text, levels) === undefined;
 }
 
 /**

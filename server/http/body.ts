@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Readable } from 'node:stream';
-import { duplicateName, hasMoreParts, nestsDeeper } from '../../api/json/scan.js';
+import { countNames, duplicateName, hasMoreParts } from '../../api/json/scan.js';
 import { isPlainObject } from '../../configs/tree.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { BufferedRequest } from './context.js';
@@ -146,16 +146,25 @@ export function parseJsonObject(body: Buffer, partsMax = JSON_PARTS_MAX): JsonOb
   // Editors on Windows save files with a byte order mark; RFC 8259 §8.1 allows ignoring it.
   const text = body.toString('utf8').replace(/^\ufeff/, '');
   if (hasMoreParts(text, partsMax)) throw badJson(`the body holds more than ${partsMax} values`);
-  if (nestsDeeper(text, JSON_LEVELS_MAX))
-    throw badJson(`the body nests deeper than ${JSON_LEVELS_MAX} levels`);
+  const names = countNames(text, JSON_LEVELS_MAX);
+  if (names === undefined) throw badJson(`the body nests deeper than ${JSON_LEVELS_MAX} levels`);
   const parsed = parse(text);
-  const duplicate = duplicateName(text);
+  const duplicate = countProperties(parsed) === names ? undefined : duplicateName(text);
   if (duplicate !== undefined) {
     const name = displayName(duplicate);
     throw new ServiceError('bad-json', `${name} is given more than once in one object`, { field: name });
   }
   if (!isPlainObject(parsed)) throw badJson('the body must be a JSON object');
   return parsed;
+}
+
+/** Those of all objects within it. Two equal names have become one property. */
+function countProperties(parsed: unknown): number {
+  if (typeof parsed !== 'object' || parsed === null) return 0;
+  const values: unknown[] = Array.isArray(parsed) ? parsed : Object.values(parsed);
+  let count = Array.isArray(parsed) ? 0 : values.length;
+  for (const value of values) count += countProperties(value);
+  return count;
 }
 
 function parse(text: string): unknown {
