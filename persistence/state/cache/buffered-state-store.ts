@@ -222,17 +222,12 @@ export class BufferedStateStore implements StateStore, RowCounter {
   #flush(): void {
     this.#cancelFlush?.();
     this.#cancelFlush = undefined;
-    const { applied, rows } = this.#pending;
+    const { applied } = this.#pending;
     if (this.#flushing !== undefined || applied === undefined) return;
     const flushing = this.#pending;
     this.#flushing = flushing;
     this.#pending = new PendingRows(flushing.number + 1);
-    const puts: [RowKey, Buffer][] = [];
-    const deletes: RowKey[] = [];
-    for (const [key, value] of rows) {
-      if (value === null) deletes.push(key);
-      else puts.push([key, value]);
-    }
+    const { puts, deletes } = flushing.listChanges();
     // The last flush may have ended within the same entry; `write` has checked the positions.
     this.#store.write({ applied, puts, deletes, isContinued: true }, () => this.#flushed(flushing));
     if (!this.#isBlocked) return;

@@ -89,10 +89,8 @@ export function withEmptyHeads(store: StateStore): StateStore {
     ...store,
     scan,
     write(batch, done) {
-      for (const [key] of batch.puts) {
-        heads.shorten(key);
-        for (const head of candidates) endAt(head, key);
-      }
+      for (const [key] of batch.puts) heads.shorten(key);
+      for (const head of candidates) for (const [key] of batch.puts) endAt(head, key);
       putsInFlight = batch.puts;
       store.write(batch, () => {
         putsInFlight = [];

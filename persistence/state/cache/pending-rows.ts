@@ -5,7 +5,7 @@
 
 import { boundsOf } from '../range.js';
 import { BLOB_FILE_BYTES_MIN } from '../state-rows.js';
-import type { Applied, Range, RowKey } from '../../state-store.js';
+import type { Applied, Range, RowKey, StateBatch } from '../../state-store.js';
 
 /** Null for a deletion. */
 export type UnwrittenRow = readonly [key: RowKey, value: Buffer | null];
@@ -51,7 +51,7 @@ export class PendingRows {
     this.rows.set(key, value);
     this.#count(key, before, -1);
     this.#count(key, value, 1);
-    this.#tables.add(key.charAt(0));
+    if (before === undefined) this.#tables.add(key.charAt(0));
     return before;
   }
 
@@ -60,6 +60,13 @@ export class PendingRows {
     const valueBytes = value?.length ?? 0;
     this.bytes += sign * (key.length + valueBytes);
     if (valueBytes >= BLOB_FILE_BYTES_MIN) this.blobBytes += sign * (key.length + valueBytes);
+  }
+
+  listChanges(): Pick<StateBatch, 'puts' | 'deletes'> {
+    const puts: [RowKey, Buffer][] = [];
+    const deletes: RowKey[] = [];
+    this.rows.forEach((value, key) => (value === null ? deletes.push(key) : puts.push([key, value])));
+    return { puts, deletes };
   }
 
   /** The rows that are in the range, in no order. */
