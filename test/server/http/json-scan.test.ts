@@ -1,6 +1,7 @@
 import test from 'ava';
 import fc from 'fast-check';
 import { duplicateName, hasMoreParts, nestsDeeper, quoteLongNumbers } from '../../../api/json/scan.js';
+import { parseJsonObject } from '../../../server/http/body.js';
 import { readCpuMs } from '../../cpu-time.js';
 
 /** Slow and plain: parses the text by recursion, keeping every name of every object. */
@@ -86,6 +87,15 @@ const { json } = fc.letrec<{ json: string }>((tie) => ({
       .map((pairs) => `{ ${pairs.map(([name, value]) => `${name} :\n${value}`).join(',')} }`),
   ),
 }));
+
+test('a body is refused exactly if it has a duplicate name', (t) => {
+  for (const value of fc.sample(json, 1000)) {
+    const text = `{"a:b":${value}}`;
+    const parse = () => parseJsonObject(Buffer.from(text));
+    if (referenceDuplicate(text) === undefined) t.deepEqual(parse(), JSON.parse(text));
+    else t.throws(parse, { message: /given more than once/ }, text);
+  }
+});
 
 test('duplicate names are found, as by a slow parser', (t) => {
   t.notThrows(() =>
