@@ -11,7 +11,7 @@ import { decodeCount, type Row } from './rows.js';
 export const FORMAT_ROW: Row = 'mformat';
 
 /** The newest format that this release supports. */
-export const STATE_FORMAT = 8;
+export const STATE_FORMAT = 9;
 
 /**
  * What each format brought. No other code knows a format by its number. Once a format is released,
@@ -135,6 +135,13 @@ export const FIRST_FORMAT = {
   lifo: 8,
   /** A job may call others, and wait for their ends (`queues/children/`). */
   children: 8,
+
+  /** A message names the timers that were due before it (`queues/timers.ts`). */
+  timerOrder: 9,
+  /** A child is refused the groups of all its ancestors, and not only that of its parent. */
+  ancestorGroups: 9,
+  /** A retry may name steps that run again. */
+  retrySteps: 9,
 } as const;
 
 export type StateFeature = keyof typeof FIRST_FORMAT;

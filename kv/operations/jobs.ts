@@ -24,6 +24,7 @@ import { INLINE_STEPS_BYTES_MAX, decodeStoredJob } from '../queues/records.js';
 import { planCancel, planGrowth } from '../queues/settle.js';
 import { bucketKey, chooseBucket } from '../queues/step-records.js';
 import { checkStep, measureStep, sendMessage, storeStep, usesJournal } from '../queues/steps.js';
+import { TIMER_BYTES } from '../queues/timers.js';
 import type { Reading } from '../reads.js';
 import { STATE_FORMAT, supports } from '../state-format.js';
 import { accessOfQueue } from './access.js';
@@ -113,13 +114,16 @@ const NAMED_RECORD: Omit<OperationDefinition<StepOp | SendOp>, 'codec' | 'prepar
   plan(op, known) {
     const { key, id, value = new Uint8Array() } = op;
     const record = keyIn(key, 'records', id);
-    const bytes = (known?.measureValue(record) ?? Infinity) + measureStep(op);
+    const isTimer = op.op === 'step' && (op.waitMs ?? op.until) !== undefined;
+    const timerBytes = isTimer && supports(known?.format ?? STATE_FORMAT, 'timerOrder') ? TIMER_BYTES : 0;
+    const added = measureStep(op) + timerBytes;
+    const bytes = (known?.measureValue(record) ?? Infinity) + added;
     if (bytes <= INLINE_STEPS_BYTES_MAX)
       return [{ op: 'set', key: record, value, extraBytes: bytes - value.length, isOptional: true }];
     return [
       // It may still go into the record, whose size later plans must not rely on.
       { op: 'delete', key: record, isOptional: true },
-      { ...planGrowth(key, 'steps', id, measureStep(op) - value.length), value },
+      { ...planGrowth(key, 'steps', id, added - value.length), value },
       planGrowth(key, 'steps', `index-${id}`, INDEX_GROWTH_BYTES),
     ];
   },

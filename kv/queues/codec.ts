@@ -159,13 +159,10 @@ function isNewerAction(job: JobAction): boolean {
   return ['progress', 'snooze', 'cancel', 'await-room'].includes(job.action);
 }
 
-function isJournalAction(job: JobAction): boolean {
-  if (job.action === 'retry') return job.resetSteps !== undefined;
-  return job.action === 'suspend' || job.action === 'wake';
-}
-
 export function formatOfSettle({ jobs, isFull }: SettleCommand): number {
-  if (jobs.some(isJournalAction)) return FIRST_FORMAT.stepJournal;
+  if (jobs.some((job) => job.action === 'retry' && job.resetSteps !== undefined))
+    return FIRST_FORMAT.retrySteps;
+  if (jobs.some(({ action }) => action === 'suspend' || action === 'wake')) return FIRST_FORMAT.stepJournal;
   return isFull === true || jobs.some(isNewerAction) ? FIRST_FORMAT.jobRecords : FIRST_FORMAT.queues;
 }
 

@@ -7,6 +7,7 @@
 import { asBuffer } from '../codec/cursor.js';
 import { hashString } from '../hash-chain.js';
 import type { Reading } from '../reads.js';
+import { supports } from '../state-format.js';
 import type { QueueKeys } from './queue-keys.js';
 import { INLINE_STEPS_BYTES_MAX, JOURNAL_MAX, type JournalCounts, type StoredJob } from './records.js';
 import {
@@ -117,7 +118,7 @@ export function* appendToJournal(queue: QueueKeys, job: StoredJob, step: StepRec
     records: Math.min(Math.max(records, step.number + 1), JOURNAL_MAX.records),
     outcomes: Math.min(outcomes + Number(step.position !== undefined), JOURNAL_MAX.records),
     messages: Math.min(messages + Number(step.kind === 'message'), JOURNAL_MAX.records),
-    timers,
+    timers: supports(queue.set.format, 'timerOrder') ? timers : undefined,
   };
   return {
     ...job,

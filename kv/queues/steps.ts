@@ -17,17 +17,14 @@ type NewRecord = Omit<StepRecord, 'number'>;
 
 /** Above the size of the record of a step without its name and value, and its job's growth. */
 const STEP_RECORD_BYTES = 256;
-const HOLD_FIELD_BYTES = 24;
 
 export function measureStep({
   name,
   value,
   child,
-  holdMs,
-}: Pick<StepRecord, 'name' | 'value' | 'holdMs'> & { readonly child?: { readonly key: string } }): number {
+}: Pick<StepRecord, 'name' | 'value'> & { readonly child?: { readonly key: string } }): number {
   const childBytes = child === undefined ? 0 : 2 * Buffer.byteLength(child.key);
-  const holdBytes = holdMs === undefined ? 0 : HOLD_FIELD_BYTES;
-  return STEP_RECORD_BYTES + holdBytes + 2 * Buffer.byteLength(name) + (value?.length ?? 0) + childBytes;
+  return STEP_RECORD_BYTES + 2 * Buffer.byteLength(name) + (value?.length ?? 0) + childBytes;
 }
 
 /** False if its first step or message came before state format 8. */

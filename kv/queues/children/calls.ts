@@ -2,6 +2,7 @@
 
 import type { JobRef } from '../../../api/types/queues.js';
 import type { Reading } from '../../reads.js';
+import { supports } from '../../state-format.js';
 import type { WorkingSet } from '../../working-set.js';
 import type { CallOp, JobOpResult, StepOp } from '../command.js';
 import { enqueueJob } from '../enqueue.js';
@@ -12,7 +13,8 @@ import { isSameLink, toLink } from './links.js';
 import { findParent, findReport } from './reports.js';
 
 const SAME_GROUP =
-  'it is in the group of its parent or an ancestor, so each would wait for the other; give it another group';
+  'it is in the group of its parent, so each would wait for the other; give it another group';
+const ANCESTOR_GROUP = SAME_GROUP.replace('its parent', 'its parent or an ancestor');
 /** Bounds the reads of one call. */
 const ANCESTORS_MAX = 16;
 
@@ -59,7 +61,8 @@ export function* callChild(queue: Queue, op: CallOp): Reading<JobOpResult> {
   const blocked = (yield* isHeldUp(queue, job, children.key, op.child.group))
     ? yield* children.findJob(added.id)
     : undefined;
-  if (blocked !== undefined) yield* children.fail(blocked, { error: SAME_GROUP, isFinal: true });
+  const error = supports(set.format, 'ancestorGroups') ? ANCESTOR_GROUP : SAME_GROUP;
+  if (blocked !== undefined) yield* children.fail(blocked, { error, isFinal: true });
   const count = Math.min(calls.count + Number(child === undefined), Number.MAX_SAFE_INTEGER);
   return yield* storeStep(queue, toReceive(op, added.id), { ...calls, count });
 }
@@ -71,7 +74,7 @@ function* isHeldUp(own: Queue, caller: StoredJob, key: string, group: string | u
   let job: StoredJob | undefined = caller;
   for (let depth = 0; job !== undefined && job.state !== 'dead' && depth < ANCESTORS_MAX; depth += 1) {
     if (queue.key === key && job.group === group) return true;
-    if (job.parent === undefined) break;
+    if (job.parent === undefined || !supports(own.set.format, 'ancestorGroups')) break;
     queue = new Queue(own.set, job.parent.key);
     job = yield* findParent(queue, job.parent);
   }

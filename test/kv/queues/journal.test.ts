@@ -69,7 +69,7 @@ test('the log orders messages and a timer of the same millisecond', (t) => {
   const records = decodeSteps(queue.get('a')?.inlineSteps);
   t.deepEqual(
     records.map(({ after }) => after),
-    [undefined, undefined, [1], undefined],
+    [[], undefined, [1], []],
   );
 });
 

@@ -68,6 +68,8 @@ export class Journal {
   /** The number of each step, and by that the first message that came after its timer. */
   readonly #numbers = new Map<string, number>();
   readonly #nextMessages = new Map<number | undefined, number>();
+  /** The dates of the messages from before state format 9, which name no timers. */
+  readonly #olderMessages = new Map<number, number>();
   #cursor: string | undefined;
 
   constructor(claim: Claim, classes: readonly ErrorClass[]) {
@@ -114,6 +116,7 @@ export class Journal {
       else {
         this.messages.set(name, { ...step, number });
         this.messageNumbers.add(number);
+        if (step.after === undefined) this.#olderMessages.set(number, step.startedAt);
       }
       for (const timer of after) if (!this.#nextMessages.has(timer)) this.#nextMessages.set(timer, number);
     }
@@ -123,8 +126,8 @@ export class Journal {
   /** The number of the first message that came after the end of this timer, or infinity. */
   findNextMessage({ name, until }: { readonly name: string; readonly until: number }): number {
     if (until === Infinity) return Infinity;
-    if (this.isNumbered) return this.#nextMessages.get(this.#numbers.get(name)) ?? Infinity;
-    return [...this.messages.values()].find(({ startedAt }) => startedAt > until)?.number ?? Infinity;
+    for (const [number, date] of this.#olderMessages) if (date > until) return number;
+    return this.#nextMessages.get(this.#numbers.get(name)) ?? Infinity;
   }
 
   listOutcomes(names: readonly string[]): Outcome[] {

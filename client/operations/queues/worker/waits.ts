@@ -148,7 +148,9 @@ export class Waits {
     const message = kind === 'receive' ? this.#journal.messages.get(name) : undefined;
     if (this.#children.has(name)) return message?.end && message.void !== true ? message : undefined;
     if (message === undefined || message.mark === 'late') return undefined;
-    return message.number < this.#journal.findNextMessage(wait) ? message : undefined;
+    return this.#journal.isNumbered || message.number < this.#journal.findNextMessage(wait)
+      ? message
+      : undefined;
   }
 
   /**
