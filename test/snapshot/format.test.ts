@@ -77,7 +77,10 @@ for (const [name, codec] of [
       const flipped = Buffer.from(bytes);
       flipped.writeUInt8(flipped.readUInt8(at) ^ (1 << (at % 8)), at);
       const error = await errorIn(flipped, codec);
+      const version = flipped.readUInt32BE(MAGIC.length);
       if (error?.offset === undefined) t.fail(`byte ${at}`);
+      // Only the SHA-256 at the end tells one known version from another.
+      else if (version > OLDEST_VERSION && version <= NEWEST_VERSION) t.is(error.offset, bytes.length - 32);
       else if (error.offset > at) t.fail(`byte ${at} is reported at ${error.offset}`);
     }
     t.is(await errorIn(bytes, codec), undefined);
