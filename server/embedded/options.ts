@@ -31,7 +31,7 @@ export interface NodeOptions<V = string> {
   /**
    * If an earlier call with this option and the same settings has started a node that still runs,
    * returns that node, with its `logger` and `client`. For modules that are loaded again, as by a
-   * hot reload. Default: false.
+   * hot reload. All callers share the node, so one `stop()` ends it for all. Default: false.
    */
   readonly reuse?: boolean | undefined;
   /**
