@@ -29,7 +29,7 @@ test('a run in which time does not advance fails', (t) => {
 test('several processes search, and their reports are combined', async (t) => {
   const lines: string[] = [];
   t.true(await searchSeeds({ from: 1, minutes: 1e-3, jobs: 2, print: (line) => void lines.push(line) }));
-  const [, seeds] = /^(\d+) seeds, \d+ steps/.exec(lines.join('\n')) ?? [];
+  const [, seeds] = /^(\d+) seeds, \d+ steps/m.exec(lines.join('\n')) ?? [];
   t.true(Number(seeds) >= 2);
   t.is(lines.at(-1), `seeds 1 to ${seeds}`);
 });

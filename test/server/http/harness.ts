@@ -12,7 +12,7 @@ import type { RpcRouteOptions } from '../../../server/http/app.js';
 import { createMetrics } from '../../../server/metrics/metrics.js';
 import type { QueueSource } from '../../../server/metrics/queue-metrics.js';
 import { type MemoryNode, startMemoryNode } from '../memory-node.js';
-import { waitFor } from '../../integration/wait-for.js';
+import { WAIT_MS, waitFor } from '../../integration/wait-for.js';
 import { testObserver } from './observer.js';
 
 export const VALUE_BYTES_MAX = 1000;
@@ -96,8 +96,8 @@ export async function startNode(t: ExecutionContext, options: NodeOptions = {}):
   const { server, stop } = createHttpServer({
     ...(options.app ?? createHttpApp({ service, config, logger, users, authenticator, ...rpc, ...parts })),
     limits: {
-      requestTimeoutMs: 5000,
-      headersTimeoutMs: 5000,
+      requestTimeoutMs: WAIT_MS,
+      headersTimeoutMs: WAIT_MS,
       keepAliveTimeoutMs: 5000,
       connectionsMax: 100,
       ...options.limits,

@@ -1,20 +1,23 @@
+/** Isolated, since it takes a snapshot of the whole heap of its process. */
+
 import test from 'ava';
-import { Authenticator } from '../../../server/access/authenticator.js';
-import { createDebugApp } from '../../../server/http/app.js';
-import { startMemoryNode } from '../memory-node.js';
-import { assertProblem, CONFIG, startNode } from './harness.js';
+import { Authenticator } from '../../../../server/access/authenticator.js';
+import { createDebugApp } from '../../../../server/http/app.js';
+import { WAIT_MS } from '../../../integration/wait-for.js';
+import { startMemoryNode } from '../../memory-node.js';
+import { assertProblem, CONFIG, startNode } from '../harness.js';
 import { pino } from 'pino';
 
 const logger = pino({ level: 'silent' });
 const settings = (): string => 'raft:\n  nodeID: n1\n';
 
-test("profiles have Chrome's format, and are taken one at a time", async (t) => {
+test.serial("profiles have Chrome's format, and are taken one at a time", async (t) => {
   const service = await startMemoryNode();
   const app = createDebugApp({
     ...{ service, config: CONFIG, logger, settings },
     authenticator: new Authenticator(CONFIG, service.users),
   });
-  const node = await startNode(t, { app });
+  const node = await startNode(t, { app, limits: { keepAliveTimeoutMs: WAIT_MS } });
   const taking = fetch(`${node.url}/debug/profile?seconds=1`);
   const [first, second] = await Promise.all([taking, fetch(`${node.url}/debug/profile?seconds=1`)]);
   const [done, refused] = first.status === 200 ? [first, second] : [second, first];
@@ -27,7 +30,7 @@ test("profiles have Chrome's format, and are taken one at a time", async (t) => 
   t.is(await (await fetch(`${node.url}/debug/settings`)).text(), settings());
 });
 
-test('they require the right admin', async (t) => {
+test.serial('they require the right admin', async (t) => {
   const auth = {
     clients: [
       // Digests of "reader" and "boss".
