@@ -1,4 +1,4 @@
-/** `kv backup` with nodes that hang or vanish. test/integration backs up a real cluster. */
+/** `kv backup` with nodes that hang or vanish. test/real/slow backs up a real cluster. */
 
 import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';

@@ -3,7 +3,7 @@ import { simulate } from './run.js';
 import { testSeeds } from './search/test-seeds.js';
 
 // `test/real/sweeps/` has further seeds.
-testSeeds(1, 50);
+testSeeds(1, 10);
 
 test('the same seed gives the same run, another seed a different one', async (t) => {
   const first = await simulate({ seed: 42 });

@@ -1,16 +1,24 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { Agent, request, type IncomingMessage } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { connect } from 'node:net';
 import path from 'node:path';
-import { text } from 'node:stream/consumers';
+import { json, text } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import { certificates } from '../integration/certificates.js';
-import { WAIT_MS, waitFor } from '../integration/wait-for.js';
-import { fileWith, kvServer, listening, ready, seedFile, temporaryDirectory } from './process.js';
+import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
+import { certificates } from '../../../integration/certificates.js';
+import { WAIT_MS } from '../../../integration/wait-for.js';
+import {
+  fileWith,
+  kvServer,
+  listening,
+  ready,
+  seedFile,
+  temporaryDirectory,
+} from '../../../server/process.js';
 
 const STOP_MS = 5000;
 
@@ -209,28 +217,33 @@ test.serial('SIGTERM under load answers every pending request, and exits 0', asy
   const { file, url } = await seedFile(temporaryDirectory(t));
   const server = kvServer(t, ['--config', file]);
   await ready(url);
-  const statuses: number[] = [];
-  // Until it is redirected, or nothing listens. A reset would mean that a request was accepted but
-  // not answered.
-  const client = async (id: number): Promise<void> => {
-    for (let at = 0; statuses.at(-1) !== 503; at += 1) {
-      const body = JSON.stringify({ key: `k${id}`, value: String(at) });
-      const response = await fetch(`${url}/set`, { method: 'POST', body }).catch((error: unknown) => {
-        t.is((error as { cause?: { code?: string } }).cause?.code, 'ECONNREFUSED');
-      });
-      if (response === undefined) return;
-      statuses.push(response.status);
-      const answer: unknown = await response.json();
-      if (response.status !== 200) t.like(answer, { code: 'shutting-down', outcome: 'not-applied' });
-    }
-  };
-  const clients = Promise.all(Array.from({ length: 8 }, (_, id) => client(id)));
-  await waitFor('the load', () => statuses.length >= 200);
+  const agent = new Agent({ keepAlive: true });
+  t.teardown(() => agent.destroy());
+  const writeAll = (value: string) =>
+    Array.from({ length: 8 }, (_, id) => {
+      const sent = request(`${url}/set`, { method: 'POST', agent }).end(
+        JSON.stringify({ key: `k${id}`, value }),
+      );
+      const answer = (once(sent, 'response') as Promise<[IncomingMessage]>).then(async ([response]) => ({
+        status: response.statusCode,
+        body: await json(response),
+      }));
+      return { written: once(sent, 'finish'), answer };
+    });
+  for (let round = 0; round < 25; round += 1)
+    for (const { answer } of writeAll(String(round))) t.is((await answer).status, 200);
+
+  // So each connection has a request when the signal arrives, however slow either process is.
+  server.kill('SIGSTOP');
+  const pending = writeAll('last');
+  await Promise.all(pending.map(({ written }) => written));
   server.kill('SIGTERM');
-  await clients;
+  server.kill('SIGCONT');
+  for (const answer of await Promise.all(pending.map((one) => one.answer)))
+    if (answer.status !== 200)
+      t.like(answer, { status: 503, body: { code: 'shutting-down', outcome: 'not-applied' } });
   const { code, complaints } = await server.exit;
   t.is(code, 0, complaints.join('\n'));
-  for (const status of statuses) t.true(status === 200 || status === 503, String(status));
 });
 
 test.serial('SIGTERM ends a node even if its log is not read', async (t) => {

@@ -6,12 +6,12 @@ import { createSecureServer } from 'node:http2';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import test from 'ava';
 import { KVClient } from 'quorumkv-client';
-import { LOOPBACK_HOST, freeAddresses, freePort } from '../../../scripts/launcher/loopback.js';
-import { certificates } from '../../integration/certificates.js';
-import { shared, type Scope } from '../../integration/shared-fixture.js';
-import { kvServer, ready, seedFile, temporaryDirectory } from '../../server/process.js';
-import { waitFor } from '../../integration/wait-for.js';
-import { kv, startKv } from '../kv.js';
+import { LOOPBACK_HOST, freeAddresses, freePort } from '../../../../scripts/launcher/loopback.js';
+import { certificates } from '../../../integration/certificates.js';
+import { shared, type Scope } from '../../../integration/shared-fixture.js';
+import { kvServer, ready, seedFile, temporaryDirectory } from '../../../server/process.js';
+import { waitFor } from '../../../integration/wait-for.js';
+import { kv, startKv } from '../../../cli/kv.js';
 
 const ADMIN = 'admin-0123456789abcdef';
 const WRITER = 'writer-0123456789abcdef';

@@ -4,11 +4,11 @@
 
 import test from 'ava';
 import { ConflictError, KVClient, KVError } from 'quorumkv-client';
-import { HEADERS } from '../../api/types.js';
-import { startCluster, type Cluster } from './cluster.js';
-import type { Answer } from './http.js';
-import { shared } from './shared-fixture.js';
-import { rest } from './wait-for.js';
+import { HEADERS } from '../../../../api/types.js';
+import { startCluster, type Cluster } from '../../../integration/cluster.js';
+import type { Answer } from '../../../integration/http.js';
+import { shared } from '../../../integration/shared-fixture.js';
+import { rest, WAIT_MS } from '../../../integration/wait-for.js';
 
 const CLIENTS = 4;
 /** Concurrent writers of one client: they share its session. */
@@ -17,8 +17,6 @@ const COUNTERS = ['count/a', 'count/b', 'count/c'];
 const KILLS = 3;
 /** Acknowledged writes between two kills. */
 const BETWEEN_KILLS = 60;
-/** The timeout of a call: much longer than a change of leaders on a busy machine. */
-const CALL_MS = 30_000;
 
 const threeNodes = shared((scope) => startCluster(scope));
 
@@ -86,7 +84,7 @@ test.serial(
     const clients = Array.from({ length: CLIENTS }, (_, at) => {
       // Each begins with another node.
       const endpoints = cluster.urls.map((_url, i) => cluster.urls[(i + at) % cluster.urls.length]!);
-      const kv = new KVClient({ endpoints, timeoutMs: CALL_MS });
+      const kv = new KVClient({ endpoints, timeoutMs: WAIT_MS });
       t.teardown(() => kv.close());
       return kv;
     });
@@ -144,7 +142,7 @@ test.serial('64 clients increment one key while leaders are killed, and the sum 
   const cluster = await threeNodes();
   const clients = Array.from(
     { length: 64 },
-    () => new KVClient({ endpoints: cluster.urls, timeoutMs: CALL_MS }),
+    () => new KVClient({ endpoints: cluster.urls, timeoutMs: WAIT_MS }),
   );
   t.teardown(() => Promise.all(clients.map((kv) => kv.close())).then(() => undefined));
   const counts: number[] = [];

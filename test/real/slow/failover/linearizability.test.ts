@@ -1,11 +1,11 @@
 import test from 'ava';
-import { checkHistory } from '../linearizability/checker.js';
-import type { Action, Condition, Operation, Outcome } from '../linearizability/history.js';
-import { random, type Random } from '../linearizability/simulate.js';
-import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import { startCluster, type Cluster } from './cluster.js';
-import { EtcdClient } from './etcd-client.js';
-import { rest } from './wait-for.js';
+import { checkHistory } from '../../../linearizability/checker.js';
+import type { Action, Condition, Operation, Outcome } from '../../../linearizability/history.js';
+import { random, type Random } from '../../../linearizability/simulate.js';
+import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
+import { startCluster, type Cluster } from '../../../integration/cluster.js';
+import { EtcdClient } from '../../../integration/etcd-client.js';
+import { rest } from '../../../integration/wait-for.js';
 
 const CLIENTS = 10;
 const KEYS = ['a', 'b/c', 'ключ'];
