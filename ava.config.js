@@ -3,11 +3,18 @@ import { writeSuites } from './scripts/suites.mjs';
 
 const SEED = './dist/test/seed.js';
 
-/** These suites take longest. They start first, so that none runs on alone at the end. */
-const LONGEST = ['server', 'client', 'server/http', 'integration', 'simulation', 'testing'];
+/** The suites and files that take longest start first, so that none runs on alone at the end. */
+const LONGEST = [
+  ...['server', 'client', 'testing', 'server/http'],
+  // The first two also build and pack what others need.
+  ...['real/upgrade-data', 'real/packages', 'real/slow/integration', 'real/slow/backups'],
+  ...['real/helm', 'real/slow/startup', 'real/upgrade', 'real/manual', 'real/node-releases'],
+  ...['real/slow/cli', 'real/helm/recovery', 'real/runtimes', 'real/patroni', 'real/slow/failover'],
+];
 
-function rank(suite) {
-  const at = LONGEST.findIndex((folder) => suite.endsWith(path.join('test', `${folder}.js`)));
+function rank(file) {
+  const stem = file.replace(/(\.test)?\.js$/, '');
+  const at = LONGEST.findIndex((name) => stem.endsWith(path.join('test', name)));
   return at < 0 ? LONGEST.length : at;
 }
 
@@ -19,20 +26,13 @@ function suiteOptions() {
     require: [SEED, './dist/test/persistence/engines.js'],
     // A suite runs one test at a time, and often waits.
     concurrency: 4,
-    sortTestFiles: (a, b) => rank(a) - rank(b) || a.localeCompare(b),
   };
 }
 
 /** `npm run test:real` runs the folders of `test/real/slow/` as suites. */
 function realOptions() {
   const suites = writeSuites(import.meta.dirname, (file) => file.startsWith('test/real/slow/'));
-  // It takes longest, and builds the earlier releases that other files need.
-  const isLong = (file) => file.endsWith('upgrade-data.test.js');
-  const isSuite = (file) => !file.endsWith('.test.js');
-  return {
-    files: [...suites, 'dist/test/real/**/*.test.js'],
-    sortTestFiles: (a, b) => isLong(b) - isLong(a) || isSuite(b) - isSuite(a) || byName(a, b),
-  };
+  return { files: [...suites, 'dist/test/real/**/*.test.js'] };
 }
 
 /** So the sweeps, which never wait, run beside tests that often do. */
@@ -64,7 +64,7 @@ export default {
     : [],
   // One more than a small machine has CPUs, since tests of clusters often wait.
   concurrency: 3,
-  sortTestFiles: byName,
+  sortTestFiles: (a, b) => rank(a) - rank(b) || byName(a, b),
   failWithoutAssertions: true,
   ...(process.connected && { nonSemVerExperiments: { observeRunsFromConfig: true }, observeRun: sendCounts }),
   ...(process.env.SUITES === 'true' && suiteOptions()),

@@ -15,7 +15,8 @@ import { installPackages } from '../programs.js';
 import { APPLICATION, PACKAGES } from './application.js';
 import { scaled } from '../store.js';
 
-const JOBS = Number(process.env['JOBS'] ?? scaled(2400));
+/** With fewer than six rounds, not every instance would be killed. */
+const JOBS = Number(process.env['JOBS'] ?? Math.max(600, scaled(2400)));
 /** The jobs of a killed instance wait for so long. With 10,000 jobs, it is BullMQ's default. */
 const LOCK_MS = Math.max(10_000, 3 * JOBS);
 const ITEMS = 49;
