@@ -151,12 +151,12 @@ async function testReal(names) {
     `dist/suites/test/real/${name}{,/*}.js`,
     name.includes('/') ? `dist/test/real/${name}.test.js` : `dist/test/real/${name}{,/*}.test.js`,
   ]);
-  const builds = mkdtempSync(path.join(tmpdir(), 'quorumkv-releases-'));
-  process.once('exit', () => rmSync(builds, { recursive: true, force: true }));
+  const cache = mkdtempSync(path.join(tmpdir(), 'quorumkv-cache-'));
+  process.once('exit', () => rmSync(cache, { recursive: true, force: true }));
   await buildAndTest(['--timeout=6m', ...files], {
     SUITES: 'real',
     WITH_ROCKSDB: 'true',
-    RELEASE_BUILDS: builds,
+    TEST_CACHE: cache,
   });
 }
 

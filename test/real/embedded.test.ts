@@ -9,7 +9,7 @@ import test, { type ExecutionContext } from 'ava';
 import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { shared } from '../integration/shared-fixture.js';
-import { installNode, NPM_INSTALL, run, temporaryFolder } from './programs.js';
+import { installNode, NPM_INSTALL, pack, run, temporaryFolder } from './programs.js';
 
 const IMPORTS = {
   import: `import { startNode } from 'quorumkv/node';\nimport { createInterface } from 'node:readline';`,
@@ -46,9 +46,8 @@ export const misspelt = () => startNode({ raft: { nodeID: 'a', datadir: 'data' }
 
 const installed = shared(async (scope) => {
   const folder = temporaryFolder(scope);
-  const file = await run(ROOT, ['npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', folder]);
   writeFileSync(path.join(folder, 'package.json'), '{}');
-  await run(folder, [...NPM_INSTALL, path.join(folder, file)]);
+  await run(folder, [...NPM_INSTALL, await pack(scope, 'server')]);
   writeFileSync(path.join(folder, 'import.mjs'), IMPORTS.import + APPLICATION);
   writeFileSync(path.join(folder, 'require.cjs'), IMPORTS.require + APPLICATION);
   return folder;

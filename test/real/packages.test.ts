@@ -3,7 +3,7 @@
  * npm, pnpm and yarn. The git URL names the last commit, so it lacks uncommitted changes.
  */
 
-import { copyFileSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
@@ -15,6 +15,7 @@ import {
   installNode,
   installPackages,
   NPM_INSTALL,
+  pack,
   programIn,
   run,
   temporaryFolder,
@@ -41,19 +42,16 @@ async function packWithScripts(folder: string, file: string): Promise<string> {
 
 const fixture = shared(async (scope) => {
   const tools = await installPackages(scope, ['pnpm@12', 'yarn@1', 'jest@30']);
-  const pack = async (directory: string): Promise<string> => {
-    const command = ['npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', tools];
-    return path.join(tools, await run(directory, command));
-  };
   const repository = await run(ROOT, ['git', 'rev-parse', '--path-format=absolute', '--git-common-dir']);
   return {
-    server: await packWithScripts(temporaryFolder(scope), await pack(ROOT)),
-    client: await pack(path.join(ROOT, 'client')),
+    server: await packWithScripts(temporaryFolder(scope), await pack(scope, 'server')),
+    client: await pack(scope, 'client'),
     gitUrl: `git+${pathToFileURL(repository).href}#${await run(ROOT, ['git', 'rev-parse', 'HEAD'])}`,
     pnpm: [programIn(tools, 'pnpm'), 'add', '--store-dir', path.join(tools, 'pnpm-store')],
     // Yarn's cache is its own, since it fails if a cached repository has changed its branches.
     yarn: [programIn(tools, 'yarn'), 'add', '--cache-folder', path.join(tools, 'yarn-cache')],
-    jest: [programIn(tools, 'jest'), '--silent', '--rootDir', '.'],
+    // One file at a time, since the tests of both packages use the same keys.
+    jest: [programIn(tools, 'jest'), '--silent', '--runInBand', '--rootDir', '.'],
   };
 });
 
@@ -82,25 +80,33 @@ async function serve(t: ExecutionContext, programs: string, env: Environment): P
 }
 
 /** Uses the SDK by import and require, compiled under every module resolution, and in Jest. */
-async function useSdk(t: ExecutionContext, folder: string, name: string, env: Environment): Promise<void> {
-  const files = {
-    ...clientFiles(name),
-    'client.test.js': jestTest(name),
-    'simulation.test.js': JEST_SIMULATION,
+async function useSdk(
+  t: ExecutionContext,
+  folder: string,
+  names: readonly string[],
+  env: Environment,
+): Promise<void> {
+  for (const name of names) {
+    mkdirSync(path.join(folder, name));
+    for (const [file, text] of Object.entries({ ...clientFiles(name), 'client.test.js': jestTest(name) }))
+      writeFileSync(path.join(folder, name, file), text);
+  }
+  const runEach = async (programs: readonly string[], kind: string): Promise<void> => {
+    for (const file of names.flatMap((name) => programs.map((program) => path.join(name, program))))
+      t.is(await run(folder, ['node', file], env), EXPECTED, `${kind}: ${file}`);
   };
-  for (const [file, text] of Object.entries(files)) writeFileSync(path.join(folder, file), text);
-  for (const program of ['plain.mjs', 'plain.cjs'])
-    t.is(await run(folder, ['node', program], env), EXPECTED, `${name}: ${program}`);
+  await runEach(['plain.mjs', 'plain.cjs'], 'JavaScript');
   for (const [resolution, { config, programs }] of Object.entries(typescriptProjects)) {
     writeFileSync(path.join(folder, 'tsconfig.json'), JSON.stringify(config));
     await run(folder, [
       path.join(ROOT, 'node_modules/typescript-7/bin/tsc'),
+      '--singleThreaded',
       '--typeRoots',
       path.join(ROOT, 'node_modules/@types'),
     ]);
-    for (const program of programs)
-      t.is(await run(folder, ['node', program], env), EXPECTED, `${name}: ${resolution}, ${program}`);
+    await runEach(programs, resolution);
   }
+  writeFileSync(path.join(folder, 'simulation.test.js'), JEST_SIMULATION);
   await run(folder, (await fixture()).jest, env);
 }
 
@@ -143,7 +149,7 @@ for (const [title, { command, packages, node }] of Object.entries(INSTALLATIONS)
     const env = node === undefined ? {} : (await installNode(t, node)).env;
     await run(folder, command(await fixture()), { ...env, ...NO_COMPILER });
     const clientEnv = await serve(t, path.join(folder, 'node_modules/.bin'), env);
-    for (const name of packages) await useSdk(t, folder, name, clientEnv);
+    await useSdk(t, folder, packages, clientEnv);
   });
 
 test.serial('the programs work after a global installation', async (t) => {

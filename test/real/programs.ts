@@ -1,9 +1,11 @@
 /** Installs and runs other people's programs, in folders that end with the test. */
 
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { ROOT } from '../../scripts/launcher/cluster.js';
 import type { Scope } from '../integration/shared-fixture.js';
 
 export type Command = readonly string[];
@@ -24,6 +26,26 @@ export function temporaryFolder(t: Scope): string {
   const folder = mkdtempSync(path.join(tmpdir(), 'quorumkv-real-'));
   t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 10 }));
   return folder;
+}
+
+/**
+ * A folder that the first test to ask for it fills, and that no test changes afterwards.
+ * `npm run test:real` keeps these in TEST_CACHE until it ends.
+ */
+export async function cachedFolder(
+  t: Scope,
+  name: string,
+  fill: (folder: string) => Promise<unknown>,
+): Promise<string> {
+  const cached = path.join(process.env['TEST_CACHE'] ?? temporaryFolder(t), name);
+  if (existsSync(cached)) return cached;
+  const folder = mkdtempSync(`${cached}-`);
+  await fill(folder);
+  await rename(folder, cached).catch((error: unknown) => {
+    // Another file may have finished first.
+    if (!existsSync(cached)) throw error;
+  });
+  return cached;
 }
 
 /** Resolves with the trimmed standard output; rejects with all output if the command fails. */
@@ -47,9 +69,22 @@ export function run(cwd: string, [file = '', ...args]: Command, env: Environment
 /** Installs packages of the npm registry into a new folder, and returns that folder. */
 export async function installPackages(t: Scope, packages: readonly string[]): Promise<string> {
   const folder = temporaryFolder(t);
+  await installInto(folder, packages);
+  return folder;
+}
+
+async function installInto(folder: string, packages: readonly string[]): Promise<void> {
   writeFileSync(path.join(folder, 'package.json'), '{"type": "module"}');
   await run(folder, [...NPM_INSTALL, '--ignore-scripts', ...packages]);
-  return folder;
+}
+
+/** Packs a package of this clone as it is built, and returns the path of the file. */
+export async function pack(t: Scope, name: 'server' | 'client'): Promise<string> {
+  const source = name === 'server' ? ROOT : path.join(ROOT, 'client');
+  const folder = await cachedFolder(t, `packed-${name}`, (empty) =>
+    run(source, ['npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', empty]),
+  );
+  return path.join(folder, readdirSync(folder)[0]!);
 }
 
 /** The path of a program that a package in `folder` provides. */
@@ -59,7 +94,9 @@ export const programIn = (folder: string, name: string): string =>
 /** Installs a release of Node.js. `bin` is its folder, and `env` puts that first on the PATH. */
 export async function installNode(t: Scope, version: string) {
   const name = `node-${process.platform}-${process.arch}`;
-  const folder = await installPackages(t, [`${name}@${version}`]);
+  const folder = await cachedFolder(t, `node-${version}`, (empty) =>
+    installInto(empty, [`${name}@${version}`]),
+  );
   const bin = path.join(folder, 'node_modules', name, 'bin');
   return { bin, env: { PATH: [bin, process.env['PATH']].join(path.delimiter) } };
 }

@@ -1,7 +1,5 @@
 /** Earlier releases of quorumkv, built from the git history. */
 
-import { existsSync, mkdtempSync } from 'node:fs';
-import { rename } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -10,7 +8,7 @@ import type { KVClient } from '../../client/index.js';
 import { STATE_FORMAT } from '../../kv/state-format.js';
 import type { Scope } from '../integration/shared-fixture.js';
 import { waitFor } from '../integration/wait-for.js';
-import { run, temporaryFolder } from './programs.js';
+import { cachedFolder, NPM_INSTALL, run, type Command } from './programs.js';
 
 /** The commit of each earlier version. */
 export const RELEASES = {
@@ -34,18 +32,32 @@ export interface Release {
   readonly KVClient: typeof KVClient;
 }
 
-/** `npm run test:real` names a folder in RELEASE_BUILDS, by which its files share their builds. */
+/** The programs and the SDK. Most of `npm run build` would go into type checks and the console. */
+const BUILD: readonly Command[] = [
+  ['node', 'client/build.mjs'],
+  ['node', 'scripts/bundle.mjs'],
+];
+
+const COMPILE = [path.join(ROOT, 'node_modules/typescript-7/bin/tsc'), '--noCheck', '--project'];
+/** 0.1.0 has no bundles, and its own compiler is much slower. */
+const FIRST_BUILD: readonly Command[] = [
+  [...COMPILE, 'client'],
+  [...COMPILE, '.'],
+];
+
 export async function buildRelease(scope: Scope, commit: string): Promise<Release> {
-  const built = path.join(process.env['RELEASE_BUILDS'] ?? temporaryFolder(scope), commit);
-  if (existsSync(built)) return releaseIn(built);
-  const folder = mkdtempSync(`${built}-`);
-  await run(folder, ['git', 'clone', '--quiet', '--no-checkout', ROOT, '.']);
-  await run(folder, ['git', 'checkout', '--quiet', commit]);
-  await run(folder, ['npm', 'ci', '--prefer-offline', '--ignore-scripts', '--no-audit', '--no-fund']);
-  await run(folder, ['npm', 'run', 'build']);
-  await rename(folder, built).catch((error: unknown) => {
-    // Another file may have finished first.
-    if (!existsSync(built)) throw error;
+  const built = await cachedFolder(scope, commit, async (folder) => {
+    await run(folder, ['git', 'clone', '--quiet', '--shared', '--no-checkout', ROOT, '.']);
+    await run(folder, ['git', 'checkout', '--quiet', commit]);
+    // So npm only has to change the few packages that differ from the release's lock file.
+    await run(ROOT, [
+      'sh',
+      '-c',
+      'mkdir "$0" && cp -a node_modules/* "$0"',
+      path.join(folder, 'node_modules'),
+    ]);
+    await run(folder, [...NPM_INSTALL, '--no-save', '--ignore-scripts']);
+    for (const command of commit === RELEASES['0.1.0'] ? FIRST_BUILD : BUILD) await run(folder, command);
   });
   return releaseIn(built);
 }

@@ -7,7 +7,6 @@ import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { build } from 'esbuild';
-import { ROOT } from '../../scripts/launcher/cluster.js';
 import { freeAddresses } from '../../scripts/launcher/loopback.js';
 import { Subprocess } from '../../scripts/launcher/subprocess.js';
 import { raw, scripted } from '../client/scripted-server.js';
@@ -18,7 +17,7 @@ import { blocksOf, readPage } from '../manual/blocks.js';
 import { needs, program } from '../needs.js';
 import { peersOf, testNodes } from '../server/startup/nodes.js';
 import { BROWSER, launch, pageOf } from './console/browser.js';
-import { type Command, installPackages, programIn, run, temporaryFolder } from './programs.js';
+import { type Command, installPackages, pack, programIn, run, temporaryFolder } from './programs.js';
 import { EXERCISED, PROGRAMS, TRACED } from './runtimes/programs.js';
 
 /** An embedded node needs a newer Bun than conda-forge has, so this one comes from its makers. */
@@ -43,9 +42,7 @@ const TOKEN = 'a-token-of-the-application';
 const STOP_MS_MAX = 15_000;
 
 const installed = shared(async (scope) => {
-  const packed = temporaryFolder(scope);
-  const file = await run(ROOT, ['npm', 'pack', '--silent', '--ignore-scripts', '--pack-destination', packed]);
-  const folder = await installPackages(scope, [path.join(packed, file), ...PACKAGES]);
+  const folder = await installPackages(scope, [await pack(scope, 'server'), ...PACKAGES]);
   const [store = '', web = ''] = await freeAddresses(2);
   const [host = '', port = ''] = web.split(':');
   const ofGuide = blocksOf(readPage('docs/applications/runtimes.md')).flatMap(({ attributes, text }) => {

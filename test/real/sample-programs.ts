@@ -37,21 +37,21 @@ const compilerOptions = {
   lib: ['ES2022'],
   strict: true,
   skipLibCheck: false,
+  skipDefaultLibCheck: true,
   types: ['node'],
-  rootDir: '.',
-  outDir: 'out',
 };
-const files = ['typed.mts', 'typed.cts'];
-const programs = ['out/typed.mjs', 'out/typed.cjs'];
+/** The files of each package lie in a folder of their own. */
+const include = ['*/typed.mts', '*/typed.cts'];
+const programs = ['typed.mjs', 'typed.cjs'];
 
 /** The compiled files to run afterwards; with `bundler`, imports can't run without a bundler. */
 export const typescriptProjects = {
-  node16: { config: { compilerOptions: { ...compilerOptions, module: 'Node16' }, files }, programs },
-  nodenext: { config: { compilerOptions: { ...compilerOptions, module: 'NodeNext' }, files }, programs },
+  node16: { config: { compilerOptions: { ...compilerOptions, module: 'Node16' }, include }, programs },
+  nodenext: { config: { compilerOptions: { ...compilerOptions, module: 'NodeNext' }, include }, programs },
   bundler: {
     config: {
       compilerOptions: { ...compilerOptions, module: 'ESNext', moduleResolution: 'Bundler' },
-      files: ['typed.ts'],
+      include: ['*/typed.ts'],
     },
     programs: [],
   },

@@ -11,6 +11,7 @@ import { ROOT, type Cluster, type NodeAddresses, type Product } from '../../scri
 import { clusterUse } from '../../scripts/bench/probes/processes.js';
 import { base64, usesGrpcFastPath } from '../../scripts/bench/systems/etcd.js';
 import { certificates } from '../integration/certificates.js';
+import { SHORT_LIVED_NODE_FLAGS } from '../integration/server-process.js';
 import type { Scope } from '../integration/shared-fixture.js';
 import { messageOf } from '../integration/wait-for.js';
 import { toFlags } from './daemon.js';
@@ -142,7 +143,13 @@ function quorumkvCommand(tls: TlsFiles): Product['command'] {
       tls: { certFile: tls.serverCert, keyFile: tls.serverKey, caFile: tls.ca, clientCaFile: tls.ca },
     };
     writeFileSync(file, JSON.stringify(config));
-    return [process.execPath, path.join(ROOT, 'bin/kv-server.js'), '--config', file];
+    return [
+      process.execPath,
+      ...SHORT_LIVED_NODE_FLAGS,
+      path.join(ROOT, 'bin/kv-server.js'),
+      '--config',
+      file,
+    ];
   };
 }
 

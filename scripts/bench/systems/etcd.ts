@@ -71,7 +71,7 @@ export const quorumkvAsEtcd: Product = {
       cluster: { name: 'bench', peers: peers.map(({ id, raft, rpc }) => ({ id, raft, rpc, http: rpc })) },
     };
     writeFileSync(file, JSON.stringify(config));
-    return [process.execPath, path.join(ROOT, 'bin/kv-server.js'), '--config', file];
+    return [process.execPath, ...process.execArgv, path.join(ROOT, 'bin/kv-server.js'), '--config', file];
   },
 };
 

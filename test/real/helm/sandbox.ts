@@ -7,6 +7,7 @@ import { chmodSync, existsSync, mkdirSync, renameSync, writeFileSync } from 'nod
 import path from 'node:path';
 import { ROOT } from '../../../scripts/launcher/cluster.js';
 import { Subprocess } from '../../../scripts/launcher/subprocess.js';
+import { SHORT_LIVED_NODE_FLAGS } from '../../integration/server-process.js';
 import type { Command, Environment } from '../programs.js';
 import type { Host } from './network.js';
 
@@ -38,7 +39,7 @@ export class Sandbox {
     const programs = {
       node: '',
       kv: '/opt/quorumkv/bin/kv.js',
-      'kv-server': '/opt/quorumkv/bin/kv-server.js',
+      'kv-server': [...SHORT_LIVED_NODE_FLAGS, '/opt/quorumkv/bin/kv-server.js'].join(' '),
     };
     for (const [name, script] of Object.entries(programs)) {
       this.write(`/opt/bin/${name}`, `#!/bin/sh\nexec /opt/node/node ${script} "$@"\n`);
