@@ -15,8 +15,12 @@ const ALWAYS: readonly RegExp[] = [
   /KV\/Range".*required revision has been compacted/,
 ];
 
-/** Comes from no server: the API server closes its own client during a call, as when it stops. */
-const CLOSED_BY_ITSELF = /code = Canceled desc = grpc: the client connection is closing/;
+/** These come from no store: the API server ends calls of its own, as when it stops. */
+const CLOSED_BY_ITSELF: readonly RegExp[] = [
+  /code = Canceled desc = grpc: the client connection is closing/,
+  // Its informers watch its own API.
+  /"Failed to watch" err="Get \\"https:\/\/[^/]+\/apis?\/\S+watch=true\\": context canceled"/,
+];
 
 const AFTER_A_KILL: readonly RegExp[] = [
   /code = Unavailable desc = error reading from server/,
@@ -25,7 +29,7 @@ const AFTER_A_KILL: readonly RegExp[] = [
 ];
 
 export function findUnexpectedErrors(log: string, { hasKilledNode = false } = {}): string[] {
-  const expected = [...ALWAYS, CLOSED_BY_ITSELF, ...(hasKilledNode ? AFTER_A_KILL : [])];
+  const expected = [...ALWAYS, ...CLOSED_BY_ITSELF, ...(hasKilledNode ? AFTER_A_KILL : [])];
   return log
     .split('\n')
     .filter((line) => ERROR.test(line) && !expected.some((pattern) => pattern.test(line)));
