@@ -260,6 +260,57 @@ test('a message that came before a timer wins, even if its receive is called aft
   t.deepEqual(log, ['0', '1', 'limit']);
 });
 
+for (const hasSteps of [false, true])
+  test(`a loop ${hasSteps ? 'with' : 'without'} steps gets all timely messages from a late worker`, async (t) => {
+    const { cluster, log, work, send } = await setUpJob();
+    const handler = async (job: Job) => {
+      const limit = job.sleep('limit', '3s').then(() => 'limit');
+      for (const name of times(4)) {
+        log.push(await Promise.race([job.receive(name), limit]));
+        if (hasSteps) await job.step(`after ${name}`, () => undefined);
+      }
+    };
+    const worker = work(handler);
+    await cluster.run(500);
+    await cluster.until(() => worker.close());
+    for (const name of times(4)) {
+      await send(name, name);
+      await cluster.run(1000);
+    }
+    work(handler);
+    await cluster.run(1000);
+    t.deepEqual(log, ['0', '1', '2', 'limit']);
+  });
+
+test('a parent that races its children against a timer leaves them its slot', async (t) => {
+  const { cluster, queue, log, work } = await setUpJob();
+  work(async (job) => {
+    if (job.id !== 'a') return job.value;
+    const children = Promise.all(times(2).map((name) => job.call(name, queue, name)));
+    return void log.push(await Promise.race([children, job.sleep('limit', '2s')]));
+  });
+  await cluster.run(3000);
+  t.deepEqual(log, [times(2)]);
+});
+
+test('a step that has lost its race does not make a later wait reach runTimeoutMs', async (t) => {
+  const { cluster, kv, queue, errors, work } = setUp(1);
+  await cluster.until(() => queue.enqueue('', { id: 'a', runTimeoutMs: '2s' }));
+  const aborted: boolean[] = [];
+  work(async (job) => {
+    const slow = job.step('slow', async ({ atomic }) => {
+      await cluster.sleep(3000);
+      aborted.push(job.signal.aborted);
+      atomic.set('late', 'v');
+    });
+    await Promise.race([slow, job.sleep('limit', 300)]);
+    await job.sleep('later', '4s');
+  });
+  await cluster.run(8000);
+  t.deepEqual([aborted, errors, await cluster.until(() => kv.get('late'))], [[true], [], undefined]);
+  t.like(await cluster.until(() => queue.get('a')), { state: 'completed', attempt: 1 });
+});
+
 for (const others of [0, 40])
   test(`messages and timers keep their order while no worker runs, beside ${others} timers`, async (t) => {
     const { cluster, log, work, send } = await setUpJob();
@@ -383,6 +434,19 @@ test('a step has attempts of its own, whose pauses hold no worker', async (t) =>
   await cluster.run(500);
   t.deepEqual(log, ['1 at 0', '2 at 1', '3 at 3', '4 at 6', '1 at 7']);
 });
+
+for (const isAwaited of [true, false])
+  test(`a step keeps to its attempts if it is ${isAwaited ? 'awaited after a sleep' : 'never awaited'}`, async (t) => {
+    const { cluster, log, work, get } = await setUpJob();
+    work(async (job) => {
+      const fail = () => Promise.reject(new Error(String(log.push('charge'))));
+      const charge = job.step('charge', fail, { maxAttempts: 1 });
+      await job.sleep('rest', 500);
+      if (isAwaited) await charge;
+    });
+    await cluster.run(5000);
+    t.deepEqual([log, (await get())?.state], [['charge'], 'dead']);
+  });
 
 test('a step within a step runs once, however many attempts the outer one takes', async (t) => {
   const { cluster, log, work, note, failOnce, get } = await setUpJob();

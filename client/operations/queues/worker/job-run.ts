@@ -83,8 +83,6 @@ export class JobRun {
         claim.decide(await this.#openSteps().failures.createSettlement(error, (call) => this.#runDry(call)));
     }
     if (claim.isSnoozed) await this.#steps?.failures.onSnooze();
-    if (this.#steps?.isAtWork === true)
-      claim.abort(createError({ code: 'aborted', message: 'the handler has ended' }));
     void this.#finish();
   }
 
@@ -99,6 +97,8 @@ export class JobRun {
 
   /** The next run finds free what this one has held. Never rejects. */
   async #finish(): Promise<void> {
+    if (this.#steps?.isAtWork === true)
+      this.claim.abort(createError({ code: 'aborted', message: 'the handler has ended' }));
     if (this.#cleanups.length > 0) await this.#cleanUp();
     this.#end();
   }

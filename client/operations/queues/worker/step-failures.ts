@@ -51,7 +51,8 @@ export class StepFailures {
   onDeliver(call: Call, error: Error): void {
     const { body, outer, promise, thrown } = call;
     const isFinal = body?.retry !== undefined || (outer !== undefined && this.#isStored(call));
-    call.failure = promise.isWanted ? (isFinal ? 'final' : 'open') : 'ignored';
+    const counts = promise.isWanted || (isFinal && !promise.isHandled);
+    call.failure = counts ? (isFinal ? 'final' : 'open') : 'ignored';
     call.error = Object.assign(error, thrown instanceof Error && { stack: thrown.stack });
     this.delivered.push(call);
   }

@@ -120,8 +120,11 @@ export class Steps {
   async drain(): Promise<void> {
     this.onActivity();
     await new Promise<void>((resolve) => (this.#onDrained = resolve));
+    if (!this.#claim.may('begin')) return;
     // Nobody has awaited these steps.
-    if (this.#claim.may('begin')) for (const { thrown } of this.#failed) throw thrown;
+    for (const { thrown } of this.#failed) throw thrown;
+    for (const { body, promise, error } of this.failures.delivered)
+      if (error && body?.retry && !promise.isHandled) throw error;
   }
 
   get isAtWork(): boolean {
@@ -155,7 +158,7 @@ export class Steps {
     this.#hasHiddenBranch ||= this.#observer.latest === undefined && this.#observer.waiters.size > 0;
     if (!claim.isHeld || !claim.may('commit')) return this.#stop();
     for (const call of this.#fresh.splice(0)) this.#noteCall(call);
-    for (const call of this.#failed) if (call.promise.isHandled) this.#addFailure(call);
+    for (const call of this.#failed) if (call.promise.isHandled || call.body?.retry) this.#addFailure(call);
     if (this.#deliverNext()) return 0;
     if (this.#waits.nextMs <= claim.ageMs) this.#waits.update();
     for (const call of this.#ready)
@@ -202,7 +205,7 @@ export class Steps {
     const parked = [...this.#open].filter(
       (call) => this.#ready.has(call) || this.#waits.pending.has(call.name),
     );
-    if (this.#onDrained === undefined) return this.isAtWork ? Infinity : this.#holdOrSuspend(parked);
+    if (this.#onDrained === undefined) return this.#holdOrSuspend(parked);
     if (this.#claim.hasThrown || !hasWanted(parked.filter(({ body }) => body))) this.#onDrained();
     else if (this.#host.stopped.aborted) this.#claim.release();
     return Infinity;
@@ -242,7 +245,8 @@ export class Steps {
     if (isClosing && (doubtMs > 0 || this.#hasHiddenBranch)) doubtMs = DOUBT_MS;
     const { holdsMs, idleMs = doubtMs } = this.#host;
     const holdMs = Math.max(idleMs, holdsMs.get(first.name) ?? 0, claim.job.holdMs ?? 0);
-    const endMs = claim.limitHold(this.#idleSinceMs, holdMs);
+    // The loser of a race may be awaited again, so it runs for as long as the run may take.
+    const endMs = claim.limitHold(this.#idleSinceMs, this.isAtWork ? Infinity : holdMs);
     if (endMs > claim.ageMs) return endMs;
     const settlement = isClosing ? claim.createRelease() : this.#waits.createSuspension(waits, doubtMs > 0);
     if (journal.unstored.size > 0) void journal.runExclusive(() => journal.write([]));
@@ -292,7 +296,7 @@ export class Steps {
       else await journal.runExclusive(() => this.#pause(call, waitMs));
     }
     this.#running.delete(call);
-    this.onActivity();
+    if (!claim.isSuspended) this.onActivity();
   }
 
   /** The last error of a step with attempts of its own is stored at once. */

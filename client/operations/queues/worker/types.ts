@@ -117,7 +117,10 @@ export type ChildOptions = Omit<JobOptions, 'id' | 'keepIdMs' | 'replace' | 'ded
 export interface StepOptions {
   /** Default: 10. */
   maxAttempts?: number | undefined;
-  /** The first pause, which doubles each time. It is a wait, like a sleep. Default: 1 s. */
+  /**
+   * The first pause, which doubles each time. It is a wait, like a sleep. Inside another step, it
+   * is part of that one, and so counts against `runTimeoutMs`. Default: 1 s.
+   */
   backoffMs?: Duration | undefined;
   /** The longest pause. Default: one hour, or `backoffMs` if longer. */
   backoffMaxMs?: Duration | undefined;

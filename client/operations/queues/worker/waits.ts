@@ -103,7 +103,10 @@ export class Waits {
     this.#updatedMs = this.#claim.ageMs;
     const over = this.#sort(waits.filter((wait) => this.#findDueMs(wait) <= ageMs));
     const ends: NewStep[] = [];
-    for (const { name, kind, message } of over) {
+    const unreceived = this.#findUnreceived();
+    for (const { name, kind, message, rank } of over) {
+      // The handler gets the earlier outcomes first, since they may lead it to that message.
+      if (message === undefined && rank > unreceived && rank !== over[0]?.rank) break;
       const call = this.#calls.get(name);
       this.pending.delete(name);
       const error = message && findChildError(message);
@@ -132,10 +135,16 @@ export class Waits {
     if (this.#findMessage(wait) !== undefined) return 0;
     const next = this.#journal.findNextMessage(wait);
     const dueMs = next < Infinity ? 0 : wait.dueMs;
-    if (dueMs <= this.#claim.ageMs && this.#isUnwanted(wait))
-      for (const { name, number } of this.#journal.messages.values())
-        if (number < next && !this.#calls.has(name)) return Infinity;
-    return dueMs;
+    const staysBehind = dueMs <= this.#claim.ageMs && this.#isUnwanted(wait) && this.#findUnreceived() < next;
+    return staysBehind ? Infinity : dueMs;
+  }
+
+  /** The number of the first message that has no `receive`, or infinity. */
+  #findUnreceived(): number {
+    let first = Infinity;
+    for (const { name, number } of this.#journal.messages.values())
+      if (number < first && !this.#calls.has(name)) first = number;
+    return first;
   }
 
   #isUnwanted({ name, kind }: Wait): boolean {
