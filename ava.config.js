@@ -10,6 +10,7 @@ const LONGEST = [
   ...['real/upgrade-data', 'real/packages', 'real/slow/integration', 'real/slow/backups'],
   ...['real/helm', 'real/slow/startup', 'real/upgrade', 'real/manual', 'real/node-releases'],
   ...['real/slow/cli', 'real/helm/recovery', 'real/runtimes', 'real/patroni', 'real/slow/failover'],
+  ...['real/slow/simulation', 'real/slow/programs'],
 ];
 
 function rank(file) {

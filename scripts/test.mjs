@@ -148,7 +148,7 @@ async function buildAndTest(args, env) {
 async function testReal(names) {
   // A name is that of a file, or of a folder. The files of `slow/` lie deeper, and run as suites.
   const files = (names.length === 0 ? ['*'] : names).flatMap((name) => [
-    `dist/suites/test/real/${name}{,/*}.js`,
+    `dist/suites/test/real/${name}{,/**/*}.js`,
     name.includes('/') ? `dist/test/real/${name}.test.js` : `dist/test/real/${name}{,/*}.test.js`,
   ]);
   const cache = mkdtempSync(path.join(tmpdir(), 'quorumkv-cache-'));

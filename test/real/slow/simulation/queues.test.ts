@@ -1,10 +1,10 @@
-import '../v8-flags.js';
+import '../../../simulation/v8-flags.js';
 import test from 'ava';
-import { MODEL_CASES } from '../jobs/model.js';
-import { ORDER_CASES } from '../orders/workload.js';
-import { QUOTA_CASES } from '../quotas/workload.js';
-import { SimulationFailure, describeFailure, simulate } from '../run.js';
-import { QUEUE_CASES } from './workload.js';
+import { MODEL_CASES } from '../../../simulation/jobs/model.js';
+import { ORDER_CASES } from '../../../simulation/orders/workload.js';
+import { QUOTA_CASES } from '../../../simulation/quotas/workload.js';
+import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
+import { QUEUE_CASES } from '../../../simulation/queues/workload.js';
 
 /** `npm run simulate -- --workload NAME` tries further ones. */
 const SEEDS_MIN = { queues: 5, jobs: 5, orders: 2, quotas: 2 };

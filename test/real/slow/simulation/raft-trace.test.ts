@@ -1,13 +1,13 @@
-import '../simulation/v8-flags.js';
+import '../../../simulation/v8-flags.js';
 import test from 'ava';
-import type { Message } from '../../raft/messages.js';
-import type { Trace } from '../../raft/trace.js';
-import { traceLine } from '../../raft/trace.js';
-import { simulate } from '../simulation/run.js';
-import { Cluster } from './cluster.js';
-import { prng } from './tools.js';
-import type { Line } from './trace-model.js';
-import { checkTrace } from './trace-model.js';
+import type { Message } from '../../../../raft/messages.js';
+import type { Trace } from '../../../../raft/trace.js';
+import { traceLine } from '../../../../raft/trace.js';
+import { simulate } from '../../../simulation/run.js';
+import { Cluster } from '../../../raft/cluster.js';
+import { prng } from '../../../raft/tools.js';
+import type { Line } from '../../../raft/trace-model.js';
+import { checkTrace } from '../../../raft/trace-model.js';
 
 const IDS = ['a', 'b', 'c'];
 

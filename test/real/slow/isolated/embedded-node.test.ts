@@ -10,10 +10,10 @@ import path from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { build } from 'esbuild';
 import { ClosedError, codecs, ConflictError, KVClient, UnauthorizedError } from 'quorumkv';
-import { freeAddresses } from '../../../scripts/launcher/loopback.js';
-import { ROOT } from '../../../scripts/launcher/cluster.js';
-import type * as Embedded from '../../../server/embedded/index.js';
-import { onLinux } from '../../needs.js';
+import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
+import { ROOT } from '../../../../scripts/launcher/cluster.js';
+import type * as Embedded from '../../../../server/embedded/index.js';
+import { onLinux } from '../../../needs.js';
 
 /** By a variable, since the types of the package are made by the build that compiles this file. */
 const ENTRY = 'quorumkv/node';

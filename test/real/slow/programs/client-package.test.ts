@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import test from 'ava';
 import type { AbortSignalLike } from 'quorumkv-client';
-import { consumer } from './consumer.js';
+import { consumer } from '../../../client/consumer.js';
 
 const run = promisify(execFile);
 

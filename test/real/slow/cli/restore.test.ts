@@ -4,20 +4,20 @@ import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync, write
 import path from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import test, { type ExecutionContext } from 'ava';
-import { listFullBackups, listSegments } from '../../backup/catalog.js';
-import type { FullBackup, SegmentObject } from '../../backup/names.js';
-import { DirectoryTarget } from '../../backup/targets/directory-target.js';
-import { type Value } from '../../apps/cli/value.js';
-import { readKeyFile, type ArchiveAccess } from '../../backup/restore/archive-access.js';
-import { replay, type Goal } from '../../backup/restore/replay.js';
-import { verifyArchive } from '../../backup/restore/verify.js';
-import { directory } from '../cli/kv.js';
-import { filesBelow, filesWith } from '../integration/plain-text.js';
-import { waitFor } from '../integration/wait-for.js';
-import { blocksOf, readPage, stepsOf } from '../manual/blocks.js';
-import { matchesSome } from '../manual/output.js';
-import { runKv } from './steps.js';
-import { BINARY_KEY, BINARY_VALUE, MANY, SECRET, archivedNode } from './archived-node.js';
+import { listFullBackups, listSegments } from '../../../../backup/catalog.js';
+import type { FullBackup, SegmentObject } from '../../../../backup/names.js';
+import { DirectoryTarget } from '../../../../backup/targets/directory-target.js';
+import { type Value } from '../../../../apps/cli/value.js';
+import { readKeyFile, type ArchiveAccess } from '../../../../backup/restore/archive-access.js';
+import { replay, type Goal } from '../../../../backup/restore/replay.js';
+import { verifyArchive } from '../../../../backup/restore/verify.js';
+import { directory } from '../../../cli/kv.js';
+import { filesBelow, filesWith } from '../../../integration/plain-text.js';
+import { waitFor } from '../../../integration/wait-for.js';
+import { blocksOf, readPage, stepsOf } from '../../../manual/blocks.js';
+import { matchesSome } from '../../../manual/output.js';
+import { runKv } from '../../../restore/steps.js';
+import { BINARY_KEY, BINARY_VALUE, MANY, SECRET, archivedNode } from '../../../restore/archived-node.js';
 
 /** A copy of the archive, which the test may damage. */
 async function copyArchive(t: ExecutionContext) {

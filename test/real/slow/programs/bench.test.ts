@@ -5,11 +5,11 @@ import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import test from 'ava';
-import { trackCpu } from '../../scripts/bench/probes/cpu.js';
-import { diskBytes, processUse } from '../../scripts/bench/probes/processes.js';
-import { ROOT } from '../../scripts/launcher/cluster.js';
-import { onLinux } from '../needs.js';
-import { temporaryDirectory } from '../server/process.js';
+import { trackCpu } from '../../../../scripts/bench/probes/cpu.js';
+import { diskBytes, processUse } from '../../../../scripts/bench/probes/processes.js';
+import { ROOT } from '../../../../scripts/launcher/cluster.js';
+import { onLinux } from '../../../needs.js';
+import { temporaryDirectory } from '../../../server/process.js';
 
 onLinux('another busy process is reported as other load, a server is not', async (t) => {
   const busy = spawn(process.execPath, ['-e', 'process.stdout.write("on"); for (;;);'], { stdio: 'pipe' });

@@ -7,10 +7,10 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
 import test from 'ava';
-import { parseAddress } from '../../configs/address.js';
-import { freeAddresses } from '../../scripts/launcher/loopback.js';
-import { Subprocess } from '../../scripts/launcher/subprocess.js';
-import { WAIT_MS } from '../integration/wait-for.js';
+import { parseAddress } from '../../../../configs/address.js';
+import { freeAddresses } from '../../../../scripts/launcher/loopback.js';
+import { Subprocess } from '../../../../scripts/launcher/subprocess.js';
+import { WAIT_MS } from '../../../integration/wait-for.js';
 
 type Step = readonly [text: string, signal: NodeJS.Signals];
 

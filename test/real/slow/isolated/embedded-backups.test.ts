@@ -2,10 +2,10 @@
 
 import { once } from 'node:events';
 import test, { type ExecutionContext } from 'ava';
-import { s3Error } from '../../../scripts/bench/systems/memory-s3.js';
-import type * as Embedded from '../../../server/embedded/index.js';
-import { temporaryTarget } from '../../backup/archive.js';
-import { KEY, startS3 } from '../../backup/s3.js';
+import { s3Error } from '../../../../scripts/bench/systems/memory-s3.js';
+import type * as Embedded from '../../../../server/embedded/index.js';
+import { temporaryTarget } from '../../../backup/archive.js';
+import { KEY, startS3 } from '../../../backup/s3.js';
 
 /** By a variable, since the types of the package are made by the build that compiles this file. */
 const ENTRY = 'quorumkv/node';

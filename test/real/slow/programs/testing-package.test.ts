@@ -5,8 +5,8 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import path from 'node:path';
 import test from 'ava';
-import { ROOT } from '../../scripts/launcher/cluster.js';
-import { consumer } from '../client/consumer.js';
+import { ROOT } from '../../../../scripts/launcher/cluster.js';
+import { consumer } from '../../../client/consumer.js';
 
 /** The files that a compiled file or its types import, relative to the root. */
 function reached(file: string, found = new Set<string>()): Set<string> {

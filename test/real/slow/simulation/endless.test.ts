@@ -1,6 +1,6 @@
 import test from 'ava';
-import { searchSeeds } from './search/seed-search.js';
-import { World } from '../../apps/testing/world.js';
+import { searchSeeds } from '../../../simulation/search/seed-search.js';
+import { World } from '../../../../apps/testing/world.js';
 
 test('an endless run fails after a number of steps', (t) => {
   const world = new World({ stepsMax: 100, stepsAtOnceMax: 10 });

@@ -1,7 +1,7 @@
-import '../v8-flags.js';
+import '../../../simulation/v8-flags.js';
 import test from 'ava';
-import { SimulationFailure, describeFailure, simulate } from '../run.js';
-import { LOCK_CASES } from './workload.js';
+import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
+import { LOCK_CASES } from '../../../simulation/locks/workload.js';
 
 /** `npm run simulate -- --workload locks` tries further ones. */
 const SEEDS_MIN = 5;

@@ -1,7 +1,7 @@
-import '../v8-flags.js';
+import '../../../simulation/v8-flags.js';
 import test from 'ava';
-import { SimulationFailure, describeFailure, simulate } from '../run.js';
-import { RIGHTS_CASES } from './workload.js';
+import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
+import { RIGHTS_CASES } from '../../../simulation/rights/workload.js';
 
 /** `npm run simulate -- --workload rights` tries further ones. */
 const SEEDS_MIN = 15;

@@ -1,7 +1,7 @@
-import '../v8-flags.js';
+import '../../../simulation/v8-flags.js';
 import test from 'ava';
-import { SimulationFailure, describeFailure, simulate } from '../run.js';
-import { CASES } from './parts.js';
+import { SimulationFailure, describeFailure, simulate } from '../../../simulation/run.js';
+import { CASES } from '../../../simulation/history/parts.js';
 
 /** `npm run simulate -- --workload history` tries further ones. */
 const SEEDS_MIN = 12;

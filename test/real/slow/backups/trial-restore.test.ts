@@ -2,16 +2,16 @@
 
 import { cpSync } from 'node:fs';
 import test, { type ExecutionContext } from 'ava';
-import { listFullBackups } from '../../backup/catalog.js';
-import { fetchSegments } from '../../backup/read-log.js';
-import { decodeSegment, encodeSegment } from '../../backup/segment.js';
-import type { DirectoryTarget } from '../../backup/targets/directory-target.js';
-import { decodeCommand } from '../../kv/codec/commands.js';
-import { readEntries, temporaryTarget } from '../backup/archive.js';
-import { waitFor } from '../integration/wait-for.js';
-import { set, whenArchived } from '../server/backups/steps.js';
-import { testNodes } from '../server/startup/nodes.js';
-import { runKv } from './steps.js';
+import { listFullBackups } from '../../../../backup/catalog.js';
+import { fetchSegments } from '../../../../backup/read-log.js';
+import { decodeSegment, encodeSegment } from '../../../../backup/segment.js';
+import type { DirectoryTarget } from '../../../../backup/targets/directory-target.js';
+import { decodeCommand } from '../../../../kv/codec/commands.js';
+import { readEntries, temporaryTarget } from '../../../backup/archive.js';
+import { waitFor } from '../../../integration/wait-for.js';
+import { set, whenArchived } from '../../../server/backups/steps.js';
+import { testNodes } from '../../../server/startup/nodes.js';
+import { runKv } from '../../../restore/steps.js';
 
 async function verify(t: ExecutionContext, { location }: DirectoryTarget, ...flags: string[]) {
   return runKv(t, ['backups', 'verify', '--from', location, ...flags]);

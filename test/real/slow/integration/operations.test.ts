@@ -5,18 +5,18 @@
 
 import test, { type ExecutionContext } from 'ava';
 import { KVClient, KVError } from 'quorumkv-client';
-import type { NameWith } from '../../api/operations/table.js';
-import { PATHS } from '../../api/paths.js';
-import { HEADERS, type PipelineResponse, type StatusResponse } from '../../api/types.js';
-import { STATE_FORMAT } from '../../kv/state-format.js';
-import { ROUTES } from '../../server/http/routes/index.js';
-import type { Route } from '../../server/http/routes/route.js';
-import { fakeNode, gatewayFor } from '../gateway/fake-node.js';
-import { shared } from '../integration/shared-fixture.js';
-import { emptyMetrics, postJson, startNode } from '../server/http/harness.js';
-import { peersOf, testNodes } from '../server/startup/nodes.js';
-import { type Example, ID, exampleOf, pipelineOpOf, send } from './examples.js';
-import { startLossyProxy } from './lossy-proxy.js';
+import type { NameWith } from '../../../../api/operations/table.js';
+import { PATHS } from '../../../../api/paths.js';
+import { HEADERS, type PipelineResponse, type StatusResponse } from '../../../../api/types.js';
+import { STATE_FORMAT } from '../../../../kv/state-format.js';
+import { ROUTES } from '../../../../server/http/routes/index.js';
+import type { Route } from '../../../../server/http/routes/route.js';
+import { fakeNode, gatewayFor } from '../../../gateway/fake-node.js';
+import { shared } from '../../../integration/shared-fixture.js';
+import { emptyMetrics, postJson, startNode } from '../../../server/http/harness.js';
+import { peersOf, testNodes } from '../../../server/startup/nodes.js';
+import { type Example, ID, exampleOf, pipelineOpOf, send } from '../../../operations/examples.js';
+import { startLossyProxy } from '../../../operations/lossy-proxy.js';
 
 /** The SDK has no method of the same name for these; `kv.queue()` makes their calls. */
 const isOnQueue = ({ path }: Route): boolean => path.startsWith('/queue');
