@@ -14,7 +14,7 @@ const TEST_FILES = [
   'persistence/engine/engine',
   'persistence/state/disk-state-store',
   'server/engine',
-  'scripts/cluster',
+  'real/slow/programs/npm-start',
   'client/modules',
   'client/keyv',
   'real/keyv-6',
