@@ -4,6 +4,8 @@
  * can't know that the job awaits them: a handler may write a log file, and then wait for a lock.
  */
 
+import { createHook } from 'node:async_hooks';
+import { setImmediate } from 'node:timers';
 import type { SimulatedCluster } from './cluster/cluster.js';
 import { readQueueSummaries } from './queue-summaries.js';
 
@@ -15,8 +17,20 @@ const WARN_AFTER_MS = 100;
 /** Other runtimes may lack the function. */
 const runtime: Partial<Pick<NodeJS.Process, 'getActiveResourcesInfo'>> = process;
 
+/** From version 26 on, Node.js does not list a `readFile` among its active resources. */
+const HAS_UNLISTED_READS = Number.parseInt(process.versions.node, 10) >= 26;
+/** Those that have begun since the last turn of the event loop, and so can't have ended. */
+let fileRequests = 0;
+const FILE_HOOK = {
+  trackPromises: false,
+  init(_id: number, type: string): void {
+    if (type === 'FSREQCALLBACK' && (fileRequests += 1) === 1) setImmediate(() => (fileRequests = 0));
+  },
+};
+
 function countRealWaits(): number {
-  return runtime.getActiveResourcesInfo?.().filter((name) => REAL_WAIT.test(name)).length ?? 0;
+  const listed = runtime.getActiveResourcesInfo?.() ?? [];
+  return listed.filter((name) => REAL_WAIT.test(name)).length + fileRequests;
 }
 
 export class RealWaits {
@@ -34,7 +48,8 @@ export class RealWaits {
     const { world } = this.#cluster;
     const start = { atMs: world.nowMs, before: countRealWaits() };
     const begun = this.#begun !== undefined && start.before > this.#begun.before ? this.#begun : start;
-    const result = await run();
+    const hook = HAS_UNLISTED_READS ? createHook(FILE_HOOK).enable() : undefined;
+    const result = await run().finally(() => hook?.disable());
     this.#begun = countRealWaits() > begun.before ? begun : undefined;
     if (this.#begun !== undefined && world.nowMs - begun.atMs >= WARN_AFTER_MS) this.#warnOfActiveJobs();
     return result;
