@@ -139,16 +139,17 @@ const CHECKS: Readonly<Record<string, Check>> = {
   },
 
   async 'an election has one leader, and the next one follows'(t, client) {
-    const one = client.election('election', 10).campaign('one');
+    const one = client.election('election').campaign('one');
     await one.wait();
-    const two = client.election('election', 10).campaign('two');
+    const two = client.election('election').campaign('two');
+    // `wait` misses an earlier election, and that may come before `resign` returns.
+    const elected = two.wait();
     one.on('error', () => undefined);
-    two.on('error', () => undefined);
     t.is(await client.election('election').leader(), 'one');
     await one.proclaim('one again');
     t.is(await client.election('election').leader(), 'one again');
     await one.resign();
-    await two.wait();
+    await elected;
     t.is(await client.election('election').leader(), 'two');
     await two.resign();
   },
