@@ -47,7 +47,8 @@ async function sendCounts({ events }) {
   for await (const { type, stats } of events) {
     if (type !== 'stats') continue;
     const failed = stats.failedTests + stats.failedHooks;
-    process.send({ passed: stats.passedTests, failed, skipped: stats.skippedTests });
+    const unfinished = [...stats.byFile].filter(([, file]) => file.remainingTests > 0).map(([name]) => name);
+    process.send({ passed: stats.passedTests, failed, skipped: stats.skippedTests, unfinished });
   }
 }
 

@@ -111,7 +111,7 @@ async function runTests(args, env) {
   // Hundreds of processes load the same files: Node.js 22 and later keep what V8 compiled.
   const compileCache = path.join(ROOT, 'dist/compile-cache');
   rmSync(compileCache, { recursive: true, force: true });
-  let counts = { passed: 0, failed: 0, skipped: 0 };
+  let counts = { passed: 0, failed: 0, skipped: 0, unfinished: [] };
   const code = await run([bin('ava'), ...filters], {
     env: { ...process.env, NODE_COMPILE_CACHE: compileCache, ...env },
     stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
@@ -120,7 +120,7 @@ async function runTests(args, env) {
       track(child);
       const watchdog = setTimeout(() => {
         console.log(`No test has ended for ${STALL_TIMEOUT_MS / 1000} s. What still runs:`);
-        // The child processes of a hanging test tell which one it is.
+        for (const file of counts.unfinished) console.log(`  ${path.relative(ROOT, file)}`);
         const { stdout } = spawnSync('ps', ['-A', '-o', 'pgid=,args='], { encoding: 'utf8' });
         for (const line of (stdout ?? '').split('\n'))
           if (Number.parseInt(line, 10) === child.pid) console.log(`  ${line}`);
