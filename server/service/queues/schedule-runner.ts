@@ -132,10 +132,12 @@ export class ScheduleRunner {
   /** Resolves with whether a schedule has moved on. */
   async #step(turns: readonly Turn[], nowMs: number): Promise<boolean> {
     const refused = new Set<string>();
+    // A few late schedules catch up with no more work than many punctual ones make.
+    const timesMax = Math.max(1, Math.floor(SCHEDULES_AT_ONCE / turns.length));
     let hasStepped = false;
     const take = async ({ prefix, key }: Turn): Promise<void> => {
       if (refused.has(prefix)) return;
-      const outcome = await stepSchedule(this.#parts, key, nowMs);
+      const outcome = await stepSchedule(this.#parts, key, nowMs, this.#resting.has(prefix) ? 1 : timesMax);
       hasStepped ||= outcome === 'stepped';
       const refusals = this.#resting.get(prefix) ?? 0;
       if (this.#resting.delete(prefix) && outcome === 'stepped') this.#retryAtMs = 0;

@@ -29,6 +29,8 @@ export interface ScheduleParts {
 /** If the time of day is set back by less, schedules just wait for their next times. */
 export const SET_BACK_MS_MAX = 60_000;
 const REWIND_KEYS = 256;
+/** The values of the jobs of one step, unless it has only one. */
+const STEP_BYTES_MAX = 256 * 1024;
 /** How often a key is read again, if another write came between reading and writing it. */
 export const PUT_ATTEMPTS_MAX = 20;
 
@@ -123,11 +125,15 @@ function planRewind({ cron, timeZone }: ScheduleRecord, nowMs: number): Rewind |
   }
 }
 
-/** Adds the job of a due schedule. If that is refused, the schedule stays due. */
+/**
+ * Adds the jobs of a due schedule. If even one is refused, the schedule stays due.
+ * @param timesMax with one due time for each commit, slow commits would make it miss times
+ */
 export async function stepSchedule(
   parts: ScheduleParts,
   key: string,
   nowMs: number,
+  timesMax: number,
 ): Promise<'stepped' | 'not-due' | 'refused'> {
   const { node, service } = parts;
   const { queue = '', name = '' } = splitKey(key) ?? {};
@@ -139,9 +145,9 @@ export async function stepSchedule(
     overlap === 'skip' && lastAt !== undefined
       ? await node.store.queues.progress(queue, [formatJobId(name, lastAt)])
       : [];
-  const isSkipped = last?.hasEnded === false;
+  const job = { queue, name, value: template?.value, isSkipped: last?.hasEnded === false };
+  const { next, jobOps } = planJobs(job, schedule, nowMs, overlap === 'skip' ? 1 : timesMax);
   try {
-    const { next, jobOps } = planJob({ queue, name, value: template?.value, isSkipped }, schedule, nowMs);
     const checks = [{ key, revision: entry.revision }];
     await service.update({
       op: 'txn',
@@ -151,7 +157,7 @@ export async function stepSchedule(
     return 'stepped';
   } catch (error) {
     if (error instanceof ServiceError && ['disk-full', 'too-large', 'upgrade-pending'].includes(error.code))
-      return 'refused';
+      return jobOps.length > 1 ? stepSchedule(parts, key, nowMs, 1) : 'refused';
     throw error;
   }
 }
@@ -164,12 +170,21 @@ interface DueJob {
   readonly isSkipped: boolean;
 }
 
+interface Plan {
+  readonly next: ScheduleRecord;
+  readonly jobOps: readonly JobOp[];
+}
+
+function planJobs(job: DueJob, schedule: ScheduleRecord, nowMs: number, timesMax: number): Plan {
+  const first = planJob(job, schedule, nowMs);
+  const left = Math.min(timesMax, STEP_BYTES_MAX / (job.value?.length ?? 0)) - 1;
+  if (left < 1 || (first.next.nextAt ?? Infinity) > nowMs) return first;
+  const { next, jobOps } = planJobs(job, first.next, nowMs, left);
+  return { next, jobOps: [...first.jobOps, ...jobOps] };
+}
+
 /** A schedule that was written by hand may be invalid. It then stops, and says why. */
-function planJob(
-  { queue, name, value, isSkipped }: DueJob,
-  schedule: ScheduleRecord,
-  nowMs: number,
-): { readonly next: ScheduleRecord; readonly jobOps: readonly JobOp[] } {
+function planJob({ queue, name, value, isSkipped }: DueJob, schedule: ScheduleRecord, nowMs: number): Plan {
   const { cron, timeZone, missed, nextAt = nowMs, maxAttempts, backoffMs, backoffMaxMs } = schedule;
   try {
     const nameError = scheduleNameError(name);

@@ -151,6 +151,48 @@ test('after the clocks were set, missed times follow the policy, and a broken sc
   );
 });
 
+/** A schedule is due every second, and each of its commits takes ten. */
+async function startLateSchedule(settings: object = {}) {
+  const { clock, dueTimes, leader } = await startForSchedules();
+  const { service } = leader;
+  await clock.until(service.putSchedule({ ...SCHEDULE, cron: '* * * * * *', ...settings }), 'a put');
+  const { update } = service;
+  const updateSlowly: typeof update = async (command) => {
+    await new Promise<void>((resolve) => void clock.after(10_000, resolve));
+    return update(command);
+  };
+  Object.assign(service, { update: updateSlowly });
+  return { clock, leader, update, dueTimes: () => dueTimes(leader) };
+}
+
+test('a schedule misses no time while commits take longer than its period', async (t) => {
+  const { clock, dueTimes } = await startLateSchedule();
+  await clock.run(95_000);
+  t.deepEqual(
+    (await dueTimes()).slice(0, 75),
+    Array.from({ length: 75 }, (__, at) => 1000 + 1000 * at),
+  );
+});
+
+test('a late schedule adds one job if its quota has no room for more', async (t) => {
+  const { clock, dueTimes, leader } = await startLateSchedule();
+  const quota = { op: 'quota', prefix: key, keysMax: leader.node.keyCount + 2, bytesMax: 0 } as const;
+  await clock.until(leader.service.changeQuota(quota), 'a quota');
+  await clock.run(25_000);
+  t.is(leader.schedules.blocked, undefined);
+  await clock.run(10_000);
+  t.deepEqual(await dueTimes(), [1000, 2000]);
+});
+
+test('a late schedule whose jobs must not overlap adds one', async (t) => {
+  const { clock, dueTimes, update } = await startLateSchedule({ overlap: 'skip' });
+  await clock.run(15_000);
+  const cancel = { action: 'cancel', id: `s@${new Date(1000).toISOString()}` } as const;
+  await clock.until(update({ op: 'settle', key, jobs: [cancel] }), 'a cancel');
+  await clock.run(20_000);
+  t.deepEqual(await dueTimes(), [3000]);
+});
+
 test('a schedule that is deleted while the leader plans its job adds none, and stays deleted', async (t) => {
   const { clock, leader } = await startForSchedules();
   const { service, node } = leader;
