@@ -126,8 +126,8 @@ function planRewind({ cron, timeZone }: ScheduleRecord, nowMs: number): Rewind |
 }
 
 /**
- * Adds the jobs of a due schedule. If even one is refused, the schedule stays due.
- * @param timesMax with one due time for each commit, slow commits would make it miss times
+ * Adds the jobs of a due schedule. If not even the first is accepted, the schedule stays due.
+ * @param timesMax how many due times one transaction may serve, so that a late schedule catches up
  */
 export async function stepSchedule(
   parts: ScheduleParts,
