@@ -15,7 +15,8 @@ import { errorCode, ifExists, jsonOf, replaceFileSync } from '../../persistence/
 import type { Store } from '../../store/store.js';
 import type { ReadyNode } from './options.js';
 
-const FILE = 'local-clients.json';
+/** Without `.json`: every start writes it, and nodemon would then start the program again. */
+const FILE = 'local-clients';
 const PAGE_LIMIT = 100;
 
 /**

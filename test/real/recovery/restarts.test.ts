@@ -2,6 +2,8 @@
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readdirSync, statSync } from 'node:fs';
+import path from 'node:path';
 import { json } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
@@ -26,6 +28,18 @@ test('a restart frees locks and claims, but not for ever those of a job that may
   const dataDir = temporaryTarget(t).location;
   for (let runs = 0; runs < 4; runs += 1) t.deepEqual(await run(dataDir, 'local'), FREE);
   t.deepEqual(await run(dataDir, 'local'), { ...TAKEN, locks: 0 });
+});
+
+test('a restart changes no file that nodemon watches', async (t) => {
+  const dataDir = temporaryTarget(t).location;
+  const listWatched = () =>
+    readdirSync(dataDir, { recursive: true, encoding: 'utf8' })
+      .filter((name) => /\.([cm]?js|json)$/.test(name))
+      .map((name) => [name, statSync(path.join(dataDir, name), { bigint: true }).mtimeNs]);
+  await run(dataDir, 'local');
+  const before = listWatched();
+  t.deepEqual(await run(dataDir, 'local'), FREE);
+  t.deepEqual(listWatched(), before);
 });
 
 test('a job with one attempt does not run again', async (t) => {
