@@ -3,7 +3,7 @@
  * start. The client is included, so that the package installs without it. Of the dependencies,
  * only one is.
  */
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { build } from 'rolldown';
 import { ROOT } from './prepare.mjs';
@@ -111,6 +111,12 @@ const results = await build([
   ),
 ]);
 writeFileSync(path.join(dir, AWS_LICENSES), collectLicenses(results[0].output[0].moduleIds));
+
+// Under `module: node16`, a CommonJS program may use only declarations that are CommonJS.
+const { files } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8'));
+for (const file of files.filter((name) => name.endsWith('.d.ts')))
+  cpSync(path.join(ROOT, file), path.join(ROOT, file.replace('dist/', 'dist/types/')));
+writeFileSync(path.join(ROOT, 'dist/types/package.json'), '{ "type": "commonjs" }\n');
 
 // Only now, since a cluster may be running from this folder.
 const written = [AWS_LICENSES, ...results.flatMap(({ output }) => output.map(({ fileName }) => fileName))];

@@ -34,6 +34,9 @@ test('the package contains everything that it needs', (t) => {
     ...reached('dist/bundle/testing.js'),
     ...reached('dist/apps/testing/index.d.ts'),
     ...reached('dist/server/embedded/index.d.ts'),
+    ...reached('dist/types/apps/testing/index.d.ts'),
+    ...reached('dist/types/server/embedded/index.d.ts'),
+    'dist/types/package.json',
   ];
   t.true(needed.includes('dist/apps/testing/faults/fault-kinds.d.ts'));
   t.deepEqual(
@@ -81,23 +84,25 @@ test('every dependency with an install script is bundled, since pnpm would refus
   for (const cpu of ['arm64', 'x64']) t.is(optional[`@koromix/koffi-linux-${cpu}`], optional['koffi']);
 });
 
-test('every export has types under module: commonjs, which ignores the field exports', async (t) => {
-  const cwd = await consumer(t, 'quorumkv');
-  const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {
-    exports: object;
-  };
-  const imports = Object.keys(exports)
-    .filter((name) => !name.endsWith('.json'))
-    .map((name, at) => `export * as export${at} from '${path.posix.join('quorumkv', name)}';`);
-  const use = `
+// The first ignores the field `exports`, and the second refuses declarations of ES modules.
+for (const module of ['commonjs', 'node16'])
+  test(`every export has types in a CommonJS program under module: ${module}`, async (t) => {
+    const cwd = await consumer(t, 'quorumkv');
+    const { exports } = JSON.parse(readFileSync(path.join(ROOT, 'package.json'), 'utf8')) as {
+      exports: object;
+    };
+    const imports = Object.keys(exports)
+      .filter((name) => !name.endsWith('.json'))
+      .map((name, at) => `export * as export${at} from '${path.posix.join('quorumkv', name)}';`);
+    const use = `
     import { startNode } from 'quorumkv/node';
     // @ts-expect-error a key is a string
     void startNode({}).then(({ kv }) => kv.get(1));`;
-  writeFileSync(path.join(cwd, 'main.ts'), imports.join('\n') + use);
-  const options = '--module commonjs --target es2022 --lib es2022 --strict --skipLibCheck --preserveSymlinks';
-  const args = [path.join(ROOT, 'node_modules/typescript/bin/tsc'), ...options.split(' '), 'main.ts'];
-  t.like(spawnSync(process.execPath, args, { cwd, encoding: 'utf8' }), { stdout: '', status: 0 });
-});
+    writeFileSync(path.join(cwd, 'main.ts'), imports.join('\n') + use);
+    const options = `--module ${module} --target es2022 --lib es2022 --strict --skipLibCheck --preserveSymlinks`;
+    const args = [path.join(ROOT, 'node_modules/typescript/bin/tsc'), ...options.split(' '), 'main.ts'];
+    t.like(spawnSync(process.execPath, args, { cwd, encoding: 'utf8' }), { stdout: '', status: 0 });
+  });
 
 test('the first pages of the manual import from this package alone', (t) => {
   for (const page of ['README.md', 'docs/getting-started.md']) {
