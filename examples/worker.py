@@ -4,6 +4,7 @@ import http.client
 import itertools
 import json
 import os
+import signal
 import socket
 import threading
 import time
@@ -88,6 +89,8 @@ def work():
 
 
 if __name__ == "__main__":
+    # So a deployment gives the running job back, as Ctrl-C does.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         work()
     except KeyboardInterrupt:

@@ -158,7 +158,10 @@ test('the commands and options that the manual names exist, also where no test r
       if (call.startsWith('kv help')) return [];
       const words = call.replace(/^kv (-e|--endpoints) \S+/, 'kv').split(/\s+/);
       const names = [4, 3, 2, 1].map((count) => words.slice(0, count).join(' '));
-      const section = names.map((name) => reference.get(name)).find((found) => found !== undefined);
+      const name = names.find((one) => reference.has(one)) ?? '';
+      const isGroup = [...reference.keys()].some((title) => title.startsWith(`${name} `));
+      const hasOtherCommand = isGroup && /^[a-z]/.test(words[name.split(' ').length] ?? '');
+      const section = hasOtherCommand ? undefined : reference.get(name);
       const known = `${section}${words[0] === 'kv' ? general.join() : ''}`.match(/--[\w-]+/g) ?? [];
       const options = call.match(/(?<= )--[\w-]+/g) ?? [];
       const isKnown = section !== undefined && options.every((one) => [...known, '--help'].includes(one));

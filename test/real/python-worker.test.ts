@@ -32,7 +32,7 @@ needs(program('python3'))('the worker in Python runs jobs of the SDK, through a 
     leftMs = (await queue.get('long'))?.ttlMs ?? Infinity;
     return leftMs > beforeMs + 1000;
   });
-  worker.kill('SIGINT');
+  worker.kill('SIGTERM');
   t.deepEqual(await closed, [0, null]);
   t.like(await queue.get('long'), { state: 'waiting', attempt: 0 });
 });
