@@ -211,7 +211,8 @@ class Simulation {
     settled.catch(() => undefined);
     if (await this.#run(this.nowMs + limitMs, () => isSettled)) return settled;
     throw new Error(
-      `the task did not end within ${limitMs} simulated ms; is it waiting for real I/O or timers?`,
+      `the task did not end within ${limitMs} simulated ms; if it waits for a later time, call skip() ` +
+        'first or raise maxMs; it must not wait for real I/O or timers',
     );
   }
 

@@ -43,6 +43,9 @@ const WRONG_FRAMEWORK =
   'handler: it takes the request and response of node:http or Express; ' +
   'with Koa, write app.use(handler.koa), and with Fastify, app.register(handler.fastify)';
 
+const WRONG_PATH =
+  'give node.handler the whole path, with those of outer routers, and with Koa, mount handler.koa';
+
 export function createHttpHandler(path: string, connect: Connect) {
   if (typeof path !== 'string' || !/^\/[^?#]*$/.test(path))
     throw new NodeError('config', "handler: give the path under which it is mounted, such as '/admin/store'");
@@ -53,11 +56,7 @@ export function createHttpHandler(path: string, connect: Connect) {
       const target = url.slice(base.length);
       // The application's login may cover no other path.
       if (!isBelow(url))
-        answer(
-          response,
-          404,
-          `this handler serves only the paths below ${base}/; with Koa, mount handler.koa`,
-        );
+        answer(response, 404, `this handler serves only the paths below ${base}/; ${WRONG_PATH}`);
       // Relative, since a proxy may have taken a path of its own off.
       else if (!target.startsWith('/'))
         response.writeHead(302, { Location: `.${base.slice(base.lastIndexOf('/'))}${PATHS.console}/` }).end();

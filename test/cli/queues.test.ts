@@ -39,6 +39,7 @@ test('kv queue: adds and lists jobs, retries dead ones, and manages schedules', 
     'events mail --after 1.0 --limit 1',
     'delete mail',
     'stats mail',
+    'jobs mail --output table',
   );
   const expected = [
     /^\{"id":"a","duplicate":true\}$/,
@@ -58,6 +59,7 @@ test('kv queue: adds and lists jobs, retries dead ones, and manages schedules', 
     /^dead\ta\t\d+\.1\t.*not UTF-8/,
     /^deleted$/,
     /^mail\tshop\/\t0\t0\t0\t0\t0\t-$/,
+    /^no waiting jobs; the other states are .*delayed/,
   ];
   t.is(printed.length, expected.length, printed.join('\n'));
   for (const [at, pattern] of expected.entries()) t.regex(printed[at]!, pattern);

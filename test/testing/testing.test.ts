@@ -245,6 +245,6 @@ test('a task that waits for something real is reported', async (t) => {
   const cluster = simulateCluster({ seed: 1 });
   await t.throwsAsync(
     cluster.until(() => new Promise(() => undefined), 100),
-    { message: /did not end within 100 simulated ms/ },
+    { message: /did not end within 100 simulated ms.* skip\(\) .* real I\/O/ },
   );
 });

@@ -1,6 +1,7 @@
 /** The commands of `kv queue` that add, list and change jobs. */
 
 import type { JobOptions, JobState } from 'quorumkv-client';
+import { JOB_STATUSES } from '../../../api/queues.js';
 import { EXIT, type Context } from '../context.js';
 import { cellOf, print, printLine, printable, type Cell } from '../output.js';
 import { parseJson, wireValue } from '../value.js';
@@ -79,7 +80,9 @@ export async function jobs(
     remaining -= 1;
     if (remaining === 0) break;
   }
-  await flush();
+  if (rows.length > 0 || format !== 'table') return flush();
+  const others = JOB_STATUSES.filter((other) => other !== state).join(', ');
+  return printLine(format, {}, '', `no ${state} jobs; the other states are ${others}`);
 }
 
 export async function events(
