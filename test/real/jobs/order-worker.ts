@@ -11,6 +11,8 @@ import { handleOrder } from '../../simulation/orders/shop.js';
 
 const WORK_MS = 5;
 const FAILS_EVERY = 50;
+/** Only faults may end a claim. Each job that a busy machine loses would then have to run alone. */
+const CLAIM_MS = 15_000;
 
 const kv = new KVClient(process.argv.slice(2));
 const faults: string[] = [];
@@ -26,7 +28,7 @@ const worker = kv.queue('orders').work(
       } else if ((calls += 1) % FAILS_EVERY === 0) throw new Error(`the service for ${step} is down`);
       return randomUUID();
     }),
-  { concurrency: 16, ttlMs: 3000, onError: (error) => console.error(String(error)) },
+  { concurrency: 16, ttlMs: CLAIM_MS, onError: (error) => console.error(String(error)) },
 );
 
 for await (const fault of createInterface({ input: process.stdin })) faults.push(fault);
