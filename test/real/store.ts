@@ -123,14 +123,21 @@ function withTls(product: Product, tls: TlsFiles, call: Call): Product {
   };
 }
 
-/** The settings of the guide in docs/operations/kubernetes.md. */
+/**
+ * All programs share one machine, and the default limits would measure its load: each timeout or
+ * election is an error in the log of the API server. A killed leader is still replaced at once.
+ */
+const STALLS = { slowNodeTimeout: '1m', diskStallTimeout: '1m', loopStallTimeout: '1m' };
+
+/** The settings of the guide in docs/operations/kubernetes.md, with longer time limits. */
 function quorumkvCommand(tls: TlsFiles): Product['command'] {
   return (self, peers, directory) => {
     const file = path.join(directory, `${self.id}.json`);
     const config = {
       httpAddr: self.rpc,
       rpcAddr: self.raft,
-      raft: { nodeID: self.id, bindAddr: self.raft, dataDir: path.join(directory, self.id) },
+      raft: { nodeID: self.id, bindAddr: self.raft, dataDir: path.join(directory, self.id), ...STALLS },
+      http: { requestTimeout: '1m' },
       cluster: {
         name: 'kube',
         peers: peers.map(({ id, raft, rpc }) => ({ id, raft, rpc: raft, http: rpc })),
