@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Writable } from 'node:stream';
 import test from 'ava';
 import { writeOutput } from '../../apps/cli/files/output-file.js';
 import { write } from '../../apps/cli/output.js';
@@ -37,6 +38,18 @@ test('a regular file is replaced once the new one is complete, and keeps its per
   t.is(readFileSync(file, 'utf8'), 'all of it');
   t.is(statSync(file).mode & 0o777, 0o600);
   t.deepEqual(readdirSync(folder), ['file']);
+});
+
+test('a failure before the file is open leaves no partial one', async (t) => {
+  const folder = await directory(t);
+  let stream: Writable | undefined;
+  const failed = writeOutput(join(folder, 'file'), (out) => {
+    stream = out;
+    return Promise.reject(new Error('at once'));
+  });
+  await t.throwsAsync(failed, { message: 'at once' });
+  t.true(stream?.closed);
+  t.deepEqual(readdirSync(folder), []);
 });
 
 test('a missing folder is named, with the remedy', async (t) => {

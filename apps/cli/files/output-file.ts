@@ -80,6 +80,8 @@ async function writeTo<T>(file: string, flags: 'w' | 'wx', fill: Fill<T>): Promi
     return result;
   } catch (error) {
     stream.destroy();
+    // Its `open` may be pending, and would create the file after the caller has removed it.
+    if (flags === 'wx') await finished(stream).catch(() => undefined);
     throw error;
   }
 }
