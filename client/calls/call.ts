@@ -47,7 +47,7 @@ export interface CallLimits {
 /** Shared by all calls of a client. */
 export interface ClientContext extends BatchContext {
   readonly members: MemberDiscovery;
-  /** `urgent` takes those calls while the others are throttled, so that they share no request. */
+  /** `urgent` takes renewals of claims, and all urgent calls while the others are throttled. */
   readonly batchers: Readonly<Record<Route | 'urgent', Batcher>>;
   readonly orders: Orders;
   /** Whether calls that are sent alone keep their place among the others. */
@@ -196,7 +196,8 @@ export class Call<T> implements Waiter, RegisteredCall, QueuedCall {
 
   onFree(): void {
     const { batchers, calls } = this.#context;
-    batchers[this.isUrgent && calls.isThrottled ? 'urgent' : this.#operation.route].offer(this);
+    const isApart = this.#operation.isRenewal === true || (this.isUrgent && calls.isThrottled);
+    batchers[isApart ? 'urgent' : this.#operation.route].offer(this);
   }
 
   /**

@@ -51,6 +51,8 @@ interface CallTraits {
   readonly claims?: readonly KeyClaim[] | undefined;
   /** It keeps or gives back a lock or a claim. Neither a limit nor other calls may delay it. */
   isUrgent?: boolean;
+  /** It renews a claim. A node lets it pass other calls only if they are not in its request. */
+  readonly isRenewal?: boolean;
 }
 
 /** The request of a call. */

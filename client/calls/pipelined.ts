@@ -62,7 +62,8 @@ export function jobOperation({ name, key, lane, job }: JobCall): Operation<Respo
   const pipelined = { name, kind: OP_KINDS.json, key, value: '', length, job, json };
   const claims = [{ access: 'write', key: lane }] as const;
   const isUrgent = 'claim' in job && !('progress' in job);
-  return { name, spec, retry, route, path, body, claims, pipelined, isUrgent, read: readJob };
+  const isRenewal = 'action' in job && job.action === 'extend';
+  return { name, spec, retry, route, path, body, claims, pipelined, isUrgent, isRenewal, read: readJob };
 }
 
 /** Its body is read only when it is sent. */

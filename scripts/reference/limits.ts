@@ -34,6 +34,7 @@ import { PAGE_BYTES_MAX } from '../../server/http/routes/kv/list.js';
 import { QUEUE_SERIES_MAX, QUEUES_CHECKED_MAX } from '../../server/metrics/queue-metrics.js';
 import { AUTO_BYTES_MAX, AUTO_BYTES_MIN } from '../../server/node/history/bound.js';
 import * as admission from '../../server/admission/admission.js';
+import { SHARED_WRITES_MIN } from '../../server/admission/contention.js';
 import { JOB_WAITERS_MAX } from '../../server/service/queues/polls/polls.js';
 import { LISTED_WORKERS_MAX } from '../../server/service/queues/seen-workers.js';
 import { PAGE_BYTES as HISTORY_PAGE_BYTES } from '../../store/history/key-history.js';
@@ -131,7 +132,7 @@ const BATCHES: readonly Limit[] = [
   },
   {
     routes: ['POST /txn', 'POST /pipeline'],
-    text: `A write waits for its turn while a node has ${count(admission.SHARED_WRITES_MAX)} writes in progress, or more if it has only one tenant. It fails with \`overloaded\` if it has waited for half of its time limit. It also does if ${size(admission.WAITING_BYTES_MAX)} are waiting, and its tenant has more than an equal share of them.`,
+    text: `A write waits for its turn while a busy node has ${count(SHARED_WRITES_MIN)} writes in progress. A node that is not busy, or has only one tenant, takes more. It fails with \`overloaded\` if it has waited for half of its time limit. It also does if ${size(admission.WAITING_BYTES_MAX)} are waiting, and its tenant has more than an equal share of them.`,
   },
 ];
 

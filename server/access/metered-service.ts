@@ -6,16 +6,22 @@
 import type { Consistency } from '../../api/types.js';
 import type { Update } from '../../machine/command.js';
 import { isReadOnly, type AnyTxn } from '../../machine/any-txn.js';
-import { type Amount, isExempt, measureCall, measureEntries } from '../admission/cost.js';
+import { type Amount, isUpkeep, measureCall, measureEntries, sumAmounts } from '../admission/cost.js';
 import { returnedBytes } from '../service/pipeline.js';
-import type { ClientService, PipelineOp, PipelineResult, Service } from '../service/service.js';
+import type {
+  ClientService,
+  PipelineOp,
+  PipelineOutcome,
+  PipelineResult,
+  Service,
+} from '../service/service.js';
 import { type ClientRights, GuardedService } from './guarded-service.js';
 
 type Args<Method extends keyof ClientService> = Parameters<ClientService[Method]>;
 
 const ONE: Amount = { operations: 1, bytes: 0 };
 
-/** The methods that it does not override are free: keep-alives, waits, and administration. */
+/** The methods that it does not override are free: watches, waits, and administration. */
 export class MeteredService extends GuardedService {
   readonly #client: ClientRights;
 
@@ -24,41 +30,41 @@ export class MeteredService extends GuardedService {
     this.#client = client;
   }
 
-  /** @param measure the bytes of its result */
-  #meter<T>(amount: Amount, call: () => Promise<T>, measure?: (result: T) => number): Promise<T> {
+  /** @param measure what its result adds */
+  #meter<T>(amount: Amount, call: () => Promise<T>, measure?: (result: T) => Amount): Promise<T> {
     const { admitter } = this.#client;
     if (admitter === undefined) return call();
     const result = admitter.pace([amount], call);
     if (measure === undefined) return result;
     return result.then((found) => {
-      admitter.charge({ operations: 0, bytes: measure(found) });
+      admitter.charge(measure(found));
       return found;
     });
+  }
+
+  #meterUpkeep<T>(amount: Amount, call: () => Promise<T>): Promise<T> {
+    return this.#client.admitter?.tryAllowance([amount]) === true ? call() : this.#meter(amount, call);
   }
 
   override update<C extends Update>(command: C) {
     const { op } = command;
     const update = () => super.update(command);
-    if (isExempt(command)) {
-      this.#client.admitter?.charge(measureCall(command));
-      return update();
-    }
+    if (isUpkeep(command)) return this.#meterUpkeep(measureCall(command), update);
     if (op !== 'claim' && op !== 'txn' && op !== 'compare-txn')
       return this.#meter(measureCall(command), update);
-    return this.#meter(measureCall(command), update, (result) => returnedBytes({ op, result }));
+    return this.#meter(measureCall(command), update, (result) => measureOutcome({ op, result }));
   }
 
   /** If the limits allow only its first operations, the others fail, and so keep their order. */
   override pipeline(ops: readonly PipelineOp[], consistency: Consistency): Promise<PipelineResult> {
     const { admitter } = this.#client;
-    if (admitter === undefined || ops.every(isExempt)) {
-      for (const op of ops) admitter?.charge(measureCall(op));
-      return super.pipeline(ops, consistency);
-    }
-    return admitter.pace(ops.map(measureCall), async (count, error) => {
+    if (admitter === undefined) return super.pipeline(ops, consistency);
+    const calls = ops.map(measureCall);
+    if (ops.every(isUpkeep) && admitter.tryAllowance(calls)) return super.pipeline(ops, consistency);
+    return admitter.pace(calls, async (count, error) => {
       const result = await super.pipeline(error === undefined ? ops : ops.slice(0, count), consistency);
       const { outcomes, revision } = result;
-      admitter.charge({ operations: 0, bytes: outcomes.reduce((sum, one) => sum + returnedBytes(one), 0) });
+      admitter.charge(sumAmounts(outcomes.map(measureOutcome)));
       if (error === undefined) return result;
       return { outcomes: ops.map((_, at) => outcomes[at] ?? { op: 'failed', error }), revision };
     });
@@ -67,12 +73,12 @@ export class MeteredService extends GuardedService {
   override readTxn<C extends AnyTxn>(txn: C, consistency: Consistency) {
     if (!isReadOnly(txn)) return this.update(txn);
     const read = () => super.readTxn(txn, consistency);
-    return this.#meter(measureCall(txn), read, (result) => returnedBytes({ op: txn.op, result }));
+    return this.#meter(measureCall(txn), read, (result) => measureOutcome({ op: txn.op, result }));
   }
 
   override readTxnAt<C extends AnyTxn>(txn: C, at: Args<'readTxnAt'>[1]) {
     const read = () => super.readTxnAt(txn, at);
-    return this.#meter(measureCall(txn), read, (result) => returnedBytes({ op: txn.op, result }));
+    return this.#meter(measureCall(txn), read, (result) => measureOutcome({ op: txn.op, result }));
   }
 
   override read(...[keys, consistency, at]: Args<'read'>) {
@@ -86,7 +92,19 @@ export class MeteredService extends GuardedService {
 
   override keyHistory(...args: Args<'keyHistory'>) {
     const read = () => super.keyHistory(...args);
-    return this.#meter(ONE, read, ({ items }) => measureEntries(items.map(({ entry }) => entry)));
+    return this.#meter(ONE, read, ({ items }) => measureFound({ entries: items.map(({ entry }) => entry) }));
+  }
+
+  override openSession() {
+    return this.#meterUpkeep(ONE, () => super.openSession());
+  }
+
+  override closeSession(...[id]: Args<'closeSession'>) {
+    return this.#meterUpkeep(ONE, () => super.closeSession(id));
+  }
+
+  override keepAlive(...[id, ttlLeftMs]: Args<'keepAlive'>) {
+    return this.#meterUpkeep(ONE, () => super.keepAlive(id, ttlLeftMs));
   }
 
   override grantLease(...[ttlMs, id]: Args<'grantLease'>) {
@@ -113,14 +131,14 @@ export class MeteredService extends GuardedService {
     return this.#meter(
       ONE,
       () => super.job(...args),
-      (job) => job?.value?.length ?? 0,
+      (job) => ofBytes(job?.value?.length ?? 0),
     );
   }
 
   override jobPage(...args: Args<'jobPage'>) {
     const read = () => super.jobPage(...args);
     return this.#meter(ONE, read, ({ jobs }) =>
-      jobs.reduce((sum, { value }) => sum + (value?.length ?? 0), 0),
+      ofBytes(jobs.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)),
     );
   }
 
@@ -145,6 +163,17 @@ export class MeteredService extends GuardedService {
   }
 }
 
-function measureFound({ entries }: { readonly entries: Parameters<typeof measureEntries>[0] }): number {
-  return measureEntries(entries);
+function measureFound({ entries }: { readonly entries: Parameters<typeof measureEntries>[0] }): Amount {
+  return ofBytes(measureEntries(entries));
+}
+
+/** A claim counts once for each job that it gets, the first of which it has paid for. */
+function measureOutcome(outcome: PipelineOutcome): Amount {
+  const result = 'result' in outcome ? outcome.result : undefined;
+  const operations = result?.status === 'claimed' ? Math.max(0, result.jobs.length - 1) : 0;
+  return { operations, bytes: returnedBytes(outcome) };
+}
+
+function ofBytes(bytes: number): Amount {
+  return { operations: 0, bytes };
 }

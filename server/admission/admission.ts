@@ -7,18 +7,13 @@ import { BYTES_PER_WRITE, type NodeTenants, compareByLoad } from '../../api/insp
 import type { Command } from '../../machine/command.js';
 import { type Deadline, halfOf } from '../common/deadline.js';
 import type { Clock } from '../common/ports.js';
+import { AcceptPause } from './accept-pause.js';
 import { Admitter, type AdmitterParts, type RequestSource } from './admitter.js';
+import { Contention, type ContentionOptions } from './contention.js';
 import { PAGE_ROWS, calculateScanCost, calculateWriteCost, findSessionId, isRenewal } from './cost.js';
 import { FairQueue, NamedFlows } from './fair-queue.js';
 import { Tenant } from './tenant.js';
 
-/**
- * The writes in progress while tenants share the node. Another tenant's write waits for about that
- * many to be applied.
- */
-export const SHARED_WRITES_MAX = 500;
-/** A tenant that has been the only one for this long gets wider windows. */
-export const ALONE_AFTER_MS = 10_000;
 /** Up to this many writes of a tenant at a time wait for no turn. */
 export const SMALL_WRITES_MAX = 16;
 /** Waiting writes are held in memory. */
@@ -30,8 +25,8 @@ const SCANS_WAITING_MAX = 65_536;
 /** Beyond this number, those are forgotten that have been idle longest. */
 export const TENANTS_MAX = 10_000;
 
-export interface AdmissionOptions {
-  readonly clock: Pick<Clock, 'nowMs' | 'after'>;
+export interface AdmissionOptions extends Pick<ContentionOptions, 'askLeader'> {
+  readonly clock: Pick<Clock, 'nowMs' | 'after' | 'soon' | 'busyMs'>;
   /** `limits.pendingRequests`. All windows together are half of it, since each may overshoot. */
   readonly proposalsMax: number;
   readonly memberCount: () => number;
@@ -41,24 +36,37 @@ export class Admission implements AdmitterParts {
   readonly clock: AdmissionOptions['clock'];
   readonly writes: FairQueue;
   readonly scans: FairQueue;
+  /** One step at a time. Those that wait are bounded by the memory of their connections. */
+  readonly payloads: FairQueue;
+  readonly acceptPause: AcceptPause;
+  readonly contention: Contention;
   readonly #tenants = new Map<string, Tenant>();
-  #lastTenant: Tenant | undefined;
-  #sharedUntilMs = -Infinity;
   /** The flows of what is forwarded, by member and session. */
   readonly #forwarded = new NamedFlows();
 
-  constructor({ clock, proposalsMax, memberCount }: AdmissionOptions) {
+  constructor({ clock, proposalsMax, memberCount, askLeader }: AdmissionOptions) {
     this.clock = clock;
-    const isShared = (): boolean => clock.nowMs() < this.#sharedUntilMs;
+    this.contention = new Contention({
+      clock,
+      askLeader,
+      writesMax: () => proposalsMax / 2 / Math.max(1, memberCount()),
+      areWritesWaiting: () => this.writes.hasWaiters,
+    });
+    this.acceptPause = new AcceptPause(clock, () => {
+      for (const queue of [this.writes, this.scans, this.payloads]) queue.startNext();
+    });
+    const isPaused = (): boolean => this.acceptPause.isPaused;
+    this.payloads = new FairQueue({ isPaused, window: () => 1, smallCost: 0, waitingMax: Infinity });
     this.writes = new FairQueue({
-      window: () =>
-        Math.min(isShared() ? SHARED_WRITES_MAX : Infinity, proposalsMax / 2 / Math.max(1, memberCount())),
+      isPaused,
+      window: () => this.contention.window,
       smallCost: SMALL_WRITES_MAX,
       waitingMax: WAITING_BYTES_MAX / BYTES_PER_WRITE,
     });
     this.scans = new FairQueue({
+      isPaused,
       // A lone tenant keeps the four threads of the storage engine busy.
-      window: () => (isShared() ? 1 : 4) * PAGE_COST,
+      window: () => (this.contention.isShared ? 1 : 4) * PAGE_COST,
       smallCost: calculateScanCost(100),
       waitingMax: SCANS_WAITING_MAX * PAGE_COST,
     });
@@ -75,8 +83,7 @@ export class Admission implements AdmitterParts {
     const nowMs = this.clock.nowMs();
     const tenant = this.#findTenant(source.user ?? `(${source.connection.remoteAddress ?? 'local'})`);
     tenant.recordCall(nowMs);
-    if (tenant !== (this.#lastTenant ?? tenant)) this.#sharedUntilMs = nowMs + ALONE_AFTER_MS;
-    this.#lastTenant = tenant;
+    this.contention.recordCall(tenant.name);
     return new Admitter(this, tenant, source);
   }
 

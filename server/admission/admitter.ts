@@ -14,6 +14,7 @@ import {
   findSessionId,
   isRenewal,
   measureEntries,
+  sumAmounts,
 } from './cost.js';
 import type { FairQueue, Work } from './fair-queue.js';
 import type { Tenant } from './tenant.js';
@@ -22,6 +23,8 @@ import { DELAY_MS_MAX, type RateLimits } from './throttle.js';
 const SMALL_READ_KEYS_MAX = 16;
 /** To look up a key takes as long as to scan this many rows. */
 const ROWS_PER_KEY = 2;
+/** How often a read that waits for its turn asks whether its client has left. */
+const GONE_CHECK_MS = 200;
 
 export interface RequestSource {
   /** Undefined if the client need not authenticate. */
@@ -36,6 +39,8 @@ export interface AdmitterParts {
   readonly clock: Pick<Clock, 'nowMs' | 'after'>;
   readonly writes: FairQueue;
   readonly scans: FairQueue;
+  readonly payloads: FairQueue;
+  readonly contention: { readonly isShared: boolean };
 }
 
 export class Admitter implements ScanGate {
@@ -54,12 +59,24 @@ export class Admitter implements ScanGate {
     this.#flow = source.user === undefined ? source.connection : tenant;
   }
 
-  /** Counts what no limit delays: a renewal, or what a read has returned. */
+  /** Counts it against the limits without a wait, as for what a read has returned. */
   charge(amount: Amount): void {
-    const { totals, throttle } = this.#tenant;
-    totals.operations += amount.operations;
-    totals.bytes += amount.bytes;
-    throttle.charge(amount);
+    this.#count(amount);
+    this.#tenant.throttle.charge(amount);
+  }
+
+  #count({ operations, bytes }: Amount): void {
+    const { totals } = this.#tenant;
+    totals.operations += operations;
+    totals.bytes += bytes;
+  }
+
+  /** Pays for these calls from the tenant's `Allowance`. If that fails, they must be paced. */
+  tryAllowance(calls: readonly Amount[]): boolean {
+    const sum = sumAmounts(calls);
+    if (!this.#tenant.allowance.trySpend(sum, this.#source.limits, this.#parts.clock.nowMs())) return false;
+    this.#count(sum);
+    return true;
   }
 
   /**
@@ -104,6 +121,27 @@ export class Admitter implements ScanGate {
     return this.#run(writes, { flow, cost, start, refuse, deadline: () => halfOf(deadline, clock) });
   }
 
+  /** Whether other tenants use this node too, so that large work should be done in pieces. */
+  get isShared(): boolean {
+    return this.#parts.contention.isShared;
+  }
+
+  /**
+   * Does one step of the work on a large request or answer. It costs the time that it takes.
+   *
+   * @param inTurn runs it when the event loop has time
+   */
+  async compute<T>(step: () => T, inTurn: <R>(work: () => R) => R | Promise<R>): Promise<T> {
+    const { clock, payloads } = this.#parts;
+    const timed = (): { result: T; costMs: number } => {
+      const startMs = clock.nowMs();
+      return { result: step(), costMs: clock.nowMs() - startMs };
+    };
+    const start = async () => inTurn(timed);
+    const work = { flow: this.#flow, cost: 1, start, refuse: start };
+    return (await this.#run(payloads, { ...work, measure: ({ costMs }) => costMs })).result;
+  }
+
   /** See `ScanGate`. */
   scan<T>(rows: number, read: () => Promise<T>, measure: (result: T) => readonly [number, number]) {
     return this.#read(rows, read, (result) => {
@@ -127,8 +165,20 @@ export class Admitter implements ScanGate {
       cost: calculateScanCost(rows),
       start: () => (this.#source.isGone() ? Promise.reject(callerGone()) : read()),
       measure,
-      refuse: () => Promise.reject(new ServiceError('overloaded', 'too many reads wait for their turn')),
+      deadline: () => ({ after: (task) => this.#whenGone(task) }),
+      refuse: () => Promise.reject(this.#source.isGone() ? callerGone() : tooManyReads()),
     });
+  }
+
+  /** A closed connection has no share of the memory any more, so its requests must not stay. */
+  #whenGone(task: () => void): () => void {
+    const { clock } = this.#parts;
+    const check = (): void => {
+      if (this.#source.isGone()) task();
+      else cancel = clock.after(GONE_CHECK_MS, check);
+    };
+    let cancel = clock.after(GONE_CHECK_MS, check);
+    return () => cancel();
   }
 
   #run<T>(queue: FairQueue, work: Omit<Work<T>, 'connection'>): Promise<T> {
@@ -180,6 +230,10 @@ export class Admitter implements ScanGate {
   releaseSession(id: number): void {
     this.#tenant.sessions.delete(id);
   }
+}
+
+function tooManyReads(): ServiceError {
+  return new ServiceError('overloaded', 'too many reads wait for their turn');
 }
 
 function callerGone(): ServiceError {

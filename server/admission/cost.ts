@@ -36,6 +36,15 @@ export function measureCall(call: Call): Amount {
   return amount;
 }
 
+export function sumAmounts(amounts: readonly Amount[]): Amount {
+  const sum = { operations: 0, bytes: 0 };
+  for (const { operations, bytes } of amounts) {
+    sum.operations += operations;
+    sum.bytes += bytes;
+  }
+  return sum;
+}
+
 /** Conditions count only if there are more of them than operations. */
 function addParts(amount: Amount, ops: readonly object[], conditions: readonly object[] = []): void {
   amount.operations += Math.max(ops.length, conditions.length);
@@ -115,11 +124,8 @@ export function measureList({ entries, folders = [], count = 0 }: ListResult): r
   return [rows, measureEntries(entries)];
 }
 
-/**
- * Whether it keeps or gives back what its client holds already. No limit delays it, since that
- * would only cause more work: a job would run again, or a lock stay taken.
- */
-export function isExempt(call: Call): boolean {
+/** Whether it keeps or gives back what its client holds already; see `Allowance`. */
+export function isUpkeep(call: Call): boolean {
   if (call.op === 'settle') return call.jobs.every((job) => 'claim' in job && job.action !== 'progress');
   return call.op === 'unlock' || isRenewal(call);
 }

@@ -19,6 +19,8 @@ export interface FairQueueOptions {
   readonly smallCost: number;
   /** While this much is waiting, a flow with more than its equal share is refused. */
   readonly waitingMax: number;
+  /** Meanwhile nothing starts that has had to wait. `startNext` must be called afterwards. */
+  readonly isPaused?: () => boolean;
 }
 
 export interface Work<T> {
@@ -71,6 +73,10 @@ export class FairQueue {
     this.#options = options;
   }
 
+  get hasWaiters(): boolean {
+    return this.#backlogged.size > 0;
+  }
+
   /** Starts the work now, or when its turn has come. */
   run<T>(work: Work<T>): Promise<T> {
     let flow = this.#flows.get(work.flow);
@@ -103,7 +109,7 @@ export class FairQueue {
     } finally {
       flow.runningCost -= cost;
       this.#runningCost -= cost;
-      this.#startNext();
+      this.startNext();
     }
   }
 
@@ -151,7 +157,8 @@ export class FairQueue {
     });
   }
 
-  #startNext(): void {
+  startNext(): void {
+    if (this.#options.isPaused?.() === true) return;
     while (this.#backlogged.size > 0 && this.#runningCost < this.#options.window()) {
       let first: Flow | undefined;
       for (const flow of this.#backlogged) if (first === undefined || isBefore(flow, first)) first = flow;

@@ -2,6 +2,7 @@
 
 import type { TenantUsage } from '../../api/inspection/tenants.js';
 import type { Clock } from '../common/ports.js';
+import { Allowance } from './allowance.js';
 import { Throttle } from './throttle.js';
 
 export type Totals = { -readonly [Name in keyof TenantUsage['total']]: number };
@@ -17,6 +18,7 @@ interface Sample {
 export class Tenant {
   readonly name: string;
   readonly throttle: Throttle;
+  readonly allowance = new Allowance();
   readonly totals: Totals = { operations: 0, bytes: 0, waitedMs: 0, refused: 0 };
   /** The flow of its renewals, so that they don't wait behind its other writes. */
   readonly renewals = {};

@@ -4,6 +4,7 @@ import type { Clock } from './ports.js';
 
 export const systemClock: Clock = {
   nowMs: () => performance.now(),
+  busyMs: () => performance.eventLoopUtilization().active,
   soon: (task) => void setImmediate(task),
   after(delayMs, task) {
     const timer = setTimeout(task, delayMs);

@@ -15,6 +15,8 @@ export interface Clock {
   after(delayMs: number, task: () => void): () => void;
   /** Like `after`, but does not keep the process alive. */
   background(delayMs: number, task: () => void): () => void;
+  /** For how long the event loop has worked so far. Absent if work takes no time. */
+  busyMs?(): number;
 }
 
 /**

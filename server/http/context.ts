@@ -25,8 +25,11 @@ export interface RequestState {
   permit?: Pick<Permit, 'confirm'> | undefined;
   /** Whether the client has closed its connection. */
   isGone?: () => boolean;
-  /** Replaces `inTurn` in a simulated node, where nothing may depend on the real clock. */
-  readonly inTurn?: InTurn;
+  /**
+   * Replaces `inTurn`, so that tenants take turns. A simulated node brings its own, since nothing
+   * there may depend on the real clock.
+   */
+  inTurn?: InTurn;
 }
 
 export type Context = ParameterizedContext<RequestState> & {

@@ -25,6 +25,7 @@ import { crossSiteCheck, listOwnHosts } from './cross-site.js';
 import { ClientGone, problemFor, badField, displayName } from './errors.js';
 import { measureBody, reserveAnswer } from './memory/charges.js';
 import { parseTarget } from './target.js';
+import { inTurn } from './turns.js';
 
 interface MiddlewareOptions {
   readonly service: Service;
@@ -75,7 +76,10 @@ export function createMiddleware(options: MiddlewareOptions): Middleware {
         state.principal = permit?.principal;
         state.permit = permit;
         state.isGone = createGoneCheck(ctx, startMs);
-        if (permit !== undefined) permit.isGone = state.isGone;
+        if (permit !== undefined) {
+          permit.isGone = state.isGone;
+          state.inTurn ??= (work) => permit.admitter?.compute(work, inTurn) ?? inTurn(work);
+        }
         await route();
         if (permit !== undefined && method === 'GET') guardAnswer(ctx, permit);
         reserveAnswer(req, measureBody(ctx.body));

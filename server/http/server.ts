@@ -132,6 +132,7 @@ export function createHttpServer(options: HttpServerOptions) {
   if (http2 !== undefined)
     divertHttp2(server, connected, headersTimeoutMs, (socket) => http2(socket, accounts.get(socket)));
   accounts.attach(server, limits.connectionsMax, options.allPorts);
+  server.on('connection', () => service.admission()?.acceptPause.recordConnection());
   return {
     server,
     /**

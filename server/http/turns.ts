@@ -3,8 +3,13 @@
  * a leader that blocks for an election timeout is replaced.
  */
 
-/** A turn starts no more of this work after this time. */
-const TURN_MS_MAX = 10;
+/**
+ * A turn starts no more work on payloads after this time. A small call takes several turns, and
+ * Node.js accepts only one connection in each.
+ */
+const PAYLOAD_MS_MAX = 1;
+/** The same for starting requests, which share a log entry if they start in one turn. */
+const BEGIN_MS_MAX = 10;
 /** Smaller payloads are handled at once. */
 const LARGE_BYTES = 64 * 1024;
 
@@ -12,16 +17,16 @@ const LARGE_BYTES = 64 * 1024;
 export type InTurn = <T>(work: () => T) => T | Promise<T>;
 
 /** For work on large payloads. */
-export const inTurn = turnQueue();
+export const inTurn = turnQueue(PAYLOAD_MS_MAX);
 
 /**
  * For starting requests and connections, many of which may arrive at once. A queue of its own, so
  * that small requests don't wait for large payloads.
  */
-export const beginInTurn = turnQueue();
+export const beginInTurn = turnQueue(BEGIN_MS_MAX);
 
 /** Like `beginInTurn` for anonymous callers, so that clients don't wait for them. */
-export const anonymousInTurn = turnQueue();
+export const anonymousInTurn = turnQueue(BEGIN_MS_MAX);
 
 /** Whether this many bytes or characters are to be handled with `inTurn`. */
 export function isLarge(length: number): boolean {
@@ -34,7 +39,7 @@ export function inTurnIfLarge<T>(length: number, work: () => T, queue = inTurn):
 }
 
 /** A queue that runs work in order: now, or in a later turn if this one has used up its time. */
-function turnQueue(): InTurn {
+function turnQueue(turnMsMax: number): InTurn {
   const waiting: (() => void)[] = [];
   /** The end of this turn's time; undefined before its first work. */
   let endMs: number | undefined;
@@ -42,7 +47,7 @@ function turnQueue(): InTurn {
   function hasTime(): boolean {
     const nowMs = performance.now();
     if (endMs === undefined) {
-      endMs = nowMs + TURN_MS_MAX;
+      endMs = nowMs + turnMsMax;
       setImmediate(beginTurn);
     }
     return nowMs < endMs;

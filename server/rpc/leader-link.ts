@@ -13,6 +13,7 @@ import {
   CLUSTER_STATUS_METHOD,
   COMMANDS_MAX,
   KV_METHODS,
+  readLoad,
   readMembers,
   readProposalOutcomes,
   readReadIndexOutcome,
@@ -67,6 +68,8 @@ export function createLeaderLink(control: Pick<ControlClient, 'call'>, clock: Cl
     },
     members: (leader, timeoutMs) =>
       control.call(leader, CLUSTER_STATUS_METHOD, {}, timeoutMs).then(readMembers, () => undefined),
+    load: (leader, tenant, timeoutMs) =>
+      control.call(leader, KV_METHODS.load, { tenant }, timeoutMs).then(readLoad, () => undefined),
     workers: (leader, query, timeoutMs) =>
       control.call(leader, KV_METHODS.workers, query, timeoutMs).then(readWorkerReports, () => undefined),
     async time(member, timeoutMs) {

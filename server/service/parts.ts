@@ -2,6 +2,7 @@
 
 import type { MembersReport } from '../../api/types.js';
 import type { NodeId } from '../../membership/configuration.js';
+import type { Load } from '../admission/contention.js';
 import type { Clock } from '../common/ports.js';
 import type { ClusterOutcome, ClusterRequest } from '../members/request.js';
 import type { SpaceQuery } from '../node/maintenance/space-handover.js';
@@ -27,6 +28,8 @@ export interface LeaderLink extends SpaceQuery, ClockQuery {
   change(leader: NodeId, request: ClusterRequest, timeoutMs: number): Promise<ClusterOutcome>;
   /** The members as the leader sees them; undefined if it does not answer in time. */
   members(leader: NodeId, timeoutMs: number): Promise<MembersReport | undefined>;
+  /** See `Contention.answerFollower`; undefined if the leader does not tell. */
+  load(leader: NodeId, tenant: string | undefined, timeoutMs: number): Promise<Load | undefined>;
   /** The workers of each queue that the leader has seen; undefined if it does not tell. */
   workers(
     leader: NodeId,

@@ -94,3 +94,26 @@ export function splitIntoRounds(ops: readonly PipelineOp[]): PlacedOp[][] {
   });
   return rounds;
 }
+
+/**
+ * Cuts a round into pieces that may run in any order, since no two name the same key. A piece ends
+ * as soon as that is possible after `size` operations.
+ */
+export function cutIntoPieces(round: readonly PlacedOp[], size: number): (readonly PlacedOp[])[] {
+  if (round.length <= size) return [round];
+  // An operation with a range has a round of its own.
+  const keysAt = round.map(({ op }) => orderKeysOf(op));
+  const lastAt = new Map<string, number>();
+  keysAt.forEach((keys, at) => {
+    for (const key of keys) lastAt.set(key, at);
+  });
+  const pieces: (readonly PlacedOp[])[] = [];
+  let [first, last] = [0, 0];
+  keysAt.forEach((keys, at) => {
+    for (const key of keys) last = Math.max(last, lastAt.get(key) ?? at);
+    if (at < round.length - 1 && (at < last || at + 1 - first < size)) return;
+    pieces.push(round.slice(first, at + 1));
+    first = at + 1;
+  });
+  return pieces;
+}

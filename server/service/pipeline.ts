@@ -12,7 +12,14 @@ import type { Index } from '../../raft/entry.js';
 import type { Expire } from '../../store/store.js';
 import type { Admitter } from '../admission/admitter.js';
 import type { Deadline } from '../common/deadline.js';
-import { FailedKeys, orderKeysOf, returnsValues, splitIntoRounds, type PlacedOp } from './pipeline-order.js';
+import {
+  FailedKeys,
+  cutIntoPieces,
+  orderKeysOf,
+  returnsValues,
+  splitIntoRounds,
+  type PlacedOp,
+} from './pipeline-order.js';
 import type { FreshReads } from './reads/fresh-reads.js';
 import { ServiceError } from '../../api/service-error.js';
 import { propose, skippedError, type ProposerParts } from './writes/proposer.js';
@@ -24,6 +31,8 @@ import type { Authorize, Refusals } from './writes/authorize.js';
 const READ_KEYS_MAX = 64;
 /** Claims per round, for the same reason. */
 const CLAIMS_MAX = 16;
+/** On a shared node, this many operations take a turn together. */
+const PIECE_OPS = 64;
 
 type PipelineParts = ProposerParts & { readonly expire: Expire };
 
@@ -56,8 +65,9 @@ export class Pipeline {
     if (ops.some(({ op }) => op === 'get')) void this.#askForIndex();
     for (const round of splitIntoRounds(ops).flatMap(limitClaims)) {
       const steps = round.filter((step) => this.#mayRun(step, refusals?.get(step.op)));
+      const pieces = authorize?.admitter?.isShared === true ? cutIntoPieces(steps, PIECE_OPS) : [steps];
       await Promise.all([
-        this.#write(steps, authorize),
+        ...pieces.map((piece) => this.#write(piece, authorize)),
         this.#read(steps.filter(isRead), authorize?.admitter),
       ]);
     }

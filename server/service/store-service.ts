@@ -90,7 +90,11 @@ export class StoreService implements Service, ClientService {
     const { node, clock, snapshots } = parts;
     this.#freshReads = new FreshReads(parts);
     const memberCount = (): number => node.configuration.members.length;
-    this.#admission = new Admission({ clock, proposalsMax: parts.proposalsMax, memberCount });
+    const askLeader = (tenant: string | undefined) => {
+      const leader = parts.leadership.known ?? node.state.id;
+      return leader === node.state.id ? undefined : parts.link.load(leader, tenant, parts.requestTimeoutMs);
+    };
+    this.#admission = new Admission({ clock, proposalsMax: parts.proposalsMax, memberCount, askLeader });
     this.#keepAlives = new KeepAlives(clock, async (renewals, authorize) => {
       const { ttlsMs } = await this.#decide({ op: 'renew-leases', renewals }, ['renewed'], authorize);
       return ttlsMs;

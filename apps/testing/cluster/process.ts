@@ -75,8 +75,8 @@ export function serveMethods(
     node: () => (node.isStopped ? undefined : node),
     members: () => members,
     space: () => space,
-    admissionFor: (id) =>
-      admitsWrites(peers.addressBook.introductionOf(id)) ? undefined : service.admission(),
+    admission: () => service.admission(),
+    admitsWrites: (id) => admitsWrites(peers.addressBook.introductionOf(id)),
     workers: () => service.seenWorkers(),
     status: () => service.clusterStatus(),
     report: async () => (service.isLeader() ? service.leaderMembers() : undefined),

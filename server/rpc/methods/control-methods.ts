@@ -40,8 +40,9 @@ export interface ControlMethodsOptions {
   readonly members: () => Members | undefined;
   /** Absent, or undefined until this node participates: not limited. */
   readonly space?: () => Space | undefined;
-  /** Undefined if that member admits the writes of its clients itself. */
-  readonly admissionFor?: (member: NodeId) => Admission | undefined;
+  readonly admission?: () => Admission | undefined;
+  /** Whether that member admits the writes of its clients itself. Default: every member does. */
+  readonly admitsWrites?: (member: NodeId) => boolean;
   readonly workers?: () => SeenWorkers | undefined;
   /** Read for each call. */
   readonly valueBytesMax: number;
@@ -98,6 +99,11 @@ export function controlMethods(options: ControlMethodsOptions): Methods {
         return outcome ?? { status: 'lost' };
       },
     ),
+    [KV_METHODS.load]: identifiedMethod(
+      roster,
+      kvShapes.load,
+      ({ tenant }) => options.admission?.()?.contention.answerFollower(tenant) ?? null,
+    ),
     [KV_METHODS.space]: identifiedMethod(roster, {}, () => {
       startedNode();
       return status().space;
@@ -131,12 +137,12 @@ function requireStarted(node: Node | undefined): Node {
 }
 
 function proposeForwarded(
-  { space, admissionFor }: ControlMethodsOptions,
+  options: ControlMethodsOptions,
   { node, from, deadline }: { readonly node: Node; readonly from: NodeId; readonly deadline: Deadline },
   group: readonly CheckedCommand[],
 ): ReturnType<typeof proposeHere> {
-  const start = () => proposeHere(node, space?.(), group, deadline);
-  const admission = admissionFor?.(from);
+  const start = () => proposeHere(node, options.space?.(), group, deadline);
+  const admission = options.admitsWrites?.(from) === false ? options.admission?.() : undefined;
   if (admission === undefined || !node.isLeader()) return start();
   const refuse = () => Promise.resolve(group.map(() => ({ status: 'refused', why: 'overloaded' }) as const));
   const commands = group.map(({ command }) => command);

@@ -13,6 +13,7 @@ import type { ProposalOutcome, ReadIndexOutcome } from '../../node/proposals/wai
 export const KV_METHODS = Object.freeze({
   propose: 'kv.propose',
   readIndex: 'kv.readIndex',
+  load: 'kv.load',
   space: 'kv.space',
   time: 'kv.time',
   workers: 'kv.workers',
@@ -78,6 +79,7 @@ export const kvShapes = {
     timeoutMs,
   },
   readIndex: { lease: z.boolean(), timeoutMs, term: index.optional() },
+  load: { tenant: z.string().optional() },
   workers: { queues: z.array(z.string()).max(JOBS_MAX), limit: index.max(JOBS_MAX) },
 } as const;
 
@@ -92,6 +94,12 @@ export function readProposalOutcomes(
 
 export function readReadIndexOutcome(answer: unknown): ReadIndexOutcome | undefined {
   return readIndexOutcome.safeParse(answer).data;
+}
+
+const load = z.object({ isShared: z.boolean(), isBusy: z.boolean() });
+
+export function readLoad(answer: unknown) {
+  return load.safeParse(answer).data;
 }
 
 const worker = z.object({

@@ -42,8 +42,8 @@ export async function listen(
         node: () => local.running?.node,
         members: () => local.running?.members,
         space: () => local.running?.space,
-        admissionFor: (id) =>
-          admitsWrites(context.addressBook.introductionOf(id)) ? undefined : service.admission(),
+        admission: () => service.admission(),
+        admitsWrites: (id) => admitsWrites(context.addressBook.introductionOf(id)),
         workers: () => local.running?.service.seenWorkers(),
         status: () => service.clusterStatus(),
         report: async () => (service.isLeader() ? service.leaderMembers() : undefined),

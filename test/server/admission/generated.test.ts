@@ -4,6 +4,7 @@ import test from 'ava';
 import fc from 'fast-check';
 import { FairQueue, type Work } from '../../../server/admission/fair-queue.js';
 import { Throttle } from '../../../server/admission/throttle.js';
+import { cutIntoPieces, orderKeysOf } from '../../../server/service/pipeline-order.js';
 import type { PipelineOp } from '../../../server/service/service.js';
 import { codeOf, renewal, set, sets, startSharedCluster } from './shared-cluster.js';
 
@@ -182,4 +183,17 @@ test('two flows that both wait get equal cost, within one piece of work of each'
   await t.notThrowsAsync(
     fc.assert(fc.asyncProperty(fc.constantFrom(1, 500), fc.tuple(costs, costs), isFair)),
   );
+});
+
+test('the pieces of a pipeline are all of it, in order, and share no key', (t) => {
+  const keys = fc.array(fc.nat(60).map(String), { minLength: 1, maxLength: 3 });
+  const op = keys.map((all): PipelineOp => ({ op: 'txn', checks: [], ops: all.map((key) => set(key)) }));
+  const holds = fc.property(fc.array(op, { maxLength: 20 }), fc.integer({ min: 1, max: 8 }), (ops, size) => {
+    const round = ops.map((one, at) => ({ op: one, at }));
+    const pieces = cutIntoPieces(round, size);
+    const keysOfPieces = pieces.flatMap((piece) => [...new Set(piece.flatMap((one) => orderKeysOf(one.op)))]);
+    t.deepEqual(pieces.flat(), round);
+    t.is(new Set(keysOfPieces).size, keysOfPieces.length);
+  });
+  fc.assert(holds);
 });

@@ -17,6 +17,7 @@ import { createHandlers } from '../../../server/http/routes/index.js';
 import { createMetrics } from '../../../server/metrics/metrics.js';
 import { TENANT_SERIES_MAX } from '../../../server/metrics/tenant-metrics.js';
 import { configuredPrincipal } from '../../../server/access/principal.js';
+import type { ClientService } from '../../../server/service/service.js';
 import { CONFIG, METRICS } from '../http/harness.js';
 import { testObserver } from '../http/observer.js';
 import {
@@ -139,7 +140,7 @@ test('a limited user keeps its lock, its lease and its claim during its own bulk
           runs += 1;
           done(await times(1200, (at) => kv.set(`k${at}`, 'v')));
         };
-        queue.work(handle, { ttlMs: 4000, onError: (error) => void errors.push(error) });
+        queue.work(handle, { ttlMs: 1000, onError: (error) => void errors.push(error) });
       }),
   );
   t.true(seconds > 10, `${seconds} s`);
@@ -153,6 +154,63 @@ test('new keys that look like locks are no renewals, and are held to the limit',
   t.deepEqual(failures, Array<string>(79).fill('rate-limited'));
 });
 
+test('calls that only look like renewals or results have an allowance, and are then held to the limit', async (t) => {
+  const { connect, run } = await start(t, { limits: { operationsPerSecond: 10, bytesPerSecond: 100_000 } });
+  const send = async (user: string, ops: Parameters<ClientService['pipeline']>[0]) =>
+    failuresOf(await run(connect(user).request().pipeline(ops, 'linearizable'))).filter(
+      (code) => code === 'rate-limited',
+    ).length;
+  const renewals = Array.from({ length: 500 }, (_, at) => renewal(`k${at}`, 1));
+  t.deepEqual([await send('ann', renewals), await send('ann', renewals)], [0, 0]);
+  t.is(await send('ann', renewals), 479);
+
+  const job = { action: 'complete', id: 'j', claim: 1, result: Buffer.alloc(500_000) } as const;
+  const results = Array.from({ length: 15 }, () => ({ op: 'settle', key: 'q', jobs: [job] }) as const);
+  t.deepEqual([await send('bob', results), await send('bob', results)], [0, 14]);
+});
+
+test('keep-alives and sessions are no way around a limit', async (t) => {
+  const { connect, run } = await start(t, { limits: { operationsPerSecond: 1 } });
+  const request = (user: string): ClientService => connect(user).request();
+  const { id } = await run(request('ann').grantLease(60_000));
+  for (const call of [() => request('ann').keepAlive(id), () => request('bob').closeSession(1)]) {
+    const codes = await run(times(1100, () => codeOf(call())));
+    const refused = codes.filter((code) => code === 'rate-limited').length;
+    t.true(refused > 70 && refused <= 80, `${refused} were refused`);
+  }
+});
+
+test('a user whose renewals exceed its limit keeps its locks, and gets its other calls through', async (t) => {
+  const { clientOf, clock, time, run } = await start(t, {
+    limits: { operationsPerSecond: 2 },
+    sweeping: true,
+  });
+  const kv = clientOf('ann');
+  const locks = await run(times(8, (at) => kv.lock(`lock${at}`, { ttlMs: 3000 })));
+  await clock.run(20_000);
+  t.true((await time(() => kv.set('k', 'v'))) < 1);
+  t.true(locks.every((lock) => lock.isHeld()));
+});
+
+test('a claim counts once for each job that it gets', async (t) => {
+  const { clientOf, time, run } = await start(t);
+  const root = clientOf('root');
+  await run(times(100, () => root.queue('q').enqueue('job')));
+  await run(root.auth.setUser('ann', { operationsPerSecond: 10 }));
+  let runs = 0;
+  const seconds = await time(
+    () =>
+      new Promise<void>((done) => {
+        const handle = (): void => {
+          runs += 1;
+          if (runs === 100) done();
+        };
+        clientOf('ann').queue('q').work(handle, { concurrency: 20 });
+      }),
+  );
+  t.true(seconds > 6 && seconds < 15, `${seconds} s`);
+});
+
 test('an operator sees who is busy, and other users do not', async (t) => {
   const { clientOf, connect, leader, time, run } = await start(t, { limits: { operationsPerSecond: 50 } });
   await run(codeOf(connect('bob').request().update(set('key', 'value'))));
@@ -160,7 +218,8 @@ test('an operator sees who is busy, and other users do not', async (t) => {
   await time(() => times(200, (at) => ann.set(`k${at}`, 'v')));
   const admission = leader.service.admission();
   const [busiest, other] = admission.report(2).tenants;
-  t.like(busiest, { name: 'ann', total: { operations: 200 } });
+  // Its session counts too.
+  t.like(busiest, { name: 'ann', total: { operations: 201 } });
   t.true(busiest!.total.waitedMs > 1000 && busiest!.total.refused > 0 && busiest!.perSecond.operations > 20);
   t.like(other, { name: 'bob', total: { operations: 1, bytes: 8, waitedMs: 0, refused: 0 } });
 
@@ -174,7 +233,7 @@ test('an operator sees who is busy, and other users do not', async (t) => {
     tenants: (limit) => admission.report(limit),
   });
   const text = await metrics.text(configuredPrincipal('monitor', 'read'));
-  t.regex(text, /^kv_tenant_operations_total\{tenant="ann"\} 200$/m);
+  t.regex(text, /^kv_tenant_operations_total\{tenant="ann"\} 201$/m);
   t.is(text.match(/^kv_tenant_bytes_total/gm)?.length, TENANT_SERIES_MAX);
   const tenant = { name: 'bob', isAdmin: false, keys: new KeyRights([{ prefix: 'b/', right: 'write' }]) };
   t.notRegex(await metrics.text(tenant), /tenant="/);

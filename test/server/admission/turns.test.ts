@@ -2,6 +2,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
+import { ALONE_AFTER_MS } from '../../../server/admission/contention.js';
 import { FEATURES } from '../../../server/members/address-book.js';
 import type { ListQuery } from '../../../store/queries.js';
 import { codeOf, failuresOf, renewal, set, sets, startSharedCluster } from './shared-cluster.js';
@@ -150,6 +151,50 @@ test('a count in a transaction ends when its caller has gone', async (t) => {
   lister.isClosed = true;
   t.deepEqual(new Set(await run(Promise.all(counts))), new Set(['timeout']));
   t.true(scans.count - scansPerCount <= 4, `${scans.count - scansPerCount} further scans`);
+});
+
+test('scans that wait for their turn leave when their caller has gone', async (t) => {
+  const { connect, clock, leader, run } = await startWithKeys();
+  const { scans } = leader.service.admission();
+  const endless = () => new Promise(() => undefined);
+  void scans.run({ flow: {}, connection: {}, cost: 1e9, start: endless, refuse: endless });
+  const lister = connect('lister');
+  const lists = Array.from({ length: 10 }, () => codeOf(lister.request().list(PAGE, 'stale')));
+  await clock.run(1000);
+  t.true(scans.hasWaiters);
+  lister.isClosed = true;
+  t.deepEqual(new Set(await run(Promise.all(lists))), new Set(['timeout']));
+  t.false(scans.hasWaiters);
+});
+
+test('on a shared node a pipeline takes several turns, and keeps the order on each key', async (t) => {
+  const { leader, connect, run } = await startSharedCluster(['ann', 'bob'], { size: 1 });
+  const ops = [set('0', 'first'), ...sets('', 200), ...sets('later/', 799)];
+  const countEntries = async (): Promise<number> => {
+    const { outcomes } = await run(connect('ann').request().pipeline(ops, 'linearizable'));
+    return new Set(
+      outcomes.map((one) => ('result' in one && 'revision' in one.result ? one.result.revision : NaN)),
+    ).size;
+  };
+  const alone = await countEntries();
+  await run(connect('bob').request().read(['0'], 'stale'));
+  t.true((await countEntries()) > alone + 3);
+  t.is(String((await run(leader.service.read(['0'], 'stale'))).entries[0]?.value), 'v');
+});
+
+test('a follower knows that its only tenant is not alone, and so does its leader', async (t) => {
+  const { leader, follower, clock, connect, run } = await startSharedCluster(['ann', 'bob']);
+  const areShared = async (...users: [onLeader: string, onFollower: string]): Promise<boolean[]> => {
+    await run(connect(users[0], leader).request().read(['k'], 'stale'));
+    await run(connect(users[1], follower).request().read(['k'], 'stale'));
+    await clock.run(200);
+    return [leader, follower].map(({ service }) => service.admission().contention.isShared);
+  };
+  t.deepEqual(await areShared('ann', 'ann'), [false, false]);
+  t.deepEqual(await areShared('bob', 'ann'), [true, true]);
+  await areShared('ann', 'ann');
+  await clock.run(ALONE_AFTER_MS);
+  t.deepEqual(await areShared('ann', 'ann'), [false, false]);
 });
 
 test('a user that takes all the sessions it can leaves some for others', async (t) => {

@@ -11,7 +11,7 @@ import { ANSWERED, answerBody, answerValues } from '../../answer.js';
 import { isOctetStream, readBody } from '../../body.js';
 import { badField, problemFor, errorWithinField } from '../../errors.js';
 import { params } from '../../schema/requests.js';
-import { inTurnIfLarge, isLarge } from '../../turns.js';
+import { type InTurn, inTurn, inTurnIfLarge, isLarge } from '../../turns.js';
 import { refuseConditions } from './conditions.js';
 import {
   type CheckedOp,
@@ -24,6 +24,9 @@ import {
 } from './pipeline-ops.js';
 import { isRedirected } from '../request.js';
 import { route } from '../route.js';
+
+/** To check this many operations takes about a millisecond. */
+const STEP_OPS = 256;
 
 /** See `api/pipeline-codec.ts`. */
 const BINARY_FORMAT = [
@@ -55,7 +58,7 @@ export const pipelineRoute = route('pipeline', {
     const body = await readBody(req, batchBodyBytesMax(valueBytesMax));
     const parse = isBinary ? binaryOps : jsonOps;
     const ops = await inTurnIfLarge(body.length, () => parse(body, { valueBytesMax }), state.inTurn);
-    const opsOrErrors = await inTurnIfLarge(body.length, () => checkAll(ops), state.inTurn);
+    const opsOrErrors = await checkAll(ops, body.length, state.inTurn);
     const valid = opsOrErrors
       .filter((op): op is CheckedOp => !(op instanceof ServiceError))
       .map(({ op }) => op);
@@ -90,7 +93,9 @@ export const pipelineRoute = route('pipeline', {
       for (const result of results) yield responseOf(result);
     })();
     // A large answer is serialized from the generator, one result at a time.
-    await answerValues(ctx, bytes, () => ({ results: isLarge(bytes) ? responses : [...responses] }));
+    const answer = () =>
+      answerValues(ctx, bytes, () => ({ results: isLarge(bytes) ? responses : [...responses] }));
+    await (results.length > STEP_OPS ? (state.inTurn ?? inTurn)(answer) : answer());
     return ANSWERED;
   },
 });
@@ -99,9 +104,13 @@ export const pipelineRoute = route('pipeline', {
  * An invalid operation fails, and so do later ones on the same key, which would otherwise run out
  * of order. The others are not affected.
  */
-function checkAll(ops: readonly UncheckedOp[]): (CheckedOp | ServiceError)[] {
+async function checkAll(
+  ops: readonly UncheckedOp[],
+  bodyBytes: number,
+  queue: InTurn = inTurn,
+): Promise<(CheckedOp | ServiceError)[]> {
   const failed = new FailedKeys();
-  return ops.map((op, at) => {
+  const checkOne = (op: UncheckedOp, at: number): CheckedOp | ServiceError => {
     let checked: CheckedOp | ServiceError;
     try {
       checked = op.check();
@@ -116,7 +125,14 @@ function checkAll(ops: readonly UncheckedOp[]): (CheckedOp | ServiceError)[] {
     if (before === undefined) return checked;
     const message = `an earlier operation on this key was refused: ${before.message}`;
     return new ServiceError(before.code, message, { field: `ops.${at}.key` });
-  });
+  };
+  if (ops.length <= STEP_OPS && !isLarge(bodyBytes)) return ops.map(checkOne);
+  const all: (CheckedOp | ServiceError)[] = [];
+  const step = (): void => {
+    for (const op of ops.slice(all.length, all.length + STEP_OPS)) all.push(checkOne(op, all.length));
+  };
+  while (all.length < ops.length) await queue(step);
+  return all;
 }
 
 interface Result {

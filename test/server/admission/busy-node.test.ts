@@ -1,0 +1,90 @@
+/** What a node does about its event loop: the window of writes, large payloads, new connections. */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import test from 'ava';
+import { PAUSED_TURNS_MAX } from '../../../server/admission/accept-pause.js';
+import { Admission } from '../../../server/admission/admission.js';
+import { Contention, type Load, SHARED_WRITES_MIN } from '../../../server/admission/contention.js';
+
+const WRITES_MAX = 2000;
+
+function startContention(leader?: Load) {
+  const time = { nowMs: 0, busyMs: 0 };
+  const contention = new Contention({
+    clock: { nowMs: () => time.nowMs, busyMs: () => time.busyMs },
+    writesMax: () => WRITES_MAX,
+    areWritesWaiting: () => true,
+    askLeader: () => leader && Promise.resolve(leader),
+  });
+  /** The window after two seconds in which the tenants call, and the event loop works that much. */
+  return async (busyShare: number, ...tenants: string[]): Promise<number> => {
+    let window = 0;
+    for (let step = 0; step < 20; step += 1) {
+      time.nowMs += 100;
+      time.busyMs += 100 * busyShare;
+      for (const tenant of tenants) contention.recordCall(tenant);
+      await nextTurn();
+      ({ window } = contention);
+    }
+    return window;
+  };
+}
+
+test('a shared node narrows its window while it is busy, and widens it while it waits for its peers', async (t) => {
+  const measureWindow = startContention();
+  t.is(await measureWindow(1, 'ann'), WRITES_MAX);
+  t.is(await measureWindow(1, 'ann', 'bob'), SHARED_WRITES_MIN);
+  t.is(await measureWindow(0.3, 'ann', 'bob'), WRITES_MAX);
+  t.is(await measureWindow(1, 'ann', 'bob'), SHARED_WRITES_MIN);
+});
+
+test('an idle follower narrows its window only for a leader that is both shared and busy', async (t) => {
+  t.is(await startContention({ isShared: true, isBusy: true })(0, 'ann'), SHARED_WRITES_MIN);
+  t.is(await startContention({ isShared: false, isBusy: true })(0, 'ann'), WRITES_MAX);
+  t.is(await startContention({ isShared: true, isBusy: false })(0, 'ann'), WRITES_MAX);
+});
+
+/** Each step takes 5 ms, and a turn of the event loop. */
+function startPayloads() {
+  let nowMs = 0;
+  const clock = {
+    nowMs: () => nowMs,
+    soon: (task: () => void) => void setImmediate(task),
+    after: () => () => undefined,
+  };
+  const admission = new Admission({
+    clock,
+    proposalsMax: 100,
+    memberCount: () => 1,
+    askLeader: () => undefined,
+  });
+  const steps: string[] = [];
+  const compute = (user: string): Promise<unknown> => {
+    const limits = { operationsPerSecond: 0, bytesPerSecond: 0 };
+    const admitter = admission.admitterFor({ user, connection: {}, limits, isGone: () => false });
+    const step = (): void => {
+      nowMs += 5;
+      steps.push(user);
+    };
+    return admitter.compute(step, (work) => nextTurn().then(work));
+  };
+  return { admission, steps, compute };
+}
+
+test('the large body of one user does not wait behind a hundred of another', async (t) => {
+  const { steps, compute } = startPayloads();
+  await Promise.all([...Array.from({ length: 100 }, () => compute('bulk')), compute('quiet')]);
+  t.is(steps.indexOf('quiet'), 1);
+});
+
+test('waiting work pauses while connections arrive, but a flood of them does not stop it', async (t) => {
+  const { admission, steps, compute } = startPayloads();
+  const all = Array.from({ length: 100 }, () => compute('bulk'));
+  for (let turn = 0; turn < 10 * PAUSED_TURNS_MAX; turn += 1) {
+    admission.acceptPause.recordConnection();
+    await nextTurn();
+  }
+  t.true(steps.length >= 10 && steps.length <= 20, `${steps.length} steps`);
+  await Promise.all(all);
+  t.is(steps.length, 100);
+});
