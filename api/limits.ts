@@ -93,7 +93,8 @@ export const LEASE_KEYS_MAX = 10_000;
 export const JUMP_MS_MIN = 1000;
 
 /**
- * Of sessions and watches, a tenant may hold this many times as many as are still free (the dynamic
- * threshold of Choudhury and Hahne, 1998). So one tenant takes nine tenths, and ten leave 1 %.
+ * Of sessions, leases and watches, a tenant may hold this many times as many as are still free (the
+ * dynamic threshold of Choudhury and Hahne, 1998). So one tenant takes nine tenths, and ten leave 1
+ * %.
  */
 export const HELD_PER_FREE = 9;

@@ -18,7 +18,7 @@ import { waitForPruning } from './history/pruning.js';
 import type { StoreHost } from './host.js';
 import type { StoreInternals } from './internals.js';
 import { readLeasePage } from './leases/lease-page.js';
-import { readLease, readLeases } from './leases/leases.js';
+import { countLeases, readLease, readLeases } from './leases/leases.js';
 import { readLockClients, readLockPage } from './leases/lock-page.js';
 import { pruneHistory } from './maintenance/pruner.js';
 import { purgeDeletes, sweep } from './maintenance/sweeper.js';
@@ -94,6 +94,7 @@ export class NodeStore implements Store, StoreInternals {
   readonly leases: Store['leases'] = {
     get: (id, probed) => readLease(this.#reader, id, probed),
     all: (isVisible) => readLeases(this.#reader, isVisible),
+    count: () => countLeases(this.#reader),
     page: (query) => readLeasePage(this.#reader, query),
     lockClients: () => readLockClients(this.#reader),
     lockPage: (query) => readLockPage(this.#reader, query),

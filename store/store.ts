@@ -150,6 +150,7 @@ export interface Leases {
   get(id: LeaseId, probed?: readonly KeyRange[]): Promise<LeaseWithKeys | undefined>;
   /** With `isVisible`, only such keys are counted, and leases without one are left out. */
   all(isVisible?: (key: string) => boolean): Promise<readonly LeaseInfo[]>;
+  count(): Promise<number>;
   page(query: LeasePageQuery): Promise<LeasePage>;
   lockPage(query: LockPageQuery): Promise<LockPage>;
   /** All waiters, and then the holders that a bounded search finds. */

@@ -192,7 +192,7 @@ const LEASES: readonly Limit[] = [
   {
     calls: ['kv.lease', 'kv.leases.grant'],
     routes: ['POST /leases'],
-    text: `A cluster has at most ${count(api.LEASES_MAX)} leases; a further one fails with \`overloaded\`. A lease may have any number of keys.`,
+    text: `A cluster has at most ${count(api.LEASES_MAX)} leases; a further one fails with \`overloaded\`. While tenants share a node, one of them gets at most nine tenths. A lease may have any number of keys.`,
   },
   {
     calls: ['kv.lease', 'kv.lock', 'Election.campaign'],

@@ -1,6 +1,5 @@
 /** Admits the work of one request: by its tenant's limits, its turns, and its shares. */
 
-import { HELD_PER_FREE } from '../../api/limits.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { Command } from '../../machine/command.js';
 import type { ReadResult, ScanGate } from '../../store/queries.js';
@@ -59,6 +58,14 @@ export class Admitter implements ScanGate {
     this.#flow = source.user === undefined ? source.connection : tenant;
   }
 
+  get sessions(): Tenant['sessions'] {
+    return this.#tenant.sessions;
+  }
+
+  get leases(): Tenant['leases'] {
+    return this.#tenant.leases;
+  }
+
   /** Counts it against the limits without a wait, as for what a read has returned. */
   charge(amount: Amount): void {
     this.#count(amount);
@@ -115,7 +122,7 @@ export class Admitter implements ScanGate {
     const { clock, writes } = this.#parts;
     const { renewals, sessions } = this.#tenant;
     const session = findSessionId(commands);
-    if (session !== undefined && sessions.has(session)) sessions.set(session, this.#tenant.lastCallMs);
+    if (session !== undefined) sessions.recordUse(session);
     const flow = commands.every(isRenewal) ? renewals : this.#flow;
     const cost = calculateWriteCost(commands);
     return this.#run(writes, { flow, cost, start, refuse, deadline: () => halfOf(deadline, clock) });
@@ -204,31 +211,6 @@ export class Admitter implements ScanGate {
     });
     hasWaited = true;
     return result;
-  }
-
-  /**
-   * Counts the session that `open` resolves with. That is given the number of open sessions at
-   * which the tenant gets no further one, which is the lower the more it holds.
-   */
-  async holdSession(
-    { max, ttlMs }: { readonly max: number; readonly ttlMs: number },
-    open: (shareMax: number) => Promise<number>,
-  ): Promise<number> {
-    const [tenant, { clock }] = [this.#tenant, this.#parts];
-    tenant.forgetSessions(clock.nowMs(), ttlMs);
-    const held = Math.min(tenant.sessions.size + tenant.sessionRequests, max);
-    tenant.sessionRequests += 1;
-    try {
-      const id = await open(max - Math.floor(held / HELD_PER_FREE));
-      tenant.sessions.set(id, clock.nowMs());
-      return id;
-    } finally {
-      tenant.sessionRequests -= 1;
-    }
-  }
-
-  releaseSession(id: number): void {
-    this.#tenant.sessions.delete(id);
   }
 }
 

@@ -1,8 +1,10 @@
 /** Whoever causes work on this node: a user, a token of the configuration, or else an address. */
 
 import type { TenantUsage } from '../../api/inspection/tenants.js';
+import type { LeaseId } from '../../kv/codec/integers.js';
 import type { Clock } from '../common/ports.js';
 import { Allowance } from './allowance.js';
+import { Holdings } from './holdings.js';
 import { Throttle } from './throttle.js';
 
 export type Totals = { -readonly [Name in keyof TenantUsage['total']]: number };
@@ -22,18 +24,17 @@ export class Tenant {
   readonly totals: Totals = { operations: 0, bytes: 0, waitedMs: 0, refused: 0 };
   /** The flow of its renewals, so that they don't wait behind its other writes. */
   readonly renewals = {};
-  /** When each session was last used that it has opened through this node. */
-  readonly sessions = new Map<number, number>();
-  /** Its requests for a session that are not decided yet. */
-  sessionRequests = 0;
+  readonly sessions: Holdings<number>;
+  readonly leases: Holdings<LeaseId>;
   lastCallMs: number;
-  #sweptMs = -Infinity;
   #older: Sample;
   #newer: Sample;
 
   constructor(name: string, clock: Pick<Clock, 'nowMs' | 'after'>) {
     this.name = name;
     this.throttle = new Throttle(clock);
+    this.sessions = new Holdings(clock);
+    this.leases = new Holdings(clock);
     this.lastCallMs = clock.nowMs();
     this.#older = this.#newer = { atMs: this.lastCallMs - PERIOD_MS / 5, totals: { ...this.totals } };
   }
@@ -42,13 +43,6 @@ export class Tenant {
   recordCall(nowMs: number): void {
     this.#advance(nowMs);
     this.lastCallMs = nowMs;
-  }
-
-  /** Drops the idle ones; not at every call, which would make a burst of sessions quadratic. */
-  forgetSessions(nowMs: number, ttlMs: number): void {
-    if (nowMs - this.#sweptMs < ttlMs / 10) return;
-    this.#sweptMs = nowMs;
-    for (const [id, usedMs] of this.sessions) if (nowMs - usedMs > ttlMs) this.sessions.delete(id);
   }
 
   #advance(nowMs: number): void {

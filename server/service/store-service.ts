@@ -2,8 +2,10 @@
 
 import { randomInt } from 'node:crypto';
 import type { LeaderHint } from '../../api/errors.js';
+import { LEASES_MAX } from '../../api/limits.js';
 import type { Consistency } from '../../api/types.js';
 import type { Command, CommandResult } from '../../machine/command.js';
+import type { LeaseId } from '../../kv/codec/integers.js';
 import { mayRevoke } from '../../kv/commands/auth.js';
 import { formatOf } from '../../machine/commands.js';
 import { indexOfRevision } from '../../kv/layout/etcd-revision.js';
@@ -254,7 +256,7 @@ export class StoreService implements Service, ClientService {
   readonly openSession: ClientService['openSession'] = (authorize) => {
     const { ttlMs, max } = this.#parts.sessions;
     const open = (shareMax: number) => this.#register(shareMax, authorize);
-    return authorize?.admitter?.holdSession({ max, ttlMs }, open) ?? open(max);
+    return authorize?.admitter?.sessions.acquire({ max, ttlMs }, open) ?? open(max);
   };
 
   /** @param shareMax it is refused if this many sessions are open */
@@ -280,7 +282,7 @@ export class StoreService implements Service, ClientService {
 
   readonly closeSession: ClientService['closeSession'] = async (clientId, authorize) => {
     const { count } = await this.#decide({ op: 'close-session', clientId }, ['expired'], authorize);
-    authorize?.admitter?.releaseSession(clientId);
+    authorize?.admitter?.sessions.release(clientId);
     return count > 0;
   };
 
@@ -297,11 +299,22 @@ export class StoreService implements Service, ClientService {
     return this.#store.quotas.all();
   };
 
-  readonly grantLease: ClientService['grantLease'] = (
+  readonly grantLease: ClientService['grantLease'] = async (
     ttlMs,
     id = (this.#parts.randomInt ?? randomInt)(1, LEASE_IDS_MAX),
     authorize,
-  ) => this.#decide({ op: 'grant-lease', id, ttlMs }, ['granted'], authorize);
+  ) => {
+    const grant = async (shareMax: number): Promise<LeaseId> => {
+      const hasShare = shareMax < LEASES_MAX && this.#admission.contention.isShared;
+      if (hasShare && (await this.#store.leases.count()) >= shareMax) {
+        const detail = `this client has its share of the ${LEASES_MAX} leases; revoke those that are no longer used`;
+        throw new ServiceError('overloaded', detail);
+      }
+      return (await this.#decide({ op: 'grant-lease', id, ttlMs }, ['granted'], authorize)).id;
+    };
+    await (authorize?.admitter?.leases.acquire({ max: LEASES_MAX, ttlMs }, grant) ?? grant(LEASES_MAX));
+    return { id, ttlMs };
+  };
 
   readonly keepAlive: ClientService['keepAlive'] = async (id, ttlLeftMs, authorize) => {
     // The id 0 can't be encoded, which would fail the keep-alives of other clients too.
@@ -310,11 +323,15 @@ export class StoreService implements Service, ClientService {
         ? 0
         : await this.#keepAlives.add(ttlLeftMs === undefined ? { id } : { id, ttlLeftMs }, authorize);
     if (ttlMs === 0) throw refusalOf('no-lease');
+    authorize?.admitter?.leases.recordUse(id);
     return { ttlMs };
   };
 
-  readonly revokeLease: ClientService['revokeLease'] = (id, authorize) =>
-    this.#decide({ op: 'end-lease', id, isExpired: false }, ['lease-ended'], authorize);
+  readonly revokeLease: ClientService['revokeLease'] = async (id, authorize) => {
+    const result = await this.#decide({ op: 'end-lease', id, isExpired: false }, ['lease-ended'], authorize);
+    authorize?.admitter?.leases.release(id);
+    return result;
+  };
 
   readonly leases: ClientService['leases'] = async (isVisible, gate = UNGATED) => {
     await this.#fresh('linearizable');

@@ -5,6 +5,7 @@ import { BYTE_ORDER, keyOfRow, type KeyRange } from '../../kv/key-order.js';
 import { timeLeftMs } from '../../kv/layout/deadlines.js';
 import {
   ATTACHED_ROWS,
+  LEASE_COUNT_ROW,
   LEASE_ROWS,
   attachedRows,
   decodeLease,
@@ -20,6 +21,11 @@ import type { Reader } from '../reads/reader.js';
 import type { ReadInternals, StateReads } from '../reads/state-reads.js';
 
 const ROWS_PER_READ = 1000;
+
+export async function countLeases({ state }: Reader): Promise<number> {
+  const [record] = await state.get([LEASE_COUNT_ROW]);
+  return decodeCount(record);
+}
 
 /** By id. */
 export async function readLeases(

@@ -2,6 +2,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
+import { LEASES_MAX } from '../../../api/limits.js';
 import { ALONE_AFTER_MS } from '../../../server/admission/contention.js';
 import { FEATURES } from '../../../server/members/address-book.js';
 import type { ListQuery } from '../../../store/queries.js';
@@ -206,6 +207,21 @@ test('a user that takes all the sessions it can leaves some for others', async (
   t.true(opened.filter((code) => code === 'done').length >= 89);
   for (const user of ['quiet', 'root'])
     t.is(await run(codeOf(connect(user).request().openSession())), 'done');
+});
+
+test('a user that takes all the leases it can leaves some for others, and gets back those it revokes', async (t) => {
+  const { leader, connect, run } = await startSharedCluster(['greedy', 'quiet'], { size: 1 });
+  const { leases } = leader.node.store;
+  const count = leases.count.bind(leases);
+  Object.assign(leases, { count: async () => LEASES_MAX - 100 + (await count()) });
+  const grant = (user: string, id: number) => run(codeOf(connect(user).request().grantLease(60_000, id)));
+  t.is(await grant('quiet', 1000), 'done');
+  let held = 0;
+  while (held < 100 && (await grant('greedy', held + 1)) === 'done') held += 1;
+  t.is(held, 90);
+  t.is(await grant('quiet', 1001), 'done');
+  for (const id of [1, 2]) await run(connect('greedy').request().revokeLease(id));
+  t.is(await grant('greedy', 1), 'done');
 });
 
 test('users that take all the watches they can leave some for others', async (t) => {
