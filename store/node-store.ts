@@ -91,6 +91,8 @@ export class NodeStore implements Store, StoreInternals {
     whenPruned: (...args) => waitForPruning(this.#reader.state, this.host.clock, ...args),
   };
 
+  readonly rowsScannedBy: Store['rowsScannedBy'] = (index) => this.#applier.scannedRows.get(index);
+
   readonly leases: Store['leases'] = {
     get: (id, probed) => readLease(this.#reader, id, probed),
     all: (isVisible) => readLeases(this.#reader, isVisible),

@@ -100,6 +100,8 @@ export interface Store {
   readonly stateFormat: number;
   readonly keyCount: number;
   stats(): StoreStats;
+  /** The rows of ranges that this recent entry has read. */
+  rowsScannedBy(index: Index): number;
 
   readonly history: History;
   readonly watches: Watches;

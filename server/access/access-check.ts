@@ -6,7 +6,6 @@ import type { Config } from '../../configs/config.js';
 import { ServiceError } from '../../api/service-error.js';
 import type { RateLimits } from '../admission/throttle.js';
 import type { Authenticator, AuthRequest } from './authenticator.js';
-import type { Principal } from './principal.js';
 import { throttledWarn } from '../common/throttled-warn.js';
 import type { Service } from '../service/service.js';
 import { CATCH_UP_MS, Permit } from './permit.js';
@@ -45,12 +44,15 @@ export function accessCheck(
   };
   const parts = { service, authenticator, catchUpForRefused, limits, warn: throttledWarn(logger) };
 
-  const limit = (client: Principal | undefined, { socket }: AuthRequest): void => {
+  const limit = (permit: Permit, { socket }: AuthRequest): void => {
+    const client = permit.principal;
     const perSecond = client?.limits?.requestsPerSecond ?? requestsPerSecond;
     if (perSecond === 0 || client?.isPeer === true) return;
     const key = client === undefined ? `address ${socket.remoteAddress ?? ''}` : `token ${client.name}`;
     const waitMs = rate.take(key, performance.now(), perSecond);
     if (waitMs <= 0) return;
+    // A wrong token makes nobody a tenant.
+    if (client !== undefined || !authenticator.isRequired) permit.admitter?.recordRefusal();
     const detail = `this client may make ${perSecond} requests per second (limits.requestsPerSecond, or that of its user)`;
     throw new ServiceError('rate-limited', detail, { retryAfterSeconds: waitMs / 1000 });
   };
@@ -58,7 +60,7 @@ export function accessCheck(
   return (request, required) => {
     const permit = new Permit(parts, request, required);
     // Before a wrong token is refused, so that guessing is limited as well.
-    limit(permit.principal, request);
+    limit(permit, request);
     return permit.admit()?.then(() => permit) ?? permit;
   };
 }

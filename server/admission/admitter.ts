@@ -22,6 +22,8 @@ import { DELAY_MS_MAX, type RateLimits } from './throttle.js';
 const SMALL_READ_KEYS_MAX = 16;
 /** To look up a key takes as long as to scan this many rows. */
 const ROWS_PER_KEY = 2;
+/** The same for a write. */
+const ROWS_PER_WRITE = 4;
 /** How often a read that waits for its turn asks whether its client has left. */
 const GONE_CHECK_MS = 200;
 
@@ -70,6 +72,11 @@ export class Admitter implements ScanGate {
   charge(amount: Amount): void {
     this.#count(amount);
     this.#tenant.throttle.charge(amount);
+  }
+
+  /** For a request that was refused before it got here. */
+  recordRefusal(): void {
+    this.#tenant.totals.refused += 1;
   }
 
   #count({ operations, bytes }: Amount): void {
@@ -126,6 +133,12 @@ export class Admitter implements ScanGate {
     const flow = commands.every(isRenewal) ? renewals : this.#flow;
     const cost = calculateWriteCost(commands);
     return this.#run(writes, { flow, cost, start, refuse, deadline: () => halfOf(deadline, clock) });
+  }
+
+  /** How much a write with a range has read is known only afterwards. */
+  chargeScanOfWrite(rows: number): void {
+    this.charge({ operations: Math.floor(rows / ROWS_PER_OPERATION), bytes: 0 });
+    this.#parts.writes.charge(this.#flow, rows / ROWS_PER_WRITE);
   }
 
   /** Whether other tenants use this node too, so that large work should be done in pieces. */

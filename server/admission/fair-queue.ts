@@ -91,6 +91,12 @@ export class FairQueue {
     return this.#hasRoom(flow, work.cost) ? this.#wait(flow, work) : work.refuse();
   }
 
+  /** Adds to the cost of work that the flow has started. */
+  charge(flow: object, cost: number): void {
+    const known = this.#flows.get(flow);
+    if (known !== undefined) known.tag += cost;
+  }
+
   #hasRoom({ waitingCost }: Flow, cost: number): boolean {
     const { waitingMax } = this.#options;
     if (waitingCost === 0 || this.#waitingCost + cost <= waitingMax) return true;

@@ -49,6 +49,7 @@ import { KeyCounts } from '../counts/key-counts.js';
 import type { StoreHost } from '../host.js';
 import type { AppliedEntry } from '../store.js';
 import { AppliedTotals } from './applied-totals.js';
+import { ScannedRows } from './scanned-rows.js';
 import type { ChangeListener } from '../changes.js';
 import { runReading, type RowReader } from './reads.js';
 import { describeUnfinished } from './unfinished-entry.js';
@@ -109,6 +110,7 @@ export class Applier {
   readonly keyCounts = new KeyCounts();
   readonly listeners: ChangeListener[] = [];
   readonly totals = new AppliedTotals();
+  readonly scannedRows = new ScannedRows();
 
   constructor(state: GatedState, applied: Applied, host: ApplierHost) {
     this.#state = state;
@@ -357,7 +359,10 @@ export class Applier {
       getMany: (keys, found) => store.getMany(keys, (values) => run(() => found(values))),
       scan: (range, found) => {
         this.#scanCount += 1;
-        store.scan(range, (scan) => run(() => found(scan)));
+        store.scan(range, (scan) => {
+          this.scannedRows.add(index, scan.entries.length);
+          run(() => found(scan));
+        });
       },
     };
     run(() => runReading(reader, reading, () => this.#stopped, done));

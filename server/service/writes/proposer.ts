@@ -116,7 +116,12 @@ async function proposeAdmitted(
         if (open.length === 0) break;
       }
       outcomes = await proposeToLeader(parts, open, deadline);
-      open.forEach((attempt, at) => settle(attempt, outcomes?.[at]));
+      open.forEach((attempt, at) => {
+        const outcome = outcomes?.[at];
+        if (outcome?.status === 'applied' && mustApplyAlone(attempt.command))
+          authorize?.admitter?.chargeScanOfWrite(parts.node.store.rowsScannedBy(outcome.index));
+        settle(attempt, outcome);
+      });
     } catch (error) {
       if (!(error instanceof ServiceError)) throw error;
       for (const attempt of open) fail(attempt, error);

@@ -211,6 +211,18 @@ test('a claim counts once for each job that it gets', async (t) => {
   t.true(seconds > 6 && seconds < 15, `${seconds} s`);
 });
 
+test('an operator sees the requests that a rate has refused', async (t) => {
+  const { clientOf, connect, leader, run } = await start(t);
+  await run(clientOf('root').auth.setUser('ann', { requestsPerSecond: 1 }));
+  const codes = await run(times(50, () => codeOf((async () => connect('ann').request())())));
+  const ann = leader.service
+    .admission()
+    .report(10)
+    .tenants.find(({ name }) => name === 'ann');
+  t.true(codes.includes('rate-limited'));
+  t.is(ann?.total.refused, codes.filter((code) => code === 'rate-limited').length);
+});
+
 test('an operator sees who is busy, and other users do not', async (t) => {
   const { clientOf, connect, leader, time, run } = await start(t, { limits: { operationsPerSecond: 50 } });
   await run(codeOf(connect('bob').request().update(set('key', 'value'))));

@@ -154,6 +154,25 @@ test('a count in a transaction ends when its caller has gone', async (t) => {
   t.true(scans.count - scansPerCount <= 4, `${scans.count - scansPerCount} further scans`);
 });
 
+test('a write pays for the ranges that it reads, and the write behind it does not', async (t) => {
+  const { leader, connect, run } = await startWithKeys();
+  const counts = { ...COUNT, then: [set('x'), ...COUNT.then, ...COUNT.then] };
+  await run(
+    Promise.all([
+      connect('lister').request().update(counts),
+      connect('quiet').request().update({ op: 'delete-prefix', prefix: 'none/' }),
+    ]),
+  );
+  const { tenants } = leader.service.admission().report(2);
+  t.deepEqual(
+    tenants.map(({ name, total }) => [name, total.operations]),
+    [
+      ['lister', 63],
+      ['quiet', 1],
+    ],
+  );
+});
+
 test('scans that wait for their turn leave when their caller has gone', async (t) => {
   const { connect, clock, leader, run } = await startWithKeys();
   const { scans } = leader.service.admission();

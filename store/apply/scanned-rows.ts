@@ -1,0 +1,25 @@
+/** How many rows the latest entries have scanned, so that their clients can be charged for that. */
+
+import type { Index } from '../../raft/entry.js';
+
+/** More than are applied before their proposers ask. */
+const ENTRIES_MAX = 1024;
+/** Shorter scans, such as those of claims, are not worth a record. */
+const ROWS_MIN = 100;
+
+export class ScannedRows {
+  /** The oldest first. */
+  readonly #byIndex = new Map<Index, number>();
+
+  add(index: Index, rows: number): void {
+    if (rows < ROWS_MIN) return;
+    this.#byIndex.set(index, this.get(index) + rows);
+    const [oldest = index] = this.#byIndex.keys();
+    if (this.#byIndex.size > ENTRIES_MAX) this.#byIndex.delete(oldest);
+  }
+
+  /** For an entry that was applied alone. Those of a batch count for its last entry. */
+  get(index: Index): number {
+    return this.#byIndex.get(index) ?? 0;
+  }
+}
