@@ -51,7 +51,7 @@ function checkServer(namespace: SocketNamespace): void {
       'adapter',
       'the adapter of quorumkv needs Socket.IO 4.6 or later; upgrade socket.io',
     );
-  if (namespace.server._opts?.connectionStateRecovery !== undefined)
+  if (namespace.server._opts?.connectionStateRecovery)
     throw invalidArgument(
       'connectionStateRecovery',
       'the adapter of quorumkv has no connectionStateRecovery; remove that option',

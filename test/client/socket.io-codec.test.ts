@@ -38,12 +38,28 @@ test('messages of Socket.IO come back whole, however the parts of two senders in
   t.notThrows(() => fc.assert(property, { numRuns: 20 }));
 });
 
+test('the parts of two messages of Socket.IO never make one message', (t) => {
+  const [first, second] = [1, 2].map((byte) => encodeMessage(messageOf('a', [Buffer.alloc(2 ** 20, byte)])));
+  const decoder = new MessageDecoder();
+  const values = [...first!.slice(0, 1), ...second!.slice(1)];
+  t.is(values.flatMap((value) => decoder.decode(value) ?? []).length, 0);
+});
+
+test('a message of Socket.IO is encoded without turning its buffers into arrays', (t) => {
+  const file = Object.assign(Buffer.of(1, 2), { toJSON: () => t.fail('it has called toJSON') });
+  const [value] = encodeMessage(messageOf('a', [file, { file }, { toJSON: () => file }]));
+  const bytes = Buffer.of(1, 2);
+  t.deepEqual(new MessageDecoder().decode(value!), messageOf('a', [bytes, { file: bytes }, bytes]));
+});
+
 test('a message of Socket.IO that lacks a part is dropped, and the next one arrives', (t) => {
   const message = messageOf('a', [Buffer.alloc(2 ** 21, 1)]);
   const parts = encodeMessage(message);
   for (const lost of parts.keys()) {
     const decoder = new MessageDecoder();
-    const decoded = [...parts.toSpliced(lost, 1), ...parts].flatMap((value) => decoder.decode(value) ?? []);
+    const decoded = [...parts.toSpliced(lost, 1), ...encodeMessage(message)].flatMap(
+      (value) => decoder.decode(value) ?? [],
+    );
     t.true(isDeepStrictEqual(decoded, [message]), `without part ${lost}`);
   }
 });

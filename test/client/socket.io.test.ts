@@ -5,10 +5,14 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { createAdapter } from 'quorumkv-client/socket.io';
+import { codecs } from 'quorumkv-client';
+import { createAdapter, type SocketIoAdapterOptions } from 'quorumkv-client/socket.io';
 import { Server } from 'socket.io';
 import { io as connect, type Socket } from 'socket.io-client';
 import { ServiceError } from '../../api/service-error.js';
+import { encodeMessage } from '../../client/adapters/socket.io/codec.js';
+import { TYPES } from '../../client/adapters/socket.io/messages.js';
+import { Requests } from '../../client/adapters/socket.io/requests.js';
 import { waitFor } from '../integration/wait-for.js';
 import { clientOf } from './helpers.js';
 import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
@@ -16,12 +20,16 @@ import { startProxiedNode, VALUE_BYTES_MAX } from './proxied-node.js';
 const receive = (socket: Socket, event: string) =>
   new Promise<unknown>((resolve) => socket.once(event, resolve));
 
-async function startInstance(t: ExecutionContext, address: string) {
+async function startInstance(
+  t: ExecutionContext,
+  address: string,
+  options: SocketIoAdapterOptions = { heartbeatMs: '1m' },
+) {
   const errors: unknown[] = [];
   const kv = clientOf(t, address, { autoPipeline: true });
   const http = createServer().listen(0, '127.0.0.1');
   const io = new Server(http, {
-    adapter: createAdapter(kv, { heartbeatMs: '1m', onError: (error) => errors.push(error) }),
+    adapter: createAdapter(kv, { ...options, onError: (error) => errors.push(error) }),
   });
   await once(http, 'listening');
   const browser = connect(`http://127.0.0.1:${(http.address() as AddressInfo).port}`, {
@@ -29,16 +37,16 @@ async function startInstance(t: ExecutionContext, address: string) {
   });
   t.teardown(() => (browser.close(), io.close()));
   await receive(browser, 'connect');
-  return { io, kv, browser, errors };
+  return { io, kv, browser, errors, address };
 }
 
 const whenServers = (io: Server, count: number) =>
   waitFor(`${count} servers`, async () => (await io.sockets.adapter.serverCount()) === count);
 
-async function setUp(t: ExecutionContext) {
+async function setUp(t: ExecutionContext, options?: SocketIoAdapterOptions) {
   const node = await startProxiedNode(t);
   const { address } = await node.serve();
-  const [a, b] = await Promise.all([startInstance(t, address), startInstance(t, address)]);
+  const [a, b] = await Promise.all([startInstance(t, address, options), startInstance(t, address, options)]);
   await Promise.all([whenServers(a.io, 2), whenServers(b.io, 2)]);
   return { node, a, b };
 }
@@ -143,16 +151,16 @@ test('a local broadcast with acknowledgements waits for no other server', async 
   t.deepEqual(await a.io.local.timeout(60_000).emitWithAck('who'), ['a']);
 });
 
-test('requests to a crashed server succeed without it when its lease ends', async (t) => {
-  const { node, a, b } = await setUp(t);
+test('requests to a crashed server succeed without it within their default timeout', async (t) => {
+  const { node, a, b } = await setUp(t, {});
   a.browser.on('who', (answer: (name: string) => void) => answer('a'));
-  const { ttlMs } = (await a.kv.leases.list())[0]!;
   await b.kv.close();
   const requests = Promise.all([
     a.io.timeout(60_000).fetchSockets(),
     a.io.timeout(60_000).emitWithAck('who'),
   ]);
-  await node.pass(ttlMs + 1000);
+  // The timeout of 5 s passes on the clock of the node, so that a busy machine does not matter.
+  await node.pass(4900);
   t.like(await requests, [[{ id: a.browser.id }], ['a']]);
 });
 
@@ -178,6 +186,108 @@ test('a server has one lease and one key, and its idle namespaces write nothing'
   t.deepEqual([(await a.kv.leases.list()).length, (await node.entries()).size], [2, 3]);
 });
 
+test('the end of a lease does not drop a large message that is under way', async (t) => {
+  const { a, b } = await setUp(t);
+  const seen: unknown[] = [];
+  for (const event of ['large', 'small']) b.io.on(event, () => seen.push(event));
+  const channels = a.kv.namespace('socket.io/', { codec: codecs.bytes });
+  const publish = (value: Uint8Array) => channels.publish('all/', value);
+  const encode = (...packet: unknown[]) =>
+    encodeMessage({ uid: 'c', nsp: '/', hasLease: true, type: TYPES.serverEvent, data: { packet } });
+  const [first, ...rest] = encode('large', Buffer.alloc(VALUE_BYTES_MAX));
+  await channels.set('pubsub/servers/c', new Uint8Array());
+  await whenServers(b.io, 3);
+  for (const value of [first!, ...encode('small')]) await publish(value);
+  await waitFor('the small message', () => seen.length === 1);
+  await channels.delete('pubsub/servers/c');
+  await whenServers(b.io, 2);
+  for (const value of [...rest, ...encode('small')]) await publish(value);
+  await waitFor('the second small message', () => seen.length > 1 && seen.at(-1) === 'small');
+  t.deepEqual(seen, ['small', 'large', 'small']);
+});
+
+test('a server that closes lets its listeners ask who is left, and tell the others', async (t) => {
+  const { a, b } = await setUp(t);
+  const outcomes: unknown[] = [];
+  const announce = async () =>
+    a.io.emit(
+      'left',
+      (await a.io.fetchSockets()).map(({ id }) => id),
+    );
+  a.io.sockets.sockets.get(a.browser.id!)!.on('disconnect', () => {
+    announce().then(
+      () => outcomes.push('announced'),
+      (error: unknown) => outcomes.push(error),
+    );
+  });
+  const left = receive(b.browser, 'left');
+  await a.io.close();
+  await a.kv.close();
+  t.deepEqual(outcomes, ['announced']);
+  t.deepEqual(await left, [b.browser.id]);
+});
+
+test('a message that is lost while its server closes is reported', async (t) => {
+  const { node, a, b } = await setUp(t);
+  await b.io.close();
+  node.service.failure = new ServiceError('forbidden', 'no longer');
+  a.io.emit('last');
+  await a.io.close();
+  t.like(a.errors, [{ code: 'forbidden' }]);
+});
+
+test('a server whose key was deleted shows its presence again', async (t) => {
+  const { node, a, b } = await setUp(t);
+  await a.kv.deletePrefix('socket.io/');
+  await waitFor('both keys are back', async () => (await node.entries()).size === 2);
+  await whenServers(a.io, 2);
+  t.like(await a.io.timeout(60_000).fetchSockets(), [{ id: a.browser.id }, { id: b.browser.id }]);
+});
+
+test('init resolves when the other servers can count this one', async (t) => {
+  const node = await startProxiedNode(t);
+  const io = new Server(createServer(), {
+    adapter: createAdapter(clientOf(t, (await node.serve()).address)),
+  });
+  t.teardown(() => io.close());
+  await io.of('/').adapter.init();
+  t.is((await node.entries()).size, 1);
+});
+
+test('what a server emits before it acknowledges arrives first, and only the asker gets the answer', async (t) => {
+  const { a, b } = await setUp(t);
+  const c = await startInstance(t, a.address);
+  await Promise.all([a, c].map(({ io }) => whenServers(io, 3)));
+  for (const { io } of [a, b, c])
+    io.on('report', (asker: string, answer: (asker: string) => void) => {
+      for (let n = 0; n < 20; n += 1) io.serverSideEmit(`for ${asker}`);
+      answer(asker);
+    });
+  const ask = async (io: Server, name: string) => {
+    let heard = 0;
+    io.on(`for ${name}`, () => (heard += 1));
+    return [await io.serverSideEmitWithAck('report', name), heard];
+  };
+  t.deepEqual(await Promise.all([ask(a.io, 'a'), ask(c.io, 'c')]), [
+    [['a', 'a'], 40],
+    [['c', 'c'], 40],
+  ]);
+});
+
+test('a server that was counted as gone adds no acknowledgement to those of the others', (t) => {
+  const requests = new Requests();
+  const types: number[] = [];
+  const id = requests.add({ timeoutMs: 1, onResponse: ({ type }) => types.push(type) });
+  requests.expect(id, ['counted', 'late']);
+  const count = { type: TYPES.clientCount, data: { clientCount: 1 } };
+  requests.receive(id, 'counted', count);
+  for (const uid of ['counted', 'late']) requests.forget(uid);
+  requests.receive(id, 'late', count);
+  for (const uid of ['counted', 'late'])
+    requests.receive(id, uid, { type: TYPES.clientAck, data: { packet: 1 } });
+  t.deepEqual(types, [TYPES.clientCount, TYPES.noNamespace, TYPES.clientAck]);
+});
+
 test('a server whose subscription has failed subscribes again', async (t) => {
   const node = await startProxiedNode(t);
   const { address } = await node.serve();
@@ -189,7 +299,9 @@ test('a server whose subscription has failed subscribes again', async (t) => {
   t.like(a.errors, [{ code: 'forbidden' }]);
 });
 
-test('connectionStateRecovery is refused', (t) => {
+test('connectionStateRecovery is refused', async (t) => {
   const adapter = createAdapter(clientOf(t, 'localhost:1'));
   t.throws(() => new Server({ adapter, connectionStateRecovery: {} }), { message: /remove that option/ });
+  const off = { adapter, connectionStateRecovery: false as unknown as object };
+  await t.notThrowsAsync(async () => new Server(createServer(), off).close());
 });

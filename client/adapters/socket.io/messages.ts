@@ -51,9 +51,19 @@ export type Response =
 
 export type Heartbeat = Of<'firstHeartbeat' | 'heartbeat' | 'closed', undefined>;
 
-export type Part = Of<'part', { readonly index: number; readonly count: number; readonly bytes: Uint8Array }>;
+export type Part = Of<
+  'part',
+  { readonly id: string; readonly index: number; readonly count: number; readonly bytes: Uint8Array }
+>;
 
-export type Body = Command | (Response & { readonly data: { readonly requestId: string } }) | Heartbeat;
+/** Which request a response answers. The ids of requests are unique only within their server. */
+interface Address {
+  readonly requestId: string;
+  /** The id of that server. Servers with the SDK of 0.6.0 leave it out. */
+  readonly to?: string;
+}
+
+export type Body = Command | (Response & { readonly data: Address }) | Heartbeat;
 
 export interface Envelope {
   /** The id of the sender. */

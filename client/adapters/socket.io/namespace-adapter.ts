@@ -38,6 +38,11 @@ export class NamespaceAdapter extends Adapter {
     link.addNamespace(namespace.name, this.#handler);
   }
 
+  /** Socket.IO does not wait for it, but an application may, before it listens. */
+  override init(): Promise<void> {
+    return this.#link.ready;
+  }
+
   override close(): Promise<void> {
     return this.#link.removeNamespace(this.#namespace.name, this.#handler);
   }

@@ -23,6 +23,7 @@ interface PendingRequest extends RequestHandlers {
 export class Requests {
   readonly #pending = new Map<string, PendingRequest>();
   #lastId = 0;
+  #onEnded: (() => void) | undefined;
 
   /** Returns the id of the new request. */
   add(handlers: RequestHandlers): string {
@@ -42,35 +43,48 @@ export class Requests {
 
   receive(id: string, uid: string, response: Response): void {
     const request = this.#pending.get(id);
-    if (request?.servers?.has(uid) !== true) return;
-    if (response.type !== TYPES.clientAck) {
-      if (request.servers.get(uid) === true) return;
-      request.servers.set(uid, true);
-    }
+    // A server responds once, and only then passes on the acknowledgements of its clients.
+    if (request?.servers?.get(uid) !== (response.type === TYPES.clientAck)) return;
+    request.servers.set(uid, true);
     request.onResponse(response);
     this.#endIfComplete(id, request);
   }
 
-  /** Stops waiting for a server. */
+  /** Stops waiting for a server that has not responded, and ignores it if it does so later. */
   forget(uid: string): void {
-    for (const id of this.#pending.keys()) this.receive(id, uid, { type: TYPES.noNamespace, data: {} });
+    for (const [id, { servers }] of this.#pending) {
+      if (servers?.get(uid) !== false) continue;
+      this.receive(id, uid, { type: TYPES.noNamespace, data: {} });
+      servers.delete(uid);
+    }
   }
 
-  #endIfComplete(id: string, { servers, onEnd, timer }: PendingRequest): void {
-    if (onEnd === undefined || countMissing(servers) > 0) return;
-    clearTimeout(timer);
+  /** Resolves when the requests so far have ended, as far as they have an `onEnd`. */
+  async drain(): Promise<void> {
+    for (const [id, { onEnd }] of [...this.#pending])
+      while (onEnd !== undefined && this.#pending.has(id))
+        await new Promise<void>((resolve) => (this.#onEnded = resolve));
+  }
+
+  #endIfComplete(id: string, { servers, onEnd }: PendingRequest): void {
+    if (onEnd !== undefined && countMissing(servers) === 0) this.#end(id);
+  }
+
+  #end(id: string, error?: Error): void {
+    const request = this.#pending.get(id);
     this.#pending.delete(id);
-    onEnd();
+    clearTimeout(request?.timer);
+    request?.onEnd?.(error);
+    this.#onEnded?.();
   }
 
   #timeOut(id: string): void {
     const request = this.#pending.get(id);
-    this.#pending.delete(id);
     const cause =
       request?.servers === undefined
         ? 'this server is not connected to quorumkv'
         : `missing ${countMissing(request.servers)} responses`;
-    request?.onEnd?.(new Error(`timeout reached: ${cause}`));
+    this.#end(id, new Error(`timeout reached: ${cause}`));
   }
 }
 

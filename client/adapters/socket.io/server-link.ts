@@ -2,7 +2,7 @@
  * What one server of Socket.IO has in the cluster, however many namespaces it has:
  *
  * - a subscription to the channels `all/NAMESPACE`, which carry the commands of all servers;
- * - a subscription to the channel `to/ID`, which carries the responses to its own requests;
+ * - a subscription to the channel `to/ID`, which carries most responses to its own requests;
  * - a key with a lease, which shows that it is present, and a mirror of those keys.
  */
 
@@ -13,6 +13,7 @@ import type { KVClient } from '../../client.js';
 import type { KVError } from '../../errors.js';
 import type { ChannelSubscription } from '../../operations/channels.js';
 import { TTL_MS_MIN } from '../../operations/renewer.js';
+import type { Mirror } from '../../operations/watches/mirror-types.js';
 import { linkedController } from '../../transport/signals.js';
 import { encodeMessage, MessageDecoder } from './codec.js';
 import { HeartbeatPeers } from './heartbeat-peers.js';
@@ -32,6 +33,8 @@ const PRESENCE = 'pubsub/servers/';
 /** So the lease of a crashed server ends before a request to it times out, after 5 s. */
 const HEARTBEAT_MS = 2000;
 const RETRY_MS = 1000;
+/** Of the calls that wait for the first connection, the oldest are left to their timeouts. */
+const WAITING_MAX = 10_000;
 
 export interface LinkSettings {
   readonly kv: KVClient<Uint8Array>;
@@ -43,15 +46,19 @@ export interface LinkSettings {
 export type CommandHandler = (command: Command, respond?: (response: Response) => void) => void;
 
 export class ServerLink {
+  /** Resolves when the other servers can first count this one, or when the link has ended. */
+  readonly ready: Promise<void>;
   readonly #uid = randomUUID();
   readonly #settings: LinkSettings;
   readonly #leaseMs: number;
   readonly #namespaces = new Map<string, CommandHandler>();
   readonly #requests = new Requests();
   readonly #heartbeatPeers: HeartbeatPeers;
-  readonly #closed = new AbortController();
+  readonly #stop = new AbortController();
   readonly #publishing = new Set<Promise<unknown>>();
   readonly #running: Promise<void>;
+  #closing: Promise<void> | undefined;
+  #onReady: (() => void) | undefined;
   /** The keys of the servers that are present. Undefined until it has connected once. */
   #present: ReadonlyMap<string, unknown> | undefined;
   /** Callbacks that wait for `#present`. */
@@ -65,11 +72,12 @@ export class ServerLink {
       sendHeartbeat: (nsp) => this.#sendHeartbeat(nsp, TYPES.heartbeat),
       onGone: (uid) => this.#requests.forget(uid),
     });
-    this.#running = this.#repeat(this.#closed.signal, () => this.#connect());
+    this.ready = new Promise((resolve) => (this.#onReady = resolve));
+    this.#running = this.#repeat(this.#stop.signal, () => this.#connect()).finally(this.#onReady);
   }
 
   get isClosed(): boolean {
-    return this.#closed.signal.aborted;
+    return this.#closing !== undefined;
   }
 
   addNamespace(nsp: string, handler: CommandHandler): void {
@@ -77,21 +85,33 @@ export class ServerLink {
     if (this.#heartbeatPeers.list(nsp).length > 0) this.#sendHeartbeat(nsp, TYPES.heartbeat);
   }
 
-  /** The link closes with its last namespace, once its messages are published. */
+  /** The link closes with its last namespace. */
   async removeNamespace(nsp: string, handler: CommandHandler): Promise<void> {
-    if (this.#namespaces.get(nsp) !== handler) return;
-    if (this.#heartbeatPeers.list(nsp).length > 0) this.#sendHeartbeat(nsp, TYPES.closed);
-    this.#namespaces.delete(nsp);
-    if (this.#namespaces.size > 0) return;
+    if (this.#namespaces.get(nsp) === handler) {
+      if (this.#heartbeatPeers.list(nsp).length > 0) this.#sendHeartbeat(nsp, TYPES.closed);
+      this.#namespaces.delete(nsp);
+      if (this.#namespaces.size === 0) this.#closing = this.#close();
+    }
+    await this.#closing;
+  }
+
+  /**
+   * Socket.IO disconnects its sockets just before, and their listeners often ask who is left in a
+   * room, and then tell the room. So it waits for requests, and for the messages that follow them.
+   */
+  async #close(): Promise<void> {
+    await Promise.all([this.#requests.drain(), ...this.#publishing]);
+    this.#stop.abort();
+    await this.#running;
     this.#heartbeatPeers.close();
-    this.#closed.abort();
-    await Promise.all([this.#running, ...this.#publishing]);
+    await Promise.all(this.#publishing);
   }
 
   /** Calls back with the ids of the other servers: at once, or when it has first connected. */
   withOthers(nsp: string, callback: (uids: string[]) => void): void {
-    if (this.#present === undefined) this.#onConnected.push(() => callback(this.#listOthers(nsp)));
-    else callback(this.#listOthers(nsp));
+    if (this.#present !== undefined) callback(this.#listOthers(nsp));
+    else if (this.#onConnected.push(() => callback(this.#listOthers(nsp))) > WAITING_MAX)
+      this.#onConnected.shift();
   }
 
   /** True if it is known that there is no other server. */
@@ -126,7 +146,7 @@ export class ServerLink {
       return Promise.all(values.map((value) => this.#settings.kv.publish(channel, value)));
     };
     const published = publish()
-      .catch((error: unknown) => this.#report(error))
+      .catch((error: unknown) => this.#settings.onError(error))
       .finally(() => this.#publishing.delete(published));
     this.#publishing.add(published);
   }
@@ -134,7 +154,7 @@ export class ServerLink {
   /** Ends with an error if the cluster is down at the start, or its history has lost a message. */
   async #connect(): Promise<void> {
     const { kv } = this.#settings;
-    const connection = linkedController([this.#closed.signal]);
+    const connection = linkedController([this.#stop.signal]);
     const { signal } = connection;
     let staying: Promise<void> | undefined;
     try {
@@ -143,36 +163,39 @@ export class ServerLink {
         kv.subscribe(`to/${this.#uid}`, { signal }),
         kv.mirror(PRESENCE, { signal }),
       ]);
-      const decoders = [new MessageDecoder(), new MessageDecoder()] as const;
       present.onChange((changes) => {
-        for (const { type, key } of changes) if (type === 'delete') this.#forget(key, decoders);
+        for (const { type, key } of changes)
+          if (type === 'delete') this.#requests.forget(key.slice(PRESENCE.length));
       });
       this.#present = present;
       for (const callback of this.#onConnected.splice(0)) callback();
       for (const nsp of this.#namespaces.keys()) this.#sendHeartbeat(nsp, TYPES.firstHeartbeat);
       // The others count this server only now that it hears their requests.
-      staying = this.#repeat(signal, () => this.#stayPresent(signal));
-      await Promise.all([this.#read(commands, decoders[0]), this.#read(responses, decoders[1])]);
+      staying = this.#repeat(signal, () => this.#stayPresent(present, signal));
+      await Promise.all([this.#read(commands), this.#read(responses)]);
     } finally {
       connection.abort();
       await staying;
     }
   }
 
-  #forget(key: string, decoders: readonly MessageDecoder[]): void {
-    const uid = key.slice(PRESENCE.length);
-    for (const decoder of decoders) decoder.forget(uid);
-    this.#requests.forget(uid);
-  }
-
   /** Resolves when the lease is lost, or the signal is aborted. */
-  async #stayPresent(signal: AbortSignal): Promise<void> {
+  async #stayPresent(present: Mirror<Uint8Array>, signal: AbortSignal): Promise<void> {
+    const key = PRESENCE + this.#uid;
     const lease = await this.#settings.kv.lease({ ttlMs: this.#leaseMs, signal });
-    const ended = linkedController([signal, lease.signal]).signal;
+    let outdated: AbortController | undefined;
+    // The key may also be deleted while the lease lives, as by a `deletePrefix`.
+    const stopListening = present.onChange(() => present.has(key) || outdated?.abort());
     try {
-      await lease.set(PRESENCE + this.#uid, new Uint8Array(), { signal });
-      if (!ended.aborted) await once(ended, 'abort');
+      while (!signal.aborted && lease.isAlive()) {
+        outdated = linkedController([signal, lease.signal]);
+        await lease.set(key, new Uint8Array(), { signal });
+        this.#onReady?.();
+        if (!outdated.signal.aborted) await once(outdated.signal, 'abort');
+      }
     } finally {
+      stopListening();
+      outdated?.abort();
       // The next lease takes the key over from a lost one, so that the key stays if it can.
       if (!lease.signal.aborted) await lease[Symbol.asyncDispose]();
     }
@@ -187,20 +210,21 @@ export class ServerLink {
         // Not by its class, since the client of an embedded node has another copy of the SDK.
         const { code } = error as Partial<KVError>;
         if (code === 'aborted' || code === 'closed') return;
-        this.#report(error);
+        this.#settings.onError(error);
         if (code === 'invalid-argument') return;
         await sleep(RETRY_MS, undefined, { ref: false, signal }).catch(() => undefined);
       }
     }
   }
 
-  async #read(subscription: ChannelSubscription<Uint8Array>, decoder: MessageDecoder): Promise<void> {
+  async #read(subscription: ChannelSubscription<Uint8Array>): Promise<void> {
+    const decoder = new MessageDecoder();
     for await (const { value } of subscription) {
       try {
         const message = decoder.decode(value);
         if (message !== undefined && message.uid !== this.#uid) this.#receive(message);
       } catch (error) {
-        this.#report(error);
+        this.#settings.onError(error);
       }
     }
   }
@@ -208,8 +232,10 @@ export class ServerLink {
   #receive(message: Message): void {
     if (message.hasLease !== true) this.#heartbeatPeers.hear(message);
     if (message.data === undefined) return;
-    if (isResponse(message)) this.#requests.receive(message.data.requestId, message.uid, message);
-    else if (COMMAND_TYPES.has(message.type)) this.#execute(message);
+    if (isResponse(message)) {
+      const { requestId, to = this.#uid } = message.data;
+      if (to === this.#uid) this.#requests.receive(requestId, message.uid, message);
+    } else if (COMMAND_TYPES.has(message.type)) this.#execute(message);
   }
 
   #execute(message: Envelope & Command): void {
@@ -220,14 +246,13 @@ export class ServerLink {
       handler?.(message);
       return;
     }
-    const respond = (response: Response): void =>
-      this.#publish(`to/${uid}`, nsp, { ...response, data: { requestId, ...response.data } } as Body);
+    const respond = (response: Response): void => {
+      // A listener may emit before it acknowledges, and only the same channel keeps that order.
+      const channel = response.type === TYPES.serverAck && message.hasLease ? `all${nsp}` : `to/${uid}`;
+      this.#publish(channel, nsp, { ...response, data: { requestId, to: uid, ...response.data } } as Body);
+    };
     if (handler !== undefined) handler(message, respond);
     else if (message.hasLease === true) respond({ type: TYPES.noNamespace, data: {} });
-  }
-
-  #report(error: unknown): void {
-    if (!this.isClosed) this.#settings.onError(error);
   }
 }
 
