@@ -1,6 +1,7 @@
 /**
  * Socket.IO gets the same random calls on its adapter for Redis and on that of quorumkv. Every
- * browser and server must get the same events in the same order. `SEED=7` draws other calls.
+ * browser and server must get the same events in the same order, although the leader of quorumkv is
+ * killed once. `SEED=7` draws other calls.
  */
 
 import { symlinkSync, writeFileSync } from 'node:fs';
@@ -70,7 +71,7 @@ const setUp = shared(async (scope) => {
   const cluster = await startCluster(3, folder);
   scope.teardown(() => cluster.stop());
   const endpoints = cluster.nodes.map(({ http }) => http);
-  return { folder, endpoints, require: createRequire(path.join(folder, 'package.json')) };
+  return { folder, cluster, endpoints, require: createRequire(path.join(folder, 'package.json')) };
 });
 
 /** Returns the same servers, but on Valkey. */
@@ -81,9 +82,14 @@ async function onValkey(t: ExecutionContext, setups: readonly Setup[]): Promise<
   const { require } = await setUp();
   const redis = require('@socket.io/redis-adapter') as { createAdapter(...args: unknown[]): Setup[1] };
   return setups.map(([SocketServer]) => {
-    const clients = [0, 1].map(() => new Redis(port, '127.0.0.1'));
+    // Each namespace adds its listeners.
+    const clients = [0, 1].map(() => new Redis(port, '127.0.0.1').setMaxListeners(0));
     t.teardown(() => Promise.all(clients.map((client) => client.quit())));
-    return [SocketServer, redis.createAdapter(...clients, { requestsTimeout: TIMEOUT_MS })];
+    return [
+      SocketServer,
+      redis.createAdapter(...clients, { requestsTimeout: TIMEOUT_MS }),
+      () => clients[1]!.ping(),
+    ];
   });
 }
 
@@ -97,7 +103,13 @@ async function compare(t: ExecutionContext, setups: readonly Setup[], largeBytes
   t.timeout(STEP_MS_MAX);
   const expected = await Instances.start(t, await onValkey(t, setups));
   const actual = await Instances.start(t, setups);
-  t.is(await findDifference([expected, actual], { seed: SEED, bursts: BURSTS, largeBytes }), undefined);
+  const { cluster } = await setUp();
+  const leader = await cluster.leader();
+  const failOver = () => cluster.kill(leader).then(() => cluster.restart(leader));
+  t.is(
+    await findDifference([expected, actual], { seed: SEED, bursts: BURSTS, largeBytes, failOver }),
+    undefined,
+  );
 }
 
 const withValkey = needs(program('valkey-server'));

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { Server, ServerOptions, Socket } from 'socket.io';
+import type { Namespace, Server, ServerOptions, Socket } from 'socket.io';
 import { io as connect } from 'socket.io-client';
 import type { Scope } from '../../integration/shared-fixture.js';
 import { waitFor } from '../../integration/wait-for.js';
@@ -13,18 +13,27 @@ export const TIMEOUT_MS = 60_000;
 export const NAMESPACES = ['/', '/chat', '/rare'];
 export const BROWSERS = 2;
 
-export type Setup = readonly [typeof Server, ServerOptions['adapter']];
+/** The function waits for the subscriptions of a new namespace, if the adapter needs that. */
+export type Setup = readonly [typeof Server, ServerOptions['adapter'], (() => Promise<unknown>)?];
 
 export class Instances {
   readonly servers: Server[] = [];
   /** By the name of the browser. */
   readonly sockets = new Map<string, Socket>();
   readonly #heard = new Map<string, unknown[]>();
+  readonly #scope: Scope;
+  readonly #setups: readonly Setup[];
+  readonly #origins: string[] = [];
+
+  private constructor(scope: Scope, setups: readonly Setup[]) {
+    this.#scope = scope;
+    this.#setups = setups;
+  }
 
   static async start(t: Scope, setups: readonly Setup[]): Promise<Instances> {
-    const instances = new Instances();
+    const instances = new Instances(t, setups);
     for (const [at, setup] of setups.entries())
-      await instances.#add(t, setup, at < setups.length - 1 ? NAMESPACES : NAMESPACES.slice(0, -1));
+      await instances.#add(setup, at < setups.length - 1 ? NAMESPACES : NAMESPACES.slice(0, -1));
     for (const io of instances.servers)
       for (const name of NAMESPACES.filter((one) => io._nsps.has(one))) {
         const count = instances.servers.filter(({ _nsps }) => _nsps.has(name)).length;
@@ -39,28 +48,44 @@ export class Instances {
     return instances;
   }
 
-  async #add(t: Scope, [SocketServer, adapter]: Setup, namespaces: readonly string[]): Promise<void> {
+  async #add([SocketServer, adapter]: Setup, namespaces: readonly string[]): Promise<void> {
     const http = createServer().listen(0, '127.0.0.1');
     const io = new SocketServer(http, { adapter, maxHttpBufferSize: 2 ** 24 });
     const at = this.servers.push(io) - 1;
-    t.teardown(() => io.close());
+    this.#scope.teardown(() => io.close());
     await once(http, 'listening');
+    this.#origins.push(`http://127.0.0.1:${(http.address() as AddressInfo).port}`);
     for (const name of namespaces) {
-      const namespace = io.of(name);
+      const namespace = await this.openNamespace(at, name);
       namespace.on('mark', (answer: (at: number) => void) => answer(at));
+      namespace.on('report', (answer: (at: number) => void) => {
+        namespace.serverSideEmit('reported');
+        answer(at);
+      });
       namespace.on('event', this.#listen(`server ${at} ${name}`));
       for (let number = 0; number < BROWSERS; number += 1) {
         const label = `${at} ${name} ${number}`;
-        const url = `http://127.0.0.1:${(http.address() as AddressInfo).port}${name}`;
-        const browser = connect(url, { transports: ['websocket'], forceNew: true });
-        t.teardown(() => void browser.close());
+        const { browser, socket } = await this.connect(at, name);
         browser.on('event', this.#listen(label));
         browser.on('echo', (value: unknown, answer: (echo: unknown) => void) => answer({ label, value }));
-        const [socket] = (await once(namespace, 'connection')) as [Socket];
         socket.data = { label };
         this.sockets.set(label, socket);
       }
     }
+  }
+
+  async openNamespace(server: number, name: string): Promise<Namespace> {
+    const namespace = this.servers[server]!.of(name);
+    await this.#setups[server]![2]?.();
+    return namespace;
+  }
+
+  /** Returns both ends of a new connection. */
+  async connect(server: number, name: string) {
+    const browser = connect(this.#origins[server]! + name, { transports: ['websocket'], forceNew: true });
+    this.#scope.teardown(() => void browser.close());
+    const [socket] = (await once(this.servers[server]!.of(name), 'connection')) as [Socket];
+    return { browser, socket };
   }
 
   #listen(label: string): (...values: unknown[]) => void {
@@ -70,7 +95,7 @@ export class Instances {
 
   /** Waits until what a server has sent has arrived, and returns who has got what. */
   async collect(server: number, name: string): Promise<unknown> {
-    await this.servers[server]!.of(name).serverSideEmitWithAck('mark');
+    await this.servers[server]!.of(name).to('nobody').timeout(TIMEOUT_MS).fetchSockets();
     await Promise.all([...this.sockets.values()].map((socket) => socket.emitWithAck('echo', null)));
     return Object.fromEntries([...this.#heard].map(([label, values]) => [label, values.splice(0)]));
   }
