@@ -6,7 +6,7 @@ import { qualify } from '../layout.js';
 import type { Draft } from '../store/draft.js';
 import { deduplicate } from './deduplication.js';
 import { checkJob, findJob, type Job, type NewJob, saveData, saveJob } from './job.js';
-import { findParent, link, linkCompleted, reportFailure } from './parents.js';
+import { findParent, link, linkFinished, reportFailure } from './parents.js';
 import { choosePosition, emit, moveToDelayed, moveToWaiting, moveToWaitingChildren } from './states.js';
 
 /** Returns its id, or that of the job which stands in for it. */
@@ -43,7 +43,7 @@ async function adopt(draft: Draft, parent: Job, child: Job, given: NewJob): Prom
   child.parent = given.parent;
   child.parentKey = given.parentKey;
   saveJob(draft, child);
-  if (child.state === 'completed') await linkCompleted(draft, parent, child);
+  if (child.state === 'completed') await linkFinished(draft, parent, 'processed', child);
   else await link(draft, parent, 'unprocessed', child);
   // A flow is being repeated. Its parent would wait for ever for what this child has reported.
   if (child.state === 'failed' && former === parent) await reportFailure(draft, child);

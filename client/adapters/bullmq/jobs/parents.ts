@@ -100,20 +100,21 @@ export async function hasReported(draft: Draft, parent: JobRef, child: JobRef): 
   );
 }
 
-export async function linkCompleted(draft: Draft, parent: Job, child: Job): Promise<void> {
-  await link(
-    draft,
-    parent,
-    'processed',
-    child,
-    await loadText(draft, child, 'returnvalue', child.returnvalue),
-  );
+/** The parent keeps a copy of the child's result or error, since the child may be removed. */
+export async function linkFinished(
+  draft: Draft,
+  parent: Job,
+  state: 'processed' | 'ignored',
+  child: Job,
+): Promise<void> {
+  const field = state === 'processed' ? 'returnvalue' : 'failedReason';
+  await link(draft, parent, state, child, await loadText(draft, child, field, child[field]));
 }
 
 export async function reportCompletion(draft: Draft, child: Job): Promise<void> {
   const parent = await findParent(draft, child);
   if (parent === undefined || !(await unlink(draft, parent, 'unprocessed', child))) return;
-  await linkCompleted(draft, parent, child);
+  await linkFinished(draft, parent, 'processed', child);
   if (isReady(parent)) release(draft, parent);
 }
 
@@ -132,14 +133,7 @@ export async function reportFailure(draft: Draft, child: Job): Promise<void> {
     } else wake(draft, parent);
     return;
   }
-  if (continuesParent || isIgnored)
-    await link(
-      draft,
-      parent,
-      'ignored',
-      child,
-      await loadText(draft, child, 'failedReason', child.failedReason),
-    );
+  if (continuesParent || isIgnored) await linkFinished(draft, parent, 'ignored', child);
   if (continuesParent || isReady(parent)) wake(draft, parent);
 }
 
