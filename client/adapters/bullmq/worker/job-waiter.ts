@@ -4,7 +4,7 @@ import type { Poller, Subscriber } from '../../../operations/queues/poller.js';
 import { decodeNumber, keys } from '../layout.js';
 import type { Store } from '../store/store.js';
 
-/** Wakes an idle worker when the engine has a job for it, or when a delayed one is due earlier. */
+/** Wakes an idle worker when the engine has a job for it, or when a delayed one is due. */
 export class JobWaiter implements Subscriber {
   /** The engine has lately had jobs to claim. */
   hasReadyJobs = false;
@@ -19,7 +19,8 @@ export class JobWaiter implements Subscriber {
   readonly #wakers = new Set<() => void>();
   #poller: Poller | undefined;
   #isWatching = false;
-  #hasEarlierJob = false;
+  /** When the current waits end by themselves. */
+  #wakesAt = Infinity;
 
   constructor(store: Store, queue: string, name = 'bullmq') {
     this.#store = store;
@@ -54,14 +55,12 @@ export class JobWaiter implements Subscriber {
   async refresh(): Promise<void> {
     const prefix = keys.index(this.#queue, 'delayed');
     this.nextDueAt = Infinity;
-    this.#hasEarlierJob = false;
     for await (const { entries, revision } of this.#store.kv.listPages({
       prefix,
       limit: 1,
       consistency: 'linearizable',
     })) {
-      for (const { key } of entries)
-        this.nextDueAt = Math.min(this.nextDueAt, decodeNumber(key.slice(prefix.length)));
+      for (const { key } of entries) this.#noteDue(decodeNumber(key.slice(prefix.length)));
       if (!this.#isWatching) void this.#watch(prefix, String(BigInt(revision) + 1n));
     }
   }
@@ -72,28 +71,29 @@ export class JobWaiter implements Subscriber {
       for await (const { type, key } of this.#store.kv.watch(
         { prefix },
         { fromRevision, signal: this.#closed.signal },
-      )) {
-        const dueAt = decodeNumber(key.slice(prefix.length));
-        if (type === 'delete' || dueAt >= this.nextDueAt) continue;
-        this.nextDueAt = dueAt;
-        this.#hasEarlierJob = true;
-        this.#wake();
-      }
+      ))
+        if (type !== 'delete') this.#noteDue(decodeNumber(key.slice(prefix.length)));
     } catch {
       // The next refresh watches again. Until then, the engine moves delayed jobs by itself.
       this.#isWatching = false;
     }
   }
 
+  #noteDue(dueAt: number): void {
+    this.nextDueAt = Math.min(this.nextDueAt, dueAt);
+    if (dueAt < this.#wakesAt) this.#wake();
+  }
+
+  /** BullMQ's time limit may end after `nextDueAt`, since not every call can tell it that time. */
   async wait(timeoutMs: number): Promise<void> {
     if (this.isInterrupted || this.#closed.signal.aborted) return;
-    if (this.#hasEarlierJob) {
-      this.#hasEarlierJob = false;
-      return;
-    }
+    const now = Date.now();
+    const wakesAt = Math.min(now + timeoutMs, this.nextDueAt);
+    if (wakesAt <= now) return;
+    this.#wakesAt = Math.min(this.#wakesAt, wakesAt);
     const woken = new Promise<void>((resolve) => this.#wakers.add(resolve));
     // The global timer, like BullMQ's own, so that an application's tests can fake both.
-    const timer = setTimeout(() => this.#wake(), timeoutMs);
+    const timer = setTimeout(() => this.#wake(), wakesAt - now);
     this.#poller ??= this.#store.internals.subscribe(this);
     this.#poller.add(this);
     await woken;
@@ -103,6 +103,7 @@ export class JobWaiter implements Subscriber {
   #wake(): void {
     for (const wake of this.#wakers) wake();
     this.#wakers.clear();
+    this.#wakesAt = Infinity;
   }
 
   interrupt(): void {
