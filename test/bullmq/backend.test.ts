@@ -60,6 +60,21 @@ simulate(
   },
 );
 
+simulate('a stalled job waits for a check that is near, but not for long', async (t, one, cluster) => {
+  const { worker, take } = createInstance(cluster.client(), { stalledInterval: 100, maxStalledCount: 9 });
+  const { id } = await one.queue.add('job', {});
+  await one.take();
+  await cluster.sleep(2 * LOCK_MS);
+  const order: unknown[] = [];
+  await Promise.all([
+    take().then(() => order.push('run')),
+    cluster.sleep(200).then(async () => order.push(await worker.getBackend().moveStalledJobsToWait())),
+  ]);
+  t.deepEqual(order, [[id], 'run']);
+  await cluster.sleep(2 * LOCK_MS);
+  await t.notThrowsAsync((await take())!.moveToCompleted(1, TOKEN, false));
+});
+
 simulate('what is not supported throws, and fails no other call', async (t, { queue }) => {
   await Promise.all([
     t.throwsAsync(queue.add('job', {}, { priority: -1 }), { message: /from 0 to 2097151/ }),

@@ -69,3 +69,13 @@ simulate('an add follows an earlier bulk, which ends at its first refusal', asyn
   await t.throwsAsync(queue.addBulk(bulk.with(150, { name: 'bulk', data: 'x'.repeat(2 ** 20) })));
   t.is(await queue.count(), 251 + 100);
 });
+
+simulate('a flow whose parent is missing is left out of a bulk, and alone it throws', async (t, one) => {
+  const opts = { jobId: 'orphan', parent: { id: 'none', queue: 'bull:mail' } };
+  const orphan = { ...createFlow('orphan', CHILDREN), opts };
+  await t.throwsAsync(one.flows.add(orphan), { message: /Missing key for parent/ });
+  await t.throwsAsync(one.flows.addBulk([orphan]), { message: /Missing key for parent/ });
+  await one.flows.addBulk([createFlow('first', 1), orphan, createFlow('last', 1)]);
+  const ids = (await one.queue.getJobs()).map(({ id }) => id!);
+  t.deepEqual(ids.sort(), ['first', 'first-0', 'last', 'last-0']);
+});

@@ -254,7 +254,7 @@ export class Backend extends QueueCommands implements IQueueBackend {
   }
 
   moveStalledJobsToWait(): Promise<string[]> {
-    return this.#consumer.findStalled();
+    return this.#consumer.stalls.run();
   }
 
   // Changing one job

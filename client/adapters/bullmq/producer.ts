@@ -37,7 +37,9 @@ interface Addition {
   readonly isParent: boolean;
   /** The id that the caller gets, once its script has run. */
   result?: string;
-  /** It, or an ancestor, was deduplicated, or has ended and is gone. */
+  /** The parent of its root is missing. */
+  error?: Error | undefined;
+  /** It has an error, or it or an ancestor was deduplicated, or has ended and is gone. */
   isSkipped?: boolean;
   /** Its parent, if the same call adds that. */
   parent?: Addition | undefined;
@@ -48,10 +50,16 @@ interface Addition {
   isResumed?: boolean;
 }
 
+interface Listeners {
+  readonly onAdded?: ((index: number, id: string) => void) | undefined;
+  /** With it, a root whose parent is missing fails only its own tree. */
+  readonly onOrphaned?: (index: number, error: Error) => void;
+}
+
 export async function addJobs(
   store: Store,
   entries: readonly Entry[],
-  onAdded?: (index: number, id: string) => void,
+  { onAdded, onOrphaned }: Listeners,
 ): Promise<string[]> {
   const additions = await Promise.all(entries.map((entry) => prepare(store, entry)));
   linkFamilies(additions);
@@ -65,9 +73,15 @@ export async function addJobs(
       hasOwnId ? [] : [[keys.job(job), ABSENT] as const],
     );
     const isLarge = chunks.length > 1 || chunk.length > SMALL_CHUNK_JOBS;
-    await store.run((draft) => addChunk(store, draft, chunk), { reads, guesses, isLarge, series });
-    for (const { job, result = job.id } of chunk) {
-      onAdded?.(ids.length, result);
+    await store.run((draft) => addChunk(store, draft, chunk, onOrphaned !== undefined), {
+      reads,
+      guesses,
+      isLarge,
+      series,
+    });
+    for (const { job, result = job.id, error } of chunk) {
+      if (error === undefined) onAdded?.(ids.length, result);
+      else onOrphaned?.(ids.length, error);
       ids.push(result);
     }
   });
@@ -129,9 +143,15 @@ function listKeys({ job }: Addition): string[] {
   ];
 }
 
-async function addChunk(store: Store, draft: Draft, chunk: readonly Addition[]): Promise<void> {
+async function addChunk(
+  store: Store,
+  draft: Draft,
+  chunk: readonly Addition[],
+  skipsOrphans: boolean,
+): Promise<void> {
   const parents = new Set<Job>();
   for (const addition of chunk) {
+    addition.error = addition.parent?.error;
     addition.isSkipped = addition.parent?.isSkipped === true || (await hasEnded(draft, addition));
     if (addition.isSkipped) continue;
     let { job } = addition;
@@ -139,8 +159,12 @@ async function addChunk(store: Store, draft: Draft, chunk: readonly Addition[]):
     while (!addition.hasOwnId && (await findJob(draft, job)) !== undefined)
       job = { ...job, id: await store.ids.take(job.queue) };
     const parent = await findParent(draft, job);
-    if (job.parentKey !== undefined && parent === undefined)
-      throw errors.missingParent(job.parentKey, 'addJob');
+    if (job.parentKey !== undefined && parent === undefined) {
+      addition.error = errors.missingParent(job.parentKey, 'addJob');
+      if (!skipsOrphans || addition.parent !== undefined) throw addition.error;
+      addition.isSkipped = true;
+      continue;
+    }
     addition.result = await addJob(draft, job, addition.isParent);
     addition.isSkipped = addition.result !== job.id;
     if (parent !== undefined) parents.add(parent);

@@ -31,18 +31,25 @@ export class QueueCommands extends Getters {
     return addJobs(
       this.store,
       entries.map((entry) => ({ ...entry, queue: this.queue })),
-      onAdded,
+      { onAdded },
     );
   }
 
-  /** It throws, since BullMQ passes over most errors among the results. */
-  async addFlow(nodes: Parameters<IQueueBackend['addFlow']>[0]): Promise<[null, string][]> {
+  /**
+   * As on Redis, a flow whose parent is missing does not stop the others. Anything else throws,
+   * since BullMQ passes over most errors among the results.
+   */
+  async addFlow(nodes: Parameters<IQueueBackend['addFlow']>[0]): Promise<[Error | null, string][]> {
     const entries = nodes.map(({ prefix, queueName, jobData, ...rest }) => ({
       ...rest,
       queue: new QueueKeys(prefix).getQueueQualifiedName(queueName),
       job: jobData,
     }));
-    return (await addJobs(this.store, entries)).map((id) => [null, id]);
+    const orphans = new Map<number, Error>();
+    const ids = await addJobs(this.store, entries, { onOrphaned: (at, error) => orphans.set(at, error) });
+    const first = orphans.get(0);
+    if (first !== undefined && orphans.size === ids.length) throw first;
+    return ids.map((id, at) => [orphans.get(at) ?? null, id]);
   }
 
   addJobScheduler(

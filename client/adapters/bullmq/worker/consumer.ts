@@ -4,7 +4,7 @@ import type { ClaimResponse } from '../../../../api/types/queues.js';
 import { changeEach, trim } from '../bulk.js';
 import { hasCode, isOutage, translateError } from '../errors.js';
 import { promote } from '../jobs/changes.js';
-import { isLocked, type Job, requireJob } from '../jobs/job.js';
+import { type Job, requireJob } from '../jobs/job.js';
 import { listParentKeys } from '../jobs/parents.js';
 import { keys } from '../layout.js';
 import { coalesce } from '../store/coalesce.js';
@@ -16,7 +16,8 @@ import { checkChildren, checkLock, finish, type Outcome } from './finish.js';
 import { JobWaiter } from './job-waiter.js';
 import { countFinished } from './metrics.js';
 import { findLimit, measureWait } from './rate-limit.js';
-import { type Claimed, failIfCancelled, listStartHints, type Options, stall, start } from './start.js';
+import { StallCheck } from './stall-check.js';
+import { type Claimed, failIfCancelled, listStartHints, type Options, start } from './start.js';
 
 /** BullMQ fetches again at once after a refusal. */
 const REFUSAL_PAUSE_MS = 1000;
@@ -45,6 +46,7 @@ const isPlain = ({ parent, opts }: Pick<JobJson, 'opts'> & { parent?: unknown })
 export class Consumer {
   readonly waiter: JobWaiter;
   readonly ahead: ClaimAhead;
+  readonly stalls: StallCheck;
   readonly #store: Store;
   readonly #queue: string;
   readonly #options: Options;
@@ -55,8 +57,6 @@ export class Consumer {
   readonly #countTogether;
   readonly #trimTogether;
   readonly #reportTogether;
-  /** The jobs that were found stalled when they were claimed, until the next check reports them. */
-  readonly #stalled: string[] = [];
   /** A job has finished since the event `drained`. */
   #hasFinished = false;
 
@@ -65,6 +65,7 @@ export class Consumer {
     const ttlMs = Math.ceil(options.lockDuration ?? CLAIM_TTL_MS);
     this.waiter = new JobWaiter(store, queue, options.name);
     this.ahead = new ClaimAhead(store, queue, ttlMs);
+    this.stalls = new StallCheck(store, queue, options);
     this.#store = store;
     this.#queue = queue;
     this.#options = options;
@@ -182,7 +183,8 @@ export class Consumer {
       if (wasAhead && isForbidden)
         return void draft.settlements.push([queue, { action: 'release', id, claim }]);
       const started = await start(draft, claimed, token, this.#options);
-      sendsClaim = goesAhead && !isForbidden && started?.isRateLimited === false && isPlain(started.job);
+      const isSteady = started !== undefined && !started.isRateLimited && !started.hasStalled;
+      sendsClaim = goesAhead && !isForbidden && isSteady && isPlain(started.job);
       return started;
     };
     const onSent = () => {
@@ -196,7 +198,7 @@ export class Consumer {
       const started = await this.#store.run(script, { guesses, reads, keeps, onSent, isUrgent: true });
       if (started === undefined) this.waiter.hasReadyJobs = false;
       else this.#series.add(claimed);
-      if (started?.hasStalled && !this.#options.skipStalledCheck) this.#stalled.push(id);
+      if (started?.hasStalled) await this.stalls.report(id);
       return started && [started.job, id, 0, 0];
     } catch (error) {
       void this.#aside(this.#store.engine.settle(queue, { action: 'release', id, claim }));
@@ -288,24 +290,5 @@ export class Consumer {
   #extend(id: string, claim: string, ttlMs: number): Promise<boolean> {
     this.#store.forget(keys.record({ queue: this.#queue, id }));
     return this.#store.engine.settle(this.#queue, { action: 'extend', id, claim, ttlMs });
-  }
-
-  async findStalled(): Promise<string[]> {
-    const [store, queue] = [this.#store, this.#queue];
-    const stalled = await changeEach(store, { queue, state: 'active' }, async (draft, job) => {
-      if ((await isLocked(draft, job)) || (await failIfCancelled(draft, job))) return false;
-      await stall(draft, job, this.#options);
-      return true;
-    });
-    await this.#failCancelled();
-    return [...this.#stalled.splice(0), ...stalled];
-  }
-
-  /** Cancelled jobs gather at the front of an index, since the others leave it. */
-  async #failCancelled(): Promise<void> {
-    const [store, queue] = [this.#store, this.#queue];
-    for (const state of ['waiting', 'prioritized'] as const)
-      while ((await changeEach(store, { queue, state, limit: 1 }, failIfCancelled)).length > 0)
-        await changeEach(store, { queue, state, limit: JOBS_MAX }, failIfCancelled);
   }
 }
