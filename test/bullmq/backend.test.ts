@@ -154,6 +154,13 @@ simulate('the engine refuses lifo with a group or a delay', async (t, { kv }) =>
   }
 });
 
+simulate('an upsert leaves the job that waits in a paused queue', async (t, { queue }) => {
+  await queue.pause();
+  await (await queue.upsertJobScheduler('s', { pattern: '0 0 1 1 *' })).promote();
+  await queue.upsertJobScheduler('s', { pattern: '0 0 1 7 *' });
+  t.like(await queue.getJobCounts(), { waiting: 1, delayed: 1 });
+});
+
 simulate('an upsert does not repeat a time whose job was promoted', async (t, { queue, take }) => {
   const upsert = () => queue.upsertJobScheduler('leap', { pattern: '0 0 29 2 *' });
   await (await upsert()).promote();

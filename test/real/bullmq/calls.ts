@@ -195,7 +195,7 @@ export async function makeCall(system: System, random: Dice, step: number): Prom
     schedule: [
       1,
       async () =>
-        (await queue.isPaused()) ||
+        (!random.isWide && (await queue.isPaused())) ||
         (await queue.upsertJobScheduler('s', { every: random.number(random.integer(1, 2) * HOUR_MS) })).id,
     ],
     unschedule: [1, () => queue.removeJobScheduler('s')],

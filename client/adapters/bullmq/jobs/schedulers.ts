@@ -63,12 +63,17 @@ function addIteration(draft: Draft, scheduler: Scheduler, options: JobsOptions):
   return [ref.id, opts.delay];
 }
 
+/** As on Redis, a job that waits in a paused queue keeps its turn. */
+async function isReplaceable(draft: Draft, { queue, state }: Job): Promise<boolean> {
+  if (state !== 'waiting') return state === 'delayed' || state === 'prioritized';
+  return !(await draft.readText(keys.root(queue)))?.includes('"paused":true');
+}
+
 export async function upsertScheduler(draft: Draft, given: Template, options: JobsOptions) {
   const template = withNumbers(given);
   const former = await findScheduler(draft, template.queue, template.id);
   const pending = former && (await findJob(draft, toJobRef(former)));
-  const isReplacing =
-    pending !== undefined && ['delayed', 'waiting', 'prioritized'].includes(pending.state ?? '');
+  const isReplacing = pending !== undefined && (await isReplaceable(draft, pending));
   if (isReplacing) await purgeJob(draft, pending);
   const scheduler = { ...template, offset: template.offset ?? 0, iterations: former?.iterations ?? 1 };
   const { every = 0 } = scheduler;
